@@ -71,6 +71,7 @@ type Outbox struct {
 	inject  func(context.Context, map[string]string)
 	reviser dialect.Reviser // nil without Config.Revisions
 	wakeups wakeups
+	written written
 	logger  *slog.Logger
 	warned  sync.Map // the warnings logged so far
 }
@@ -141,6 +142,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 		}
 		records[i], ids[i] = r, r.ID
 	}
+	o.written.add(tx, records)
 	if o.reviser != nil {
 		rest, err := o.revise(ctx, tx, records)
 		if err != nil {
@@ -165,13 +167,15 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 		return o.wrap("begin", err)
 	}
 	defer end.Rollback() //nolint:errcheck // after a commit it does nothing, after an error that one counts
+	o.written.begin(tx)
+	defer o.written.end(tx)
 	if err := f(ctx, tx); err != nil {
 		return err
 	}
 	if err := end.Commit(); err != nil {
 		return o.wrap("commit", err)
 	}
-	o.Wake() //nolint:contextcheck // the signal outlives the call
+	o.wakeups.wake(o.written.end(tx)) //nolint:contextcheck // the signal outlives the call
 	return nil
 }
 

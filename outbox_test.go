@@ -238,19 +238,6 @@ func TestEnqueueErrorsNameTheRemedy(t *testing.T) {
 	}
 }
 
-// Wake reaches every subscriber until it stops.
-func TestWake(t *testing.T) {
-	o := open(t, outbox.Config{})
-	n := 0
-	stop := o.OnWake(func() { n++ })
-	o.Wake()
-	stop()
-	o.Wake()
-	if n != 1 {
-		t.Errorf("woken %d times, want 1", n)
-	}
-}
-
 func TestRevisions(t *testing.T) {
 	o := migrated(t, outbox.Config{Revisions: true})
 	message := func(key string, revision int64) outbox.Message {

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 type wakeups struct {
 	mu     sync.Mutex
 	next   int
-	subs   map[int]func()
+	subs   map[int]func(lanes []int)
 	remote *notifier // nil without Config.Notify
 	// sending is true while a goroutine signals other processes; again asks it
 	// for one more signal, so that a wake-up during a signal is not lost.
@@ -41,12 +42,27 @@ const wakeTimeout = 5 * time.Second
 // fails: a lost wake-up costs one poll interval, no message. Call it after the
 // commit; relays of this process that were made from this Outbox look at once,
 // relays of other processes if Config.Notify is set.
-func (o *Outbox) Wake() {
-	w := &o.wakeups
+func (o *Outbox) Wake() { o.wakeups.wake(nil) }
+
+// WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. A
+// busy relay of this process then reads them without a poll. [Outbox.InTx] does this itself.
+func (o *Outbox) WakeKeys(keys ...string) {
+	lanes := make([]int, len(keys))
+	for i, key := range keys {
+		if key == "" { // such a message can be in any lane
+			o.Wake()
+			return
+		}
+		lanes[i] = dialect.LaneOfKey(dialect.KeyHash(key), o.tables.Lanes)
+	}
+	o.wakeups.wake(lanes)
+}
+
+func (w *wakeups) wake(lanes []int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, wake := range w.subs {
-		wake()
+		wake(lanes)
 	}
 	if w.remote == nil {
 		return
@@ -76,11 +92,17 @@ func (w *wakeups) send() {
 // OnWake registers wake to run at every [Outbox.Wake] until stop is called. wake must
 // not block.
 func (o *Outbox) OnWake(wake func()) (stop func()) {
+	return o.OnWakeLanes(func([]int) { wake() })
+}
+
+// OnWakeLanes is [Outbox.OnWake] with the lanes that have new ready messages. The list is
+// empty if they are unknown, and may repeat a lane. wake must not change or keep it.
+func (o *Outbox) OnWakeLanes(wake func(lanes []int)) (stop func()) {
 	w := &o.wakeups
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.subs == nil {
-		w.subs = make(map[int]func())
+		w.subs = make(map[int]func([]int))
 	}
 	id := w.next
 	w.next++
@@ -90,4 +112,49 @@ func (o *Outbox) OnWake(wake func()) (stop func()) {
 		defer w.mu.Unlock()
 		delete(w.subs, id)
 	}
+}
+
+// written collects the lanes that each transaction of [Outbox.InTx] has written to.
+type written struct {
+	mu    sync.Mutex
+	lanes map[*sql.Tx][]int
+}
+
+func (w *written) begin(tx *sql.Tx) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lanes == nil {
+		w.lanes = make(map[*sql.Tx][]int)
+	}
+	w.lanes[tx] = nil
+}
+
+// add notes the messages' lanes, if InTx began tx. Only a poll finds a delayed message, so
+// one of those makes the lanes unknown.
+func (w *written) add(in Tx, messages []dialect.Message) {
+	tx, _ := in.(*sql.Tx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	lanes, ok := w.lanes[tx]
+	if !ok {
+		return
+	}
+	for i := range messages {
+		if messages[i].Delay > 0 {
+			delete(w.lanes, tx)
+			return
+		}
+		if lane := messages[i].Lane; !slices.Contains(lanes, lane) {
+			lanes = append(lanes, lane)
+		}
+	}
+	w.lanes[tx] = lanes
+}
+
+// end forgets tx and returns its lanes.
+func (w *written) end(tx *sql.Tx) []int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	defer delete(w.lanes, tx)
+	return w.lanes[tx]
 }

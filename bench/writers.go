@@ -249,7 +249,7 @@ func (r *run) statements(ctx context.Context, db *sql.DB, o *outbox.Outbox, t ta
 
 // pace commits single-message transactions at a steady rate and returns their commit
 // times.
-func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(), rate int, during time.Duration) (committed []time.Time, err error) {
+func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(keys ...string), rate int, during time.Duration) (committed []time.Time, err error) {
 	db, err := r.pool(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -287,7 +287,7 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(), 
 				}
 				committed[i] = time.Now()
 				if wake != nil {
-					wake()
+					wake(messages[i].Key)
 				}
 			}
 		})
@@ -408,9 +408,9 @@ func (r *run) relayLatency(ctx context.Context, rate, n int, woken, stall bool) 
 	if err != nil {
 		return nil, err
 	}
-	var wake func()
+	var wake func(keys ...string)
 	if woken {
-		wake = o.Wake
+		wake = o.WakeKeys
 	}
 	committed, err := r.pace(ctx, t, enqueueIn(o), wake, rate, r.scale.paced)
 	var figures []float64

@@ -130,7 +130,7 @@ func (t *trial) startWith(with relayWith) *process {
 // wakeUps wakes box's relay until stop is called or ctx ends.
 func (t *trial) wakeUps(ctx context.Context, box *outbox.Outbox, r *relay.Relay) (stop func()) {
 	if t.target.Beside == nil {
-		return t.onWake(r.Wake) // a relay must see the producers' wake-ups of the scenario
+		return t.onWake(r.WakeLanes) // a relay must see the producers' wake-ups of the scenario
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var beside sync.WaitGroup
@@ -142,11 +142,11 @@ func (t *trial) wakeUps(ctx context.Context, box *outbox.Outbox, r *relay.Relay)
 }
 
 // onWake calls wake when one of the scenario's outboxes wakes its relays.
-func (t *trial) onWake(wake func()) (stop func()) {
+func (t *trial) onWake(wake func(lanes []int)) (stop func()) {
 	boxes := map[*outbox.Outbox]bool{t.box: true, t.producer: true, t.operator: true} // which may be the same
 	var stops []func()
 	for box := range boxes {
-		stops = append(stops, box.OnWake(wake))
+		stops = append(stops, box.OnWakeLanes(wake))
 	}
 	return func() {
 		for _, f := range stops {

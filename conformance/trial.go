@@ -473,7 +473,11 @@ func (w *write) tryCommit() error {
 		return err
 	}
 	w.end(committed)
-	w.box.Wake()
+	var keys []string
+	for i := range w.messages {
+		keys = append(keys, w.messages[i].Key)
+	}
+	w.box.WakeKeys(keys...)
 	return nil
 }
 

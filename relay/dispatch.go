@@ -2,72 +2,48 @@ package relay
 
 import (
 	"context"
-	"iter"
-	"math/rand/v2"
 	"sync"
 	"time"
-
-	"github.com/outbox-suite/outbox/dialect"
 )
 
-// dispatch hands lanes with work to idle workers, and releases kept lanes that stay empty.
-func (r *Relay) dispatch(ctx, work, publish context.Context) {
-	var turns sync.WaitGroup
-	giveBack := func(idle time.Duration) {
-		if stale := r.lanes.stale(idle); len(stale) > 0 {
-			turns.Go(func() { r.giveBack(work, stale) })
-		}
-	}
+// dispatcher hands lanes with work to idle workers, and releases kept lanes that stay empty.
+type dispatcher struct {
+	*Relay
+	stop, work, publish context.Context //nolint:containedctx // see tenure
+
+	turns    sync.WaitGroup
+	busy     int           // workers
+	finished chan bool     // a worker is free; true while its lane is still busy
+	pause    time.Duration // after the next empty poll
+}
+
+// dispatch polls and starts turns until stop ends or nothing is left to do.
+func (r *Relay) dispatch(stop, work, publish context.Context) {
+	d := &dispatcher{Relay: r, stop: stop, work: work, publish: publish, finished: make(chan bool, r.cfg.Workers), pause: r.cfg.PollMin}
 	defer func() {
-		giveBack(0)
+		d.releaseIdle(0)
 		r.closing.Store(true)
-		turns.Wait()
+		d.turns.Wait()
 		r.closing.Store(false)
 		r.giveBack(work, r.lanes.stale(0)) // a turn that ended at the same moment
 	}()
-	busy := 0
-	finished := make(chan bool, r.cfg.Workers) // true while the lane is still busy
-	pause := r.cfg.PollMin
 	for {
-		// Collect finished workers. If all are busy, wait for one.
-		for busy > 0 {
-			if busy == r.cfg.Workers {
-				r.await(finished, giveBack) // a stop ends turns soon
-				busy--
-				continue
-			}
-			select {
-			case <-finished:
-				busy--
-				continue
-			default:
-			}
-			break
-		}
-		if ctx.Err() != nil {
+		d.collect()
+		if stop.Err() != nil {
 			return
 		}
-		giveBack(r.cfg.keep())
-		idle := r.cfg.Workers - busy
-		started, quiet := 0, r.lanes.quiet()
+		d.releaseIdle(r.cfg.keep())
+		quiet := r.lanes.quiet()
+		d.startNamed(r.cfg.Workers - d.busy - 1) // leave one for the poll, or other lanes could starve
+		idle, started := r.cfg.Workers-d.busy, 0
 		ok, probe, wait := r.health.admitTurns()
 		if ok {
 			if probe {
 				idle = 1
 			}
-			for lease := range r.claim(ctx, work, idle, probe) {
+			for lease := range r.claim(stop, work, idle, probe) {
 				started++
-				busy++
-				if lease.resumed {
-					continue
-				}
-				turns.Go(func() {
-					if r.turn(ctx, work, publish, lease, probe, func() { finished <- true }) {
-						finished <- false
-					} else {
-						signal(r.woken) // messages may have arrived since its last read
-					}
-				})
+				d.start(lease, probe)
 			}
 			if probe && started == 0 {
 				r.health.endProbeTurn()
@@ -77,44 +53,26 @@ func (r *Relay) dispatch(ctx, work, publish context.Context) {
 		case r.drained(quiet && started == 0):
 			return
 		case started == idle:
-			pause = r.cfg.PollMin
+			d.pause = r.cfg.PollMin
 			continue
 		case started > 0:
 			// Every offered lane has a worker. Poll again soon for new work.
-			wait, pause = r.cfg.PollMin, r.cfg.PollMin
+			wait, d.pause = r.cfg.PollMin, r.cfg.PollMin
 		case wait > 0:
-		case busy == 0 && r.cfg.UntilEmpty && r.lanes.held() == 0 && !r.health.expects() && r.empty(ctx):
+		case d.busy == 0 && r.cfg.UntilEmpty && r.lanes.held() == 0 && !r.health.expects() && r.empty(stop):
 			return
 		default:
-			wait = jitter(pause)
+			wait = jitter(d.pause)
 			if r.polling >= pollSlow {
 				wait = max(wait, min(pollShare*r.polling, pollShareMost))
 			}
-			pause = min(pause*2, r.cfg.PollMax)
+			d.pause = min(d.pause*2, r.cfg.PollMax)
 		}
 		if r.enough != nil {
 			wait = max(wait, r.cfg.PollMax/2) // the caller of Drain reports new work
 		}
-		next := time.Now().Add(wait)
-		for waiting := true; waiting; {
-			left, kept := r.lanes.next(r.cfg.keep())
-			timer := time.NewTimer(min(time.Until(next), left))
-			select {
-			case <-ctx.Done():
-				waiting = false
-			case <-timer.C:
-				if waiting = kept && time.Now().Before(next); waiting {
-					giveBack(r.cfg.keep())
-				}
-			case <-r.woken:
-				waiting, pause = false, r.cfg.PollMin
-			case free := <-finished:
-				busy--
-				if !free {
-					waiting, pause = false, r.cfg.PollMin
-				}
-			}
-			timer.Stop()
+		if woken := d.wait(time.Now().Add(wait)); woken {
+			d.pause = r.cfg.PollMin
 		}
 	}
 }
@@ -127,131 +85,89 @@ const (
 	pollShareMost = 250 * time.Millisecond
 )
 
-// await waits for a worker. A long wait means the relay is overloaded, so it releases its
-// kept lanes to other relays.
-func (r *Relay) await(finished <-chan bool, giveBack func(idle time.Duration)) {
-	timer := time.NewTimer(2 * r.cfg.PollMin)
-	defer timer.Stop()
-	for {
-		select {
-		case <-finished:
-			return
-		case <-timer.C:
-			// Repeat, because a slow settle can add a kept lane later.
-			giveBack(0)
-			timer.Reset(r.cfg.keep())
-		}
-	}
-}
-
-// claim takes up to n free lanes that have work. It yields each at once, so the first need
-// not wait for the last. A stop does not cancel a running claim: the claim might still
-// commit and block its lane for a whole lease.
-func (r *Relay) claim(ctx, work context.Context, n int, probe bool) iter.Seq[lease] {
-	return func(yield func(lease) bool) { r.claimEach(ctx, work, n, probe, yield) }
-}
-
-func (r *Relay) claimEach(ctx, work context.Context, n int, probe bool, yield func(lease) bool) {
-	r.look(ctx)
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)
-	defer cancel()
-	work, cancelWork := context.WithTimeout(work, r.cfg.Lease)
-	defer cancelWork()
-	began, polled := time.Now(), r.lanes.moment()
-	// The poll also returns our own lanes. Ask for twice what we need, because other relays
-	// compete for them.
-	lanes, err := r.poll(ctx, 2*n+r.lanes.held())
-	if err != nil {
-		r.erred(ctx, "poll", err)
+// start gives a lane a worker.
+func (d *dispatcher) start(l lease, probe bool) {
+	d.busy++
+	if l.resumed {
 		return
 	}
-	r.polling = time.Since(began)
-	r.observe(Polled{Lanes: len(lanes), Took: r.polling})
-	for _, candidate := range lanes {
-		r.seats[candidate.Lane].polled(candidate)
-	}
-	// Shuffle, so that relays with the same poll result try different lanes first.
-	rand.Shuffle(len(lanes), func(i, j int) { lanes[i], lanes[j] = lanes[j], lanes[i] })
-	claimed := 0
-	for _, candidate := range lanes {
-		if claimed == n || ctx.Err() != nil {
-			return
+	wakes := d.wakes.Load()
+	d.turns.Go(func() {
+		// Messages may have arrived since the turn's last read.
+		switch hasWorker := d.turn(d.stop, d.work, d.publish, l, probe, func() { d.finished <- true }); {
+		case hasWorker:
+			d.finished <- false
+		case l.named && wakes == d.wakes.Load():
+			signal(d.named)
+		default:
+			signal(d.woken)
 		}
-		if !probe && r.seats[candidate.Lane].state.CompareAndSwap(asking, working) {
-			if claimed++; !yield(lease{resumed: true}) {
-				return
+	})
+}
+
+// startNamed starts up to n turns that need no poll. It reports whether every named lane now has one.
+func (d *dispatcher) startNamed(n int) bool {
+	taken, all := d.takeNamed(n)
+	for _, l := range taken {
+		d.start(l, false)
+	}
+	return all
+}
+
+// wait lasts until the next poll is due, and serves named lanes meanwhile. It reports whether
+// it ended early.
+func (d *dispatcher) wait(next time.Time) (woken bool) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		left, kept := d.lanes.next(d.cfg.keep())
+		timer.Reset(min(time.Until(next), left))
+		select {
+		case <-d.stop.Done():
+			return false
+		case <-timer.C:
+			if !kept || !time.Now().Before(next) {
+				return false
 			}
-			continue
-		}
-		l, kept, ok := r.lanes.take(candidate.Lane, polled, r.cfg.Lease/2)
-		if !ok {
-			continue
-		}
-		if kept && l.Epoch != candidate.Epoch {
-			// Another relay claimed the lane, or a failover lost our claim.
-			r.observe(LeaseLost{Lane: l.Lane, Epoch: l.Epoch})
-			r.forget()
-			kept = false
-		}
-		if !kept {
-			if l, ok, err = r.claimOne(work, candidate.Lane); err != nil || !ok {
-				r.lanes.end(candidate.Lane)
-				if err != nil {
-					// If the claim did commit, a later poll offers us the lane again.
-					r.erred(work, "claim", err)
-					return
-				}
-				continue
+			d.releaseIdle(d.cfg.keep())
+		case <-d.woken:
+			return true
+		case <-d.named:
+			if !d.startNamed(d.cfg.Workers - d.busy) {
+				return true
 			}
-			r.observe(Claimed{Lane: l.Lane, Epoch: l.Epoch})
+			// The same transaction may have written messages that it could not name.
+			if soon := time.Now().Add(d.cfg.PollMin); soon.Before(next) {
+				next, d.pause = soon, d.cfg.PollMin
+			}
+		case stays := <-d.finished:
+			if d.busy--; !stays {
+				return true
+			}
 		}
-		l.due = candidate.Due
-		claimed++
-		if !yield(l) {
-			return
+	}
+}
+
+// collect counts the workers that have finished. If all are busy, it waits for one. A long
+// wait means the relay is overloaded, so it releases its kept lanes to other relays.
+func (d *dispatcher) collect() {
+	timer := time.NewTimer(2 * d.cfg.PollMin)
+	defer timer.Stop()
+	for d.busy == d.cfg.Workers || len(d.finished) > 0 { // a stop ends turns soon
+		select {
+		case <-d.finished:
+			d.busy--
+		case <-timer.C:
+			// Repeat, because a slow settle can add a kept lane later.
+			d.releaseIdle(0)
+			timer.Reset(d.cfg.keep())
 		}
 	}
 }
 
-func (r *Relay) claimOne(ctx context.Context, lane int) (l lease, ok bool, err error) {
-	began := time.Now()
-	epoch, ok, err := r.store.Claim(ctx, r.db, lane, r.cfg.Owner, r.cfg.Lease)
-	return lease{
-		Lease: dialect.Lease{Lane: lane, Owner: r.cfg.Owner, Epoch: epoch},
-		since: began, until: began.Add(r.cfg.Lease),
-	}, ok, err
-}
-
-// giveBack releases lanes that were kept.
-func (r *Relay) giveBack(work context.Context, held []lease) {
-	ctx, cancel := context.WithTimeout(work, r.cfg.Lease)
-	defer cancel()
-	for i := range held {
-		r.release(ctx, &held[i])
-		r.lanes.end(held[i].Lane)
+// releaseIdle releases the lanes that have been kept for at least idle.
+func (d *dispatcher) releaseIdle(idle time.Duration) {
+	if stale := d.lanes.stale(idle); len(stale) > 0 {
+		d.turns.Go(func() { d.giveBack(d.work, stale) })
 	}
-	if r.lanes.missed() {
-		r.Wake()
-	}
-}
-
-// release ends a lease. If that fails, the lease expires or we claim the lane again.
-func (r *Relay) release(ctx context.Context, l *lease) {
-	if err := r.store.Release(ctx, r.db, l.Lease); err != nil {
-		r.erred(ctx, "release", err)
-	}
-	r.observe(Released{Lane: l.Lane, Epoch: l.Epoch, Published: l.published, Took: time.Since(l.since)})
-}
-
-// empty reports whether no relay has anything left to do.
-func (r *Relay) empty(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)
-	defer cancel()
-	// Messages that another relay is publishing count as work until they are settled.
-	work, _, err := r.store.Pending(ctx, r.db, r.cfg.Owner)
-	if err != nil {
-		r.erred(ctx, "poll", err)
-		return false
-	}
-	return !work
 }

@@ -62,6 +62,9 @@ func (h *health) admitTurns() (ok, probe bool, wait time.Duration) {
 	return h.destinations.allow("")
 }
 
+// closed reports whether turns may start without a probe.
+func (h *health) closed() bool { return !h.single() || h.destinations.wait("") == 0 }
+
 func (h *health) endProbeTurn() { h.destinations.cancelProbe("") }
 
 // verdict says whether a topic's messages may be published now.

@@ -21,6 +21,8 @@ type lease struct {
 	idle time.Time
 	// due reports that the poll saw a due parked message.
 	due bool
+	// named reports that a wake-up began the turn, and no poll has seen work.
+	named bool
 	// resumed stands for a turn that is already running, and has now got a worker.
 	resumed bool
 }
@@ -34,7 +36,7 @@ type lanes struct {
 	ended map[int]int64 // when work on each lane last ended
 	now   int64         // a logical clock; the real one can repeat a value
 	rests map[int]rest  // paused after a failed turn
-	miss  bool          // a poll offered a busy lane
+	miss  bool          // a poll or a wake-up showed work in a busy lane
 }
 
 // rest is a lane's pause after consecutive failures.
@@ -85,7 +87,27 @@ func (l *lanes) take(lane int, polled int64, least time.Duration) (held lease, k
 	return held, kept, true
 }
 
-// missed reports whether take met a busy lane since the last call.
+// takeKept is take for a lane that the relay still holds.
+func (l *lanes) takeKept(lane int, least time.Duration) (held lease, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if held, ok = l.kept[lane]; !ok || held.idle.IsZero() || time.Until(held.until) < least {
+		return lease{}, false
+	}
+	delete(l.kept, lane)
+	l.busy[lane] = true
+	return held, true
+}
+
+// isBusy reports whether a lane with new work is busy.
+func (l *lanes) isBusy(lane int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.miss = l.miss || l.busy[lane]
+	return l.busy[lane]
+}
+
+// missed reports whether take or isBusy met a busy lane since the last call.
 func (l *lanes) missed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

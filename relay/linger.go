@@ -9,17 +9,17 @@ import (
 const settleEvery = 100 * time.Millisecond
 
 // linger puts off a small settle that would closely follow the lane's last one, so that a
-// trickle of messages shares a commit. It returns true if a poll sees a new message
+// trickle of messages shares a commit. It returns true if it hears of a new message
 // meanwhile, and false when it is time to settle. See dialect.Candidate.Newest.
 func (t *turn) linger() bool {
 	left := time.Until(t.seat.settled.Add(settleEvery))
-	if left <= 0 || t.seat.newest.Load() == 0 || t.hasWorker() || t.ending || t.pending() ||
+	if left <= 0 || !t.lingers.Load() || t.hasWorker() || t.ending || t.pending() ||
 		!t.window.load.below(t.batch.part(8)) || !t.window.delivered() {
 		return false
 	}
 	timer := time.NewTimer(left)
 	defer timer.Stop()
-	for t.seat.newest.Load() <= t.seen {
+	for !t.heard() {
 		select {
 		case <-t.seat.news:
 		case <-timer.C:
@@ -28,7 +28,7 @@ func (t *turn) linger() bool {
 			return false
 		}
 	}
-	t.seen, t.ready = t.seat.newest.Load(), true
+	t.ready = true
 	return true
 }
 

@@ -46,25 +46,25 @@ func (t *turn) plan(settled bool) {
 		t.passed = false
 		return
 	}
-	t.ready = t.ready || t.wakes.Load() != t.wakesMet || !time.Now().Before(t.nextLook)
+	t.ready = t.heard() || t.ready || t.wakes.Load() != t.wakesMet || !time.Now().Before(t.nextLook)
 	if t.seat.due.Swap(false) {
 		t.scheduled, t.due = true, true
 	}
 }
 
 // fill reads until it has added rows to the window, or may not read now.
-func (t *turn) fill() {
+func (t *turn) fill() (added bool) {
 	t.respite = 0
-	for added := false; !added; {
+	for !added {
 		t.ending = t.ending || t.interrupted()
 		want, ok := t.room()
 		if !ok {
-			return
+			return false
 		}
 		got, ok := t.budget.take(want)
 		if !ok {
 			if !t.window.empty() {
-				return
+				return false
 			}
 			// Other lanes hold the whole budget.
 			t.ending = !sleep(t.stop, patience) || time.Now().After(t.end)
@@ -78,6 +78,7 @@ func (t *turn) fill() {
 			clear(rows)
 		}
 	}
+	return true
 }
 
 // room returns how much the turn may read now. Beside slow calls it first makes room, and
@@ -152,6 +153,7 @@ func (t *turn) readReady(most load) (rows []dialect.Row) {
 	}
 	known, began := t.floors.of(t.lease.Lane), time.Now()
 	t.wakesMet = t.wakes.Load()
+	t.seat.named.Store(false)
 	rows, t.readyFull = t.read("ready", most, func(ctx context.Context, limit dialect.Limit) ([]dialect.Row, error) {
 		limit.Server = known.server
 		return t.store.Ready(ctx, t.db, t.lease.Lane, known.floor, limit)

@@ -29,7 +29,9 @@ type Relay struct {
 	cfg       Config
 	observe   func(Event)
 	health    *health
-	woken     chan struct{}
+	woken     chan struct{} // asks the dispatcher for a poll
+	named     chan struct{} // asks it to serve the lanes that wake-ups named
+	lingers   atomic.Bool   // polls report each lane's newest seq
 	floors    floors
 	polling   time.Duration // of the last poll; only the dispatcher uses it
 	pinned    []pins        // by lane
@@ -69,7 +71,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		outbox: o, db: o.DB(), store: o.Store(), classify: o.Dialect().Classify,
 		publisher: p, cfg: cfg, observe: cfg.Observer.Observe,
 		health: newHealth(p, &cfg), pinned: make([]pins, o.Tables().Lanes),
-		woken: make(chan struct{}, 1), lanes: newLanes(), created: time.Now(),
+		woken: make(chan struct{}, 1), named: make(chan struct{}, 1), lanes: newLanes(), created: time.Now(),
 		floors: floors{lanes: make([]int64, o.Tables().Lanes)},
 	}
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
@@ -85,20 +87,6 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	r.slots = make(chan struct{}, calls)
 	return r, nil
-}
-
-// Wake makes an idle relay poll at once. It never blocks.
-func (r *Relay) Wake() {
-	r.wakes.Add(1)
-	signal(r.woken)
-}
-
-// signal sends on c, unless a signal is already pending.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Run checks the database and delivers messages until ctx ends. Then it claims
@@ -119,7 +107,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		}
 		return fmt.Errorf("relay: %w", err)
 	}
-	defer r.outbox.OnWake(r.Wake)()
+	defer r.outbox.OnWakeLanes(r.WakeLanes)()
 	r.observe(Started{Owner: r.cfg.Owner})
 	r.serve(ctx, r.upkeep)
 	return nil

@@ -12,7 +12,8 @@ type seat struct {
 	state  atomic.Int32
 	due    atomic.Bool   // a poll saw a due parked message
 	newest atomic.Int64  // the highest seq that the last poll saw, or 0
-	news   chan struct{} // receives a value when newest changes
+	named  atomic.Bool   // a wake-up named the lane since its last read began
+	news   chan struct{} // receives a value when newest or named changes
 
 	settled time.Time // when the lane's last settle ended; only turns use it
 }

@@ -41,6 +41,7 @@ func (r *Relay) turn(stop, work, publish context.Context, l lease, probe bool, f
 		tenure: held, reader: reader{scheduled: l.due, due: l.due, ready: true}, window: newWindow(held),
 		pins: &r.pinned[l.Lane], seat: &r.seats[l.Lane], free: free, published: l.published,
 	}
+	t.worked = l.named // an earlier read may have taken its message, which is no reason to rest
 	t.pins.expire()
 	t.seat.due.Store(false)
 	t.seat.state.Store(working)
@@ -71,7 +72,7 @@ func (r *Relay) turn(stop, work, publish context.Context, l lease, probe bool, f
 		r.lanes.end(l.Lane)
 		return hasWorker
 	}
-	l.until, l.published = t.validUntil(), t.published
+	l.until, l.published, l.named = t.validUntil(), t.published, false
 	lasts := time.Until(l.until) >= r.cfg.Lease/2+r.cfg.keep() // also after the settle
 	if emptied && t.worked && lasts && !probe && !r.cfg.UntilEmpty && stop.Err() == nil {
 		r.lanes.keep(l)
@@ -86,11 +87,11 @@ func (r *Relay) turn(stop, work, publish context.Context, l lease, probe bool, f
 // window for several passes. run returns only after the last of them.
 func (t *turn) run() (emptied bool) {
 	for {
-		t.fill()
+		added := t.fill()
 		if t.window.empty() {
 			return !t.ending && !t.backlog() && !t.over()
 		}
-		if slow := t.await(); t.hasWorker() && t.canStepAside(slow) {
+		if slow := t.await(added); t.hasWorker() && t.canStepAside(slow) {
 			t.end = time.Time{}
 			t.seat.state.Store(aside)
 			t.relaxed.Store(int64(time.Since(t.created)))
@@ -108,16 +109,23 @@ func (t *turn) run() (emptied bool) {
 }
 
 // await waits until the latest read is published, or until it is time to go on without
-// the rest. It reports whether calls are still under way.
-func (t *turn) await() (slow bool) {
+// the rest. If the turn has nothing new to publish or read, news of a message also ends the
+// wait. It reports whether calls are still under way.
+func (t *turn) await(added bool) (slow bool) {
 	if slow, _ = t.window.activity(); !slow {
 		return false
 	}
 	timer := time.NewTimer(max(patience, t.respite))
 	defer timer.Stop()
+	var news <-chan struct{}
+	if !added && !t.pending() && t.respite <= patience {
+		news = t.seat.news
+	}
 	for began, wait := time.Now(), true; wait; {
 		select {
 		case <-t.window.progress:
+			wait = false
+		case <-news:
 			wait = false
 		case <-timer.C:
 			wait = t.window.flowing() && time.Since(began) < patienceMost

@@ -1,0 +1,228 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// send commits a message and names its lane.
+func (m *memory) send(t *testing.T, o *outbox.Outbox, key string) uuid.UUID {
+	t.Helper()
+	defer o.WakeKeys(key)
+	return m.enqueue(t, o, outbox.Message{Key: key})[0]
+}
+
+func TestNamedLaneNeedsNoPoll(t *testing.T) {
+	for _, lingers := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMemory(8)
+			m.reportsNewest = lingers
+			o, b, ops := m.open(t), &broker{}, countOps(m)
+			defer run(t, o, b, relay.Config{})()
+			for n := range 1000 {
+				m.send(t, o, keyIn(n%8, 8, 0))
+				if synctest.Wait(); len(b.got()) != n+1 {
+					t.Fatalf("%d publishes right after %d messages", len(b.got()), n+1)
+				}
+				time.Sleep(time.Millisecond)
+			}
+			got := ops.take()
+			if got["poll"] > 100 || got["ready"] > 1050 || got["claim"] != 8 || lingers && got["settle and archive"] > 100 {
+				t.Errorf("for 1,000 messages in a second, lingering %v: %v", lingers, got)
+			}
+		})
+	}
+}
+
+// A wake-up can come after a read has found its message.
+func TestLateWakeKeepsLane(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		o, b, ops := m.open(t), &broker{}, countOps(m)
+		defer run(t, o, b, relay.Config{})()
+		m.send(t, o, "a")
+		time.Sleep(time.Millisecond)
+		o.WakeKeys("a")
+		time.Sleep(time.Millisecond)
+		m.send(t, o, "a")
+		if synctest.Wait(); len(b.got()) != 2 || ops.take()["claim"] != 1 {
+			t.Errorf("%d of 2 messages are published, or the lane was claimed again", len(b.got()))
+		}
+	})
+}
+
+func TestWakeDuringSettleIsNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.after = func(op string) {
+			if op == "settle and archive" {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		o, b := m.open(t), &broker{}
+		defer run(t, o, b, relay.Config{PollMin: time.Second})()
+		for n := range 5 {
+			m.send(t, o, "a")
+			if time.Sleep(9 * time.Millisecond); len(b.got()) != n+1 {
+				t.Fatalf("%d publishes after %d messages", len(b.got()), n+1)
+			}
+		}
+	})
+}
+
+func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		o := m.open(t)
+		b := &broker{answer: slowOn(m.send(t, o, "slow"))}
+		defer run(t, o, b, relay.Config{})()
+		time.Sleep(time.Second)
+		for n := range 20 {
+			m.send(t, o, "other")
+			if synctest.Wait(); len(b.got()) != n+1 {
+				t.Fatalf("%d publishes right after %d messages", len(b.got()), n+1)
+			}
+			time.Sleep(7 * time.Millisecond)
+		}
+	})
+}
+
+// Constant wake-ups leave room for work that only a poll finds.
+func TestNamedLanesStarveNothing(t *testing.T) {
+	for workers := 1; workers <= 2; workers++ {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMemory(4)
+			o := m.open(t)
+			b := &broker{answer: func(context.Context, relay.Message) error { time.Sleep(3 * time.Millisecond); return nil }}
+			defer run(t, o, b, relay.Config{Workers: workers})()
+			var ids []uuid.UUID
+			for n := range 300 {
+				if n == 100 {
+					ids = m.enqueue(t, o, outbox.Message{Key: keyIn(3, 4, 0)}, outbox.Message{Key: keyIn(0, 4, 1), Delay: 50 * time.Millisecond})
+				}
+				for lane := range 3 {
+					m.send(t, o, keyIn(lane, 4, n+2))
+				}
+				time.Sleep(2 * time.Millisecond)
+			}
+			m.wantState(t, "done", ids...)
+		})
+	}
+}
+
+// A transaction that names one lane may have written to another by plain SQL.
+func TestNamedLaneHastensPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(2)
+		o := m.open(t)
+		defer run(t, o, &broker{}, relay.Config{})()
+		m.send(t, o, keyIn(0, 2, 0))
+		time.Sleep(600 * time.Millisecond) // polls are far apart by now
+		ids := m.enqueue(t, o, outbox.Message{Key: keyIn(1, 2, 0)})
+		m.send(t, o, keyIn(0, 2, 0))
+		time.Sleep(26 * time.Millisecond)
+		m.wantState(t, "done", ids...)
+	})
+}
+
+func TestNamedLaneWaitsForBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(2)
+		o, ops := m.open(t), countOps(m)
+		var down atomic.Bool
+		b := &broker{answer: func(context.Context, relay.Message) error {
+			if down.Load() {
+				return relay.Unavailable(errors.New("down"))
+			}
+			return nil
+		}}
+		defer run(t, o, b, relay.Config{BreakerMin: time.Minute, BreakerMax: time.Minute})()
+		m.send(t, o, keyIn(0, 2, 0))
+		time.Sleep(time.Millisecond)
+		down.Store(true)
+		m.send(t, o, keyIn(1, 2, 0))
+		time.Sleep(time.Millisecond)
+		ops.take()
+		m.send(t, o, keyIn(0, 2, 0))
+		time.Sleep(time.Millisecond)
+		if got := ops.take(); got["ready"] != 0 {
+			t.Errorf("operations during an outage: %v", got)
+		}
+	})
+}
+
+func TestWakeUnknownLanes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(2)
+		o := m.open(t)
+		r, err := relay.New(o, &broker{}, relay.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		running.Go(func() { _ = r.Run(ctx) })
+		for _, lanes := range [][]int{nil, {2}, {0, -1}} {
+			time.Sleep(10 * time.Second)
+			ids := m.enqueue(t, o, outbox.Message{Key: "a"})
+			r.WakeLanes(lanes)
+			synctest.Wait()
+			m.wantState(t, "done", ids...)
+		}
+	})
+}
+
+// Two relays hear every wake-up, while publishes are slow or fail.
+func TestNamedLanesKeepOrder(t *testing.T) {
+	for range 8 {
+		synctest.Test(t, func(t *testing.T) {
+			seed := rand.Uint64()
+			t.Logf("seed %d", seed)
+			producer, answers := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
+			m := newMemory(4)
+			m.reportsNewest = producer.IntN(2) == 0
+			m.after = func(string) { time.Sleep(time.Millisecond) }
+			o := m.open(t)
+			var mu sync.Mutex
+			b := &broker{ordered: producer.IntN(2) == 0, answer: func(context.Context, relay.Message) error {
+				mu.Lock()
+				n := answers.IntN(50)
+				mu.Unlock()
+				switch n {
+				case 0:
+					return errors.New("not now")
+				case 1:
+					time.Sleep(200 * time.Millisecond)
+				}
+				return nil
+			}}
+			cfg := relay.Config{Workers: 1 + producer.IntN(3), Batch: 1 + producer.IntN(40), RetryMin: 10 * time.Millisecond}
+			defer run(t, o, b, cfg)()
+			defer run(t, o, b, cfg)()
+			sent := make(map[string][]uuid.UUID)
+			for range 300 {
+				key := fmt.Sprint(producer.IntN(12))
+				sent[key] = append(sent[key], m.send(t, o, key))
+				time.Sleep(time.Duration(producer.IntN(8)) * time.Millisecond)
+			}
+			time.Sleep(10 * time.Second)
+			for key, ids := range sent {
+				b.published(t, key, ids)
+			}
+		})
+	}
+}
