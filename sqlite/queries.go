@@ -276,14 +276,13 @@ FROM {ready}
 WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
 ORDER BY seq`
 
-// These statements settle one whole range of ready_lane. messagesSQL checks that the
-// settlement covers the range, and the write lock keeps that true.
+// These statements settle one whole range of ready_lane; see moveRange.
 
-// messagesSQL returns a range's concatenated ids followed by its comma-separated places,
-// for at most ?4 rows.
-const messagesSQL = `
-SELECT CAST(group_concat(id, '') || group_concat(seq) AS BLOB) FROM (
-  SELECT id, seq FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3 ORDER BY seq LIMIT ?4 + 0) AS m`
+// intactSQL reports whether the range has ?4 rows and ends with the message that was read. It
+// counts in the index, and reads one row of the table.
+const intactSQL = `
+SELECT EXISTS (SELECT 1 FROM {ready} WHERE seq = ?3 AND +id = ?5 AND created_at = ?6)
+  AND (SELECT count(*) FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4`
 
 const archiveRangeSQL = `
 INSERT INTO {done} (` + content + `, attempts, outcome)

@@ -14,7 +14,8 @@ import (
 
 // Ready implements [dialect.Turn]. It reads the batch packed into one row, which is faster,
 // and falls back to plain columns.
-func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
+func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
+	defer func() { s.remember(lane, rows, limit) }()
 	if s.unpackable.Add(-1) < 0 {
 		rows, ok, err := s.readPacked(ctx, db, lane, after, limit)
 		if ok || err != nil {

@@ -181,6 +181,30 @@ func TestSettleRangeKnowsPlaces(t *testing.T) {
 	e.equal(e.rows(`SELECT seq FROM {ready}`), []string{"2"}, "what is left")
 }
 
+// A settlement of the whole last read leaves messages that took its places, as after a restore.
+func TestSettleWholeRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		change string
+		left   []string
+	}{
+		"new messages": {`UPDATE {ready} SET id = randomblob(16) WHERE seq > 2`, []string{"3", "4"}},
+		"the last one enqueued again": {
+			`UPDATE {ready} SET id = iif(seq = 3, randomblob(16), id), created_at = created_at + 1000 WHERE seq > 2`, []string{"3"},
+		},
+		"a row in a gap": {`INSERT INTO {ready} (seq, lane, id, topic, type) VALUES (2, 0, randomblob(16), 't', 't')`, []string{"2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := fresh(t, 1)
+			e.insert(e.messages("a", "b", "c", "d")...)
+			e.exec(`DELETE FROM {ready} WHERE seq = 2`)
+			lease, read := e.claim(0), refs(e.ready(0))
+			e.exec(c.change)
+			e.settle(lease, dialect.Settlement{Archive: true, Published: read})
+			e.equal(e.rows(`SELECT seq FROM {ready}`), c.left, "what is left")
+		})
+	}
+}
+
 // Unnamed messages in the range stay, even one with the zero id that fills the gaps.
 func TestSettleRangeLeavesOthers(t *testing.T) {
 	for _, zero := range []bool{false, true} {

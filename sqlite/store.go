@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ type store struct {
 	writing chan struct{}
 	// settlements wait for a group commit.
 	settlements settlements
+	// spans holds each lane's [span].
+	spans sync.Map
 	// unpackable is how many more reads skip packing.
 	unpackable atomic.Int64
 }
@@ -41,7 +44,7 @@ type statements struct {
 	dueHeads, dueHeld, packed, ready                              string
 	settle, takenReady, takenParked                               string
 	archiveReady, archiveParked, deleteReady, deleteParked        string
-	messages, archiveRange, deleteRange                           string
+	intact, archiveRange, deleteRange                             string
 	parkFailed, failParked, hold, demote, promote                 string
 
 	stats, parked, lanesOfIDs, lanesOf, lockLane, selectParkedOfIDs, selectParked string
@@ -102,7 +105,7 @@ func newStore(tables dialect.Tables) *store {
 			packed:           render(packedSQL),
 			ready:            render(readySQL),
 			settle:           render(settleSQL),
-			messages:         render(messagesSQL),
+			intact:           render(intactSQL),
 			archiveRange:     render(archiveRangeSQL),
 			deleteRange:      render(deleteRangeSQL),
 			archiveReady:     render(archiveReadySQL),

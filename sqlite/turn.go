@@ -1,14 +1,11 @@
 package sqlite
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -207,28 +204,6 @@ func failures(all []dialect.Failure, taken places) (string, error) {
 	}
 	text, err := json.Marshal(rows)
 	return string(text), err
-}
-
-// moveRange handles the usual settlement, which publishes a whole range of a lane. For any
-// other it changes nothing and returns false.
-func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.Settlement) (bool, error) {
-	o := &outcome
-	if len(o.Published) == 0 || len(o.PublishedParked)+len(o.Hold)+len(o.Failed)+len(o.FailedParked) > 0 {
-		return false, nil
-	}
-	rows := slices.SortedFunc(slices.Values(o.Published), func(a, b dialect.Ref) int { return cmp.Compare(a.Place, b.Place) })
-	first, last := rows[0].Place, rows[len(rows)-1].Place
-	found, err := values[[]byte](ctx, tx, s.sql.messages, lane, first, last, len(rows)+1)
-	if err != nil || !bytes.Equal(found[0], append(ids(rows), strings.Trim(places(nil).without(rows), "[]")...)) {
-		return false, err
-	}
-	if o.Archive {
-		if _, err := tx.ExecContext(ctx, s.sql.archiveRange, lane, first, last); err != nil {
-			return false, err
-		}
-	}
-	_, err = tx.ExecContext(ctx, s.sql.deleteRange, lane, first, last)
-	return true, err
 }
 
 // ids concatenates the rows' ids.

@@ -1,7 +1,9 @@
 package sqlstore
 
 import (
+	"cmp"
 	"database/sql"
+	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -62,4 +64,20 @@ func PlanDiscard(rows []Chosen) (refs []dialect.Ref, keys []int64) {
 		}
 	}
 	return refs, keys
+}
+
+// ByPlace returns a sorted copy of rows.
+func ByPlace(rows []dialect.Ref) []dialect.Ref {
+	rows = slices.Clone(rows)
+	slices.SortFunc(rows, func(a, b dialect.Ref) int { return cmp.Compare(a.Place, b.Place) })
+	return rows
+}
+
+// OnlyPublished returns the rows, sorted by place, if a settlement has only published ready
+// ones. Otherwise it returns nil.
+func OnlyPublished(s dialect.Settlement) []dialect.Ref {
+	if len(s.PublishedParked)+len(s.Hold)+len(s.Failed)+len(s.FailedParked) > 0 {
+		return nil
+	}
+	return ByPlace(s.Published)
 }

@@ -452,9 +452,9 @@ DELETE FROM "order ""x""" WHERE +lane = ?1 AND seq IN (SELECT value FROM json_ea
 DELETE FROM "order ""x""_parked" WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 RETURNING key_hash;
 
--- messages
-SELECT CAST(group_concat(id, '') || group_concat(seq) AS BLOB) FROM (
-  SELECT id, seq FROM "order ""x""" WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3 ORDER BY seq LIMIT ?4 + 0) AS m;
+-- intact
+SELECT EXISTS (SELECT 1 FROM "order ""x""" WHERE seq = ?3 AND +id = ?5 AND created_at = ?6)
+  AND (SELECT count(*) FROM "order ""x""" WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4;
 
 -- archiveRange
 INSERT INTO "order ""x""_done" (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, outcome)

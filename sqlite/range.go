@@ -1,0 +1,55 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// span is a lane's last read, which had no gaps.
+type span struct {
+	rows    []dialect.Ref
+	created int64 // of the last row
+}
+
+// remember notes a read for moveRange.
+func (s *store) remember(lane int, rows []dialect.Row, limit dialect.Limit) {
+	if len(rows) == 0 || len(limit.Except) > 0 {
+		s.spans.Delete(lane)
+		return
+	}
+	read := span{make([]dialect.Ref, len(rows)), rows[len(rows)-1].CreatedAt.UnixMicro()}
+	for i := range rows {
+		read.rows[i] = rows[i].Ref()
+	}
+	s.spans.Store(lane, read)
+}
+
+// moveRange handles the usual settlement, which publishes exactly the lane's last read. For
+// any other it changes nothing and returns false.
+//
+// It compares only the last row with the table, which keeps the write lock short. A file has
+// one writer, so seqs commit in order, and a restore can lose only the newest. If the last row
+// is still there, no earlier place has gone to another message.
+func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.Settlement) (bool, error) {
+	remembered, _ := s.spans.Load(lane)
+	read, ok := remembered.(span)
+	if !ok || !slices.Equal(sqlstore.OnlyPublished(outcome), read.rows) {
+		return false, nil
+	}
+	first, last := read.rows[0], read.rows[len(read.rows)-1]
+	intact, err := values[bool](ctx, tx, s.sql.intact, lane, first.Place, last.Place, len(read.rows), last.ID[:], read.created)
+	if err != nil || !intact[0] {
+		return false, err
+	}
+	if outcome.Archive {
+		if _, err := tx.ExecContext(ctx, s.sql.archiveRange, lane, first.Place, last.Place); err != nil {
+			return false, err
+		}
+	}
+	_, err = tx.ExecContext(ctx, s.sql.deleteRange, lane, first.Place, last.Place)
+	return true, err
+}
