@@ -34,7 +34,33 @@ func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err 
 func endTx(ctx context.Context, c *sql.Conn, statement string) error {
 	_, err := c.ExecContext(ctx, statement)
 	if err != nil {
-		_ = c.Raw(func(any) error { return driver.ErrBadConn })
+		discard(c)
+	}
+	return err
+}
+
+// discard closes a session instead of returning it to the pool.
+func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
+
+// readDirty is read at READ UNCOMMITTED. The driver sets that level before it begins the
+// transaction. If only the second step fails, the level would apply to the session's next
+// statement, so readDirty closes the session.
+func readDirty(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	c, back, err := session(ctx, db)
+	if err != nil {
+		return err
+	}
+	if c == nil {
+		return readAt(ctx, db, sql.LevelReadUncommitted, do)
+	}
+	defer back()
+	began := false
+	err = readAt(ctx, c, sql.LevelReadUncommitted, func(tx *sql.Tx) error {
+		began = true
+		return do(tx)
+	})
+	if !began {
+		discard(c)
 	}
 	return err
 }

@@ -30,20 +30,20 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 // SERIALIZABLE, lock what it reads.
 func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floors dialect.Floors, limit int) (lanes []dialect.Candidate, err error) {
 	floor := lowest(floors.Lanes)
-	all := true
-	if s.polled.holds() {
-		ran, err := withoutTx(ctx, db, func(c *sql.Conn) (autocommit bool, err error) {
-			lanes, all, autocommit, err = s.quickPoll(ctx, c, owner, floor, limit)
-			return autocommit, err
+	all, server := !s.many.holds(), int64(0)
+	if all && s.polled.holds() {
+		ran, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
+			lanes, all, server, err = s.quickPoll(ctx, c, owner, floor, limit)
+			return server != 0, err
 		})
 		if ran && all && !s.outdated(lanes) || err != nil {
 			return lanes, err
 		}
 	}
-	autocommit := false
+	server = 0
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		if all { // no backlog is known yet
-			lanes, all, autocommit, err = s.quickPoll(ctx, tx, owner, floor, limit)
+			lanes, all, server, err = s.quickPoll(ctx, tx, owner, floor, limit)
 		}
 		if all || err != nil {
 			return err
@@ -51,7 +51,8 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 		lanes, err = query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), limit)
 		return err
 	})
-	s.polled.set(err == nil && autocommit)
+	s.server.Store(server)
+	s.polled.set(err == nil && server != 0)
 	return lanes, err
 }
 
@@ -64,27 +65,26 @@ func (s *store) outdated(lanes []dialect.Candidate) bool {
 
 // seen is a row of a quick poll: a ready row or, if served is set, a free lane.
 type seen struct {
-	autocommit bool
-	lane       int
-	epoch      int64
-	seq        int64
-	due        bool
-	served     sql.Null[int64]
+	server int64
+	lane   int
+	epoch  int64
+	seq    int64
+	due    bool
+	served sql.Null[int64]
 }
 
 // quickPoll polls using the first ready rows above a floor. all reports that it saw every such
 // row, and so missed no lane.
-func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all, autocommit bool, err error) {
+func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all bool, server int64, err error) {
 	list, err := query(ctx, on, func(l *seen) []any {
-		return []any{&l.autocommit, &l.lane, &l.epoch, &l.seq, &l.due, &l.served}
+		return []any{&l.server, &l.lane, &l.epoch, &l.seq, &l.due, &l.served}
 	}, s.sql.look, floor, readyAboveRows, []byte(owner))
 	if err != nil {
-		return nil, false, false, err
+		return nil, false, 0, err
 	}
-	autocommit = len(list) > 0 && list[0].autocommit
 	newest, rows := make(map[int]int64), 0
 	for _, l := range list {
-		if !l.served.Valid {
+		if server = max(server, l.server); !l.served.Valid {
 			newest[l.lane] = max(newest[l.lane], l.seq)
 			rows++
 		}
@@ -96,8 +96,8 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string
 	for _, l := range list[:min(limit, len(list))] {
 		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due, Newest: newest[l.lane]})
 	}
-	s.few.set(rows < readyAboveRows)
-	return lanes, rows < readyAboveRows, autocommit, nil
+	s.counted(rows)
+	return lanes, rows < readyAboveRows, server, nil
 }
 
 // Horizon implements [dialect.Sweeper].
@@ -120,7 +120,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	began := monotonic()
 	var seconds, added, there int64
 	var multiPrimary bool
-	err = readAt(ctx, db, sql.LevelReadUncommitted, func(tx *sql.Tx) error {
+	err = readDirty(ctx, db, func(tx *sql.Tx) error {
 		var name, create string
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&name, &create}, s.sql.newest); err != nil {
 			return err

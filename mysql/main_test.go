@@ -2,6 +2,7 @@ package mysql_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"os"
 	"strings"
@@ -85,4 +86,24 @@ func (f *fixture) blocked(n int64) {
 		waiting = `SELECT COUNT(DISTINCT requesting_engine_transaction_id) FROM performance_schema.data_lock_waits`
 	}
 	f.Await(fmt.Sprintf("%d sessions waiting", n), func() bool { return f.Count(waiting) == n })
+}
+
+// single opens a pool of one connection.
+func (f *fixture) single() *sql.DB {
+	f.Helper()
+	db := f.Open(f.DSN)
+	db.SetMaxOpenConns(1)
+	return db
+}
+
+// transactionsOf counts the transactions that do begins in a session.
+func (f *fixture) transactionsOf(session *sql.DB, do func()) int64 {
+	f.Helper()
+	begun := func() (n int64) {
+		f.OK(session.QueryRowContext(f.Context(), `SHOW SESSION STATUS LIKE 'Com_begin'`).Scan(new(string), &n))
+		return n
+	}
+	before := begun()
+	do()
+	return begun() - before
 }

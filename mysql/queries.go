@@ -71,13 +71,16 @@ const (
 	servedSQL = `CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE ` + epoch + ` END`
 )
 
+// serverSQL identifies the server that runs a statement. It is 0 unless the session has autocommit.
+const serverSQL = `IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0)`
+
 const lookSQL = `
 -- Polls in one round trip and locks nothing. The first part lists the first ready rows
 -- above a floor. Grouping them would need a temporary table. The second lists the free
 -- lanes, whether a parked row is due, and when each was served.
-(SELECT @@autocommit, r.lane, 0, r.seq, 0, NULL ` + fromFirstReady + `)
+(SELECT 0, r.lane, 0, r.seq, 0, NULL ` + fromFirstReady + `)
 UNION ALL
-SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
+SELECT ` + serverSQL + `, l.lane, l.epoch, 0, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
 FROM {lane} AS l
 WHERE ` + freeSQL
 
@@ -296,12 +299,23 @@ WHERE m.lane = ? AND m.seq > ?
 ORDER BY m.seq
 LIMIT ?`
 
-const readyFewSQL = `
--- Reads one range of the index on seq, which also holds the lane.
+// readyBySeq is the common part of readyFewSQL and readyQuickSQL.
+const readyBySeq = `
 SELECT m.seq, ` + keyBlocked + `,
     ` + readyPacked + `
 FROM {ready} AS m FORCE INDEX ({name:seq})
-WHERE m.lane = ? AND m.seq > ?
+WHERE m.lane = ? AND m.seq > ?`
+
+const readyFewSQL = `
+-- Reads one range of the index on seq, which also holds the lane.` + readyBySeq + `
+ORDER BY m.seq
+LIMIT ?`
+
+const readyQuickSQL = `
+-- Like readyFew, outside a transaction. Finds nothing on another server, or in a session that
+-- sees uncommitted rows. MySQL runs only the first comment, and MariaDB only the second.` + readyBySeq + `
+  AND ` + serverSQL + ` = ?
+  AND /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ <> 'READ-UNCOMMITTED'
 ORDER BY m.seq
 LIMIT ?`
 
@@ -390,7 +404,7 @@ SELECT DISTINCT p.key_hash
 FROM ` + parkedRefs + `
 WHERE p.lane = ? AND p.key_hash IS NOT NULL`
 
-// archiveReady is the common part of archiveReadySQL and archiveOneSQL.
+// archiveReady begins each statement that archives ready rows.
 const archiveReady = `
 INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
 SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'`
@@ -443,6 +457,28 @@ DELETE r FROM ` + readyRefs
 
 const deleteOneSQL = `
 DELETE FROM {ready} WHERE lane = ? AND seq = ? AND id = ?`
+
+// These statements settle a range of a lane; see moveRange. None reads beyond its last row,
+// which may be followed by an open producer's.
+
+const readyRange = `
+FROM {ready} AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq BETWEEN ? AND ?
+ORDER BY r.seq
+LIMIT ?`
+
+const lockRangeSQL = `
+-- Fails at a row that is not committed.
+SELECT r.seq, r.id` + readyRange + `
+FOR UPDATE NOWAIT`
+
+const archiveRangeSQL = archiveReady + readyRange
+
+const deleteRangeSQL = `
+-- Leaves the last row, because the server locks the one that ends a range. If its statistics
+-- show an empty table, MySQL would scan and lock all of it. The hint makes that an error.
+DELETE /*+ SET_VAR(sql_safe_updates = 1) */ r FROM {ready} AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq >= ? AND r.seq < ?`
 
 // demoteSQL and promoteSQL, in this order, make the first row of each key its head. They
 // run under the lane row's lock whenever a key's parked rows change. DISTINCT materializes
@@ -879,11 +915,12 @@ type statements struct {
 	claim, own, fence, extend, release, end             string
 	insert, schedule                                    string
 	dueScheduled, surface, surfacedTwice, deleteParked  string
-	readyCount, ready, readyFew                         string
+	readyCount, ready, readyFew, readyQuick             string
 	readyBodies, parkedBodies                           string
 	dueBarrier, dueHeld, readParked                     string
 	settle, keysOfReady, keysOfParked                   string
 	archiveReady, archiveOne, archiveParked             string
+	lockRange, archiveRange, deleteRange                string
 	fail, failParked, hold                              string
 	deleteReady, deleteOne, demote, promote             string
 	stats, lockLane, keepOwner                          string
@@ -920,10 +957,11 @@ func render(t dialect.Tables) statements {
 		fence: x(fenceSQL), extend: x(extendSQL), release: x(releaseSQL), end: x(endSQL),
 		insert: x(insertSQL), schedule: x(scheduleSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
-		readyCount: x(readyCountSQL), ready: x(readySQL), readyFew: x(readyFewSQL), readyBodies: x(readyBodiesSQL), parkedBodies: x(parkedBodiesSQL),
+		readyCount: x(readyCountSQL), ready: x(readySQL), readyFew: x(readyFewSQL), readyQuick: x(readyQuickSQL), readyBodies: x(readyBodiesSQL), parkedBodies: x(parkedBodiesSQL),
 		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
+		lockRange: x(lockRangeSQL), archiveRange: x(archiveRangeSQL), deleteRange: x(deleteRangeSQL),
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),

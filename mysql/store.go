@@ -14,10 +14,13 @@ import (
 type store struct {
 	tables dialect.Tables
 	sql    statements
-	// polled holds after a poll in a transaction, if its session had autocommit.
+	// polled holds after a poll in a transaction, if its session could do without one. server
+	// is where that poll ran; see serverSQL.
 	polled hint
-	// few holds after a query found fewer than readyAboveRows rows in all lanes.
-	few hint
+	server atomic.Int64
+	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after
+	// one found more. Counting them again would pass every row that a drain has just deleted.
+	few, many hint
 	// backlog reports whether each lane's last read filled its batch, and claimed is the epoch
 	// of its last claim by this store. Both cover all possible lanes, because the schema may
 	// gain some.

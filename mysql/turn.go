@@ -1,12 +1,8 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
-	"encoding/hex"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -95,7 +91,7 @@ func (s *store) dueScheduled(ctx context.Context, tx *sql.Tx, lane, limit int) (
 func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
 	open := make(map[[16]byte]bool)
 	var held, found bool
-	err = readAt(ctx, db, sql.LevelReadUncommitted, func(tx *sql.Tx) error {
+	err = readDirty(ctx, db, func(tx *sql.Tx) error {
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&held}, s.sql.lease, lease.Lane, []byte(lease.Owner), lease.Epoch); err != nil {
 			return err
 		}
@@ -147,136 +143,4 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		return 0, false, err
 	}
 	return moved, true, nil
-}
-
-func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
-	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		result, err := tx.ExecContext(ctx, s.sql.settle, sqlstore.Micros(ttl), sqlstore.Micros(ttl), sqlstore.Micros(ttl), lease.Lane, []byte(lease.Owner), lease.Epoch)
-		if err != nil {
-			return false, err
-		}
-		changed, err := result.RowsAffected()
-		if err != nil {
-			return false, err
-		}
-		if changed == 0 {
-			// Either the lease is lost, or the row already had these times to the
-			// microsecond. Without clientFoundRows the count is 0 for both.
-			var epoch int64
-			if held, err := sqlstore.QueryRow(ctx, tx, []any{&epoch}, s.sql.fence, lease.Lane, []byte(lease.Owner), lease.Epoch); err != nil || !held {
-				return false, err
-			}
-		}
-		return true, settleError(s.move(ctx, tx, lease.Lane, t))
-	})
-}
-
-// move applies a settlement to one lane.
-func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
-	keys, err := s.keysOf(ctx, tx, lane, t)
-	if err != nil {
-		return err
-	}
-	if t.Archive {
-		if err := execReady(ctx, tx, s.sql.archiveOne, s.sql.archiveReady, t.Published, lane); err != nil {
-			return err
-		}
-		if err := execRefs(ctx, tx, s.sql.archiveParked, t.PublishedParked, lane); err != nil {
-			return err
-		}
-	}
-	if err := execList(ctx, tx, s.sql.fail, failures(t.Failed), lane); err != nil {
-		return err
-	}
-	if err := execList(ctx, tx, s.sql.failParked, failures(t.FailedParked), lane); err != nil {
-		return err
-	}
-	for _, step := range []struct {
-		text string
-		refs []dialect.Ref
-	}{
-		{s.sql.deleteParked, t.PublishedParked},
-		{s.sql.hold, t.Hold},
-	} {
-		if err := execRefs(ctx, tx, step.text, step.refs, lane); err != nil {
-			return err
-		}
-	}
-	// Published, failed and held rows all leave the ready table.
-	if err := execReady(ctx, tx, s.sql.deleteOne, s.sql.deleteReady, slices.Concat(t.Published, sqlstore.Refs(t.Failed), t.Hold), lane); err != nil {
-		return err
-	}
-	return s.promote(ctx, tx, lane, keys)
-}
-
-// keysOf returns the keys whose parked rows a settlement changes. The servers have no
-// RETURNING in common.
-func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
-	for _, step := range []struct {
-		text string
-		refs []dialect.Ref
-	}{
-		{s.sql.keysOfReady, slices.Concat(sqlstore.Refs(t.Failed), t.Hold)},
-		{s.sql.keysOfParked, slices.Concat(t.PublishedParked, sqlstore.Refs(t.FailedParked))},
-	} {
-		for part := range slices.Chunk(step.refs, maxRows) {
-			more, err := query(ctx, tx, sqlstore.One[int64], step.text, refArgs(part, lane)...)
-			if err != nil {
-				return nil, err
-			}
-			keys = append(keys, more...)
-		}
-	}
-	return keys, nil
-}
-
-// promote makes the first row of each key its head. The caller holds the lane row's lock.
-func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	if err := execList(ctx, tx, s.sql.demote, keys, lane); err != nil {
-		return err
-	}
-	return execList(ctx, tx, s.sql.promote, keys, lane)
-}
-
-// execReady runs one for a single ready row. Otherwise it runs many on the rows in seq order.
-func execReady(ctx context.Context, tx *sql.Tx, one, many string, list []dialect.Ref, lane int) error {
-	if len(list) == 1 {
-		return sqlstore.Exec(ctx, tx, one, lane, list[0].Place, list[0].ID[:])
-	}
-	list = slices.Clone(list)
-	slices.SortFunc(list, func(a, b dialect.Ref) int { return cmp.Compare(a.Place, b.Place) })
-	return execRefs(ctx, tx, many, list, lane)
-}
-
-// execRefs runs a statement on rows of one lane, in lists that fit a packet.
-func execRefs(ctx context.Context, tx *sql.Tx, text string, list []dialect.Ref, lane int) error {
-	for part := range slices.Chunk(list, maxRows) {
-		if err := sqlstore.Exec(ctx, tx, text, refArgs(part, lane)...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// refArgs returns the arguments for readyRefs and parkedRefs.
-func refArgs(list []dialect.Ref, lane int) []any {
-	places, ids := make([]int64, len(list)), make([]byte, 0, 32*len(list))
-	for i := range list {
-		places[i], ids = list[i].Place, hex.AppendEncode(ids, list[i].ID[:])
-	}
-	return []any{sqlstore.JSON(places), string(ids), lane}
-}
-
-// failures returns the list for failSQL and failParkedSQL.
-func failures(list []dialect.Failure) [][7]any {
-	rows := make([][7]any, len(list))
-	for i, f := range list {
-		rows[i] = [7]any{
-			f.Place, hex.EncodeToString(f.ID[:]),
-			min(f.Attempts, math.MaxInt32), sqlstore.Bit(f.Dead), sqlstore.Bit(f.Blocking), sqlstore.Micros(f.Delay), sqlstore.Hex(f.Reason),
-		}
-	}
-	return rows
 }

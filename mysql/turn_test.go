@@ -12,19 +12,13 @@ import (
 func TestOutdatedPoll(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(0), 1)
-		db := f.Open(f.DSN)
-		db.SetMaxOpenConns(1) // one session counts the transactions
-		begun := func() (n int64) {
-			var name string
-			f.OK(db.QueryRowContext(t.Context(), `SHOW SESSION STATUS LIKE 'Com_begin'`).Scan(&name, &n))
-			return n
-		}
+		db := f.single()
 		poll := func() (transactions int64) {
-			before := begun()
-			lanes, err := f.Store.Poll(t.Context(), db, "me", 10)
-			f.OK(err)
-			f.Is("lanes", len(lanes), 1)
-			return begun() - before
+			return f.transactionsOf(db, func() {
+				lanes, err := f.Store.Poll(t.Context(), db, "me", 10)
+				f.OK(err)
+				f.Is("lanes", len(lanes), 1)
+			})
 		}
 		f.Claim(1, "me")
 		f.Await("a poll alone, as soon after one in a transaction", func() bool { return poll() == 0 })

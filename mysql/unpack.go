@@ -66,8 +66,8 @@ func (p *packedRow) columns(parked bool) []any {
 }
 
 // read runs statement and appends the messages that fit the budget. Call readBodies next.
-func (u *unpacker) read(ctx context.Context, tx *sql.Tx, b *sqlstore.Budget, statement string, args ...any) (err error) {
-	rows, err := tx.QueryContext(ctx, statement, args...)
+func (u *unpacker) read(ctx context.Context, on sqlstore.Querier, b *sqlstore.Budget, statement string, args ...any) (err error) {
+	rows, err := on.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return err
 	}

@@ -278,9 +278,9 @@ LIMIT ?
 -- Polls in one round trip and locks nothing. The first part lists the first ready rows
 -- above a floor. Grouping them would need a temporary table. The second lists the free
 -- lanes, whether a parked row is due, and when each was served.
-(SELECT @@autocommit, r.lane, 0, r.seq, 0, NULL FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_seq`) WHERE r.seq > ? ORDER BY r.seq LIMIT ?)
+(SELECT 0, r.lane, 0, r.seq, 0, NULL FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_seq`) WHERE r.seq > ? ORDER BY r.seq LIMIT ?)
 UNION ALL
-SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+SELECT IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0), l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0), TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE TIMESTAMP'1970-01-01 00:00:00' END)
@@ -415,6 +415,22 @@ WHERE m.lane = ? AND m.seq > ?
 ORDER BY m.seq
 LIMIT ?
 
+-- readyQuick --
+-- Like readyFew, outside a transaction. Finds nothing on another server, or in a session that
+-- sees uncommitted rows. MySQL runs only the first comment, and MariaDB only the second.
+SELECT m.seq, (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
+          WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL,
+    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
+    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
+    CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
+    TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', m.created_at), TIMESTAMPDIFF(MICROSECOND, m.ready_at, UTC_TIMESTAMP(6))
+FROM `Odd "x"`.`order` AS m FORCE INDEX (`order_seq`)
+WHERE m.lane = ? AND m.seq > ?
+  AND IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0) = ?
+  AND /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ <> 'READ-UNCOMMITTED'
+ORDER BY m.seq
+LIMIT ?
+
 -- readyBodies --
 SELECT n.place, r.headers, CASE WHEN n.wanted = 1 THEN r.payload END
 FROM JSON_TABLE(?, '$[*]' COLUMNS (place BIGINT PATH '$[0]', wanted INT PATH '$[1]')) AS n
@@ -493,6 +509,29 @@ FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS 
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos AND p.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32))
 WHERE p.lane = ?
 ORDER BY n.nth
+
+-- lockRange --
+-- Fails at a row that is not committed.
+SELECT r.seq, r.id
+FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq BETWEEN ? AND ?
+ORDER BY r.seq
+LIMIT ?
+FOR UPDATE NOWAIT
+
+-- archiveRange --
+INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.`key`, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'
+FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq BETWEEN ? AND ?
+ORDER BY r.seq
+LIMIT ?
+
+-- deleteRange --
+-- Leaves the last row, because the server locks the one that ends a range. If its statistics
+-- show an empty table, MySQL would scan and lock all of it. The hint makes that an error.
+DELETE /*+ SET_VAR(sql_safe_updates = 1) */ r FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+WHERE r.lane = ? AND r.seq >= ? AND r.seq < ?
 
 -- fail --
 INSERT INTO `Odd "x"`.`order_parked` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay,

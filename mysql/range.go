@@ -1,0 +1,66 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// leastRange is the smallest settlement that saves more than a range's two extra statements cost.
+const leastRange = 64
+
+// errNoRange ends a transaction whose rows cannot be settled as a range.
+var errNoRange = errors.New("the rows are no range")
+
+// moveRange settles published rows, sorted by seq, that are neighbors in their lane. One pass
+// over the primary key costs far less than a search for each row. It returns errNoRange if
+// a row is gone, or if another one lies between them, committed or not.
+func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, rows []dialect.Ref, archive bool) error {
+	first, last := rows[0], rows[len(rows)-1]
+	if err := s.lockRange(ctx, tx, lane, rows); err != nil {
+		return err
+	}
+	if archive {
+		if err := sqlstore.Exec(ctx, tx, s.sql.archiveRange, lane, first.Place, last.Place, len(rows)); err != nil {
+			return err
+		}
+	}
+	result, err := tx.ExecContext(ctx, s.sql.deleteRange, lane, first.Place, last.Place)
+	if hasNumber(err, 1175) { // ER_UPDATE_WITHOUT_KEY_IN_SAFE_MODE
+		return errNoRange
+	}
+	if err != nil {
+		return err
+	}
+	deleted, err := result.RowsAffected()
+	if err != nil {
+		return err
+	}
+	if deleted != int64(len(rows)-1) {
+		return errNoRange // a producer had its seq before the lock, and wrote its row after it
+	}
+	return sqlstore.Exec(ctx, tx, s.sql.deleteOne, lane, last.Place, last.ID[:])
+}
+
+// lockRange locks the rows, and checks that their range holds nothing else.
+func (s *store) lockRange(ctx context.Context, tx *sql.Tx, lane int, rows []dialect.Ref) error {
+	var found dialect.Ref
+	into := []any{&found.Place, sqlstore.ID(&found.ID)}
+	err := sqlstore.Each(ctx, tx, func(r *sql.Rows) error {
+		if err := r.Scan(into...); err != nil {
+			return err
+		}
+		if found != rows[0] {
+			return errNoRange
+		}
+		rows = rows[1:]
+		return nil
+	}, s.sql.lockRange, lane, rows[0].Place, rows[len(rows)-1].Place, len(rows))
+	if err == nil && len(rows) > 0 || (engine{}).Classify(err) == dialect.Conflict {
+		return errNoRange
+	}
+	return err
+}
