@@ -57,12 +57,13 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 // its server is the one that got the last poll's transaction. A replica would show
 // messages that are already settled.
 func (s *store) quickRead(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
-	if !s.polled.holds() || !s.few.holds() || s.backlog[lane].Load() || len(limit.Except) > 0 {
+	server := s.server.Load()
+	if server == 0 || !s.polled.holds() || !s.few.holds() || s.backlog[lane].Load() || len(limit.Except) > 0 {
 		return nil, nil
 	}
 	u, b, fits := unpacker{lane: lane, rows: limit.Room[:0]}, sqlstore.NewBudget(limit), inlined(limit)
 	_, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
-		err = u.read(ctx, c, b, s.sql.readyQuick, fits, fits, fits, lane, after, s.server.Load(), limit.Rows)
+		err = u.read(ctx, c, b, s.sql.readyQuick, fits, fits, fits, lane, after, server, limit.Rows)
 		return err == nil && len(u.rows) > 0, err
 	})
 	if hasNumber(err, 1193) { // ER_UNKNOWN_SYSTEM_VARIABLE: MariaDB has deprecated tx_isolation
