@@ -115,7 +115,7 @@ func ExampleOutbox_Enqueue() {
 	if err := tx.Commit(); err != nil {
 		log.Fatal(err)
 	}
-	o.Wake() // publish now, not at the next poll
+	o.WakeKeys("42") // publish now, not at the next poll
 
 	deliver(ctx, o, func(m relay.Message) error {
 		fmt.Printf("%s %s to %s: %s\n", m.Type, m.Key, m.Topic, m.Payload)

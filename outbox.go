@@ -116,7 +116,7 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 // Enqueue writes messages in tx, in one round trip, and returns their ids in order. The
 // messages exist if and only if tx commits. Messages with the same key are published in
 // the order given, after those of transactions that committed earlier. To publish
-// without waiting for the next poll, call [Outbox.Wake] after the commit or use
+// without waiting for the next poll, call [Outbox.WakeKeys] after the commit or use
 // [Outbox.InTx].
 //
 // Enqueue writes nothing if a message exceeds a limit ([*InvalidError]) or, with

@@ -34,7 +34,9 @@ func contenders(e *engine) []contender {
 		{name: "loop-update", open: loop{mark: "UPDATE messages SET published_at = " + e.now}.open},
 		{name: "loop-delete", open: loop{mark: "DELETE FROM messages"}.open},
 	}
-	if e != sqliteEngine {
+	if e == sqliteEngine {
+		all = append(all, contender{name: "ours-two-lanes", open: ours{retention: relay.NoRetention, lanes: 2}.open})
+	} else {
 		all = append(all,
 			contender{name: "watermill", open: mill{}.open},
 			contender{name: "watermill-offsets", open: mill{keeps: true}.open})

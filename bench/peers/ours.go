@@ -15,6 +15,7 @@ type ours struct {
 	apart     bool // the producer cannot wake the relay within the process
 	notify    bool
 	workers   int
+	lanes     int
 
 	batch          int
 	reader, writer *outbox.Outbox
@@ -25,12 +26,12 @@ func (o ours) open(_ context.Context, d *database, batch int) (queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.reader, err = outbox.New(db, d.dialect, outbox.Config{}); err != nil {
+	if o.reader, err = outbox.New(db, d.dialect, outbox.Config{Lanes: o.lanes}); err != nil {
 		return nil, err
 	}
 	o.batch, o.writer = batch, o.reader
 	if o.apart {
-		o.writer, err = outbox.New(db, d.dialect, outbox.Config{Notify: o.notify})
+		o.writer, err = outbox.New(db, d.dialect, outbox.Config{Lanes: o.lanes, Notify: o.notify})
 	}
 	return o, err
 }
