@@ -122,6 +122,26 @@ func TestNamedLanesStarveNothing(t *testing.T) {
 	}
 }
 
+// Polls always meet this lane in a turn, so they must pass on that a delayed message is due.
+func TestNamedLaneServesDueMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.after = func(op string) {
+			if op == "settle and archive" {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		o := m.open(t)
+		defer run(t, o, &broker{}, relay.Config{})()
+		ids := m.enqueue(t, o, outbox.Message{Delay: 200 * time.Millisecond})
+		for range 200 {
+			m.send(t, o, "a")
+			time.Sleep(2 * time.Millisecond)
+		}
+		m.wantState(t, "done", ids...)
+	})
+}
+
 // A transaction that names one lane may have written to another by plain SQL.
 func TestNamedLaneHastensPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
