@@ -44,8 +44,9 @@ const wakeTimeout = 5 * time.Second
 // relays of other processes if Config.Notify is set.
 func (o *Outbox) Wake() { o.wakeups.wake(nil) }
 
-// WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. A
-// busy relay of this process then reads them without a poll. [Outbox.InTx] does this itself.
+// WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. If a
+// relay made from this Outbox still holds their lanes, it reads them without a poll.
+// [Outbox.InTx] does this itself.
 func (o *Outbox) WakeKeys(keys ...string) {
 	lanes := make([]int, len(keys))
 	for i, key := range keys {
@@ -90,13 +91,14 @@ func (w *wakeups) send() {
 }
 
 // OnWake registers wake to run at every [Outbox.Wake] until stop is called. wake must
-// not block.
+// not block, and must call neither stop nor Wake.
 func (o *Outbox) OnWake(wake func()) (stop func()) {
 	return o.OnWakeLanes(func([]int) { wake() })
 }
 
 // OnWakeLanes is [Outbox.OnWake] with the lanes that have new ready messages. The list is
-// empty if they are unknown, and may repeat a lane. wake must not change or keep it.
+// empty if they are unknown, and may repeat a lane. The rules for wake are the same, and it must
+// not change or keep the list.
 func (o *Outbox) OnWakeLanes(wake func(lanes []int)) (stop func()) {
 	w := &o.wakeups
 	w.mu.Lock()

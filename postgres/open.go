@@ -105,7 +105,7 @@ func (nativeTx) Rollback() error { return errCallersTx }
 // If do returns an error or panics, or anything else fails, InTx rolls back. The function
 // do must not end the transaction. If the context ends or the connection breaks during the
 // COMMIT, the outcome is unknown. Like the connection, InTx serves one goroutine at a time.
-// Call Wake on the outbox afterwards, as after any commit.
+// Call WakeKeys on the outbox afterwards, as after any commit.
 func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.Tx) error) (err error) {
 	tx, err := conn.Begin(ctx)
 	if err != nil {

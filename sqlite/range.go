@@ -21,7 +21,10 @@ func (s *store) remember(lane int, rows []dialect.Row, limit dialect.Limit) {
 		s.spans.Delete(lane)
 		return
 	}
-	read := span{make([]dialect.Ref, len(rows)), rows[len(rows)-1].CreatedAt.UnixMicro()}
+	read := span{
+		rows:    make([]dialect.Ref, len(rows)),
+		created: rows[len(rows)-1].CreatedAt.UnixMicro(), //nolint:forbidigo // the database's own time
+	}
 	for i := range rows {
 		read.rows[i] = rows[i].Ref()
 	}

@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	field, err := choose(contenders(e), *only, func(c contender) string { return c.name })
 	if err != nil {
-		return err
+		return fmt.Errorf("contenders on this engine: %w", err)
 	}
 	chosen, err := choose(measures, *which, func(m measure) string { return m.name })
 	if err != nil {
@@ -75,6 +75,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	for _, m := range chosen {
 		field := slices.DeleteFunc(slices.Clone(field), func(c contender) bool { return c.latencyOnly && m.name != "latency" })
+		if len(field) == 0 {
+			log.Printf("peers: %s is skipped: these contenders take part only in latency", m.name)
+			continue
+		}
 		results := make([]result, len(field))
 		for round := range *rounds {
 			for turn := range field {

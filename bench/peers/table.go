@@ -22,9 +22,6 @@ func (r result) column(i int) []float64 {
 
 // table formats medians as Markdown. Range and ratio refer to the first column.
 func table(m measure, results []result) string {
-	if len(results) == 0 {
-		return ""
-	}
 	var b strings.Builder
 	row := func(name string, cells ...string) {
 		fmt.Fprintf(&b, "| %-17s |", name)
