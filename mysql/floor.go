@@ -126,7 +126,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 			return err
 		}
 		h.Newest = nextSeq(create) - 1
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&seconds, &multiPrimary}, lockWaitSQL); err != nil || multiPrimary {
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&seconds, &multiPrimary, &h.Server}, lockWaitSQL); err != nil || multiPrimary {
 			return err
 		}
 		_, err := sqlstore.QueryRow(ctx, tx, []any{&added}, s.oldest(floor))

@@ -71,8 +71,13 @@ const (
 	servedSQL = `CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE ` + epoch + ` END`
 )
 
-// serverSQL identifies the server that runs a statement. It is 0 unless the session has autocommit.
-const serverSQL = `IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0)`
+// identity is a positive number for the server that runs a statement. serverSQL is 0 instead
+// if the session lacks autocommit.
+const (
+	identity    = `1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port))`
+	serverSQL   = `IF(@@autocommit, ` + identity + `, 0)`
+	identitySQL = `SELECT ` + identity
+)
 
 const lookSQL = `
 -- Polls in one round trip and locks nothing. The first part lists the first ready rows
@@ -100,9 +105,9 @@ const newestSQL = `
 SHOW CREATE TABLE {ready}`
 
 const lockWaitSQL = `
--- Returns the default lock timeout in seconds, and whether the server interleaves its
--- counters with those of other nodes.
-SELECT @@GLOBAL.innodb_lock_wait_timeout, @@GLOBAL.auto_increment_increment > 1`
+-- Returns the default lock timeout in seconds, whether the server interleaves its counters
+-- with those of other nodes, and its identity.
+SELECT @@GLOBAL.innodb_lock_wait_timeout, @@GLOBAL.auto_increment_increment > 1, ` + identity
 
 // oldestSQL finds a lane's oldest ready row above a floor. It uses the primary key, which
 // gets a row before any other index. Lane and floor are literals, because oldest joins one

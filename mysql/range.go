@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -11,6 +12,10 @@ import (
 
 // leastRange is the smallest settlement that saves more than a range's two extra statements cost.
 const leastRange = 64
+
+// rangeAge is the least age of a range. Among newer rows, a producer may have a seq whose row
+// it has yet to write. If it did so after the lock, the delete would wait for its transaction.
+const rangeAge = time.Second
 
 // errNoRange ends a transaction whose rows cannot be settled as a range.
 var errNoRange = errors.New("the rows are no range")

@@ -29,6 +29,7 @@ func (f *fixture) batch() batch {
 	f.Fill(2, 100)
 	b := batch{fixture: f, lease: f.Claim(1, "me"), gap: f.Seq("gap"), db: f.single()}
 	f.Exec(`DELETE FROM {ready} WHERE topic = 'gap'`)
+	f.Exec(`UPDATE {ready} SET ready_at = ready_at - INTERVAL 1 MINUTE`)
 	f.Exec(`ANALYZE TABLE {ready}`)
 	rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: 1000})
 	f.OK(err)
@@ -38,7 +39,8 @@ func (f *fixture) batch() batch {
 	return b
 }
 
-const fillGap = `INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (1, ?, 'abcdefghijklmnop', 'late', 'y')`
+// fillGap needs a new id each time: inserting one that was just deleted locks its neighbor in the index.
+const fillGap = `INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (1, ?, UNHEX(LEFT(SHA2(UUID(), 256), 32)), 'late', 'y')`
 
 func (b batch) archive(ctx context.Context) error {
 	_, err := b.Store.Settle(ctx, b.db, b.lease, time.Hour, dialect.Settlement{Archive: true, Published: b.rows})
@@ -83,6 +85,17 @@ func TestSettleRange(t *testing.T) {
 			b.Is("transactions", b.settle(), 2)
 			b.OK(tx.Commit())
 			b.left("[late]", 200)
+		},
+		// A range would fail at the producer's row, and cost a transaction.
+		"NewRowsAreNoRange": func(b batch) {
+			b.Exec(`UPDATE {ready} SET ready_at = UTC_TIMESTAMP(6) + INTERVAL 1 HOUR`)
+			b.Bind()
+			_, err := b.Store.Ready(b.Context(), b.DB, 1, 0, dialect.Limit{Rows: 1000})
+			b.OK(err)
+			_, err = b.Begin().ExecContext(b.Context(), b.SQL(fillGap), b.gap)
+			b.OK(err)
+			b.Is("transactions", b.settle(), 1)
+			b.left("[]", 200)
 		},
 		"LateCommit": func(b batch) {
 			b.Exec(fillGap, b.gap)

@@ -24,6 +24,9 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		u.rows = slices.Grow(u.rows, min(limit.Rows, maxRows))
 	}
 	err := read(ctx, db, func(tx *sql.Tx) (err error) {
+		if after, err = floorHere(ctx, tx, after, limit.Server); err != nil {
+			return err
+		}
 		few := false
 		if !backlog && len(limit.Except) == 0 {
 			if few, err = s.fewReady(ctx, tx, after); err != nil {
@@ -49,7 +52,22 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 	if s.backlog[lane].Store(!b.Left()); !b.Left() && len(u.rows) >= readyAboveRows {
 		s.counted(len(u.rows))
 	}
+	if n := len(u.rows); n > 0 && u.rows[n-1].Age >= rangeAge {
+		s.aged[lane].Store(u.rows[n-1].Seq)
+	}
 	return u.rows, nil
+}
+
+// floorHere returns floor if it counts on tx's server, and 0 otherwise.
+func floorHere(ctx context.Context, tx *sql.Tx, floor, server int64) (int64, error) {
+	if floor == 0 || server == 0 {
+		return floor, nil
+	}
+	var here int64
+	if _, err := sqlstore.QueryRow(ctx, tx, []any{&here}, identitySQL); err != nil || here != server {
+		return 0, err
+	}
+	return floor, nil
 }
 
 // quickRead reads a trickle in one round trip instead of four. It returns no rows if Ready
@@ -58,7 +76,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 // messages that are already settled.
 func (s *store) quickRead(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	server := s.server.Load()
-	if server == 0 || !s.polled.holds() || !s.few.holds() || s.backlog[lane].Load() || len(limit.Except) > 0 {
+	if server == 0 || limit.Server != 0 && limit.Server != server || !s.polled.holds() || !s.few.holds() || s.backlog[lane].Load() || len(limit.Except) > 0 {
 		return nil, nil
 	}
 	u, b, fits := unpacker{lane: lane, rows: limit.Room[:0]}, sqlstore.NewBudget(limit), inlined(limit)

@@ -92,3 +92,21 @@ func TestFailedDirtyRead(t *testing.T) {
 		f.Is("the session is reused", id() == before, false)
 	})
 }
+
+// TestFloorOfAnotherServer checks that a floor counts only where it was found.
+func TestFloorOfAnotherServer(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Insert(storetest.Message("below", ""), storetest.Message("above", ""))
+		h, err := f.Store.(dialect.Sweeper).Horizon(t.Context(), f.DB, dialect.Floors{})
+		f.OK(err)
+		_, err = f.Store.Poll(t.Context(), f.DB, "me", 10)
+		f.OK(err)
+		mysql.TrustHints(f.Store)
+		for server, want := range map[int64]string{0: "[above]", h.Server: "[above]", h.Server + 1: "[below above]"} {
+			rows, err := f.Store.Ready(t.Context(), f.DB, 1, f.Seq("below"), dialect.Limit{Rows: 10, Server: server})
+			f.OK(err)
+			f.Is("rows", storetest.Topics(rows), want)
+		}
+		f.Is("the horizon names a server", h.Server != 0, true)
+	})
+}

@@ -13,9 +13,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Settle first tries to settle a whole batch as one range. Otherwise it finds each row by its key.
+// Settle first tries to settle a whole batch of a backlog as one range. Otherwise it finds each row by its key.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
-	if rows := sqlstore.OnlyPublished(t); len(rows) >= leastRange {
+	if rows := sqlstore.OnlyPublished(t); len(rows) >= leastRange && rows[len(rows)-1].Place <= s.aged[lease.Lane].Load() {
 		ok, err := s.settle(ctx, db, lease, ttl, func(tx *sql.Tx) error { return s.moveRange(ctx, tx, lease.Lane, rows, t.Archive) })
 		if !errors.Is(err, errNoRange) {
 			return ok, err

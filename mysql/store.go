@@ -21,11 +21,12 @@ type store struct {
 	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after
 	// one found more. Counting them again would pass every row that a drain has just deleted.
 	few, many hint
-	// backlog reports whether each lane's last read filled its batch, and claimed is the epoch
-	// of its last claim by this store. Both cover all possible lanes, because the schema may
-	// gain some.
+	// backlog reports whether each lane's last read filled its batch, claimed is the epoch of
+	// its last claim by this store, and aged ends its last batch that had reached rangeAge. They
+	// cover all possible lanes, because the schema may gain some.
 	backlog [dialect.MaxLanes]atomic.Bool
 	claimed [dialect.MaxLanes]atomic.Int64
+	aged    [dialect.MaxLanes]atomic.Int64
 }
 
 var (
