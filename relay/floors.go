@@ -78,6 +78,13 @@ func (f *floors) of(lane int) bounds {
 	return b
 }
 
+// checked reports whether a read can start at the lane's floor without a poll. Unless the
+// engine ties floors to their server, only a poll's epoch reveals a failover.
+func (f *floors) checked(lane int) bool {
+	b := f.of(lane)
+	return b.floor == 0 || b.server != 0
+}
+
 // rise raises a lane's floor after all rows up to last were settled.
 func (f *floors) rise(lane int, last int64, b bounds) {
 	f.mu.Lock()

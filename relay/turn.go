@@ -117,16 +117,20 @@ func (t *turn) await(added bool) (slow bool) {
 	}
 	timer := time.NewTimer(max(patience, t.respite))
 	defer timer.Stop()
+	var rested <-chan time.Time
 	var news <-chan struct{}
-	if !added && !t.pending() && t.respite <= patience {
-		news = t.seat.news
+	if !added && !t.pending() {
+		rested = time.After(t.respite)
 	}
 	for began, wait := time.Now(), true; wait; {
 		select {
 		case <-t.window.progress:
 			wait = false
+		case <-rested:
+			news = t.seat.news
 		case <-news:
 			wait = false
+			t.window.overtake() // constant news would keep the timer from firing
 		case <-timer.C:
 			wait = t.window.flowing() && time.Since(began) < patienceMost
 			t.window.overtake()

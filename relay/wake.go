@@ -32,7 +32,7 @@ func (r *Relay) takeNamed(n int) (taken []lease, all bool) {
 			continue
 		}
 		l, ok := lease{}, false
-		if len(taken) < n && r.health.closed() {
+		if len(taken) < n && r.health.closed() && r.floors.checked(lane) {
 			l, ok = r.lanes.takeKept(lane, r.cfg.Lease/2)
 		}
 		s.named.Store(false)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -96,6 +97,48 @@ func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
 			}
 			time.Sleep(7 * time.Millisecond)
 		}
+	})
+}
+
+// Wake-ups for a slow key neither keep other keys from passing it, nor cause constant reads.
+func TestNamedSlowKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.slow = func(context.Context, string) { time.Sleep(2 * time.Millisecond) }
+		o, ops := m.open(t), countOps(m)
+		ids := m.enqueue(t, o, outbox.Message{Key: "slow"}, outbox.Message{Key: "slow too"}, outbox.Message{Key: "quick"})
+		defer run(t, o, &broker{ordered: true, answer: slowOn(ids[:2]...)}, relay.Config{PublishSize: 1, Workers: 8})()
+		for range 500 {
+			time.Sleep(time.Millisecond)
+			m.send(t, o, "slow")
+		}
+		m.wantState(t, "done", ids[2])
+		if got := ops.take(); got["ready"] > 60 {
+			t.Errorf("operations in half a second, with reads of 2 ms: %v", got)
+		}
+	})
+}
+
+// The database loses its last commits and reissues a seq below the floor. This engine's floors
+// name no server, so only a poll can notice.
+func TestNamedLaneAfterFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1, Sure: true} }
+		o, b := m.open(t), &broker{}
+		defer run(t, o, b, relay.Config{})()
+		m.enqueue(t, o, keyed("old", 5)...)
+		for range 20 {
+			o.Wake()
+			time.Sleep(45 * time.Millisecond)
+		}
+		m.mu.Lock()
+		m.seq, m.lanes[0] = m.seq-1, memoryLane{}
+		m.mu.Unlock()
+		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "a"})
+		o.WakeKeys("a")
+		time.Sleep(time.Minute)
+		b.published(t, "a", ids)
 	})
 }
 
