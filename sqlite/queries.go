@@ -278,10 +278,10 @@ ORDER BY seq`
 
 // These statements settle one whole range of ready_lane; see moveRange.
 
-// intactSQL reports whether the range has ?4 rows and ends with the message that was read. It
-// counts in the index, and reads one row of the table.
+// intactSQL returns when the range's last row was created, if the range has ?4 rows and ends with
+// id ?5. It counts in the index, and reads one row of the table.
 const intactSQL = `
-SELECT EXISTS (SELECT 1 FROM {ready} WHERE seq = ?3 AND +id = ?5 AND created_at = ?6)
+SELECT created_at FROM {ready} WHERE seq = ?3 AND +id = ?5
   AND (SELECT count(*) FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4`
 
 const archiveRangeSQL = `

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -12,7 +13,7 @@ import (
 // span is a lane's last read, which had no gaps.
 type span struct {
 	rows    []dialect.Ref
-	created int64 // of the last row
+	created time.Time // of the last row
 }
 
 // remember notes a read for moveRange.
@@ -23,7 +24,7 @@ func (s *store) remember(lane int, rows []dialect.Row, limit dialect.Limit) {
 	}
 	read := span{
 		rows:    make([]dialect.Ref, len(rows)),
-		created: rows[len(rows)-1].CreatedAt.UnixMicro(), //nolint:forbidigo // the database's own time
+		created: rows[len(rows)-1].CreatedAt,
 	}
 	for i := range rows {
 		read.rows[i] = rows[i].Ref()
@@ -44,8 +45,8 @@ func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, outcome dia
 		return false, nil
 	}
 	first, last := read.rows[0], read.rows[len(read.rows)-1]
-	intact, err := values[bool](ctx, tx, s.sql.intact, lane, first.Place, last.Place, len(read.rows), last.ID[:], read.created)
-	if err != nil || !intact[0] {
+	created, err := values[int64](ctx, tx, s.sql.intact, lane, first.Place, last.Place, len(read.rows), last.ID[:])
+	if err != nil || len(created) == 0 || !time.UnixMicro(created[0]).Equal(read.created) {
 		return false, err
 	}
 	if outcome.Archive {

@@ -453,7 +453,7 @@ DELETE FROM "order ""x""_parked" WHERE +lane = ?1 AND pos IN (SELECT value FROM 
 RETURNING key_hash;
 
 -- intact
-SELECT EXISTS (SELECT 1 FROM "order ""x""" WHERE seq = ?3 AND +id = ?5 AND created_at = ?6)
+SELECT created_at FROM "order ""x""" WHERE seq = ?3 AND +id = ?5
   AND (SELECT count(*) FROM "order ""x""" WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4;
 
 -- archiveRange
