@@ -49,7 +49,9 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 	if err != nil {
 		return nil, err
 	}
-	if s.backlog[lane].Store(!b.Left()); !b.Left() && len(u.rows) >= readyAboveRows {
+	full := !b.Left()
+	s.backlog[lane].Store(full)
+	if full && len(u.rows) >= readyAboveRows {
 		s.counted(len(u.rows))
 	}
 	if n := len(u.rows); n > 0 && u.rows[n-1].Age >= rangeAge {

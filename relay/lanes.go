@@ -99,15 +99,15 @@ func (l *lanes) takeKept(lane int, least time.Duration) (held lease, ok bool) {
 	return held, true
 }
 
-// isBusy reports whether a lane with new work is busy.
-func (l *lanes) isBusy(lane int) bool {
+// missIfBusy reports whether a lane with new work is busy. If so, it notes a miss, as take does.
+func (l *lanes) missIfBusy(lane int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.miss = l.miss || l.busy[lane]
 	return l.busy[lane]
 }
 
-// missed reports whether take or isBusy met a busy lane since the last call.
+// missed reports whether take or missIfBusy met a busy lane since the last call.
 func (l *lanes) missed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

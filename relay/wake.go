@@ -28,7 +28,7 @@ func (r *Relay) takeNamed(n int) (taken []lease, all bool) {
 	all = true
 	for lane := range r.seats {
 		s := &r.seats[lane]
-		if !s.named.Load() || r.lanes.isBusy(lane) { // a turn hears it, or asks for a poll when it ends
+		if !s.named.Load() || r.lanes.missIfBusy(lane) { // its turn hears the news, or wakes the dispatcher when it ends
 			continue
 		}
 		l, ok := lease{}, false
