@@ -46,6 +46,9 @@ linters:
         - pattern: ^time\.Time\.(Unix|UnixMilli|UnixMicro|UnixNano|Format|AppendFormat)$
           pkg: ^time$
           msg: the database's clock decides; a local instant must not leave the process
+        - pattern: ^synctest\.Test$
+          pkg: ^testing/synctest$
+          msg: it can crash under the race detector; use bubble.Test
 
     godot:
       scope: declarations
@@ -87,6 +90,7 @@ linters:
       # The clock rules are for the code whose decisions must follow the database's clock.
       - path-except: (^[a-z_]+\.go$|^(dialect|relay|inbox|postgres|mysql|sqlserver|oracle|sqlite)/)
         linters: [forbidigo]
+        text: clock decides
       # Relay, inbox and tail measure how long things take and wait, by the monotonic clock,
       # which testing/synctest replaces. What would turn an instant of the wall clock
       # into data stays forbidden there too.
@@ -96,7 +100,10 @@ linters:
       # Tests: fixed file names, instants of the local clock, commands with variable arguments
       # and unchecked conversions are what tests are made of.
       - path: _test\.go$
-        linters: [forbidigo, gosec]
+        linters: [gosec]
+      - path: _test\.go$
+        linters: [forbidigo]
+        text: clock decides
       # Tests use stray white space as input.
       - path: _test\.go$
         linters: [gocritic]

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox/bench"
+	"github.com/outbox-suite/outbox/internal/bubble"
 )
 
 func TestStatistics(t *testing.T) {
@@ -217,7 +217,7 @@ func TestSlices(t *testing.T) {
 		var order []string
 		active := map[string]int{}
 		var got [][]float64
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var err error
 			got, err = bench.Sliced(t.Context(), time.Second, rounds, c.writers, func(name string) {
 				mu.Lock()

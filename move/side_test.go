@@ -4,12 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/bubble"
 )
 
 func TestSilentDatabaseEndsTheMove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := side{role: "target", cfg: Config{Wait: time.Minute}}
 		err := s.do(t.Context(), func(ctx context.Context) error {
 			<-ctx.Done()

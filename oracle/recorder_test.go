@@ -13,13 +13,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	driverpkg "github.com/sijms/go-ora/v2"
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -614,7 +614,7 @@ func TestBinds(t *testing.T) {
 
 // TestSurfaceGivesUp checks that Surface rolls back and returns a conflict when an insert
 // hangs, as it does when it waits for another session.
-func TestSurfaceGivesUp(t *testing.T) { synctest.Test(t, surfaceGivesUp) }
+func TestSurfaceGivesUp(t *testing.T) { bubble.Test(t, surfaceGivesUp) }
 
 func surfaceGivesUp(t *testing.T) {
 	r, db, store := recording(t)

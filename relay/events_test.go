@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -24,7 +24,7 @@ func list[E relay.Event](e *events) (all []E) {
 }
 
 func TestFailuresTellTheMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(4)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Topic: "orders", Key: "k", Headers: map[string]string{"traceparent": "t"}})
@@ -47,7 +47,7 @@ func TestFailuresTellTheMessage(t *testing.T) {
 
 // Age, Waited and Took add up to the time of acceptance.
 func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
@@ -66,7 +66,7 @@ func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
 }
 
 func TestBreakersTellTopicsFromDestinations(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		m.enqueue(t, o, outbox.Message{Topic: "slow"}, outbox.Message{Topic: "away"})
@@ -112,7 +112,7 @@ func TestErrorKind(t *testing.T) {
 	}
 	// Calls that the relay itself cancels.
 	for want, d := range map[string]time.Duration{relay.KindTimeout: time.Second, relay.KindInterrupted: time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			m.enqueue(t, o, outbox.Message{})

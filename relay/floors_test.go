@@ -7,13 +7,13 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -67,7 +67,7 @@ func (p *producers) step(t *testing.T, o *outbox.Outbox, key string) {
 // key.
 func TestFloorFollowsWithinATurn(t *testing.T) {
 	for seed := range uint64(5) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			m := newMemory(2)
 			o := m.open(t)
@@ -115,7 +115,7 @@ func TestReadsBeginBehindWhatWasSettled(t *testing.T) {
 		"transactions are not known": {false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(1)
 				o := m.open(t)
 				for range 500 {
@@ -153,7 +153,7 @@ func replace(m *memory, seq int64) {
 // Floors do not apply after a silent failover.
 func TestFloorsAreOfOneServer(t *testing.T) {
 	t.Run("while the horizon hangs", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			m.horizon = steady(m)
 			o := m.open(t)
@@ -186,7 +186,7 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 		})
 	})
 	t.Run("while a batch is published", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			m.horizon = steady(m)
 			o := m.open(t)
@@ -215,7 +215,7 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 
 // A sweep finds rows below a wrong floor, even during a turn.
 func TestLookFromTheStartLowersFloors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.horizon = steady(m)
 		o := m.open(t)
@@ -243,7 +243,7 @@ func TestLookFromTheStartLowersFloors(t *testing.T) {
 
 // A turn does not wait long for a horizon.
 func TestTurnWaitsForNoHorizon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.horizon = steady(m)
 		horizons := 0
@@ -274,7 +274,7 @@ func TestTurnWaitsForNoHorizon(t *testing.T) {
 // A read that overlaps a reset may have used an old floor on a new server. Its rows are
 // discarded.
 func TestReadAcrossAFailover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		m.horizon = steady(m)
 		m.server = 0

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -71,7 +71,7 @@ func (m *memory) owners() map[string]int {
 // A lane that was emptied is kept for the next message, which costs no claim and no
 // release, and is given back when none comes.
 func TestLaneIsKept(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		b, e, ops := &broker{}, &events{}, countOps(m)
@@ -179,7 +179,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(16)
 				o := m.open(t)
 				end(t, m, o)
@@ -193,7 +193,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 
 // A message that arrives during a release does not wait for the next poll.
 func TestMessageDuringRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		releasing := make(chan bool, 9)
@@ -220,7 +220,7 @@ func TestMessageDuringRelease(t *testing.T) {
 
 // A kept lane's lease is renewed while there is time for another try.
 func TestKeptLaneIsRenewed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		var extended []time.Time
@@ -260,7 +260,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 		"another owner since":               func(l *memoryLane) { *l = memoryLane{epoch: l.epoch + 1} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(16)
 				o := m.open(t)
 				e, ops := &events{}, countOps(m)
@@ -307,7 +307,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 
 // An overloaded relay shares its lanes with a new one.
 func TestOverloadedRelayShares(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		// Each relay has four workers, and a message takes 20 ms: 200 a second.
 		const lanes, rate = 16, 330
 		m := newMemory(lanes)
@@ -360,7 +360,7 @@ func hanging(hangs func(key string) bool) *broker {
 
 // A relay whose calls all hang releases its kept lanes.
 func TestHangingRelayKeepsNoLanes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		var hang sync.Map
@@ -389,7 +389,7 @@ func TestHangingRelayKeepsNoLanes(t *testing.T) {
 // It also releases a lane whose last settle was still running when the calls began to
 // hang.
 func TestLaneKeptLateIsGivenBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		m.after = func(op string) {
@@ -415,7 +415,7 @@ func TestLaneKeptLateIsGivenBack(t *testing.T) {
 
 // A drain ends beside a relay that always has a lane.
 func TestDrainBesideTraffic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		stop := run(t, o, &broker{}, relay.Config{Owner: "service"})
@@ -443,7 +443,7 @@ func TestDrainBesideTraffic(t *testing.T) {
 // During a turn's last settle the worker serves other lanes. Messages that arrive
 // meanwhile are found after the settle.
 func TestSettleNeedsNoWorker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		// Wait outside the store's lock, which covers the whole database.
@@ -475,7 +475,7 @@ func TestSettleNeedsNoWorker(t *testing.T) {
 
 // A poll result from before the end of a turn starts no new turn.
 func TestStalePollClaimsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(4)
 		o := m.open(t)
 		// A poll takes longer than a turn.
@@ -502,7 +502,7 @@ func TestStalePollClaimsNothing(t *testing.T) {
 
 // The relay reads parked messages only when the poll says some are due.
 func TestDueIsAsked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		b, ops := &broker{}, countOps(m)
@@ -523,7 +523,7 @@ func TestDueIsAsked(t *testing.T) {
 
 // A trickle is published at once and settled in groups. A stop settles the rest.
 func TestTrickleSharesSettles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
 		m.reportsNewest = true
 		o, b, ops := m.open(t), &broker{}, countOps(m)

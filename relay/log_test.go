@@ -8,10 +8,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -85,7 +85,7 @@ func TestLog(t *testing.T) {
 
 // A panic is a mistake in a program, so its stack is logged, once a call.
 func TestLogsPanicsOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -28,7 +28,7 @@ func eachPublisher(t *testing.T, f func(t *testing.T, b *broker, p relay.Publish
 	t.Helper()
 	for _, kind := range []string{"plain", "ordered", "destinations"} {
 		t.Run(kind, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				b := &broker{ordered: kind == "ordered"}
 				if kind == "destinations" {
 					f(t, b, fleet{b})
@@ -138,7 +138,7 @@ func (patientBroker) RetryDefaults() (int, time.Duration) { return 30, 2 * time.
 
 func TestRetrierSetsDefaults(t *testing.T) {
 	for configured, want := range map[int]int{0: 30, 3: 3} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			id := m.enqueue(t, o, outbox.Message{})[0]

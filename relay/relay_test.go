@@ -18,6 +18,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -152,7 +153,7 @@ func drain(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) 
 func TestOrderPerKey(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ordered=%v", ordered), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				seed := rand.Uint64()
 				t.Logf("seed %d", seed)
 				rng := rand.New(rand.NewPCG(seed, 0))
@@ -211,7 +212,7 @@ func drainDelayed(t *testing.T, m *memory, o *outbox.Outbox, p relay.Publisher, 
 }
 
 func TestRetries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "bad"}, outbox.Message{Key: "bad"}, outbox.Message{Key: "good"})
@@ -253,7 +254,7 @@ func TestRetries(t *testing.T) {
 
 func TestPermanentAndPassKey(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
@@ -286,7 +287,7 @@ func TestPermanentAndPassKey(t *testing.T) {
 
 // Messages refused because of a dead predecessor go out before the batch's next call.
 func TestPassKeyAcrossRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
@@ -304,7 +305,7 @@ func TestPassKeyAcrossRuns(t *testing.T) {
 // They also keep their place if publishing stops while later ones wait for their
 // destination.
 func TestPassKeyStopsBehindTheDead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -341,7 +342,7 @@ func TestPassKeyStopsBehindTheDead(t *testing.T) {
 // A broker that is away costs no attempts, is left alone with growing pauses,
 // and the backlog goes out when it is back.
 func TestUnavailable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(4)
 		o := m.open(t)
 		var ids []uuid.UUID
@@ -392,7 +393,7 @@ func TestUnavailable(t *testing.T) {
 
 // After a successful probe, batches are full again at once.
 func TestProbeIsOneMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		for range 1000 {
@@ -425,7 +426,7 @@ func TestProbeIsOneMessage(t *testing.T) {
 // topics.
 func TestTopicUnavailableAlone(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(8)
 			o := m.open(t)
 			var away, sick atomic.Bool
@@ -489,7 +490,7 @@ type fleet struct{ *broker }
 func (fleet) Destination(topic string) string { return topic }
 
 func TestOneDestinationAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		var away, up []uuid.UUID
@@ -531,7 +532,7 @@ func TestOneDestinationAway(t *testing.T) {
 
 // A topic whose publishes hang holds the others up once, not again and again.
 func TestSlowTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		for i := range 50 {
@@ -578,7 +579,7 @@ func TestBrokenPublishers(t *testing.T) {
 		"ignores its context": func(context.Context, []relay.Message) []error { time.Sleep(time.Hour); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(1)
 				o := m.open(t)
 				id := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})[0]
@@ -596,7 +597,7 @@ func TestBrokenPublishers(t *testing.T) {
 
 func TestCorruptHeadersParkOneMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
@@ -617,7 +618,7 @@ func TestCorruptHeadersParkOneMessage(t *testing.T) {
 func TestSettleIsRetried(t *testing.T) {
 	for _, class := range []dialect.Class{dialect.Conflict, dialect.Transient, dialect.OutcomeUnknown, dialect.Other} {
 		t.Run(class.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(2)
 				o := m.open(t)
 				for i := range 20 {
@@ -647,7 +648,7 @@ func TestSettleIsRetried(t *testing.T) {
 
 // When only the archive fails, messages leave the outbox all the same, loudly.
 func TestArchiveFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
@@ -671,7 +672,7 @@ func TestArchiveFails(t *testing.T) {
 // A full disk is a transient error. If it blocks only the archive for a whole lease,
 // messages leave unarchived.
 func TestArchiveIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
@@ -701,7 +702,7 @@ func TestArchiveIsFull(t *testing.T) {
 // When another relay takes the lane in the middle of a publish, the publish is
 // cancelled and nothing is settled.
 func TestLeaseLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "b"})
@@ -748,7 +749,7 @@ func TestLeaseLost(t *testing.T) {
 // When no renewal gets through, publishing ends with the lease, and what was
 // accepted is settled once the database answers, if the lane is still ours.
 func TestRenewalFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})
@@ -789,7 +790,7 @@ func TestRenewalFails(t *testing.T) {
 
 // A stop in mid-batch settles exactly what was accepted and frees the lane.
 func TestGracefulStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		var ids []uuid.UUID
@@ -830,7 +831,7 @@ func TestGracefulStop(t *testing.T) {
 // After a stop nothing more is handed to the publisher.
 func TestStopPublishesNothingMore(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			for i := range 100 {
@@ -852,7 +853,7 @@ func TestStopPublishesNothingMore(t *testing.T) {
 
 // A full batch is followed by the next at once. An idle relay backs off to PollMax.
 func TestPolling(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		for range 1000 {
@@ -884,7 +885,7 @@ func TestPolling(t *testing.T) {
 // Polls and reads stay above a floor, and no message that commits late is ever
 // below it: it is published at once and before the next one of its key.
 func TestFloorIsBelowLateCommits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		running := int64(0) // the number of the transaction that is open
 		begun := int64(1)
@@ -943,7 +944,7 @@ func TestFloorIsBelowLateCommits(t *testing.T) {
 
 // Within a turn too, a late commit precedes the next message of its key.
 func TestLateCommitWithinATurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		late := m.enqueue(t, o, outbox.Message{Key: "late"})[0]
@@ -980,7 +981,7 @@ func TestLateCommitWithinATurn(t *testing.T) {
 
 // Messages go out even if the relay may not read a horizon.
 func TestHorizonMayFail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.fail = func(op string) error {
 			if op == "horizon" {
@@ -1000,7 +1001,7 @@ func TestHorizonMayFail(t *testing.T) {
 
 // A horizon that takes longer than a lease costs the poll none of its time.
 func TestSlowHorizonStarvesNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		horizons := 0
 		m.fail = func(op string) error {
@@ -1028,7 +1029,7 @@ func TestSlowHorizonStarvesNobody(t *testing.T) {
 
 // A server that lost its last commits reuses seqs below the floor.
 func TestFloorFollowsSeqsBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		begun := int64(1)
 		m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: begun, Running: begun} }
@@ -1060,7 +1061,7 @@ func TestFloorFollowsSeqsBack(t *testing.T) {
 
 // A lane whose work cannot be done yet is not claimed again at once.
 func TestLaneThatComesToNothingRests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.fail = func(op string) error {
 			if strings.HasPrefix(op, "surface") {
@@ -1083,7 +1084,7 @@ func TestLaneThatComesToNothingRests(t *testing.T) {
 // A lane that cannot be read is left alone for growing pauses, and the others go
 // on.
 func TestUnreadableLaneRests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o := m.open(t)
 		for i := range 20 {
@@ -1112,7 +1113,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 // A message that always gets Unavailable while others succeed ends up dead.
 func TestUnavailableForOneMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			ids := m.enqueue(t, o, outbox.Message{Key: "poison"})
@@ -1145,7 +1146,7 @@ func TestUnavailableForOneMessage(t *testing.T) {
 // meanwhile.
 func TestUnavailableKeepsItsKey(t *testing.T) {
 	for _, second := range []error{nil, errors.New("not now")} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			ids := m.enqueue(t, o,
@@ -1186,7 +1187,7 @@ type badError struct{ text string }
 func (e *badError) Error() string { return e.text }
 
 func TestTypedNilError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
@@ -1202,7 +1203,7 @@ func TestTypedNilError(t *testing.T) {
 
 // The probe of a broker that is back does not wait behind a blocked key's rows.
 func TestProbeBehindBlockedKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "dead"})
@@ -1239,7 +1240,7 @@ func TestProbeBehindBlockedKey(t *testing.T) {
 }
 
 func TestScheduledIsNotEarly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		began := time.Now()
@@ -1258,7 +1259,7 @@ func TestScheduledIsNotEarly(t *testing.T) {
 }
 
 func TestPurgeIsOneRelaysTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		var stops []func()
@@ -1302,7 +1303,7 @@ func TestStopAtStart(t *testing.T) {
 
 // Started is observed once, and Stopping before Run returns and only at a stop.
 func TestStartAndStopAreObserved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for range 20 {
 			e := &events{}
 			run(t, newMemory(1).open(t), &broker{}, relay.Config{Owner: "one", Observer: e})()
@@ -1347,7 +1348,7 @@ func TestPurgeKeepsPartitions(t *testing.T) {
 		"Failing":     {kept: dialect.Partitions{Partitioned: true}, err: errors.New("busy"), purged: 26 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				p := &partitioned{memory: newMemory(1), kept: c.kept, err: c.err}
 				o, err := outbox.New(new(sql.DB), p, outbox.Config{Lanes: 1})
 				if err != nil {
@@ -1392,7 +1393,7 @@ func TestSlowPollsAreRare(t *testing.T) {
 		"slower": {100 * time.Millisecond, 50 * time.Millisecond, 28, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(16)
 				m.after = func(op string) {
 					if op == "poll" {

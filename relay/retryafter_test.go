@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -25,7 +25,7 @@ func TestRetryAfter(t *testing.T) {
 		{0, 0, 4*time.Second + poll},
 		{-time.Hour, 0, 4*time.Second + poll},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			ids := m.enqueue(t, o, outbox.Message{Key: "busy"}, outbox.Message{Key: "other"})
@@ -89,7 +89,7 @@ func TestRetryAfterErrors(t *testing.T) {
 
 // A message that is refused for good is dead, whatever delay is asked for too.
 func TestRetryAfterOfPermanent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "bad"})
@@ -105,7 +105,7 @@ func TestRetryAfterOfPermanent(t *testing.T) {
 
 // With Unavailable, RetryAfter pauses the destination and costs no attempt.
 func TestRetryAfterOfUnavailable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, outbox.Message{Key: "k", Topic: "away"})

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -41,7 +41,7 @@ func TestSlowPublishDelaysOnlyItsKey(t *testing.T) {
 		"publisher keeps order":   {lanes: 3, run: 30, ordered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(c.lanes)
 				m.ignoresExcept = c.ignore
 				o := m.open(t)
@@ -79,7 +79,7 @@ func TestSlowPublishDelaysOnlyItsKey(t *testing.T) {
 // Without a wake-up, a lane with a slow call still finds delayed messages and backlogs,
 // and does not read more often than an idle relay polls.
 func TestSlowLaneIsPolled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o, ops := m.open(t), countOps(m)
 		m.enqueue(t, o, outbox.Message{Key: "slow"})
@@ -100,7 +100,7 @@ func TestSlowLaneIsPolled(t *testing.T) {
 
 // The rest of a batch passes the slow call of a publisher that keeps order.
 func TestOrderedBatchPassesSlowCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, keyed("a", 30)...)
@@ -112,7 +112,7 @@ func TestOrderedBatchPassesSlowCall(t *testing.T) {
 
 // One lane's slow calls to a publisher that keeps order leave calls for the other lanes.
 func TestOrderedLaneLeavesCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o := m.open(t)
 		var slow []uuid.UUID
@@ -131,7 +131,7 @@ func TestOrderedLaneLeavesCalls(t *testing.T) {
 // A message of a paused topic is not parked while an earlier one of its key is in flight.
 // After a crash, it would go first.
 func TestKeyIsSettledInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		b := &broker{ordered: true, answer: func(_ context.Context, msg relay.Message) error {
@@ -157,7 +157,7 @@ type serial struct{ *broker }
 func (serial) OneByOne(string) bool { return true }
 
 func TestSerialPublisherGetsSingleMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		ids := m.enqueue(t, o, keyed("a", 200)...)
@@ -170,7 +170,7 @@ func TestSerialPublisherGetsSingleMessages(t *testing.T) {
 // Few keys with long runs keep their concurrency, and their rows are not read over and over.
 func TestFewKeysKeepTheirPace(t *testing.T) {
 	for _, latency := range []time.Duration{time.Millisecond, 8 * time.Millisecond, 50 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			const keys, each = 10, 300
 			m := newMemory(1)
 			o := m.open(t)
@@ -195,7 +195,7 @@ func TestFewKeysKeepTheirPace(t *testing.T) {
 // Calls and unsettled messages stay within their bounds.
 func TestWindowUnderFaults(t *testing.T) {
 	for round := range 12 {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("round %d, seed %d", round, seed)
 			windowUnderFaults(t, rand.New(rand.NewPCG(seed, 0)), round%2 == 0, round%3 == 0)
@@ -267,7 +267,7 @@ func windowUnderFaults(t *testing.T, rng *rand.Rand, ordered, thefts bool) {
 
 // Lanes that have given up their worker count toward the bound on duplicates.
 func TestUnsettledMessagesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o, b := m.open(t), &broker{}
 		m.after = func(op string) {
@@ -301,7 +301,7 @@ func slowRuns(t *testing.T, m *memory, o *outbox.Outbox, n int) *broker {
 }
 
 func TestFailedReadWaitsForOneCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m, began := newMemory(1), time.Now()
 		m.unreadable = func(int) bool { return time.Since(began) > time.Second && time.Since(began) < 3*time.Second }
 		o := m.open(t)
@@ -314,7 +314,7 @@ func TestFailedReadWaitsForOneCall(t *testing.T) {
 }
 
 func TestSlowLanesLeaveBudget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
 		o := m.open(t)
 		defer run(t, o, slowRuns(t, m, o, 7), relay.Config{Workers: 1})()
@@ -328,7 +328,7 @@ func TestSlowLanesLeaveBudget(t *testing.T) {
 
 // A relay whose overlapping calls keep all lanes occupied shares them once it is overloaded.
 func TestOverloadedRelayShedsSlowLanes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(4)
 		o := m.open(t)
 		answer := func(_ context.Context, msg relay.Message) error {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -18,7 +18,7 @@ import (
 // like an outage.
 func TestQuietTopicUnavailableAlone(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			var sick atomic.Bool
@@ -74,7 +74,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 // An outage costs no attempts, even for a message that was a suspect before.
 func TestOutageOfSuspect(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			id := m.enqueue(t, o, outbox.Message{Key: "suspect"})[0]
@@ -117,7 +117,7 @@ func TestOutageOfSuspect(t *testing.T) {
 // An unavailable parked message does not delay the ready messages of its lane.
 func TestUnavailableForOneParkedMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
 			o := m.open(t)
 			id := m.enqueue(t, o, outbox.Message{Key: "poison"})[0]

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -36,7 +36,7 @@ func wantLog(t *testing.T, o *outbox.Outbox, p relay.Publisher, d time.Duration,
 
 func TestOutageIsOneLineAMinute(t *testing.T) {
 	for _, failing := range []string{"", "claim"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m, began := newMemory(1), time.Now()
 			m.fail = func(op string) error {
 				if (failing == "" || op == failing) && time.Since(began) < 150*time.Second {
@@ -53,7 +53,7 @@ func TestOutageIsOneLineAMinute(t *testing.T) {
 }
 
 func TestRunningRelayChecksAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m, began := newMemory(1), time.Now()
 		m.inspect = func() error {
 			if since := time.Since(began); since > time.Second && since < 3*time.Minute {
@@ -73,7 +73,7 @@ type probed struct {
 func (p *probed) Probe(ctx context.Context) (relay.Broker, error) { return p.probe(ctx) }
 
 func TestBrokerIsProbed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const away = "broker is not ready, messages wait for it"
 		o := newMemory(1).open(t)
 		wantLog(t, o, &probed{probe: func(context.Context) (relay.Broker, error) {
@@ -118,7 +118,7 @@ func openTended(t *testing.T) (*tended, *outbox.Outbox) {
 }
 
 func TestRefusedHeartbeatIsQuiet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, o := openTended(t)
 		wantLog(t, o, &broker{}, 2*time.Hour, "status will not list this relay")
 		if n := s.announced.Load(); n > 40 {
@@ -131,7 +131,7 @@ func TestRefusedHeartbeatIsQuiet(t *testing.T) {
 }
 
 func TestInboxIsPurgedAfterItsGrace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const week = 7 * 24 * time.Hour
 		s, o := openTended(t)
 		if _, err := relay.New(o, &broker{}, relay.Config{InboxRetention: week - 1}); !errors.Is(err, outbox.ErrInvalid) {

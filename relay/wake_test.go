@@ -15,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -27,7 +28,7 @@ func (m *memory) send(t *testing.T, o *outbox.Outbox, key string) uuid.UUID {
 
 func TestNamedLaneNeedsNoPoll(t *testing.T) {
 	for _, lingers := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(8)
 			m.reportsNewest = lingers
 			o, b, ops := m.open(t), &broker{}, countOps(m)
@@ -49,7 +50,7 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 
 // A wake-up can come after a read has found its message.
 func TestLateWakeKeepsLane(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o, b, ops := m.open(t), &broker{}, countOps(m)
 		defer run(t, o, b, relay.Config{})()
@@ -65,7 +66,7 @@ func TestLateWakeKeepsLane(t *testing.T) {
 }
 
 func TestWakeDuringSettleIsNotLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.after = func(op string) {
 			if op == "settle and archive" {
@@ -84,7 +85,7 @@ func TestWakeDuringSettleIsNotLost(t *testing.T) {
 }
 
 func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		o := m.open(t)
 		b := &broker{answer: slowOn(m.send(t, o, "slow"))}
@@ -102,7 +103,7 @@ func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
 
 // Wake-ups for a slow key neither keep other keys from passing it, nor cause constant reads.
 func TestNamedSlowKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.slow = func(context.Context, string) { time.Sleep(2 * time.Millisecond) }
 		o, ops := m.open(t), countOps(m)
@@ -122,7 +123,7 @@ func TestNamedSlowKey(t *testing.T) {
 // The database loses its last commits and reissues a seq below the floor. This engine's floors
 // name no server, so only a poll can notice.
 func TestNamedLaneAfterFailover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1, Sure: true} }
 		o, b := m.open(t), &broker{}
@@ -145,7 +146,7 @@ func TestNamedLaneAfterFailover(t *testing.T) {
 // Constant wake-ups leave room for work that only a poll finds.
 func TestNamedLanesStarveNothing(t *testing.T) {
 	for workers := 1; workers <= 2; workers++ {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(4)
 			o := m.open(t)
 			b := &broker{answer: func(context.Context, relay.Message) error { time.Sleep(3 * time.Millisecond); return nil }}
@@ -167,7 +168,7 @@ func TestNamedLanesStarveNothing(t *testing.T) {
 
 // Polls always meet this lane in a turn, so they must pass on that a delayed message is due.
 func TestNamedLaneServesDueMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
 		m.after = func(op string) {
 			if op == "settle and archive" {
@@ -187,7 +188,7 @@ func TestNamedLaneServesDueMessages(t *testing.T) {
 
 // A transaction that names one lane may have written to another by plain SQL.
 func TestNamedLaneHastensPoll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o := m.open(t)
 		defer run(t, o, &broker{}, relay.Config{})()
@@ -201,7 +202,7 @@ func TestNamedLaneHastensPoll(t *testing.T) {
 }
 
 func TestNamedLaneWaitsForBroker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o, ops := m.open(t), countOps(m)
 		var down atomic.Bool
@@ -227,7 +228,7 @@ func TestNamedLaneWaitsForBroker(t *testing.T) {
 }
 
 func TestWakeUnknownLanes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o := m.open(t)
 		r, err := relay.New(o, &broker{}, relay.Config{})
@@ -252,7 +253,7 @@ func TestWakeUnknownLanes(t *testing.T) {
 // Two relays hear every wake-up, while publishes are slow or fail.
 func TestNamedLanesKeepOrder(t *testing.T) {
 	for range 8 {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
 			producer, answers := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))

@@ -4,10 +4,12 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+
+	"github.com/outbox-suite/outbox/internal/bubble"
 )
 
 func TestGateLeavesRoomForOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g := &gate{size: 4}
 		shares := []*share{{gate: g}, {gate: g}, {gate: g}, {gate: g}}
 		var ends []context.CancelFunc

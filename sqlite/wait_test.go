@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -160,7 +160,7 @@ func TestWritesAskAnew(t *testing.T) {
 	})
 	t.Run("until patience ends", func(t *testing.T) {
 		// In real time, a slow first attempt could use up the patience.
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			e := fresh(t, 1)
 			db, a := e.asks("200")
 			release, renewed := held(e, e.ctx, db)

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/telemetry"
@@ -228,7 +228,7 @@ func TestPulse(t *testing.T) {
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				p := newPulse(quiet, failsEvery, 2, nil)
 				for _, e := range test.events {
 					if e == nil {
@@ -273,7 +273,7 @@ func TestPulseFailure(t *testing.T) {
 		"long ago":         {events{claim, claim, claim, nil, nil, nil, nil, nil, nil, nil}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				p := newPulse(time.Hour, failsEvery, 2, func(err error) bool { return errors.Is(err, waiting) })
 				for _, e := range test.events {
 					if e != nil {
@@ -291,7 +291,7 @@ func TestPulseFailure(t *testing.T) {
 
 // Failures that each take a long lease still form one streak.
 func TestPulseFailsSlowly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const lease = 5 * time.Minute
 		p := newPulse(time.Hour, failsEvery+lease, 2, nil)
 		for range 3 {
@@ -327,7 +327,7 @@ func TestWithBody(t *testing.T) {
 		"whole":     {"POST / HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 3\r\n\r\nwhy", " 200 "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				server := &http.Server{ReadHeaderTimeout: time.Second, Handler: withBody(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					time.Sleep(10 * bodyTimeout) // an action
 					if body, err := io.ReadAll(r.Body); err != nil || string(body) != "why" && r.Method == http.MethodPost || r.Context().Err() != nil {
@@ -362,7 +362,7 @@ func TestSystem(t *testing.T) {
 }
 
 func TestPulseWaitsForRetryAfter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := newPulse(time.Minute, time.Minute, 1, nil)
 		p.Observe(relay.BreakerOpened{Wait: time.Hour})
 		p.Observe(relay.BreakerOpened{Wait: time.Second})

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -25,7 +25,7 @@ func (slow) Driver() driver.Driver                          { return nil }
 func (slow) Close() error                                   { return nil }
 
 func TestSilenceStaysLocal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		silent, alive := sql.OpenDB(slow{delay: time.Hour}), sql.OpenDB(slow{})
 		defer silent.Close()
 		defer alive.Close()

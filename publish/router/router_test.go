@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/relay"
@@ -217,7 +217,7 @@ func TestOrderAcrossPublishers(t *testing.T) {
 
 // A misbehaving publisher does not affect another's messages.
 func TestMisbehaviourStaysApart(t *testing.T) {
-	synctest.Test(t, leavesBehind)
+	bubble.Test(t, leavesBehind)
 }
 
 func leavesBehind(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -65,7 +65,7 @@ func TestConcurrencyAdapts(t *testing.T) {
 		"fails above twenty": {func(int) time.Duration { return fast }, 20, 20, 64, 128 * 40 / 5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				peak := 0
 				failures := load(t, simulated(t, nil, func(active int) (time.Duration, int) {
@@ -87,7 +87,7 @@ func TestConcurrencyAdapts(t *testing.T) {
 // Only the requests that had their full time pay for a timeout.
 func TestWaitingCostsNoAttempt(t *testing.T) {
 	for took, want := range map[time.Duration]int64{time.Hour: 4, 4 * time.Second: 0} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var requests atomic.Int64
 			p := simulated(t, nil, func(int) (time.Duration, int) {
 				if requests.Add(1) <= 4 {
@@ -104,7 +104,7 @@ func TestWaitingCostsNoAttempt(t *testing.T) {
 
 func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 	for _, status := range []int{429, 503} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var requests atomic.Int64
 			p := simulated(t, http.Header{"Retry-After": {"3600"}}, func(int) (time.Duration, int) {
 				if requests.Add(1) <= 4 {
@@ -130,7 +130,7 @@ func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 // An endpoint may refuse some messages for ever. They must not pause the others for ever.
 func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
 	for _, status := range []int{302, 403, 404, 409, 429} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			p := simulated(t, nil, func(int) (time.Duration, int) { return 0, status })
 			for _, step := range []struct {
 				after  time.Duration

@@ -3,15 +3,15 @@ package missing_test
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 func TestGrace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var topics missing.Topics
 		after := func(d time.Duration, topic string, permanent bool) {
 			t.Helper()

@@ -1,0 +1,52 @@
+// Package bubble runs tests in virtual time.
+package bubble
+
+import (
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+)
+
+// Test is [synctest.Test], but uses one processor under the race detector.
+//
+// In Go 1.26, all timers of a bubble share one state in the race detector. A timer that is
+// already due fires on the goroutine that sets or reads it. If two goroutines do that at
+// once, the process crashes. The detector finds races on one processor too.
+func Test(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	if raceEnabled() {
+		enter()
+		defer leave()
+	}
+	synctest.Test(t, f) //nolint:forbidigo // the only call
+}
+
+var raceEnabled = sync.OnceValue(func() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+})
+
+var (
+	mu      sync.Mutex
+	bubbles int // under way
+	procs   int // before the first of them
+)
+
+func enter() {
+	mu.Lock()
+	defer mu.Unlock()
+	if bubbles++; bubbles == 1 {
+		procs = runtime.GOMAXPROCS(1)
+	}
+}
+
+func leave() {
+	mu.Lock()
+	defer mu.Unlock()
+	if bubbles--; bubbles == 0 {
+		runtime.GOMAXPROCS(procs)
+	}
+}
