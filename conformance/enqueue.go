@@ -3,6 +3,8 @@ package conformance
 import (
 	"context"
 	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
 )
 
 // enqueueScenarios: cover the producer's transaction.
@@ -74,10 +76,10 @@ func lateCommitIsDelivered(t *trial) {
 func (t *trial) othersMayWrite() bool {
 	ctx, cancel := context.WithTimeout(t.ctx, time.Second)
 	defer cancel()
-	tx, err := t.db.BeginTx(ctx, nil)
+	tx, end, err := dialect.Begin(ctx, t.target.Dialect, t.db, nil)
 	if err == nil {
 		_, err = t.box.Enqueue(ctx, tx, t.message(""))
-		_ = tx.Rollback()
+		_ = end.Rollback()
 	}
 	if err != nil {
 		t.note("the engine lets one transaction write at a time: %v", err)

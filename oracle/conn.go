@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-
-	"github.com/outbox-suite/outbox/dialect"
 )
 
 // When a context ends, go-ora sends the server a break. A break that arrives between two
@@ -192,15 +190,4 @@ func guarded(conn *sql.Conn) (ok bool) {
 		}
 	})
 	return ok
-}
-
-// pin returns one connection of db, and the function that gives it back. conn is nil if
-// db hides its connections.
-func pin(ctx context.Context, db dialect.DB) (conn *sql.Conn, release func(), err error) {
-	if pool, ok := db.(*sql.DB); ok {
-		conn, err = pool.Conn(ctx)
-		return conn, func() { _ = conn.Close() }, err
-	}
-	conn, _ = db.(*sql.Conn)
-	return conn, func() {}, ctx.Err()
 }

@@ -64,7 +64,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 
 // inspectPool warns of a pool whose connections are not guarded.
 func inspectPool(ctx context.Context, db dialect.DB, warn func(string, ...any)) error {
-	conn, release, err := pin(ctx, db)
+	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ var _ dialect.Beginner = engine{}
 // Begin implements [dialect.Beginner]. In a pool that does not come from [Open], the end
 // of ctx interrupts statements but leaves the rollback to the caller; conn.go says why.
 func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
-	conn, release, err := pin(ctx, db)
+	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -92,20 +92,7 @@ func (t *transaction) undo(run func(context.Context, string, ...any) (sql.Result
 // transact runs do in a transaction, and commits it if do returns true.
 func transact(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
 	// No options: go-ora refuses any isolation level and ReadOnly.
-	tx, end, err := engine{}.Begin(ctx, db, nil)
-	if err != nil {
-		return false, err
-	}
-	defer end.Rollback() //nolint:errcheck // the first error counts
-	ok, err := do(tx)
-	switch {
-	case err != nil:
-	case ok:
-		err = end.Commit()
-	default:
-		err = end.Rollback()
-	}
-	return ok && err == nil, sqlstore.ContextError(ctx, err)
+	return sqlstore.Transact(ctx, engine{}, db, nil, do)
 }
 
 // read runs do, which only reads, in a transaction that ends with it. Outside a

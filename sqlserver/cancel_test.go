@@ -8,35 +8,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// beginning records the context of the last transaction.
-type beginning struct {
-	*sql.DB
-	ctx context.Context
-}
-
-func (b *beginning) BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error) {
-	b.ctx = ctx
-	return b.DB.BeginTx(ctx, opts)
-}
-
-func TestRollbackOutlivesItsContext(t *testing.T) {
+// The race detector fails this test if the driver still reads the reply to a rollback when
+// the connection's next user arrives.
+func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		db := &beginning{DB: f.DB}
-		err := sqlserver.Write(ctx, db, func(*sql.Tx) error {
-			if cancel(); db.ctx.Err() != nil {
-				t.Error("the driver will not wait for the rollback's reply")
+		o, err := outbox.New(f.DB, sqlserver.New(), outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: lanes})
+		f.OK(err)
+		for range 100 {
+			ctx, cancel := context.WithCancel(t.Context())
+			err := o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+				defer cancel()
+				_, err := o.Enqueue(ctx, tx, outbox.Message{Topic: "orders", Type: "placed"})
+				return err
+			})
+			if !errors.Is(err, context.Canceled) {
+				t.Fatalf("got %v, want no commit", err)
 			}
-			return nil
-		})
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want no commit", err)
+			f.Is("messages", f.Count(`SELECT COUNT(*) FROM {ready}`), 0)
 		}
 	})
 }

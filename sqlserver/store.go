@@ -1,12 +1,9 @@
 package sqlserver
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/hex"
-	"errors"
-	"time"
 
 	mssql "github.com/microsoft/go-mssqldb"
 
@@ -24,60 +21,6 @@ var (
 	_ dialect.Store   = (*store)(nil)
 	_ dialect.Granter = (*store)(nil)
 )
-
-// read runs do in a READ COMMITTED transaction and rolls it back. With
-// READ_COMMITTED_SNAPSHOT OFF there is no snapshot, so a consistent read must lock the lane
-// row.
-func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return false, do(tx) })
-	return err
-}
-
-// write runs do in a transaction and commits it.
-func write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
-	return err
-}
-
-// inTx runs do in a READ COMMITTED transaction, whatever the session's level, and
-// commits it if do returns true and ctx has not ended.
-//
-// The transaction outlives ctx by rollbackGrace. Under an ended context, go-mssqldb returns
-// from a rollback while it still reads the reply, and the next user of the connection or
-// its buffer races with that read.
-func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
-	if err := ctx.Err(); err != nil {
-		return false, err
-	}
-	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(rollbackGrace, cancel) })()
-	ok, err := sqlstore.InTx(timedOut{outliving}, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) { //nolint:contextcheck // it wraps outliving
-		ok, err := do(tx)
-		return ok, cmp.Or(err, ctx.Err())
-	})
-	if outliving.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
-		err = ctx.Err()
-	}
-	return ok, err
-}
-
-const rollbackGrace = 2 * time.Second
-
-// timedOut reports a context's end as a timeout. Only then does the driver discard a
-// connection with an unanswered rollback. Otherwise its next user waits for that answer,
-// whatever its own context says.
-type timedOut struct {
-	context.Context //nolint:containedctx // it is a context
-}
-
-// Err implements [context.Context].
-func (c timedOut) Err() error {
-	if c.Context.Err() != nil {
-		return context.DeadlineExceeded
-	}
-	return nil
-}
 
 // query1 scans a query's only row and reports whether there was one. Unlike
 // [sqlstore.QueryRow], it reads the result to its end. Closing early would send a

@@ -1,11 +1,9 @@
 package sqlstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -75,33 +73,4 @@ func List[T any](ctx context.Context, db dialect.DB, read Reader, into func(*T) 
 		return err
 	})
 	return list, err
-}
-
-// InTx runs do in a READ COMMITTED transaction, whatever the session's default, and
-// commits if do returns true. Once the transaction has begun, errors pass through explain.
-//
-// Only Rollback runs after an error. A deadlock may have ended the transaction already,
-// so another statement would commit on its own and Commit would report success.
-func InTx(ctx context.Context, db dialect.DB, explain func(context.Context, error) error, do func(*sql.Tx) (bool, error)) (bool, error) {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return false, err
-	}
-	ok, err := do(tx)
-	if err != nil || !ok {
-		return false, explain(ctx, cmp.Or(err, tx.Rollback()))
-	}
-	if err := tx.Commit(); err != nil {
-		return false, explain(ctx, err)
-	}
-	return true, nil
-}
-
-// ContextError adds ctx's error to [sql.ErrTxDone] if ctx ended the transaction.
-// It returns other errors unchanged.
-func ContextError(ctx context.Context, err error) error {
-	if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
-		return fmt.Errorf("%w: %w", ctx.Err(), err)
-	}
-	return err
 }

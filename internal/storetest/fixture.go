@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -64,9 +65,12 @@ func (f *Fixture) Bind() {
 // Begin starts a transaction that rolls back when the test ends.
 func (f *Fixture) Begin() *sql.Tx {
 	f.Helper()
-	tx, err := f.DB.BeginTx(f.Context(), &sql.TxOptions{Isolation: f.Engine.Isolation})
+	// Not every driver rolls back safely under an ended context.
+	tx, err := f.DB.BeginTx(context.WithoutCancel(f.Context()), &sql.TxOptions{Isolation: f.Engine.Isolation})
 	f.OK(err)
-	f.Cleanup(func() { _ = tx.Rollback() })
+	rollBack := sync.OnceFunc(func() { _ = tx.Rollback() })
+	context.AfterFunc(f.Context(), rollBack) // other cleanups may need its locks
+	f.Cleanup(rollBack)
 	return tx
 }
 

@@ -1,0 +1,69 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// InTx runs do in a READ COMMITTED transaction, whatever the session's default, and
+// commits if do returns true. Once the transaction has begun, errors pass through explain.
+//
+// Only Rollback runs after an error. A deadlock may have ended the transaction already,
+// so another statement would commit on its own and Commit would report success.
+func InTx(ctx context.Context, db dialect.DB, explain func(context.Context, error) error, do func(*sql.Tx) (bool, error)) (bool, error) {
+	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return false, err
+	}
+	ok, err := do(tx)
+	if err != nil || !ok {
+		return false, explain(ctx, cmp.Or(err, tx.Rollback()))
+	}
+	if err := tx.Commit(); err != nil {
+		return false, explain(ctx, err)
+	}
+	return true, nil
+}
+
+// Transact runs do in a transaction that d begins, and commits if do returns true.
+func Transact(ctx context.Context, d dialect.Beginner, db dialect.DB, opts *sql.TxOptions, do func(*sql.Tx) (bool, error)) (bool, error) {
+	tx, end, err := d.Begin(ctx, db, opts)
+	if err != nil {
+		return false, err
+	}
+	defer end.Rollback() //nolint:errcheck // the first error counts
+	ok, err := do(tx)
+	switch {
+	case err != nil:
+	case ok:
+		err = end.Commit()
+	default:
+		err = end.Rollback()
+	}
+	return ok && err == nil, ContextError(ctx, err)
+}
+
+// ContextError adds ctx's error to [sql.ErrTxDone] if ctx ended the transaction.
+// It returns other errors unchanged.
+func ContextError(ctx context.Context, err error) error {
+	if errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
+		return fmt.Errorf("%w: %w", ctx.Err(), err)
+	}
+	return err
+}
+
+// Pin returns one connection of db, and the function that gives it back. conn is nil if
+// db hides its connections.
+func Pin(ctx context.Context, db dialect.DB) (conn *sql.Conn, release func(), err error) {
+	if pool, ok := db.(*sql.DB); ok {
+		conn, err = pool.Conn(ctx)
+		return conn, func() { _ = conn.Close() }, err
+	}
+	conn, _ = db.(*sql.Conn)
+	return conn, func() {}, ctx.Err()
+}

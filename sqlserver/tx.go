@@ -1,0 +1,124 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// replyGrace is how long a transaction waits for the server after its context has ended.
+const replyGrace = 2 * time.Second
+
+var _ dialect.Beginner = engine{}
+
+// Begin implements [dialect.Beginner]. The end of ctx rolls the transaction back, but the
+// driver learns of it only after replyGrace. Under an ended context, go-mssqldb returns from
+// a rollback while it still reads the reply. That read races with the next user of the
+// connection, or of its buffer.
+func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
+	conn, release, err := sqlstore.Pin(ctx, db) // the wait for a connection gets no grace
+	if err != nil {
+		return nil, nil, err
+	}
+	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopGrace := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
+	t := &transaction{ctx: ctx, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
+	if conn != nil {
+		t.tx, err = conn.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
+	}
+	// The pool replaces a connection that broke while it was idle.
+	if conn == nil || errors.Is(err, driver.ErrBadConn) && db != conn {
+		t.tx, err = db.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
+	}
+	if err != nil {
+		t.release()
+		return nil, nil, t.explain(err)
+	}
+	t.stopWatching = context.AfterFunc(ctx, func() { _ = t.end(t.tx.Rollback) })
+	return t.tx, t, nil
+}
+
+// A transaction keeps the driver's context alive until the server has ended it.
+type transaction struct {
+	ctx          context.Context //nolint:containedctx // as in sql.Tx
+	tx           *sql.Tx
+	ending       atomic.Bool
+	ended        chan struct{}
+	release      func()
+	stopWatching func() bool
+}
+
+// Commit implements [driver.Tx].
+func (t *transaction) Commit() error {
+	if t.ctx.Err() != nil {
+		_ = t.Rollback()
+		return sqlstore.ContextError(t.ctx, sql.ErrTxDone)
+	}
+	t.stopWatching()
+	return t.end(t.tx.Commit)
+}
+
+// Rollback implements [driver.Tx].
+func (t *transaction) Rollback() error {
+	t.stopWatching()
+	return t.end(t.tx.Rollback)
+}
+
+// end commits or rolls back. Later calls wait for the first.
+func (t *transaction) end(how func() error) error {
+	if t.ending.Swap(true) {
+		<-t.ended
+		return t.explain(sql.ErrTxDone)
+	}
+	defer close(t.ended)
+	defer t.release()
+	return t.explain(how())
+}
+
+// explain reports the end of the grace as the end of the caller's context.
+func (t *transaction) explain(err error) error {
+	if t.ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
+		return t.ctx.Err()
+	}
+	return sqlstore.ContextError(t.ctx, err)
+}
+
+// timedOut reports a context's end as a timeout. Only then does the driver discard a
+// connection with an unanswered rollback. Otherwise its next user waits for that answer,
+// whatever its own context says.
+type timedOut struct {
+	context.Context //nolint:containedctx // it is a context
+}
+
+// Err implements [context.Context].
+func (c timedOut) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// inTx runs do in a READ COMMITTED transaction, whatever the session's level, and
+// commits it if do returns true and ctx has not ended.
+func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
+	return sqlstore.Transact(ctx, engine{}, db, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, do)
+}
+
+// read runs do in a transaction and rolls it back. With READ_COMMITTED_SNAPSHOT OFF there
+// is no snapshot, so a consistent read must lock the lane row.
+func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return false, do(tx) })
+	return err
+}
+
+// write runs do in a transaction and commits it.
+func write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
+	return err
+}
