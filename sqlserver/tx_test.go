@@ -90,34 +90,38 @@ func begin(ctx context.Context, t *testing.T, db dialect.DB) driver.Tx {
 type hidden struct{ dialect.DB }
 
 func TestEndedContextAwaitsRollback(t *testing.T) {
+	const answered, abandoned = "rollback: <nil>", "rollback: context deadline exceeded"
 	for name, c := range map[string]struct {
-		delay, takes time.Duration
-		want         string
+		delay, takes   time.Duration
+		hide, underWay bool
+		want           string
 	}{
-		"slow reply": {time.Second, time.Second, "rollback: <nil>"},
-		"silence":    {time.Hour, 2 * time.Second, "rollback: context deadline exceeded"},
+		"slow reply":         {delay: time.Second, takes: time.Second, want: answered},
+		"rollback under way": {delay: time.Second, takes: time.Second, underWay: true, want: answered},
+		"hidden connections": {delay: time.Second, takes: time.Second, hide: true, want: answered},
+		"silence":            {delay: time.Hour, takes: 2 * time.Second, want: abandoned},
 	} {
-		for _, hide := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", hidden=", hide), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
-					r := &remote{delay: c.delay}
-					var db dialect.DB = r.open(t)
-					if hide {
-						db = hidden{db}
-					}
-					ctx, cancel := context.WithCancel(t.Context())
-					end, began := begin(ctx, t, db), time.Now()
-					cancel()
-					if err := end.Commit(); !errors.Is(err, sql.ErrTxDone) || !errors.Is(err, context.Canceled) {
-						t.Errorf("commit: %v, want a cancelled transaction", err)
-					}
-					if took := time.Since(began); took != c.takes {
-						t.Errorf("commit took %v, want %v", took, c.takes)
-					}
-					r.want(t, c.want)
-				})
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				r := &remote{delay: c.delay}
+				var db dialect.DB = r.open(t)
+				if c.hide {
+					db = hidden{db}
+				}
+				ctx, cancel := context.WithCancel(t.Context())
+				end, began := begin(ctx, t, db), time.Now()
+				if cancel(); c.underWay {
+					synctest.Wait()
+				}
+				if err := end.Commit(); !errors.Is(err, sql.ErrTxDone) || !errors.Is(err, context.Canceled) {
+					t.Errorf("commit: %v, want a cancelled transaction", err)
+				}
+				if took := time.Since(began); took != c.takes {
+					t.Errorf("commit took %v, want %v", took, c.takes)
+				}
+				r.want(t, c.want)
 			})
-		}
+		})
 	}
 }
 

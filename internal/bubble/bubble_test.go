@@ -11,31 +11,40 @@ import (
 
 // With -race, this test crashes in a plain synctest.Test.
 func TestDueTimers(t *testing.T) {
-	procs := runtime.GOMAXPROCS(0)
-	var bubbles sync.WaitGroup
-	for range 2 {
-		bubbles.Go(func() {
-			t.Run("overlapping", func(t *testing.T) {
-				for range 100 {
-					bubble.Test(t, fireTimers)
-				}
-			})
+	for range 300 {
+		bubble.Test(t, func(*testing.T) {
+			var timers sync.WaitGroup
+			for range 8 {
+				timers.Go(func() {
+					for range 200 {
+						<-time.After(0)
+					}
+				})
+			}
+			timers.Wait()
 		})
-	}
-	bubbles.Wait()
-	if got := runtime.GOMAXPROCS(0); got != procs {
-		t.Errorf("%d processors are left, want %d", got, procs)
 	}
 }
 
-func fireTimers(*testing.T) {
-	var timers sync.WaitGroup
-	for range 8 {
-		timers.Go(func() {
-			for range 200 {
-				<-time.After(0)
-			}
-		})
+func TestOverlappingBubbles(t *testing.T) {
+	before := runtime.GOMAXPROCS(0)
+	entered, left := make(chan struct{}), make(chan struct{})
+	var second sync.WaitGroup
+	second.Go(func() {
+		<-entered
+		defer close(left)
+		t.Run("second", func(t *testing.T) { bubble.Test(t, func(*testing.T) {}) })
+	})
+	bubble.Test(t, func(t *testing.T) {
+		inside := runtime.GOMAXPROCS(0)
+		close(entered)
+		<-left
+		if got := runtime.GOMAXPROCS(0); got != inside {
+			t.Errorf("%d processors after the second bubble, want %d", got, inside)
+		}
+	})
+	second.Wait()
+	if got := runtime.GOMAXPROCS(0); got != before {
+		t.Errorf("%d processors after both bubbles, want %d", got, before)
 	}
-	timers.Wait()
 }
