@@ -160,7 +160,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 
 // InTx runs f in a transaction. If f returns nil, InTx commits and wakes the relays. If
 // f fails or panics, it rolls back. A commit error has class [dialect.OutcomeUnknown]
-// if the commit may have taken effect.
+// if the commit may have taken effect. f must leave commit and rollback to InTx.
 func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx context.Context, tx *sql.Tx) error) error {
 	tx, end, err := dialect.Begin(ctx, o.dialect, o.db, opts)
 	if err != nil {
@@ -172,7 +172,10 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	if err := f(ctx, tx); err != nil {
 		return err
 	}
-	if err := end.Commit(); err != nil {
+	if err := end.Commit(); errors.Is(err, sql.ErrTxDone) {
+		// No commit was sent, so the outcome is known even if ctx has ended.
+		return &Error{Op: "commit", Engine: o.dialect.Name(), Class: dialect.Other, Err: err}
+	} else if err != nil {
 		return o.wrap("commit", err)
 	}
 	o.wakeups.wake(o.written.end(tx)) //nolint:contextcheck // the signal outlives the call

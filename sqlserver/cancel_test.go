@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/sqlserver"
@@ -27,8 +28,8 @@ func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 				_, err := o.Enqueue(ctx, tx, outbox.Message{Topic: "orders", Type: "placed"})
 				return err
 			})
-			if !errors.Is(err, context.Canceled) {
-				t.Fatalf("got %v, want no commit", err)
+			if got, ok := errors.AsType[*outbox.Error](err); !ok || got.Class != dialect.Other || !errors.Is(err, context.Canceled) {
+				t.Fatalf("got %v, want a certain rollback", err)
 			}
 			f.Is("messages", f.Count(`SELECT COUNT(*) FROM {ready}`), 0)
 		}

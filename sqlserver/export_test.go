@@ -92,3 +92,6 @@ func Matchers(s dialect.Store) map[string]func(text string) bool {
 	}
 	return all
 }
+
+// Write runs a function in one of the store's transactions.
+var Write = write

@@ -22,26 +22,40 @@ var _ dialect.Beginner = engine{}
 // a rollback while it still reads the reply. That read races with the next user of the
 // connection, or of its buffer.
 func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
-	conn, release, err := sqlstore.Pin(ctx, db) // the wait for a connection gets no grace
+	t, err := newTransaction(ctx, db, opts)
+	if pool, ok := db.(*sql.DB); ok && errors.Is(err, driver.ErrBadConn) {
+		// Each try discards a connection that broke while it was idle.
+		for left := pool.Stats().Idle + 2; left > 0 && errors.Is(err, driver.ErrBadConn); left-- {
+			t, err = newTransaction(ctx, db, opts)
+		}
+	}
 	if err != nil {
 		return nil, nil, err
+	}
+	return t.tx, t, nil
+}
+
+func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*transaction, error) {
+	conn, release, err := sqlstore.Pin(ctx, db) // the wait for a connection gets no grace
+	if err != nil {
+		return nil, err
+	}
+	if conn != nil {
+		db = conn
 	}
 	outliving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopGrace := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
 	t := &transaction{ctx: ctx, ended: make(chan struct{}), release: func() { release(); stopGrace(); cancel() }}
-	if conn != nil {
-		t.tx, err = conn.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
-	}
-	// The pool replaces a connection that broke while it was idle.
-	if conn == nil || errors.Is(err, driver.ErrBadConn) && db != conn {
-		t.tx, err = db.BeginTx(timedOut{outliving}, opts) //nolint:contextcheck // it wraps outliving
-	}
-	if err != nil {
+	if t.tx, err = db.BeginTx(timedOut{outliving}, opts); err != nil { //nolint:contextcheck // it wraps outliving
 		t.release()
-		return nil, nil, t.explain(err)
+		return nil, callersError(ctx, err)
 	}
 	t.stopWatching = context.AfterFunc(ctx, func() { _ = t.end(t.tx.Rollback) })
-	return t.tx, t, nil
+	if err := ctx.Err(); err != nil {
+		_ = t.Rollback()
+		return nil, err
+	}
+	return t, nil
 }
 
 // A transaction keeps the driver's context alive until the server has ended it.
@@ -74,19 +88,19 @@ func (t *transaction) Rollback() error {
 func (t *transaction) end(how func() error) error {
 	if t.ending.Swap(true) {
 		<-t.ended
-		return t.explain(sql.ErrTxDone)
+		return callersError(t.ctx, sql.ErrTxDone)
 	}
 	defer close(t.ended)
 	defer t.release()
-	return t.explain(how())
+	return callersError(t.ctx, how())
 }
 
-// explain reports the end of the grace as the end of the caller's context.
-func (t *transaction) explain(err error) error {
-	if t.ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
-		return t.ctx.Err()
+// callersError reports the end of a transaction's inner contexts as the end of ctx.
+func callersError(ctx context.Context, err error) error {
+	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
+		return ctx.Err()
 	}
-	return sqlstore.ContextError(t.ctx, err)
+	return sqlstore.ContextError(ctx, err)
 }
 
 // timedOut reports a context's end as a timeout. Only then does the driver discard a
@@ -107,7 +121,8 @@ func (c timedOut) Err() error {
 // inTx runs do in a READ COMMITTED transaction, whatever the session's level, and
 // commits it if do returns true and ctx has not ended.
 func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
-	return sqlstore.Transact(ctx, engine{}, db, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, do)
+	ok, err := sqlstore.Transact(ctx, engine{}, db, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, do)
+	return ok, callersError(ctx, err)
 }
 
 // read runs do in a transaction and rolls it back. With READ_COMMITTED_SNAPSHOT OFF there

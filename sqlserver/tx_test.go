@@ -17,12 +17,13 @@ import (
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// remote is a driver with one connection. Like go-mssqldb, it stops waiting for a reply
+// remote is a driver for one transaction at a time. Like go-mssqldb, it stops waiting for a reply
 // when the transaction's context ends.
 type remote struct {
 	driver.Conn
 	delay  time.Duration // of the reply to a commit or rollback
 	broken int           // how many transactions fail to begin
+	begun  func()        // may be nil
 
 	mu    sync.Mutex
 	ctx   context.Context
@@ -39,7 +40,9 @@ func (r *remote) BeginTx(ctx context.Context, _ driver.TxOptions) (driver.Tx, er
 	if r.broken--; r.broken >= 0 {
 		return nil, driver.ErrBadConn
 	}
-	r.ctx = ctx
+	if r.ctx = ctx; r.begun != nil {
+		r.begun()
+	}
 	return r, nil
 }
 
@@ -164,9 +167,49 @@ func TestWaitForConnectionEndsWithContext(t *testing.T) {
 	})
 }
 
+func TestContextEndsDuringBegin(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	r := &remote{begun: cancel}
+	if _, _, err := dialect.Begin(ctx, sqlserver.New(), r.open(t), nil); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want no transaction", err)
+	}
+	r.want(t, "rollback: <nil>")
+}
+
+// The rollback closes open rows, which then report a cancellation.
+func TestDeadlineStaysDeadline(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := sqlserver.Write(ctx, new(remote).open(t), func(*sql.Tx) error {
+			<-ctx.Done()
+			return context.Canceled
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	})
+}
+
 func TestBeginReplacesBrokenConnections(t *testing.T) {
-	r := &remote{broken: 2}
-	if err := begin(t.Context(), t, r.open(t)).Commit(); err != nil {
+	const idle = 10
+	r := new(remote)
+	db := r.open(t)
+	db.SetMaxOpenConns(idle)
+	db.SetMaxIdleConns(idle)
+	var conns []*sql.Conn
+	for range idle {
+		conn, err := db.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conns = append(conns, conn)
+	}
+	for _, conn := range conns {
+		conn.Close()
+	}
+	r.broken = idle
+	if err := begin(t.Context(), t, db).Commit(); err != nil {
 		t.Error(err)
 	}
 	r.want(t, "commit: <nil>")
