@@ -13,9 +13,9 @@ type Beginner interface {
 	Begin(ctx context.Context, db DB, opts *sql.TxOptions) (tx *sql.Tx, end driver.Tx, err error)
 }
 
-// Begin starts a transaction that never commits if ctx ends first. Run statements on tx,
-// but commit and roll back through end, which behaves as a [*sql.Tx] does. The caller
-// must call one of end's methods, even after ctx has ended.
+// Begin starts a transaction. Run statements on tx, but commit and roll back only through
+// end: tx's own methods may ignore ctx and keep the connection. Once ctx has ended,
+// end.Commit rolls back. Always defer end.Rollback; after a commit it does nothing.
 func Begin(ctx context.Context, d Dialect, db DB, opts *sql.TxOptions) (tx *sql.Tx, end driver.Tx, err error) {
 	if b, ok := d.(Beginner); ok {
 		return b.Begin(ctx, db, opts)
