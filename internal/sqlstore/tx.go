@@ -1,9 +1,9 @@
 package sqlstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 
@@ -12,22 +12,13 @@ import (
 
 // InTx runs do in a READ COMMITTED transaction, whatever the session's default, and
 // commits if do returns true. Once the transaction has begun, errors pass through explain.
-//
-// Only Rollback runs after an error. A deadlock may have ended the transaction already,
-// so another statement would commit on its own and Commit would report success.
 func InTx(ctx context.Context, db dialect.DB, explain func(context.Context, error) error, do func(*sql.Tx) (bool, error)) (bool, error) {
 	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return false, err
 	}
-	ok, err := do(tx)
-	if err != nil || !ok {
-		return false, explain(ctx, cmp.Or(err, tx.Rollback()))
-	}
-	if err := tx.Commit(); err != nil {
-		return false, explain(ctx, err)
-	}
-	return true, nil
+	ok, err := finish(tx, tx, do)
+	return ok, explain(ctx, err)
 }
 
 // Transact runs do in a transaction that d begins, and commits if do returns true.
@@ -36,6 +27,15 @@ func Transact(ctx context.Context, d dialect.Beginner, db dialect.DB, opts *sql.
 	if err != nil {
 		return false, err
 	}
+	ok, err := finish(tx, end, do)
+	return ok, ContextError(ctx, err)
+}
+
+// finish runs do and ends the transaction. It reports whether it committed.
+//
+// Only Rollback runs after an error. A deadlock may have ended the transaction already,
+// so another statement would commit on its own and Commit would report success.
+func finish(tx *sql.Tx, end driver.Tx, do func(*sql.Tx) (bool, error)) (bool, error) {
 	defer end.Rollback() //nolint:errcheck // the first error counts
 	ok, err := do(tx)
 	switch {
@@ -45,7 +45,7 @@ func Transact(ctx context.Context, d dialect.Beginner, db dialect.DB, opts *sql.
 	default:
 		err = end.Rollback()
 	}
-	return ok && err == nil, ContextError(ctx, err)
+	return ok && err == nil, err
 }
 
 // ContextError adds ctx's error to [sql.ErrTxDone] if ctx ended the transaction.
