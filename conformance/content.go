@@ -15,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/race"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -257,7 +258,7 @@ func bytesAreExact(t *trial) {
 	w := t.begin()
 	some := t.rand.IntN(4)
 	for i, c := range t.contents() {
-		if raceEnabled && i%4 != some {
+		if race.Enabled && i%4 != some {
 			continue // unrelated to the content
 		}
 		for n := range 3 {

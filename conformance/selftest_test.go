@@ -21,6 +21,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/race"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -45,7 +46,7 @@ func TestBrokenStoresAreFound(t *testing.T) {
 			t.Parallel() // most of the time is spent waiting
 			names, patience := allBut(measuring), 12*time.Second
 			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, b.area) })
-			if conformance.RaceEnabled {
+			if race.Enabled {
 				names, patience = b.fails, patience/3 // which the suite makes three times as long
 			}
 			if len(names) == 0 {

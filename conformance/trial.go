@@ -18,6 +18,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/race"
 )
 
 // trial is one run of a scenario, with its tables, broker, relays and history. Only the
@@ -337,7 +338,7 @@ func (t *trial) await(what string, cond func() bool) {
 }
 
 // small shrinks loads further, for the race detector and the suite's own tests.
-var small = raceEnabled
+var small = race.Enabled
 
 // size is full, or short when the run is short, or less than that when loads are
 // small.

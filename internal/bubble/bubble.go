@@ -3,11 +3,11 @@ package bubble
 
 import (
 	"runtime"
-	"runtime/debug"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
+
+	"github.com/outbox-suite/outbox/internal/race"
 )
 
 // Test is [synctest.Test], but uses one processor under the race detector.
@@ -17,17 +17,12 @@ import (
 // once, the process crashes. The detector finds races on one processor too.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
-	if raceEnabled() {
+	if race.Enabled {
 		enter()
 		defer leave()
 	}
 	synctest.Test(t, f) //nolint:forbidigo // the only call
 }
-
-var raceEnabled = sync.OnceValue(func() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-})
 
 var (
 	mu      sync.Mutex

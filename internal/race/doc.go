@@ -1,0 +1,2 @@
+// Package race lets test code adapt to the race detector.
+package race
