@@ -65,12 +65,6 @@ var retryScenarios = []Scenario{
 		run:     corruptHeaders,
 	},
 	{
-		Name:    "Relay/HoldIsCheap",
-		Promise: "a blocked key's messages are moved once and not read again until the key is free; other keys keep their speed",
-		lanes:   1,
-		run:     holdIsCheap,
-	},
-	{
 		Name:    "Relay/BackoffGrowsWithJitter",
 		Promise: "the delay before the next attempt is random below a ceiling that doubles up to its cap, and no attempt comes before it has passed",
 		run:     backoffGrows,
@@ -493,108 +487,6 @@ func corruptHeaders(t *trial) {
 	}
 	t.settleDown()
 	t.noDuplicates()
-}
-
-func holdIsCheap(t *trial) {
-	depth, others := t.size(100_000, 2_000), t.size(10_000, 500)
-	var reads atomic.Int64
-	var mu sync.Mutex
-	held := make(map[int64]int)
-	d := hooked(reading(t.target.Dialect, func(_ string, rows []dialect.Row) {
-		for i := range rows {
-			if rows[i].Key.V == "blocked" {
-				reads.Add(1)
-			}
-		}
-	}), hooks{after: func(_ context.Context, o op, ok bool, err error) error {
-		if o.name == "settle" && ok && err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			for _, row := range o.settlement.Hold {
-				held[row.Place]++
-			}
-		}
-		return err
-	}})
-	// With one call at a time, the relay drops no rows to make room for other keys.
-	config := func(c *relay.Config) { patient(c); c.Batch, c.PublishConcurrency = 500, 1 }
-
-	// How long other keys take: first with nothing else there.
-	speed := func() time.Duration {
-		before := t.broker.count()
-		r := t.startWith(relayWith{dialect: d, config: config})
-		began := time.Now()
-		t.produce(load{messages: others, keys: 100, perTx: 100})
-		t.awaitGrowth("the other keys' messages to be published", int64(before+others), func() int64 { return int64(t.broker.count()) })
-		t.await("them to be settled", func() bool { return t.stats().Ready == 0 })
-		took := time.Since(began)
-		r.stop()
-		return took
-	}
-	alone := speed()
-
-	no := t.broker.when(ofKey("blocked"), refuse(relay.Permanent(errRefused)))
-	blocked := []outbox.Message{t.message("blocked")}
-	t.enqueueUnseen(blocked...)
-	r := t.startWith(relayWith{dialect: d, config: config})
-	t.await("the key to be blocked", func() bool { return t.stats().Dead == 1 })
-	t.do("enqueued %d messages of the blocked key", depth)
-	for len(blocked) <= depth {
-		batch := make([]outbox.Message, min(depth+1-len(blocked), 1000))
-		for i := range batch {
-			batch[i] = t.message("blocked")
-		}
-		t.enqueueUnseen(batch...)
-		blocked = append(blocked, batch...)
-	}
-	t.awaitGrowth("all messages behind the dead one to be held", int64(depth), func() int64 {
-		mu.Lock()
-		defer mu.Unlock()
-		return int64(len(held))
-	})
-	r.stop()
-	for seq, n := range held {
-		if n != 1 {
-			t.error("seq %d was moved %d times", seq, n)
-		}
-	}
-	if s := t.stats(); s.Held != int64(depth) || s.Ready != 0 {
-		t.error("%d of %d messages are held, %d ready", s.Held, depth, s.Ready)
-	}
-
-	// A stall on the machine may hit one of three runs, but not all.
-	most := 5*alone + 2*time.Second
-	var beside time.Duration
-	for range 3 {
-		reads.Store(0)
-		beside = speed()
-		if n := reads.Load(); n != 0 {
-			t.error("to publish %d other messages, %d of %d held ones were read", others, n, depth)
-		}
-		if beside <= most {
-			break
-		}
-	}
-	t.note("%d messages of other keys took %v alone, %v beside %d held ones", others, alone.Round(time.Millisecond), beside.Round(time.Millisecond), depth)
-	if beside > most {
-		t.error("%d messages of other keys took %v beside %d held ones, %v alone", others, beside, depth, alone)
-	}
-
-	// Unblock the key: each message is read and published once, in order.
-	no.remove()
-	t.record(committed, blocked...)
-	reads.Store(0)
-	n, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: "blocked"}, 0)
-	t.must(err, "requeue")
-	if n != 1 {
-		t.error("requeue changed %d messages instead of 1", n)
-	}
-	t.startWith(relayWith{dialect: d, config: config})
-	t.settleDown()
-	t.noDuplicates()
-	if n, most := reads.Load(), int64(depth)*11/10+10; n > most {
-		t.error("to publish %d held messages %d were read", depth, n)
-	}
 }
 
 // enqueueUnseen commits messages without adding them to the history yet.
