@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
@@ -33,6 +34,17 @@ type broker struct {
 	inTry    map[string][]string
 	overlaps []overlap
 	faults   map[string]bool
+	// steps counts progress. Each message adds a bounded number, so endless repeats add none.
+	steps   atomic.Int64
+	stepsOf map[uuid.UUID]int
+}
+
+// step counts a try or a settlement of a message. The caller holds b.mu.
+func (b *broker) step(id uuid.UUID) {
+	const most = 20
+	if b.stepsOf[id]++; b.stepsOf[id] <= most {
+		b.steps.Add(1)
+	}
 }
 
 // overlap is two publishes of one key at the same moment.
@@ -46,6 +58,7 @@ func newBroker() *broker {
 		times: make(map[uuid.UUID]int), tries: make(map[uuid.UUID]int),
 		unsettled: make(map[string]map[int][]uuid.UUID), faulty: make(map[string]bool),
 		may: make(map[uuid.UUID]int), inTry: make(map[string][]string), faults: make(map[string]bool),
+		stepsOf: make(map[uuid.UUID]int),
 	}
 }
 
@@ -161,6 +174,7 @@ func (b *broker) publish(ctx context.Context, name string, messages []relay.Mess
 func (b *broker) one(ctx context.Context, name string, m *relay.Message) error {
 	b.mu.Lock()
 	b.tries[m.ID]++
+	b.step(m.ID)
 	if m.HasKey() {
 		if b.inTry[m.Key] = append(b.inTry[m.Key], name); len(b.inTry[m.Key]) > 1 {
 			b.overlaps = append(b.overlaps, overlap{
@@ -225,6 +239,12 @@ func (b *broker) settled(name string, lane int, s *dialect.Settlement) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	for id := range ids {
+		b.step(id)
+	}
+	for _, ref := range s.Hold {
+		b.step(ref.ID)
+	}
 	if lanes := b.unsettled[name]; lanes != nil {
 		lanes[lane] = slices.DeleteFunc(lanes[lane], func(id uuid.UUID) bool { return ids[id] })
 	}

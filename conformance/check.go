@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -24,6 +23,9 @@ const (
 	Skipped Status = "skipped"
 	// Known is a failure that Target.Known expects.
 	Known Status = "known"
+	// Inconclusive is a scenario that was too slow for a verdict. It neither breaks nor proves
+	// its promise. Raise Target.Timeout, or run fewer scenarios at a time.
+	Inconclusive Status = "inconclusive"
 )
 
 // Result is how one scenario ended.
@@ -31,8 +33,10 @@ type Result struct {
 	Name    string `json:"name"`
 	Promise string `json:"promise"`
 	Status  Status `json:"status"`
-	// Reason says why it was skipped, or which issue explains a known failure.
+	// Reason says why it was skipped or inconclusive, or which issue explains a known failure.
 	Reason string `json:"reason,omitempty"`
+	// Lacks is the need that a skipped scenario missed, if any.
+	Lacks Need `json:"lacks,omitempty"`
 	// Got is what was observed instead of the promise.
 	Got string `json:"got,omitempty"`
 	// Rerun is the command that runs the scenario again with the same seed.
@@ -43,9 +47,13 @@ type Result struct {
 	Took time.Duration `json:"took"`
 }
 
-// String is the text of a failure.
+// String is the text of a failed or inconclusive result.
 func (r Result) String() string {
-	text := fmt.Sprintf("promise: %s\n    got: %s", r.Promise, strings.ReplaceAll(r.Got, "\n", "\n         "))
+	got := r.Got
+	if r.Status == Inconclusive {
+		got = "no verdict: " + r.Reason
+	}
+	text := fmt.Sprintf("promise: %s\n    got: %s", r.Promise, strings.ReplaceAll(got, "\n", "\n         "))
 	if r.Rerun != "" {
 		text += "\n  rerun: " + r.Rerun
 	}
@@ -73,7 +81,8 @@ type Report struct {
 	Took    time.Duration `json:"took"`
 }
 
-// Failed returns the results of scenarios that failed.
+// Failed returns the results of scenarios that failed. A run without any may still have
+// [Inconclusive] ones; see [Report.Counts].
 func (r Report) Failed() []Result {
 	var failed []Result
 	for _, res := range r.Results {
@@ -88,10 +97,12 @@ func (r Report) Failed() []Result {
 type Options struct {
 	// Match selects scenarios by name. Default: all.
 	Match *regexp.Regexp
-	// Parallel is how many scenarios run at a time. Default: 3.
+	// Parallel is how many scenarios run at a time. Default: 6.
 	Parallel int
 	// Rerun returns the command that runs one scenario again.
 	Rerun func(scenario string, seed uint64) string
+	// OnStart receives the name of each scenario as it begins. It may be called concurrently.
+	OnStart func(scenario string)
 	// OnResult receives each result, one call at a time.
 	OnResult func(Result)
 	// OnProgress receives a long scenario's progress as text. It may be called
@@ -99,7 +110,7 @@ type Options struct {
 	OnProgress func(scenario, how string)
 }
 
-const defaultParallel = 3
+const defaultParallel = 6
 
 // Check runs the scenarios against target. An error means that the check could not run;
 // for failed scenarios, see [Report.Failed]. If ctx ends, Check returns an error and
@@ -141,11 +152,14 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	results := make([]Result, len(chosen))
 	var mu sync.Mutex
 	one := func(i int) {
+		if opts.OnStart != nil {
+			opts.OnStart(chosen[i].Name)
+		}
 		res := run(ctx, &target, &chosen[i])
 		if ctx.Err() != nil {
 			return // an interrupted scenario proves nothing
 		}
-		if res.Status == Failed && opts.Rerun != nil {
+		if (res.Status == Failed || res.Status == Inconclusive) && opts.Rerun != nil {
 			res.Rerun = opts.Rerun(res.Name, target.Seed)
 		}
 		mu.Lock()
@@ -158,7 +172,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	slots := make(chan struct{}, opts.Parallel)
 	var running sync.WaitGroup
 	for i := range chosen {
-		if chosen[i].exclusive {
+		if chosen[i].alone(&target) {
 			continue
 		}
 		slots <- struct{}{}
@@ -172,7 +186,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	}
 	running.Wait()
 	for i := range chosen {
-		if chosen[i].exclusive && ctx.Err() == nil {
+		if chosen[i].alone(&target) && ctx.Err() == nil {
 			one(i)
 		}
 	}
@@ -203,22 +217,16 @@ func seed() (uint64, error) {
 
 // run runs one scenario on the target.
 func run(ctx context.Context, target *Target, s *Scenario) Result {
-	res := Result{Name: s.Name, Promise: s.Promise, Status: Passed}
-	if why := cmp.Or(target.Skip[s.Name], target.lacks(s.Needs)); why != "" {
-		res.Status, res.Reason = Skipped, why
-		return res
+	if why := target.Skip[s.Name]; why != "" {
+		return Result{Name: s.Name, Promise: s.Promise, Status: Skipped, Reason: why}
 	}
-	if s.measures && slowMachine {
-		res.Status, res.Reason = Skipped, "it compares costs, which the race detector or a busy machine (OUTBOX_BUSY) distorts"
-		return res
+	if need := target.lacks(s.Needs); need != "" {
+		return Result{Name: s.Name, Promise: s.Promise, Status: Skipped, Reason: target.offer(need).why, Lacks: need}
 	}
 	began := time.Now()
-	res.Got, res.Notes = try(ctx, target, s)
-	res.Took = time.Since(began)
-	if res.Got != "" {
-		res.Status = Failed
-	}
-	if issue, ok := target.Known[s.Name]; ok {
+	res := try(ctx, target, s)
+	res.Name, res.Promise, res.Took = s.Name, s.Promise, time.Since(began)
+	if issue, ok := target.Known[s.Name]; ok && res.Status != Inconclusive {
 		res.Reason = issue
 		if res.Status == Passed {
 			res.Status, res.Got = Failed, "it holds, though it is known not to: remove it from Target.Known"

@@ -5,11 +5,16 @@
 // reach the server and which faults it allows. Each scenario creates and drops its own
 // randomly named tables, and touches nothing else.
 //
-// A scenario is skipped only when the target does not offer what it needs (see
-// [Need]), or when it compares costs under the race detector or with OUTBOX_BUSY=1. Set
-// that variable on a machine that has other work; it also lengthens time limits. A failure
-// names the promise, what was observed instead, and the command that runs it again with the
-// same seed.
+// A scenario is skipped only when the target does not offer what it needs (see [Need]). A
+// failure names the promise, what was observed instead, and the command that runs it again
+// with the same seed.
+//
+// # Slow or broken
+//
+// No verdict rests on the clock. Scenarios compare counts and the order of events; times
+// appear only in notes. A wait fails when nothing moves for Target.Patience, nor while the
+// server then commits ten writes to another table. A scenario that reaches Target.Timeout
+// is [Inconclusive].
 //
 // # Names
 //

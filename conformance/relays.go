@@ -175,6 +175,10 @@ func (p *process) observe(e relay.Event) {
 	switch e := e.(type) {
 	case relay.LeaseLost:
 		p.t.broker.fault(p.name, e.Lane)
+	case relay.Purged:
+		if e.Messages > 0 {
+			p.t.advance()
+		}
 	case relay.Attempted:
 		e.Messages, e.Errors = slices.Clone(e.Messages), slices.Clone(e.Errors)
 		p.keep(e)

@@ -41,6 +41,8 @@ func (r Report) WriteMarkdown(w io.Writer) error {
 	switch {
 	case n[Failed] > 0:
 		verdict = fmt.Sprintf("%d of %d scenarios failed", n[Failed], len(r.Results))
+	case n[Inconclusive] > 0:
+		verdict = fmt.Sprintf("no promise was broken, but %d of %d scenarios were inconclusive", n[Inconclusive], len(r.Results))
 	case n[Passed] == 0:
 		verdict = "nothing was tried"
 	}
@@ -52,8 +54,12 @@ func (r Report) WriteMarkdown(w io.Writer) error {
 		load = "short"
 	}
 	fmt.Fprintf(&b, "# Conformance of %s\n\n", cell(r.Server))
-	fmt.Fprintf(&b, "**%s**: %d passed, %d failed, %d known to fail, %d skipped.\n\n",
+	fmt.Fprintf(&b, "**%s**: %d passed, %d failed, %d known to fail, %d skipped",
 		strings.ToUpper(verdict[:1])+verdict[1:], n[Passed], n[Failed], n[Known], n[Skipped])
+	if n[Inconclusive] > 0 {
+		fmt.Fprintf(&b, ", %d inconclusive", n[Inconclusive])
+	}
+	b.WriteString(".\n\n")
 	for _, line := range [][2]string{
 		{"Engine", r.Engine},
 		{"Server", r.Server},

@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 )
 
 // Run runs every scenario as a subtest Area/WhatHolds of t, a few at a time. Scenarios
 // that stop the server run alone. Loads are small unless OUTBOX_FULL=1 is set, and
-// smaller still with -short, which also shortens the soak.
+// smaller still with -short, which also shortens the soak. An [Inconclusive] scenario fails
+// its test, since it proves nothing, and says that no promise was broken.
 func Run(t *testing.T, target Target) {
 	t.Helper()
 	target, err := target.withDefaults()
@@ -45,36 +47,66 @@ func Run(t *testing.T, target Target) {
 		}
 		byArea[area] = append(byArea[area], s)
 	}
-	slots := make(chan struct{}, defaultParallel)
+	// Subtests run in goroutines, not with t.Parallel: scenarios mostly wait, so the number of
+	// processors is the wrong limit.
+	var (
+		slots       = make(chan struct{}, defaultParallel)
+		all, shared sync.WaitGroup
+		alone       sync.Mutex
+	)
+	one := func(t *testing.T, s Scenario) {
+		_, what, _ := strings.Cut(s.Name, "/")
+		t.Run(what, func(t *testing.T) { report(t, &target, run(t.Context(), &target, &s)) })
+	}
+	shared.Add(len(areas))
 	for _, area := range areas {
-		t.Run(area, func(t *testing.T) {
-			for _, s := range byArea[area] {
-				_, what, _ := strings.Cut(s.Name, "/")
-				t.Run(what, func(t *testing.T) {
-					if !s.exclusive {
-						t.Parallel()
-						slots <- struct{}{}
-						defer func() { <-slots }()
+		all.Go(func() {
+			sharedDone := sync.OnceFunc(shared.Done)
+			defer sharedDone() // if -run leaves the area out
+			t.Run(area, func(t *testing.T) {
+				var running sync.WaitGroup
+				for _, s := range byArea[area] {
+					if !s.alone(&target) {
+						running.Go(func() {
+							slots <- struct{}{}
+							defer func() { <-slots }()
+							one(t, s)
+						})
 					}
-					report(t, run(t.Context(), &target, &s), target.Seed)
-				})
-			}
+				}
+				running.Wait()
+				sharedDone()
+				for _, s := range byArea[area] {
+					if s.alone(&target) {
+						shared.Wait()
+						alone.Lock()
+						one(t, s)
+						alone.Unlock()
+					}
+				}
+			})
 		})
 	}
+	all.Wait()
 }
 
-func report(t *testing.T, res Result, seed uint64) {
+func report(t *testing.T, target *Target, res Result) {
 	t.Helper()
 	for _, n := range res.Notes {
 		t.Log(n)
 	}
+	res.Rerun = goTest(t.Name(), target.Seed)
 	switch res.Status {
 	case Skipped:
+		if res.Lacks != "" {
+			res.Reason += " (" + target.offer(res.Lacks).hint + ")"
+		}
 		t.Skip(res.Reason)
 	case Known:
 		t.Logf("known (%s): %s", res.Reason, res.Got)
+	case Inconclusive:
+		t.Errorf("inconclusive, not broken: raise Target.Timeout\n%v", res)
 	case Failed:
-		res.Rerun = goTest(t.Name(), seed)
 		t.Errorf("\n%v", res)
 	case Passed:
 	}

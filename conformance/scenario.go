@@ -27,6 +27,12 @@ type Scenario struct {
 	run   func(t *trial)
 }
 
+// alone reports whether the scenario needs the target's server to itself. A soak does only if
+// it may stop the server.
+func (s *Scenario) alone(target *Target) bool {
+	return s.exclusive && (!s.Soak || target.Stop != nil || target.Kill != nil)
+}
+
 // Scenarios returns all scenarios, in the order in which they are listed.
 func Scenarios() []Scenario { return slices.Clone(scenarios()) }
 

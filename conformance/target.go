@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -81,9 +80,13 @@ type Target struct {
 	Short bool
 	// Soak is how long a soak goes on. Default: [ShortSoak].
 	Soak time.Duration
-	// Patience is how long a scenario waits for something that must happen.
-	// Default: 1m. Under the race detector or with OUTBOX_BUSY=1 it is three times as long.
+	// Patience is how long a scenario may stand still while it waits for something that must
+	// happen. It then fails, if the server commits ten other writes and still nothing moves.
+	// Default: 1m.
 	Patience time.Duration
+	// Timeout is how long a scenario may take, not counting Soak. One that takes longer is
+	// [Inconclusive]. Default: 10m, or ten times Patience if that is longer.
+	Timeout time.Duration
 
 	// small makes loads smaller than Short does.
 	small bool
@@ -161,37 +164,65 @@ const (
 	Moves Need = "a second database to move to"
 )
 
-// lacks returns why a scenario cannot run on the target, or "".
-func (t *Target) lacks(needs []Need) string {
+// offer says whether a target meets a need. If it does not, why is the reason for any reader,
+// and hint names what a Go program must supply.
+type offer struct {
+	ok        bool
+	why, hint string
+}
+
+// offer returns what the target offers for a need.
+func (t *Target) offer(need Need) offer {
 	store, _ := t.Dialect.Bind(dialect.Tables{Schema: t.Schema, Prefix: "x", Lanes: 1}) // nil offers nothing
-	restrict := "the target offers no way to make sessions read-only (Target.Demote)"
-	if !t.Dialect.Capabilities().Restrict {
-		restrict = "the engine does not claim read-only sessions (Capabilities.Restrict)"
+	switch need {
+	case Children:
+		return offer{t.Source != "", "it needs child processes", "Target.Source"}
+	case Pausing:
+		return offer{canPause, "this system cannot pause a process", "Unix"}
+	case Networked:
+		return offer{t.Network != nil, "it puts a proxy before the server", "Target.Network"}
+	case Restart:
+		return offer{t.Stop != nil && t.Start != nil, "it stops and starts the server", "Target.Stop and Target.Start"}
+	case Crash:
+		return offer{t.Kill != nil && t.Start != nil, "it kills and starts the server", "Target.Kill and Target.Start"}
+	case Restrict:
+		if !t.Dialect.Capabilities().Restrict {
+			return offer{false, "the engine does not claim read-only sessions", "Capabilities.Restrict"}
+		}
+		return offer{t.Demote != nil, "it makes sessions read-only", "Target.Demote"}
+	case Restorable:
+		return offer{t.Restore != nil, "it dumps and restores the tables", "Target.Restore"}
+	case Zoned:
+		return offer{len(t.Zones) > 0, "it needs sessions in different time zones", "Target.Zones"}
+	case Wake:
+		return offer{implements[dialect.Waker](store), "the engine cannot wake other processes", "dialect.Waker"}
+	case Revisions:
+		return offer{implements[dialect.Reviser](store), "the engine keeps no revisions", "dialect.Reviser"}
+	case Audits:
+		return offer{implements[dialect.Auditor](store), "the engine keeps no audit", "dialect.Auditor"}
+	case Views:
+		return offer{implements[dialect.Viewer](store), "the engine has no views for operators", "dialect.Viewer"}
+	case Rosters:
+		return offer{implements[dialect.Roster](store), "the engine does not list running relays", "dialect.Roster"}
+	case Contents:
+		return offer{implements[dialect.ContentViewer](store), "the engine does not show content", "dialect.ContentViewer"}
+	case Partitions:
+		return offer{implements[dialect.Partitioner](store), "the engine keeps done in one table", "dialect.Partitioner"}
+	case Moves:
+		if !implements[dialect.Mover](store) {
+			return offer{false, "the engine cannot move an outbox", "dialect.Mover"}
+		}
+		return offer{t.MoveTo != nil, "it needs a second database", "Target.MoveTo"}
+	default:
+		return offer{why: fmt.Sprintf("need %q is unknown", need)}
 	}
-	offers := map[Need]struct {
-		ok  bool
-		why string
-	}{
-		Children:   {t.Source != "", "the target offers no child processes (Target.Source)"},
-		Pausing:    {canPause, "this system cannot pause a process"},
-		Networked:  {t.Network != nil, "the target offers no network to the server (Target.Network)"},
-		Restart:    {t.Stop != nil && t.Start != nil, "the target offers no stop and start of the server (Target.Stop, Target.Start)"},
-		Crash:      {t.Kill != nil && t.Start != nil, "the target offers no kill and start of the server (Target.Kill, Target.Start)"},
-		Restrict:   {t.Dialect.Capabilities().Restrict && t.Demote != nil, restrict},
-		Restorable: {t.Restore != nil, "the target offers no dump and restore (Target.Restore)"},
-		Zoned:      {len(t.Zones) > 0, "the target offers no sessions in different time zones (Target.Zones)"},
-		Wake:       {implements[dialect.Waker](store), "the engine cannot wake other processes (dialect.Waker)"},
-		Revisions:  {implements[dialect.Reviser](store), "the engine keeps no revisions (dialect.Reviser)"},
-		Audits:     {implements[dialect.Auditor](store), "the engine keeps no audit (dialect.Auditor)"},
-		Views:      {implements[dialect.Viewer](store), "the engine has no views for operators (dialect.Viewer)"},
-		Rosters:    {implements[dialect.Roster](store), "the engine does not list running relays (dialect.Roster)"},
-		Contents:   {implements[dialect.ContentViewer](store), "the engine does not show content (dialect.ContentViewer)"},
-		Moves:      {t.MoveTo != nil && implements[dialect.Mover](store), "there is no database to move to (Target.MoveTo or --move-to; dialect.Mover)"},
-		Partitions: {implements[dialect.Partitioner](store), "the engine keeps done in one table (dialect.Partitioner)"},
-	}
-	for _, n := range needs {
-		if offer := offers[n]; !offer.ok {
-			return cmp.Or(offer.why, fmt.Sprintf("need %q is unknown", n))
+}
+
+// lacks returns the first of the needs that the target does not meet, or "".
+func (t *Target) lacks(needs []Need) Need {
+	for _, need := range needs {
+		if !t.offer(need).ok {
+			return need
 		}
 	}
 	return ""
@@ -217,8 +248,8 @@ func (t Target) withDefaults() (Target, error) {
 	if t.Patience == 0 {
 		t.Patience = defaultPatience
 	}
-	if slowMachine {
-		t.Patience *= 3
+	if t.Timeout == 0 {
+		t.Timeout = 10 * max(t.Patience, defaultPatience)
 	}
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(t.Known)), maps.Keys(t.Skip)) {
 		if !slices.ContainsFunc(scenarios(), func(s Scenario) bool { return s.Name == name }) {

@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"maps"
 	"math/rand/v2"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -43,6 +46,11 @@ type trial struct {
 	target *Target
 	tables dialect.Tables
 
+	// advanced counts progress, and the rest serves control writes; see watch.go.
+	advanced     atomic.Int64
+	controlTable string
+	controlRows  int
+
 	mu       sync.Mutex
 	got      []string
 	notes    []string
@@ -54,6 +62,8 @@ type trial struct {
 	revision map[string]int64
 	serial   int
 	dropped  map[string]bool // tables, named as the engine quotes them
+	// undecided says why the scenario is inconclusive.
+	undecided string
 	// firstMissing is where allPublished resumes; all earlier messages are published.
 	firstMissing int
 }
@@ -61,17 +71,11 @@ type trial struct {
 // stopper is a relay of the scenario.
 type stopper interface{ stop() }
 
-const (
-	defaultTimeout = 4 * time.Minute
-	defaultOwnLane = 8
-	// poll is await's shortest pause. It pauses longer after a condition that queries the server.
-	poll = 5 * time.Millisecond
-)
+const defaultOwnLane = 8
 
-// try runs the scenario and returns what was observed instead of its promise,
-// or "".
-func try(ctx context.Context, target *Target, s *Scenario) (got string, notes []string) {
-	timeout := cmp.Or(s.timeout, defaultTimeout)
+// try runs the scenario. It returns the result's status, reason, observations and notes.
+func try(ctx context.Context, target *Target, s *Scenario) Result {
+	timeout := target.Timeout
 	if s.Soak {
 		timeout += target.Soak
 	}
@@ -88,12 +92,7 @@ func try(ctx context.Context, target *Target, s *Scenario) (got string, notes []
 	go func() { //nolint:contextcheck // what cleans up outlives the deadline on purpose
 		defer close(done)
 		defer t.cleanup()
-		defer func() {
-			if p := recover(); p != nil {
-				buf := make([]byte, 8<<10)
-				t.error("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
-			}
-		}()
+		defer t.recover()
 		t.setUp(s)
 		s.run(t)
 	}()
@@ -102,16 +101,30 @@ func try(ctx context.Context, target *Target, s *Scenario) (got string, notes []
 	case <-ctx.Done():
 		select {
 		case <-done: // it saw the end
-		case <-time.After(20 * time.Second):
-			t.error("the scenario did not end after its deadline; its tables may be left")
+		case <-time.After(defaultPatience):
+			t.note("the scenario did not end after its deadline; its tables may be left")
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if ctx.Err() != nil {
-		t.got = append(t.got, fmt.Sprintf("the scenario's time was over (%v) while it %s", context.Cause(ctx), cmp.Or(t.doing, "ran")))
+	res := Result{Status: Passed, Got: strings.Join(t.got, "\n"), Notes: slices.Clone(t.notes)}
+	switch {
+	case res.Got != "":
+		res.Status = Failed
+	case t.undecided != "":
+		res.Status, res.Reason = Inconclusive, t.undecided
+	case ctx.Err() != nil:
+		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "ran"))
 	}
-	return strings.Join(t.got, "\n"), t.notes
+	return res
+}
+
+// recover turns a panic into a failure. It must be deferred.
+func (t *trial) recover() {
+	if p := recover(); p != nil {
+		buf := make([]byte, 8<<10)
+		t.error("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
+	}
 }
 
 // tablesOf names tables by the target's schema and prefix.
@@ -136,6 +149,7 @@ func (t *trial) setUp(s *Scenario) {
 		t.target = &own
 		tables = dialect.Tables{Schema: own.Schema, Prefix: own.Prefix}
 	}
+	t.onCleanup(func() { t.dropControlTable(context.WithoutCancel(t.ctx)) })
 	db := t.open()
 	tables.Lanes = cmp.Or(s.lanes, defaultOwnLane)
 	t.tables = tables
@@ -171,22 +185,18 @@ func (t *trial) as(tables *dialect.Tables, roles ...Role) *sql.DB {
 // after the scenario.
 func (t *trial) migrate(box *outbox.Outbox) {
 	in, err := box.Inspect(t.ctx)
-	if err != nil {
-		t.fail("inspect: %v", err)
-	}
+	t.must(err, "inspect")
 	if in.Version != 0 {
 		t.fail("tables named %s exist already and are not the scenario's: nothing was touched", box.Tables().Prefix)
 	}
-	applied, err := box.Migrate(t.ctx)
-	if err != nil {
-		t.fail("migrate: %v", err)
-	}
+	// An interrupted migration would leave tables that nothing drops.
+	applied, err := box.Migrate(context.WithoutCancel(t.ctx))
+	t.must(err, "migrate")
 	if len(applied) != len(box.Schema()) {
 		t.fail("migrate applied versions %v of %d: the tables are not the scenario's, nothing was touched", applied, len(box.Schema()))
 	}
 	t.onCleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), time.Minute)
-		defer cancel()
+		ctx := context.WithoutCancel(t.ctx)
 		t.drop(ctx, box, func(string) bool { return true })
 		t.dropMove(ctx, box)
 	})
@@ -284,11 +294,26 @@ func (t *trial) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// error notes an observation that breaks the promise; the scenario goes on.
+// error notes an observation that breaks the promise; the scenario goes on. After the
+// deadline, calls fail for that reason alone, so the observation is only a note.
 func (t *trial) error(format string, args ...any) {
+	if t.ctx.Err() != nil {
+		t.note("after the deadline: "+format, args...)
+		return
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.got = append(t.got, fmt.Sprintf(format, args...))
+}
+
+// inconclusive ends the scenario without a verdict, unless it has already failed.
+func (t *trial) inconclusive(format string, args ...any) {
+	t.mu.Lock()
+	if t.ctx.Err() == nil {
+		t.undecided = cmp.Or(t.undecided, fmt.Sprintf(format, args...))
+	}
+	t.mu.Unlock()
+	runtime.Goexit()
 }
 
 // note adds a measurement or a count to the result.
@@ -298,11 +323,15 @@ func (t *trial) note(format string, args ...any) {
 	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
-// must ends the scenario on an error.
+// must ends the scenario on an error. A timeout, such as a driver's, breaks no promise.
 func (t *trial) must(err error, doing string, args ...any) {
-	if err != nil {
-		t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
+	if err == nil {
+		return
 	}
+	if timeout := interface{ Timeout() bool }(nil); errors.As(err, &timeout) && timeout.Timeout() {
+		t.inconclusive("%s: %v", fmt.Sprintf(doing, args...), err)
+	}
+	t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 }
 
 // do records the current step, for the timeout message.
@@ -317,24 +346,6 @@ func (t *trial) progress(format string, args ...any) {
 	if t.target.progress != nil {
 		t.target.progress(t.name, fmt.Sprintf(format, args...))
 	}
-}
-
-// await waits for cond and fails the scenario when it does not become true
-// within the target's patience. what continues "waited for".
-func (t *trial) await(what string, cond func() bool) {
-	t.do("waited for %s", what)
-	began := time.Now()
-	for asked := began; !cond(); asked = time.Now() {
-		if time.Since(began) > t.target.Patience {
-			t.fail("waited %v in vain for %s", t.target.Patience, what)
-		}
-		select {
-		case <-t.ctx.Done():
-			runtime.Goexit()
-		case <-time.After(min(poll+10*time.Since(asked), 10*poll)):
-		}
-	}
-	t.do("went on after it had waited for %s", what)
 }
 
 // small shrinks loads further, for the race detector and the suite's own tests.
@@ -365,9 +376,7 @@ func within(took, most time.Duration) bool {
 // open returns a new pool to the server, closed after the scenario.
 func (t *trial) open() *sql.DB {
 	db, err := t.target.Open(t.ctx)
-	if err != nil {
-		t.fail("open: %v", err)
-	}
+	t.must(err, "open")
 	return t.adopt(db)
 }
 
@@ -583,21 +592,9 @@ func (t *trial) stats() dialect.Stats {
 	return s
 }
 
-// awaitPublished waits until the broker has accepted every committed message. It does
-// not time out while messages arrive.
+// awaitPublished waits until the broker has accepted every committed message.
 func (t *trial) awaitPublished() {
-	const what = "every committed message to be published"
-	for {
-		before, done := t.broker.count(), false
-		began := time.Now()
-		t.await(what, func() bool {
-			done = t.allPublished()
-			return done || (time.Since(began) > t.target.Patience/2 && t.broker.count() > before)
-		})
-		if done {
-			return
-		}
-	}
+	t.await("every committed message to be published", t.allPublished)
 }
 
 // allPublished reports whether the broker has accepted every committed message.

@@ -1,0 +1,142 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file tells a slow scenario from a broken promise. A wait fails only when the scenario
+// stands still while the server demonstrably works. Any other wait goes on until the scenario's
+// deadline, which makes it inconclusive.
+
+const (
+	// poll is await's shortest pause. It pauses longer after a condition that queries the server.
+	poll = 5 * time.Millisecond
+	// controls is how many control writes must commit before a wait fails.
+	controls = 10
+)
+
+// advance reports progress that the broker does not see.
+func (t *trial) advance() { t.advanced.Add(1) }
+
+// steps returns a count that grows while the scenario makes progress.
+func (t *trial) steps() int64 { return t.advanced.Load() + t.broker.steps.Load() }
+
+// await waits for cond. what continues "waited for". It fails the scenario if nothing makes
+// progress for the target's patience, nor during the control writes that follow.
+func (t *trial) await(what string, cond func() bool) {
+	t.do("waited for %s", what)
+	var (
+		steps   = t.steps()
+		began   = time.Now()
+		next    = began.Add(t.target.Patience) // of the next control write
+		written int
+	)
+	for asked := began; !cond(); asked = time.Now() {
+		pause := min(poll+10*time.Since(asked), 10*poll)
+		switch now := t.steps(); {
+		case now != steps:
+			steps, next, written = now, time.Now().Add(t.target.Patience), 0
+			t.do("waited for %s", what)
+		case asked.Before(next):
+		case written == controls:
+			t.fail("waited in vain for %s: nothing moved for %v, nor while the server committed %d other writes",
+				what, t.target.Patience, controls)
+		default:
+			if err := t.control(); err == nil {
+				written++
+			} else if t.ctx.Err() == nil {
+				written = 0
+				t.do("waited for %s, and the server took no other write (%v)", what, err)
+			}
+			next = time.Now().Add(controlPause)
+		}
+		select {
+		case <-t.ctx.Done():
+			runtime.Goexit()
+		case <-time.After(pause):
+		}
+	}
+	t.do("went on after it had waited for %s", what)
+}
+
+// controlPause follows each control write. It gives relays time to catch up after a stall.
+var controlPause = time.Second
+
+// awaitCall awaits the return of a call that must not block. call runs in its own goroutine. If
+// it ends the scenario, so does awaitCall.
+func (t *trial) awaitCall(what string, call func()) {
+	done, returned := make(chan struct{}), false
+	go func() {
+		defer close(done)
+		defer t.recover()
+		call()
+		returned = true
+	}()
+	t.await(what, func() bool {
+		select {
+		case <-done:
+			return true
+		default:
+			return false
+		}
+	})
+	if !returned {
+		runtime.Goexit()
+	}
+}
+
+// control commits a row to a table that nothing else uses, on a connection of its own.
+func (t *trial) control() error {
+	db, err := t.target.Open(t.ctx)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	if t.controlTable == "" {
+		if err := t.createControlTable(db); err != nil {
+			return err
+		}
+	}
+	t.controlRows++
+	_, err = db.ExecContext(t.ctx, fmt.Sprintf("INSERT INTO %s (n) VALUES (%d)", t.controlTable, t.controlRows))
+	return err
+}
+
+// createControlTable creates the table next to the scenario's own.
+func (t *trial) createControlTable(db *sql.DB) error {
+	tables := tableNames(t.box)
+	at := func(name string) int { return strings.LastIndex(strings.ToLower(name), "_meta") }
+	i := slices.IndexFunc(tables, func(name string) bool { return at(name) >= 0 })
+	if i < 0 {
+		return fmt.Errorf("no meta table among %v", tables)
+	}
+	meta := tables[i]
+	name := meta[:at(meta)] + "_ctrl" + meta[at(meta)+len("_meta"):]
+	// A canceled statement may still create the table.
+	if _, err := db.ExecContext(context.WithoutCancel(t.ctx), "CREATE TABLE "+name+" (n INT PRIMARY KEY)"); err != nil {
+		return err
+	}
+	t.controlTable = name
+	return nil
+}
+
+// dropControlTable drops the table, if there is one.
+func (t *trial) dropControlTable(ctx context.Context) {
+	if t.controlTable == "" {
+		return
+	}
+	db, err := t.target.Open(ctx)
+	if err == nil {
+		defer db.Close()
+		_, err = db.ExecContext(ctx, "DROP TABLE "+t.controlTable)
+	}
+	if err != nil {
+		t.error("drop table %s: %v", t.controlTable, err)
+	}
+}
