@@ -121,6 +121,10 @@ type child struct {
 	gone chan struct{}
 	ctx  context.Context //nolint:containedctx // ends with the process, for the publishes it has under way
 	end  context.CancelFunc
+	// expires is set for a relay whose leases would outlast the scenario.
+	expires bool
+	// spare stops the expiry of a paused relay's leases.
+	spare func()
 
 	mu      sync.Mutex
 	up      bool
@@ -170,7 +174,9 @@ func (t *trial) spawn(with childWith) *child {
 	c := &child{
 		t: t, name: name, cmd: cmd, out: json.NewEncoder(stdin), in: stdin,
 		gone: make(chan struct{}), ctx: ctx, end: end, events: make(map[string]int),
+		expires: with.produce == nil && with.move == nil && spec.Config.Lease > leaseTime,
 	}
+	t.onStop(end)
 	cmd.Stderr = &lockedWriter{c: c}
 	t.must(cmd.Start(), "start a child process")
 	go c.serve(stdout)
@@ -302,6 +308,15 @@ func (c *child) kill() {
 	c.mu.Unlock()
 	_ = c.cmd.Process.Kill()
 	<-c.gone
+	c.expire()
+}
+
+// expire ends the child's long leases until stop is called.
+func (c *child) expire() (stop func()) {
+	if !c.expires {
+		return func() {}
+	}
+	return c.t.expire(c.t.box, c.name)
 }
 
 // killedItself reports whether the exited process killed itself, as a producer does.
@@ -319,10 +334,12 @@ func (c *child) killedItself() bool {
 // pause stops the process where it is, with SIGSTOP; wake with proceed.
 func (c *child) pause() {
 	c.t.must(c.cmd.Process.Signal(pauseSignal), "pause a child process")
+	c.spare = c.expire()
 }
 
 // proceed resumes a paused process.
 func (c *child) proceed() {
+	c.spare()
 	c.t.must(c.cmd.Process.Signal(proceedSignal), "let a child process go on")
 }
 
@@ -335,12 +352,13 @@ func (c *child) stop() {
 		_ = c.cmd.Process.Signal(proceedSignal)
 		_ = c.cmd.Process.Signal(syscall.SIGTERM)
 		c.resume()
-		late := time.NewTimer(time.Minute)
+		late := time.NewTimer(5 * time.Minute) // well past the grace
 		defer late.Stop()
 		select {
 		case <-c.gone:
 		case <-late.C:
 			c.t.error("child process %s did not stop: %s", c.name, c.errors())
+			c.expires = false
 			c.kill()
 		}
 	}

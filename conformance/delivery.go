@@ -27,11 +27,8 @@ var deliveryScenarios = []Scenario{
 	},
 }
 
-// patient sets long timeouts, so a busy machine cannot cost a relay its lease, a
-// stalled publish or its final settle.
-func patient(c *relay.Config) {
-	c.Lease, c.PublishTimeout, c.Grace = time.Minute, time.Minute, time.Minute
-}
+// patient restores the long timeouts of quick.
+func patient(c *relay.Config) { c.Lease, c.PublishTimeout, c.Grace = longTime, longTime, time.Minute }
 
 // noDuplicates checks that no message was published twice, whatever happened.
 func (t *trial) noDuplicates() {

@@ -46,6 +46,10 @@ func (e *injected) Error() string { return "injected fault: " + e.what }
 // inject makes an error that the hooked dialect classifies as class.
 func inject(class dialect.Class, what string) error { return &injected{class, what} }
 
+// errKilled is what a killed relay gets. Its settle reports a lost lease instead, so that
+// the relay ends without retries.
+var errKilled = inject(dialect.Other, "the relay is dead")
+
 // hooked wraps d so that h runs around each operation of a relay.
 func hooked(d dialect.Dialect, h hooks) dialect.Dialect { return &hookedDialect{d, h} }
 
@@ -193,5 +197,8 @@ func (s *hookedStore) Settle(ctx context.Context, db dialect.DB, lease dialect.L
 		ok, err = s.Store.Settle(ctx, db, lease, ttl, what)
 		return ok, err
 	})
+	if errors.Is(err, errKilled) {
+		return false, nil
+	}
 	return ok && err == nil, err
 }

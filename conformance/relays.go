@@ -16,23 +16,29 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// leaseTime is the shortest lease a relay allows, and pollTime the longest pause
-// between polls in a scenario.
 const (
+	// leaseTime is the shortest lease a relay allows. A stall can end it at any moment.
 	leaseTime = time.Second
-	pollTime  = 50 * time.Millisecond
+	// longTime is a lease or timeout that outlasts the scenario.
+	longTime = time.Hour
+	// pollTime is the longest pause between polls in a scenario.
+	pollTime = 50 * time.Millisecond
 )
 
-// quick returns a relay configuration with short pauses.
+// quick returns a relay configuration with short pauses and long timeouts. The leases of
+// such a relay end when it is killed or paused; see trial.expire.
 func quick(owner string) relay.Config {
 	return relay.Config{
-		Owner: owner, Workers: 2, Batch: 100, Lease: leaseTime,
+		Owner: owner, Workers: 2, Batch: 100, Lease: longTime,
 		PollMin: 2 * time.Millisecond, PollMax: pollTime,
-		PublishTimeout: 5 * time.Second, RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond,
+		PublishTimeout: longTime, RetryMin: 5 * time.Millisecond, RetryMax: 50 * time.Millisecond,
 		BreakerMin: 10 * time.Millisecond, BreakerMax: 100 * time.Millisecond,
-		MaxAttempts: 5, Grace: 2 * time.Second, PurgeEvery: time.Hour,
+		MaxAttempts: 5, Grace: time.Minute, PurgeEvery: time.Hour,
 	}
 }
+
+// shortLease is for a relay whose leases must expire by themselves.
+func shortLease(c *relay.Config) { c.Lease = leaseTime }
 
 // relayWith configures a scenario's relay. The zero value uses the target's dialect, a
 // new pool and the scenario's broker.
@@ -54,7 +60,9 @@ type process struct {
 	db   *sql.DB
 
 	cancel context.CancelFunc
-	grace  time.Duration // see relay.Config.Grace
+	config relay.Config
+	alive  context.Context //nolint:containedctx // ends with a kill or the scenario, for the publishes under way
+	end    context.CancelFunc
 	done   chan struct{}
 	polled chan struct{} // closed when it polls for the first time
 	first  sync.Once
@@ -87,6 +95,8 @@ func (t *trial) start(config ...func(c *relay.Config)) *process {
 // startWith is like start, with options.
 func (t *trial) startWith(with relayWith) *process {
 	p := &process{t: t, name: t.nextName(), db: with.db, done: make(chan struct{}), polled: make(chan struct{})}
+	p.alive, p.end = context.WithCancel(context.WithoutCancel(t.ctx))
+	t.onStop(p.end)
 	if p.db == nil {
 		p.db = t.as(cmp.Or(with.tables, &t.tables), Relay)
 	}
@@ -99,7 +109,7 @@ func (t *trial) startWith(with relayWith) *process {
 	case with.publisher == nil:
 		with.publisher = own
 	}
-	p.box = t.boxOf(cmp.Or(with.tables, &t.tables), p.db, hooked(with.dialect, hooks{after: p.after}))
+	p.box = t.boxOf(cmp.Or(with.tables, &t.tables), p.db, hooked(with.dialect, hooks{before: p.before, after: p.after}))
 	cfg := quick(p.name)
 	if t.target.Beside != nil {
 		cfg.PollMax = 0
@@ -107,7 +117,8 @@ func (t *trial) startWith(with relayWith) *process {
 	if with.config != nil {
 		with.config(&cfg)
 	}
-	cfg.Observer, p.grace = relay.ObserverFunc(p.observe), cfg.Grace
+	cfg.Observer = relay.ObserverFunc(p.observe)
+	p.config = cfg
 	r, err := relay.New(p.box, mortal(p, with.publisher), cfg)
 	t.must(err, "new relay")
 	var ctx context.Context
@@ -164,6 +175,13 @@ func (t *trial) startMany(n int, config ...func(c *relay.Config)) []*process {
 	return all
 }
 
+func (p *process) before(context.Context, op) error {
+	if p.killed() {
+		return errKilled
+	}
+	return nil
+}
+
 func (p *process) after(_ context.Context, o op, ok bool, err error) error {
 	if o.name == "settle" && ok && err == nil {
 		p.t.broker.settled(p.name, o.lane, &o.settlement)
@@ -207,7 +225,7 @@ func (p *process) stop() {
 	p.cancel()
 	<-p.done
 	// By now the relay has abandoned any unanswered settle, as if it had died.
-	if time.Since(began) > 2*p.grace {
+	if time.Since(began) > 2*p.config.Grace {
 		p.t.broker.died(p.name)
 	}
 	p.mu.Lock()
@@ -226,9 +244,21 @@ func (p *process) kill() {
 	p.mu.Unlock()
 	_ = p.db.Close()
 	p.cancel()
+	p.end()
 	<-p.done
 	p.calls.Wait()
 	p.t.broker.died(p.name)
+	if p.config.Lease > leaseTime {
+		tables := p.box.Tables()
+		p.t.expire(p.t.boxOf(&tables, p.t.db, p.t.target.Dialect), p.config.Owner)
+	}
+}
+
+// killed reports whether kill was called.
+func (p *process) killed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dead
 }
 
 // ended reports whether the relay's Run has returned.
@@ -246,16 +276,16 @@ func mortal(p *process, inner relay.Publisher) relay.Publisher {
 	f := relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
 		p.calls.Add(1)
 		defer p.calls.Done()
-		p.mu.Lock()
-		dead := p.dead
-		p.mu.Unlock()
-		if dead {
+		if p.killed() {
 			errs := make([]error, len(messages))
 			for i := range errs {
-				errs[i] = inject(dialect.Other, "the relay is dead")
+				errs[i] = errKilled
 			}
 			return errs
 		}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(p.alive, cancel)()
 		return inner.Publish(ctx, messages)
 	})
 	// Keep the optional interfaces.

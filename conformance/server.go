@@ -70,7 +70,7 @@ const sessionTime = 30 * time.Second
 func silentConnection(t *trial) {
 	p, db := t.proxied()
 	t.onStop(func() { p.Silence(false) })
-	cut := t.startWith(relayWith{db: db})
+	cut := t.startWith(relayWith{db: db, config: shortLease})
 	middle := t.gate()
 	stalled := t.broker.first(1, anyMessage, after(middle, acceptIt))
 	t.produce(load{messages: 200, keys: 20})
@@ -301,7 +301,7 @@ func dumpedAndRestored(t *trial) {
 	t.broker.when(ofKey("retry"), refuse(errors.New("not yet")))
 	middle := t.gate()
 	first := t.start(func(c *relay.Config) {
-		c.Lease, c.RetryMin, c.RetryMax, c.MaxAttempts = 2*time.Second, time.Minute, time.Hour, 1000
+		c.RetryMin, c.RetryMax, c.MaxAttempts = longTime, longTime, 1000
 	})
 	t.produce(load{messages: 300, keys: 30, unkeyed: 10})
 	t.enqueue("dead", 3)
@@ -340,6 +340,8 @@ func dumpedAndRestored(t *trial) {
 	if s.Ready != before.Ready || s.Scheduled != before.Scheduled || s.Retry != before.Retry || s.Held != before.Held || s.Dead != before.Dead {
 		t.fail("the copy has other counts than the original:\n    copy %+v\noriginal %+v", s, before)
 	}
+
+	t.expire(t.box, first.name)
 
 	// In the copy producers go on, also with keys that wait.
 	t.broker.mu.Lock()

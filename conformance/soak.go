@@ -172,7 +172,9 @@ func (s *soak) newChild() *child {
 }
 
 // fewAttempts allows few attempts, so messages die and are requeued.
-func fewAttempts(c *relay.Config) { c.MaxAttempts = 3 }
+func fewAttempts(c *relay.Config) {
+	c.MaxAttempts, c.Lease, c.PublishTimeout, c.Grace = 3, leaseTime, 5*time.Second, 2*time.Second
+}
 
 // pause waits for a random time.
 func (s *soak) pause(least, most time.Duration) {

@@ -175,7 +175,7 @@ func laneMoves(t *trial) {
 			last.Store(int64(t.broker.count()))
 			return nil // as if all was well
 		})
-		old := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { c.Workers, c.PublishTimeout = 1, time.Minute }})
+		old := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { c.Workers, c.Lease = 1, leaseTime }})
 		t.await("the first owner to lose the database in the middle of a batch", cut.Load)
 		next := t.start()
 		t.awaitPublished()
