@@ -38,8 +38,10 @@ func manyCallers(t *trial) {
 	var mu sync.Mutex
 	var all []relay.Message
 	var done sync.WaitGroup
+	start := make(chan struct{})
 	for range callers {
 		done.Go(func() {
+			<-start
 			for range calls {
 				ms := t.messages(topic, size)
 				for i, err := range t.undisturbed(p, ms...) {
@@ -53,6 +55,7 @@ func manyCallers(t *trial) {
 			}
 		})
 	}
+	close(start)
 	done.Wait()
 	t.awaitAll(topic, all...)
 	if got := t.settled(topic); len(got) != len(all) {
@@ -81,7 +84,7 @@ func closedAcceptsNothing(t *trial) {
 	p, topic := t.publisher(), t.topic()
 	t.accept(p, t.messages(topic, 3)...)
 	closer, _ := p.(io.Closer)
-	if !t.within("Close", func() { _ = closer.Close() }) {
+	if !t.returns("Close", func() { _ = closer.Close() }) {
 		return
 	}
 	for i, err := range t.publish(p, t.messages(topic, 3)...) {
@@ -92,7 +95,7 @@ func closedAcceptsNothing(t *trial) {
 			t.errorf("message %d was refused for good because the publisher is closed: %v", i+1, err)
 		}
 	}
-	t.within("a second Close", func() { _ = closer.Close() })
+	t.returns("a second Close", func() { _ = closer.Close() })
 }
 
 func closedDuringPublish(t *trial) {
@@ -126,7 +129,7 @@ func closedDuringPublish(t *trial) {
 		})
 	}
 	under.Wait()
-	t.within("Close", func() { _ = closer.Close() })
+	t.returns("Close", func() { _ = closer.Close() })
 	done.Wait()
 	t.awaitAll(topic, accepted...)
 }

@@ -77,7 +77,7 @@ func answerLost(t *trial) {
 func halfOpenIsNoticed(t *trial) {
 	p, x := t.through()
 	topic := t.topic()
-	t.deliver(p, t.messages(topic, 2)...)
+	limit := t.connect(p, topic)
 	if x.Orphan() == 0 {
 		t.skip("the publisher keeps no connection between calls")
 	}
@@ -88,16 +88,24 @@ func halfOpenIsNoticed(t *trial) {
 	if err == nil && count(t.settled(topic), m.ID) == 0 {
 		t.errorf("a message was accepted although the connection leads nowhere")
 	}
-	t.recovers(p, m)
+	t.recovers(p, m, limit)
 	t.awaitAll(topic, m)
 }
 
+// connect delivers a publisher's first messages. It returns a short limit for a call that
+// leaves this machine time to connect again.
+func (t *trial) connect(p relay.Publisher, topic string) time.Duration {
+	began := time.Now()
+	t.deliver(p, t.messages(topic, 2)...)
+	return min(max(2*shortCall, 4*time.Since(began)), callTimeout)
+}
+
 // recovers retries m with short calls, as a relay would, until it is accepted.
-func (t *trial) recovers(p relay.Publisher, m relay.Message) {
+func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration) {
 	began := time.Now()
 	for {
 		m.Attempt++
-		ctx, cancel := contextFor(t.ctx, 2*shortCall)
+		ctx, cancel := contextFor(t.ctx, limit)
 		err := t.call(ctx, p, m)[0]
 		cancel()
 		switch {
@@ -115,7 +123,7 @@ func (t *trial) recovers(p relay.Publisher, m relay.Message) {
 func halfClosedIsNoticed(t *trial) {
 	p, x := t.through()
 	topic := t.topic()
-	t.deliver(p, t.messages(topic, 2)...)
+	limit := t.connect(p, topic)
 	x.HalfClose()
 	m := t.message(topic, "key")
 	ctx, cancel := contextFor(t.ctx, shortCall)
@@ -124,6 +132,6 @@ func halfClosedIsNoticed(t *trial) {
 	if err == nil {
 		t.awaitAll(topic, m)
 	}
-	t.recovers(p, m)
+	t.recovers(p, m, limit)
 	t.awaitAll(topic, m)
 }

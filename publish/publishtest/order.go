@@ -2,6 +2,7 @@ package publishtest
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,17 +15,16 @@ var orderScenarios = []Scenario{
 	{
 		Name:    "Order/KeyInSequence",
 		Promise: "messages of one key that are published one after the other arrive in that order, while other keys are published beside them",
-		run:     func(t *trial) { inSequence(t, t.publisher(), func(struck func()) { struck() }) },
+		run:     func(t *trial) { inSequence(t, t.publisher(), func(suffer func(int)) { suffer(0) }) },
 	},
 	{
 		Name:    "Order/AcrossOutage",
 		Promise: "when the broker is killed and each message is tried until it is accepted, no message of a key arrives before its predecessor",
 		Needs:   []Need{Crash},
 		run: func(t *trial) {
-			inSequence(t, t.publisher(), func(struck func()) {
+			inSequence(t, t.publisher(), func(suffer func(int)) {
 				start := t.kill()
-				struck()
-				time.Sleep(300 * time.Millisecond)
+				suffer(1)
 				start()
 			})
 		},
@@ -35,10 +35,9 @@ var orderScenarios = []Scenario{
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
 			p, stall, resume := t.stalling()
-			inSequence(t, p, func(struck func()) {
+			inSequence(t, p, func(suffer func(int)) {
 				stall()
-				struck()
-				time.Sleep(6 * shortCall)
+				suffer(2)
 				resume()
 			})
 		},
@@ -63,13 +62,14 @@ var orderScenarios = []Scenario{
 	},
 }
 
-// shortCall bounds the calls of inSequence.
+// shortCall bounds a call that is meant to time out in a fault.
 const shortCall = 500 * time.Millisecond
 
 // inSequence publishes several keys concurrently, retrying each message until it is accepted.
 // It injects a fault midway and checks the order. Each key's last message waits until fault
-// calls struck, so that the keys cannot finish before the fault.
-func inSequence(t *trial, p relay.Publisher, fault func(struck func())) {
+// calls suffer, so that the keys cannot finish before the fault. suffer returns when each key
+// has failed n more times or has finished.
+func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
 	topic := t.topic()
 	const keys, each = 4, 12
 	ms := make(map[string][]relay.Message)
@@ -86,8 +86,12 @@ func inSequence(t *trial, p relay.Publisher, fault func(struck func())) {
 	faulty := make(chan struct{})
 	struck := sync.OnceFunc(func() { close(faulty) })
 	defer struck()
+	var failures []chan struct{} // by key; closed when it has finished
 	for _, run := range ms {
+		failed := make(chan struct{})
+		failures = append(failures, failed)
 		done.Go(func() {
+			defer close(failed)
 			reach := sync.OnceFunc(half.Done)
 			defer reach()
 			for i, m := range run {
@@ -97,24 +101,37 @@ func inSequence(t *trial, p relay.Publisher, fault func(struck func())) {
 				if i == each-1 {
 					<-faulty
 				}
-				if !t.persistShort(p, m) {
+				if !t.persistShort(p, m, failed) {
 					return
 				}
 			}
 		})
 	}
 	half.Wait()
-	fault(struck)
+	fault(func(n int) {
+		struck()
+		var suffering sync.WaitGroup
+		for _, failed := range failures {
+			suffering.Go(func() {
+				for range n {
+					<-failed
+				}
+			})
+		}
+		suffering.Wait()
+	})
 	done.Wait()
 	t.awaitAll(topic, all...)
 	t.inOrder(topic, ms, true)
 }
 
 // persistShort is like persist for one message, with calls short enough to time out in a fault.
-func (t *trial) persistShort(p relay.Publisher, m relay.Message) bool {
+// Each call gets longer than the last, so that a slow machine gets through too. A failure is
+// sent on failed if somebody waits there.
+func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- struct{}) bool {
 	deadline := time.Now().Add(t.target.Patience)
-	for {
-		ctx, cancel := contextFor(t.ctx, shortCall)
+	for limit := shortCall; ; limit = min(limit+shortCall, callTimeout) {
+		ctx, cancel := contextFor(t.ctx, limit)
 		err := t.call(ctx, p, m)[0]
 		cancel()
 		switch {
@@ -126,6 +143,10 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message) bool {
 		case time.Now().After(deadline) || t.ctx.Err() != nil:
 			t.errorf("a message was not accepted within %v; the last error: %v", t.target.Patience, err)
 			return false
+		}
+		select {
+		case failed <- struct{}{}:
+		default:
 		}
 		m.Attempt++
 		time.Sleep(retryEvery)
@@ -224,6 +245,7 @@ func runStopsAtRefusal(t *trial) {
 		}
 	}
 	byKey[key] = without
+	t.awaitAll(topic, slices.Delete(all, bad, bad+1)...)
 	t.inOrder(topic, byKey, true)
 }
 
@@ -251,6 +273,7 @@ func runCutInTheMiddle(t *trial) {
 		}
 		t.inOrder(topic, byKey, false)
 		t.deliver(p, rest...)
+		t.awaitAll(topic, all...)
 		t.inOrder(topic, byKey, true)
 	}
 }

@@ -25,6 +25,9 @@
 // Scenarios run sequentially, because most stop the broker. Each has its own topics. Their
 // names are stable.
 //
+// A slow machine does not fail a scenario. If a call returns late, or fails after this process
+// has stood still, a failed scenario runs again, up to three times in all.
+//
 // No scenario simulates a power failure, which loses what a broker has not yet synced. A
 // publisher's documentation should state what its broker promises in that case.
 package publishtest

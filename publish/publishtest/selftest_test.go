@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -279,20 +280,25 @@ func TestBrokenPublishersAreFound(t *testing.T) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	full := os.Getenv("OUTBOX_FULL") != ""
-	for name, b := range breaches { // these mostly wait, so avoid t.Parallel's limit
-		all.Go(func() {
-			match, patience := only(b.fails...), time.Second
-			if full {
-				match, patience = nil, 3*time.Second
+	for name, b := range breaches {
+		matches, patience := []*regexp.Regexp{nil}, 3*time.Second
+		if !full {
+			matches, patience = nil, time.Second
+			for _, scenario := range b.fails {
+				matches = append(matches, only(scenario))
 			}
-			r, err := publishtest.Check(t.Context(), target(t, b, patience), match)
-			if err != nil {
-				t.Errorf("%s: %v", name, err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			results[name] = r
-		})
+		}
+		for _, match := range matches { // these mostly wait, so avoid t.Parallel's limit
+			all.Go(func() {
+				r, err := publishtest.Check(t.Context(), target(t, b, patience), match)
+				if err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				results[name] = append(results[name], r...)
+			})
+		}
 	}
 	all.Wait()
 	for name, b := range breaches {
@@ -334,13 +340,52 @@ func TestBrokenPublishersAreFound(t *testing.T) {
 	}
 }
 
-// only matches these names.
-func only(names ...string) *regexp.Regexp {
-	quoted := make([]string, len(names))
-	for i, n := range names {
-		quoted[i] = regexp.QuoteMeta(n)
+// only matches this name.
+func only(name string) *regexp.Regexp {
+	return regexp.MustCompile("^" + regexp.QuoteMeta(name) + "$")
+}
+
+// A call that returns late once may be the machine's fault. One that always does is not,
+// even if it returns in the end.
+func TestLateCallsAreRepeated(t *testing.T) {
+	for late, want := range map[int32]publishtest.Status{1: publishtest.Passed, 100: publishtest.Failed} {
+		bubble.Test(t, func(t *testing.T) {
+			var mu sync.Mutex
+			var got []publishtest.Received
+			var paused atomic.Bool
+			var calls atomic.Int32
+			p := relay.PublisherFunc(func(ctx context.Context, ms []relay.Message) []error {
+				if paused.Load() {
+					<-ctx.Done()
+					if calls.Add(1) <= late {
+						time.Sleep(2 * time.Second)
+					}
+					return slices.Repeat([]error{ctx.Err()}, len(ms))
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				for _, m := range ms {
+					got = append(got, publishtest.Received{Message: m.Message})
+				}
+				return nil
+			})
+			results, err := publishtest.Check(t.Context(), publishtest.Target{
+				New:   func(context.Context) (relay.Publisher, error) { return p, nil },
+				Topic: func(context.Context) (string, error) { return "topic", nil },
+				Consume: func(context.Context, string) ([]publishtest.Received, error) {
+					mu.Lock()
+					defer mu.Unlock()
+					return slices.Clone(got), nil
+				},
+				Pause:  func(context.Context) error { paused.Store(true); return nil },
+				Resume: func(context.Context) error { paused.Store(false); return nil },
+			}, only("Slow/ContextEndIsAnError"))
+			if err != nil || results[0].Status != want {
+				t.Errorf("%d late calls: %s (%v), want %s: %s", late, results[0].Status, err, want, results[0].Got)
+			}
+			time.Sleep(time.Minute) // the abandoned calls end
+		})
 	}
-	return regexp.MustCompile("^(" + strings.Join(quoted, "|") + ")$")
 }
 
 func TestRun(t *testing.T) {
@@ -464,7 +509,7 @@ type broker struct {
 	conns    map[net.Conn]bool
 	topics   map[string][]publishtest.Received
 	seen     map[string]bool
-	fresh    []publishtest.Received // not durable yet
+	fresh    []publishtest.Received // not durable until the next read
 	serial   int
 	refusals sync.Map // by topic: a func() string that returns the answer
 }
@@ -550,6 +595,10 @@ func (k *broker) consume(_ context.Context, topic string) ([]publishtest.Receive
 	if k.listener == nil {
 		return nil, errors.New("the broker is down")
 	}
+	for _, m := range k.fresh {
+		k.topics[m.Topic] = append(k.topics[m.Topic], m)
+	}
+	k.fresh = nil
 	return slices.Clone(k.topics[topic]), nil
 }
 
@@ -622,14 +671,6 @@ func (k *broker) take(r *request) string {
 	k.seen[id] = true
 	if k.lazy {
 		k.fresh = append(k.fresh, *m)
-		time.AfterFunc(100*time.Millisecond, func() { // a kill comes sooner
-			k.mu.Lock()
-			defer k.mu.Unlock()
-			for _, m := range k.fresh {
-				k.topics[m.Topic] = append(k.topics[m.Topic], m)
-			}
-			k.fresh = nil
-		})
 		return ""
 	}
 	k.topics[m.Topic] = append(held, *m)
@@ -726,6 +767,9 @@ func (p *publisher) Publish(ctx context.Context, ms []relay.Message) []error {
 	}()
 	if p.busyLoses && busy > 8 || p.closedTakes && closed {
 		return nil
+	}
+	if p.busyLoses {
+		time.Sleep(50 * time.Millisecond) // so that calls overlap
 	}
 	errs := make([]error, len(ms))
 	bad := make(map[string]bool)

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,6 +28,9 @@ type trial struct {
 	// ctx ends at the scenario's deadline.
 	ctx    context.Context //nolint:containedctx // of this run
 	target *Target
+	pulse  *pulse
+	// doubtful is set when a slow machine may have caused a finding.
+	doubtful atomic.Bool
 
 	mu       sync.Mutex
 	got      []string
@@ -44,6 +48,8 @@ const (
 	pollEvery = 20 * time.Millisecond
 	// retryEvery is the pause before a failed publish is tried again.
 	retryEvery = 50 * time.Millisecond
+	// runs is how often a scenario must fail if a slow machine may be the cause.
+	runs = 3
 )
 
 // run runs a scenario and returns its result.
@@ -54,7 +60,12 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 		return r
 	}
 	began := time.Now()
-	r.Got, r.Reason = try(ctx, target, s)
+	for range runs {
+		var doubtful bool
+		if r.Got, r.Reason, doubtful = try(ctx, target, s); r.Got == "" || !doubtful || ctx.Err() != nil {
+			break
+		}
+	}
 	r.Took = time.Since(began)
 	issue, known := target.Known[s.Name]
 	switch {
@@ -70,10 +81,10 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 	return r
 }
 
-func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string) {
+func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string, doubtful bool) {
 	ctx, cancel := context.WithTimeout(ctx, 4*target.Patience)
 	defer cancel()
-	t := &trial{ctx: ctx, target: target}
+	t := &trial{ctx: ctx, target: target, pulse: newPulse(ctx)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -90,7 +101,7 @@ func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string)
 	<-done
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return strings.Join(t.got, "\n"), t.skipped
+	return strings.Join(t.got, "\n"), t.skipped, t.doubtful.Load()
 }
 
 // need skips the scenario when the publisher lacks an optional interface.
@@ -175,7 +186,7 @@ func (t *trial) publisher() relay.Publisher {
 
 func (t *trial) closeLater(p relay.Publisher) {
 	if c, ok := p.(io.Closer); ok {
-		t.onCleanUp(func() { t.within("Close", func() { _ = c.Close() }) })
+		t.onCleanUp(func() { t.returns("Close", func() { _ = c.Close() }) })
 	}
 }
 
@@ -268,19 +279,18 @@ func (t *trial) messages(topic string, n int) []relay.Message {
 	return ms
 }
 
-// within reports whether f returned in time.
-func (t *trial) within(what string, f func()) bool {
+// forever bounds a call that nothing should delay.
+func (t *trial) forever() time.Duration { return max(callTimeout, t.target.Patience) }
+
+// returns calls f and reports whether it returned.
+func (t *trial) returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
-	for range 5 { // steps, as in call
-		select {
-		case <-done:
-			return true
-		case <-time.After(callTimeout / 5):
-		}
+	if !awaitFor(t.forever(), done) {
+		t.errorf("%s did not return within %v", what, t.forever())
+		return false
 	}
-	t.errorf("%s did not return within %v", what, callTimeout)
-	return false
+	return true
 }
 
 // publish makes one call with a relay's timeout.
@@ -292,39 +302,32 @@ func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
 
 // undisturbed is publish for calls that only a slow machine can delay.
 func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
-	ctx, cancel := context.WithTimeout(t.ctx, max(callTimeout, t.target.Patience))
+	ctx, cancel := context.WithTimeout(t.ctx, t.forever())
 	defer cancel()
 	return t.call(ctx, p, ms...)
 }
 
 // call makes one call and returns a result for every message.
 func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message) []error {
-	done := make(chan []error, 1)
+	var errs []error
+	done := make(chan struct{})
 	// A publisher that hangs may keep reading its argument.
 	given := slices.Clone(ms)
 	go func() {
+		defer close(done)
 		defer func() {
 			if r := recover(); r != nil {
 				t.errorf("Publish panicked: %v", r)
-				done <- same(len(ms), errors.New("it panicked"))
+				errs = same(len(ms), errors.New("it panicked"))
 			}
 		}()
-		done <- p.Publish(ctx, given)
+		errs = p.Publish(ctx, given)
 	}()
-	var errs []error
 	select {
-	case errs = <-done:
+	case <-done:
 	case <-ctx.Done():
-		// Wait in steps, so that a long stall of the machine costs only one.
-		returned := false
-		for left := 5; left > 0 && !returned; left-- {
-			select {
-			case errs = <-done:
-				returned = true
-			case <-time.After(soon / 5):
-			}
-		}
-		if !returned {
+		if !awaitFor(soon, done) {
+			t.doubtful.Store(true)
 			t.errorf("Publish had not returned %v after its context ended", soon)
 			return same(len(ms), errors.New("it did not return"))
 		}
@@ -338,6 +341,9 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	}
 	for _, err := range errs {
 		t.keepsSecret(err)
+		if err != nil && !relay.IsPermanent(err) && t.pulse.stalled() {
+			t.doubtful.Store(true)
+		}
 	}
 	return errs
 }
