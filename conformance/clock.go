@@ -9,9 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -36,6 +35,9 @@ var clockScenarios = []Scenario{
 	},
 }
 
+// belowSkew is a time that outlasts any stall, and that a wrong clock or time zone exceeds.
+const belowSkew = 10 * time.Minute
+
 // clockSkew simulates a program whose clock is an hour off, by shifting every instant it
 // reads from the database. It also checks that no statement's arguments carry the
 // program's time. Replays are left out, because they pass the database's own instants
@@ -49,45 +51,66 @@ func clockSkew(t *trial) {
 		box := t.newBox(own, d)
 
 		// Another owner's lease is respected to its end, and not beyond.
-		claimed := time.Now()
-		t.claim("other")
-		w := t.beginOn(box)
+		began := time.Now()
+		other := dialect.Lease{Lane: 0, Owner: "other"}
+		t.await("the lane to be free", func() (ok bool) {
+			var err error
+			other.Epoch, ok, err = t.store().Claim(t.ctx, t.db, 0, other.Owner, belowSkew)
+			t.must(err, "claim")
+			return ok
+		})
 		first, delayed := t.message("first"), t.message("delayed")
-		delayed.Delay = leaseTime + 300*time.Millisecond
-		w.enqueue(first, delayed)
+		w := t.beginOn(box)
+		w.enqueue(first)
 		w.commit()
-		var mu sync.Mutex
-		at := make(map[uuid.UUID]time.Time)
-		note := func(c *call) error {
-			if c.message.Age > time.Minute || c.message.Age < 0 {
+		var tt timetable
+		rule := t.broker.when(anyMessage, tt.of(func(c *call) error {
+			if c.message.Age > t.since(began) || c.message.Age < 0 {
 				t.error("with the clock wrong by %v a message is published as %v old, and it is new", skew, c.message.Age)
 			}
-			c.accept()
-			mu.Lock()
-			defer mu.Unlock()
-			at[c.message.ID] = time.Now()
-			return nil
-		}
-		rule := t.broker.when(anyMessage, note)
-		r := t.startWith(relayWith{db: own, dialect: d, config: func(c *relay.Config) {
+			return acceptIt(c)
+		}))
+		var polls, renewals atomic.Int64
+		counted := hooked(d, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
+			switch o.name {
+			case "poll":
+				polls.Add(1)
+			case "extend":
+				renewals.Add(1)
+			}
+			return err
+		}})
+		r := t.startWith(relayWith{db: own, dialect: counted, config: func(c *relay.Config) {
+			shortLease(c) // so that it is renewed
 			c.Workers, c.PurgeEvery, c.Retention = 1, time.Second, time.Millisecond
 		}})
-		t.awaitPublished()
-		mu.Lock()
+		t.await("the relay to poll a few times", func() bool { return polls.Load() >= 3 })
+		const rest = 200 * time.Millisecond
+		shortened := time.Now()
+		ok, err := t.store().Extend(t.ctx, t.db, other, rest)
+		t.must(err, "shorten the lease")
+		if !ok {
+			t.fail("with the clock wrong by %v a relay took a lane that is leased", skew)
+		}
+		delayed.Delay = 2 * rest
+		w = t.beginOn(box)
+		w.enqueue(delayed)
+		w.commit()
+		// A relay that goes by its own clock is early, or so late that this wait fails.
+		t.await("both messages to be published", func() bool { _, n := tt.failures(); return n == 2 })
 		for _, m := range []*outbox.Message{&first, &delayed} {
-			after, least := at[m.ID].Sub(claimed), max(leaseTime, m.Delay)
-			if after < least-t.step() || !within(after, least) {
+			if after, least := tt.first(m.ID).Sub(shortened), max(rest, m.Delay); after < least-t.step() {
 				t.error("with the clock wrong by %v a message that may go after %v went after %v", skew, least, after)
 			}
 		}
-		mu.Unlock()
 
 		// Everything else that is written with a time: a retry, a hold, a long
 		// publish whose lease is extended, a death.
 		rule.remove()
+		renewals.Store(0)
 		slow := t.gate()
 		t.broker.first(1, ofKey("retried"), refuse(errors.New("not now")))
-		t.broker.first(1, ofKey("slow"), after(slow, acceptIt))
+		t.broker.when(ofKey("slow"), after(slow, acceptIt))
 		// A relay that loses its lease before the settle asks again.
 		never := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
 		w = t.beginOn(box)
@@ -95,9 +118,8 @@ func clockSkew(t *trial) {
 			w.enqueue(t.message(key), t.message(key))
 		}
 		w.commit()
-		t.await("the long publish to outlast the first lease", func() bool {
-			return time.Since(claimed) > 3*leaseTime && slow.waiting() > 0
-		})
+		t.await("the long publish to begin", func() bool { return slow.waiting() > 0 })
+		t.await("the lease to be renewed", func() bool { return renewals.Load() > 0 })
 		slow.open()
 		t.await("the dead message", func() bool { return t.stats().Dead == 1 })
 		never.remove()
@@ -105,7 +127,7 @@ func clockSkew(t *trial) {
 			t.error("stats: %v", err)
 		}
 		for _, p := range t.parkedOf(box) {
-			if p.State == dialect.Retry && (p.DueIn.V > time.Minute || p.DueIn.V < -time.Minute) {
+			if p.State == dialect.Retry && (p.DueIn.V > time.Minute || p.DueIn.V < -t.since(began)) {
 				t.error("with the clock wrong by %v a retry is due in %v", skew, p.DueIn.V)
 			}
 		}
@@ -141,6 +163,18 @@ func clockSkew(t *trial) {
 
 // step is the coarsest step of a stored time.
 func (t *trial) step() time.Duration { return t.target.Dialect.Capabilities().TimeStep }
+
+// since returns the most that the database's clock can have advanced since began.
+func (t *trial) since(began time.Time) time.Duration {
+	took := time.Since(began)
+	return took + took/100 + t.step() + 10*time.Millisecond // the clocks may run or tick apart
+}
+
+// pass lets at least d pass on both clocks.
+func (t *trial) pass(d time.Duration) {
+	began := time.Now()
+	t.await(fmt.Sprint(d, " to pass"), func() bool { return time.Since(began) > d+t.step() })
+}
 
 // parkedOf lists what is parked.
 func (t *trial) parkedOf(box *outbox.Outbox) []outbox.Parked {
@@ -310,7 +344,7 @@ func sessionsAnywhere(t *trial) {
 			if !ready[n].CreatedAt.Equal(firstReady[n].CreatedAt) {
 				t.error("sessions %d and 1 read %v and %v for the same instant", i+1, ready[n].CreatedAt, firstReady[n].CreatedAt)
 			}
-			if ready[n].Age < 0 || ready[n].Age > time.Since(began)+t.step() {
+			if ready[n].Age < 0 || ready[n].Age > t.since(began) {
 				t.error("session %d reads an age of %v from session %d's message, which is at most %v old", i+1, ready[n].Age, n+1, time.Since(began))
 			}
 		}
@@ -319,7 +353,7 @@ func sessionsAnywhere(t *trial) {
 			if !p.CreatedAt.Equal(same.CreatedAt) || !p.ParkedAt.Equal(same.ParkedAt) {
 				t.error("sessions %d and 1 read %v and %v for the same instant", i+1, p.ParkedAt, same.ParkedAt)
 			}
-			if due := p.DueIn.V; due > long+t.step() || due < long-time.Since(began)-t.step() {
+			if due := p.DueIn.V; due > long+t.step() || due < long-t.since(began) {
 				t.error("session %d reads that session %d's message, delayed by %v, is due in %v", i+1, n+1, long, due)
 			}
 		}
@@ -327,7 +361,7 @@ func sessionsAnywhere(t *trial) {
 
 	// A lease that one session takes is respected, and ended, by all others.
 	for i, box := range boxes {
-		epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, "mine", time.Minute)
+		epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, "mine", belowSkew)
 		t.must(err, "claim")
 		if !ok {
 			t.fail("session %d finds a lane held that was released", i+1)
@@ -338,9 +372,9 @@ func sessionsAnywhere(t *trial) {
 			_, ok, err := other.Store().Claim(t.ctx, other.DB(), 0, "other", time.Second)
 			t.must(err, "claim")
 			if ok || len(lanes) > 0 {
-				t.error("session %d finds the lane free that session %d has claimed for a minute", n+1, i+1)
+				t.error("session %d finds the lane free that session %d has claimed", n+1, i+1)
 			}
-			if s, err := other.Stats(t.ctx); err != nil || s.LanesHeld != 1 || s.LanesExpired != 0 || s.OldestReady > time.Since(began)+time.Second {
+			if s, err := other.Stats(t.ctx); err != nil || s.LanesHeld != 1 || s.LanesExpired != 0 || s.OldestReady > t.since(began) {
 				t.error("session %d counts %d lanes held and %d expired, the oldest message %v old: %v", n+1, s.LanesHeld, s.LanesExpired, s.OldestReady, err)
 			}
 		}
@@ -357,7 +391,8 @@ func sessionsAnywhere(t *trial) {
 		t.must(next.Store().Release(t.ctx, next.DB(), dialect.Lease{Lane: 0, Owner: "other", Epoch: epoch}), "release")
 	}
 
-	// A short delay holds between any two zones.
+	// A short delay holds between any two zones. A wrong zone makes it early, or so late that
+	// the wait fails.
 	const little = 300 * time.Millisecond
 	for _, box := range boxes {
 		t.startWith(relayWith{db: box.DB(), config: patient})
@@ -370,7 +405,7 @@ func sessionsAnywhere(t *trial) {
 		w.enqueue(soon)
 		w.commit()
 		t.await("the delayed message", func() bool { return t.broker.count(soon.ID) == 1 })
-		if took := time.Since(began); took < little-t.step() || !within(took, little) {
+		if took := time.Since(began); took < little-t.step() {
 			t.error("a message that session %d delayed by %v came after %v", i+1, little, took)
 		}
 	}
@@ -382,16 +417,16 @@ func sessionsAnywhere(t *trial) {
 	t.awaitEmpty()
 	done := 3 * len(boxes)
 	for i, box := range boxes {
-		if n, err := box.Purge(t.ctx, 10*time.Minute, 0); err != nil || n != 0 {
-			t.error("session %d purges %d messages older than ten minutes, and none is: %v", i+1, n, err)
+		if n, err := box.Purge(t.ctx, t.since(began)+belowSkew, 0); err != nil || n != 0 {
+			t.error("session %d purges %d messages older than the scenario, and none is: %v", i+1, n, err)
 		}
 	}
 	t.verify()
 	for i, box := range boxes {
 		// No relay runs, so later sessions find nothing left to replay.
-		n, err := box.Replay(t.ctx, outbox.Filter{Since: 10 * time.Minute}, 0)
+		n, err := box.Replay(t.ctx, outbox.Filter{Since: t.since(began) + belowSkew}, 0)
 		if want := done; err != nil || (i == 0 && n != want) || (i > 0 && n != 0) {
-			t.error("session %d replays %d messages of the last ten minutes, %d are there: %v", i+1, n, want, err)
+			t.error("session %d replays %d recent messages, %d are there: %v", i+1, n, want, err)
 		}
 	}
 }

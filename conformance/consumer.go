@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -123,13 +124,13 @@ func effectOnce(t *trial) {
 	for _, commits := range []bool{true, false} {
 		before := t.effects()
 		id := fmt.Sprint("open-", commits)
-		within, second := make(chan struct{}), make(chan struct{})
+		inside, second := make(chan struct{}), make(chan struct{})
 		errGiveUp := errors.New("the handler gives up")
 		var both sync.WaitGroup
 		both.Go(func() {
 			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, func(ctx context.Context, tx *sql.Tx) error {
 				err := t.effect(ctx, tx)
-				close(within)
+				close(inside)
 				<-second
 				if err == nil && !commits {
 					return errGiveUp
@@ -140,7 +141,7 @@ func effectOnce(t *trial) {
 				t.error("first of two concurrent handlers (commits: %v): %v, %v", commits, handled, err)
 			}
 		})
-		<-within
+		<-inside
 		both.Go(func() {
 			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
 			if handled == commits || err != nil {
@@ -149,8 +150,7 @@ func effectOnce(t *trial) {
 		})
 		// We cannot observe the second one waiting, so give it a moment. Too short a pause
 		// cannot cause a failure.
-		began := time.Now()
-		t.await("the second to get there", func() bool { return time.Since(began) > 20*time.Millisecond })
+		t.pass(20 * time.Millisecond)
 		close(second)
 		both.Wait()
 		if n := t.effects() - before; n != 1 {
@@ -270,31 +270,40 @@ func forgetsNothingTooSoon(t *trial) {
 	}
 	known("after a purge that was refused", "old")
 	// What is old enough is kept while the consumer resumes.
-	const short = 500 * time.Millisecond
-	began := time.Now()
-	t.await("the id to be older than the retention", func() bool { return time.Since(began) > 2*short })
+	const short = 50 * time.Millisecond
+	t.pass(2 * short)
 	resumed := t.inbox(inbox.Config{MinRetention: short})
 	if n, err := resumed.Purge(t.ctx, t.consumer, short, 0); !errors.Is(err, inbox.ErrResuming) || n != 0 {
 		t.error("a purge just after the start forgot %d ids: %v", n, err)
 	}
 	known("after a purge just after the start", "old")
 	// After that only what is old goes, and no more than asked for.
-	record(old, "older")
-	const apart = 5 * time.Second // longer than a purge takes to read the clock
-	began = time.Now()
-	t.await("the old ids to be far older than the new", func() bool { return time.Since(began) > apart+t.step() })
-	end := time.Now() // old ids are older than this by more than apart, new ones are younger
-	for n := range 3 {
-		record(old, fmt.Sprint("new-", n))
-	}
 	purging := t.inbox(inbox.Config{MinRetention: short, ResumeGrace: inbox.NoGrace})
-	for range 2 {
-		if n, err := purging.Purge(t.ctx, t.consumer, time.Since(end)+apart, 1); n != 1 || err != nil {
-			t.error("a purge of at most 1 id took %d: %v", n, err)
+	for apart := 300 * time.Millisecond; ; apart *= 4 {
+		record(old, "older")
+		t.pass(apart)
+		end := time.Now() // old ids are older than this by more than apart, new ones are younger
+		for n := range 3 {
+			record(old, fmt.Sprint("new-", n))
 		}
-	}
-	if n, err := purging.Purge(t.ctx, t.consumer, time.Since(end)+apart, 0); n != 0 || err != nil {
-		t.error("a purge took %d ids that are younger than its bound: %v", n, err)
+		var forgot []int
+		var slowest time.Duration
+		for _, limit := range []int{1, 1, 0} {
+			asked := time.Now()
+			n, err := purging.Purge(t.ctx, t.consumer, asked.Sub(end)+apart, limit)
+			t.must(err, "purge")
+			forgot, slowest = append(forgot, n), max(slowest, t.since(asked))
+		}
+		if slices.Equal(forgot, []int{1, 1, 0}) {
+			break
+		}
+		if slowest < apart {
+			t.fail("two purges of at most 1 id and one without a limit took %v of 2 old and 3 new ids", forgot)
+		}
+		// A purge read the clock so late that it may have found the new ids old. Start over.
+		_, err := t.store().PurgeInbox(t.ctx, t.consumer, 0, 100)
+		t.must(err, "empty the inbox")
+		record(old, "old")
 	}
 	known("after a purge of older ones", "new-0", "new-1", "new-2")
 	record(old, "old")

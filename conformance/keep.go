@@ -1,6 +1,8 @@
 package conformance
 
 import (
+	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"sync"
@@ -30,7 +32,6 @@ var keepScenarios = []Scenario{
 	{
 		Name:    "Purge/ProgressesUnderLoad",
 		Promise: "while producers write and relays publish, the purge keeps up, and producers do not wait for it",
-		timeout: 10 * time.Minute,
 		run:     purgeUnderLoad,
 	},
 	{
@@ -193,7 +194,7 @@ func purgeOneOfMany(t *trial) {
 		if n := mine.Load(); n < 1 || n > 1+int64(took/every) {
 			t.error("%d of five concurrent callers were told to purge", n)
 		}
-		t.await("the period to be over", func() bool { return time.Since(began) > took+every+t.step() })
+		t.pass(every)
 	}
 	// Each relay asks about once per period, and one purges.
 	began := time.Now()
@@ -224,55 +225,95 @@ func purgeOneOfMany(t *trial) {
 }
 
 func purgeUnderLoad(t *trial) {
-	r := t.start(patient, func(c *relay.Config) { c.Retention, c.PurgeEvery = 300*time.Millisecond, time.Second })
-	enqueued := 0
-	phase := func(until func(time.Duration) bool) (took []time.Duration) {
-		for began := time.Now(); !until(time.Since(began)); {
-			w := t.begin()
-			for range 20 {
-				w.messages = append(w.messages, t.message(fmt.Sprint("key-", t.rand.IntN(20))))
-			}
-			before := time.Now()
-			_, err := t.box.Enqueue(t.ctx, w.tx, w.messages...)
-			t.must(err, "enqueue")
-			w.commit()
-			took = append(took, time.Since(before))
-			enqueued += len(w.messages)
-			select { // so that the relay keeps up
-			case <-t.ctx.Done():
-				t.fail("the time is over")
-			case <-time.After(2 * time.Millisecond):
-			}
-		}
-		return took
-	}
+	gone := t.produceBesideOpenPurge()
+	r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
 	purged := func() (n int) {
 		for _, e := range eventsOf[relay.Purged](r) {
 			n += e.Messages
 		}
 		return n
 	}
-	length := max(3, time.Duration(t.size(6, 3))) * time.Second
-	quiet := phase(func(d time.Duration) bool { return d > 500*time.Millisecond }) // before the first purge
-	// Keep up the load until a purge completes, which takes a while on a slow disk.
-	loud := phase(func(d time.Duration) bool { return d > length && purged() > 0 || d > t.target.Patience })
-	during := purged()
-	if during == 0 {
-		t.error("in %v of load nothing was purged, though the retention is 300ms", t.target.Patience)
+	// The load goes on until a purge takes some of it. Its pauses alone make the most
+	// transactions last fifteen periods, and a slow server makes them last longer.
+	const perTx, pause, most = 20, 5 * time.Millisecond, 3000
+	waiting := len(t.wrote) - gone
+	var took []time.Duration
+	for len(eventsOf[relay.Purged](r)) < 2 || purged() <= waiting {
+		if len(took) == most {
+			t.fail("while %d transactions committed, %d purges took %d messages", most, len(eventsOf[relay.Purged](r)), purged())
+		}
+		messages := make([]outbox.Message, perTx)
+		for i := range messages {
+			messages[i] = t.message(fmt.Sprint("key-", t.rand.IntN(20)))
+		}
+		began := time.Now()
+		t.enqueueAll(messages...)
+		took = append(took, time.Since(began))
+		t.pass(pause)
 	}
+	during, enqueued := purged(), len(t.wrote)-gone
 	t.awaitPublished()
 	t.await("the purge to come to its end", func() bool { return purged() == enqueued })
-	calm, busy := quantile(quiet, 0.99), quantile(loud, 0.99)
-	t.note("%d of %d messages were purged under load; producers' p99 was %v before and %v during the purge", during, enqueued, calm.Round(time.Microsecond), busy.Round(time.Microsecond))
-	slack := time.Second / 4
-	if slowMachine {
-		slack = 5 * time.Second // with few samples, one stall sets the p99
-	}
-	if busy > 10*calm+slack {
-		t.error("producers' p99 was %v during the purge and %v without it; other load on the machine can also cause this", busy, calm)
-	}
+	t.note("%d of %d messages were purged under load; producers' median was %v and their p99 %v",
+		during, enqueued, quantile(took, 0.5).Round(time.Microsecond), quantile(took, 0.99).Round(time.Microsecond))
 	t.settleDown()
 	t.noDuplicates()
+}
+
+// produceBesideOpenPurge checks that a producer commits while a purge holds all its locks. An
+// engine with one writer at a time cannot do that, and relies on the limit of each purge.
+func (t *trial) produceBesideOpenPurge() (purged int) {
+	w := t.begin()
+	w.enqueue(t.message(""))
+	manyWriters := t.othersMayWrite()
+	w.commit()
+	if !manyWriters {
+		return 0
+	}
+	r := t.start()
+	t.produce(load{messages: 200, keys: 20, perTx: 100})
+	t.awaitPublished()
+	t.awaitEmpty()
+	r.stop()
+
+	commit := t.gate()
+	db := t.adopt(tap(t.open(), wire{before: func(s statement) error {
+		if s.kind == "commit" {
+			commit.pass(t.ctx)
+		}
+		return nil
+	}}))
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		purged, err = t.store().Purge(t.ctx, explicitCommits{db}, 0, 1000)
+		ended <- err
+	}()
+	t.await("a purge to reach its commit", func() bool { return commit.waiting()+len(ended) > 0 })
+	t.awaitCall("a producer to commit while a purge's transaction is open", func() { t.enqueue("key-0", 20) })
+	commit.open()
+	t.must(<-ended, "purge")
+	if purged == 0 {
+		t.fail("a purge took none of the published messages")
+	}
+	return purged
+}
+
+// explicitCommits runs each single write in a transaction, so that a wire sees its commit.
+type explicitCommits struct{ *sql.DB }
+
+// ExecContext implements [dialect.DB].
+func (db explicitCommits) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Rollback() // after a commit it does nothing
+	result, err := tx.ExecContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	return result, tx.Commit()
 }
 
 // quantile is the q-quantile of durations.
@@ -301,10 +342,18 @@ func partitionsLoseNothing(t *trial) {
 	t.awaitPublished()
 	stop := t.keepProducing(10, 5)
 	t.await("producers and relays to be at work", func() bool { return t.broker.count() > 250 })
-	if did, err := t.box.PartitionDone(t.ctx); err != nil || !did {
+	// A lock timeout is a conflict, and asks for another try.
+	partition := func() (did bool, err error) {
+		t.await("the locks that partitioning needs", func() bool {
+			did, err = t.box.PartitionDone(t.ctx)
+			return err == nil || t.target.Dialect.Classify(err) != dialect.Conflict
+		})
+		return did, err
+	}
+	if did, err := partition(); err != nil || !did {
 		t.fail("put done into partitions: %v, %v", did, err)
 	}
-	if did, err := t.box.PartitionDone(t.ctx); err != nil || did {
+	if did, err := partition(); err != nil || did {
 		t.error("put done into partitions again: %v, %v", did, err)
 	}
 	var all sync.WaitGroup

@@ -36,16 +36,16 @@ var moveScenarios = []Scenario{
 		Promise: "a mover that another has replaced changes nothing more",
 	},
 	{
-		Name: "Move/CanBeCanceled", Needs: moveNeeds, run: moveCanceled, timeout: 15 * time.Minute,
+		Name: "Move/CanBeCanceled", Needs: moveNeeds, run: moveCanceled,
 		Promise: "canceling a move, even with interruptions, restores the source and empties the target",
 	},
 	{
-		Name: "Move/ResumesAfterLostConnections", Needs: moveNeeds, timeout: 15 * time.Minute,
+		Name: "Move/ResumesAfterLostConnections", Needs: moveNeeds,
 		Promise: "a move that loses its connection at any step resumes, and loses, repeats and reorders nothing",
 		run:     func(t *trial) { moveResumes(t, t.cutMover) },
 	},
 	{
-		Name: "Move/ResumesAfterKills", Needs: slices.Concat(moveNeeds, []Need{Children}), timeout: 15 * time.Minute,
+		Name: "Move/ResumesAfterKills", Needs: slices.Concat(moveNeeds, []Need{Children}),
 		Promise: "a move whose process is killed at any step resumes, and loses, repeats and reorders nothing",
 		run:     func(t *trial) { moveResumes(t, t.killMover) },
 	},
@@ -114,7 +114,8 @@ func (t *trial) same(want, got []string) {
 	}
 }
 
-// commitSoon enqueues a message in a transaction that stays open for a while.
+// commitSoon enqueues a message in a transaction that stays open for a while. A fence that
+// comes later still is a weaker test, and no failure.
 func (t *trial) commitSoon(key string) (wait func()) {
 	w := t.begin()
 	w.enqueue(t.message(key))
@@ -213,6 +214,7 @@ func moveForwards(t *trial) {
 	hooks := []func(move.Progress){
 		when(move.Fencing, dialect.ReadyTable, stayOpen),
 		when(move.Closing, "", func() {
+			committed[0]() // before the history is edited
 			collision = t.message("collision")
 			collision.Delay = time.Hour
 			t.must(t.offer(to.producer, collision), "enqueue on the target")
@@ -222,10 +224,10 @@ func moveForwards(t *trial) {
 			t.enqueueAll(collision, beside)
 			t.enqueue("busy", 2)
 		}),
-		when(move.Closing, dialect.ReadyTable, func() { committed[0](); stayOpen() }),
+		when(move.Closing, dialect.ReadyTable, stayOpen),
 	}
 	cfg := moveConfig()
-	cfg.Forward, cfg.Grace = 200*time.Millisecond, t.target.Patience
+	cfg.Forward, cfg.Grace = 200*time.Millisecond, longTime
 	cfg.OnProgress = func(p move.Progress) {
 		if p.Table == "" && p.Stage != move.Checking && p.Stage != move.Closing {
 			t.enqueueAll(t.message("busy"), t.message("dead"), t.message(""))
@@ -335,6 +337,7 @@ func (t *trial) interrupt(to *trial, cancel bool, attempt func(*trial, *moveAtte
 	a := &moveAttempt{Source: to.target.Source, Tables: to.tables, Cancel: cancel, Seed: t.rand.Uint64(), Every: 100 / t.size(100, 16)}
 	for p := attempt(to, a); p != atMoved; p = attempt(to, a) {
 		a.Seen = append(a.Seen, p)
+		t.advance()
 		t.progress("%d interruptions", len(a.Seen))
 		between()
 	}

@@ -68,7 +68,7 @@ func (t *trial) dropMove(ctx context.Context, box *outbox.Outbox) {
 func (t *trial) startOn(side *trial) {
 	p := t.startWith(relayWith{
 		dialect: side.target.Dialect, tables: &side.tables, db: side.as(&side.tables, Relay),
-		config: func(c *relay.Config) { c.Lease, c.PollMax = time.Minute, 4*pollTime },
+		config: func(c *relay.Config) { c.PollMax = 4 * pollTime },
 	})
 	t.await("the relay to poll", func() bool {
 		select {

@@ -199,7 +199,7 @@ func killedInMidPublish(t *trial) {
 			return acceptIt(c)
 		})
 		victim := t.spawn(childWith{stopAt: at, config: func(c *relay.Config) {
-			c.PublishSize, c.RetryMin, c.RetryMax = 1, time.Minute, time.Minute
+			c.PublishSize, c.RetryMin, c.RetryMax = 1, distantRetry, distantRetry
 		}})
 		if at == nowhere {
 			t.await("the relay to wait for the broker", func() bool { return stuck.waiting() > 0 })
@@ -532,6 +532,13 @@ func (tt *timetable) of(react reaction) reaction {
 	}
 }
 
+// first returns when the first try of a message began.
+func (tt *timetable) first(id uuid.UUID) time.Time {
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	return tt.tries[id][0].began
+}
+
 // failures returns the number of tries and of distinct messages tried.
 func (tt *timetable) failures() (tries, messages int) {
 	tt.mu.Lock()
@@ -616,7 +623,7 @@ func backoffSurvivesRestart(t *trial) {
 	t.enqueueAll(t.messages("", messages)...)
 	long := func(c *relay.Config) {
 		patient(c)
-		c.RetryMin, c.RetryMax, c.MaxAttempts = 2*time.Second, 2*time.Second, 1000
+		c.RetryMin, c.RetryMax, c.MaxAttempts = time.Second, time.Second, 1000
 	}
 	first := t.start(long)
 	t.await("every message to have failed", func() bool {
@@ -664,36 +671,39 @@ func retriesFollowOneSchedule(t *trial) {
 }
 
 func backoffCountsFromFailure(t *trial) {
+	// One call at a time: the first message passes, the next ones fail while its settle is
+	// held up, and the last is slow.
 	const failing = 10
-	slow := 1500 * time.Millisecond
-	if slowMachine {
-		slow *= 3
-	}
 	var tt timetable
-	end := t.gate()
-	t.broker.when(ofTopic("failing"), tt.of(refuse(errRefused)))
-	t.broker.when(ofTopic("slow"), after(end, acceptIt))
-	m := t.message("")
-	m.Topic = "slow"
-	batch := []outbox.Message{m}
-	for _, m := range t.messages("", failing) {
-		m.Topic = "failing"
-		batch = append(batch, m)
-	}
+	batch := t.messages("", 1+failing+1)
+	settling, fail, end := t.gate(), t.gate(), t.gate()
+	t.broker.when(anyMessage, after(fail, tt.of(refuse(errRefused))))
+	t.broker.when(ofID(batch[0].ID), acceptIt)
+	t.broker.when(ofID(batch[len(batch)-1].ID), after(end, acceptIt))
 	t.enqueueUnseen(batch...)
-	r := t.start(patient, func(c *relay.Config) {
-		c.RetryMin, c.RetryMax, c.PublishTimeout = distantRetry, distantRetry, time.Minute
-	})
-	t.await("the failing messages of the batch to fail while another is still under way", func() bool {
-		failed := 0
-		for _, e := range eventsOf[relay.Attempted](r) {
-			failed += len(e.Messages)
+	var mu sync.Mutex
+	stored := make(map[uuid.UUID]time.Duration) // the delays that the relay asks the store for
+	d := hooked(t.target.Dialect, hooks{before: func(ctx context.Context, o op) error {
+		if len(o.settlement.Published) > 0 {
+			settling.pass(ctx)
 		}
-		return failed == failing && end.waiting() == 1
-	})
-	known := time.Now() // to the relay, too
-	t.await("the batch to be slow", func() bool { return time.Since(known) > slow })
+		mu.Lock()
+		defer mu.Unlock()
+		for _, f := range o.settlement.Failed {
+			stored[f.ID] = f.Delay
+		}
+		return nil
+	}})
+	r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
+		c.RetryMin, c.RetryMax, c.PublishConcurrency, c.PublishSize = distantRetry, distantRetry, 1, 1
+	}})
+	t.await("the first message's settle to begin", func() bool { return settling.waiting() > 0 })
+	fail.open()
+	t.await("the messages before the slow one to fail", func() bool { return end.waiting() > 0 })
+	const slow = 100 * time.Millisecond // the least time between a failure and its settle
+	t.pass(slow)
 	end.open()
+	settling.open()
 	t.await("the batch to be settled", func() bool { return t.stats().Retry == failing && len(eventsOf[relay.Failed](r)) == failing })
 	t.stopRelays()
 
@@ -701,19 +711,19 @@ func backoffCountsFromFailure(t *trial) {
 	for _, e := range eventsOf[relay.Failed](r) {
 		delays[e.ID] = e.Delay
 	}
-	asked := time.Now()
 	list := t.parked(outbox.Filter{All: true})
-	told := time.Now()
+	told, tolerance := time.Now(), t.step()+10*time.Millisecond
 	for i := range list {
 		p := &list[i]
-		at := tt.tries[p.ID][0].ended
-		due := delays[p.ID] // from the failure on
-		if early := due - told.Sub(at); p.DueIn.V < early-10*time.Millisecond {
-			t.error("a message is due in %v, %v too early: its delay was %v and it failed %v ago", p.DueIn.V, early-p.DueIn.V, due, told.Sub(at))
+		delay, ago := delays[p.ID], told.Sub(tt.tries[p.ID][0].ended)
+		if stored[p.ID] > max(0, delay-slow) {
+			t.error("a delay of %v was stored as %v, though at least %v of it had passed", delay, stored[p.ID], slow)
 		}
-		// One whose time came before the batch was settled is due at once.
-		if late := max(0, due-asked.Sub(known)+slow/2); p.DueIn.V > late {
-			t.error("a message is due in %v, %v too late: its delay was %v and it failed %v ago", p.DueIn.V, p.DueIn.V-late, due, asked.Sub(known))
+		if p.DueIn.V < delay-ago-tolerance {
+			t.error("a message is due in %v, too early: its delay was %v and it failed %v ago", p.DueIn.V, delay, ago)
+		}
+		if p.DueIn.V > stored[p.ID]+tolerance {
+			t.error("a message is due in %v, too late: it was stored with a delay of %v", p.DueIn.V, stored[p.ID])
 		}
 	}
 	if len(list) != failing {

@@ -210,12 +210,12 @@ func producersTakeTurns(t *trial) {
 		second.Go(func() {
 			enqueue := func(ctx context.Context, tx *sql.Tx) error {
 				_, err := box.Enqueue(ctx, tx, theirs...)
-				through.Store(true)
+				through.Store(err == nil)
 				return err
 			}
 			err := box.InTx(t.ctx, nil, enqueue)
-			if e, ok := errors.AsType[*outbox.Error](err); ok && e.Class == dialect.Conflict {
-				// Under snapshot isolation the wait ends in a conflict.
+			for err != nil && t.target.Dialect.Classify(err) == dialect.Conflict && t.ctx.Err() == nil {
+				// The wait ends in a conflict under snapshot isolation, and after a lock timeout.
 				err = box.InTx(t.ctx, nil, enqueue)
 			}
 			if err != nil {
@@ -233,8 +233,7 @@ func producersTakeTurns(t *trial) {
 		}
 		// We cannot observe the second one waiting, so give it a moment. Too short a pause
 		// cannot cause a failure.
-		began := time.Now()
-		t.await("the second producer to get there", func() bool { return time.Since(began) > 50*time.Millisecond })
+		t.pass(50 * time.Millisecond)
 		if through.Load() {
 			t.error("a second producer of the key has not waited for the first")
 		}

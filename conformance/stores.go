@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -28,7 +29,7 @@ var storeScenarios = []Scenario{
 	},
 	{
 		Name:    "Relay/LostWakeUps",
-		Promise: "when every wake-up is lost, a message leaves within one poll interval",
+		Promise: "when every wake-up is lost, the next poll finds a new message, and it leaves",
 		run:     lostWakeUps,
 	},
 	{
@@ -82,11 +83,11 @@ func noTransactionWhilePublishing(t *trial) {
 
 	// The others go on at once: nothing is locked.
 	atOnce := func(what string, do func(ctx context.Context) error) {
-		ctx, cancel := context.WithTimeout(t.ctx, t.target.Patience)
-		defer cancel()
-		if err := do(ctx); err != nil {
-			t.error("while the broker stalls, %s: %v", what, err)
-		}
+		t.awaitCall(what+" to end while the broker stalls", func() {
+			if err := do(t.ctx); err != nil {
+				t.error("while the broker stalls, %s: %v", what, err)
+			}
+		})
 		idle()
 	}
 	atOnce("a producer", func(ctx context.Context) error {
@@ -124,7 +125,7 @@ func isDone(name string) bool {
 }
 
 func lostWakeUps(t *trial) {
-	const interval = 400 * time.Millisecond
+	const interval = 100 * time.Millisecond
 	d := t.target.Dialect
 	_, listens := dialect.As[dialect.Waker](t.store())
 	if listens {
@@ -135,19 +136,24 @@ func lostWakeUps(t *trial) {
 	}})
 	// Producers wake only their own Outbox's relays, so use another one.
 	deafened := t.newBox(t.db, t.target.Dialect)
+	var emptyAtPublish atomic.Int64
+	t.broker.when(anyMessage, func(c *call) error {
+		emptyAtPublish.Store(int64(len(r.idlePolls())))
+		return acceptIt(c)
+	})
 	var longest time.Duration
 	for range t.size(20, 6) {
 		w := t.beginOn(deafened)
 		w.enqueue(t.message("a"), t.message("b"), t.message(""))
 		w.commit()
-		began := time.Now()
+		began, empty := time.Now(), int64(len(r.idlePolls()))
 		t.awaitPublished()
 		longest = max(longest, time.Since(began))
+		// One poll may have been under way at the commit.
+		if n := emptyAtPublish.Load() - empty; n > 1 {
+			t.error("with all wake-ups lost, %d polls found nothing while a message waited", n)
+		}
 		t.awaitEmpty()
-	}
-	// The interval is jittered by a quarter.
-	if !within(longest, interval*5/4) {
-		t.error("with all wake-ups lost a message waited %v, the poll interval is %v", longest, interval)
 	}
 	t.note("the longest wait was %v with a poll interval of %v", longest.Round(time.Millisecond), interval)
 	if r.ended() {

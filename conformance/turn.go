@@ -124,19 +124,14 @@ func backToWork(t *trial) {
 		}
 		return err
 	}})
-	const pause = 4 * time.Minute
+	const pause = longTime // a relay that waits for a tick never ends
 	t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 		patient(c)
 		// Many small batches, and a turn that is over after each.
 		c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, pause, pause
 	}})
 	t.await("the relay to have found nothing", func() bool { return polls.Load() > 0 })
-	began := time.Now()
 	t.produce(load{messages: t.size(2000, 300), keys: 50, perTx: 100})
-	t.awaitPublished()
-	if took := time.Since(began); took > pause/4 {
-		t.error("the messages took %v: the relay waited for a tick", took)
-	}
 	t.settleDown()
 	t.noDuplicates()
 }
@@ -156,9 +151,11 @@ func laneMoves(t *trial) {
 				t.enqueueAll(m)
 			}
 		}
-		var cut atomic.Bool // cuts the first owner off from the database
+		var cut atomic.Bool       // cuts the first owner off from the database
+		var unsettled atomic.Bool // it has outcomes that it could not store
 		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 			if cut.Load() && (o.name == "claim" || o.name == "extend" || o.name == "settle") {
+				unsettled.CompareAndSwap(false, o.name == "settle")
 				return inject(dialect.Transient, "no connection")
 			}
 			return nil
@@ -168,7 +165,7 @@ func laneMoves(t *trial) {
 			cut.Store(true)
 			<-c.ctx.Done()
 			// The relay abandons the publish after a second.
-			for late := time.Now(); t.broker.count(stuck) == 0 && time.Since(late) < t.target.Patience; {
+			for t.broker.count(stuck) == 0 && t.ctx.Err() == nil {
 				time.Sleep(poll)
 			}
 			c.accept()
@@ -181,7 +178,11 @@ func laneMoves(t *trial) {
 		t.awaitPublished()
 		t.await("the lane to be empty", func() bool { return t.stats().Ready == 0 })
 		cut.Store(false)
-		t.await("the first owner to find its lease lost", func() bool { return len(eventsOf[relay.LeaseLost](old)) > 0 })
+		if unsettled.Load() {
+			t.await("the first owner to find its lease lost", func() bool { return len(eventsOf[relay.LeaseLost](old)) > 0 })
+		} else {
+			t.broker.fault(old.name, 0) // with nothing to settle, it may never meet the fence
+		}
 		t.await("the late publish to come in", func() bool { return last.Load() > 0 })
 		old.stop()
 		next.stop()
@@ -213,7 +214,7 @@ func readsIntoRoom(t *trial) {
 		all = append(all, full, outbox.Message{ID: t.newID(t.rand), Topic: "bare", Type: "bare"}, plain, long)
 	}
 	t.enqueueAll(all...)
-	lease := t.claim("hand")
+	lease := t.hold()
 	rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: len(all)})
 	t.must(err, "read ready")
 	if len(rows) != len(all) {
@@ -223,11 +224,7 @@ func readsIntoRoom(t *trial) {
 	for _, row := range rows[len(rows)/2:] {
 		tried.Failed = append(tried.Failed, dialect.Failure{Ref: row.Ref(), Attempts: 1, Blocking: row.KeyHash.Valid, Reason: "tried"})
 	}
-	ok, err := t.store().Settle(t.ctx, t.db, lease, leaseTime, tried)
-	t.must(err, "settle")
-	if !ok {
-		t.fail("the lease was lost")
-	}
+	t.settle(lease, tried)
 	// The buffer's old content must not leak into the result.
 	other := dialect.Row{Message: rows[0].Message, Seq: -1, Pos: -1, Attempts: 77, CreatedAt: time.Unix(1, 0), Age: time.Hour, Blocked: true}
 	other.Key, other.KeyHash = sql.Null[string]{V: "other", Valid: true}, sql.Null[int64]{V: 77, Valid: true}
@@ -271,6 +268,7 @@ func readsIntoRoom(t *trial) {
 func claimableAtOnce(t *trial) {
 	db, store := t.db, t.store()
 	for range 20 {
+		began := time.Now()
 		t.enqueueUnseen(t.message("k"))
 		lanes, err := store.Poll(t.ctx, db, "hand", 1)
 		t.must(err, "poll")
@@ -292,7 +290,7 @@ func claimableAtOnce(t *trial) {
 		if len(rows) != 1 {
 			t.fail("the read right after a commit finds %d messages instead of 1", len(rows))
 		}
-		if rows[0].Age < 0 || rows[0].Age > t.target.Patience {
+		if rows[0].Age < 0 || rows[0].Age > t.since(began) {
 			t.error("a new message is %v old", rows[0].Age)
 		}
 		ok, err := store.Settle(t.ctx, db, lease, time.Minute, dialect.Settlement{
@@ -385,7 +383,7 @@ func delayed(t *trial) {
 	// Both clocks run alike; the database's may round.
 	tolerance := t.target.Dialect.Capabilities().TimeStep + 2*time.Millisecond
 	for id, at := range asked {
-		if waited := tt.tries[id][0].began.Sub(at); waited < delays[id]-tolerance {
+		if waited := tt.first(id).Sub(at); waited < delays[id]-tolerance {
 			t.error("a message delayed by %v was published after %v", delays[id], waited)
 		}
 	}
@@ -397,7 +395,7 @@ func delayedTwin(t *trial) {
 	twin := m
 	twin.Delay = time.Millisecond
 	t.enqueueUnseen(twin)
-	lease := t.claim("hand")
+	lease := t.hold()
 	t.await("the delayed one to be set aside", func() bool {
 		moved, ok, err := t.store().Surface(t.ctx, t.db, lease, 10)
 		t.must(err, "surface")
