@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -30,9 +29,12 @@ var conformanceCommand = command{
 Runs the conformance suite, which tests every promise of the outbox on the server
 that --dsn names. It kills relays, cuts connections and makes brokers misbehave.
 Each scenario creates and removes its own randomly named tables and touches nothing
-else. The user needs the right to create tables. A run takes a few minutes and keeps
-the server busy. When interrupted, it removes its tables and writes a partial
---report; a second signal skips that.
+else. The user needs the right to create tables. A run keeps the server busy, for under
+five minutes if it is idle and near. When interrupted, it removes its tables and
+writes a partial --report; a second signal skips that.
+
+It prints a line as each scenario ends. Without a terminal, it also says what is
+running after 30 silent seconds.
 
 --soak runs only the soak, for the given time: all faults at once, from one seed.
 The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full run.
@@ -40,6 +42,9 @@ The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full r
 It exits with 3 when a promise is broken. Each failure shows the promise, what
 happened instead, and the command to repeat it. --report writes a file that you can
 attach to a ticket; it does not contain the DSN.
+
+A slow server breaks no promise. A scenario that reaches --timeout is inconclusive,
+and the command then exits with 4, unless another one failed.
 
 Example:
   OUTBOX_DSN=postgres://user@host/test outbox conformance --short
@@ -55,8 +60,9 @@ Example:
 		fs.Uint64Var(&c.seed, "seed", 0, "the `number` that seeds all random choices; default: OUTBOX_SEED, or a random one")
 		fs.BoolVar(&c.short, "short", false, "small loads")
 		fs.DurationVar(&c.soak, "soak", 0, "run only the soak, for this `time`")
-		fs.DurationVar(&c.patience, "patience", 0, "the `time` to wait for an expected event; raise it for a slow server; default 1m")
-		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 3, and 1 for a file")
+		fs.DurationVar(&c.patience, "patience", 0, "the `time` that a scenario may stand still on a working server before it fails; default 1m")
+		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive; raise it for a slow server; default 10m, or ten times a longer --patience")
+		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 6, and 1 for a file")
 		list := fs.Bool("list", false, "list the scenarios and their promises, and exit")
 		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end")
 		fs.Func("report", "write the report to this `file`, as Markdown (.md) or JSON (.json); may be repeated", func(path string) error {
@@ -72,8 +78,8 @@ Example:
 				return usagef("scenario is not a regular expression: %w", err)
 			}
 			switch {
-			case c.soak < 0 || c.patience < 0 || c.parallel < 0:
-				return usagef("soak, patience and parallel must be 0 or more")
+			case c.soak < 0 || c.patience < 0 || c.timeout < 0 || c.parallel < 0:
+				return usagef("soak, patience, timeout and parallel must be 0 or more")
 			case c.soak > 0 && *scenario != "":
 				return usagef("soak and scenario exclude each other: --soak runs the soak and nothing else")
 			case c.soak > 0:
@@ -95,6 +101,7 @@ type conformanceRun struct {
 	seed           uint64
 	short, asJSON  bool
 	soak, patience time.Duration
+	timeout        time.Duration
 	parallel       int
 	reports        []string
 	moveTo         string
@@ -134,6 +141,9 @@ func (c conformanceRun) rerun(t target, getenv func(string) string) func(scenari
 		}
 		if c.patience > 0 {
 			fmt.Fprintf(&b, " --patience %v", c.patience)
+		}
+		if c.timeout > 0 {
+			fmt.Fprintf(&b, " --timeout %v", c.timeout)
 		}
 		if c.soak > 0 {
 			fmt.Fprintf(&b, " --soak %v", c.soak)
@@ -181,14 +191,13 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	broken := make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE)
 	defer signal.Stop(broken)
-	width, total := 0, 0
+	var names []string
 	for _, s := range conformance.Scenarios() {
 		if c.match.MatchString(s.Name) {
-			width = max(width, len(s.Name))
-			total++
+			names = append(names, s.Name)
 		}
 	}
-	if total == 0 {
+	if len(names) == 0 {
 		return usagef("no scenario matches %q: --list names them", c.match)
 	}
 	for _, path := range c.reports { // fail before the long run
@@ -197,7 +206,8 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 		}
 	}
 	target := conformance.Target{
-		Dialect: e.dialect(), Schema: t.schema, Seed: c.seed, Short: c.short, Soak: c.soak, Patience: c.patience,
+		Dialect: e.dialect(), Schema: t.schema, Seed: c.seed, Short: c.short, Soak: c.soak,
+		Patience: c.patience, Timeout: c.timeout,
 		Open:    func(context.Context) (*sql.DB, error) { return e.openUnbounded(t.dsn) },
 		Source:  t.dsn,
 		Network: network(e, t.dsn),
@@ -219,48 +229,42 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	if e.file != nil && opts.Parallel == 0 {
 		opts.Parallel = 1 // writers of one file wait for each other
 	}
-	var progress progressLine
-	if isTerminal(p.stderr) {
-		progress.w = p.stderr
-	}
-	done := 0
-	progress.show("0 of %d scenarios done …", total)
-	opts.OnProgress = func(scenario, how string) { progress.show("%s: %s", scenario, how) }
+	printer := newSuitePrinter(p, names, c.asJSON)
+	opts.OnStart, opts.OnProgress = printer.start, printer.progress
 	opts.OnResult = func(r conformance.Result) {
-		done++
-		progress.clear()
-		if !c.asJSON {
-			if err := showResult(p, r, width); err != nil {
-				stop(fmt.Errorf("%w: %w", errClosed, err))
-			}
+		if err := printer.result(advised(r)); err != nil && !c.asJSON {
+			stop(fmt.Errorf("%w: %w", errClosed, err))
 		}
-		progress.show("%d of %d scenarios done …", done, total)
 	}
 	report, err := conformance.Check(ctx, target, opts)
-	progress.clear()
+	printer.close()
+	for i, r := range report.Results {
+		report.Results[i] = advised(r)
+	}
 	if err != nil {
 		if len(report.Results) > 0 { // it was interrupted
 			err = errors.Join(err, writeReports(c.reports, report))
 		}
 		return err
 	}
-	failed := len(report.Failed())
 	if c.asJSON {
 		err = writeJSON(p.stdout, report)
 	} else {
-		n := report.Counts()
-		_, err = fmt.Fprintf(p.stdout, "\n%s, %s: %d passed, %d failed, %d skipped in %v (seed %d)\n%s on %s\n",
-			report.Engine, printable(report.Server), n[conformance.Passed], failed, n[conformance.Skipped], report.Took.Round(time.Second), report.Seed,
-			versionLine(), printable(report.Server))
+		_, err = fmt.Fprint(p.stdout, summary(report))
 	}
-	if err := errors.Join(err, writeReports(c.reports, report)); err != nil {
+	switch n, err := report.Counts(), errors.Join(err, writeReports(c.reports, report)); {
+	case err != nil:
 		return err
-	}
-	if failed > 0 {
+	case n[conformance.Failed] > 0:
 		return findingError{} // already printed
+	case n[conformance.Inconclusive] > 0:
+		return errInconclusive
+	default:
+		return nil
 	}
-	return nil
 }
+
+var errInconclusive = errors.New("no promise was broken, but some scenarios were too slow for a verdict: raise --timeout, or lower --parallel")
 
 // writeReports overwrites each file with the report.
 func writeReports(paths []string, report conformance.Report) error {
@@ -278,35 +282,6 @@ func writeReports(paths []string, report conformance.Report) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-// progressLine is a terminal line that is updated in place. It is safe for concurrent use.
-// Without a writer it does nothing.
-type progressLine struct {
-	mu sync.Mutex
-	w  io.Writer
-}
-
-func (l *progressLine) show(format string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.w != nil {
-		_, _ = fmt.Fprintf(l.w, clearLine+format, args...)
-	}
-}
-
-func (l *progressLine) clear() { l.show("") }
-
-const clearLine = "\r\x1b[K"
-
-// showResult prints a line as soon as a scenario is done, and the details of a
-// failure below it.
-func showResult(p *process, r conformance.Result, width int) error {
-	_, err := fmt.Fprintf(p.stdout, "%-7s  %-*s  %8s  %s\n", r.Status, width, r.Name, r.Took.Round(time.Millisecond), r.Reason)
-	if r.Status == conformance.Failed && err == nil {
-		_, err = fmt.Fprintln(p.stdout, r)
-	}
-	return err
 }
 
 // network returns the route to the server in a URL-style DSN. It returns nil if there is none,

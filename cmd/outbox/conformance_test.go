@@ -8,8 +8,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/long"
 )
 
@@ -36,7 +38,7 @@ func TestConformanceReports(t *testing.T) {
 	text := readFile(t, markdown)
 	for _, want := range []string{
 		"# Conformance of SQLite", "**Every promise that was tried held**: 1 passed, 0 failed, 0 known to fail, 1 skipped.",
-		"- Seed: 7\n", "- Loads: short\n", "| Enqueue/RollbackLeavesNothing | passed |", "Target.Restore",
+		"- Seed: 7\n", "- Loads: short\n", "| Enqueue/RollbackLeavesNothing | passed |", "no flag enables that",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the Markdown report lacks %q:\n%s", want, text)
@@ -60,7 +62,7 @@ func TestConformanceInterrupted(t *testing.T) {
 			return len(p), nil
 		}),
 		stderr: &said, getenv: func(name string) string { return s.env[name] },
-	}, []string{"conformance", "--short", "--parallel", "2", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
+	}, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
 	if code != exitSignal+int(syscall.SIGINT) {
 		t.Errorf("it exits with %d: %s", code, said.String())
 	}
@@ -77,6 +79,55 @@ func TestConformanceInterrupted(t *testing.T) {
 	noTables(t, s)
 }
 
+// A scenario that runs out of time has its own mark and exit code.
+func TestConformanceInconclusive(t *testing.T) {
+	s := newShell(t)
+	markdown := filepath.Join(t.TempDir(), "report.md")
+	var out, said buffer
+	code := run(t.Context(), &process{stdout: &out, stderr: &said, getenv: func(name string) string { return s.env[name] }},
+		[]string{"conformance", "--timeout", "1ns", "--scenario", "^(Enqueue/RollbackLeavesNothing|Move/CarriesEverything)$", "--report", markdown})
+	if code != 4 || !strings.Contains(said.String(), "raise --timeout") {
+		t.Errorf("it exits with %d: %s", code, said.String())
+	}
+	for _, want := range []string{
+		"inconclusive  Enqueue/RollbackLeavesNothing", "1 of 2\n", "raise --timeout", "rerun: ",
+		"2 of 2  it needs a second database: name one with --move-to\n", "0 passed, 0 failed, 1 skipped, 1 inconclusive",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the output lacks %q:\n%s", want, out.String())
+		}
+	}
+	if text := readFile(t, markdown); !strings.Contains(text, "**No promise was broken, but 1 of 2 scenarios were inconclusive**") {
+		t.Errorf("the Markdown report is:\n%s", text)
+	}
+	noTables(t, s)
+}
+
+func TestConformanceBreaksSilence(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var out, said buffer
+		s := newSuitePrinter(&process{stdout: &out, stderr: &said}, []string{"A/Quick", "B/Slow", "C/Soak"}, true)
+		for _, name := range []string{"A/Quick", "B/Slow", "C/Soak"} {
+			s.start(name)
+		}
+		time.Sleep(20 * time.Second)
+		s.progress("C/Soak", "halfway")
+		if err := s.result(conformance.Result{Name: "A/Quick", Status: conformance.Passed, Took: 20 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(61 * time.Second)
+		s.close()
+		time.Sleep(time.Hour)
+		const want = `passed        A/Quick        20s  1 of 3
+1 of 3 done; running B/Slow for 50s, C/Soak for 50s (halfway)
+1 of 3 done; running B/Slow for 1m20s, C/Soak for 1m20s (halfway)
+`
+		if said.String() != want || out.String() != "" {
+			t.Errorf("standard error is\n%s\nwant\n%s\nand with --json, standard output is %q", said.String(), want, out.String())
+		}
+	})
+}
+
 // writerFunc is a function as an [io.Writer].
 type writerFunc func(p []byte) (int, error)
 
@@ -91,6 +142,7 @@ func TestConformanceMistakes(t *testing.T) {
 	}{
 		{[]string{"--soak", "1s", "--scenario", "^Relay/"}, "exclude each other"},
 		{[]string{"--soak", "-1s"}, "0 or more"},
+		{[]string{"--timeout", "-1s"}, "0 or more"},
 		{[]string{"--scenario", "("}, "not a regular expression"},
 		{[]string{"--report", filepath.Join(dir, "report.txt")}, "must end in .md or .json"},
 		{[]string{"--report", filepath.Join(dir, "no", "such", "report.md")}, "no such file or directory"},
@@ -121,6 +173,7 @@ func TestConformanceRerun(t *testing.T) {
 	}{
 		{conformanceRun{}, "", "of the environment", "outbox conformance --seed 5 --scenario '^Relay/A\\+B$'"},
 		{conformanceRun{short: true, patience: 90e9}, "it's", "of the environment", `outbox conformance --seed 5 --short --schema 'it'\''s' --patience 1m30s --scenario '^Relay/A\+B$'`},
+		{conformanceRun{timeout: 1200e9}, "", "of the environment", `outbox conformance --seed 5 --timeout 20m0s --scenario '^Relay/A\+B$'`},
 		{conformanceRun{soak: 600e9}, "", "of the environment", "outbox conformance --seed 5 --soak 10m0s"},
 		{conformanceRun{soak: 600e9}, "", "of a flag", "OUTBOX_DSN=… outbox conformance --seed 5 --soak 10m0s"},
 	} {

@@ -33,11 +33,12 @@ func main() {
 
 // Exit codes, as documented in `outbox help` and docs/cli.md.
 const (
-	exitOK      = 0
-	exitFailed  = 1
-	exitUsage   = 2
-	exitFinding = 3   // a check ran and failed
-	exitSignal  = 128 // plus the signal's number
+	exitOK           = 0
+	exitFailed       = 1
+	exitUsage        = 2
+	exitFinding      = 3   // a check ran and failed
+	exitInconclusive = 4   // a check was too slow for a verdict
+	exitSignal       = 128 // plus the signal's number
 )
 
 // process holds a command's standard streams and environment.
@@ -173,6 +174,9 @@ func finish(ctx context.Context, p *process, name string, err error) int {
 			p.tell("outbox %s: %v\n", name, finding)
 		}
 		return exitFinding
+	case errors.Is(err, errInconclusive):
+		p.tell("outbox %s: %v\n", name, err)
+		return exitInconclusive
 	case errors.As(err, &usage), errors.Is(err, outbox.ErrInvalid) && !errors.As(err, new(inputError)):
 		p.tell("outbox %s: %v\nRun `outbox %s --help` for its flags and an example.\n", name, err, name)
 		return exitUsage

@@ -1,0 +1,157 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+)
+
+// longestSilence is how long a run without a terminal goes without output.
+const longestSilence = 30 * time.Second
+
+// suitePrinter shows a conformance run as it goes. It is safe for concurrent use.
+type suitePrinter struct {
+	p *process
+	// results gets a line for each scenario that ends.
+	results      io.Writer
+	total, width int
+	line         progressLine
+
+	mu      sync.Mutex
+	done    int
+	running map[string]*runningScenario
+	silence *time.Timer // nil on a terminal, and after close
+}
+
+type runningScenario struct {
+	began time.Time
+	how   string
+}
+
+// newSuitePrinter returns a printer for the named scenarios. With asJSON, it leaves standard
+// output to the report.
+func newSuitePrinter(p *process, names []string, asJSON bool) *suitePrinter {
+	s := &suitePrinter{p: p, results: p.stdout, total: len(names), running: make(map[string]*runningScenario)}
+	if asJSON {
+		s.results = p.stderr
+	}
+	for _, name := range names {
+		s.width = max(s.width, len(name))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if isTerminal(p.stderr) {
+		s.line.w = p.stderr
+		s.line.show("0 of %d scenarios done …", s.total)
+	} else {
+		s.silence = time.AfterFunc(longestSilence, s.breakSilence)
+	}
+	return s
+}
+
+func (s *suitePrinter) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.line.clear()
+	if s.silence != nil {
+		s.silence.Stop()
+		s.silence = nil
+	}
+}
+
+func (s *suitePrinter) start(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running[name] = &runningScenario{began: time.Now()}
+}
+
+func (s *suitePrinter) progress(name, how string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.running[name]; r != nil {
+		r.how = how
+		s.line.show("%s: %s", name, how)
+	}
+}
+
+// result prints a scenario's line, and below it the details of one that needs attention.
+func (s *suitePrinter) result(r conformance.Result) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, r.Name)
+	s.done++
+	text := fmt.Sprintf("%-12s  %-*s  %9s  %*d of %d", r.Status, s.width, r.Name, r.Took.Round(time.Millisecond),
+		len(fmt.Sprint(s.total)), s.done, s.total)
+	switch {
+	case r.Status == conformance.Failed || r.Status == conformance.Inconclusive:
+		text += "\n" + r.String()
+	case r.Reason != "":
+		text += "  " + r.Reason
+	}
+	s.line.clear()
+	_, err := fmt.Fprintln(s.results, text)
+	s.line.show("%d of %d scenarios done …", s.done, s.total)
+	if s.silence != nil {
+		s.silence.Reset(longestSilence)
+	}
+	return err
+}
+
+// breakSilence says what is running.
+func (s *suitePrinter) breakSilence() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.silence == nil {
+		return
+	}
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(s.running)) {
+		r := s.running[name]
+		text := fmt.Sprintf("%s for %v", name, time.Since(r.began).Round(time.Second))
+		if r.how != "" {
+			text += " (" + r.how + ")"
+		}
+		all = append(all, text)
+	}
+	if len(all) == 0 {
+		s.p.tell("waiting for the server\n")
+	} else {
+		s.p.tell("%d of %d done; running %s\n", s.done, s.total, strings.Join(all, ", "))
+	}
+	s.silence.Reset(longestSilence)
+}
+
+// advised returns r with what the command's user can do about its reason.
+func advised(r conformance.Result) conformance.Result {
+	if r.Status == conformance.Inconclusive {
+		r.Reason += "; raise --timeout, or lower --parallel"
+	}
+	switch r.Lacks {
+	case conformance.Moves:
+		r.Reason += ": name one with --move-to"
+	case conformance.Networked:
+		r.Reason += ": --dsn must be a URL with a host and a port, and without sslmode=verify-full"
+	case conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Restorable, conformance.Zoned:
+		r.Reason += "; no flag enables that, only the engine's own tests do"
+	default:
+	}
+	return r
+}
+
+// summary returns the last lines of a run.
+func summary(report conformance.Report) string {
+	n := report.Counts()
+	counts := fmt.Sprintf("%d passed, %d failed, %d skipped", n[conformance.Passed], n[conformance.Failed], n[conformance.Skipped])
+	if n[conformance.Inconclusive] > 0 {
+		counts += fmt.Sprintf(", %d inconclusive", n[conformance.Inconclusive])
+	}
+	server := printable(report.Server)
+	return fmt.Sprintf("\n%s, %s: %s in %v (seed %d)\n%s on %s\n",
+		report.Engine, server, counts, report.Took.Round(time.Second), report.Seed, versionLine(), server)
+}

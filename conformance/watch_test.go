@@ -1,0 +1,101 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/sqlite"
+)
+
+func TestSlowOrBroken(t *testing.T) {
+	never := func() bool { return false }
+	for _, c := range []struct {
+		name string
+		// run may set away to make the server refuse new connections.
+		run  func(t *trial, away *atomic.Bool)
+		want Status
+		says string
+	}{
+		{"nothing moves on a healthy server", func(t *trial, _ *atomic.Bool) {
+			t.await("a miracle", never)
+		}, Failed, "waited in vain for a miracle"},
+		{"a call blocks on a healthy server", func(t *trial, _ *atomic.Bool) {
+			g := t.gate()
+			t.awaitCall("the call", func() { g.pass(t.ctx) })
+		}, Failed, "waited in vain for the call"},
+		{"one message repeats for ever", func(t *trial, _ *atomic.Bool) {
+			id := t.newID(t.rand)
+			t.await("an end", func() bool { t.broker.step(id); return false })
+		}, Failed, "waited in vain for an end"},
+		{"a call fails", func(t *trial, _ *atomic.Bool) {
+			t.awaitCall("the call", func() { t.fail("wrong") })
+			panic("the scenario went on")
+		}, Failed, "wrong"},
+		{"a failure precedes the deadline", func(t *trial, _ *atomic.Bool) {
+			t.error("wrong")
+			<-t.ctx.Done()
+		}, Failed, "wrong"},
+		{"progress outlasts the patience", func(t *trial, _ *atomic.Bool) {
+			began := time.Now()
+			t.await("a slow end", func() bool { t.advance(); return time.Since(began) > 5*time.Minute })
+		}, Passed, ""},
+		{"the server stalls and recovers", func(t *trial, away *atomic.Bool) {
+			began := time.Now()
+			t.await("a late end", func() bool {
+				away.Store(time.Since(began) < 5*time.Minute)
+				return time.Since(began) > 5*time.Minute+5*time.Second
+			})
+		}, Passed, ""},
+		{"progress outlasts the deadline", func(t *trial, _ *atomic.Bool) {
+			t.await("a slow end", func() bool { t.advance(); return false })
+		}, Inconclusive, "its time (10m0s) ran out while it waited for a slow end"},
+		{"the server stays away", func(t *trial, away *atomic.Bool) {
+			away.Store(true)
+			t.await("an answer", never)
+		}, Inconclusive, "the server took no other write (away)"},
+		{"the deadline ends a call", func(t *trial, _ *atomic.Bool) {
+			<-t.ctx.Done()
+			t.fail("canceled")
+		}, Inconclusive, "ran out"},
+		{"a driver times out", func(t *trial, _ *atomic.Bool) {
+			t.must(os.ErrDeadlineExceeded, "read")
+		}, Inconclusive, "read: i/o timeout"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "outbox.db")
+			bubble.Test(t, func(t *testing.T) {
+				var away atomic.Bool
+				target, err := Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) {
+					if away.Load() {
+						return nil, errors.New("away")
+					}
+					return sqlite.Open(path)
+				}}.withDefaults()
+				if err != nil {
+					t.Fatal(err)
+				}
+				res := run(t.Context(), &target, &Scenario{run: func(t *trial) { c.run(t, &away) }})
+				if res.Status != c.want || !strings.Contains(res.Got+res.Reason, c.says) || strings.Contains(res.Got, "panic") {
+					t.Errorf("got %+v, want %s with %q", res, c.want, c.says)
+				}
+				db, err := sqlite.Open(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer db.Close()
+				var left int
+				if err := db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM sqlite_schema WHERE name LIKE 'conformance%'").Scan(&left); err != nil || left > 0 {
+					t.Errorf("%d tables are left: %v", left, err)
+				}
+			})
+		})
+	}
+}
