@@ -1,4 +1,4 @@
-# Everyday tasks. .ci/run and the workflow call the same targets.
+# Everyday tasks. The scripts in .ci and the workflows call the same targets.
 .DEFAULT_GOAL := help
 .PHONY: help test compile test-all examples grammar engine conformance lint vuln fuzz bench docs verify
 
@@ -12,6 +12,7 @@ test: ## the short tests, without a database server
 	OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_POSTGRES_DSN= go test ./...
 
 PACKAGES ?= ./...
+LONG ?= 1
 # SQLite's translated C is not instrumented: that makes it many times slower.
 RACE ?= -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/libc/...=-race=false
 # Compiling first keeps the compiler from starving running tests.
@@ -21,7 +22,7 @@ compile:
 # Servers are part of what is tested, so no result may come from Go's cache. By default, the
 # race detector delays the exit of every child process by a second.
 test-all: compile ## all tests with the race detector, on every available server
-	OUTBOX_LONG=1 GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=75m -p=3 $(TESTFLAGS)" go test $(PACKAGES)
+	OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=3 $(TESTFLAGS)" go test $(PACKAGES)
 
 examples: ## vet and test the other modules: examples and peers
 	for m in $(MODULES); do (cd $$m && go vet ./... && OUTBOX_LONG=1 go test -count=1 $(TESTFLAGS) ./...) || exit 1; done

@@ -1,4 +1,4 @@
-# The servers that .ci/run starts without Docker. Each step gets a fresh copy, so no test
+# The servers that steps start without Docker. Each step gets a fresh copy, so no test
 # sees another package's locks, snapshots or settings. Programs are in $tmp and data is in
 # $scratch. A step's ports begin at $port, below those of containers and outgoing connections.
 

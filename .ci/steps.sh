@@ -1,4 +1,4 @@
-# Runs the steps of .ci/run side by side and reports on them. Its argument is a regular
+# Runs the steps of .ci/run or .ci/long side by side and reports on them. Its argument is a regular
 # expression that selects steps by name. It needs the folder $tmp.
 
 readonly only=$1

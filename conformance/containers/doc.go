@@ -17,7 +17,7 @@
 //   - OUTBOX_IMAGE_POSTGRES_18: the image to run instead of the official one.
 //   - OUTBOX_TEST_CONTAINERS: the containers to start, as in "postgres:18,mysql", or
 //     "off". The default is every version except the oldest, which must be named:
-//     "postgres:12", "mysql:8.0", "mariadb:10.6".
+//     "postgres:12", "mysql:8.0", "mariadb:10.6", "sqlserver:2019", "oracle:21".
 //   - OUTBOX_TEST_NETWORK: with "host", PostgreSQL, MySQL and MariaDB listen directly on the
 //     host's loopback address, which avoids Docker's proxy. It needs a local Docker on Linux.
 //   - OUTBOX_REQUIRE: a comma-separated list of what must not be skipped: an engine

@@ -115,8 +115,9 @@ var engines = map[string]engine{
 		open:    func(dsn string) (*sql.DB, error) { return sql.Open("sqlserver", dsn) },
 		schemes: []string{"sqlserver"},
 		images: []image{
-			{"2022", "mcr.microsoft.com/mssql/server:2022-latest", false},
-			{"2025", "mcr.microsoft.com/mssql/server:2025-latest", false},
+			{"2019", sqlServerImage + "2019-latest", true},
+			{"2022", sqlServerImage + "2022-latest", false},
+			{"2025", sqlServerImage + "2025-latest", false},
 		},
 		port: "1433/tcp",
 		env: func(password string) map[string]string {
@@ -143,15 +144,16 @@ var engines = map[string]engine{
 	"oracle": {
 		open:    func(dsn string) (*sql.DB, error) { return sql.Open("oracle", dsn) },
 		schemes: []string{"oracle"},
-		images:  []image{{"23", "gvenzl/oracle-free:23-slim-faststart", false}},
+		// 19c has no free image, and 21c is the nearest.
+		images:  []image{{"21", "gvenzl/oracle-xe:21-slim-faststart", true}, {"23", "gvenzl/oracle-free:23-slim-faststart", false}},
 		port:    "1521/tcp",
 		env: func(password string) map[string]string {
-			return map[string]string{"ORACLE_PASSWORD": password}
+			return map[string]string{"ORACLE_PASSWORD": password, "ORACLE_DATABASE": "TEST"} // the images' own databases differ in name
 		},
 		ready:   "DATABASE IS READY TO USE!",
 		readyAt: 1,
 		dsn: func(password, address string) string {
-			u := url.URL{Scheme: "oracle", User: url.UserPassword("system", password), Host: address, Path: "/FREEPDB1"}
+			u := url.URL{Scheme: "oracle", User: url.UserPassword("system", password), Host: address, Path: "/TEST"}
 			return u.String()
 		},
 		answer: "SELECT 1 FROM DUAL",
@@ -162,6 +164,8 @@ var engines = map[string]engine{
 		},
 	},
 }
+
+const sqlServerImage = "mcr.microsoft.com/mssql/server:"
 
 // releases maps SQL Server's major versions to release years.
 var releases = map[string]string{"14": "2017", "15": "2019", "16": "2022", "17": "2025"}

@@ -1,0 +1,138 @@
+# Prepares a Debian 12 machine for .ci/run and .ci/long, and cleans up after them. The machine
+# needs Go and micromamba. Whatever a run starts ends with it; images and Go's caches stay.
+
+command -v go >/dev/null || PATH=$PATH:/usr/local/go/bin
+export GOTOOLCHAIN=local
+export GOGC=300 # trades memory for time, in the compiler and in tests
+
+readonly DEBIAN_PACKAGES=(
+	ca-certificates # for Go's downloads
+	debootstrap     # for the images
+	docker.io       # for testcontainers
+	iptables        # for Docker's networks
+	gcc libc6-dev   # for -race
+	git             # for go build's version stamp
+	fish zsh        # for the completion's tests
+	make
+	mandoc          # for the manual page's
+	postgresql-15
+	prometheus      # for promtool, which tests the alerts
+	redis-server    # for its publisher's tests, which start their own
+	systemd         # for systemd-analyze
+)
+
+tmp=$(mktemp -d)
+# For servers' data and tests' files. The name is short because socket paths have a limit.
+scratch=$(mktemp -d /tmp/ci.XXX)
+dockerd_pid=
+
+# orphans: the ids of test containers whose test process is gone.
+orphans() {
+	local id pid
+	docker ps --all --no-trunc --filter label=outbox.containers.pid \
+		--format '{{.ID}} {{.Label "outbox.containers.pid"}}' |
+		while read -r id pid; do
+			# A zombie has no exe.
+			[[ -e /proc/$pid/exe ]] || echo "$id"
+		done
+}
+
+clean_up() {
+	local status=$?
+	trap - EXIT
+	set +e
+	stop_steps
+	stop_postgres "$scratch"/server.*
+	if docker info >/dev/null 2>&1; then
+		orphans | xargs --no-run-if-empty docker rm --force --volumes >/dev/null
+	fi
+	if [[ -n $dockerd_pid ]]; then
+		kill "$dockerd_pid" && wait "$dockerd_pid"
+	fi
+	remove_groups
+	! mountpoint --quiet "$scratch" || umount --lazy "$scratch"
+	rm -rf --one-file-system "$tmp" "$scratch"
+	exit "$status"
+}
+trap clean_up EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+install_packages() {
+	local p missing=()
+	for p; do
+		[[ $(dpkg-query --show --showformat='${db:Status-Status}' "$p" 2>/dev/null) == installed ]] || missing+=("$p")
+	done
+	if ((${#missing[@]})); then
+		echo "installing ${missing[*]}"
+		apt-get --quiet --quiet update
+		DEBIAN_FRONTEND=noninteractive apt-get --quiet --quiet install --yes \
+			--no-install-recommends "${missing[@]}" >"$tmp/apt.log" 2>&1 || { cat "$tmp/apt.log"; return 1; }
+	fi
+}
+
+start_docker() {
+	if docker info >/dev/null 2>&1; then
+		return
+	fi
+	dockerd >"$tmp/dockerd.log" 2>&1 &
+	dockerd_pid=$!
+	local deadline=$((SECONDS + 60))
+	until docker info >/dev/null 2>&1; do
+		if ((SECONDS > deadline)) || ! kill -0 "$dockerd_pid" 2>/dev/null; then
+			tail -n 30 "$tmp/dockerd.log"
+			echo "dockerd does not answer"
+			return 1
+		fi
+		sleep 0.2
+	done
+}
+
+# build_images NAME...: builds images of .ci/images, and sets OUTBOX_IMAGE_MYSQL_9_7 and the like.
+build_images() {
+	local name image variable
+	for name; do
+		image=$(.ci/images/build "$name" 2>"$tmp/image.log") || { tail -n 50 "$tmp/image.log"; return 1; }
+		variable=${name^^}
+		export "OUTBOX_IMAGE_${variable//[-.]/_}=$image"
+		echo "$name is image $image"
+	done
+}
+
+# conda DIR PACKAGE...: programs in versions that Debian lacks.
+conda() {
+	local dir=$1
+	shift
+	micromamba create --yes --quiet --prefix "$dir" --channel conda-forge "$@" >"$tmp/conda.log" 2>&1 ||
+		{ tail -n 30 "$tmp/conda.log"; return 1; }
+}
+
+check_leftovers() {
+	local left
+	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
+}
+
+# prepare PACKAGE...: installs these packages and the usual ones, starts Docker, and sets up
+# PostgreSQL 15, Redis 8 and the tests' environment.
+prepare() {
+	say "preparations"
+	install_packages "${DEBIAN_PACKAGES[@]}" "$@"
+	go version
+	start_docker
+	conda "$tmp/redis8" redis-server=8.6.1
+	export OUTBOX_TEST_REDIS_8=$tmp/redis8/bin/redis-server
+	ln --symbolic /usr/lib/postgresql/15 "$tmp/postgres15"
+	chmod 711 "$tmp" # the servers run as other users
+	mount --types tmpfs tmpfs "$scratch" || echo "test data stays on disk, which is slower"
+	chmod 1777 "$scratch"
+	init_postgres 15
+	unset OUTBOX_TEST_{POSTGRES,MYSQL,MARIADB}_DSN OUTBOX_LONG OUTBOX_FULL
+	export OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_NETWORK=host TESTCONTAINERS_RYUK_DISABLED=true TMPDIR=$scratch
+	# What no step may skip. Each step adds its servers.
+	export OUTBOX_REQUIRE=sqlite,fish,mandoc,promtool,redis-8,redis-server,systemd-analyze,zsh
+	if git cat-file -e aa82a7c; then
+		OUTBOX_REQUIRE+=,history
+	else
+		echo "the rollback test DOES NOT RUN: this clone lacks the released commit"
+	fi
+}

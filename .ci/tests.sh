@@ -1,0 +1,25 @@
+# The commands that the steps of .ci/run and .ci/long are made of.
+
+# race PACKAGES FLAG...: runs all tests of the packages, slow ones too, under the race detector.
+# plain does so without it.
+race() { make --silent --assume-old=compile test-all PACKAGES="$1" TESTFLAGS="${*:2}"; }
+plain() { RACE='' race "$@"; }
+
+# requiring NAMES COMMAND...: makes the tests fail, not skip, if one of these is missing.
+requiring() { OUTBOX_REQUIRE=$OUTBOX_REQUIRE,$1 "${@:2}"; }
+
+# with_containers VERSIONS COMMAND...: lets the tests start these servers, and requires them.
+with_containers() { OUTBOX_TEST_CONTAINERS=$1 requiring "$@"; }
+
+# compile: builds all packages and tests once, so that no two steps build the same.
+compile() {
+	stage "compilation" 2
+	step "compile with the race detector" make --silent compile
+	step "compile" make --silent compile RACE=
+}
+
+finish() {
+	stage "clean-up" 1
+	step "containers" check_leftovers
+	report
+}
