@@ -44,7 +44,7 @@ func auditKeeps(t *trial) {
 	auditor, _ := dialect.As[dialect.Auditor](t.operator.Store())
 	no := t.broker.when(anyMessage, refuse(relay.Permanent(errRefused)))
 	run := t.enqueue("audited", 5)
-	r := t.start(patient, func(c *relay.Config) { c.OnDead = relay.PassKey })
+	r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 	t.await("the messages to be dead", func() bool { return t.stats().Dead == int64(len(run)) })
 	r.stop()
 	no.remove()
@@ -110,7 +110,7 @@ func viewsShow(t *trial) {
 	no := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errRefused)))
 	t.enqueue("dead", 2)
 	t.enqueue("alive", 3)
-	r := t.start(patient)
+	r := t.start()
 	t.await("one message to be dead, one held and three done", func() bool {
 		done, err := viewer.ViewDone(t.ctx, t.operator.DB(), 9)
 		t.must(err, "view done")

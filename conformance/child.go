@@ -339,8 +339,8 @@ func (c *child) pause() {
 
 // proceed resumes a paused process.
 func (c *child) proceed() {
-	c.spare()
 	c.t.must(c.cmd.Process.Signal(proceedSignal), "let a child process go on")
+	c.spare()
 }
 
 // stop asks the relay to stop gracefully and waits; a process that does not

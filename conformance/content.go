@@ -399,7 +399,7 @@ func largePayload(t *trial) {
 				sum += len(rows[i].Payload) + len(rows[i].Headers)
 			}
 		}),
-		config: func(c *relay.Config) { c.BatchBytes, c.Lease = int64(most), time.Minute },
+		config: func(c *relay.Config) { c.BatchBytes = int64(most) },
 	})
 	t.settleDown()
 }

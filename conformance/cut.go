@@ -154,6 +154,9 @@ func (t *trial) cutting(o operation) {
 		cuts++
 		class := t.classify(d, err)
 		found := t.counts()
+		if found != before && found != after {
+			found = t.counts() // the lost session may have committed between the two reads of counts
+		}
 		switch {
 		case err == nil && found != after:
 			t.error("%s, cut at step %d (answer %v), says it is done and is not: %s, not %s", o.name, step, answer, found, after)
@@ -165,7 +168,11 @@ func (t *trial) cutting(o operation) {
 		case class != dialect.OutcomeUnknown && found != before:
 			t.error("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err)
 		}
-		if err := o.do(t.ctx, t.box); err != nil {
+		t.await("the lost session to free its locks", func() bool {
+			err = o.do(t.ctx, t.box)
+			return err == nil || t.classify(t.target.Dialect, err) != dialect.Conflict
+		})
+		if err != nil {
 			t.error("%s, repeated after a cut at step %d (answer %v): %v", o.name, step, answer, err)
 		}
 		if found := t.counts(); found != after {
@@ -226,12 +233,15 @@ const holder = "holder"
 
 // hold claims or reclaims lane 0 with a long lease.
 func (t *trial) hold() dialect.Lease {
-	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, holder, 5*time.Minute)
-	t.must(err, "claim lane 0")
-	if !ok {
-		t.fail("lane 0 is free or the claimer's own, and it could not be claimed")
-	}
-	return dialect.Lease{Lane: 0, Owner: holder, Epoch: epoch}
+	lease := dialect.Lease{Lane: 0, Owner: holder}
+	// A lost session may still lock the lane.
+	t.await("a claim of lane 0, which is free or the claimer's own", func() bool {
+		epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, holder, longTime)
+		t.must(err, "claim lane 0")
+		lease.Epoch = epoch
+		return ok
+	})
+	return lease
 }
 
 // ready reads the ready rows of lane 0.
@@ -258,7 +268,7 @@ func refs(rows []dialect.Row) []dialect.Ref {
 
 // settle settles by hand and must succeed.
 func (t *trial) settle(lease dialect.Lease, s dialect.Settlement) {
-	ok, err := t.store().Settle(t.ctx, t.db, lease, 5*time.Minute, s)
+	ok, err := t.store().Settle(t.ctx, t.db, lease, longTime, s)
 	t.must(err, "settle")
 	if !ok {
 		t.fail("a settle was refused under a valid lease (epoch %d)", lease.Epoch)
@@ -278,7 +288,7 @@ func settleCut(t *trial) {
 	var lease dialect.Lease
 	var s dialect.Settlement
 	do := func(ctx context.Context, box *outbox.Outbox) error {
-		return refused(box.Store().Settle(ctx, box.DB(), lease, 5*time.Minute, s))
+		return refused(box.Store().Settle(ctx, box.DB(), lease, longTime, s))
 	}
 	for _, archive := range []bool{true, false} {
 		t.cutting(operation{
@@ -332,7 +342,7 @@ func leaseCut(t *trial) {
 			var err error
 			t.await("lane 0 to be claimed", func() bool {
 				var ok bool
-				_, ok, err = box.Store().Claim(ctx, box.DB(), 0, holder, 5*time.Minute)
+				_, ok, err = box.Store().Claim(ctx, box.DB(), 0, holder, longTime)
 				return ok || err != nil
 			})
 			return err
@@ -342,7 +352,7 @@ func leaseCut(t *trial) {
 		name:    "a renewal",
 		prepare: func() { lease = t.hold() },
 		do: func(ctx context.Context, box *outbox.Outbox) error {
-			return refused(box.Store().Extend(ctx, box.DB(), lease, 5*time.Minute))
+			return refused(box.Store().Extend(ctx, box.DB(), lease, longTime))
 		},
 	})
 	t.cutting(operation{

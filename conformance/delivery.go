@@ -39,18 +39,16 @@ func (t *trial) noDuplicates() {
 
 func publishedOnce(t *trial) {
 	t.produce(load{messages: t.size(50_000, 2_000), keys: t.size(1_000, 100), perTx: 500, unkeyed: 20, rollBack: 0.05})
-	t.startMany(4, patient)
+	t.startMany(4)
 	t.settleDown()
 	t.noDuplicates()
 }
 
 func orderPerKey(t *trial) {
 	// Two publish keys in parallel, two hand over whole runs.
-	relays := t.startMany(2, patient)
+	relays := t.startMany(2)
 	for range 2 {
-		relays = append(relays, t.startWith(relayWith{
-			around: func(p publisher) relay.Publisher { return orderly{p} }, config: patient,
-		}))
+		relays = append(relays, t.startWith(relayWith{around: func(p publisher) relay.Publisher { return orderly{p} }}))
 	}
 	t.produce(load{messages: t.size(20_000, 2_000), keys: t.size(500, 50), perTx: 100, rollBack: 0.05})
 	t.settleDown()
@@ -72,15 +70,20 @@ func staleOwner(t *trial) {
 	later := t.message("k")
 	later.Delay = time.Millisecond
 	t.enqueueAll(later)
+	t.await("the scheduled message to be due", func() bool {
+		list := t.parkedOf(t.box)
+		return len(list) == 1 && list[0].DueIn.V < 0
+	})
 
 	old := t.claim("old")
+	t.endLease(old)
 	rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: 10})
 	t.must(err, "read ready")
 	if len(rows) != len(messages) {
 		t.fail("%d of %d messages are ready", len(rows), len(messages))
 	}
 	t.await("the lease to end and another relay to claim the lane", func() bool {
-		_, ok, err := t.store().Claim(t.ctx, t.db, 0, "new", time.Minute)
+		_, ok, err := t.store().Claim(t.ctx, t.db, 0, "new", longTime)
 		t.must(err, "claim")
 		return ok
 	})

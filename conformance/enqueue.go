@@ -74,12 +74,21 @@ func lateCommitIsDelivered(t *trial) {
 // othersMayWrite reports whether a second transaction can write while one that has
 // written is open.
 func (t *trial) othersMayWrite() bool {
-	ctx, cancel := context.WithTimeout(t.ctx, time.Second)
+	ctx, cancel := context.WithCancel(t.ctx)
 	defer cancel()
-	tx, end, err := dialect.Begin(ctx, t.target.Dialect, t.db, nil)
-	if err == nil {
-		_, err = t.box.Enqueue(ctx, tx, t.message(""))
-		_ = end.Rollback()
+	var err error
+	m, done := t.message(""), make(chan struct{})
+	go func() {
+		defer close(done)
+		tx, end, failed := dialect.Begin(ctx, t.target.Dialect, t.db, nil)
+		if err = failed; err == nil {
+			_, err = t.box.Enqueue(ctx, tx, m)
+			_ = end.Rollback()
+		}
+	}()
+	if !t.returns(done, 100, 10*time.Millisecond) {
+		cancel()
+		<-done
 	}
 	if err != nil {
 		t.note("the engine lets one transaction write at a time: %v", err)

@@ -41,18 +41,47 @@ func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	return stop
 }
 
-// expireOnce ends the leases of the lanes that a poll offers to owner alone. It ignores
-// errors, since the server may be away.
+// expireOnce ignores errors, since the server may be away.
 func expireOnce(ctx context.Context, box *outbox.Outbox, owner string) {
-	store, db, lanes := box.Store(), box.DB(), box.Tables().Lanes
-	own, _ := store.Poll(ctx, db, owner, lanes)
-	if len(own) == 0 {
-		return
+	leases, _ := leasesOf(ctx, box, owner)
+	for _, lease := range leases {
+		_, _ = box.Store().Extend(ctx, box.DB(), lease, time.Microsecond)
 	}
-	free, _ := store.Poll(ctx, db, "nobody", lanes)
+}
+
+// leasesOf returns owner's leases on lanes with work: those that a poll offers to it alone.
+func leasesOf(ctx context.Context, box *outbox.Outbox, owner string) ([]dialect.Lease, error) {
+	own, err := box.Store().Poll(ctx, box.DB(), owner, box.Tables().Lanes)
+	if err != nil || len(own) == 0 {
+		return nil, err
+	}
+	free, err := box.Store().Poll(ctx, box.DB(), "nobody", box.Tables().Lanes)
+	if err != nil {
+		return nil, err
+	}
+	var leases []dialect.Lease
 	for _, c := range own {
 		if !slices.ContainsFunc(free, func(f dialect.Candidate) bool { return f.Lane == c.Lane }) {
-			_, _ = store.Extend(ctx, db, dialect.Lease{Lane: c.Lane, Owner: owner, Epoch: c.Epoch}, time.Microsecond)
+			leases = append(leases, dialect.Lease{Lane: c.Lane, Owner: owner, Epoch: c.Epoch})
+		}
+	}
+	return leases, nil
+}
+
+// leasesEndWithin checks that no lease of owner has more than most left, if the engine
+// shows its lanes.
+func (t *trial) leasesEndWithin(owner string, most time.Duration) {
+	viewer, ok := dialect.As[dialect.Viewer](t.store())
+	if !ok {
+		return
+	}
+	asked := time.Now()
+	lanes, err := viewer.ViewLanes(t.ctx, t.db)
+	t.must(err, "view lanes")
+	slack := time.Since(asked) + t.step() // a renewal may be younger than the view's clock
+	for _, l := range lanes {
+		if l.Owner == owner && l.Left > most+slack {
+			t.error("the lease of lane %d has %v left, and the relay's lease is %v", l.Lane, l.Left, most)
 		}
 	}
 }

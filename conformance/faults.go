@@ -39,34 +39,57 @@ var faultScenarios = []Scenario{
 }
 
 func killedRelayIsTakenOver(t *trial) {
+	t.leaseEndsByItself()
 	for _, at := range []point{atClaimed, atPublished, inSettle, atSettled} {
 		t.produce(load{messages: 200, keys: 40, perTx: 20})
 		victim := t.spawn(childWith{stopAt: at})
 		victim.awaitStop()
-		victim.kill()
-		began := time.Now()
-		next := t.start()
-		t.awaitPublished()
-		t.awaitEmpty()
-		t.note("killed when %s: taken over after %v", at, time.Since(began).Round(time.Millisecond))
-		if took := time.Since(began); !within(took, leaseTime+pollTime) {
-			t.error("killed when %s: the messages came after %v, the lease is %v and a poll %v", at, took, leaseTime, pollTime)
+		if at != inSettle { // where it may lock the lanes
+			t.leasesEndWithin(victim.name, longTime)
 		}
-		next.stop()
+		victim.kill()
+		t.takeOver()
 	}
 	t.verify()
 }
 
+// leaseEndsByItself kills a relay with a short lease. The first poll after that lease must
+// offer its lane.
+func (t *trial) leaseEndsByItself() {
+	t.produce(load{messages: 20, keys: 5})
+	victim := t.spawn(childWith{stopAt: atClaimed, config: shortLease})
+	victim.awaitStop()
+	victim.kill()
+	killed := time.Now()
+	t.await("the lease to be over", func() bool { return time.Since(killed) > leaseTime+pollTime+t.step() })
+	held, err := leasesOf(t.ctx, t.box, victim.name)
+	t.must(err, "poll")
+	// A claim that timed out may take effect at any later moment.
+	if len(held) > 0 && victim.saw("Erred") == 0 {
+		t.fail("lane %d is still held %v after its relay was killed, and the lease is %v", held[0].Lane, time.Since(killed), leaseTime)
+	}
+	t.takeOver()
+	t.note("with a lease of %v, the messages were delivered %v after the kill", leaseTime, time.Since(killed).Round(time.Millisecond))
+}
+
+// takeOver runs a new relay until the tables are empty.
+func (t *trial) takeOver() {
+	next := t.start()
+	t.awaitPublished()
+	t.awaitEmpty()
+	next.stop()
+}
+
 func pausedRelayIsFenced(t *trial) {
 	messages := t.enqueue("k", 5)
-	// Only the pause may cost the lease.
-	paused := t.spawn(childWith{stopAt: atPublished, config: func(c *relay.Config) { c.PublishTimeout = time.Minute }})
+	// A process paused in a heartbeat would block everyone on a single-writer engine.
+	paused := t.spawn(childWith{stopAt: atPublished, config: func(c *relay.Config) { c.Heartbeat = relay.NoHeartbeat }})
 	paused.awaitStop()
 	paused.pause()
 	// The next owner is in the middle of its first publish when the old one goes on.
 	middle := t.gate()
 	again := t.broker.when(anyMessage, after(middle, acceptIt))
-	next := t.start(patient)
+	next := t.start()
 	t.await("another relay to claim the lane of the paused one and publish", func() bool {
 		return len(eventsOf[relay.Claimed](next)) > 0 && again.seen() > 0
 	})
@@ -109,6 +132,7 @@ func connectionLost(t *trial) {
 	}
 	t.note("%d connections were cut", p.Cuts())
 	t.settleDown()
+	t.noDuplicates()
 }
 
 func conflictIsRetried(t *trial) {
@@ -128,7 +152,7 @@ func conflictIsRetried(t *trial) {
 		}
 		return inject(classes[dice.IntN(len(classes))], "the settle was refused")
 	}))
-	r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { patient(c); c.Workers = 1 }})
+	r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { c.Workers = 1 }})
 	t.produce(load{messages: 300, keys: 30, perTx: 30})
 	t.settleDown()
 	if len(eventsOf[relay.SettleRetried](r)) == 0 {

@@ -46,7 +46,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	began := time.Now()
 	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, "old", time.Millisecond)
 	t.must(err, "claim")
-	chance := max(250*time.Millisecond, 4*time.Since(began)) // enough for an unblocked claim on this machine
+	pause := max(10*time.Millisecond, time.Since(began)/4) // twenty are enough for a claim that does not wait
 	if !ok {
 		t.fail("the lane could not be claimed")
 	}
@@ -63,27 +63,25 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 
 	// Use another store, since a store may queue its own writers.
 	other := t.newBox(t.open(), t.target.Dialect)
-	type claim struct {
+	t.must(other.DB().PingContext(t.ctx), "connect")
+	defer other.DB().Close()
+	var claim struct {
 		epoch int64
 		ok    bool
 		err   error
 	}
-	claimed := make(chan claim, 1)
-	var early *claim // set if the claim returned before the settle resumed
+	claimed := make(chan struct{})
+	early := false // the claim returned before the settle resumed
 	steps := 0
 	db := t.adopt(tap(t.open(), wire{before: func(statement) error {
 		if steps++; steps != step {
 			return nil
 		}
 		go func() {
-			epoch, ok, err := other.Store().Claim(t.ctx, other.DB(), 0, "new", time.Minute)
-			claimed <- claim{epoch, ok, err}
+			defer close(claimed)
+			claim.epoch, claim.ok, claim.err = other.Store().Claim(t.ctx, other.DB(), 0, "new", longTime)
 		}()
-		select {
-		case c := <-claimed:
-			early = &c
-		case <-time.After(chance): // the claim may wait for the settle
-		}
+		early = t.returns(claimed, 20, pause) // the claim may wait for the settle
 		return nil
 	}}))
 	settled, err := t.store().Settle(t.ctx, db, old, time.Millisecond, settlement(rows))
@@ -95,20 +93,19 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 		t.clearLane(old)
 		return false
 	}
-	late := early == nil
-	if late {
-		c := <-claimed
-		early = &c
+	<-claimed
+	if claim.err != nil && t.target.Dialect.Classify(claim.err) != dialect.Conflict { // as when its wait times out
+		t.must(claim.err, "claim as another owner before step %d of a settle", step)
 	}
-	t.must(early.err, "claim as another owner before step %d of a settle", step)
-	if early.ok && !late && settled {
+	won := claim.ok && claim.err == nil
+	if won && early && settled {
 		t.fail("%s: another owner claimed the lane before step %d of a settle, and the settle took effect all the same: the fence does not hold", name, step)
 	}
 	if left := len(t.ready()); settled != (left == 0) {
 		t.fail("%s, another's claim before step %d: the settle returned %t, and %d of %d rows are ready", name, step, settled, left, len(rows))
 	}
-	if early.ok {
-		old = dialect.Lease{Lane: 0, Owner: "new", Epoch: early.epoch}
+	if won {
+		old = dialect.Lease{Lane: 0, Owner: "new", Epoch: claim.epoch}
 	}
 	t.clearLane(old)
 	return true
@@ -117,13 +114,13 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 // clearLane discards what is in the lane and frees it.
 func (t *trial) clearLane(lease dialect.Lease) {
 	t.must(t.store().Release(t.ctx, t.db, lease), "release")
-	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, "clear", time.Minute)
+	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, "clear", longTime)
 	t.must(err, "claim")
 	if !ok {
 		t.fail("the released lane could not be claimed")
 	}
 	own := dialect.Lease{Lane: 0, Owner: "clear", Epoch: epoch}
-	ok, err = t.store().Settle(t.ctx, t.db, own, time.Minute, dialect.Settlement{Archive: true, Published: refs(t.ready())})
+	ok, err = t.store().Settle(t.ctx, t.db, own, longTime, dialect.Settlement{Archive: true, Published: refs(t.ready())})
 	t.must(err, "settle what is left")
 	if !ok {
 		t.fail("the lease of a lane just claimed is lost")

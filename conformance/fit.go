@@ -32,13 +32,13 @@ func manyLongReasons(t *trial) {
 	const n = 600
 	t.broker.when(anyMessage, refuse(relay.Permanent(errors.New(strings.Repeat(`"'\ä`, dialect.MaxReason)))))
 	t.enqueue("", n)
-	t.start(patient, func(c *relay.Config) { c.Batch = n })
+	t.start(func(c *relay.Config) { c.Batch = n })
 	t.await("every message to be dead", func() bool { return t.stats().Dead == n })
 }
 
 func relaysFailNoCommit(t *trial) {
-	t.start(patient)
-	t.start(patient)
+	t.start()
+	t.start()
 	var producers sync.WaitGroup
 	for p := range 3 {
 		messages := make([]outbox.Message, t.size(1000, 100))

@@ -286,7 +286,12 @@ func mortal(p *process, inner relay.Publisher) relay.Publisher {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(p.alive, cancel)()
-		return inner.Publish(ctx, messages)
+		errs := inner.Publish(ctx, messages)
+		if ctx.Err() != nil && p.config.Lease == leaseTime {
+			// The lease may have run out, which only a refused write would report.
+			p.t.broker.unheard(p.name, nil)
+		}
+		return errs
 	})
 	// Keep the optional interfaces.
 	o, isOrderer := inner.(relay.Orderer)

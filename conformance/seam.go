@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -62,4 +63,19 @@ func settleFaults(ask func(lane int, done bool) error) hooks {
 			return fault(o.lane, true)
 		},
 	}
+}
+
+// returns reports whether done is closed within some pauses, each followed by a round trip
+// to the server. A stall thus uses up one pause at most. It tells a call that waits for a
+// lock from one that does not; a wrong "no" must fail nothing.
+func (t *trial) returns(done <-chan struct{}, pauses int, pause time.Duration) bool {
+	for range pauses {
+		select {
+		case <-done:
+			return true
+		case <-time.After(pause):
+			_ = t.db.PingContext(t.ctx) // only its duration matters
+		}
+	}
+	return false
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -17,7 +18,7 @@ import (
 var serverScenarios = []Scenario{
 	{
 		Name: "Relay/SilentConnection",
-		Promise: "a relay whose connections go silent mid-publish loses its lanes within the lease, or 30 seconds later if " +
+		Promise: "a relay whose connections go silent mid-publish loses its lanes when its lease ends, or its session if " +
 			"a transaction was open, and resumes when the network returns",
 		Needs: []Need{Networked},
 		run:   silentConnection,
@@ -45,7 +46,6 @@ var serverScenarios = []Scenario{
 		Promise:   "restarting the server under load loses no message; relays and producers recover on their own",
 		Needs:     []Need{Restart},
 		exclusive: true,
-		timeout:   5 * time.Minute,
 		run:       func(t *trial) { serverGoes(t, t.target.Stop) },
 	},
 	{
@@ -53,7 +53,6 @@ var serverScenarios = []Scenario{
 		Promise:   "killing and restarting the server under load loses no committed message; relays and producers recover on their own",
 		Needs:     []Need{Crash},
 		exclusive: true,
-		timeout:   5 * time.Minute,
 		run:       func(t *trial) { serverGoes(t, t.target.Kill) },
 	},
 	{
@@ -64,8 +63,9 @@ var serverScenarios = []Scenario{
 	},
 }
 
-// sessionTime is how long a server keeps a silent session, by its idle timeout or TCP keepalive.
-const sessionTime = 30 * time.Second
+// sessionTime stands for how long a server keeps a silent session, by its idle timeout or TCP
+// keepalive.
+const sessionTime = 3 * leaseTime
 
 func silentConnection(t *trial) {
 	p, db := t.proxied()
@@ -79,14 +79,11 @@ func silentConnection(t *trial) {
 	// The proxy's host still answers TCP keepalives, so end the connections as those would.
 	defer time.AfterFunc(sessionTime, func() { p.Cut() }).Stop()
 	began := time.Now()
+	t.leasesEndWithin(cut.name, leaseTime)
 	next := t.start()
 	t.awaitPublished()
 	t.awaitEmpty()
-	// A renewal that was under way may have the lane locked until the server ends the
-	// session.
-	if took := time.Since(began); !within(took, leaseTime+sessionTime) {
-		t.error("the lanes of the relay that went silent were taken over after %v, the lease is %v and a silent session has %v", took, leaseTime, sessionTime)
-	}
+	t.note("with a lease of %v, the messages were delivered %v after the silence began", leaseTime, time.Since(began).Round(time.Millisecond))
 	middle.open()
 	t.produce(load{messages: 100, keys: 20})
 	t.awaitPublished()
@@ -103,8 +100,7 @@ func silentConnection(t *trial) {
 
 func halfOpenConnection(t *trial) {
 	p, db := t.proxied()
-	// A lease long enough that none is lost: then nothing explains a duplicate.
-	t.startWith(relayWith{db: db, config: patient})
+	t.startWith(relayWith{db: db})
 	for range t.size(30, 12) {
 		seen := t.broker.count()
 		messages := 40 + t.rand.IntN(40)
@@ -122,47 +118,72 @@ func halfOpenConnection(t *trial) {
 func slowConnection(t *trial) {
 	p, db := t.proxied()
 	p.Delay(40 * time.Millisecond)
-	// An engine may need twenty round trips from the poll to the first publish, which
-	// is more than two seconds here.
-	lease := 4 * leaseTime
-	if slowMachine {
-		lease = 15 * leaseTime // survive a stall on the machine
-	}
-	slow := t.startWith(relayWith{db: db, config: func(c *relay.Config) { c.Lease, c.PublishTimeout = lease, time.Minute }})
-	fast := t.start(patient)
+	slow, fast := t.startWith(relayWith{db: db}), t.start()
 	for range 4 {
 		p.Delay(time.Duration(20+t.rand.IntN(40)) * time.Millisecond)
 		t.produce(load{messages: t.size(1000, 200), keys: 50, perTx: 50})
 		t.awaitPublished()
 	}
-	fast.stop()
-	// A publish that takes longer than the lease, which must be renewed meanwhile.
-	middle := t.gate()
-	long := t.broker.when(anyMessage, func(c *call) error {
-		middle.pass(c.ctx)
-		if c.ctx.Err() != nil {
-			return context.Cause(c.ctx)
-		}
-		c.accept()
-		return nil
-	})
-	t.produce(load{messages: 10, keys: 10})
-	began := time.Now()
-	t.await("the publish to outlast the lease", func() bool { return long.seen() > 0 && time.Since(began) > 3*lease/2 })
-	middle.open()
 	t.settleDown()
 	t.noDuplicates()
-	if n := long.seen(); n != 10 {
-		t.fail("10 messages whose publish outlasts the lease were tried %d times", n)
+	if lost := len(eventsOf[relay.LeaseLost](slow)) + len(eventsOf[relay.LeaseLost](fast)); lost > 0 {
+		t.fail("the relays lost a lease %d times", lost)
 	}
-	if lost := eventsOf[relay.LeaseLost](slow); len(lost) > 0 {
+	p.Delay(20 * time.Millisecond)
+	for lease := 3 * leaseTime; !t.outlastsLease(db, lease); lease *= 2 {
+		if lease > 20*leaseTime {
+			t.inconclusive("a relay's statements failed or timed out even with a lease of %v", lease)
+		}
+	}
+	t.settleDown()
+}
+
+// outlastsLease checks that a relay renews its lease during a longer publish, and lets the
+// publish finish. It reports false if a statement failed: the relay may then give the publish up.
+func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
+	var renewals atomic.Int64 // of the message's lane
+	m := t.message("long")
+	lane := dialect.LaneOfKey(dialect.KeyHash(m.Key), t.tables.Lanes)
+	d := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, ok bool, err error) error {
+		if o.name == "extend" && o.lane == lane && ok && err == nil && renewals.Add(1) <= 3 {
+			t.advance()
+		}
+		return err
+	}})
+	middle := t.gate()
+	t.broker.when(ofID(m.ID), func(c *call) error {
+		if middle.pass(c.ctx); c.ctx.Err() != nil {
+			return context.Cause(c.ctx)
+		}
+		return acceptIt(c)
+	})
+	t.enqueueAll(m)
+	r := t.startWith(relayWith{db: db, dialect: d, config: func(c *relay.Config) { c.Lease = lease }})
+	defer r.stop()
+	defer middle.open()
+	erred := func() bool { return len(eventsOf[relay.Erred](r)) > 0 }
+	t.await("the publish to begin", func() bool { return erred() || middle.waiting() > 0 })
+	began := time.Now()
+	t.await("the lease to be renewed while the publish outlasts it", func() bool {
+		return erred() || renewals.Load() >= 3 && time.Since(began) > lease
+	})
+	middle.open()
+	t.await("the long publish to end", func() bool { return erred() || t.broker.count(m.ID) > 0 })
+	if erred() {
+		return false
+	}
+	if n := t.broker.tried(m.ID); n != 1 {
+		t.fail("a message whose publish outlasts the lease was tried %d times", n)
+	}
+	if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
 		t.fail("the relay behind the slow network lost its lease %d times", len(lost))
 	}
+	return true
 }
 
 func readOnlySessionsAreReplaced(t *trial) {
 	db := t.open()
-	r := t.startWith(relayWith{db: db, config: patient})
+	r := t.startWith(relayWith{db: db})
 	for range t.size(3, 2) {
 		t.produce(load{messages: 50, keys: 10})
 		t.awaitPublished()

@@ -22,8 +22,8 @@ var slowScenarios = []Scenario{
 	},
 }
 
-// unhurried lets a publish take as long as the scenario wants, in a call of its own.
-func unhurried(c *relay.Config) { c.PublishTimeout, c.PublishSize, c.Batch = time.Hour, 1, 40 }
+// unhurried gives each message a call of its own, in small batches.
+func unhurried(c *relay.Config) { c.PublishSize, c.Batch = 1, 40 }
 
 // slowRun enqueues n messages of a new key in a lane. The first waits at the gate.
 func (t *trial) slowRun(g *gate, lane, n int) []outbox.Message {
@@ -48,7 +48,7 @@ func slowPublish(t *trial) {
 	for lane := range t.tables.Lanes {
 		runs = append(runs, t.slowRun(slow, lane, perKey))
 	}
-	t.start(patient, unhurried)
+	t.start(unhurried)
 	t.await("a slow publish in every lane", func() bool { return slow.waiting() == len(runs) })
 
 	retried, delayed := t.message("retried"), t.message("")
@@ -86,10 +86,7 @@ func killedBesideSlow(t *trial) {
 		victim.awaitStop()
 		victim.kill()
 		slow.open()
-		next := t.start()
-		t.awaitPublished()
-		t.awaitEmpty()
-		next.stop()
+		t.takeOver()
 	}
 	t.verify()
 }

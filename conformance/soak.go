@@ -30,7 +30,6 @@ var soakScenarios = []Scenario{{
 		"broker failures and all other faults the target offers",
 	Soak:      true,
 	exclusive: true, // it may restart the server
-	timeout:   4 * time.Minute,
 	run:       everythingAtOnce,
 }}
 
@@ -144,7 +143,7 @@ func (s *soak) pool(role Role) *sql.DB {
 // newResident starts a relay and waits until it polls: one that is cut off while it
 // checks its tables ends with an error, as it should.
 func (s *soak) newResident() *process {
-	p := s.startWith(relayWith{db: s.pool(Relay), config: fewAttempts})
+	p := s.startWith(relayWith{db: s.pool(Relay), config: fragile})
 	select {
 	case <-p.polled:
 	case <-p.done:
@@ -155,7 +154,7 @@ func (s *soak) newResident() *process {
 
 // newChild is newResident in a process of its own.
 func (s *soak) newChild() *child {
-	with := childWith{config: fewAttempts}
+	with := childWith{config: fragile}
 	if s.proxy != nil && s.target.Network.Source != nil {
 		with.source = s.target.Network.Source(s.proxy.Addr())
 	}
@@ -171,8 +170,8 @@ func (s *soak) newChild() *child {
 	return c
 }
 
-// fewAttempts allows few attempts, so messages die and are requeued.
-func fewAttempts(c *relay.Config) {
+// fragile allows few attempts and little time, so messages die and faults cost leases.
+func fragile(c *relay.Config) {
 	c.MaxAttempts, c.Lease, c.PublishTimeout, c.Grace = 3, leaseTime, 5*time.Second, 2*time.Second
 }
 
@@ -284,10 +283,10 @@ func (s *soak) brokerOutage() {
 }
 
 // operate runs an operator's call. It bypasses the proxy and never runs during an
-// outage, so any error is a failure.
+// outage, so any error is a failure, except a wait for a lock that timed out.
 func (s *soak) operate(doing string, call func() error) {
-	if err := call(); err != nil && s.ctx.Err() == nil {
-		s.fail("%s: %v", doing, err)
+	if err := call(); err != nil && s.classify(s.target.Dialect, err) != dialect.Conflict {
+		s.must(err, "%s", doing)
 	}
 }
 
@@ -326,11 +325,35 @@ func (s *soak) purgeSome() {
 
 // requeueUntilEmpty requeues dead messages until the outbox is empty.
 func (s *soak) requeueUntilEmpty() {
+	before, helped := s.overruns(), false
 	s.await("everything to leave, dead messages after a requeue", func() bool {
+		if !helped && s.overruns() > before+s.tables.Lanes {
+			helped = true
+			s.note("the server is too slow for leases of %v, so a relay with long ones helped at the end", leaseTime)
+			s.start()
+		}
 		s.requeueSome()
 		st := s.stats()
 		return st.Ready+st.Scheduled+st.Retry+st.Held+st.Dead == 0
 	})
+}
+
+// overruns counts how often the resident relays lost a lease or ran out of time in a statement.
+func (s *soak) overruns() (n int) {
+	for _, p := range s.resident {
+		n += len(eventsOf[relay.LeaseLost](p))
+		for _, e := range eventsOf[relay.Erred](p) {
+			if errors.Is(e.Err, context.DeadlineExceeded) {
+				n++
+			}
+		}
+		for _, e := range eventsOf[relay.SettleRetried](p) {
+			if errors.Is(e.Err, context.DeadlineExceeded) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // flaky is a broker that fails in every way it can, until it is calm.

@@ -36,7 +36,9 @@ func idleRelaysAreListed(t *trial) {
 	}
 	t.must(roster.Announce(t.ctx, t.db, "dead", time.Hour), "announce")
 	t.must(roster.Announce(t.ctx, t.db, "dead", 50*time.Millisecond), "announce again")
-	r := t.start(patient)
+	t.must(roster.Announce(t.ctx, t.db, "stopped", longTime), "announce")
+	t.must(roster.Withdraw(t.ctx, t.db, "stopped"), "withdraw")
+	r := t.start()
 	t.await("only the running relay to be listed", func() bool {
 		relays := listed()
 		return len(relays) == 1 && relays[0].Owner == r.name
