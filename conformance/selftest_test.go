@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -41,47 +40,42 @@ func TestMain(m *testing.M) {
 func TestBrokenStoresAreFound(t *testing.T) {
 	long.Skip(t)
 	conformance.Small()
+	conformance.Hurry()
 	for name, b := range breaches {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // most of the time is spent waiting
-			names, patience := allBut(measuring), 12*time.Second
-			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, b.area) })
-			if race.Enabled {
-				names, patience = b.fails, patience/3 // which the suite makes three times as long
-			}
-			if len(names) == 0 {
-				t.Skip("without the race detector all scenarios are run on it")
-			}
-			failed := failures(t, name, b, names, 8, patience)
-			for _, must := range b.fails {
-				_, ok := failed[must]
-				for range 2 { // retry, since some failures depend on chance
-					if !ok {
-						_, ok = failures(t, name, b, []string{must}, 1, 12*time.Second)[must]
+			missed := slices.Clone(b.fails)
+			for tries := 3; len(missed) > 0; tries-- { // some breaches show only in a race
+				if tries == 0 {
+					t.Errorf("%q did not fail, three times", missed)
+					break
+				}
+				// These must fail, so little patience does no harm.
+				for _, r := range results(t, name, b, missed, 5*time.Second) {
+					t.Logf("%s is %s: %.200q", r.Name, r.Status, r.Reason+r.Got)
+					if r.Status == conformance.Failed {
+						missed = slices.DeleteFunc(missed, func(name string) bool { return name == r.Name })
 					}
 				}
-				if !ok {
-					t.Errorf("%s did not fail, three times", must)
-				}
-				delete(failed, must)
 			}
-			// The soak can hit nearly every breach by chance.
-			touched := regexp.MustCompile("^(Soak/.*|" + b.touched + ")$")
-			maps.DeleteFunc(failed, func(name string, _ conformance.Result) bool { return touched.MatchString(name) })
-			if len(failed) == 0 {
+			if race.Enabled {
 				return
 			}
-			// Rerun unexpected failures alone, to rule out timeouts on a busy machine.
-			for other, r := range failures(t, name, b, slices.Sorted(maps.Keys(failed)), 1, 30*time.Second) {
-				t.Errorf("%s failed, which does not name what is broken\n%v", other, r)
+			for _, r := range results(t, name, b, b.spared(), 0) {
+				if r.Status != conformance.Passed && r.Status != conformance.Skipped {
+					t.Errorf("%s is %s, and does not name what is broken %s\n%v", r.Name, r.Status, r.Reason, r)
+				}
 			}
 		})
 	}
 }
 
-// failures runs scenarios on a broken engine and returns those that fail.
-func failures(t *testing.T, name string, b breach, names []string, parallel int, patience time.Duration) map[string]conformance.Result {
+// results runs scenarios on a broken engine.
+func results(t *testing.T, name string, b breach, names []string, patience time.Duration) []conformance.Result {
 	t.Helper()
+	if len(names) == 0 {
+		return nil
+	}
 	folder := t.TempDir()
 	at := func(target *conformance.Target, path string) {
 		target.Open = func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }
@@ -102,26 +96,27 @@ func failures(t *testing.T, name string, b breach, names []string, parallel int,
 		quoted[i] = regexp.QuoteMeta(n)
 	}
 	match := regexp.MustCompile("^(" + strings.Join(quoted, "|") + ")$")
-	report, err := conformance.Check(t.Context(), target, conformance.Options{Match: match, Parallel: parallel})
+	report, err := conformance.Check(t.Context(), target, conformance.Options{Match: match, Parallel: 8})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("%d scenarios, seed %d, in %v", len(report.Results), report.Seed, report.Took.Round(time.Second))
-	failed := make(map[string]conformance.Result)
-	for _, r := range report.Failed() {
-		failed[r.Name] = r
+	if len(report.Results) != len(names) {
+		t.Fatalf("%d of the scenarios %q exist", len(report.Results), names)
 	}
-	return failed
+	return report.Results
 }
 
-// measuring scenarios are slow and compare costs, which no breach changes.
-const measuring = "Poll/"
-
-// allBut are the names of the scenarios that do not begin with prefix.
-func allBut(prefix string) []string {
-	var names []string
+// spared returns the scenarios that must hold in spite of the breach.
+func (b breach) spared() (names []string) {
+	// Poll scenarios are slow and count costs, which no breach changes.
+	left := "Poll/.*|" + b.touched
+	if len(b.fails) > 0 {
+		left += "|Soak/.*" // it can hit nearly every breach by chance
+	}
+	out := regexp.MustCompile("^(" + left + ")$")
 	for _, s := range conformance.Scenarios() {
-		if !strings.HasPrefix(s.Name, prefix) {
+		if strings.HasPrefix(s.Name, b.area) && !out.MatchString(s.Name) && !slices.Contains(b.fails, s.Name) {
 			names = append(names, s.Name)
 		}
 	}
