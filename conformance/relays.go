@@ -186,6 +186,9 @@ func (p *process) after(_ context.Context, o op, ok bool, err error) error {
 	if o.name == "settle" && ok && err == nil {
 		p.t.broker.settled(p.name, o.lane, &o.settlement)
 	}
+	if err != nil && p.alive.Err() != nil {
+		return errKilled // retries would delay the scenario's end by the grace
+	}
 	return err
 }
 
