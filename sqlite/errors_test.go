@@ -107,10 +107,17 @@ func TestClassify(t *testing.T) {
 			return err
 		}(), dialect.OutcomeUnknown},
 		"interrupted": {func() error {
-			ctx, cancel := context.WithTimeout(e.ctx, 20*time.Millisecond)
+			ctx, cancel := context.WithCancel(e.ctx)
 			defer cancel()
-			_, err := e.db.ExecContext(ctx, endlessSQL)
-			return err
+			done := make(chan error, 1)
+			go func() {
+				_, err := e.db.ExecContext(ctx, e.text(endlessSQL))
+				done <- err
+			}()
+			// SQLite forgets an interrupt that comes before the statement has begun.
+			e.await(func() bool { return exec(impatient, write) != nil })
+			cancel()
+			return <-done
 		}(), dialect.OutcomeUnknown},
 		"bad connection":    {driver.ErrBadConn, dialect.Transient},
 		"closed connection": {sql.ErrConnDone, dialect.Transient},
@@ -130,8 +137,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// endlessSQL runs until it is interrupted.
-const endlessSQL = `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n`
+// endlessSQL holds the write lock until it is interrupted.
+const endlessSQL = `WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) UPDATE {meta} SET purge_at = (SELECT count(*) FROM n)`
 
 // txDB lets a test read in a transaction.
 type txDB struct{ *sql.Tx }

@@ -17,7 +17,7 @@ import (
 func TestDeferredTransactions(t *testing.T) {
 	e := fresh(t, 2)
 	e.exec(`CREATE TABLE orders (n INTEGER)`)
-	db := openDSN(t, e.path+"?_busy_timeout=20000&_synchronous=OFF")
+	db := openDSN(t, e.path+"?_synchronous=OFF&"+patient)
 	var wg sync.WaitGroup
 	loop := func(name string, f func(i int) error) {
 		wg.Go(func() {

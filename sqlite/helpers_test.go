@@ -19,6 +19,9 @@ import (
 // odd is the prefix of most tests: everything works with any name.
 const odd = `Odd "x" {ready} order`
 
+// patient is a busy timeout that only a hang uses up.
+const patient = "_busy_timeout=300000"
+
 // env is a database with an outbox.
 type env struct {
 	testing.TB
@@ -55,10 +58,7 @@ func unmigrated(tb testing.TB, lanes int) *env {
 		TB: tb, ctx: tb.Context(), path: filepath.Join(tb.TempDir(), "a b.db"),
 		tables: dialect.Tables{Prefix: odd, Lanes: lanes},
 	}
-	name, err := sqlite.DSN(e.path)
-	e.must(err)
-	// The settings of Open, without fsync.
-	e.db = openDSN(tb, strings.Replace(name, "_synchronous=FULL", "_synchronous=OFF", 1))
+	e.db = open(tb, e.path+"?_synchronous=OFF&"+patient)
 	e.store = bind(tb, e.tables)
 	return e
 }
@@ -165,6 +165,22 @@ func (e *env) one(statement string, args ...any) string {
 	return all[0]
 }
 
+// now reads the database's clock.
+func (e *env) now() time.Time {
+	e.Helper()
+	var ms int64
+	e.must(e.db.QueryRowContext(e.ctx, `SELECT CAST(round(unixepoch('subsec') * 1000) AS INTEGER)`).Scan(&ms))
+	return time.UnixMilli(ms)
+}
+
+// aged checks that got exceeds base by at most the time that has passed since began.
+func (e *env) aged(got, base time.Duration, began time.Time, what string) {
+	e.Helper()
+	if most := base + e.now().Sub(began); got < base || got > most {
+		e.Errorf("%s is %v, want %v to %v", what, got, base, most)
+	}
+}
+
 // dump returns the rows of the message tables and the inbox.
 func (e *env) dump() map[string][]string {
 	e.Helper()
@@ -232,7 +248,7 @@ const owner = "relay-1"
 // claim takes a lane.
 func (e *env) claim(lane int) dialect.Lease {
 	e.Helper()
-	epoch, ok, err := e.store.Claim(e.ctx, e.db, lane, owner, time.Minute)
+	epoch, ok, err := e.store.Claim(e.ctx, e.db, lane, owner, time.Hour)
 	e.must(err)
 	if !ok {
 		e.Fatalf("cannot claim lane %d", lane)
@@ -259,7 +275,7 @@ func (e *env) dueRows(lane int) []dialect.Row {
 // settle settles and checks the invariants.
 func (e *env) settle(lease dialect.Lease, s dialect.Settlement) {
 	e.Helper()
-	ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, s)
+	ok, err := e.store.Settle(e.ctx, e.db, lease, time.Hour, s)
 	e.must(err)
 	if !ok {
 		e.Fatal("the lease is lost")

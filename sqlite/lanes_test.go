@@ -102,7 +102,7 @@ func TestClaimExtendRelease(t *testing.T) {
 	e := fresh(t, 2)
 	claim := func(owner string, want int64) {
 		t.Helper()
-		epoch, ok, err := e.store.Claim(e.ctx, e.db, 0, owner, time.Minute)
+		epoch, ok, err := e.store.Claim(e.ctx, e.db, 0, owner, time.Hour)
 		e.must(err)
 		if ok != (want > 0) || epoch != want {
 			t.Errorf("%s claims: %d, %t, want %d", owner, epoch, ok, want)
@@ -110,31 +110,26 @@ func TestClaimExtendRelease(t *testing.T) {
 	}
 	extend := func(lease dialect.Lease, want bool) {
 		t.Helper()
-		ok, err := e.store.Extend(e.ctx, e.db, lease, 2*time.Minute)
+		ok, err := e.store.Extend(e.ctx, e.db, lease, 2*time.Hour)
 		e.must(err)
 		if ok != want {
 			t.Errorf("extending %v: %t, want %t", lease, ok, want)
 		}
 	}
-	left := func() time.Duration {
+	// lasts checks that the lease ends ttl after some moment of set.
+	lasts := func(ttl time.Duration, set func()) {
 		t.Helper()
-		var micros int64
-		e.must(e.db.QueryRowContext(e.ctx, e.text(
-			`SELECT lease_until - CAST(unixepoch('subsec') * 1000 AS INTEGER) * 1000 FROM {lane} WHERE lane = 0`)).Scan(&micros))
-		return time.Duration(micros) * time.Microsecond
+		began := e.now()
+		set()
+		until := time.UnixMicro(number(t, e.one(`SELECT lease_until FROM {lane} WHERE lane = 0`)))
+		e.aged(until.Sub(began), ttl, began, "the lease")
 	}
-	claim("a", 1)
-	if d := left(); d > time.Minute || d < 59*time.Second {
-		t.Errorf("the lease ends in %v, want a minute", d)
-	}
+	lasts(time.Hour, func() { claim("a", 1) })
 	claim("b", 0)
 	claim("a", 2) // its own, as after an unknown outcome
 	a1, a2 := dialect.Lease{Owner: "a", Epoch: 1}, dialect.Lease{Owner: "a", Epoch: 2}
 	extend(a1, false)
-	extend(a2, true)
-	if d := left(); d > 2*time.Minute || d < 119*time.Second {
-		t.Errorf("the lease ends in %v, want two minutes", d)
-	}
+	lasts(2*time.Hour, func() { extend(a2, true) })
 	extend(dialect.Lease{Owner: "b", Epoch: 2}, false)
 	extend(dialect.Lease{Lane: 1, Owner: "a", Epoch: 2}, false)
 	e.must(e.store.Release(e.ctx, e.db, a1)) // lost: no error, no effect
@@ -157,7 +152,7 @@ func TestClaimExtendRelease(t *testing.T) {
 // owner.
 func TestClaimRaced(t *testing.T) {
 	e := fresh(t, 1)
-	pools := []dialect.DB{e.db, openDSN(t, e.path+"?_busy_timeout=10000"), open(t, e.path)}
+	pools := []dialect.DB{e.db, openDSN(t, e.path+"?"+patient), open(t, e.path+"?"+patient)}
 	stores := []dialect.Store{e.store, e.store, bind(t, e.tables)}
 	var mu sync.Mutex
 	owners := make(map[int64]string)

@@ -29,6 +29,7 @@ var all = dialect.Filter{All: true}
 
 func TestStats(t *testing.T) {
 	e := fresh(t, 4)
+	began := e.now()
 	stats := func(limit int64) dialect.Stats {
 		t.Helper()
 		s, err := e.store.Stats(e.ctx, e.db, limit)
@@ -60,9 +61,7 @@ func TestStats(t *testing.T) {
 	e.must(e.store.Release(e.ctx, e.db, dialect.Lease{Lane: 3, Owner: owner, Epoch: 1}))
 	e.exec(`UPDATE {ready} SET ready_at = ready_at - 60000000 WHERE key = 'c'`)
 	got := stats(10)
-	if got.OldestReady < time.Minute || got.OldestReady > 2*time.Minute {
-		t.Errorf("the oldest is ready for %v", got.OldestReady)
-	}
+	e.aged(got.OldestReady, time.Minute, began, "age of the oldest")
 	got.OldestReady = 0
 	e.equal(got, dialect.Stats{
 		Ready: 3, Scheduled: 1, Retry: 1, Held: 3, Dead: 1, BlockedKeys: 2, LanesHeld: 2, LanesExpired: 1, LanesTotal: 4,
@@ -71,9 +70,7 @@ func TestStats(t *testing.T) {
 	e.equal([]int64{got.Ready, got.Scheduled, got.Retry, got.Held, got.Dead, got.BlockedKeys}, []int64{1, 1, 1, 1, 1, 1}, "limited")
 	for _, overdue := range []string{"retry", "scheduled"} {
 		e.exec(`UPDATE {parked} SET available_at = available_at - 2 * 3600000000 WHERE state = ?`, overdue)
-		if got := stats(10).OldestReady; got < 59*time.Minute || got > 61*time.Minute {
-			t.Errorf("%s: the oldest is overdue by %v", overdue, got)
-		}
+		e.aged(stats(10).OldestReady, time.Hour, began, "age of the overdue "+overdue)
 		e.exec(`UPDATE {parked} SET available_at = available_at + 2 * 3600000000 WHERE state = ?`, overdue)
 	}
 }

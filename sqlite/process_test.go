@@ -31,15 +31,12 @@ func TestProcesses(t *testing.T) {
 	e := fresh(t, 4)
 	// Workers log here before they settle, which gives one global order.
 	e.exec(`CREATE TABLE published (n INTEGER PRIMARY KEY AUTOINCREMENT, lane, epoch, owner, key, seq, id)`)
-	name, err := sqlite.DSN(e.path)
+	name, err := sqlite.DSN(e.path + "?" + patient)
 	e.must(err)
-	// On a slow disk the write lock is rarely free, and waiters get it by chance.
-	const long = "_busy_timeout=300000"
-	name = strings.Replace(name, "_busy_timeout=10000", long, 1)
 	self, err := os.Executable()
 	e.must(err)
 	var ends []func()
-	for i, name := range []string{name, name, e.path + "?" + long} {
+	for i, name := range []string{name, name, e.path + "?" + patient} {
 		child := exec.CommandContext(t.Context(), self, "-test.run=^TestProcesses$", "-test.v")
 		child.Env = append(os.Environ(), "OUTBOX_TEST_DSN="+name, fmt.Sprint("OUTBOX_TEST_NAME=", i))
 		stdin, err := child.StdinPipe() // closing it stops the process

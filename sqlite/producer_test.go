@@ -42,6 +42,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 		scheduled[i].ID[15] = 1
 		scheduled[i].Delay = time.Hour
 	}
+	began := e.now()
 	e.insert(append(append([]dialect.Message{}, want...), scheduled...)...)
 
 	ready := e.ready(0)
@@ -53,12 +54,9 @@ func TestInsertKeepsEverything(t *testing.T) {
 		if row.Seq != int64(i+1) || row.Pos != 0 || row.Blocked || row.Attempts != 0 {
 			t.Errorf("row %d: %+v", i, row)
 		}
-		if age := time.Since(row.CreatedAt); age < -time.Second || age > time.Minute || row.CreatedAt.Location() != time.UTC {
-			t.Errorf("created at %v, %v ago", row.CreatedAt, age)
-		}
-		if row.Age < 0 || row.Age > time.Minute {
-			t.Errorf("age is %v", row.Age)
-		}
+		e.aged(row.CreatedAt.Sub(began), 0, began, "the time until it was created")
+		e.equal(row.CreatedAt.Location(), time.UTC, "time zone")
+		e.aged(row.Age, 0, began, "age")
 	}
 	parked, err := e.store.Parked(e.ctx, e.db, dialect.Filter{All: true}, 0, 1000)
 	e.must(err)
@@ -68,10 +66,10 @@ func TestInsertKeepsEverything(t *testing.T) {
 	for i, row := range parked {
 		scheduled[i].Delay = 0 // not a column
 		e.equal(row.Message, scheduled[i], fmt.Sprint("scheduled message ", i))
-		if row.State != dialect.Scheduled || row.Seq != 0 || row.Pos != int64(i+1) || !row.DueIn.Valid ||
-			row.DueIn.V <= 59*time.Minute || row.DueIn.V > time.Hour {
+		if row.State != dialect.Scheduled || row.Seq != 0 || row.Pos != int64(i+1) || !row.DueIn.Valid {
 			t.Errorf("scheduled row %d: %s due in %v, seq %d, pos %d", i, row.State, row.DueIn, row.Seq, row.Pos)
 		}
+		e.aged(time.Hour-row.DueIn.V, 0, began, "the part of the delay that has passed")
 	}
 
 	// Every move keeps them, too.
@@ -303,7 +301,7 @@ func TestRecord(t *testing.T) {
 	e.equal([]bool{fresh, record("c", "rolled back")}, []bool{true, true}, "fresh")
 
 	// Exactly one concurrent caller wins, also with deferred transactions.
-	deferred := openDSN(t, e.path+"?_busy_timeout=10000")
+	deferred := openDSN(t, e.path+"?"+patient)
 	for _, db := range []*sql.DB{e.db, deferred} {
 		var first int
 		results := make(chan bool)

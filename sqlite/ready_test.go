@@ -53,6 +53,7 @@ func TestReadPacked(t *testing.T) {
 // compare reads both ways.
 func compare(e *env, after int64, limit dialect.Limit, packs bool) {
 	e.Helper()
+	began := e.now()
 	byColumns, err := sqlite.ReadByColumns(e.ctx, e.store, e.db, 0, after, limit)
 	e.must(err)
 	rows, ok, err := sqlite.ReadPacked(e.ctx, e.store, e.db, 0, after, limit)
@@ -65,13 +66,10 @@ func compare(e *env, after int64, limit dialect.Limit, packs bool) {
 	}
 	e.equal(len(rows), len(byColumns), "rows")
 	for i := range rows {
-		age := rows[i].Age - byColumns[i].Age // the reads are not at the same time
+		e.aged(rows[i].Age, byColumns[i].Age, began, "age in the later read")
 		rows[i].Age = byColumns[i].Age
 		e.equal(rows[i], byColumns[i], "row")
 		e.equal(rows[i].Payload == nil, byColumns[i].Payload == nil, "payload is NULL")
-		if age > 1e9 || age < -1e9 {
-			e.Errorf("ages differ by %v", age)
-		}
 	}
 }
 

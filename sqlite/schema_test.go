@@ -98,9 +98,9 @@ func TestMigrateRaced(t *testing.T) {
 		results := make(chan result)
 		start := make(chan struct{})
 		for range racers {
-			db := open(t, path)
+			db := open(t, path+"?"+patient)
 			if round%2 == 0 { // not even in WAL mode, and with deferred transactions
-				db = openDSN(t, path+"?_busy_timeout=10000")
+				db = openDSN(t, path+"?"+patient)
 			}
 			store := bind(t, dialect.Tables{Prefix: odd, Lanes: 16})
 			go func() {

@@ -97,7 +97,8 @@ func TestOpenNamesTheFile(t *testing.T) {
 }
 
 func TestOpenSetsTheSession(t *testing.T) {
-	db := open(t, filepath.Join(t.TempDir(), "a.db"))
+	path := filepath.Join(t.TempDir(), "a.db")
+	db := open(t, path)
 	db.SetMaxIdleConns(0) // every statement on a new connection
 	for statement, want := range map[string]string{
 		`PRAGMA journal_mode`: "wal", `PRAGMA busy_timeout`: "10000", `PRAGMA synchronous`: "2", `PRAGMA foreign_keys`: "0",
@@ -109,35 +110,29 @@ func TestOpenSetsTheSession(t *testing.T) {
 	if _, err := read(t.Context(), db, `SELECT "no such name"`); err == nil {
 		t.Error("a double-quoted name that does not exist is taken for a string")
 	}
-	// BEGIN IMMEDIATE: the second transaction waits although neither has written.
+	// BEGIN IMMEDIATE: a writer excludes others before it has written.
 	first, err := db.BeginTx(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	began := make(chan error)
-	go func() {
-		second, err := db.BeginTx(t.Context(), nil)
-		if err == nil {
-			err = second.Rollback()
+	impatient := open(t, path+"?_busy_timeout=0")
+	begin := func(opts *sql.TxOptions) error {
+		tx, err := impatient.BeginTx(t.Context(), opts)
+		if err != nil {
+			return err
 		}
-		began <- err
-	}()
-	reader, err := db.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
-	if err != nil {
-		t.Fatalf("a reader waits for a writer: %v", err)
+		return tx.Rollback()
 	}
-	if err := reader.Rollback(); err != nil {
-		t.Error(err)
+	if err := begin(nil); sqlite.New().Classify(err) != dialect.Conflict {
+		t.Errorf("a second writer got %v, want a conflict", err)
 	}
-	select {
-	case err := <-began:
-		t.Errorf("two writers at a time: %v", err)
-	default:
+	if err := begin(&sql.TxOptions{ReadOnly: true}); err != nil {
+		t.Errorf("a reader waits for a writer: %v", err)
 	}
 	if err := first.Rollback(); err != nil {
 		t.Error(err)
 	}
-	if err := <-began; err != nil {
+	if err := begin(nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -174,7 +169,7 @@ func TestOpenRaced(t *testing.T) {
 		errs := make(chan error)
 		start := make(chan struct{})
 		for range 8 {
-			db := open(t, path)
+			db := open(t, path+"?"+patient)
 			go func() {
 				<-start
 				_, err := db.ExecContext(t.Context(), `CREATE TABLE IF NOT EXISTS mine (x)`)

@@ -23,6 +23,7 @@ func (e *env) surface(lease dialect.Lease, limit int) int {
 
 func TestSurface(t *testing.T) {
 	e := fresh(t, 1)
+	began := e.now()
 	var messages []dialect.Message
 	for i, delay := range []time.Duration{30 * time.Minute, 10 * time.Minute, 20 * time.Minute, 48 * time.Hour} {
 		m := e.message("k")
@@ -43,9 +44,8 @@ func TestSurface(t *testing.T) {
 	e.equal(seqs(rows), []int64{1, 2, 3, 4}, "fresh places")
 	messages[1].Delay = 0
 	e.equal(rows[1].Message, messages[1], "content")
-	if age := rows[0].CreatedAt.Sub(rows[1].CreatedAt); age < 59*time.Minute || rows[1].Age > time.Minute {
-		t.Errorf("created %v before the other, ready for %v", age, rows[1].Age)
-	}
+	e.aged(rows[0].CreatedAt.Sub(rows[1].CreatedAt), time.Hour, began, "the time between their creation")
+	e.aged(rows[1].Age, 0, began, "age")
 	e.equal(e.parkedRows(), []string{"k/4 scheduled - 0"}, "left")
 
 	// In one batch, too.
@@ -221,7 +221,7 @@ func TestSettleRepeatedIsNoOp(t *testing.T) {
 	lease := e.claim(0)
 	first := dialect.Settlement{
 		Archive: true, Published: e.at(4, 6), Hold: e.at(2, 3, 8),
-		Failed: []dialect.Failure{retry(e.at(1)[0]), dead(e.at(7)[0]), {Ref: e.at(5)[0], Attempts: 2, Delay: time.Minute}},
+		Failed: []dialect.Failure{retry(e.at(1)[0]), dead(e.at(7)[0]), {Ref: e.at(5)[0], Attempts: 2, Delay: time.Hour}},
 	}
 	e.settle(lease, first)
 	before := e.dump()
@@ -320,15 +320,13 @@ func TestFenceWaitsForTheThief(t *testing.T) {
 		thief, err := e.db.BeginTx(e.ctx, nil)
 		e.must(err)
 		e.must2(thief.ExecContext(e.ctx, e.text(`UPDATE {lane} SET owner = 'thief', epoch = epoch + 1`)))
-		type result struct {
-			ok  bool
-			err error
-		}
-		settled := make(chan result)
+		db, a := e.asks("600000")
+		settled := make(chan outcome, 1)
 		go func() {
-			ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, dialect.Settlement{Published: e.at(1)})
-			settled <- result{ok, err}
+			ok, err := e.store.Settle(e.ctx, db, lease, time.Minute, dialect.Settlement{Published: e.at(1)})
+			settled <- outcome{ok, err}
 		}()
+		e.await(func() bool { return a.asked.Load() >= 2 || len(settled) > 0 })
 		end, want := thief.Rollback, true
 		if commits {
 			end, want = thief.Commit, false

@@ -185,27 +185,29 @@ func TestWritesAskAnew(t *testing.T) {
 		e.equal(e.patience(db), 600000, "patience")
 	})
 	t.Run("no longer than it is to", func(t *testing.T) {
-		e := fresh(t, 1)
-		for _, tt := range []struct {
-			patience string
-			slower   time.Duration
-			most     int64
-		}{
-			{"50", 0, 1}, {"51", 0, 2}, {"120", 0, 3}, {"300", 100 * time.Millisecond, 3}, {"0", 0, 1},
-		} {
-			db, a := e.asks(tt.patience)
-			a.slower = tt.slower
-			release, renewed := held(e, e.ctx, db)
-			r := <-renewed
-			release()
-			if asked := a.asked.Load(); r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || asked > tt.most {
-				t.Errorf("%s ms: %+v, asked %d times", tt.patience, r, asked)
+		bubble.Test(t, func(t *testing.T) {
+			e := fresh(t, 1)
+			for _, tt := range []struct {
+				patience string
+				slower   time.Duration
+				most     int64
+			}{
+				{"50", 0, 1}, {"51", 0, 2}, {"120", 0, 3}, {"300", 110 * time.Millisecond, 3}, {"0", 0, 1},
+			} {
+				db, a := e.asks(tt.patience)
+				a.slower = tt.slower
+				release, renewed := held(e, e.ctx, db)
+				r := <-renewed
+				release()
+				if asked := a.asked.Load(); r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || asked > tt.most {
+					t.Errorf("%s ms: %+v, asked %d times", tt.patience, r, asked)
+				}
+				e.equal(strconv.Itoa(e.patience(db)), tt.patience, "patience")
+				if patience, _ := strconv.ParseInt(tt.patience, 10, 64); a.waits.Load() > patience {
+					t.Errorf("%s ms: waits for %d", tt.patience, a.waits.Load())
+				}
 			}
-			e.equal(strconv.Itoa(e.patience(db)), tt.patience, "patience")
-			if patience, _ := strconv.ParseInt(tt.patience, 10, 64); a.waits.Load() > patience {
-				t.Errorf("%s ms: waits for %d", tt.patience, a.waits.Load())
-			}
-		}
+		})
 	})
 	t.Run("until it is called off once written", func(t *testing.T) {
 		e := fresh(t, 1)
