@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -137,10 +138,10 @@ func TestSecondWaitsForFirst(t *testing.T) {
 						handled, err := in.Handle(t.Context(), g.db, "billing", "m1", g.effect(1))
 						second <- answer{handled, err}
 					}()
-					select {
-					case a := <-second:
-						t.Errorf("the second did not wait: %+v", a)
-					case <-time.After(100 * time.Millisecond): // it had its chance
+					for deadline := time.Now().Add(time.Minute); !g.waits(t); time.Sleep(time.Millisecond) {
+						if len(second) > 0 || time.Now().After(deadline) {
+							t.Fatal("the second did not wait")
+						}
 					}
 					return errors.Join(g.effect(1)(ctx, tx), first.err)
 				})
@@ -451,11 +452,16 @@ func TestContextEndsWithCommit(t *testing.T) {
 	}{{"applied", applied}, {"undone", undone}} {
 		t.Run(c.name, func(t *testing.T) {
 			eachWay(t, func(t *testing.T, g target, handle way) {
-				ctx, cancel := context.WithCancel(t.Context())
-				commits := &commits{connect: g.connect, plan: []fate{c.fate}, during: cancel}
 				g.dialect = faultyDialect{Dialect: g.dialect}
 				in := g.inbox(t, inbox.Config{})
-				handled, err := handle(ctx, in, commits.open(t), g.effect(1))
+				var handled bool
+				var err error
+				// In virtual time, no stall uses up the time allowed for reading back.
+				bubble.Test(t, func(t *testing.T) {
+					ctx, cancel := context.WithCancel(t.Context())
+					commits := &commits{connect: g.connect, plan: []fate{c.fate}, during: cancel}
+					handled, err = handle(ctx, in, commits.open(t), g.effect(1))
+				})
 				if c.fate == applied {
 					if !handled || err != nil {
 						t.Errorf("got (%t, %v)", handled, err)

@@ -35,6 +35,8 @@ type target struct {
 	connect func() (driver.Conn, error)
 	// deadlocks reports whether two transactions can wait for each other's rows.
 	deadlocks bool
+	// sessions counts the server's other sessions that are in a statement on the table %s.
+	sessions string
 	// dsn is that of a server, for its driver's own transactions.
 	dsn string
 }
@@ -46,14 +48,15 @@ func everywhere(t *testing.T, test func(t *testing.T, g target)) {
 	t.Helper()
 	t.Run("sqlite", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "inbox.db")
-		db, err := sqlite.Open(path)
+		const patient = "?_busy_timeout=300000"
+		db, err := sqlite.Open(path + patient)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { db.Close() })
 		g := target{db: db, dialect: sqlite.New(), prefix: "outbox"}
 		g.connect = func() (driver.Conn, error) {
-			return db.Driver().Open("file:" + path + "?_busy_timeout=10000&_journal_mode=WAL&_txlock=immediate")
+			return db.Driver().Open("file:" + path + patient + "&_journal_mode=WAL&_txlock=immediate")
 		}
 		g.prepare(t)
 		test(t, g)
@@ -67,6 +70,7 @@ func everywhere(t *testing.T, test func(t *testing.T, g target)) {
 				}
 				t.Cleanup(func() { db.Close() })
 				g := target{db: db, dialect: postgres.New(), prefix: "t" + strings.ToLower(rand.Text()[:10]), deadlocks: true, dsn: server.DSN}
+				g.sessions = `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND strpos(query, '%s') > 0`
 				g.connect = func() (driver.Conn, error) { return stdlib.GetDefaultDriver().Open(server.DSN) }
 				t.Cleanup(func() {
 					var tables []string
@@ -92,7 +96,8 @@ func everywhere(t *testing.T, test func(t *testing.T, g target)) {
 					}
 					t.Cleanup(func() { db.Close() })
 					g := target{db: db, dialect: mysql.New(), prefix: "t" + strings.ToLower(rand.Text()[:10]), deadlocks: true}
-					g.connect = func() (driver.Conn, error) { return connectMySQL(t.Context(), server.DSN) }
+					g.sessions = `SELECT count(*) FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND INSTR(info, '%s') > 0`
+					g.connect = func() (driver.Conn, error) { return connectMySQL(context.Background(), server.DSN) }
 					t.Cleanup(func() {
 						for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_meta", "_effects"} {
 							if _, err := db.ExecContext(context.Background(), "DROP TABLE "+g.prefix+suffix); err != nil {
@@ -147,6 +152,19 @@ func (g target) effect(n int) func(context.Context, *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s (n) VALUES (%d)", g.effects(), n))
 		return err
 	}
+}
+
+// waits reports whether a second delivery has reached the database while a handler runs.
+func (g target) waits(t *testing.T) bool {
+	t.Helper()
+	if g.sessions == "" { // a file: it holds a connection while it asks for the lock
+		return g.db.Stats().InUse > 1
+	}
+	var n int
+	if err := g.db.QueryRowContext(t.Context(), fmt.Sprintf(g.sessions, g.prefix+"_inbox")).Scan(&n); err != nil {
+		t.Fatal(err)
+	}
+	return n > 0
 }
 
 // count returns how many effects of n are committed.
