@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,7 +107,7 @@ func (e engine) database(t *testing.T, dsn string) (*sql.DB, string) {
 	}
 	if e.drop == "" {
 		path := filepath.Join(t.TempDir(), "outbox.db")
-		return open(path), "sqlite:" + path
+		return open(path + "?_busy_timeout=300000"), "sqlite:" + path
 	}
 	server := open(dsn)
 	name := "upgrade_" + strings.ToLower(rand.Text()[:10])
@@ -259,10 +260,19 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	}
 
 	// The programs of that version.
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var broker outboxtest.Publisher
-	r, err := relay.New(running, &broker, relay.Config{PollMin: time.Millisecond, PollMax: 10 * time.Millisecond})
+	var enqueued, settled atomic.Int64
+	r, err := relay.New(running, &broker, relay.Config{
+		PollMin: time.Millisecond, PollMax: 10 * time.Millisecond,
+		Lease: time.Hour, PublishTimeout: time.Hour, // or a stall would cause duplicates
+		Observer: relay.ObserverFunc(func(e relay.Event) {
+			if e, ok := e.(relay.Settled); ok {
+				settled.Add(int64(e.Published))
+			}
+		}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -280,6 +290,10 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 					return
 				default:
 				}
+				if enqueued.Load()-settled.Load() > 100 { // let the relay catch up
+					time.Sleep(time.Millisecond)
+					continue
+				}
 				err := running.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 					_, err := running.Enqueue(ctx, tx, outbox.Message{
 						Topic: "t", Type: "y", Key: fmt.Sprint("key ", i), Payload: strconv.AppendInt(nil, int64(written[i]), 10),
@@ -291,34 +305,30 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 					return
 				}
 				written[i]++
+				enqueued.Add(1)
 			}
 		})
 	}
-	published := func(n int) {
+	await := func(n int64) {
 		t.Helper()
-		for n += len(broker.Messages()); len(broker.Messages()) < n; time.Sleep(time.Millisecond) {
-			if ctx.Err() != nil {
-				t.Fatalf("%d messages were published, want %d", len(broker.Messages()), n)
+		for deadline := time.Now().Add(2 * time.Minute); settled.Load() < n; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Errorf("%d messages were published, want %d", settled.Load(), n)
+				return
 			}
 		}
 	}
 
-	published(50)
+	await(50)
 	applied, err := newest.Migrate(ctx)
 	if err != nil || len(applied) != len(newest.Schema())-version {
 		t.Errorf("applied %v, %v", applied, err)
 	}
-	published(50)
+	await(enqueued.Load() + 50)
 
 	close(end)
 	writing.Wait()
-	total := 0
-	for _, n := range written {
-		total += n
-	}
-	for len(broker.Messages()) < total && ctx.Err() == nil {
-		time.Sleep(time.Millisecond)
-	}
+	await(enqueued.Load())
 	stop()
 	if err := <-relayed; err != nil {
 		t.Error(err)
