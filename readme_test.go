@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/long"
 )
 
-// The programs in the README and for consumers compile and pass vet.
+// The programs in the README and for consumers compile. Among the slow tests they also pass
+// vet, which first has to analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
 	for _, document := range []string{"README.md", "docs/consumers.md", "docs/writing-a-publisher.md"} {
 		t.Run(document, func(t *testing.T) { compiles(t, document) })
@@ -35,9 +38,12 @@ func compiles(t *testing.T, document string) {
 	if err := os.WriteFile(file, block[1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("GOFLAGS", "") // with -race, vet would analyze every dependency again
-	out, err := exec.CommandContext(t.Context(), "go", "vet", file).CombinedOutput()
-	if err != nil {
-		t.Errorf("go vet: %v\n%s", err, out)
+	args := []string{"list", "-export", file} // compiles without linking
+	if long.Enabled() {
+		t.Setenv("GOFLAGS", "") // with -race, vet would analyze every dependency again
+		args = []string{"vet", file}
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Errorf("go %s: %v\n%s", args[0], err, out)
 	}
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // TestConsumerTakesABacklog runs the table, the program and the relay of consumers.md. Only
-// the port differs.
+// the port and the time limits differ.
 func TestConsumerTakesABacklog(t *testing.T) {
 	long.Skip(t)
 	const orders = 10_000
@@ -76,7 +76,8 @@ func TestConsumerTakesABacklog(t *testing.T) {
 	}
 
 	publish := regexp.MustCompile(`--publish '(.*)'`).FindStringSubmatch(page)[1]
-	log, err := command("outbox", "relay", "--publish", publish, "--until-empty", "--timeout", "5m").CombinedOutput()
+	log, err := command("outbox", "relay", "--publish", publish, "--until-empty",
+		"--timeout", "8m", "--publish-timeout", "8m", "--lease", "1h").CombinedOutput()
 	t.Logf("%s", log)
 	check(err)
 	var cents int

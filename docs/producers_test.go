@@ -80,8 +80,9 @@ func documented() []outbox.Message {
 	}
 }
 
-// drained publishes the ready messages, then the delayed ones, and returns them by id.
-func drained(t *testing.T, o *outbox.Outbox) map[string]relay.Message {
+// drained publishes the ready messages, then the delayed ones, and returns them by id. They
+// were written after began.
+func drained(t *testing.T, o *outbox.Outbox, began time.Time) map[string]relay.Message {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -94,7 +95,7 @@ func drained(t *testing.T, o *outbox.Outbox) map[string]relay.Message {
 		t.Fatal(err)
 	}
 	for _, m := range scheduled {
-		if due := m.DueIn.V; m.State != outbox.Scheduled || due > 15*time.Minute || due < 14*time.Minute {
+		if due := m.DueIn.V; m.State != outbox.Scheduled || due > 15*time.Minute || due < 15*time.Minute-time.Since(began)-time.Second {
 			t.Errorf("%s is %s, due in %v", uuid.UUID(m.ID), m.State, due)
 		}
 	}
@@ -223,7 +224,7 @@ func migrated(t *testing.T, db *sql.DB, d dialect.Dialect, cfg outbox.Config) *o
 // messages.
 func TestStatementsAreDelivered(t *testing.T) {
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect, heading string) {
-		plain := migrated(t, db, d, outbox.Config{})
+		plain, began := migrated(t, db, d, outbox.Config{}), time.Now()
 		statements := blocks(section(t, document(t, "producers.md"), heading), "sql")
 		if len(statements) != len(documented())-1 { // one has two rows
 			t.Fatalf("%d statements", len(statements))
@@ -241,7 +242,7 @@ func TestStatementsAreDelivered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, want := drained(t, plain), drained(t, enqueued)
+		got, want := drained(t, plain, began), drained(t, enqueued, began)
 		if len(want) != len(documented()) {
 			t.Fatalf("%d messages", len(want))
 		}

@@ -18,7 +18,7 @@ import (
 
 // This binary has two drivers that register as "sqlite". Each must work.
 func TestOtherSQLiteDriver(t *testing.T) {
-	dsn := filepath.Join(t.TempDir(), "shop.db") + "?_pragma=journal_mode(WAL)&_pragma=busy_timeout(10000)&_txlock=immediate"
+	dsn := filepath.Join(t.TempDir(), "shop.db") + "?_pragma=journal_mode(WAL)&_pragma=busy_timeout(60000)&_txlock=immediate"
 	box := verifyGORM(t, database{dialect: sqlite.New()}, glebarez.Open(dsn), &gorm.Config{})
 	if got := reflect.TypeOf(box.DB().Driver()).Elem().PkgPath(); got != "github.com/glebarez/go-sqlite" {
 		t.Errorf("the name sqlite belongs to %s", got)

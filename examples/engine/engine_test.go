@@ -72,8 +72,6 @@ func TestClassify(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
 	exec := func(ctx context.Context, db *sql.DB, texts ...string) error {
 		conn, err := db.Conn(t.Context())
 		if err != nil {
@@ -93,7 +91,7 @@ func TestClassify(t *testing.T) {
 		t.Fatal(err)
 	}
 	locked := exec(t.Context(), db, "PRAGMA busy_timeout = 1", "INSERT INTO t VALUES (2, 2)")
-	waiting := exec(ctx, db, "PRAGMA busy_timeout = 60000", "INSERT INTO t VALUES (2, 2)")
+	waiting := exec(&expiring{Context: t.Context()}, db, "PRAGMA busy_timeout = 60000", "INSERT INTO t VALUES (2, 2)")
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +110,7 @@ func TestClassify(t *testing.T) {
 		{"bad SQL", exec(t.Context(), db, "SELEC"), dialect.Other},
 		{"a busy lock", locked, dialect.Conflict},
 		{"the end of the context while it waits for a lock, so nothing was done", waiting, dialect.Conflict},
-		{"the end of the context while it works", exec(ctx, db, "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"), dialect.OutcomeUnknown},
+		{"the end of the context while it works", exec(&expiring{Context: t.Context()}, db, "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"), dialect.OutcomeUnknown},
 		{"a session that only reads", exec(t.Context(), db, "PRAGMA query_only = on", "INSERT INTO t VALUES (2, 2)"), dialect.ReadOnly},
 		{"a folder that is not there", open(t, filepath.Join(file, "no.db")).PingContext(t.Context()), dialect.Transient},
 	} {
@@ -120,6 +118,20 @@ func TestClassify(t *testing.T) {
 			t.Errorf("%s is %v, not %v: %v", c.what, got, c.want, c.err)
 		}
 	}
+}
+
+// expiring is a context that ends at its 50th check. The driver checks that often only while
+// a statement waits or works.
+type expiring struct {
+	context.Context
+	checks int
+}
+
+func (c *expiring) Err() error {
+	if c.checks++; c.checks < 50 {
+		return nil
+	}
+	return context.DeadlineExceeded
 }
 
 func open(t *testing.T, file string) *sql.DB {
@@ -171,7 +183,7 @@ func TestFenceLocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := box.Store()
-	epoch, ok, err := store.Claim(ctx, db, 0, "old", time.Nanosecond)
+	epoch, ok, err := store.Claim(ctx, db, 0, "old", -time.Hour) // already expired
 	if err != nil || !ok {
 		t.Fatal(ok, err)
 	}
@@ -181,7 +193,6 @@ func TestFenceLocks(t *testing.T) {
 	}
 	claimed := false
 	late := lateDB{db, func() {
-		time.Sleep(2 * time.Millisecond) // the old lease ends
 		if _, claimed, err = store.Claim(ctx, db, 0, "new", time.Minute); err != nil {
 			t.Fatal(err)
 		}
