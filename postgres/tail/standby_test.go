@@ -1,7 +1,9 @@
 package tail_test
 
 import (
+	"database/sql"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -45,20 +47,37 @@ func TestNeverASynchronousStandby(t *testing.T) {
 	r.stop()
 	f.gone(slot)
 
-	// A tail that cannot notice, because its pool is busy, confirms nothing.
+	// A stall can end the stream before it reports.
+	f.await("a report by a tail that cannot notice", f.confirmsNothing)
+}
+
+// confirmsNothing starts a tail that cannot notice the setting, because its pool is busy. It
+// reports whether the stream lasted until a report.
+func (f *fixture) confirmsNothing() (reported bool) {
+	f.standbys("")
 	db := f.open(f.server.DSN)
 	db.SetMaxOpenConns(1)
-	f.start(db, tail.Config{Every: 500 * time.Millisecond}, nil).streaming(1)
-	busy, err := db.Conn(t.Context())
-	f.ok(err)
-	defer busy.Close()
+	var busy *sql.Conn
+	taken := make(chan error, 1)
+	// The first wake-up comes before the tail's first check.
+	r := f.start(db, tail.Config{Every: 500 * time.Millisecond}, sync.OnceFunc(func() {
+		var err error
+		busy, err = db.Conn(f.Context())
+		taken <- err
+	}))
+	defer f.gone(r.streaming(1))
+	defer r.stop()
+	f.ok(<-taken)
+	f.Cleanup(func() { _ = busy.Close() })
 	f.standbys("*")
 	f.await("a report", func() bool {
-		return f.holds("SELECT EXISTS (SELECT FROM pg_stat_replication WHERE write_lsn IS NOT NULL)")
+		reported = f.holds("SELECT EXISTS (SELECT FROM pg_stat_replication WHERE write_lsn IS NOT NULL)")
+		return reported || len(seen[tail.Lost](r)) > 0
 	})
 	if f.holds("SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state <> 'async' OR flush_lsn IS NOT NULL)") {
-		t.Error("the server counts the tail as a synchronous standby")
+		f.Error("the server counts the tail as a synchronous standby")
 	}
+	return reported
 }
 
 // TestUnwatchedStreamEnds checks that a slot that cannot be advanced is given up.

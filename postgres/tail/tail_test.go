@@ -76,7 +76,7 @@ func TestRelayIsWoken(t *testing.T) {
 				published <- m.Key
 			}
 			return make([]error, len(messages))
-		}), relay.Config{PollMin: time.Hour, PollMax: time.Hour, Observer: relay.ObserverFunc(func(e relay.Event) {
+		}), relay.Config{PollMin: time.Hour, PollMax: time.Hour, Lease: time.Hour, Observer: relay.ObserverFunc(func(e relay.Event) {
 			switch e := e.(type) {
 			case relay.Polled:
 				idle.Store(e.Lanes == 0)
@@ -109,17 +109,24 @@ func TestRelayIsWoken(t *testing.T) {
 		is("before")
 		f.await("an idle relay", idle.Load)
 		f.enqueue(message("unseen")) // no stream now: found when one starts
+		// A commit is logged before it is visible, so a wake-up waits for the commit to return.
+		var committing sync.Mutex
 		tailing := f.start(f.db, tail.Config{}, func() {
+			committing.Lock()
+			defer committing.Unlock()
 			r.Wake()
-			// On a busy machine a commit may become visible even later.
-			time.AfterFunc(time.Second, r.Wake)
 		})
+		enqueue := func(key string) {
+			committing.Lock()
+			defer committing.Unlock()
+			f.enqueue(message(key))
+		}
 		is("unseen")
 		tailing.streaming(1)
 		for i := range 5 {
 			key := fmt.Sprint("key-", i)
 			f.await("an idle relay", idle.Load)
-			f.enqueue(message(key))
+			enqueue(key)
 			is(key)
 		}
 	})
