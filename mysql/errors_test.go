@@ -155,17 +155,21 @@ func TestClassify(t *testing.T) {
 				return <-done
 			}, dialect.OutcomeUnknown},
 			"Deadline": {func(t *testing.T) error {
-				// The timeout covers the statement, not connecting.
-				conn, err := f.DB.Conn(t.Context())
-				f.OK(err)
-				defer func() { _ = conn.Close() }()
-				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-				defer cancel()
-				_, err = conn.ExecContext(ctx, `SELECT SLEEP(60)`)
-				return err
+				ctx, expire := storetest.Deadline(t.Context())
+				done := waiting(t, ctx, f.DB)
+				expire()
+				return <-done
 			}, dialect.OutcomeUnknown},
 			"ReadTimeout": {func(t *testing.T) error {
-				_, err := f.in(t).Open(with(f.DSN, "readTimeout", "50ms")).ExecContext(f.Context(), `DO SLEEP(60)`)
+				f := f.in(t)
+				db := f.Open(with(f.DSN, "readTimeout", "50ms"))
+				var conn *sql.Conn
+				f.Await("a login within the timeout", func() bool {
+					conn, _ = db.Conn(t.Context())
+					return conn != nil
+				})
+				defer func() { _ = conn.Close() }()
+				_, err := conn.ExecContext(t.Context(), `DO SLEEP(60)`)
 				return err
 			}, dialect.OutcomeUnknown},
 			"Cancelled": {func(t *testing.T) error {

@@ -83,3 +83,10 @@ func TrustHints(s dialect.Store) {
 	s.(*store).polled.until.Store(int64(monotonic() + time.Hour))
 	s.(*store).few.until.Store(int64(monotonic() + time.Hour))
 }
+
+// ProlongPoll keeps the hint of a store's last poll, if it left one, for another hour.
+func ProlongPoll(s dialect.Store) {
+	if until := &s.(*store).polled.until; until.Load() != 0 {
+		until.Add(int64(time.Hour))
+	}
+}

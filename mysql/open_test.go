@@ -116,12 +116,16 @@ func TestSilentSessionIsEnded(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)
 		f.Migrate()
-		tx, err := f.Open(with(f.DSN, "wait_timeout", "4")).BeginTx(f.Context(), nil)
-		f.OK(err)
-		defer func() { _ = tx.Rollback() }()
-		_, err = tx.ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = 7`))
-		f.OK(err)
-		_, err = f.Open(with(f.DSN, "innodb_lock_wait_timeout", "60")).ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = epoch + 1`))
+		db := f.Open(with(f.DSN, "wait_timeout", "1"))
+		f.Await("a lock before the session is ended", func() bool {
+			tx, err := db.BeginTx(f.Context(), nil) // stays open until the test ends
+			if err == nil {
+				_, err = tx.ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = 7`))
+			}
+			return err == nil
+		})
+		patient := with(with(f.DSN, "innodb_lock_wait_timeout", "60"), "readTimeout", "2m")
+		_, err := f.Open(patient).ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = epoch + 1`))
 		f.OK(err)
 		f.Is("what the silent session wrote", f.Count(`SELECT COUNT(*) FROM {lane} WHERE epoch > 6`), int64(0))
 	})

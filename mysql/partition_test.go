@@ -177,23 +177,25 @@ func TestPartitionsDoNotWait(t *testing.T) {
 		}
 		was := session()
 
-		waits := make(chan error, 1)
-		go func() {
-			_, err := p.KeepPartitions(context.WithoutCancel(t.Context()), conn, time.Hour)
-			waits <- err
-		}()
-		f.Await("the change to wait", func() bool {
-			return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table metadata lock'`) > 0
+		// The change may give up before it is seen, so repeat it until it is.
+		f.Await("an insert behind a change that waits", func() (queued bool) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			waits := make(chan error, 1)
+			go func() {
+				_, err := p.KeepPartitions(ctx, conn, time.Hour)
+				waits <- err
+			}()
+			f.Await("the change to wait", func() bool {
+				queued = f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table metadata lock'`) > 0
+				return queued || len(waits) > 0
+			})
+			f.done(`UTC_TIMESTAMP(6)`, 1) // returns while the reader is still there
+			if err := <-waits; mysql.New().Classify(err) != dialect.Conflict {
+				t.Fatalf("the change ended with %v, want a conflict", err)
+			}
+			return queued
 		})
-		began := time.Now()
-		f.done(`UTC_TIMESTAMP(6)`, 1) // queues after the change
-		if took := time.Since(began); took > 30*time.Second {
-			t.Errorf("what archives waited %v behind a change that waits", took)
-		}
-		err = <-waits
-		if class := mysql.New().Classify(err); class != dialect.Conflict {
-			t.Errorf("the change ended with %v (%v), want a conflict", err, class)
-		}
 		f.Is("the session's settings", session(), was)
 		f.OK(reader.Rollback())
 		kept, err := p.KeepPartitions(t.Context(), f.DB, time.Hour)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/mysql"
 )
 
 // TestOutdatedPoll checks that a stale poll is repeated in a transaction. Outside one, it may
@@ -21,7 +22,9 @@ func TestOutdatedPoll(t *testing.T) {
 			})
 		}
 		f.Claim(1, "me")
-		f.Await("a poll alone, as soon after one in a transaction", func() bool { return poll() == 0 })
+		f.Is("transactions of the first poll", poll(), int64(1))
+		mysql.ProlongPoll(f.Store)
+		f.Is("transactions soon after", poll(), int64(0))
 		f.Exec(`UPDATE {lane} SET epoch = 0 WHERE lane = 1`)
 		f.Is("transactions for a lane as it was before the claim", poll(), int64(1))
 	})

@@ -185,10 +185,13 @@ func TestClassify(t *testing.T) {
 				return read(t, `SELECT id FROM {schema}.thing WHERE id = 1 FOR UPDATE WAIT 1`)
 			}, dialect.Conflict},
 			"Cancelled": {func(t *testing.T) error {
-				locked(t)
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				return run(ctx, `UPDATE {schema}.thing SET n = 6 WHERE id = 1`)
+				g := locked(t)
+				ctx, expire := storetest.Deadline(t.Context())
+				done := make(chan error, 1)
+				go func() { done <- run(ctx, `UPDATE {schema}.thing SET n = 6 WHERE id = 1`) }()
+				g.blocked(1)
+				expire()
+				return <-done
 			}, dialect.OutcomeUnknown},
 			"Password": {func(t *testing.T) error {
 				return f.in(t).open(withUser(f.DSN, "nobody"+storetest.Random(), "wrong")).PingContext(t.Context())

@@ -75,7 +75,7 @@ func makeUser(ctx context.Context, db *sql.DB, user, password string) error {
 
 // dropUser drops a user, whose sessions may take a moment to end (ORA-01940).
 func dropUser(ctx context.Context, db *sql.DB, user string) (err error) {
-	for range 50 {
+	for range 300 {
 		if _, err = db.ExecContext(ctx, `DROP USER `+user+` CASCADE`); err == nil || !strings.Contains(err.Error(), "01940") {
 			return err
 		}

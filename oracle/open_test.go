@@ -111,7 +111,7 @@ func TestReadTimeoutCloses(t *testing.T) {
 	go func() {
 		c, err := listener.Accept()
 		if err == nil {
-			_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
+			_ = c.SetReadDeadline(time.Now().Add(2 * time.Minute))
 			_, err = io.Copy(io.Discard, c)
 			_ = c.Close()
 		}

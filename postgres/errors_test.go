@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -29,6 +28,20 @@ func TestClassify(t *testing.T) {
 		run := func(db *sql.DB, text string) error {
 			_, err := db.ExecContext(t.Context(), f.SQL(text))
 			return err
+		}
+		// interrupt ends ctx while a statement waits for a row.
+		interrupt := func(ctx context.Context, t *testing.T, end func()) error {
+			holder, pid := f.in(t).begin()
+			_, err := holder.ExecContext(t.Context(), f.SQL(`UPDATE {schema}.thing SET n = 5`))
+			f.OK(err)
+			done := make(chan error, 1)
+			go func() {
+				_, err := f.DB.ExecContext(ctx, f.SQL(`UPDATE {schema}.thing SET n = 6`))
+				done <- err
+			}()
+			f.in(t).blocked(pid, 1)
+			end()
+			return <-done
 		}
 		for name, c := range map[string]struct {
 			make func(t *testing.T) error
@@ -116,28 +129,12 @@ func TestClassify(t *testing.T) {
 				return <-done
 			}, dialect.OutcomeUnknown},
 			"Deadline": {func(t *testing.T) error {
-				// The timeout covers the statement, not connecting.
-				conn, err := f.DB.Conn(t.Context())
-				f.OK(err)
-				defer func() { _ = conn.Close() }()
-				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-				defer cancel()
-				_, err = conn.ExecContext(ctx, `SELECT pg_sleep(60)`)
-				return err
+				ctx, expire := storetest.Deadline(t.Context())
+				return interrupt(ctx, t, expire)
 			}, dialect.OutcomeUnknown},
 			"Cancelled": {func(t *testing.T) error {
-				holder, pid := f.in(t).begin()
-				_, err := holder.ExecContext(t.Context(), f.SQL(`UPDATE {schema}.thing SET n = 5`))
-				f.OK(err)
 				ctx, cancel := context.WithCancel(t.Context())
-				done := make(chan error, 1)
-				go func() {
-					_, err := f.DB.ExecContext(ctx, f.SQL(`UPDATE {schema}.thing SET n = 6`))
-					done <- err
-				}()
-				f.in(t).blocked(pid, 1)
-				cancel()
-				return <-done
+				return interrupt(ctx, t, cancel)
 			}, dialect.OutcomeUnknown},
 			"CutInStatement": {func(t *testing.T) error {
 				p := proxied(t, f.DSN)
@@ -172,8 +169,14 @@ func TestClassify(t *testing.T) {
 				f.OK(err)
 				defer func() { _ = l.Close() }()
 				db := f.in(t).Open("postgres://u:p@" + l.Addr().String() + "/d?sslmode=disable")
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
+				ctx, expire := storetest.Deadline(t.Context())
+				go func() {
+					if c, err := l.Accept(); err == nil {
+						expire()
+						_, _ = io.Copy(io.Discard, c)
+						_ = c.Close()
+					}
+				}()
 				return db.PingContext(ctx)
 			}, dialect.Transient},
 			"Password": {func(t *testing.T) error {

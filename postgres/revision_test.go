@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -176,20 +175,23 @@ func TestReviseWaits(t *testing.T) {
 		for _, first := range []int64{0, 2} {
 			key := storetest.Key(int(first))
 			f.OK(f.revise(storetest.Message("a", key)))
-			holder, err := f.DB.BeginTx(t.Context(), nil)
-			f.OK(err)
+			holder, pid := f.begin()
 			m := storetest.Message("b", key)
-			_, err = reviser.Revise(t.Context(), holder, []dialect.Message{m}, runOf(0, m))
+			_, err := reviser.Revise(t.Context(), holder, []dialect.Message{m}, runOf(0, m))
 			f.OK(err)
-			tx, err := f.DB.BeginTx(t.Context(), nil)
-			f.OK(err)
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			tx, _ := f.begin()
+			ctx, expire := storetest.Deadline(t.Context())
 			m = storetest.Message("c", key)
-			_, err = reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
-			if !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {
+			done := make(chan error, 1)
+			go func() {
+				_, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
+				done <- err
+			}()
+			f.blocked(pid, 1)
+			expire()
+			if err := <-done; !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {
 				t.Errorf("first %d: a second producer went on: %v", first, err)
 			}
-			cancel()
 			_ = tx.Rollback()
 			f.OK(holder.Commit())
 		}

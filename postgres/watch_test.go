@@ -20,15 +20,14 @@ func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for range 20 { // a starved server may exceed the time limit
-			if _, err = w.Look(ctx, []dialect.Tables{f.Tables}); err == nil {
-				break
+		f.Await("a look within its time limit", func() bool {
+			if _, err = w.Look(ctx, []dialect.Tables{f.Tables}); err != nil {
+				t.Log(err)
 			}
-		}
+			return err == nil
+		})
 		var timeout string
-		if err == nil {
-			err = session.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&timeout)
-		}
+		err = session.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&timeout)
 		if err != nil || timeout != "0" {
 			t.Errorf("lock_timeout = %q, %v; want 0", timeout, err)
 		}

@@ -186,14 +186,14 @@ func TestServerErrors(t *testing.T) {
 		f.Is("deadlock", sqlserver.New().Classify(errors.Join(err, <-done)), dialect.Conflict)
 		f.OK(update(f.Begin(), 1))
 		f.Is("lock timeout", sqlserver.New().Classify(run(`SET LOCK_TIMEOUT 1; UPDATE {schema}.[thing] SET n = 9`)), dialect.Conflict)
-		// The timeout covers the statement, not connecting.
-		conn, err := f.DB.Conn(t.Context())
-		f.OK(err)
-		defer func() { _ = conn.Close() }()
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		_, err = conn.ExecContext(ctx, `WAITFOR DELAY '00:01:00'`)
-		f.Is("deadline", sqlserver.New().Classify(err), dialect.OutcomeUnknown)
+		ctx, expire := storetest.Deadline(t.Context())
+		go func() {
+			_, err := f.DB.ExecContext(ctx, f.SQL(`SET LOCK_TIMEOUT 600000; UPDATE {schema}.[thing] SET n = 9`))
+			done <- err
+		}()
+		f.blocked(1)
+		expire()
+		f.Is("deadline", sqlserver.New().Classify(<-done), dialect.OutcomeUnknown)
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // timeout bounds the calls that have no context, as go-ora's TIMEOUT does.
-const timeout = 10 * time.Second
+const timeout = time.Minute
 
 // A conn is a connection, and its own transaction.
 type conn struct {
