@@ -1,7 +1,6 @@
 package kafka_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/publish/internal/stall"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -75,9 +75,7 @@ func message(topic, key string) relay.Message {
 
 func publish(tb testing.TB, p relay.Publisher, ms ...relay.Message) []error {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), time.Minute)
-	defer cancel()
-	return p.Publish(ctx, ms)
+	return stall.Publish(tb.Context(), p, ms)
 }
 
 // seeded returns a random source and prints its seed.
@@ -353,6 +351,7 @@ func TestTopics(t *testing.T) {
 	t.Parallel()
 	_, r := newCluster(t, kfake.NumBrokers(1), kfake.AllowAutoTopicCreation())
 	p := connect(t, r, kafka.Config{Topic: func(topic string) string { return "shop." + topic }, CreateTopics: true, Source: "/shop"})
+	before := time.Now().Truncate(time.Millisecond)
 	if err := publish(t, p, message("orders", "a"))[0]; err != nil {
 		t.Fatal(err)
 	}
@@ -360,7 +359,7 @@ func TestTopics(t *testing.T) {
 	if err != nil || len(got) != 1 {
 		t.Fatal(got, err)
 	}
-	if age := time.Since(got[0].Timestamp); age < -time.Second || age > time.Minute {
+	if at := got[0].Timestamp; at.Before(before) || at.After(time.Now()) {
 		t.Errorf("the record's timestamp is %v, want now", got[0].Timestamp)
 	}
 	for _, bad := range []string{"a b", "a/b", "ü", "a\x00", strings.Repeat("a", 250)} {

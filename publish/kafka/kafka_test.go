@@ -3,7 +3,6 @@ package kafka_test
 import (
 	"context"
 	"net"
-	"regexp"
 	"testing"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/publish/internal/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -60,20 +60,12 @@ func TestUnknownTopics(t *testing.T) { eachWay(t, testUnknownTopics) }
 func testUnknownTopics(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 	t.Helper()
 	long.Skip(t)
-	c.MissingGrace = 2 * time.Second
+	c.MissingGrace = time.Millisecond
 	_, r := newCluster(t, append(options, kfake.NumBrokers(2))...)
-	results, err := publishtest.Check(t.Context(), publishtest.Target{
+	suite.Run(t, publishtest.Target{
 		New:     func(context.Context) (relay.Publisher, error) { return kafka.Connect(r.addr, c) },
 		Topic:   func(ctx context.Context) (string, error) { return r.newTopic(ctx, 2, nil) },
 		Consume: r.consume,
 		Unknown: "topic.nowhere", Remedy: "--create --topic topic.nowhere",
-	}, regexp.MustCompile("^Refuse/Unknown"))
-	if err != nil || len(results) != 2 {
-		t.Fatal(results, err)
-	}
-	for _, r := range results {
-		if r.Status != publishtest.Passed {
-			t.Errorf("%s: %s: %s", r.Name, r.Status, r.Got)
-		}
-	}
+	}, "^Refuse/Unknown")
 }

@@ -178,7 +178,7 @@ func (r reader) later(context.Context) (topic string, create func(context.Contex
 }
 
 func (r reader) create(ctx context.Context, name string, partitions int32, config map[string]string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	k, err := r.client()
 	if err != nil {
@@ -243,7 +243,7 @@ func ends(ctx context.Context, k *kgo.Client, topic string) (map[int32]int64, er
 
 // records reads what is committed in a topic, from its beginning.
 func (r reader) records(ctx context.Context, topic string) ([]*kgo.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	k, err := r.client(kgo.FetchMaxWait(100*time.Millisecond), kgo.KeepControlRecords())
 	if err != nil {

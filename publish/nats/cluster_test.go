@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/publish/internal/suite"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -148,22 +148,12 @@ func TestCluster(t *testing.T) {
 		},
 		Start:        func(ctx context.Context) error { return killed.start(ctx) },
 		Deduplicates: true, KeepsNil: true, Secret: password,
-		Patience: 60 * time.Second,
 	}
-	match := regexp.MustCompile("^(Accept/EverythingArrives|Order/AcrossOutage)$")
+	match := "^(Accept/EverythingArrives|Order/AcrossOutage)$"
 	if os.Getenv("OUTBOX_FULL") != "" { // each kill costs elections, which take seconds
-		match = regexp.MustCompile("^(Accept/.*|Header/.*|Order/AcrossOutage|Duplicate/.*|Outage/KilledInMidPublish|Concurrent/.*)$")
+		match = "^(Accept/.*|Header/.*|Order/AcrossOutage|Duplicate/.*|Outage/KilledInMidPublish|Concurrent/.*)$"
 	}
-	results, err := publishtest.Check(t.Context(), target, match)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range results {
-		t.Logf("%s %s in %v", r.Name, r.Status, r.Took.Round(time.Millisecond))
-		if r.Status != publishtest.Passed {
-			t.Errorf("%s: %s%s", r.Name, r.Got, r.Reason)
-		}
-	}
+	suite.Run(t, target, match)
 
 	p, err := target.New(t.Context())
 	if err != nil {

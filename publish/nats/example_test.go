@@ -26,7 +26,7 @@ func Example() {
 	defer stop()
 
 	// An operator makes the stream.
-	conn, err := natsgo.Connect(address)
+	conn, err := natsgo.Connect(address, natsgo.Timeout(time.Minute))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -17,21 +17,23 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/publish/internal/stall"
+	"github.com/outbox-suite/outbox/publish/internal/suite"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/relay"
 )
-
-func open(addr string, options ...natsgo.Option) (relay.Publisher, error) {
-	options = append(options, natsgo.UserInfo(user, password), natsgo.ReconnectWait(50*time.Millisecond))
-	return nats.Connect("nats://"+addr, nats.Config{MissingGrace: 4 * time.Second}, options...)
-}
 
 func TestPublisher(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
 	b := single(t)
 	js := connect(t, b.address())
+	grace := time.Hour
+	open := func(addr string, options ...natsgo.Option) (relay.Publisher, error) {
+		options = append(options, natsgo.UserInfo(user, password), natsgo.ReconnectWait(50*time.Millisecond))
+		return nats.Connect("nats://"+addr, nats.Config{MissingGrace: grace}, options...)
+	}
 	target := publishtest.Target{
 		New:   func(context.Context) (relay.Publisher, error) { return open(b.address()) },
 		Topic: func(ctx context.Context) (string, error) { return newTopic(ctx, js, jetstream.StreamConfig{}) },
@@ -71,11 +73,12 @@ func TestPublisher(t *testing.T) {
 			p, err := nats.Connect(b.address(), nats.Config{}, natsgo.UserInfoHandler(func() (string, string) { return "rotating", secret.Load().(string) }))
 			return p, func(ctx context.Context) error { return rotate(ctx, "new") }, func(context.Context) error { secret.Store("new"); return nil }, err
 		},
-		TooLarge: 1 << 20, // exceeds the limit once headers are added
-		Unknown:  "topic.nowhere", Remedy: "nats stream add", Unroutable: "no topic.*",
+		TooLarge:     1 << 20, // exceeds the limit once headers are added
 		Deduplicates: true, KeepsNil: true, Secret: password,
 	}
 	publishtest.Run(t, target)
+	grace, target.Unknown, target.Remedy, target.Unroutable = time.Millisecond, "topic.nowhere", "nats stream add", "no topic.*"
+	t.Run("ShortGrace", func(t *testing.T) { suite.Run(t, target, suite.Missing) })
 }
 
 // unlimited returns a function that gives the topic a stream without limits.
@@ -89,7 +92,7 @@ func unlimited(js jetstream.JetStream, topic string) func(context.Context) error
 // dial returns a publisher that closes with the test.
 func dial(t *testing.T, b *broker, c nats.Config, options ...natsgo.Option) *nats.Publisher {
 	t.Helper()
-	p, err := nats.Connect(b.address(), c, append([]natsgo.Option{natsgo.UserInfo(user, password)}, options...)...)
+	p, err := nats.Connect(b.address(), c, append([]natsgo.Option{natsgo.UserInfo(user, password), natsgo.Timeout(time.Minute)}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,9 +134,7 @@ func message(topic string) relay.Message {
 
 func publish(t *testing.T, p relay.Publisher, ms ...relay.Message) []error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	return p.Publish(ctx, ms)
+	return stall.Publish(t.Context(), p, ms)
 }
 
 // TestRefusals covers refusals caused by the server's configuration.

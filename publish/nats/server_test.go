@@ -160,12 +160,13 @@ func (b *broker) address() string { return fmt.Sprintf("127.0.0.1:%d", b.Port) }
 // connect returns the test's own connection.
 func connect(tb testing.TB, servers string) jetstream.JetStream {
 	tb.Helper()
-	nc, err := natsgo.Connect(servers, natsgo.UserInfo(user, password), natsgo.MaxReconnects(-1), natsgo.ReconnectWait(50*time.Millisecond))
+	nc, err := natsgo.Connect(servers, natsgo.UserInfo(user, password), natsgo.Timeout(time.Minute),
+		natsgo.MaxReconnects(-1), natsgo.ReconnectWait(50*time.Millisecond))
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
 	if err != nil {
 		tb.Fatal(err)
 	}

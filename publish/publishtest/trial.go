@@ -19,6 +19,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/publish/internal/stall"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -28,7 +29,8 @@ type trial struct {
 	// ctx ends at the scenario's deadline.
 	ctx    context.Context //nolint:containedctx // of this run
 	target *Target
-	pulse  *pulse
+	// stalled reports whether the process has stood still during this run.
+	stalled func() bool
 	// doubtful is set when a slow machine may have caused a finding.
 	doubtful atomic.Bool
 
@@ -84,7 +86,7 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string, doubtful bool) {
 	ctx, cancel := context.WithTimeout(ctx, 4*target.Patience)
 	defer cancel()
-	t := &trial{ctx: ctx, target: target, pulse: newPulse(ctx)}
+	t := &trial{ctx: ctx, target: target, stalled: stall.Watch(ctx)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -202,7 +204,7 @@ func (t *trial) through() (relay.Publisher, *proxy.Proxy) {
 }
 
 // stalling returns a publisher and functions that freeze and resume its broker.
-func (t *trial) stalling() (p relay.Publisher, stall, resume func()) {
+func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 	if t.target.Pause == nil || t.target.Resume == nil {
 		p, x := t.through()
 		return p, func() { x.Silence(true) }, func() { x.Silence(false) }
@@ -214,13 +216,13 @@ func (t *trial) stalling() (p relay.Publisher, stall, resume func()) {
 			t.must(t.target.Resume(t.outlasting()), "resume the broker")
 		}
 	}
-	stall = func() {
+	freeze = func() {
 		t.must(t.target.Pause(t.ctx), "pause the broker")
 		stalled = true
 	}
 	p = t.publisher()
 	t.onCleanUp(resume)
-	return p, stall, resume
+	return p, freeze, resume
 }
 
 // outlasting returns a context that is never canceled, for undoing faults.
@@ -286,7 +288,7 @@ func (t *trial) forever() time.Duration { return max(callTimeout, t.target.Patie
 func (t *trial) returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
-	if !awaitFor(t.forever(), done) {
+	if !stall.Await(t.forever(), done) {
 		t.errorf("%s did not return within %v", what, t.forever())
 		return false
 	}
@@ -326,7 +328,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	select {
 	case <-done:
 	case <-ctx.Done():
-		if !awaitFor(soon, done) {
+		if !stall.Await(soon, done) {
 			t.doubtful.Store(true)
 			t.errorf("Publish had not returned %v after its context ended", soon)
 			return same(len(ms), errors.New("it did not return"))
@@ -341,7 +343,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	}
 	for _, err := range errs {
 		t.keepsSecret(err)
-		if err != nil && !relay.IsPermanent(err) && t.pulse.stalled() {
+		if err != nil && !relay.IsPermanent(err) && t.stalled() {
 			t.doubtful.Store(true)
 		}
 	}

@@ -32,7 +32,7 @@ var oauthConfig = `[
 
 func base64URL(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 
-// token logs in with a JWT.
+// token logs in with a JWT. Its first life begins with its first use.
 type token struct{ expires atomic.Int64 }
 
 func (k *token) issue(life time.Duration) { k.expires.Store(time.Now().Add(life).Unix()) }
@@ -40,6 +40,7 @@ func (k *token) issue(life time.Duration) { k.expires.Store(time.Now().Add(life)
 func (*token) Mechanism() string { return "PLAIN" }
 
 func (k *token) Response() string {
+	k.expires.CompareAndSwap(0, time.Now().Add(5*time.Second).Unix())
 	jwt := base64URL(`{"alg":"HS256","kid":"test"}`) + "." + base64URL(fmt.Sprintf(
 		`{"sub":"relay","aud":"rabbitmq","scope":"rabbitmq.write:*/* rabbitmq.configure:*/*","exp":%d}`, k.expires.Load()))
 	mac := hmac.New(sha256.New, []byte(signingKey))
@@ -50,7 +51,6 @@ func (k *token) Response() string {
 // expiring is Target.Expiring.
 func (b *broker) expiring(context.Context) (_ relay.Publisher, expire, renew func(context.Context) error, err error) {
 	k := new(token)
-	k.issue(10 * time.Second)
 	p, err := rabbitmq.Connect("amqp://"+b.Address, rabbitmq.Config{}, amqp.Config{SASL: []amqp.Authentication{k}})
 	expire = func(ctx context.Context) error {
 		// The server caches permissions, so only its answer shows the expiry.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +16,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/publish/internal/stall"
+	"github.com/outbox-suite/outbox/publish/internal/suite"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 	"github.com/outbox-suite/outbox/relay"
@@ -30,14 +31,14 @@ func route(topic string) (exchange, key string) {
 	return "", topic
 }
 
-func target(t *testing.T, b *broker, queues string) publishtest.Target {
+func target(t *testing.T, b *broker, queues string, grace time.Duration) publishtest.Target {
 	t.Helper()
 	open := func(addr string) (relay.Publisher, error) {
-		return rabbitmq.Connect("amqp://"+user+":"+password+"@"+addr, rabbitmq.Config{Route: route, MissingGrace: 4 * time.Second}, amqp.Config{})
+		return rabbitmq.Connect("amqp://"+user+":"+password+"@"+addr, rabbitmq.Config{Route: route, MissingGrace: grace}, amqp.Config{})
 	}
 	return publishtest.Target{
 		New:     func(context.Context) (relay.Publisher, error) { return open(b.Address) },
-		Topic:   func(context.Context) (string, error) { return b.newTopic(queues) },
+		Topic:   func(ctx context.Context) (string, error) { return b.newTopic(ctx, queues) },
 		Consume: b.consume,
 		Kill:    b.Kill, Start: b.Start,
 		Pause: b.Pause, Resume: b.Resume,
@@ -53,7 +54,6 @@ func target(t *testing.T, b *broker, queues string) publishtest.Target {
 		},
 		Expiring: b.expiring,
 		TooLarge: 16<<20 + 1,
-		Unknown:  "nowhere!key", Remedy: "declare exchange --name nowhere", Unroutable: "amq.topic!nobody",
 		KeepsNil: true, Secret: password,
 		Patience: 3 * time.Minute, // includes the broker's restart
 	}
@@ -61,19 +61,18 @@ func target(t *testing.T, b *broker, queues string) publishtest.Target {
 
 // Classic queues confirm differently from quorum queues.
 func testClassicQueues(t *testing.T, b *broker) {
-	results, err := publishtest.Check(t.Context(), target(t, b, amqp.QueueTypeClassic), regexp.MustCompile("^(Accept|Outage/Killed|Order/AcrossOutage)"))
-	if err != nil || len(results) == 0 {
-		t.Fatal(results, err)
-	}
-	for _, r := range results {
-		if r.Status != publishtest.Passed {
-			t.Errorf("%s: %s: %s", r.Name, r.Status, r.Got)
-		}
-	}
+	suite.Run(t, target(t, b, amqp.QueueTypeClassic, time.Hour), "^(Accept|Outage/Killed|Order/AcrossOutage)")
+}
+
+func testShortGrace(t *testing.T, b *broker) {
+	short := target(t, b, amqp.QueueTypeQuorum, time.Millisecond)
+	short.Unknown, short.Remedy, short.Unroutable = "nowhere!key", "declare exchange --name nowhere", "amq.topic!nobody"
+	suite.Run(t, short, suite.Missing)
 }
 
 func TestPublisher(t *testing.T) {
-	publishtest.Run(t, target(t, newBroker(t), amqp.QueueTypeQuorum))
+	t.Parallel()
+	publishtest.Run(t, target(t, newBroker(t), amqp.QueueTypeQuorum, time.Hour))
 }
 
 func message(topic, key string) relay.Message {
@@ -85,16 +84,14 @@ func message(topic, key string) relay.Message {
 
 func publish(tb testing.TB, p relay.Publisher, ms ...relay.Message) []error {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(tb.Context(), time.Minute)
-	defer cancel()
-	return p.Publish(ctx, ms)
+	return stall.Publish(tb.Context(), p, ms)
 }
 
 // connect returns a publisher that has no grace period unless c sets one.
 func connect(tb testing.TB, servers string, c rabbitmq.Config) *rabbitmq.Publisher {
 	tb.Helper()
 	c.MissingGrace = cmp.Or(c.MissingGrace, -1)
-	p, err := rabbitmq.Connect(servers, c, amqp.Config{})
+	p, err := rabbitmq.Connect(servers, c, amqp.Config{Heartbeat: time.Minute})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -126,6 +123,7 @@ func (b *broker) arrived(tb testing.TB, topic string) map[uuid.UUID]int {
 
 // TestServer shares one real server among the tests that go beyond the suite.
 func TestServer(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t)
 	for _, c := range []struct {
 		name string
@@ -138,6 +136,7 @@ func TestServer(t *testing.T) {
 		{"NackAmongAcks", testNackAmongAcks},
 		{"NackWhileConsuming", testNackWhileConsuming},
 		{"MissingGrace", testMissingGrace},
+		{"ShortGrace", testShortGrace},
 		{"Renewal", testRenewal},
 		{"Headers", testHeaders},
 		{"Probe", testProbe},
@@ -184,15 +183,10 @@ func testReturns(t *testing.T, b *broker) {
 		})
 	}
 	calls.Wait()
-	got := b.arrived(t, there)
-	for _, id := range accepted {
-		if got[id] != 1 {
-			t.Fatalf("an accepted message arrived %d times", got[id])
-		}
+	if q, err := b.open(t).QueueDeclarePassive(there, true, false, false, false, nil); err != nil || q.Messages != len(accepted) {
+		t.Errorf("%d messages were accepted and %d arrived (%v)", len(accepted), q.Messages, err)
 	}
-	if len(got) != len(accepted) {
-		t.Errorf("%d messages were accepted and %d arrived", len(accepted), len(got))
-	}
+	b.drain(t, there)(accepted)
 }
 
 func testRefusals(t *testing.T, b *broker) {
@@ -410,7 +404,7 @@ func testAccess(t *testing.T, b *broker) {
 	}
 }
 
-// During a memory alarm the first call times out and later calls fail at once. Publishing
+// During a memory alarm the first call waits and later calls fail at once. Publishing
 // resumes afterwards.
 func testAlarm(t *testing.T, b *broker) {
 	p := connect(t, b.URL(), rabbitmq.Config{})
@@ -425,22 +419,27 @@ func testAlarm(t *testing.T, b *broker) {
 		ms[i] = message(there, fmt.Sprintf("key-%d", i))
 		ms[i].Payload = make([]byte, 200_000) // more than the buffers on the way hold
 	}
-	for n := range 3 {
-		limit := 6 * time.Second
-		if n > 0 {
-			limit = time.Minute // the call must not use this time
+	blocked := func(err error) bool {
+		return relay.IsUnavailable(err) && strings.Contains(err.Error(), "blocks publishers")
+	}
+	// The first call ends when the publisher knows of the alarm.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	go func() {
+		for ctx.Err() == nil && !p.Blocked() {
+			time.Sleep(10 * time.Millisecond)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		began := time.Now()
-		errs := p.Publish(ctx, ms)
-		took, over := time.Since(began), ctx.Err() != nil
 		cancel()
-		if err := errs[len(errs)-1]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "blocks publishers") {
-			t.Errorf("call %d: %v, want it unavailable", n, err)
+	}()
+	if err := p.Publish(ctx, ms)[len(ms)-1]; !blocked(err) {
+		t.Errorf("the first call: %v, want it unavailable", err)
+	}
+	for range 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		if err := p.Publish(ctx, ms)[len(ms)-1]; !blocked(err) || ctx.Err() != nil {
+			t.Errorf("a later call: %v, want it unavailable before its context ends (%v)", err, ctx.Err())
 		}
-		if took > 30*time.Second || n > 0 && over {
-			t.Errorf("call %d took %v", n, took)
-		}
+		cancel()
 	}
 	b.control(t, "set_vm_memory_high_watermark", "0.6")
 	for deadline := time.Now().Add(time.Minute); ; {

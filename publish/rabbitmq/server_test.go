@@ -27,6 +27,7 @@ const (
 // broker is a real server and what the test has read from it.
 type broker struct {
 	*rabbittest.Server
+	spare []string // unused quorum queues
 
 	mu   sync.Mutex
 	conn *amqp.Connection // the test's own
@@ -52,7 +53,7 @@ func (b *broker) channel() (*amqp.Channel, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.conn == nil || b.conn.IsClosed() {
-		conn, err := amqp.Dial(b.URL())
+		conn, err := amqp.DialConfig(b.URL(), amqp.Config{Heartbeat: time.Minute})
 		if err != nil {
 			return nil, err
 		}
@@ -92,16 +93,28 @@ func (b *broker) declare(queue, kind string, args amqp.Table) error {
 	return err
 }
 
-// newTopic creates a queue that survives a crash. The server needs half a second to persist a
-// new quorum queue.
-func (b *broker) newTopic(kind string) (string, error) {
-	topic := "topic." + uuid.NewString()
-	if err := b.declare(topic, kind, nil); err != nil {
-		return "", err
+// newTopic returns a new queue that survives a crash. The server saves the names of quorum
+// queues late, and making it do so is slow, so they are declared in batches.
+func (b *broker) newTopic(ctx context.Context, kind string) (string, error) {
+	if kind != amqp.QueueTypeQuorum {
+		topic := "topic." + uuid.NewString()
+		return topic, b.declare(topic, kind, nil)
 	}
-	if kind == amqp.QueueTypeQuorum {
-		time.Sleep(time.Second)
+	if len(b.spare) == 0 {
+		batch := make([]string, 12)
+		for i := range batch {
+			batch[i] = "topic." + uuid.NewString()
+			if err := b.declare(batch[i], kind, nil); err != nil {
+				return "", err
+			}
+		}
+		if err := b.Control(ctx, "eval", "[dets:sync(T) || T <- dets:all()]."); err != nil {
+			return "", err
+		}
+		b.spare = batch
 	}
+	topic := b.spare[0]
+	b.spare = b.spare[1:]
 	return topic, nil
 }
 

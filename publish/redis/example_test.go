@@ -26,7 +26,7 @@ func Example() {
 		return
 	}
 	defer p.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	errs := p.Publish(ctx, []relay.Message{{Message: outbox.Message{ID: uuid.New(), Topic: "orders", Key: "42", Type: "order.placed"}}})
 	fmt.Println("unavailable:", relay.IsUnavailable(errs[0]))

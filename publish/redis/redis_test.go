@@ -15,6 +15,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/publish/internal/stall"
+	"github.com/outbox-suite/outbox/publish/internal/suite"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/redis"
 	"github.com/outbox-suite/outbox/relay"
@@ -28,11 +30,11 @@ func TestPublisher(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
 	b := newBroker(t)
-	cfg := redis.Config{NoCreate: true, MissingGrace: 4 * time.Second}
+	cfg := redis.Config{NoCreate: true, MissingGrace: time.Hour}
 	create := func(topic string) func(context.Context) error {
 		return b.command("xgroup", "create", topic, "group", "$", "mkstream")
 	}
-	publishtest.Run(t, publishtest.Target{
+	target := publishtest.Target{
 		New: func(context.Context) (relay.Publisher, error) { return open(b.address(), cfg) },
 		Topic: func(ctx context.Context) (string, error) {
 			topic := newTopic()
@@ -62,9 +64,11 @@ func TestPublisher(t *testing.T) {
 			p, err := redis.Connect(&goredis.Options{Addr: b.address(), CredentialsProvider: func() (string, string) { return "rotating", secret.Load().(string) }}, cfg)
 			return p, b.command("acl", "deluser", "rotating"), renew, errors.Join(err, renew(ctx))
 		},
-		Unknown: "topic:nowhere", Remedy: "MKSTREAM",
 		KeepsNil: true, Secret: password,
-	})
+	}
+	publishtest.Run(t, target)
+	cfg.MissingGrace, target.Unknown, target.Remedy = time.Millisecond, "topic:nowhere", "MKSTREAM"
+	t.Run("ShortGrace", func(t *testing.T) { suite.Run(t, target, "^Refuse/Unknown") })
 }
 
 func message(topic string) relay.Message {
@@ -76,9 +80,7 @@ func message(topic string) relay.Message {
 
 func publish(t *testing.T, p relay.Publisher, ms ...relay.Message) []error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	return p.Publish(ctx, ms)
+	return stall.Publish(t.Context(), p, ms)
 }
 
 // deliver publishes m until it is accepted. No try may cost an attempt.

@@ -1,6 +1,7 @@
 package webhook_test
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -184,6 +185,7 @@ func TestProxyIsChosenOnce(t *testing.T) {
 // A dead HTTP/2 connection must be detected, since requests share it.
 func TestHalfOpenHTTP2(t *testing.T) {
 	long.Skip(t)
+	t.Parallel()
 	var major atomic.Int64
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { major.Store(int64(r.ProtoMajor)) }))
 	s.EnableHTTP2 = true
@@ -243,8 +245,18 @@ func TestContextEndsInHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
-	ctx, cancel := contextFor(t, 200*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	go func() {
+		c, err := l.Accept()
+		if err != nil {
+			return
+		}
+		defer c.Close()
+		_, _ = c.Read(make([]byte, 1)) // the handshake has begun
+		cancel()
+		<-t.Context().Done()
+	}()
 	err = first(open(t, "https://"+l.Addr().String(), webhook.Config{}).Publish(ctx, messages(1)))
 	if err == nil || relay.IsUnavailable(err) || relay.IsPermanent(err) {
 		t.Errorf("got %v, want an error that is tried again", err)

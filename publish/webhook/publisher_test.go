@@ -13,6 +13,7 @@ import (
 
 func TestPublisher(t *testing.T) {
 	long.Skip(t)
+	t.Parallel()
 	for name, mode := range map[string]webhook.Mode{"structured": webhook.Structured, "binary": webhook.Binary} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
