@@ -196,11 +196,11 @@ func checkBusiness(e evidence, r *Report) map[string]change {
 	return committed
 }
 
-// first is the first line of a message, and the newest lease it was published
-// under.
+// first is the first line of a message, and the leases it was published under. They may come
+// in any order: a relay that stood still finishes its call after its successor.
 type first struct {
-	line  string
-	epoch int64
+	line   string
+	epochs []int64
 }
 
 // checkFile compares the published lines with what was committed, and returns the
@@ -239,16 +239,16 @@ func checkFile(file []byte, moved bool, committed map[string]change, r *Report) 
 		}
 		if before := published[e.ID]; before != nil {
 			r.Duplicates++
-			if epoch <= before.epoch {
-				unexplained.add("line %d: %s under epoch %d, before under %d", number, e.ID, epoch, before.epoch)
+			if slices.Contains(before.epochs, epoch) {
+				unexplained.add("line %d: %s again under epoch %d", number, e.ID, epoch)
 			}
 			if stable := content(e); stable != before.line {
 				altered.add("line %d: %s differs from its first line", number, e.ID)
 			}
-			before.epoch = max(epoch, before.epoch)
+			before.epochs = append(before.epochs, epoch)
 			continue
 		}
-		published[e.ID] = &first{content(e), epoch}
+		published[e.ID] = &first{content(e), []int64{epoch}}
 		if !found {
 			continue
 		}

@@ -207,3 +207,12 @@ func TestSabotageIsFound(t *testing.T) {
 		})
 	}
 }
+
+// A relay that stood still may publish under its old lease after its successor.
+func TestCheckAllowsLateDuplicate(t *testing.T) {
+	e := sound()
+	e.file = append(e.file, line(1, 3, 6)...)
+	if r := check(e); !r.OK || r.Duplicates != 2 {
+		t.Errorf("%d duplicates, and broken are %q", r.Duplicates, r.Broken)
+	}
+}

@@ -76,7 +76,7 @@ type demo struct {
 var errStopped = errors.New("stopped before its end")
 
 // patience is how long the demo waits without progress.
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // Run runs the demo. Broken promises go in the report; an error means that the demo
 // could not finish. Run cleans up its tables, files and processes, even if ctx ends.

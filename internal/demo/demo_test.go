@@ -105,11 +105,13 @@ func empty(t *testing.T, folder string) {
 }
 
 func TestEmbedded(t *testing.T) {
+	t.Parallel()
 	_, folder := run(t, nil, "--orders", "60")
 	empty(t, folder)
 }
 
 func TestKeep(t *testing.T) {
+	t.Parallel()
 	r, folder := run(t, nil, "--orders", "12", "--writers", "2", "--keep")
 	if filepath.Dir(r.Folder) != folder || r.Prefix != "outbox" {
 		t.Errorf("kept in %s, tables %s", r.Folder, r.Prefix)

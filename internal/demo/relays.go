@@ -16,7 +16,7 @@ import (
 )
 
 // lease is short, so that the lanes of the relay that is killed are soon taken
-// over.
+// over. The publish timeout is long, since a call that times out repeats its messages.
 const lease = 2 * time.Second
 
 // relays are the running relay processes.
@@ -40,7 +40,7 @@ type process struct {
 
 // start starts another relay; fail is called if it ends by itself.
 func (r *relays) start(ctx context.Context, fail context.CancelCauseFunc) error {
-	args := []string{"--lease", lease.String(), "--workers", "2", "--poll-max", "100ms"}
+	args := []string{"--lease", lease.String(), "--workers", "2", "--poll-max", "100ms", "--publish-timeout", patience.String()}
 	if r.Broker == nil {
 		args = append(args, "--publish", r.publish)
 	}

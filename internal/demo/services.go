@@ -155,7 +155,7 @@ func (s *shopDemo) shopFile() string { return filepath.Join(s.folder, "shop.yaml
 
 // configure replaces the shop file with one that names the given services.
 func (s *shopDemo) configure(services []*service) error {
-	text := fmt.Appendf(nil, "defaults:\n  lease: %v\n  workers: 2\n  poll-max: 100ms\noutboxes:\n", lease)
+	text := fmt.Appendf(nil, "defaults:\n  lease: %v\n  workers: 2\n  poll-max: 100ms\n  publish-timeout: %v\noutboxes:\n", lease, patience)
 	for _, v := range services {
 		dsn := fmt.Sprintf("dsn: %q", v.dsn)
 		if v.DSN != "" {
