@@ -247,7 +247,7 @@ func TestRenamedOutboxRepeatsNothing(t *testing.T) {
 	a := s.tenant("a")
 	before, after := s.entry("before", "a"), s.entry("after", "a")
 	var began, ended atomic.Bool
-	before.Relay.Grace = time.Minute
+	before.Relay.Grace, before.Relay.PublishTimeout = time.Hour, time.Hour
 	before.Publisher = relay.PublisherFunc(func(_ context.Context, messages []relay.Message) []error {
 		began.Store(true)
 		time.Sleep(time.Second) // a slow broker

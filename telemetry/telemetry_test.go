@@ -261,7 +261,7 @@ func TestTables(t *testing.T) {
 	m := newMetrics(t)
 	ob := outboxtest.New(t, outbox.Config{Lanes: 8})
 	enqueue(t, ob, 3)
-	stop, err := telemetry.WatchTables(ob, telemetry.Config{MeterProvider: m.provider, StatsEvery: time.Nanosecond, StatsLimit: 4})
+	stop, err := telemetry.WatchTables(ob, telemetry.Config{MeterProvider: m.provider, StatsEvery: time.Nanosecond, StatsLimit: 4, StatsTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -297,7 +297,7 @@ func TestTables(t *testing.T) {
 func TestTablesAreCountedSeldom(t *testing.T) {
 	m := newMetrics(t)
 	ob := outboxtest.New(t, outbox.Config{})
-	if _, err := telemetry.WatchTables(ob, telemetry.Config{MeterProvider: m.provider, StatsEvery: time.Hour}); err != nil {
+	if _, err := telemetry.WatchTables(ob, telemetry.Config{MeterProvider: m.provider, StatsEvery: time.Hour, StatsTimeout: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
 	m.want(map[string]float64{"outbox.messages{state=ready}": 0})

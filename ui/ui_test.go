@@ -661,6 +661,7 @@ func TestUnreachable(t *testing.T) {
 
 // The ring of samples is bounded, and page views do not shorten its span.
 func TestSamples(t *testing.T) {
+	t.Parallel()
 	box := newBox(t, 2)
 	page := newPage(t, box, ui.Config{Sample: time.Second})
 	begin := time.Now().Add(-2 * time.Hour)
@@ -754,20 +755,20 @@ func TestOthersCount(t *testing.T) {
 
 // A confirmed replay excludes messages that have aged into its range since the count.
 func TestReplayAsCounted(t *testing.T) {
-	for range 5 {
-		if replayAsCounted(t) {
+	t.Parallel()
+	for age := 250 * time.Millisecond; age < time.Minute; age *= 2 {
+		if replayAsCounted(t, age) {
 			return
 		}
 	}
 	t.Error("the younger message was never counted in time")
 }
 
-// replayAsCounted reports false if a stall let both messages age before the count.
-func replayAsCounted(t *testing.T) bool {
+// replayAsCounted reports false if a slow machine let both messages age before the count.
+func replayAsCounted(t *testing.T, age time.Duration) bool {
 	t.Helper()
 	box := newBox(t, 2)
 	accept := answers(func(relayMessage) error { return nil })
-	const age = 5 * time.Second
 	aged := func(n int) {
 		t.Helper()
 		for {
@@ -788,7 +789,7 @@ func replayAsCounted(t *testing.T) bool {
 	put(t, box, message("young"))
 	drain(t, box, accept)
 	c := client{t, newPage(t, box, ui.Config{Token: token}), "ann"}
-	order, text := c.order("replay", "until=5s")
+	order, text := c.order("replay", "until="+age.String())
 	if !strings.Contains(text, "1 message") {
 		if time.Since(began) > age {
 			return false

@@ -46,6 +46,7 @@ func caFile(t *testing.T) string {
 }
 
 func TestRelayToKafka(t *testing.T) {
+	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(3, "shop.orders", "all"), kfake.EnableSASL(),
 		kfake.Superuser("SCRAM-SHA-256", "app", "hunter2"), kfake.Superuser("SCRAM-SHA-512", "app", "hunter2"))
 	if err != nil {

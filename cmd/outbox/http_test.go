@@ -157,7 +157,9 @@ func ask(t *testing.T, s *site, path string) (int, string) {
 	return w.Code, strings.TrimSpace(w.Body.String())
 }
 
-func TestReady(t *testing.T) {
+func TestReady(t *testing.T) { bubble.Test(t, testReady) }
+
+func testReady(t *testing.T) {
 	ob := outboxtest.New(t, outbox.Config{})
 	s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, time.Minute, failsEvery, 4)
 	if err != nil {
@@ -172,17 +174,13 @@ func TestReady(t *testing.T) {
 	}
 	want(503, "the relay has not polled yet")
 	s.observer.Observe(relay.Polled{})
-	asked := time.Now()
 	want(200, "ok")
 	if _, err := ob.DB().ExecContext(t.Context(), "DROP TABLE outbox_meta"); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := ask(t, s, "/readyz"); code != 200 && time.Since(asked) < checkEvery {
-		t.Errorf("/readyz is %d %q: the database is asked again so soon", code, body)
-	}
-	for code := 200; code == 200 && t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
-		code, _ = ask(t, s, "/readyz")
-	}
+	time.Sleep(checkEvery - 1)
+	want(200, "ok") // the database is not asked again so soon
+	time.Sleep(1)
 	want(503, "the database lacks something: see `outbox status`")
 	s.observer.Observe(relay.Stopping{})
 	want(503, "the relay is stopping")

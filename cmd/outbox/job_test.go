@@ -150,6 +150,7 @@ func TestPageFollowsShopFile(t *testing.T) {
 }
 
 func TestManyOutboxesOnSilentServer(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
 	if err != nil {
 		t.Fatal(err)

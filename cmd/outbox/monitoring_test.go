@@ -184,7 +184,7 @@ func TestMetricsOfRulesAndDashboard(t *testing.T) {
 func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	t.Helper()
 	ob := outboxtest.New(t, outbox.Config{})
-	cfg := telemetry.Config{Topics: []string{"orders"}, System: "test", StatsEvery: time.Millisecond}
+	cfg := telemetry.Config{Topics: []string{"orders"}, System: "test", StatsEvery: time.Millisecond, StatsTimeout: time.Minute}
 	s, err := newSite(ob, slog.New(slog.DiscardHandler), cfg, time.Minute, failsEvery, 4)
 	if err != nil {
 		t.Fatal(err)

@@ -34,15 +34,23 @@ func (s *shell) enqueueKeys(topic string, n int, keys ...string) {
 
 // --timeout limits the wait for an unavailable broker.
 func TestUntilEmptyTimeout(t *testing.T) {
+	t.Parallel()
 	s := migrated(t)
 	s.enqueueKeys("orders", 1, "a")
 	address := freeport.Address(freeport.For(t))
-	run := []string{"relay", "--publish", "http://" + address + "/#allow=127.0.0.1", "--until-empty", "--timeout"}
-	ends, cancel := context.WithTimeout(t.Context(), time.Minute) // in case the relay hangs
+	run := []string{"relay", "--publish", "http://" + address + "/#allow=127.0.0.1", "--until-empty", "--grace", "1m", "--timeout"}
+	ends, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // in case the relay hangs
 	defer cancel()
-	r := s.runUntil(ends, nil, append(run, "6s")...)
-	if r.code != exitFailed || !strings.Contains(r.err, "the outbox is not empty after 6s") || !strings.Contains(r.err, "relay stopped") {
-		t.Errorf("a broker that is away: %v", r)
+	// The limit grows until the relay gets as far as the broker.
+	for limit := 250 * time.Millisecond; ; limit *= 2 {
+		r := s.runUntil(ends, nil, append(run, limit.String())...)
+		if !strings.Contains(r.err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
+			continue
+		}
+		if r.code != exitFailed || !strings.Contains(r.err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.err, "relay stopped") {
+			t.Errorf("a broker that is away: %v", r)
+		}
+		break
 	}
 	if out := s.ok("", "status", "--json"); !strings.Contains(out, `"lanes_held": 0`) {
 		t.Errorf("a lane is held still: %s", out)

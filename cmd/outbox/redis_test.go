@@ -45,6 +45,7 @@ func redisServer(t *testing.T, config string, args ...string) string {
 }
 
 func TestRelayToRedis(t *testing.T) {
+	t.Parallel()
 	addr := redisServer(t, "")
 	s := migrated(t)
 	s.enqueueKeys("orders", 3, "a", "b")

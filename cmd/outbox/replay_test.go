@@ -17,6 +17,7 @@ import (
 var resumeAt = regexp.MustCompile(`--resume (\S+?)(?:\)|\n)`)
 
 func TestReplayInterrupted(t *testing.T) {
+	t.Parallel()
 	s := migrated(t)
 	s.enqueueKeys("orders", 15, "a", "b", "c", "d")
 	s.deliver()

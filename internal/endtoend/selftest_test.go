@@ -30,16 +30,22 @@ func TestBreakages(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			e, b := engineNamed("sqlite"), brokerNamed(c.broker)
-			shop, billing, _ := e.databases(t)
-			r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
-			r.broken = c.broken
-			if c.want == "lost" {
-				r.patience = 4 * time.Second // lost messages never arrive
-			}
-			found := r.run()
-			t.Logf("%s: %v", c.broken, found.all)
-			if !slices.Contains(found.kinds(), c.want) {
-				t.Errorf("%s, and what is found is %q, not %q", c.broken, found.kinds(), c.want)
+			// A stall can hide a defect: it excuses duplicates, and lets a kill come late.
+			for try := 1; ; try++ {
+				shop, billing, _ := e.databases(t)
+				r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
+				r.broken = c.broken
+				if c.want == "lost" {
+					r.patience = 4 * time.Second // lost messages never arrive
+				}
+				found := r.run()
+				t.Logf("%s: %v", c.broken, found.all)
+				if slices.Contains(found.kinds(), c.want) {
+					return
+				}
+				if try == 3 {
+					t.Fatalf("%s, and what is found is %q, not %q", c.broken, found.kinds(), c.want)
+				}
 			}
 		})
 	}

@@ -265,9 +265,9 @@ func (r *trial) calm(when string, items []planned) bool {
 	}
 	twice := r.twice(items)
 	trouble := func() bool { return r.troubleCount() > before }
-	if twice > 0 {
+	if twice > 0 && r.broken != publishesTwice {
 		// A stalled relay notices its lost lane only when it resumes.
-		r.awaitFor(10*time.Second, trouble)
+		r.await(trouble)
 	}
 	switch {
 	case trouble():
