@@ -288,7 +288,7 @@ func bytesAreExact(t *trial) {
 		}
 		return nil
 	})
-	t.start(patient)
+	t.start()
 	t.await("every message to be dead or held", func() bool {
 		s := t.stats()
 		return s.Ready+s.Scheduled+s.Retry == 0 && s.Dead+s.Held == int64(total)

@@ -146,6 +146,8 @@ type breach struct {
 	unordered bool
 	// claimsTwice gives lanes away whose lease has not ended.
 	claimsTwice bool
+	// overstays leases a lane for a minute more than was asked.
+	overstays bool
 	// dueUntold never sets Candidate.Due.
 	dueUntold bool
 	// epochUntold never sets Candidate.Epoch.
@@ -233,6 +235,10 @@ var breaches = map[string]breach{
 		claimsTwice: true,
 		fails:       []string{"Relay/StaleOwnerChangesNothing", "Relay/PublishedOnceWithoutFaults", "Relay/OrderPerKeyWithManyRelays", "Relay/ClockSkew", "Relay/NoTransactionWhilePublishing"},
 		touched:     "Relay/.*|Revision/GapFree|Purge/OneRelayOfMany|Enqueue/CommitIsFound|Operator/InvariantHoldsUnderRaces",
+	},
+	"overstays": {
+		overstays: true, area: "Relay/KilledRelayIsTakenOver",
+		fails: []string{"Relay/KilledRelayIsTakenOver"},
 	},
 	// What is due is then left for ever; the scenario that names it asks the poll itself.
 	"due untold": {
@@ -392,6 +398,8 @@ func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string
 		if err != nil {
 			return 0, false, err
 		}
+	case s.breach.overstays:
+		ttl += time.Minute
 	case s.breach.forgets:
 		var before string
 		if err := db.QueryRowContext(ctx, s.sql(`SELECT owner FROM {lane} WHERE lane = ?`), lane).Scan(&before); err != nil {
