@@ -51,7 +51,7 @@ var contentScenarios = []Scenario{
 }
 
 func commitIsFound(t *trial) {
-	t.startMany(2, patient)
+	t.startMany(2)
 	for i := range t.size(5, 2) {
 		key := fmt.Sprintf("key-%d", i)
 		t.spawnProducer(true, t.message(key), t.message(key), t.message(""))
