@@ -125,12 +125,14 @@ func (t *trial) commitSoon(key string) (wait func()) {
 }
 
 func moveFencesBothSides(t *trial) {
+	began := time.Now()
 	to := t.destination()
 	t.furnish()
 	var lease dialect.Lease
 	var leased time.Time
 	var committed func()
-	const ttl = 2 * time.Second
+	// The lease should outlast the copy, also on a slow server. If it does not, nothing fails.
+	ttl := max(2*time.Second, 2*time.Since(began))
 	hooks := []func(move.Progress){
 		when(move.Fencing, "", func() {
 			leased = time.Now()
@@ -147,7 +149,7 @@ func moveFencesBothSides(t *trial) {
 			t.tryWrites(to, outbox.ErrNotReady, dialect.MovingHere)
 		}),
 		when(move.Opening, dialect.ReadyTable, func() {
-			if early := ttl - time.Since(leased); early > ttl/10 {
+			if early := ttl - time.Since(leased); early > 100*time.Millisecond+ttl/100 {
 				t.fail("the target opened %v before a lease on the source ran out", early)
 			}
 		}),
