@@ -1,0 +1,104 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"time"
+)
+
+// rows counts the rows of all tables as tx sees them.
+func (t *trial) rows(tx *sql.Tx) (all int) {
+	for _, table := range tableNames(t.box) {
+		var n int
+		t.must(tx.QueryRowContext(t.ctx, "SELECT COUNT(*) FROM "+table).Scan(&n), "read in the snapshot")
+		all += n
+	}
+	return all
+}
+
+// openSnapshot holds a snapshot open until end is called, as a report or backup does.
+func (t *trial) openSnapshot() (end func()) {
+	db := t.open()
+	// Try Serializable last: on some engines it blocks writers.
+	for _, level := range []sql.IsolationLevel{sql.LevelSnapshot, sql.LevelRepeatableRead, sql.LevelDefault, sql.LevelSerializable} {
+		tx, err := t.beginAt(db, level)
+		if err != nil {
+			continue
+		}
+		// A server may refuse the level only at the first read.
+		if tx.QueryRowContext(t.ctx, "SELECT COUNT(*) FROM "+tableNames(t.box)[0]).Scan(new(int64)) != nil {
+			_ = tx.Rollback()
+			continue
+		}
+		before := t.rows(tx)
+		sees := func() bool { return t.rows(tx) != before }
+		// A true snapshot does not see later writes.
+		t.enqueue("later", 1)
+		if sees() {
+			_ = tx.Rollback()
+			t.drainOnce(t.db)
+			continue
+		}
+		t.drainOnce(t.db)
+		stop := t.keepAwake(tx)
+		return func() {
+			stop()
+			if sees() {
+				t.error("the snapshot was lost meanwhile")
+			}
+			_ = tx.Rollback()
+		}
+	}
+	t.fail("the engine offers no isolation level that keeps a snapshot")
+	return nil
+}
+
+// beginAt begins a reader's transaction. Some drivers refuse ReadOnly, and some take a
+// level only as a statement.
+func (t *trial) beginAt(db *sql.DB, level sql.IsolationLevel) (*sql.Tx, error) {
+	tx, err := db.BeginTx(t.ctx, &sql.TxOptions{Isolation: level, ReadOnly: true})
+	if err != nil {
+		tx, err = db.BeginTx(t.ctx, &sql.TxOptions{Isolation: level})
+	}
+	if err == nil || level != sql.LevelSerializable {
+		return tx, err
+	}
+	if tx, err = db.BeginTx(t.ctx, nil); err != nil {
+		return nil, err
+	}
+	if _, err := tx.ExecContext(t.ctx, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"); err != nil {
+		_ = tx.Rollback()
+		return nil, err
+	}
+	return tx, nil
+}
+
+// keepAwake reads a row in tx every few seconds until stopped, since a server may end
+// an idle session.
+func (t *trial) keepAwake(tx *sql.Tx) (stop func()) {
+	tables := tableNames(t.box)
+	meta := tables[slices.IndexFunc(tables, func(name string) bool { return strings.Contains(strings.ToLower(name), "_meta") })]
+	ctx, cancel := context.WithCancel(t.ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(5 * time.Second)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+				// A broken session is detected at the end. Canceling this query would end the
+				// snapshot.
+				_ = tx.QueryRowContext(context.WithoutCancel(ctx), "SELECT COUNT(*) FROM "+meta).Scan(new(int))
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}

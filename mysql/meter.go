@@ -1,0 +1,31 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ cost.Meter = (*store)(nil)
+
+// readsSQL needs no privilege.
+const readsSQL = `SHOW SESSION STATUS LIKE 'Handler_read%'`
+
+// Unit implements [cost.Meter]. InnoDB skips deleted rows before the server counts them, and
+// it counts pages only for all sessions together.
+func (*store) Unit() cost.Unit { return cost.Unit{Name: "rows", LiveOnly: true} }
+
+// Reads implements [cost.Meter].
+func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
+	return cost.Across(do, func() (sum int64, err error) {
+		err = sqlstore.Each(ctx, conn, func(rows *sql.Rows) error {
+			var n int64
+			err := rows.Scan(new(string), &n)
+			sum += n
+			return err
+		}, readsSQL)
+		return sum, err
+	})
+}

@@ -1,0 +1,33 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"modernc.org/sqlite"
+
+	"github.com/outbox-suite/outbox/internal/cost"
+)
+
+var _ cost.Meter = (*store)(nil)
+
+// Unit implements [cost.Meter].
+func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages"} }
+
+// Reads implements [cost.Meter]. It counts the requests to the connection's page cache.
+func (*store) Reads(_ context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
+	return cost.Across(do, func() (pages int64, err error) {
+		err = conn.Raw(func(raw any) error {
+			counters, ok := raw.(sqlite.DBStatus)
+			if !ok {
+				return errors.New("the driver does not count pages")
+			}
+			hits, _, hitErr := counters.Status(sqlite.DBStatusCacheHit, false)
+			misses, _, missErr := counters.Status(sqlite.DBStatusCacheMiss, false)
+			pages = int64(hits) + int64(misses)
+			return errors.Join(hitErr, missErr)
+		})
+		return pages, err
+	})
+}

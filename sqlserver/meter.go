@@ -1,0 +1,28 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/internal/cost"
+)
+
+var _ cost.Meter = (*store)(nil)
+
+// readsSQL follows Microsoft's documentation and has never run on SQL Server. A session sees
+// its own row without a permission. The row is updated when a request ends.
+const readsSQL = `SELECT logical_reads FROM sys.dm_exec_sessions WHERE session_id = @@SPID`
+
+// Unit implements [cost.Meter].
+func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages"} }
+
+// Reads implements [cost.Meter].
+func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
+	return cost.Across(do, func() (pages int64, err error) {
+		err = read(ctx, conn, func(tx *sql.Tx) error {
+			_, err := query1(ctx, tx, []any{&pages}, readsSQL)
+			return err
+		})
+		return pages, err
+	})
+}
