@@ -43,6 +43,10 @@ func (t *trial) openSnapshot() (end func()) {
 		}
 		t.drainOnce(t.db)
 		stop := t.keepAwake(tx)
+		t.onCleanup(func() { // or the tables cannot be dropped
+			stop()
+			_ = tx.Rollback()
+		})
 		return func() {
 			stop()
 			if sees() {

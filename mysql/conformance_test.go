@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/cost/costtest"
 	"github.com/outbox-suite/outbox/internal/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
@@ -19,6 +20,13 @@ import (
 func TestConformance(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		conformance.Run(t, target(t, server.DSN, server))
+	})
+}
+
+// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+func TestWasteIsFound(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		costtest.Run(t, target(t, server.DSN, server), quote)
 	})
 }
 

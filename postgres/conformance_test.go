@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/cost/costtest"
 	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/internal/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -138,6 +139,11 @@ func (s *looseStore) Settle(ctx context.Context, db dialect.DB, lease dialect.Le
 		return false, err
 	}
 	return s.Store.Settle(ctx, db, there, ttl, what)
+}
+
+// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+func TestWasteIsFound(t *testing.T) {
+	costtest.Run(t, target(t, containers.Servers(t, "postgres")[0]), quote)
 }
 
 // run runs one statement on a connection of its own.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/cost/costtest"
 	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -43,6 +44,14 @@ func TestConformance(t *testing.T) {
 	}
 	at(&target, filepath.Join(folder, "outbox.db"))
 	conformance.Run(t, target)
+}
+
+// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+func TestWasteIsFound(t *testing.T) {
+	long.Skip(t)
+	path := filepath.Join(t.TempDir(), "outbox.db")
+	target := conformance.Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }}
+	costtest.Run(t, target, sqlite.Quote)
 }
 
 // reopen opens the file in a child process of the suite.

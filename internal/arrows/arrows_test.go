@@ -34,6 +34,7 @@ type rule struct {
 var rules = []rule{
 	{folder: "dialect"},
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/cost/costtest", own: []string{"conformance", "dialect"}},
 	{folder: "internal/storetest/movetest", own: []string{"conformance", "sqlite"}},
 	{folder: "internal/storetest", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/rabbittest", own: []string{"internal"}, others: []string{"*"}},
