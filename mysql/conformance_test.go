@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/cost/costtest"
+	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/internal/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
@@ -25,6 +26,7 @@ func TestConformance(t *testing.T) {
 
 // TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
 func TestWasteIsFound(t *testing.T) {
+	long.Skip(t)
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		costtest.Run(t, target(t, server.DSN, server), quote)
 	})
