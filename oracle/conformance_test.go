@@ -102,10 +102,6 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 			return open(dsn, "TIME_ZONE = "+zone)
 		})
 	}
-	if isStandIn(dsn) {
-		const plans = "it measures costs, and the stand-in's plans and snapshots are PostgreSQL's"
-		target.Skip = map[string]string{"Poll/IdleCostFlat": plans, "Poll/OldSnapshotOpen": plans, "Relay/HoldIsCheap": plans}
-	}
 	if server.CanRestart() {
 		target.Stop, target.Start, target.Kill = server.Stop, server.Start, server.Kill
 	}

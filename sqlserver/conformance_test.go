@@ -109,9 +109,7 @@ func target(t *testing.T, d database) conformance.Target {
 	}
 	if d.standIn != nil {
 		const reason = "on the stand-in this would measure PostgreSQL, not SQL Server"
-		target.Skip = map[string]string{
-			"Poll/IdleCostFlat": reason, "Poll/OldSnapshotOpen": reason, "Purge/ProgressesUnderLoad": reason, "Relay/HoldIsCheap": reason,
-		}
+		target.Skip = map[string]string{"Purge/ProgressesUnderLoad": reason}
 	}
 	if server := d.server; server != nil && server.CanRestart() {
 		target.Stop, target.Start, target.Kill = server.Stop, server.Start, server.Kill
