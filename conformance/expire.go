@@ -21,20 +21,21 @@ func (t *trial) endLease(lease dialect.Lease) {
 // called or the scenario ends. Once is not enough: the last claim or settle of a dead
 // relay may still commit.
 func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
-	ctx, cancel := context.WithCancel(t.ctx)
+	stopped := newGate()
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ctx.Err() == nil {
-			// A cancelled statement could take effect after stop has returned.
+		for {
+			// stop cancels no statement, which could then take effect later.
 			expireOnce(t.ctx, box, owner)
 			select {
-			case <-ctx.Done():
+			case <-stopped.opened:
+				return
 			case <-time.After(pollTime):
 			}
 		}
 	})
 	stop = func() {
-		cancel()
+		stopped.open()
 		running.Wait()
 	}
 	t.onStop(stop)

@@ -288,7 +288,7 @@ func mortal(p *process, inner relay.Publisher) relay.Publisher {
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(p.alive, cancel)()
+		defer context.AfterFunc(p.alive, cancel)() //nolint:contextcheck // either context ends the publish
 		errs := inner.Publish(ctx, messages)
 		if ctx.Err() != nil && p.config.Lease == leaseTime {
 			// The lease may have run out, which only a refused write would report.

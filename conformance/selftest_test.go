@@ -305,12 +305,13 @@ var breaches = map[string]breach{
 type broken struct {
 	dialect.Dialect
 	breach breach
+	counts counter
 }
 
 // Bind implements [dialect.Dialect].
 func (b *broken) Bind(tables dialect.Tables) (dialect.Store, error) {
 	inner, err := b.Dialect.Bind(tables)
-	return &store{Store: inner, Reviser: inner.(dialect.Reviser), breach: b.breach, tables: tables}, err
+	return &store{Store: inner, Reviser: inner.(dialect.Reviser), breach: b.breach, tables: tables, counts: &b.counts}, err
 }
 
 var errDeadlock = errors.New("chosen in a deadlock")
@@ -332,6 +333,7 @@ type store struct {
 	dialect.Reviser
 	breach breach
 	tables dialect.Tables
+	counts *counter
 }
 
 // sql fills the names of the tables into a statement of SQLite.
@@ -574,11 +576,22 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 	return s.Store.Surface(ctx, db, s.lease(ctx, db, lease), limit)
 }
 
-// counts are the counts of keys, by the prefix of the tables and the key.
-var counts = struct {
-	sync.Mutex
-	last map[[2]string]int64
-}{last: make(map[[2]string]int64)}
+// counter counts by key.
+type counter struct {
+	mu   sync.Mutex
+	last map[string]int64
+}
+
+// next returns 1 for a new key, then 2, and so on.
+func (c *counter) next(key string) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = make(map[string]int64)
+	}
+	c.last[key]++
+	return c.last[key]
+}
 
 // Replay implements [dialect.Operator].
 func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
@@ -600,15 +613,9 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 	given := slices.ContainsFunc(runs, func(r dialect.Run) bool { return r.First > 0 })
 	switch {
 	case s.breach.ownCount, s.breach.believes && given:
-		counts.Lock()
-		defer counts.Unlock()
 		for _, run := range runs {
-			key := [2]string{s.tables.Prefix, run.Key}
 			for _, i := range run.Messages {
-				counts.last[key]++
-				if messages[i].Revision == 0 {
-					messages[i].Revision = counts.last[key]
-				}
+				messages[i].Revision = cmp.Or(messages[i].Revision, s.counts.next(run.Key))
 			}
 		}
 		return nil, s.Insert(ctx, tx, messages)
@@ -627,12 +634,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	case s.breach.cutsNames:
 		consumer, messageID = consumer[:min(len(consumer), inbox.MaxConsumer-1)], messageID[:min(len(messageID), inbox.MaxMessageID-1)]
 	case s.breach.deadlocks && consumer == "row":
-		counts.Lock()
-		key := [2]string{s.tables.Prefix, messageID}
-		counts.last[key]++
-		first := counts.last[key] == 1
-		counts.Unlock()
-		if first {
+		if s.counts.next(messageID) == 1 {
 			return false, errDeadlock
 		}
 	}
