@@ -20,17 +20,26 @@ var engine = &storetest.Engine{
 		"{now}", "UTC_TIMESTAMP(6)", "{key}", "`key`",
 		"{record step 9}", "ALTER TABLE {meta} MODIFY step INT GENERATED ALWAYS AS (9) VIRTUAL",
 	},
-	AddSeconds:  "%s + INTERVAL %d SECOND",
-	Isolation:   sql.LevelReadCommitted,
-	AwaitWaiter: func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
-	Patient:     func(dsn string) string { return with(dsn, "innodb_lock_wait_timeout", "600") },
-	PollEvery:   120 * time.Millisecond, // InnoDB refreshes innodb_trx only after 100 ms without a read
-	TwinReason:  mysql.SurfacedTwice,
+	AddSeconds:   "%s + INTERVAL %d SECOND",
+	Isolation:    sql.LevelReadCommitted,
+	AwaitWaiter:  func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
+	Patient:      func(dsn string) string { return with(dsn, "innodb_lock_wait_timeout", "600") },
+	KeepHints:    mysql.TrustHints,
+	PollEvery:    120 * time.Millisecond, // InnoDB refreshes innodb_trx only after 100 ms without a read
+	KeepsRenewal: true,
+	TwinReason:   mysql.SurfacedTwice,
 }
 
 func TestStore(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
+	})
+}
+
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		storetest.Mutate(t, &unmigrated(t, server.DSN).Fixture)
 	})
 }
 

@@ -49,6 +49,13 @@ func TestStore(t *testing.T) {
 	})
 }
 
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		storetest.Mutate(t, &unmigrated(t, server.DSN).Fixture)
+	})
+}
+
 // everything is Everything plus the checks for this engine.
 func (f *fixture) everything() {
 	f.Helper()

@@ -37,6 +37,13 @@ func TestStore(t *testing.T) {
 	}
 }
 
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	for _, server := range containers.Servers(t, "postgres") {
+		t.Run(server.Version, func(t *testing.T) { storetest.Mutate(t, &unmigrated(t, server.DSN).Fixture) })
+	}
+}
+
 // everything is Everything plus the checks for this engine.
 func (f *fixture) everything() {
 	f.Helper()

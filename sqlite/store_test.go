@@ -24,3 +24,9 @@ func TestStore(t *testing.T) {
 		return &storetest.Fixture{TB: t, Engine: engine, DSN: e.path, DB: open(t, e.path), Store: e.store, Tables: e.tables}
 	})
 }
+
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	e := unmigrated(t, storetest.Lanes)
+	storetest.Mutate(t, &storetest.Fixture{TB: t, Engine: engine, DSN: e.path, DB: e.db, Store: e.store, Tables: e.tables})
+}

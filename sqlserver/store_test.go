@@ -37,6 +37,11 @@ func TestStore(t *testing.T) {
 	})
 }
 
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	onEachDatabase(t, func(t *testing.T, d database) { storetest.Mutate(t, &unmigrated(t, d).Fixture) })
+}
+
 // everything is Everything plus the checks for this engine.
 func (f *fixture) everything() {
 	f.Helper()

@@ -151,6 +151,18 @@ func (f *Fixture) Park(lease dialect.Lease, dead bool, topics ...string) {
 	f.Settle(lease, s)
 }
 
+// surface returns the number of messages moved and whether the lease is held, as text.
+func (f *Fixture) surface(db dialect.DB, lease dialect.Lease, limit int) string {
+	f.Helper()
+	var moved int
+	ok, err := f.insist(func() (ok bool, err error) {
+		moved, ok, err = f.Store.Surface(f.Context(), db, lease, limit)
+		return ok, err
+	})()
+	f.OK(err)
+	return fmt.Sprint(moved, ok)
+}
+
 // Due returns the topics that are due in lane 1.
 func (f *Fixture) Due(limit dialect.Limit) []string {
 	f.Helper()

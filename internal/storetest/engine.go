@@ -34,6 +34,8 @@ type Engine struct {
 	AwaitWaiter func(f *Fixture, holder *sql.Tx)
 	// Patient, if set, returns a DSN whose lock timeout outlasts a test.
 	Patient func(dsn string) string
+	// KeepHints, if set, makes what a store learned from its last poll outlast a test.
+	KeepHints func(dialect.Store)
 	// PollEvery is the shortest pause between two checks of [Fixture.Await].
 	PollEvery time.Duration
 	// Tick is the resolution of the clock, if two statements can see the same time.
@@ -41,6 +43,7 @@ type Engine struct {
 
 	TwinReason     string // why a scheduled message dies when its id is already ready
 	RetriesTwin    bool   // Requeue retries such a message instead of scheduling it
+	KeepsRenewal   bool   // Settle keeps a lease that ends a little later than it would
 	ReadsBlocked   bool   // Ready returns the payloads of blocked rows
 	DueEqualShares bool   // Due leaves the remainder unused when it divides its limit among keys
 }

@@ -16,6 +16,9 @@ import (
 func (f *Fixture) Everything() {
 	f.Helper()
 	ctx, key := f.Context(), Key(0)
+	// No age exceeds the time since the start. The minute allows for the server's clock.
+	start := time.Now()
+	oldest := func() time.Duration { return time.Since(start) + time.Minute }
 
 	// Content comes back as it went in.
 	all := make([]byte, 256)
@@ -41,20 +44,18 @@ func (f *Fixture) Everything() {
 		if !Same(r.Message, messages[i]) {
 			f.Fatalf("message %d came back as %+v", i, r.Message)
 		}
-		if r.Seq == 0 || r.CreatedAt.Location() != time.UTC || r.Age < 0 || r.Age > time.Minute || time.Since(r.CreatedAt).Abs() > time.Minute {
+		if r.Seq == 0 || r.CreatedAt.Location() != time.UTC || r.Age < 0 || r.Age > oldest() || time.Since(r.CreatedAt).Abs() > oldest() {
 			f.Fatalf("message %d has seq %d, created at %v, age %v", i, r.Seq, r.CreatedAt, r.Age)
 		}
 	}
 
 	// A turn.
 	lease := f.Claim(1, "me")
-	delayed := []dialect.Message{Message("later", key), Message("soon", "")}
-	delayed[0].Delay, delayed[1].Delay = time.Hour, time.Nanosecond
-	f.Insert(delayed...)
-	moved, ok, err := f.Store.Surface(ctx, f.DB, lease, 10)
-	f.OK(err)
-	f.Is("surfaced", []any{moved, ok}, []any{1, true})
-	ok, err = f.Store.Extend(ctx, f.DB, lease, time.Hour)
+	later := []dialect.Message{Message("later", key), Message("soon", "")}
+	later[0].Delay, later[1].Delay = time.Hour, time.Nanosecond
+	f.Insert(later...)
+	f.Is("surfaced", f.surface(f.DB, lease, 10), "1 true")
+	ok, err := f.Store.Extend(ctx, f.DB, lease, time.Hour)
 	f.OK(err)
 	f.Is("extended", ok, true)
 	f.Settle(lease, dialect.Settlement{
@@ -96,7 +97,7 @@ func (f *Fixture) Everything() {
 	// Operators.
 	stats, err := f.Store.Stats(ctx, f.DB, 100)
 	f.OK(err)
-	if stats.OldestReady <= 0 || stats.OldestReady > time.Minute {
+	if stats.OldestReady <= 0 || stats.OldestReady > oldest() {
 		f.Fatalf("oldest ready: %v", stats.OldestReady)
 	}
 	stats.OldestReady = 0
@@ -111,7 +112,7 @@ func (f *Fixture) Everything() {
 	f.OK(err)
 	f.Is("listed", len(list), 1)
 	if p := list[0]; !Same(p.Message, messages[1]) || p.Attempts != 7 || p.State != "retry" || !p.Blocking || p.Reason != "again" ||
-		!p.DueIn.Valid || p.DueIn.V > time.Hour || p.DueIn.V < time.Hour-time.Minute || p.ParkedAt.Location() != time.UTC {
+		!p.DueIn.Valid || p.DueIn.V > time.Hour || p.DueIn.V < time.Hour-oldest() || p.ParkedAt.Location() != time.UTC {
 		f.Fatalf("parked: %+v", p)
 	}
 	n, err := f.Store.Requeue(ctx, f.DB, full, 10)

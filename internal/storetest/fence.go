@@ -84,16 +84,8 @@ func testThiefHasNotCommitted(f *Fixture) {
 				before := f.State()
 				thief := f.lock(`UPDATE {lane} SET epoch = epoch + 1, owner = {arg} WHERE lane = 1`, Text("thief"))
 
-				type outcome struct {
-					ok  bool
-					err error
-				}
-				done := make(chan outcome, 1)
-				go func() {
-					ok, err := write()
-					done <- outcome{ok, err}
-				}()
-				f.Engine.AwaitWaiter(f, thief)
+				c := f.start(f.insist(write))
+				f.Is("waits", f.waits(c, thief), true)
 				// The waiting write has locked no message.
 				tx := f.Begin()
 				for _, table := range []string{"{ready}", "{parked}"} {
@@ -105,9 +97,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 
 				if !commit {
 					f.OK(thief.Rollback())
-					got := <-done
-					f.OK(got.err)
-					f.Is("ok", got.ok, name != "Release")
+					f.Is("ok", f.result(c), name != "Release")
 					if fmt.Sprint(f.State()) == fmt.Sprint(before) {
 						f.Error("nothing was written")
 					}
@@ -116,9 +106,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 				}
 				f.OK(thief.Commit())
 				before = f.State()
-				got := <-done
-				f.OK(got.err)
-				f.Is("ok", got.ok, false)
+				f.Is("ok", f.result(c), false)
 				f.Is("state", f.State(), before)
 			})
 		}
@@ -172,10 +160,10 @@ func testClaimDoesNotWait(f *Fixture) {
 		if f.Engine.Patient != nil {
 			db = f.Open(f.Engine.Patient(f.DSN))
 		}
-		short, cancel := context.WithTimeout(f.Context(), time.Minute)
-		defer cancel()
-		_, ok, err := f.Store.Claim(short, db, 1, "me", time.Hour)
-		f.OK(err)
+		ok := f.passes(tx, func() (bool, error) {
+			_, ok, err := f.Store.Claim(f.Context(), db, 1, "me", time.Hour)
+			return ok, err
+		})
 		f.Is("claimed a locked lane", ok, false)
 		f.OK(tx.Rollback())
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -27,6 +26,9 @@ type Fixture struct {
 	Plain  *sql.DB // for the test's own SQL; nil means DB
 	Store  dialect.Store
 	Tables dialect.Tables
+
+	change   func(dialect.Store) // makes a mutant of each new store
+	needless <-chan struct{}     // ends Await
 }
 
 // New returns a fixture bound to a random schema. It creates nothing in the database.
@@ -59,6 +61,9 @@ func (f *Fixture) Bind() {
 	f.Helper()
 	store, err := f.Engine.Dialect.Bind(f.Tables)
 	f.OK(err)
+	if f.change != nil {
+		f.change(store)
+	}
 	f.Store = store
 }
 
@@ -78,7 +83,12 @@ func (f *Fixture) plain() *sql.DB { return cmp.Or(f.Plain, f.DB) }
 
 // subtest runs test on the same outbox.
 func (f *Fixture) subtest(name string, test func(*Fixture)) {
-	f.TB.(*testing.T).Run(name, func(t *testing.T) {
+	t, ok := f.TB.(*testing.T)
+	if !ok {
+		test(f)
+		return
+	}
+	t.Run(name, func(t *testing.T) {
 		g := *f
 		g.TB = t
 		test(&g)
@@ -171,16 +181,6 @@ func (f *Fixture) Says(got any, parts ...string) {
 	for _, part := range parts {
 		if !strings.Contains(fmt.Sprint(got), f.SQL(part)) {
 			f.Fatalf("got %v, want it to say %q", got, part)
-		}
-	}
-}
-
-// Await waits until done returns true.
-func (f *Fixture) Await(what string, done func() bool) {
-	f.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(max(f.Engine.PollEvery, 2*time.Millisecond)) {
-		if time.Now().After(deadline) {
-			f.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

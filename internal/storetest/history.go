@@ -37,8 +37,7 @@ func testHistory(f *Fixture) {
 				m.Delay = time.Duration(r.IntN(2))
 				f.Insert(m)
 			}
-			_, _, err := f.Store.Surface(f.Context(), f.DB, lease, 100)
-			f.OK(err)
+			f.surface(f.DB, lease, 100)
 		case 2, 3:
 			// Like a relay, hold the rest of a key after a failure.
 			rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: r.IntN(6) + 1})

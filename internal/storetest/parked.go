@@ -108,12 +108,11 @@ func testOperatorWaitsForTheLane(f *Fixture) {
 	f.Park(lease, true, a+".1")
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".2")})
 	first := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
-	done := make(chan error, 1)
-	go func() {
+	c := f.start(f.insist(func() (bool, error) {
 		_, err := f.Store.Discard(context.WithoutCancel(f.Context()), f.DB, dialect.Filter{All: true}, 9)
-		done <- err
-	}()
-	f.Engine.AwaitWaiter(f, first)
+		return true, err
+	}))
+	f.Is("waits", f.waits(c, first), true)
 	for _, text := range []string{
 		`INSERT INTO {parked} (lane, seq, id, topic, {key}, key_hash, type, state{, extra}) SELECT lane, seq, id, topic, {key}, key_hash, type, {held}{, value} FROM {ready}`,
 		`DELETE FROM {ready}`,
@@ -122,7 +121,7 @@ func testOperatorWaitsForTheLane(f *Fixture) {
 		f.OK(err)
 	}
 	f.OK(first.Commit())
-	f.OK(<-done)
+	f.result(c)
 	f.Is("discarded", f.Count(`SELECT COUNT(*) FROM {done}`), 3)
 	f.Is("parked", f.Parked(), []string{})
 }

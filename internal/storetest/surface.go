@@ -22,12 +22,8 @@ func testSurface(f *Fixture) {
 	f.Insert(append(messages, twin)...)
 	f.Exec(`UPDATE {parked} SET created_at = {past}, available_at = ` + f.add("available_at", -4*time.Minute))
 	lease := f.Claim(1, "me")
-	moved, ok, err := f.Store.Surface(f.Context(), f.DB, lease, 2)
-	f.OK(err)
-	f.Is("moved", fmt.Sprint(moved, ok), "1 true")
-	moved, ok, err = f.Store.Surface(f.Context(), f.DB, lease, 9)
-	f.OK(err)
-	f.Is("moved", fmt.Sprint(moved, ok), "1 true")
+	f.Is("moved", f.surface(f.DB, lease, 2), "1 true")
+	f.Is("moved", f.surface(f.DB, lease, 9), "1 true")
 	f.Is("ready", f.ReadyTopics(), []string{"twin", "2m0s", "3m0s"})
 	f.Is("parked", f.Parked(), []string{"1m0s:dead", "1h0m0s:scheduled"})
 	f.Is("reason", f.List(`SELECT reason FROM {parked} WHERE state = {dead}`), []string{f.Engine.TwinReason})
@@ -42,14 +38,10 @@ func testSurface(f *Fixture) {
 	}
 	f.Is("parked", f.Parked(), []string{"1m0s:scheduled", "1h0m0s:scheduled"})
 	// Its twin is still ready, so it dies again; once that has gone, it surfaces.
-	moved, _, err = f.Store.Surface(f.Context(), f.DB, lease, 9)
-	f.OK(err)
-	f.Is("moved", moved, 0)
+	f.Is("moved", f.surface(f.DB, lease, 9), "0 true")
 	f.Settle(lease, dialect.Settlement{Published: f.Refs("twin")})
 	f.Is("requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 9), 1)
-	moved, _, err = f.Store.Surface(f.Context(), f.DB, lease, 9)
-	f.OK(err)
-	f.Is("moved", moved, 1)
+	f.Is("moved", f.surface(f.DB, lease, 9), "1 true")
 }
 
 // SurfaceSkipsOpenProducer checks that Surface skips a due message whose id an open
@@ -62,7 +54,7 @@ func SurfaceSkipsOpenProducer(f *Fixture) {
 	lease := f.Claim(1, "me")
 	surface := func(want string) {
 		f.Helper()
-		ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(f.Context(), patience)
 		defer cancel()
 		moved, ok, err := f.Store.Surface(ctx, f.DB, lease, 9)
 		f.OK(err)

@@ -78,7 +78,7 @@ var (
 	masked  = regexp.MustCompile(`@\d+`)
 	foreign = regexp.MustCompile(`;|::|\b(LIMIT|ON CONFLICT|IF NOT EXISTS)\b|ROWNUM.*FOR UPDATE`)
 	waits   = regexp.MustCompile(`(?:FOR UPDATE|MODE) WAIT (\d+)$`)
-	rownum  = regexp.MustCompile(`ROWNUM <= (:?\d+)`)
+	rownum  = regexp.MustCompile(`ROWNUM <= (:?\d+(?: [-+] \d+)?)`)
 
 	translated, shapes sync.Map // from text to statement
 )

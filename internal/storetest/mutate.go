@@ -1,0 +1,182 @@
+package storetest
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/mutant"
+)
+
+// groups pairs the statements to change, by their names in any engine, with the tests that
+// run them. Slow and random tests are left out.
+var groups = []struct{ statements, tests string }{
+	{"claim free own", "ClaimOneLane ClaimDoesNotWait OtherLanesLocked"},
+	{"lockLane", "OperatorWaitsForTheLane OtherLanesLocked"},
+	{"fence extend release end lease", "OlderEpoch OtherLease OwnLane LostDuringSurface ReleaseWaits ThiefHasNotCommitted"},
+	{"settle settleArchive", "OlderEpoch OtherLease OwnLane SettleRenews SettleOutcomes SettleNamedRows"},
+	{
+		"takenReady takenParked keysOfReady keysOfParked archiveOne archiveReady archiveParked deleteOne deleteReady " +
+			"publishParked publishParkedArchive fail parkFailed failParked hold",
+		"SettleOutcomes SettleNamedRows",
+	},
+	{"deleteParked", "SettleOutcomes SettleNamedRows SurfaceOneLane"},
+	{"intact lockRange archiveRange deleteRange", "SettleRange SettleAroundProducer"},
+	{"firstRows demote promote", "Promote SettleOutcomes"},
+	{"surfaceDue surfaceNeeded", "SurfaceOneLane OtherLease"},
+	{"dueScheduled surfacedTwice scheduledIsReady", "SurfaceOneLane Surface"},
+	{"surface", "SurfaceOneLane Surface LostDuringSurface ThiefHasNotCommitted"},
+	{"due dueHeads dueBarrier dueHeld readParked parkedBodies", "DueOneLane Due"},
+	{"readySmall readyFew readyQuick readyBodies chooseReady blocked", "ReadyPaths"},
+	{"packed ready readyExcept boundReady chooseExcept", "ReadyPaths ReadyReach"},
+}
+
+// harmlessFile lists the mutants that may survive. A line is "STATEMENTS: PART", or
+// "STATEMENTS: PART -> CHANGE" for only one change. A final * stands for any text. The
+// comment before a line gives the reason.
+const harmlessFile = "testdata/mutants.txt"
+
+// NeedMutants skips a test unless OUTBOX_MUTANTS is 1.
+func NeedMutants(t *testing.T) {
+	t.Helper()
+	if os.Getenv("OUTBOX_MUTANTS") != "1" {
+		t.Skip("set OUTBOX_MUTANTS=1 to test the store suite with changed statements")
+	}
+}
+
+// Mutate changes one condition, bound or lock at a time in the statements of a relay's turn,
+// and runs the suite against each change. It fails if a mutant survives that
+// testdata/mutants.txt does not list, or if that file lists any other.
+//
+// Each statement is a subtest. All share the outbox of f, which has no tables yet.
+func Mutate(t *testing.T, f *Fixture) {
+	f.Migrate()
+	harmless, counts := f.readHarmless(), map[string]int{}
+	for _, group := range groups {
+		tests := strings.Fields(group.tests)
+		for name := range strings.FieldsSeq(group.statements) {
+			if len(pieces(f.Store, name)) == 0 {
+				continue
+			}
+			t.Run(name, func(t *testing.T) {
+				if test, failure := f.kill(tests, func(dialect.Store) {}); failure != nil {
+					t.Fatalf("%s fails without a change: %s", test, failure.text)
+				}
+				f.mutateStatement(t, name, tests, harmless[name], counts)
+			})
+			delete(harmless, name)
+		}
+	}
+	for name := range harmless {
+		t.Errorf("%s: no statement %s is changed", harmlessFile, name)
+	}
+	t.Logf("mutants: %d tried, %d killed, %d invalid, %d listed, %d survived",
+		counts["tried"], counts["killed"], counts["invalid"], counts["listed"], counts["survived"])
+}
+
+// aboutData matches the errors of statements that the server has understood.
+var aboutData = regexp.MustCompile(`(?i)constraint|duplicate|more than (one|1) row|Scan error|must not be negative|disappeared|ORA-0(0001|2290|1427)`)
+
+func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []string, counts map[string]int) {
+	unused := slices.Clone(harmless)
+	for i, piece := range pieces(f.Store, name) {
+		for _, m := range mutant.Of(*piece) {
+			id := m.Part + " -> " + m.Change
+			lists := func(line string) bool {
+				prefix, open := strings.CutSuffix(line, "*")
+				return line == id || line == m.Part || open && strings.HasPrefix(id, prefix)
+			}
+			unused = slices.DeleteFunc(unused, lists)
+			listed := slices.ContainsFunc(harmless, lists)
+			test, failure := f.kill(tests, func(s dialect.Store) { *pieces(s, name)[i] = m.Text })
+			outcome := "killed"
+			switch {
+			case failure == nil && listed:
+				outcome = "listed"
+			case failure == nil:
+				outcome = "survived"
+				t.Errorf("survived %s: %s", name, id)
+			case failure.hung:
+				t.Fatalf("%s: %s: %s hangs", name, id, test)
+			case failure.err != nil && !aboutData.MatchString(failure.err.Error()):
+				outcome = "invalid"
+				t.Logf("invalid %s: %s: %v", name, id, failure.err)
+			}
+			if failure != nil && listed {
+				t.Errorf("%s lists %s: %s, but %s fails: %s", harmlessFile, name, id, test, failure.text)
+			}
+			counts["tried"]++
+			counts[outcome]++
+		}
+	}
+	for _, line := range unused {
+		t.Errorf("%s lists %s: %s, which does not exist", harmlessFile, name, line)
+	}
+}
+
+// kill runs tests on a changed store until one fails. It moves that test to the front,
+// because it is likely to kill the next mutant too.
+func (f *Fixture) kill(names []string, change func(dialect.Store)) (string, *failure) {
+	for i, name := range names {
+		f.Clear()
+		g := *f
+		g.change = change
+		g.Bind()
+		if failure := g.try(testNamed(name)); failure != nil {
+			copy(names[1:], names[:i])
+			names[0] = name
+			return name, failure
+		}
+	}
+	return "", nil
+}
+
+func testNamed(name string) func(*Fixture) {
+	for _, test := range tests {
+		if test.name == name {
+			return test.run
+		}
+	}
+	panic("no test " + name)
+}
+
+// pieces returns the text of a store's statement, which may be split around a filter. Every
+// store keeps its statements in a struct named sql.
+func pieces(store dialect.Store, name string) (list []*string) {
+	add := func(v reflect.Value) {
+		if v.Kind() == reflect.String {
+			list = append(list, (*string)(v.Addr().UnsafePointer()))
+		}
+	}
+	v := reflect.ValueOf(store).Elem().FieldByName("sql").FieldByName(name)
+	add(v)
+	if v.Kind() == reflect.Struct {
+		for _, field := range v.Fields() {
+			add(field)
+		}
+	}
+	return list
+}
+
+// readHarmless returns the entries of harmlessFile by statement.
+func (f *Fixture) readHarmless() map[string][]string {
+	text, err := os.ReadFile(harmlessFile)
+	f.OK(err)
+	entries := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		names, entry, ok := strings.Cut(line, ": ")
+		f.Is(fmt.Sprintf("%q has a colon", line), ok, true)
+		for name := range strings.FieldsSeq(names) {
+			entries[name] = append(entries[name], entry)
+		}
+	}
+	return entries
+}

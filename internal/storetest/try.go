@@ -1,0 +1,70 @@
+package storetest
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+)
+
+// A failure is the first complaint of a test.
+type failure struct {
+	text string
+	err  error // if [Fixture.OK] complains
+	hung bool
+}
+
+// try runs test and returns its failure instead of reporting it.
+func (f *Fixture) try(test func(*Fixture)) *failure {
+	ctx, cancel := context.WithTimeout(f.Context(), patience)
+	tb := &trial{TB: f.TB, ctx: ctx}
+	g := *f
+	g.TB = tb
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer func() {
+			if p := recover(); p != nil {
+				tb.failure = &failure{text: fmt.Sprint("panic: ", p)}
+			}
+		}()
+		test(&g)
+	}()
+	<-ended
+	if tb.failure != nil {
+		tb.failure.hung = ctx.Err() != nil
+	}
+	cancel()
+	for _, cleanup := range slices.Backward(tb.cleanups) {
+		cleanup()
+	}
+	return tb.failure
+}
+
+// A trial is a test that ends at its first complaint and tells nobody.
+type trial struct {
+	testing.TB
+	ctx      context.Context //nolint:containedctx // as in testing.T
+	cleanups []func()
+	failure  *failure
+}
+
+func (t *trial) Context() context.Context          { return t.ctx }
+func (t *trial) Cleanup(f func())                  { t.cleanups = append(t.cleanups, f) }
+func (t *trial) Helper()                           {}
+func (t *trial) Skip(...any)                       { runtime.Goexit() }
+func (t *trial) Error(args ...any)                 { t.fail(fmt.Sprint(args...), args) }
+func (t *trial) Fatal(args ...any)                 { t.fail(fmt.Sprint(args...), args) }
+func (t *trial) Errorf(format string, args ...any) { t.fail(fmt.Sprintf(format, args...), nil) }
+func (t *trial) Fatalf(format string, args ...any) { t.fail(fmt.Sprintf(format, args...), nil) }
+
+func (t *trial) fail(text string, args []any) {
+	t.failure = &failure{text: text}
+	for _, arg := range args {
+		if err, ok := arg.(error); ok {
+			t.failure.err = err
+		}
+	}
+	runtime.Goexit()
+}
