@@ -178,9 +178,9 @@ func testReady(t *testing.T) {
 	if _, err := ob.DB().ExecContext(t.Context(), "DROP TABLE outbox_meta"); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(checkEvery - 1)
+	time.Sleep(checkEvery - time.Nanosecond)
 	want(200, "ok") // the database is not asked again so soon
-	time.Sleep(1)
+	time.Sleep(time.Nanosecond)
 	want(503, "the database lacks something: see `outbox status`")
 	s.observer.Observe(relay.Stopping{})
 	want(503, "the relay is stopping")
