@@ -29,7 +29,7 @@ func buildReleased(t *testing.T) string {
 		end("commit %.7s is missing (%v): use a full clone, or run `git fetch --unshallow`", releasedCommit, err)
 	}
 	t.Setenv("GOFLAGS", "") // as released: without the race detector
-	dir := t.TempDir()
+	dir := sourceDir(t)
 	archive, path := filepath.Join(dir, "source.tar"), filepath.Join(dir, "outbox")
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "--output", archive, releasedCommit},
@@ -41,6 +41,18 @@ func buildReleased(t *testing.T) string {
 		}
 	}
 	return path
+}
+
+// sourceDir returns an empty folder. Its path is the same in every run, unless that is taken,
+// because the path is part of the build cache's key.
+func sourceDir(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(os.TempDir(), "outbox-"+releasedCommit) //nolint:usetesting // see above
+	if os.Mkdir(dir, 0o700) != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }
 
 // program is the released program on one database.
