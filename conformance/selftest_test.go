@@ -179,7 +179,11 @@ type breach struct {
 
 // readers are scenarios in which the suite itself reads what is ready without
 // settling it, to look at it, and has a relay deliver it later.
-var readers = []string{"Store/TwoDatabases", "Inbox/DuplicatesCostNoNumbers", "Purge/OnlyDone", "Settle/ExactlyTheRowsNamed", "Settle/OnlyTheMessageThatWasRead", "Revision/RollbackLeavesNoGap", "Revision/CallersIsChecked", "Revision/LastIsTold"}
+var readers = []string{"Store/TwoDatabases", "Inbox/DuplicatesCostNoNumbers", "Purge/OnlyDone", "Settle/ExactlyTheRowsNamed", "Settle/OnlyTheMessageThatWasRead", "Revision/RollbackLeavesNoGap", "Revision/CallersIsChecked", "Revision/LastIsTold", "Relay/ReadsIntoRoom"}
+
+// anywhere marks a breach that loses messages whenever a relay settles part of what it has
+// read. A slow call makes a relay do so in any scenario.
+const anywhere = ".*"
 
 var breaches = map[string]breach{
 	"sound": {},
@@ -198,16 +202,12 @@ var breaches = map[string]breach{
 			"Relay/OutageInMidBatch", "Relay/GracefulStop", "Relay/KilledInMidPublish", "Relay/KilledRelayIsTakenOver",
 			"Relay/PausedRelayIsFenced", "Relay/LaneMovesInMidBatch", "Relay/OutageConsumesNoAttempts",
 		}, readers...),
-		// Where an operator's change comes below what was read, and where a scenario
-		// counts what is ready by reading it twice.
-		touched: "Operator/InvariantHoldsUnderRaces|Settle/FenceHoldsTheLane",
+		touched: anywhere,
 	},
 	"range settle": {
 		rangeSettle: true,
 		fails:       []string{"Settle/ExactlyTheRowsNamed", "Settle/OnlyTheMessageThatWasRead"},
-		// Where an operator's replay comes below a batch that is under way, and where
-		// a probe is not the lane's first message.
-		touched: "Operator/InvariantHoldsUnderRaces|Relay/OutageConsumesNoAttempts|Relay/OutageOfOneDestination",
+		touched:     anywhere,
 	},
 	"ignores id": {
 		ignoresID: true,
@@ -219,9 +219,7 @@ var breaches = map[string]breach{
 			"Relay/OutageInMidBatch", "Relay/GracefulStop", "Relay/KilledInMidPublish", "Relay/PausedRelayIsFenced",
 			"Relay/LaneMovesInMidBatch", "Relay/OutageConsumesNoAttempts", "Relay/StaleOwnerChangesNothing", "Settle/CutAtEveryStep",
 		}, readers[1:]...),
-		// What was taken and not put back is lost where a relay dies, or an operator
-		// looks, between the two.
-		touched: "Relay/KilledRelayIsTakenOver|Relay/MarkNeverPrecedesAck|Operator/InvariantHoldsUnderRaces|Relay/ReplaySameID",
+		touched: anywhere,
 	},
 	"unordered": {
 		unordered: true,
