@@ -9,8 +9,8 @@ func Deadline(ctx context.Context) (_ context.Context, expire func()) {
 }
 
 type deadline struct {
-	context.Context
-	done chan struct{}
+	context.Context //nolint:containedctx // it is a context
+	done            chan struct{}
 }
 
 func (d deadline) Done() <-chan struct{} { return d.done }

@@ -47,7 +47,7 @@ func buildReleased(t *testing.T) string {
 // because the path is part of the build cache's key.
 func sourceDir(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(os.TempDir(), "outbox-"+releasedCommit) //nolint:usetesting // see above
+	dir := filepath.Join(os.TempDir(), "outbox-"+releasedCommit)
 	if os.Mkdir(dir, 0o700) != nil {
 		return t.TempDir()
 	}
