@@ -61,6 +61,7 @@ func (f *Fixture) waits(c *call, holder *sql.Tx) bool {
 	f.Helper()
 	g := *f
 	g.needless = c.done
+	time.Sleep(f.Engine.PollEvery) // or the server may still show the last waiter
 	f.Engine.AwaitWaiter(&g, holder)
 	select {
 	case <-c.done:
