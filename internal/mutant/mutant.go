@@ -101,7 +101,7 @@ func name(list []node) string {
 func (s *statement) walk(list []node) {
 	before, start := "", 0
 	var setting, assigning, between bool
-	for i, n := range append(list[:len(list):len(list)], node{word: ";"}) {
+	for i, n := range append(slices.Clip(list), node{word: ";"}) {
 		switch {
 		case n.word == "BETWEEN", n.word == "AND" && between:
 			between = !between

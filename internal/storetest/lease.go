@@ -21,10 +21,10 @@ func (f *Fixture) setLanes(one, neighbors dialect.Lease) {
 	}
 }
 
-// lanes dumps the lanes that a condition selects.
-func (f *Fixture) lanes(where string) []string {
+// otherLanes dumps all lanes but lane 1.
+func (f *Fixture) otherLanes() []string {
 	f.Helper()
-	return f.dump("{lane} WHERE "+where, "lane, owner, epoch", "lease_until", "served_at")
+	return f.dump("{lane} WHERE lane <> 1", "lane, owner, epoch", "lease_until", "served_at")
 }
 
 // mine is a lease of lane 1. Each of its rivals differs from it in one way.
@@ -74,12 +74,12 @@ func testOtherLease(f *Fixture) {
 func testOwnLane(f *Fixture) {
 	f.PrepareWrites()
 	f.setLanes(mine, mine)
-	before, writes := f.lanes("lane <> 1"), f.Writes(mine)
+	before, writes := f.otherLanes(), f.Writes(mine)
 	for _, name := range []string{"Extend", "Surface", "SettleNothing", "SettleArchive", "Release"} {
 		ok, err := f.insist(writes[name])()
 		f.OK(err)
 		f.Is(name, ok, name != "Release")
-		f.Is("other lanes after "+name, f.lanes("lane <> 1"), before)
+		f.Is("other lanes after "+name, f.otherLanes(), before)
 	}
 	f.Claim(1, "you")
 }
@@ -130,13 +130,13 @@ func testOtherLanesLocked(f *Fixture) {
 func testReleaseWaits(f *Fixture) {
 	f.needRowLocks()
 	f.setLanes(mine, mine)
-	before := f.lanes("lane <> 1")
+	before := f.otherLanes()
 	holder := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
 	c := f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), f.DB, mine) }))
 	f.Is("waits", f.waits(c, holder), true)
 	f.OK(holder.Commit())
 	f.result(c)
-	f.Is("other lanes", f.lanes("lane <> 1"), before)
+	f.Is("other lanes", f.otherLanes(), before)
 
 	// A pool that hides its sessions may get another isolation level.
 	lease := f.Claim(1, "you")
@@ -152,7 +152,7 @@ func testReleaseWaits(f *Fixture) {
 func testClaimOneLane(f *Fixture) {
 	f.setLanes(mine, dialect.Lease{Owner: "gone", Epoch: 9})
 	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane <> 1`)
-	before := f.lanes("lane <> 1")
+	before := f.otherLanes()
 	for _, owner := range []string{"a", "z"} {
 		_, ok, err := f.Store.Claim(f.Context(), f.DB, 1, owner, time.Hour)
 		f.OK(err)
@@ -161,7 +161,7 @@ func testClaimOneLane(f *Fixture) {
 	f.Is("epoch of the owner", f.Claim(1, mine.Owner).Epoch, mine.Epoch+1)
 	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane = 1`)
 	f.Is("epoch after the lease", f.Claim(1, "you").Epoch, mine.Epoch+2)
-	f.Is("other lanes", f.lanes("lane <> 1"), before)
+	f.Is("other lanes", f.otherLanes(), before)
 }
 
 // testSettleRenews checks that Settle renews a lease, whether it ends sooner or much later.
