@@ -34,6 +34,7 @@ type Result struct {
 	Promise string `json:"promise"`
 	Status  Status `json:"status"`
 	// Reason says why it was skipped or inconclusive, or which issue explains a known failure.
+	// For a scenario that passed, it names any part that could not be tested.
 	Reason string `json:"reason,omitempty"`
 	// Lacks is the need that a skipped scenario missed, if any.
 	Lacks Need `json:"lacks,omitempty"`

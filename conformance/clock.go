@@ -395,7 +395,7 @@ func sessionsAnywhere(t *trial) {
 	// the wait fails.
 	const little = 300 * time.Millisecond
 	for _, box := range boxes {
-		t.startWith(relayWith{db: box.DB(), config: patient})
+		t.startWith(relayWith{db: box.DB()})
 	}
 	for i, box := range boxes {
 		soon := t.message("soon")

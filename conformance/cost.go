@@ -85,7 +85,7 @@ func (t *trial) compareCosts(plain *outbox.Outbox, b burden) {
 		}
 	}
 	if noMeter != nil {
-		t.note("the server's cost with %s was not judged: %v", b.what, noMeter)
+		t.omit("the server's cost was not judged: %v", noMeter)
 	} else {
 		t.note("%s read without/with %s: %s", with.meter.Unit().Name, b.what, strings.Join(reads, ", "))
 	}

@@ -27,9 +27,6 @@ var deliveryScenarios = []Scenario{
 	},
 }
 
-// patient restores the long timeouts of quick.
-func patient(c *relay.Config) { c.Lease, c.PublishTimeout, c.Grace = longTime, longTime, time.Minute }
-
 // noDuplicates checks that no message was published twice, whatever happened.
 func (t *trial) noDuplicates() {
 	if f := t.judge(); f.explained > 0 {

@@ -110,7 +110,7 @@ func purgeOnlyDone(t *trial) {
 	}
 	// Bounded purges, while producers and a relay run.
 	const most = 200
-	r := t.start(patient, func(c *relay.Config) { c.MaxAttempts = 1000 })
+	r := t.start(func(c *relay.Config) { c.MaxAttempts = 1000 })
 	stop := t.keepProducing(10, 5)
 	t.await("producers and a relay to be at work", func() bool { return t.broker.count() > 50 })
 	purged := 0
@@ -198,7 +198,7 @@ func purgeOneOfMany(t *trial) {
 	}
 	// Each relay asks about once per period, and one purges.
 	began := time.Now()
-	relays := t.startMany(3, patient, func(c *relay.Config) { c.PurgeEvery, c.Retention = time.Second, time.Millisecond })
+	relays := t.startMany(3, func(c *relay.Config) { c.PurgeEvery, c.Retention = time.Second, time.Millisecond })
 	t.produce(load{messages: 200, keys: 20})
 	purges := func() (times, messages int) {
 		for _, r := range relays {
@@ -337,7 +337,7 @@ func partitionsLoseNothing(t *trial) {
 		}
 	}
 	keep() // of a plain table
-	relays := t.startMany(2, patient)
+	relays := t.startMany(2)
 	t.produce(load{messages: 200, keys: 10})
 	t.awaitPublished()
 	stop := t.keepProducing(10, 5)

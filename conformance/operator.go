@@ -96,7 +96,7 @@ func requeueKeepsOrder(t *trial) {
 		// A run of dead messages: the relay lets the key pass.
 		no := t.broker.when(anyMessage, refuse(relay.Permanent(errRefused)))
 		run := t.enqueue(w.name, 8)
-		r := t.start(patient, func(c *relay.Config) { c.OnDead = relay.PassKey })
+		r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 		t.await("the run to be dead", func() bool { return t.stats().Dead == int64(len(run)) })
 		r.stop()
 		t.enqueue(w.name, 4) // newer ones
@@ -108,7 +108,7 @@ func requeueKeepsOrder(t *trial) {
 		}
 		// One in the middle fails again.
 		again := t.broker.first(2, ofID(run[3].ID), refuse(errRefused))
-		r = t.start(patient)
+		r = t.start()
 		t.awaitPublished()
 		t.awaitEmpty()
 		r.stop()
@@ -117,7 +117,7 @@ func requeueKeepsOrder(t *trial) {
 
 	// A dead head with what it holds, while relays run and newer ones come.
 	no := t.broker.when(ofKey("head"), refuse(relay.Permanent(errRefused)))
-	t.startMany(2, patient)
+	t.startMany(2)
 	t.enqueue("head", 5)
 	t.await("the head to be dead", func() bool { s := t.stats(); return s.Dead == 1 && s.Held == 4 })
 	no.remove()
@@ -137,7 +137,7 @@ func requeueKeepsOrder(t *trial) {
 func replaySameID(t *trial) {
 	const messages = 24
 	t.produce(load{messages: messages, keys: 4, unkeyed: 4, topics: []string{"one", "two"}})
-	first := t.start(patient)
+	first := t.start()
 	t.awaitPublished()
 	t.awaitEmpty()
 	first.stop()
@@ -178,7 +178,7 @@ func replaySameID(t *trial) {
 		if again != 0 {
 			t.error("replay %s copied %d messages that are ready already", way.name, again)
 		}
-		r := t.start(patient)
+		r := t.start()
 		t.await("the replayed messages to be published", func() bool { return t.stats().Ready == 0 })
 		r.stop()
 		after := t.broker.replays()
@@ -206,7 +206,7 @@ func replaySameID(t *trial) {
 func replayResumes(t *trial) {
 	const messages, rate, cut = 80, 100, 30
 	t.produce(load{messages: messages, keys: 4, unkeyed: 8})
-	r := t.start(patient)
+	r := t.start()
 	t.awaitPublished()
 	t.awaitEmpty()
 	r.stop()
@@ -247,7 +247,7 @@ func replayResumes(t *trial) {
 
 	// What was replayed is published, or parked, or waits.
 	waiting := t.broker.first(1, anyMessage, refuse(relay.Permanent(errRefused)))
-	r = t.start(patient, func(c *relay.Config) { c.OnDead = relay.PassKey })
+	r = t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 	t.await("the replayed messages to be published or dead", func() bool { s := t.stats(); return s.Ready == 0 && s.Dead == 1 })
 	r.stop()
 	waiting.remove()
@@ -267,7 +267,7 @@ func replayResumes(t *trial) {
 		if _, err := t.operator.Requeue(t.ctx, everything, 0); err != nil {
 			t.error("requeue: %v", err)
 		}
-		r := t.start(patient)
+		r := t.start()
 		t.await("the replayed messages to be published", func() bool { s := t.stats(); return s.Ready+s.Retry+s.Dead+s.Held == 0 })
 		r.stop()
 	}
@@ -304,7 +304,7 @@ func discardIsRecorded(t *trial) {
 		}
 	}
 	// Keep no published messages, so a replay finds only discarded ones.
-	config := func(c *relay.Config) { patient(c); c.Retention = relay.NoRetention }
+	config := func(c *relay.Config) { c.Retention = relay.NoRetention }
 	behind := t.messages("k", 3)
 	heldOne, later, bad := t.message("k"), t.message("k"), t.message("k") // as they are discarded
 	later.Delay = time.Hour
@@ -408,7 +408,7 @@ func invariantUnderRaces(t *trial) {
 				return acceptIt(c)
 			}
 		})
-		relays := t.startMany(2, patient, func(c *relay.Config) { c.MaxAttempts, c.Batch = 3, 20 })
+		relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.Batch = 3, 20 })
 		t.produce(load{messages: 60, keys: 6, perTx: 10, unkeyed: 8})
 		var ids []uuid.UUID
 		t.mu.Lock()
@@ -453,7 +453,7 @@ func invariantUnderRaces(t *trial) {
 	}
 
 	// Back to normal: what is dead comes back, and everything leaves.
-	t.startMany(2, patient)
+	t.startMany(2)
 	t.awaitRevived()
 	t.note("%d messages were discarded, %d replayed", len(discarded), len(replayed))
 	t.raceHistory(discarded, replayed)

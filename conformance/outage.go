@@ -53,7 +53,7 @@ func (t *trial) noAttemptLost() {
 func outageConsumesNoAttempts(t *trial) {
 	const messages, probes, mostPause = 200, 5, 80 * time.Millisecond
 	away := t.broker.when(anyMessage, refuse(relay.Unavailable(errAway)))
-	relays := t.startMany(2, patient, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax = 2, mostPause })
+	relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax = 2, mostPause })
 	t.produce(load{messages: messages, keys: 20, unkeyed: 5})
 	opened := func() (all int, each bool) {
 		each = true
@@ -102,7 +102,7 @@ func outageOfOneDestination(t *trial) {
 	away := t.broker.when(ofTopic("away"), refuse(relay.Unavailable(errAway)))
 	r := t.startWith(relayWith{
 		around: func(p publisher) relay.Publisher { return byTopic{p} },
-		config: func(c *relay.Config) { patient(c); c.MaxAttempts = 2 },
+		config: func(c *relay.Config) { c.MaxAttempts = 2 },
 	})
 	t.produce(load{messages: messages, keys: 20, topics: []string{"here", "away"}})
 	t.await("what goes elsewhere to be published", func() bool {
@@ -205,7 +205,7 @@ func slowTopic(t *trial) {
 		return all
 	}
 	t.enqueueAll(slow(50)...)
-	r := t.start(patient, func(c *relay.Config) {
+	r := t.start(func(c *relay.Config) {
 		c.Workers, c.PublishTimeout, c.BreakerMin, c.BreakerMax = 1, timeout, time.Hour, time.Hour
 	})
 	t.await("the slow topic to hang", func() bool { return hung.seen() > 0 })
@@ -226,7 +226,7 @@ func slowTopic(t *trial) {
 	t.note("%d times two messages took %v, with a publish timeout of %v", rounds, took.Round(time.Millisecond), timeout)
 	r.stop()
 	hung.remove()
-	t.start(patient)
+	t.start()
 	t.await("the slow topic's messages to be published", func() bool {
 		_, err := t.operator.Requeue(t.ctx, outbox.Filter{Topic: "slow", States: []string{outbox.Retry}}, 0)
 		t.must(err, "requeue")

@@ -56,7 +56,6 @@ func idleCostFlat(t *trial) {
 // drainOnce has a relay publish what is there.
 func (t *trial) drainOnce(db *sql.DB) {
 	r := t.startWith(relayWith{db: db, config: func(c *relay.Config) {
-		patient(c)
 		c.UntilEmpty, c.Batch = true, 500
 	}})
 	t.await("a relay to drain the outbox", r.ended)
@@ -67,7 +66,6 @@ func oldSnapshotOpen(t *trial) {
 	end := t.openSnapshot()
 	watch := &floorWatch{Dialect: t.target.Dialect, t: t}
 	r := t.startWith(relayWith{dialect: watch, config: func(c *relay.Config) {
-		patient(c)
 		c.Batch, c.PollMax = 500, pollTime
 	}})
 	pass := func(n int) (perSecond float64) {
@@ -100,7 +98,7 @@ func oldSnapshotOpen(t *trial) {
 		return
 	}
 	if !floors {
-		t.note("the server's cost was not judged: it does not count the deleted rows that it reads")
+		t.omit("the server's cost was not judged: it does not count the deleted rows that it reads")
 		return
 	}
 	// A statement that skips live rows below a floor also skips deleted ones.
@@ -136,7 +134,7 @@ func holdIsCheap(t *trial) {
 		return err
 	}})
 	// With one call at a time, the relay drops no rows to make room for other keys.
-	config := func(c *relay.Config) { patient(c); c.Batch, c.PublishConcurrency = 500, 1 }
+	config := func(c *relay.Config) { c.Batch, c.PublishConcurrency = 500, 1 }
 
 	no := t.broker.when(ofKey("blocked"), refuse(relay.Permanent(errRefused)))
 	blocked := []outbox.Message{t.message("blocked")}

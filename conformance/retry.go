@@ -123,7 +123,7 @@ func unknownOutcome(t *trial) {
 		}
 		return acceptIt(c)
 	})
-	t.startMany(2, patient)
+	t.startMany(2)
 	t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 10})
 	t.settleDown()
 	t.noneWentBack()
@@ -166,7 +166,7 @@ func markNeverPrecedesAck(t *trial) {
 		return nil
 	}})
 	for range 2 {
-		t.startWith(relayWith{dialect: d, config: patient})
+		t.startWith(relayWith{dialect: d})
 	}
 	t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 5})
 	t.awaitRevived()
@@ -240,7 +240,7 @@ func poisonIsolated(t *trial) {
 	never := t.broker.when(ofID(poison[0].ID, lone.ID), refuse(errRefused))
 	no := t.broker.when(ofID(permanent.ID), refuse(relay.Permanent(errRefused)))
 	const attempts = 3
-	t.startMany(2, patient, func(c *relay.Config) { c.MaxAttempts = attempts })
+	t.startMany(2, func(c *relay.Config) { c.MaxAttempts = attempts })
 	const others = 300
 	t.produce(load{messages: others, keys: 30, unkeyed: 5})
 	t.await("the others to be published", func() bool { return t.broker.count() == others })
@@ -293,7 +293,7 @@ func deadLetsItsKeyPass(t *trial) {
 	bad := t.message("k") // it comes last, though it is enqueued first
 	t.enqueueAll(append([]outbox.Message{bad}, pass...)...)
 	no := t.broker.when(ofID(bad.ID), refuse(relay.Permanent(errRefused)))
-	t.start(patient, func(c *relay.Config) { c.OnDead = relay.PassKey })
+	t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 	t.await("the dead message to let its key pass", func() bool { return t.broker.count() == len(pass) })
 	t.await("the message to be dead", func() bool { s := t.stats(); return s.Dead == 1 && s.Ready+s.Held == 0 })
 	if s := t.stats(); s.BlockedKeys != 0 {
@@ -331,7 +331,6 @@ func poisonAhead(t *trial) {
 		return nil
 	}})
 	r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
-		patient(c)
 		// The batch is smaller than the run of poison messages, and the delays outlast the
 		// test.
 		c.Batch, c.RetryMin, c.RetryMax = 20, distantRetry, distantRetry
@@ -403,7 +402,6 @@ func badRoute(t *trial) {
 				return routes
 			},
 			config: func(c *relay.Config) {
-				patient(c)
 				c.MaxAttempts = 3
 				if keepsOrder {
 					c.PublishSize = 1 // a panic is the failure of the whole call
@@ -421,7 +419,7 @@ func badRoute(t *trial) {
 		r.stop()
 		_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
 		t.must(err, "requeue")
-		repaired := t.start(patient)
+		repaired := t.start()
 		t.await("the bad ones to be published", func() bool { return t.broker.count() == before+others+len(bad) })
 		t.awaitEmpty()
 		repaired.stop()
@@ -472,7 +470,7 @@ func corruptHeaders(t *trial) {
 		healthy += 3
 	}
 	t.note("the engine itself refused %d of %d texts", refused, len(texts))
-	t.start(patient)
+	t.start()
 	t.await("the healthy messages to be published", func() bool { return t.broker.count() == healthy })
 	t.await("the corrupt rows to be dead", func() bool { s := t.stats(); return s.Ready+s.Retry == 0 && s.Dead == int64(corrupt) })
 	for _, p := range t.parked(outbox.Filter{All: true, States: []string{outbox.Dead}}) {
@@ -496,17 +494,6 @@ func (t *trial) enqueueUnseen(messages ...outbox.Message) {
 		return err
 	})
 	t.must(err, "enqueue %d messages", len(messages))
-}
-
-// awaitGrowth waits until count reaches most. It does not time out while count grows.
-func (t *trial) awaitGrowth(what string, most int64, count func() int64) {
-	for n := count(); n < most; {
-		began, before := time.Now(), n
-		t.await(what, func() bool {
-			n = count()
-			return n >= most || (n > before && time.Since(began) > t.target.Patience/2)
-		})
-	}
 }
 
 // timetable notes when messages were tried.
@@ -580,7 +567,7 @@ func backoffGrows(t *trial) {
 	for range messages {
 		t.enqueueUnseen(t.message(""))
 	}
-	r := t.start(patient, func(c *relay.Config) { c.MaxAttempts, c.RetryMin, c.RetryMax = attempts, least, most })
+	r := t.start(func(c *relay.Config) { c.MaxAttempts, c.RetryMin, c.RetryMax = attempts, least, most })
 	t.await("every message to be dead", func() bool { return t.stats().Dead == messages })
 	t.stopRelays()
 	if tries, _ := tt.failures(); tries != messages*attempts {
@@ -622,7 +609,6 @@ func backoffSurvivesRestart(t *trial) {
 	t.broker.when(anyMessage, tt.of(refuse(errRefused)))
 	t.enqueueAll(t.messages("", messages)...)
 	long := func(c *relay.Config) {
-		patient(c)
 		c.RetryMin, c.RetryMax, c.MaxAttempts = time.Second, time.Second, 1000
 	}
 	first := t.start(long)
@@ -656,7 +642,7 @@ func retriesFollowOneSchedule(t *trial) {
 		m.Topic = "failing"
 		t.enqueueUnseen(m)
 	}
-	relays := t.startMany(3, patient, func(c *relay.Config) {
+	relays := t.startMany(3, func(c *relay.Config) {
 		c.MaxAttempts, c.RetryMin, c.RetryMax, c.PollMax = attempts, 100*time.Millisecond, 400*time.Millisecond, 5*time.Millisecond
 	})
 	t.produce(load{messages: 100, keys: 20}) // so that all have something to do

@@ -100,7 +100,7 @@ func gapFree(t *trial) {
 	var wrote []outbox.Message
 	var conflicts, undone atomic.Int64
 	errNo := errors.New("rolled back on purpose")
-	t.startMany(2, patient)
+	t.startMany(2)
 	t.do("had %d producers enqueue", producers)
 	var all sync.WaitGroup
 	for n := range producers {

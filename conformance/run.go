@@ -109,6 +109,9 @@ func report(t *testing.T, target *Target, res Result) {
 	case Failed:
 		t.Errorf("\n%v", res)
 	case Passed:
+		if res.Reason != "" {
+			t.Log(res.Reason)
+		}
 	}
 }
 

@@ -1,9 +1,6 @@
 package conformance
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // Scenario is one promise and how it is tried.
 type Scenario struct {
@@ -18,10 +15,6 @@ type Scenario struct {
 
 	// exclusive keeps other scenarios away from the server meanwhile.
 	exclusive bool
-	// measures marks scenarios that compare costs, which a slow machine distorts.
-	measures bool
-	// timeout is the deadline around run. Default: 4m.
-	timeout time.Duration
 	// lanes is how many the scenario's tables have. Default: 8.
 	lanes int
 	run   func(t *trial)

@@ -63,7 +63,7 @@ func noTransactionWhilePublishing(t *trial) {
 	// With all its calls stalled, a relay needs the database only for a renewal, and that
 	// is twenty minutes away.
 	const calls = 10
-	r := t.start(patient, func(c *relay.Config) {
+	r := t.start(func(c *relay.Config) {
 		c.Workers, c.PublishConcurrency, c.Lease, c.PublishTimeout, c.Heartbeat = 1, calls, time.Hour, time.Hour, relay.NoHeartbeat
 	})
 	t.enqueue("dead", 2)
@@ -240,13 +240,13 @@ func twoDatabases(t *trial) {
 
 	// By relays of the same name.
 	same := func(c *relay.Config) { c.Owner = "same" }
-	first := t.start(patient, same)
+	first := t.start(same)
 	t.awaitPublished()
 	t.awaitEmpty()
 	if s, err := other.Stats(t.ctx); err != nil || s.Ready != int64(len(messages)) || otherBroker.count() != 0 {
 		t.error("the relay of the first outbox left %d of the second's %d messages: %v", s.Ready, len(messages), err)
 	}
-	second := t.startWith(relayWith{tables: &tables, publisher: publisher{otherBroker, "second"}, config: func(c *relay.Config) { patient(c); same(c) }})
+	second := t.startWith(relayWith{tables: &tables, publisher: publisher{otherBroker, "second"}, config: same})
 	t.await("the second outbox to be empty", func() bool {
 		s, err := other.Stats(t.ctx)
 		t.must(err, "stats")
@@ -255,8 +255,8 @@ func twoDatabases(t *trial) {
 	// Restarted relays find nothing that was settled in the wrong place.
 	first.stop()
 	second.stop()
-	t.start(patient, same)
-	t.startWith(relayWith{tables: &tables, publisher: publisher{otherBroker, "second again"}, config: func(c *relay.Config) { patient(c); same(c) }})
+	t.start(same)
+	t.startWith(relayWith{tables: &tables, publisher: publisher{otherBroker, "second again"}, config: same})
 	more := t.message("a")
 	w := t.beginOn(other)
 	w.enqueue(more)
@@ -425,13 +425,13 @@ func onlyTheMessageThatWasRead(t *trial) {
 	fill(t.enqueueAll)
 	changesNothing("foreign", settlement(true, foreign(ready), foreign(parked)))
 	t.must(t.store().Release(t.ctx, t.db, lease), "release")
-	t.start(patient)
+	t.start()
 	t.settleDown()
 	t.noDuplicates()
 }
 
 func archiveFails(t *trial) {
-	r := t.start(patient)
+	r := t.start()
 	t.produce(load{messages: 50, keys: 10})
 	t.awaitPublished()
 	t.awaitEmpty()

@@ -64,6 +64,8 @@ type trial struct {
 	dropped  map[string]bool // tables, named as the engine quotes them
 	// undecided says why the scenario is inconclusive.
 	undecided string
+	// omitted says which part of the promise went untested.
+	omitted string
 	// firstMissing is where allPublished resumes; all earlier messages are published.
 	firstMissing int
 }
@@ -115,6 +117,8 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		res.Status, res.Reason = Inconclusive, t.undecided
 	case ctx.Err() != nil:
 		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "ran"))
+	default:
+		res.Reason = t.omitted
 	}
 	return res
 }
@@ -316,6 +320,13 @@ func (t *trial) inconclusive(format string, args ...any) {
 	runtime.Goexit()
 }
 
+// omit reports a part of the promise that the target gives no way to test.
+func (t *trial) omit(format string, args ...any) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.omitted = fmt.Sprintf(format, args...)
+}
+
 // note adds a measurement or a count to the result.
 func (t *trial) note(format string, args ...any) {
 	t.mu.Lock()
@@ -362,15 +373,6 @@ func (t *trial) size(full, short int) int {
 	default:
 		return full
 	}
-}
-
-// within reports whether took is within most, with slack for a busy machine.
-func within(took, most time.Duration) bool {
-	slack := 8 * time.Second
-	if slowMachine {
-		slack = time.Minute
-	}
-	return took <= most+slack
 }
 
 // open returns a new pool to the server, closed after the scenario.

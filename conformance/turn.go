@@ -66,7 +66,7 @@ func gracefulStop(t *trial) {
 	t.enqueueAll(t.messages("", messages)...)
 	hold := t.gate()
 	held := t.broker.when(anyMessage, after(hold, acceptIt))
-	r := t.start(patient, func(c *relay.Config) {
+	r := t.start(func(c *relay.Config) {
 		c.Workers, c.PublishConcurrency, c.PublishSize, c.Grace, c.PublishTimeout = workers, calls, 1, time.Minute, time.Minute
 	})
 	t.await("the maximum number of publishes to be in flight", func() bool { return hold.waiting() == workers*calls })
@@ -105,13 +105,13 @@ func gracefulStop(t *trial) {
 		claiming.cancel()
 		return ctx.Err() // as a driver does when its context ends mid-call
 	}})
-	claiming = t.startWith(relayWith{dialect: d, config: patient})
+	claiming = t.startWith(relayWith{dialect: d})
 	close(started)
 	t.await("a relay to be stopped while it claims", claiming.ended)
 	if s := t.stats(); s.LanesHeld+s.LanesExpired != 0 {
 		t.error("after a stop in the middle of a claim %d lanes are leased and %d expired", s.LanesHeld, s.LanesExpired)
 	}
-	t.start(patient)
+	t.start()
 	t.settleDown()
 	t.noDuplicates()
 }
@@ -126,7 +126,6 @@ func backToWork(t *trial) {
 	}})
 	const pause = longTime // a relay that waits for a tick never ends
 	t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
-		patient(c)
 		// Many small batches, and a turn that is over after each.
 		c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, pause, pause
 	}})
@@ -334,7 +333,7 @@ func claimableAtOnce(t *trial) {
 		same[i].Delay = time.Millisecond
 	}
 	t.enqueueAll(same...)
-	t.start(patient)
+	t.start()
 	t.settleDown()
 	t.noDuplicates()
 }
@@ -342,7 +341,7 @@ func claimableAtOnce(t *trial) {
 func delayed(t *trial) {
 	var tt timetable
 	t.broker.when(anyMessage, tt.of(acceptIt))
-	t.startMany(2, patient)
+	t.startMany(2)
 	const delay = 400 * time.Millisecond
 	asked := make(map[uuid.UUID]time.Time)
 	delays := make(map[uuid.UUID]time.Duration)
@@ -410,7 +409,7 @@ func delayedTwin(t *trial) {
 			t.error("the delayed one is %s with the reason %q", p.State, p.Reason)
 		}
 	}
-	t.start(patient)
+	t.start()
 	t.await("the ready one to be published", func() bool { return t.broker.count(m.ID) == 1 })
 	n, err := t.operator.Discard(t.ctx, outbox.Filter{IDs: []uuid.UUID{m.ID}}, 0)
 	t.must(err, "discard")

@@ -145,8 +145,8 @@ var engines = map[string]engine{
 		open:    func(dsn string) (*sql.DB, error) { return sql.Open("oracle", dsn) },
 		schemes: []string{"oracle"},
 		// 19c has no free image, and 21c is the nearest.
-		images:  []image{{"21", "gvenzl/oracle-xe:21-slim-faststart", true}, {"23", "gvenzl/oracle-free:23-slim-faststart", false}},
-		port:    "1521/tcp",
+		images: []image{{"21", "gvenzl/oracle-xe:21-slim-faststart", true}, {"23", "gvenzl/oracle-free:23-slim-faststart", false}},
+		port:   "1521/tcp",
 		env: func(password string) map[string]string {
 			return map[string]string{"ORACLE_PASSWORD": password, "ORACLE_DATABASE": "TEST"} // the images' own databases differ in name
 		},
