@@ -96,7 +96,9 @@ func halfOpenIsNoticed(t *trial) {
 // leaves this machine time to connect again.
 func (t *trial) connect(p relay.Publisher, topic string) time.Duration {
 	began := time.Now()
-	t.deliver(p, t.messages(topic, 2)...)
+	first := t.messages(topic, 2)
+	t.deliver(p, first...)
+	t.awaitAll(topic, first...)
 	return min(max(2*shortCall, 4*time.Since(began)), callTimeout)
 }
 

@@ -84,7 +84,7 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 }
 
 func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string, doubtful bool) {
-	ctx, cancel := context.WithTimeout(ctx, 4*target.Patience)
+	ctx, cancel := context.WithTimeout(ctx, 4*max(target.Patience, defaultPatience))
 	defer cancel()
 	t := &trial{ctx: ctx, target: target, stalled: stall.Watch(ctx)}
 	done := make(chan struct{})
