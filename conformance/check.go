@@ -98,7 +98,7 @@ func (r Report) Failed() []Result {
 type Options struct {
 	// Match selects scenarios by name. Default: all.
 	Match *regexp.Regexp
-	// Parallel is how many scenarios run at a time. Default: 6.
+	// Parallel is how many scenarios run at a time. Default: 4.
 	Parallel int
 	// Rerun returns the command that runs one scenario again.
 	Rerun func(scenario string, seed uint64) string
@@ -111,7 +111,7 @@ type Options struct {
 	OnProgress func(scenario, how string)
 }
 
-const defaultParallel = 6
+const defaultParallel = 4
 
 // Check runs the scenarios against target. An error means that the check could not run;
 // for failed scenarios, see [Report.Failed]. If ctx ends, Check returns an error and

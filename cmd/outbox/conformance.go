@@ -62,7 +62,7 @@ Example:
 		fs.DurationVar(&c.soak, "soak", 0, "run only the soak, for this `time`")
 		fs.DurationVar(&c.patience, "patience", 0, "the `time` that a scenario may stand still on a working server before it fails; default 1m")
 		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive; raise it for a slow server; default 10m, or ten times a longer --patience")
-		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 6, and 1 for a file")
+		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 4, and 1 for a file")
 		list := fs.Bool("list", false, "list the scenarios and their promises, and exit")
 		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end")
 		fs.Func("report", "write the report to this `file`, as Markdown (.md) or JSON (.json); may be repeated", func(path string) error {
