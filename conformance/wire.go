@@ -29,7 +29,10 @@ type wire struct {
 // tap returns a pool that reaches the database through db's connections, with
 // w around every statement. Closing it does not close db.
 func tap(db *sql.DB, w wire) *sql.DB {
-	return sql.OpenDB(&tapConnector{db, w})
+	tapped := sql.OpenDB(&tapConnector{db, w})
+	// Idle connections do not return to db, so a caller beyond its limit would wait for ever.
+	tapped.SetMaxOpenConns(db.Stats().MaxOpenConnections)
+	return tapped
 }
 
 type tapConnector struct {

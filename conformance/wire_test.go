@@ -1,0 +1,36 @@
+package conformance
+
+import (
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/sqlite"
+)
+
+// A caller that finds all connections busy gets the next free one.
+func TestTapSharesConnections(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "outbox.db")
+	bubble.Test(t, func(t *testing.T) {
+		db, err := sqlite.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		tapped := tap(db, wire{})
+		defer tapped.Close()
+		busy, err := tapped.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		done := make(chan error)
+		go func() { done <- tapped.PingContext(t.Context()) }()
+		synctest.Wait()
+		busy.Close()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}
