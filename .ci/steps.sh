@@ -1,7 +1,7 @@
 # Runs the steps of .ci/run or .ci/long side by side and reports on them. Its argument is a regular
-# expression that selects steps by name. It needs the folder $tmp.
+# expression that selects steps by name, in any case. It needs the folder $tmp.
 
-readonly only=$1
+readonly only=${1,,}
 slots=1
 names=()              # of the steps, by number
 declare -A running=() # the numbers of the running steps, by process
@@ -25,7 +25,7 @@ stage() {
 # step NAME COMMAND...: starts a step as soon as a slot is free. The command must check its
 # own errors, because bash's -e does not reach into it.
 step() {
-	[[ $1 =~ ${only:-.} ]] || return 0
+	[[ ${1,,} =~ ${only:-.} ]] || return 0
 	await_steps $((slots - 1))
 	local n=${#names[@]}
 	names+=("$1")

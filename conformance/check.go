@@ -150,6 +150,10 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	}
 
 	report.Chosen = len(chosen)
+	// Without tables, every scenario would fail for a reason that breaks no promise.
+	if res := try(ctx, &target, &Scenario{run: func(*trial) {}}); res.Status == Failed {
+		return report, fmt.Errorf("conformance: set up tables: %s", res.Got)
+	}
 	results := make([]Result, len(chosen))
 	var mu sync.Mutex
 	one := func(i int) {

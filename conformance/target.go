@@ -207,7 +207,7 @@ func (t *Target) offer(need Need) offer {
 	case Contents:
 		return offer{implements[dialect.ContentViewer](store), "the engine does not show content", "dialect.ContentViewer"}
 	case Partitions:
-		return offer{implements[dialect.Partitioner](store), "the engine keeps done in one table", "dialect.Partitioner"}
+		return offer{implements[dialect.Partitioner](store), "the engine cannot partition its table of done messages", "dialect.Partitioner"}
 	case Moves:
 		if !implements[dialect.Mover](store) {
 			return offer{false, "the engine cannot move an outbox", "dialect.Mover"}

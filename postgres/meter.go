@@ -31,7 +31,7 @@ FROM (
 ) AS relations`
 
 // Unit implements [cost.Meter]. A dead index entry shows at least as part of a page.
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages and rows"} }
+func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages and rows of that table"} }
 
 // Reads implements [cost.Meter].
 func (s *store) Reads(ctx context.Context, conn *sql.Conn, table string, do func()) (int64, error) {

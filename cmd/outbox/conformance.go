@@ -28,10 +28,11 @@ var conformanceCommand = command{
 	help: `
 Runs the conformance suite, which tests every promise of the outbox on the server
 that --dsn names. It kills relays, cuts connections and makes brokers misbehave.
-Each scenario creates and removes its own randomly named tables and touches nothing
-else. The user needs the right to create tables. A run keeps the server busy, for under
-five minutes if it is idle and near. When interrupted, it removes its tables and
-writes a partial --report; a second signal skips that.
+Each scenario creates and removes its own randomly named tables, and touches no
+others. A missing --schema is created and stays. The user needs the right to create
+tables, and about 80 connections; a lower --parallel needs fewer. A run keeps the
+server busy, for under five minutes if it is idle and near. When interrupted, it
+removes its tables and writes a partial --report; a second signal skips that.
 
 It prints a line as each scenario ends. Without a terminal, it also says what is
 running after 30 silent seconds.
@@ -61,7 +62,7 @@ Example:
 		fs.BoolVar(&c.short, "short", false, "small loads")
 		fs.DurationVar(&c.soak, "soak", 0, "run only the soak, for this `time`")
 		fs.DurationVar(&c.patience, "patience", 0, "the `time` that a scenario may stand still on a working server before it fails; default 1m")
-		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive; raise it for a slow server; default 10m, or ten times a longer --patience")
+		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive, not counting --soak; raise it for a slow server; default 10m, or ten times a longer --patience")
 		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 4, and 1 for a file")
 		list := fs.Bool("list", false, "list the scenarios and their promises, and exit")
 		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end")
@@ -142,7 +143,7 @@ func (c conformanceRun) rerun(t target, getenv func(string) string) func(scenari
 		if c.patience > 0 {
 			fmt.Fprintf(&b, " --patience %v", c.patience)
 		}
-		if c.timeout > 0 {
+		if c.timeout > 10*time.Minute { // a short one would end the rerun too
 			fmt.Fprintf(&b, " --timeout %v", c.timeout)
 		}
 		if c.soak > 0 {
@@ -232,17 +233,18 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	printer := newSuitePrinter(p, names, c.asJSON)
 	opts.OnStart, opts.OnProgress = printer.start, printer.progress
 	opts.OnResult = func(r conformance.Result) {
-		if err := printer.result(advised(r)); err != nil && !c.asJSON {
+		if err := printer.result(advised(r, e)); err != nil && !c.asJSON {
 			stop(fmt.Errorf("%w: %w", errClosed, err))
 		}
 	}
 	report, err := conformance.Check(ctx, target, opts)
 	printer.close()
 	for i, r := range report.Results {
-		report.Results[i] = advised(r)
+		report.Results[i] = advised(r, e)
 	}
 	if err != nil {
-		if len(report.Results) > 0 { // it was interrupted
+		if ctx.Err() != nil && report.Chosen > 0 { // it was interrupted
+			p.tell("ended early, with %d of %d scenarios done (seed %d)\n", len(report.Results), report.Chosen, report.Seed)
 			err = errors.Join(err, writeReports(c.reports, report))
 		}
 		return err
@@ -264,7 +266,7 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	}
 }
 
-var errInconclusive = errors.New("no promise was broken, but some scenarios were too slow for a verdict: raise --timeout, or lower --parallel")
+var errInconclusive = errors.New("no promise was broken, but some scenarios were too slow for a verdict: raise --timeout, or give the server less to do")
 
 // writeReports overwrites each file with the report.
 func writeReports(paths []string, report conformance.Report) error {

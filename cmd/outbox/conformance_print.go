@@ -48,7 +48,7 @@ func newSuitePrinter(p *process, names []string, asJSON bool) *suitePrinter {
 	defer s.mu.Unlock()
 	if isTerminal(p.stderr) {
 		s.line.w = p.stderr
-		s.line.show("0 of %d scenarios done …", s.total)
+		s.showCount()
 	} else {
 		s.silence = time.AfterFunc(longestSilence, s.breakSilence)
 	}
@@ -69,6 +69,18 @@ func (s *suitePrinter) start(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running[name] = &runningScenario{began: time.Now()}
+	s.showCount()
+}
+
+// showCount updates the terminal's line. It names the oldest running scenario.
+func (s *suitePrinter) showCount() {
+	oldest := ""
+	for name, r := range s.running {
+		if oldest == "" || r.began.Before(s.running[oldest].began) {
+			oldest = name
+		}
+	}
+	s.line.show("%d of %d scenarios done … %s", s.done, s.total, oldest)
 }
 
 func (s *suitePrinter) progress(name, how string) {
@@ -96,7 +108,7 @@ func (s *suitePrinter) result(r conformance.Result) error {
 	}
 	s.line.clear()
 	_, err := fmt.Fprintln(s.results, text)
-	s.line.show("%d of %d scenarios done …", s.done, s.total)
+	s.showCount()
 	if s.silence != nil {
 		s.silence.Reset(longestSilence)
 	}
@@ -128,18 +140,21 @@ func (s *suitePrinter) breakSilence() {
 }
 
 // advised returns r with what the command's user can do about its reason.
-func advised(r conformance.Result) conformance.Result {
-	if r.Status == conformance.Inconclusive {
+func advised(r conformance.Result, e engine) conformance.Result {
+	needs := func(list ...conformance.Need) bool { return slices.Contains(list, r.Lacks) }
+	switch {
+	case r.Status == conformance.Inconclusive && e.file != nil:
+		r.Reason += "; raise --timeout"
+	case r.Status == conformance.Inconclusive:
 		r.Reason += "; raise --timeout, or lower --parallel"
-	}
-	switch r.Lacks {
-	case conformance.Moves:
+	case needs(conformance.Moves):
 		r.Reason += ": name one with --move-to"
-	case conformance.Networked:
+	case e.file != nil && needs(conformance.Networked, conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Zoned):
+		r.Reason = "it needs a server, and --dsn names a file"
+	case needs(conformance.Networked):
 		r.Reason += ": --dsn must be a URL with a host and a port, and without sslmode=verify-full"
-	case conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Restorable, conformance.Zoned:
+	case needs(conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Restorable, conformance.Zoned):
 		r.Reason += "; no flag enables that, only the engine's own tests do"
-	default:
 	}
 	return r
 }
