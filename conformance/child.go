@@ -29,6 +29,9 @@ type Reopen func(source string) (dialect.Dialect, *sql.DB, error)
 // envChild makes a process a child of the suite.
 const envChild = "OUTBOX_CONFORMANCE_CHILD"
 
+// exitUnserved is the exit code of a child process that ends on an [unserved] error.
+const exitUnserved = 75
+
 // childReady records that the program calls Child. Otherwise a child process would run
 // the program's normal main.
 var childReady atomic.Bool
@@ -41,8 +44,19 @@ func Child(reopen Reopen) {
 		childReady.Store(true)
 		return
 	}
-	if err := childMain(os.Stdin, os.Stdout, reopen); err != nil {
+	var engine dialect.Dialect
+	err := childMain(os.Stdin, os.Stdout, func(source string) (dialect.Dialect, *sql.DB, error) {
+		d, db, err := reopen(source)
+		if engine == nil {
+			engine = d
+		}
+		return d, db, err
+	})
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "conformance child:", err)
+		if engine != nil && unserved(engine, err) {
+			os.Exit(exitUnserved)
+		}
 		os.Exit(1)
 	}
 	os.Exit(0)
@@ -267,6 +281,9 @@ func (c *child) serve(stdout io.Reader) {
 	c.status = err
 	killed := c.killed
 	c.mu.Unlock()
+	if !killed && c.cmd.ProcessState.ExitCode() == exitUnserved {
+		c.t.giveUp("%s", c.errors())
+	}
 	if killed || err != nil {
 		c.t.broker.died(c.name)
 	}

@@ -162,11 +162,11 @@ func (t *trial) cutting(o operation) {
 			t.error("%s, cut at step %d (answer %v), says it is done and is not: %s, not %s", o.name, step, answer, found, after)
 		case err == nil:
 		case class == dialect.Other:
-			t.error("%s, cut at step %d (answer %v), gives an error of class %v, which rules out a retry: %v", o.name, step, answer, class, err)
+			t.error("%s, cut at step %d (answer %v), gives an error of class %v, which rules out a retry: %v", o.name, step, answer, class, err.Error())
 		case found != before && found != after:
 			t.error("%s, cut at step %d (answer %v), is half done: %s, not %s or %s", o.name, step, answer, found, before, after)
 		case class != dialect.OutcomeUnknown && found != before:
-			t.error("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err)
+			t.error("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err.Error())
 		}
 		t.await("the lost session to free its locks", func() bool {
 			err = o.do(t.ctx, t.box)

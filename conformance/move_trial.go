@@ -31,9 +31,12 @@ func (t *trial) destination() *trial {
 		t.fail("Target.MoveTo needs Dialect and Open")
 	}
 	target.MoveTo, target.Prefix, target.Patience = t.target, cmp.Or(target.Prefix, defaultPrefix), t.target.Patience
-	to := &trial{ctx: t.ctx, name: t.name, target: &target, rand: t.rand, broker: t.broker, dropped: make(map[string]bool)}
+	to := &trial{ctx: t.ctx, cancel: t.cancel, name: t.name, target: &target, rand: t.rand, broker: t.broker, dropped: make(map[string]bool)}
 	t.onCleanup(func() {
 		to.cleanup()
+		if to.left {
+			t.leave()
+		}
 		for _, got := range to.got {
 			t.error("on the target: %s", got)
 		}

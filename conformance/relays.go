@@ -128,6 +128,9 @@ func (t *trial) startWith(with relayWith) *process {
 		defer close(p.done)
 		defer stopWake()
 		err := r.Run(ctx)
+		if unserved(t.target.Dialect, err) && !p.killed() {
+			t.giveUp("start %s: %v", p.name, err)
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.err = err

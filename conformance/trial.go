@@ -28,8 +28,9 @@ import (
 // scenario's goroutine may call methods that can end it, such as fail, must and await.
 // error and note are safe anywhere.
 type trial struct {
-	// ctx ends at the scenario's deadline.
-	ctx context.Context //nolint:containedctx // of this run
+	// ctx ends at the scenario's deadline, or when it gives up.
+	ctx    context.Context //nolint:containedctx // of this run
+	cancel context.CancelCauseFunc
 	// rand is the source of all random choices of the scenario's goroutine.
 	rand *rand.Rand
 	// box is the outbox over the scenario's own tables, and db its pool, as the
@@ -62,8 +63,8 @@ type trial struct {
 	revision map[string]int64
 	serial   int
 	dropped  map[string]bool // tables, named as the engine quotes them
-	// undecided says why the scenario is inconclusive.
-	undecided string
+	// left is set if tables may outlive the scenario.
+	left bool
 	// omitted says which part of the promise went untested.
 	omitted string
 	// firstMissing is where allPublished resumes; all earlier messages are published.
@@ -83,8 +84,10 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	own, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	t := &trial{
-		ctx: ctx, name: s.Name, target: target,
+		ctx: own, cancel: giveUp, name: s.Name, target: target,
 		rand:     source(target.Seed, s.Name),
 		revision: make(map[string]int64),
 		dropped:  make(map[string]bool),
@@ -104,21 +107,30 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		select {
 		case <-done: // it saw the end
 		case <-time.After(defaultPatience):
-			t.note("the scenario did not end after its deadline; its tables may be left")
+			t.leave()
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	res := Result{Status: Passed, Got: strings.Join(t.got, "\n"), Notes: slices.Clone(t.notes)}
+	var why undecidedError
 	switch {
 	case res.Got != "":
 		res.Status = Failed
-	case t.undecided != "":
-		res.Status, res.Reason = Inconclusive, t.undecided
+	case errors.As(context.Cause(own), &why):
+		res.Status, res.Reason = Inconclusive, string(why)
 	case ctx.Err() != nil:
 		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "ran"))
 	default:
 		res.Reason = t.omitted
+	}
+	if t.left {
+		text := fmt.Sprintf("tables named %s_… may be left", target.Prefix)
+		if res.Status == Failed {
+			res.Got += "\n" + text
+		} else {
+			res.Reason += "; " + text
+		}
 	}
 	return res
 }
@@ -195,6 +207,9 @@ func (t *trial) migrate(box *outbox.Outbox) {
 	}
 	// An interrupted migration would leave tables that nothing drops.
 	applied, err := box.Migrate(context.WithoutCancel(t.ctx))
+	if err != nil && len(applied) > 0 {
+		t.leave()
+	}
 	t.must(err, "migrate")
 	if len(applied) != len(box.Schema()) {
 		t.fail("migrate applied versions %v of %d: the tables are not the scenario's, nothing was touched", applied, len(box.Schema()))
@@ -221,7 +236,8 @@ func tableNames(box *outbox.Outbox) (names []string) {
 
 // drop drops the chosen tables that still exist. Names are quoted as the engine does.
 func (t *trial) drop(ctx context.Context, box *outbox.Outbox, chosen func(name string) bool) {
-	found := 0
+	ctx = context.WithoutCancel(ctx) // nothing tries a second time
+	found, retries := 0, dropRetries
 	for _, name := range tableNames(box) {
 		if !chosen(name) {
 			continue
@@ -234,13 +250,34 @@ func (t *trial) drop(ctx context.Context, box *outbox.Outbox, chosen func(name s
 		if gone {
 			continue
 		}
-		if _, err := box.DB().ExecContext(ctx, "DROP TABLE "+name); err != nil {
-			t.error("drop table %s: %v", name, err)
-		}
+		t.dropTable(ctx, box.DB(), name, &retries)
 	}
 	if found == 0 {
 		t.error("the schema has no matching line of the form CREATE TABLE name (, so tables are left")
 	}
+}
+
+// dropRetries is how often a clean-up asks again, a second apart, if the server does not serve it.
+const dropRetries = 30
+
+// dropTable drops one table, and counts retries down.
+func (t *trial) dropTable(ctx context.Context, db *sql.DB, name string, retries *int) {
+	_, err := db.ExecContext(ctx, "DROP TABLE "+name)
+	for ; unserved(t.target.Dialect, err) && *retries > 0; *retries-- {
+		time.Sleep(time.Second)
+		_, err = db.ExecContext(ctx, "DROP TABLE "+name)
+	}
+	if err != nil {
+		t.leave()
+		t.error("drop table %s: %v", name, err)
+	}
+}
+
+// leave records that tables may be left.
+func (t *trial) leave() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.left = true
 }
 
 // onCleanup registers f to run after the scenario, in last-in, first-out order.
@@ -298,12 +335,21 @@ func (t *trial) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// error notes an observation that breaks the promise; the scenario goes on. After the
-// deadline, calls fail for that reason alone, so the observation is only a note.
+// error notes an observation that breaks the promise; the scenario goes on. Once t.ctx has
+// ended, calls fail for that reason alone, so the observation is only a note.
+//
+// If an argument is an [unserved] error, the scenario gives up instead. Where such an error is
+// itself the breach, pass its text.
 func (t *trial) error(format string, args ...any) {
 	if t.ctx.Err() != nil {
-		t.note("after the deadline: "+format, args...)
+		t.note("not judged: "+format, args...)
 		return
+	}
+	for _, arg := range args {
+		if err, ok := arg.(error); ok && unserved(t.target.Dialect, err) {
+			t.giveUp(format, args...)
+			return
+		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -312,11 +358,7 @@ func (t *trial) error(format string, args ...any) {
 
 // inconclusive ends the scenario without a verdict, unless it has already failed.
 func (t *trial) inconclusive(format string, args ...any) {
-	t.mu.Lock()
-	if t.ctx.Err() == nil {
-		t.undecided = cmp.Or(t.undecided, fmt.Sprintf(format, args...))
-	}
-	t.mu.Unlock()
+	t.giveUp(format, args...)
 	runtime.Goexit()
 }
 
@@ -334,15 +376,11 @@ func (t *trial) note(format string, args ...any) {
 	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
-// must ends the scenario on an error. A timeout, such as a driver's, breaks no promise.
+// must ends the scenario on an error.
 func (t *trial) must(err error, doing string, args ...any) {
-	if err == nil {
-		return
+	if err != nil {
+		t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 	}
-	if timeout := interface{ Timeout() bool }(nil); errors.As(err, &timeout) && timeout.Timeout() {
-		t.inconclusive("%s: %v", fmt.Sprintf(doing, args...), err)
-	}
-	t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 }
 
 // do records the current step, for the timeout message.
@@ -647,7 +685,7 @@ func (t *trial) verify() {
 	t.mu.Lock()
 	bad := len(t.got) > 0
 	t.mu.Unlock()
-	if bad {
+	if bad || t.ctx.Err() != nil {
 		runtime.Goexit()
 	}
 }

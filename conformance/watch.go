@@ -3,11 +3,15 @@ package conformance
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 )
 
 // This file tells a slow scenario from a broken promise. A wait fails only when the scenario
@@ -20,6 +24,30 @@ const (
 	// controls is how many control writes must commit before a wait fails.
 	controls = 10
 )
+
+// unserved reports whether err is a timeout, or the server's refusal for the moment, as when it
+// has no free connection. Neither breaks a promise.
+func unserved(d dialect.Dialect, err error) bool {
+	if timeout := interface{ Timeout() bool }(nil); errors.As(err, &timeout) && timeout.Timeout() {
+		return true
+	}
+	if e, ok := errors.AsType[*outbox.Error](err); ok {
+		return e.Class == dialect.Transient
+	}
+	return d.Classify(err) == dialect.Transient
+}
+
+// undecidedError says why a scenario gave up.
+type undecidedError string
+
+// Error implements error.
+func (e undecidedError) Error() string { return string(e) }
+
+// giveUp ends t.ctx, which makes the scenario inconclusive unless it has already failed. It is
+// safe in any goroutine.
+func (t *trial) giveUp(format string, args ...any) {
+	t.cancel(undecidedError(fmt.Sprintf(format, args...)))
+}
 
 // advance reports progress that the broker does not see.
 func (t *trial) advance() { t.advanced.Add(1) }
@@ -132,11 +160,11 @@ func (t *trial) dropControlTable(ctx context.Context) {
 		return
 	}
 	db, err := t.target.Open(ctx)
-	if err == nil {
-		defer db.Close()
-		_, err = db.ExecContext(ctx, "DROP TABLE "+t.controlTable)
-	}
 	if err != nil {
+		t.leave()
 		t.error("drop table %s: %v", t.controlTable, err)
+		return
 	}
+	defer db.Close()
+	t.dropTable(ctx, db, t.controlTable, new(dropRetries))
 }

@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,9 +12,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/sqlite"
 )
+
+// lateConnector times out.
+type lateConnector struct{ driver.Connector }
+
+func (lateConnector) Connect(context.Context) (driver.Conn, error) {
+	return nil, os.ErrDeadlineExceeded
+}
 
 func TestSlowOrBroken(t *testing.T) {
 	never := func() bool { return false }
@@ -68,6 +78,28 @@ func TestSlowOrBroken(t *testing.T) {
 		{"a driver times out", func(t *trial, _ *atomic.Bool) {
 			t.must(os.ErrDeadlineExceeded, "read")
 		}, Inconclusive, "read: i/o timeout"},
+		{"a refusal spoils what follows", func(t *trial, _ *atomic.Bool) {
+			t.error("write: %v", &outbox.Error{Class: dialect.Transient, Err: errors.New("no free connection")})
+			t.fail("nothing was written")
+		}, Inconclusive, "no free connection"},
+		{"a failure precedes a refusal", func(t *trial, _ *atomic.Bool) {
+			t.error("wrong")
+			t.must(os.ErrDeadlineExceeded, "read")
+		}, Failed, "wrong"},
+		{"a relay cannot start", func(t *trial, _ *atomic.Bool) {
+			t.startWith(relayWith{db: t.adopt(sql.OpenDB(lateConnector{}))})
+			t.await("the relay", never)
+		}, Inconclusive, "start relay-1"},
+		{"the destination of a move times out", func(t *trial, _ *atomic.Bool) {
+			t.target.MoveTo = &Target{Dialect: t.target.Dialect, Open: func(context.Context) (*sql.DB, error) {
+				return nil, os.ErrDeadlineExceeded
+			}}
+			t.destination()
+		}, Inconclusive, "open: i/o timeout"},
+		{"the deadline precedes a drop", func(t *trial, _ *atomic.Bool) {
+			<-t.ctx.Done()
+			t.drop(t.ctx, t.box, isDone)
+		}, Inconclusive, "ran out"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "outbox.db")
