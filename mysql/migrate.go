@@ -53,8 +53,11 @@ var errMigrating = errors.New("another process has been migrating")
 // lockMigration takes the lock for tx's session.
 func lockMigration(ctx context.Context, tx *sql.Tx, wait time.Duration) (free func(), err error) {
 	var locked sql.Null[bool]
-	if _, err := sqlstore.QueryRow(ctx, tx, []any{&locked}, takeMigrateLockSQL, int(wait.Seconds())); err != nil {
-		return nil, err
+	// One long wait would outlast the driver's read timeout.
+	for left := wait; left > 0 && !locked.V; left -= time.Second {
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&locked}, takeMigrateLockSQL, 1); err != nil {
+			return nil, err
+		}
 	}
 	if !locked.V {
 		return nil, fmt.Errorf("%w for %v: wait for it and try again", errMigrating, wait)

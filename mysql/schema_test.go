@@ -121,6 +121,29 @@ func TestMigrateRefuses(t *testing.T) {
 	})
 }
 
+// Migrate waits for another one in steps that are shorter than any sensible read timeout.
+func TestMigrateWaitsInSteps(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		other, err := f.DB.Conn(t.Context())
+		f.OK(err)
+		defer other.Close()
+		_, err = other.ExecContext(t.Context(), `DO GET_LOCK('outbox_migrate', 600)`)
+		f.OK(err)
+		done := make(chan error, 1)
+		go func() {
+			_, err := f.Store.Migrate(t.Context(), f.DB)
+			done <- err
+		}()
+		const waits = `SELECT info FROM information_schema.processlist WHERE state = 'User lock' AND info LIKE 'SELECT GET_LOCK%'`
+		var waiting []string
+		f.Await("Migrate to wait", func() bool { waiting = f.List(waits); return len(waiting) > 0 })
+		f.Is("the wait", waiting[0], `SELECT GET_LOCK('outbox_migrate', 1)`)
+		_, err = other.ExecContext(t.Context(), `DO RELEASE_LOCK('outbox_migrate')`)
+		f.OK(err)
+		f.OK(<-done)
+	})
+}
+
 // TestMigrateByDBA runs the steps by hand. Migrate then has nothing to do.
 func TestMigrateByDBA(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
