@@ -197,6 +197,10 @@ func (t *trial) as(tables *dialect.Tables, roles ...Role) *sql.DB {
 	return t.adopt(db)
 }
 
+// migrating queues migrations here, without a time limit. Some engines admit one per server, and
+// limit the wait for it.
+var migrating sync.Mutex
+
 // migrate makes the tables of an outbox, which must not be there, and drops them
 // after the scenario.
 func (t *trial) migrate(box *outbox.Outbox) {
@@ -206,7 +210,11 @@ func (t *trial) migrate(box *outbox.Outbox) {
 		t.fail("tables named %s exist already and are not the scenario's: nothing was touched", box.Tables().Prefix)
 	}
 	// An interrupted migration would leave tables that nothing drops.
-	applied, err := box.Migrate(context.WithoutCancel(t.ctx))
+	applied, err := func() ([]int, error) {
+		migrating.Lock()
+		defer migrating.Unlock()
+		return box.Migrate(context.WithoutCancel(t.ctx))
+	}()
 	if err != nil && len(applied) > 0 {
 		t.leave()
 	}
@@ -376,11 +384,16 @@ func (t *trial) note(format string, args ...any) {
 	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
-// must ends the scenario on an error.
+// must ends the scenario on an error. A lost connection gives no verdict, since some drivers
+// report their read timeout that way.
 func (t *trial) must(err error, doing string, args ...any) {
-	if err != nil {
-		t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
+	if err == nil {
+		return
 	}
+	if classOf(t.target.Dialect, err) == dialect.OutcomeUnknown {
+		t.inconclusive("%s: %v", fmt.Sprintf(doing, args...), err)
+	}
+	t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 }
 
 // do records the current step, for the timeout message.

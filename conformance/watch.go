@@ -31,10 +31,15 @@ func unserved(d dialect.Dialect, err error) bool {
 	if timeout := interface{ Timeout() bool }(nil); errors.As(err, &timeout) && timeout.Timeout() {
 		return true
 	}
+	return classOf(d, err) == dialect.Transient
+}
+
+// classOf prefers the class that an outbox gave err, since a move has two engines.
+func classOf(d dialect.Dialect, err error) dialect.Class {
 	if e, ok := errors.AsType[*outbox.Error](err); ok {
-		return e.Class == dialect.Transient
+		return e.Class
 	}
-	return d.Classify(err) == dialect.Transient
+	return d.Classify(err)
 }
 
 // undecidedError says why a scenario gave up.

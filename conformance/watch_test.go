@@ -82,6 +82,9 @@ func TestSlowOrBroken(t *testing.T) {
 			t.error("write: %v", &outbox.Error{Class: dialect.Transient, Err: errors.New("no free connection")})
 			t.fail("nothing was written")
 		}, Inconclusive, "no free connection"},
+		{"a connection is lost", func(t *trial, _ *atomic.Bool) {
+			t.must(&outbox.Error{Class: dialect.OutcomeUnknown, Err: errors.New("invalid connection")}, "write")
+		}, Inconclusive, "invalid connection"},
 		{"a failure precedes a refusal", func(t *trial, _ *atomic.Bool) {
 			t.error("wrong")
 			t.must(os.ErrDeadlineExceeded, "read")
