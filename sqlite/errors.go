@@ -103,8 +103,8 @@ func classify(err error) dialect.Class {
 	case code.SQLITE_INTERRUPT, code.SQLITE_IOERR:
 		// After a failed sync, the commit may or may not be on disk.
 		return dialect.OutcomeUnknown
-	case code.SQLITE_ERROR:
-		// SQLite has no code of its own for these.
+	case code.SQLITE_ERROR, code.SQLITE_SCHEMA:
+		// SQLite has no code of its own for these. It uses the second if the schema changes meanwhile.
 		for _, missing := range []string{"no such table: ", "no such column: ", " has no column named "} {
 			if strings.Contains(err.Error(), missing) {
 				return dialect.Missing

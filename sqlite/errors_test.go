@@ -52,6 +52,7 @@ func TestClassify(t *testing.T) {
 		"strict type":            {exec(e.db, `UPDATE {ready} SET id = 'sixteen letters!'`), dialect.Other},
 		"syntax":                 {exec(e.db, `UPDATE`), dialect.Other},
 		"no table":               {exec(e.db, `SELECT * FROM nowhere`), dialect.Missing},
+		"no table, in a race":    {schemaError{}, dialect.Missing},
 		"no column":              {exec(e.db, `SELECT nowhere FROM {ready}`), dialect.Missing},
 		"no column to insert in": {exec(e.db, `INSERT INTO {ready} (nowhere) VALUES (1)`), dialect.Missing},
 		"no outbox": {func() error {
@@ -159,3 +160,9 @@ func noDatabase(t *testing.T) string {
 	}
 	return path
 }
+
+// schemaError is the driver's error for a missing table while another connection runs DDL.
+type schemaError struct{}
+
+func (schemaError) Code() int     { return 17 }
+func (schemaError) Error() string { return "database schema has changed: no such table: t (17)" }
