@@ -37,8 +37,9 @@ var groups = []struct{ statements, tests string }{
 }
 
 // harmlessFile lists the mutants that may survive. A line is "STATEMENTS: PART", or
-// "STATEMENTS: PART -> CHANGE" for only one change. A final * stands for any text. The
-// comment before a line gives the reason.
+// "STATEMENTS: PART -> CHANGE" for only one change. A final * stands for any text. A
+// final " ?" marks a mutant that only some query plans expose. The comment before a line gives
+// the reason.
 const harmlessFile = "testdata/mutants.txt"
 
 // NeedMutants skips a test unless OUTBOX_MUTANTS is 1.
@@ -89,7 +90,7 @@ func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []s
 			id := m.Part + " -> " + m.Change
 			lists := func(line string) bool {
 				prefix, open := strings.CutSuffix(line, "*")
-				return line == id || line == m.Part || open && strings.HasPrefix(id, prefix)
+				return line == id || line == id+" ?" || line == m.Part || open && strings.HasPrefix(id, prefix)
 			}
 			unused = slices.DeleteFunc(unused, lists)
 			listed := slices.ContainsFunc(harmless, lists)
@@ -107,7 +108,7 @@ func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []s
 				outcome = "invalid"
 				t.Logf("invalid %s: %s: %v", name, id, failure.err)
 			}
-			if failure != nil && listed {
+			if failure != nil && listed && !slices.Contains(harmless, id+" ?") {
 				t.Errorf("%s lists %s: %s, but %s fails: %s", harmlessFile, name, id, test, failure.text)
 			}
 			counts["tried"]++
