@@ -188,10 +188,14 @@ func holdIsCheap(t *trial) {
 	if n != 1 {
 		t.error("requeue changed %d messages instead of 1", n)
 	}
-	t.startWith(relayWith{dialect: d, config: config})
+	// Each read becomes one call. Beside a slow call, the relay would drop the rows that wait for it.
+	t.startWith(relayWith{
+		dialect: d, around: func(p publisher) relay.Publisher { return orderly{p} },
+		config: func(c *relay.Config) { config(c); c.PublishSize, c.Turn = c.Batch, longTime },
+	})
 	t.settleDown()
 	t.noDuplicates()
-	if n, most := reads.Load(), int64(depth)*11/10+10; n > most {
+	if n, most := reads.Load(), int64(depth)*11/10+500; n > most { // a stall before a call begins costs a batch
 		t.error("to publish %d held messages %d were read", depth, n)
 	}
 }
