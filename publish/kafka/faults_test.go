@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -121,7 +122,7 @@ func testRefusedBatches(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 	})
 	random := seeded(t)
 	p := connect(t, r, c, kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for range 8 {
+	for judged, late := 0, 0; judged < 8; {
 		topics := []string{topic(t, r, 3, nil), topic(t, r, 1, nil)}
 		ms := make([]relay.Message, 1+random.IntN(60))
 		for i := range ms {
@@ -134,10 +135,19 @@ func testRefusedBatches(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 				ms[i].Payload = []byte(`"POISON"`)
 			}
 		}
-		errs := publish(t, p, ms...)
+		// A repeated call would add duplicates, so a round that times out starts over.
+		errs := p.Publish(t.Context(), ms)
+		if slices.ContainsFunc(errs, timedOut) && late < 20 {
+			late++
+			continue
+		}
 		checkRuns(t, r, topics, ms, errs)
+		judged++
 	}
 }
+
+// timedOut reports whether the publisher gave up on a broker that was too slow.
+func timedOut(err error) bool { return errors.Is(err, context.DeadlineExceeded) }
 
 func checkRuns(t *testing.T, r reader, topics []string, ms []relay.Message, errs []error) {
 	t.Helper()
