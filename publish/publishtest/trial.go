@@ -304,7 +304,7 @@ func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
 
 // undisturbed is publish for calls that only a slow machine can delay.
 func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
-	ctx, cancel := context.WithTimeout(t.ctx, t.forever())
+	ctx, cancel := context.WithTimeout(t.ctx, max(t.target.Patience, defaultPatience))
 	defer cancel()
 	return t.call(ctx, p, ms...)
 }
