@@ -24,7 +24,7 @@ var orderScenarios = []Scenario{
 		run: func(t *trial) {
 			inSequence(t, t.publisher(), func(suffer func(int)) {
 				start := t.kill()
-				suffer(1)
+				suffer(4) // the first failures may only use up old connections
 				start()
 			})
 		},
