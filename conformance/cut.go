@@ -152,7 +152,7 @@ func (t *trial) cutting(o operation) {
 			break
 		}
 		cuts++
-		class := t.classify(d, err)
+		class := classOf(d, err)
 		found := t.counts()
 		if found != before && found != after {
 			found = t.counts() // the lost session may have committed between the two reads of counts
@@ -162,15 +162,15 @@ func (t *trial) cutting(o operation) {
 			t.error("%s, cut at step %d (answer %v), says it is done and is not: %s, not %s", o.name, step, answer, found, after)
 		case err == nil:
 		case class == dialect.Other:
-			t.error("%s, cut at step %d (answer %v), gives an error of class %v, which rules out a retry: %v", o.name, step, answer, class, err.Error())
+			t.breach("%s, cut at step %d (answer %v), gives an error of class %v, which rules out a retry: %v", o.name, step, answer, class, err)
 		case found != before && found != after:
 			t.error("%s, cut at step %d (answer %v), is half done: %s, not %s or %s", o.name, step, answer, found, before, after)
 		case class != dialect.OutcomeUnknown && found != before:
-			t.error("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err.Error())
+			t.breach("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err)
 		}
 		t.await("the lost session to free its locks", func() bool {
 			err = o.do(t.ctx, t.box)
-			return err == nil || t.classify(t.target.Dialect, err) != dialect.Conflict
+			return err == nil || classOf(t.target.Dialect, err) != dialect.Conflict
 		})
 		if err != nil {
 			t.error("%s, repeated after a cut at step %d (answer %v): %v", o.name, step, answer, err)
@@ -184,14 +184,6 @@ func (t *trial) cutting(o operation) {
 	}
 	t.note("%s was cut %d times", o.name, cuts)
 	t.must(db.Close(), "close")
-}
-
-// classify is the class of an error of an engine's or an outbox's method.
-func (t *trial) classify(d dialect.Dialect, err error) dialect.Class {
-	if e := (*outbox.Error)(nil); errors.As(err, &e) {
-		return e.Class
-	}
-	return d.Classify(err)
 }
 
 // counts describes the state without ids or positions.

@@ -285,7 +285,7 @@ func (s *soak) brokerOutage() {
 // operate runs an operator's call. It bypasses the proxy and never runs during an
 // outage, so any error is a failure, except a wait for a lock that timed out.
 func (s *soak) operate(doing string, call func() error) {
-	if err := call(); err != nil && s.classify(s.target.Dialect, err) != dialect.Conflict {
+	if err := call(); err != nil && classOf(s.target.Dialect, err) != dialect.Conflict {
 		s.must(err, "%s", doing)
 	}
 }

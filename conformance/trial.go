@@ -274,6 +274,9 @@ func (t *trial) dropTable(ctx context.Context, db *sql.DB, name string, retries 
 	for ; unserved(t.target.Dialect, err) && *retries > 0; *retries-- {
 		time.Sleep(time.Second)
 		_, err = db.ExecContext(ctx, "DROP TABLE "+name)
+		if err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
+			return // only the answer to an earlier try was lost
+		}
 	}
 	if err != nil {
 		t.leave()
@@ -343,21 +346,24 @@ func (t *trial) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// error notes an observation that breaks the promise; the scenario goes on. Once t.ctx has
-// ended, calls fail for that reason alone, so the observation is only a note.
-//
-// If an argument is an [unserved] error, the scenario gives up instead. Where such an error is
-// itself the breach, pass its text.
+// error is breach, unless an argument is an [unserved] error. Then the scenario gives up.
 func (t *trial) error(format string, args ...any) {
-	if t.ctx.Err() != nil {
-		t.note("not judged: "+format, args...)
-		return
-	}
 	for _, arg := range args {
-		if err, ok := arg.(error); ok && unserved(t.target.Dialect, err) {
+		if err, ok := arg.(error); ok && t.ctx.Err() == nil && unserved(t.target.Dialect, err) {
 			t.giveUp(format, args...)
 			return
 		}
+	}
+	t.breach(format, args...)
+}
+
+// breach records an observation that breaks the promise; the scenario goes on. Call it directly
+// to judge the error of a connection that the scenario has cut. Once t.ctx has ended, calls fail
+// for that reason alone, so the observation is only a note.
+func (t *trial) breach(format string, args ...any) {
+	if t.ctx.Err() != nil {
+		t.note("not judged: "+format, args...)
+		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -384,16 +390,11 @@ func (t *trial) note(format string, args ...any) {
 	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
-// must ends the scenario on an error. A lost connection gives no verdict, since some drivers
-// report their read timeout that way.
+// must ends the scenario on an error.
 func (t *trial) must(err error, doing string, args ...any) {
-	if err == nil {
-		return
+	if err != nil {
+		t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 	}
-	if classOf(t.target.Dialect, err) == dialect.OutcomeUnknown {
-		t.inconclusive("%s: %v", fmt.Sprintf(doing, args...), err)
-	}
-	t.fail("%s: %v", fmt.Sprintf(doing, args...), err)
 }
 
 // do records the current step, for the timeout message.

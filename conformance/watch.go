@@ -25,13 +25,18 @@ const (
 	controls = 10
 )
 
-// unserved reports whether err is a timeout, or the server's refusal for the moment, as when it
-// has no free connection. Neither breaks a promise.
+// unserved reports whether err is a timeout, a lost connection, or the server's refusal for the
+// moment. A busy server causes these, so they break no promise. Faults and cancellations that
+// come from the suite do not count.
 func unserved(d dialect.Dialect, err error) bool {
+	if _, own := errors.AsType[*injected](err); own || err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
 	if timeout := interface{ Timeout() bool }(nil); errors.As(err, &timeout) && timeout.Timeout() {
 		return true
 	}
-	return classOf(d, err) == dialect.Transient
+	class := classOf(d, err)
+	return class == dialect.Transient || class == dialect.OutcomeUnknown
 }
 
 // classOf prefers the class that an outbox gave err, since a move has two engines.

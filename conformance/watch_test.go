@@ -85,6 +85,18 @@ func TestSlowOrBroken(t *testing.T) {
 		{"a connection is lost", func(t *trial, _ *atomic.Bool) {
 			t.must(&outbox.Error{Class: dialect.OutcomeUnknown, Err: errors.New("invalid connection")}, "write")
 		}, Inconclusive, "invalid connection"},
+		{"a connection is lost beside the scenario", func(t *trial, _ *atomic.Bool) {
+			t.error("write: %v", &outbox.Error{Class: dialect.OutcomeUnknown, Err: errors.New("invalid connection")})
+		}, Inconclusive, "invalid connection"},
+		{"the scenario cuts a connection", func(t *trial, _ *atomic.Bool) {
+			t.breach("half done: %v", &outbox.Error{Class: dialect.OutcomeUnknown, Err: errors.New("invalid connection")})
+		}, Failed, "half done"},
+		{"the scenario injects a fault", func(t *trial, _ *atomic.Bool) {
+			t.must(&outbox.Error{Class: dialect.OutcomeUnknown, Err: inject(dialect.OutcomeUnknown, "cut")}, "resume")
+		}, Failed, "resume"},
+		{"the scenario cancels a call", func(t *trial, _ *atomic.Bool) {
+			t.fail("wrong count: %v", &outbox.Error{Class: dialect.OutcomeUnknown, Err: context.Canceled})
+		}, Failed, "wrong count"},
 		{"a failure precedes a refusal", func(t *trial, _ *atomic.Bool) {
 			t.error("wrong")
 			t.must(os.ErrDeadlineExceeded, "read")
