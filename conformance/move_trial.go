@@ -58,9 +58,9 @@ func movesTo(ctx context.Context, from Target, chosen []Scenario) string {
 }
 
 // dropMove removes what a move has left beside the dropped tables.
-func (t *trial) dropMove(ctx context.Context, box *outbox.Outbox) {
+func (t *trial) dropMove(box *outbox.Outbox) {
 	if mover, ok := dialect.As[dialect.Mover](box.Store()); ok && t.target.MoveTo != nil {
-		if err := mover.Move(box.DB()).Drop(ctx); err != nil {
+		if err := mover.Move(box.DB()).Drop(context.WithoutCancel(t.ctx)); err != nil {
 			t.error("drop the table of the move: %v", err)
 		}
 	}

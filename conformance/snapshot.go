@@ -3,8 +3,6 @@ package conformance
 import (
 	"context"
 	"database/sql"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -82,8 +80,8 @@ func (t *trial) beginAt(db *sql.DB, level sql.IsolationLevel) (*sql.Tx, error) {
 // keepAwake reads a row in tx every few seconds until stopped, since a server may end
 // an idle session.
 func (t *trial) keepAwake(tx *sql.Tx) (stop func()) {
-	tables := tableNames(t.box)
-	meta := tables[slices.IndexFunc(tables, func(name string) bool { return strings.Contains(strings.ToLower(name), "_meta") })]
+	before, suffix, after := t.metaTable()
+	meta := before + suffix + after
 	ctx, cancel := context.WithCancel(t.ctx)
 	done := make(chan struct{})
 	go func() {

@@ -435,7 +435,7 @@ func archiveFails(t *trial) {
 	t.produce(load{messages: 50, keys: 10})
 	t.awaitPublished()
 	t.awaitEmpty()
-	t.drop(t.ctx, t.box, isDone)
+	t.drop(t.box, isDone)
 
 	// A batch with nothing but successes, then one with every outcome.
 	t.produce(load{messages: 100, keys: 10})

@@ -9,7 +9,6 @@ import (
 	"hash/fnv"
 	"maps"
 	"math/rand/v2"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ import (
 
 // trial is one run of a scenario, with its tables, broker, relays and history. Only the
 // scenario's goroutine may call methods that can end it, such as fail, must and await.
-// error and note are safe anywhere.
+// error, breach and note are safe anywhere.
 type trial struct {
 	// ctx ends at the scenario's deadline, or when it gives up.
 	ctx    context.Context //nolint:containedctx // of this run
@@ -165,7 +164,7 @@ func (t *trial) setUp(s *Scenario) {
 		t.target = &own
 		tables = dialect.Tables{Schema: own.Schema, Prefix: own.Prefix}
 	}
-	t.onCleanup(func() { t.dropControlTable(context.WithoutCancel(t.ctx)) })
+	t.onCleanup(t.dropControlTable)
 	db := t.open()
 	tables.Lanes = cmp.Or(s.lanes, defaultOwnLane)
 	t.tables = tables
@@ -195,100 +194,6 @@ func (t *trial) as(tables *dialect.Tables, roles ...Role) *sql.DB {
 	db, err := t.target.As(t.ctx, *tables, roles...)
 	t.must(err, "open as %v", roles)
 	return t.adopt(db)
-}
-
-// migrating queues migrations here, without a time limit. Some engines admit one per server, and
-// limit the wait for it.
-var migrating sync.Mutex
-
-// migrate makes the tables of an outbox, which must not be there, and drops them
-// after the scenario.
-func (t *trial) migrate(box *outbox.Outbox) {
-	in, err := box.Inspect(t.ctx)
-	t.must(err, "inspect")
-	if in.Version != 0 {
-		t.fail("tables named %s exist already and are not the scenario's: nothing was touched", box.Tables().Prefix)
-	}
-	// An interrupted migration would leave tables that nothing drops.
-	applied, err := func() ([]int, error) {
-		migrating.Lock()
-		defer migrating.Unlock()
-		return box.Migrate(context.WithoutCancel(t.ctx))
-	}()
-	if err != nil && len(applied) > 0 {
-		t.leave()
-	}
-	t.must(err, "migrate")
-	if len(applied) != len(box.Schema()) {
-		t.fail("migrate applied versions %v of %d: the tables are not the scenario's, nothing was touched", applied, len(box.Schema()))
-	}
-	t.onCleanup(func() {
-		ctx := context.WithoutCancel(t.ctx)
-		t.drop(ctx, box, func(string) bool { return true })
-		t.dropMove(ctx, box)
-	})
-}
-
-// createTable finds the tables in the DDL, named as the engine quotes them.
-var createTable = regexp.MustCompile(`(?m)^CREATE TABLE (?:IF NOT EXISTS )?(.+?) \($`)
-
-// tableNames are the names of the outbox's tables, as the engine quotes them.
-func tableNames(box *outbox.Outbox) (names []string) {
-	for _, step := range box.Schema() {
-		for _, m := range createTable.FindAllStringSubmatch(step.SQL, -1) {
-			names = append(names, m[1])
-		}
-	}
-	return names
-}
-
-// drop drops the chosen tables that still exist. Names are quoted as the engine does.
-func (t *trial) drop(ctx context.Context, box *outbox.Outbox, chosen func(name string) bool) {
-	ctx = context.WithoutCancel(ctx) // nothing tries a second time
-	found, retries := 0, dropRetries
-	for _, name := range tableNames(box) {
-		if !chosen(name) {
-			continue
-		}
-		found++
-		t.mu.Lock()
-		gone := t.dropped[name]
-		t.dropped[name] = true
-		t.mu.Unlock()
-		if gone {
-			continue
-		}
-		t.dropTable(ctx, box.DB(), name, &retries)
-	}
-	if found == 0 {
-		t.error("the schema has no matching line of the form CREATE TABLE name (, so tables are left")
-	}
-}
-
-// dropRetries is how often a clean-up asks again, a second apart, if the server does not serve it.
-const dropRetries = 30
-
-// dropTable drops one table, and counts retries down.
-func (t *trial) dropTable(ctx context.Context, db *sql.DB, name string, retries *int) {
-	_, err := db.ExecContext(ctx, "DROP TABLE "+name)
-	for ; unserved(t.target.Dialect, err) && *retries > 0; *retries-- {
-		time.Sleep(time.Second)
-		_, err = db.ExecContext(ctx, "DROP TABLE "+name)
-		if err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
-			return // only the answer to an earlier try was lost
-		}
-	}
-	if err != nil {
-		t.leave()
-		t.error("drop table %s: %v", name, err)
-	}
-}
-
-// leave records that tables may be left.
-func (t *trial) leave() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.left = true
 }
 
 // onCleanup registers f to run after the scenario, in last-in, first-out order.

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -148,14 +146,8 @@ func (t *trial) control() error {
 
 // createControlTable creates the table next to the scenario's own.
 func (t *trial) createControlTable(db *sql.DB) error {
-	tables := tableNames(t.box)
-	at := func(name string) int { return strings.LastIndex(strings.ToLower(name), "_meta") }
-	i := slices.IndexFunc(tables, func(name string) bool { return at(name) >= 0 })
-	if i < 0 {
-		return fmt.Errorf("no meta table among %v", tables)
-	}
-	meta := tables[i]
-	name := meta[:at(meta)] + "_ctrl" + meta[at(meta)+len("_meta"):]
+	before, _, after := t.metaTable()
+	name := before + "_ctrl" + after
 	// A canceled statement may still create the table.
 	if _, err := db.ExecContext(context.WithoutCancel(t.ctx), "CREATE TABLE "+name+" (n INT PRIMARY KEY)"); err != nil {
 		return err
@@ -165,16 +157,16 @@ func (t *trial) createControlTable(db *sql.DB) error {
 }
 
 // dropControlTable drops the table, if there is one.
-func (t *trial) dropControlTable(ctx context.Context) {
+func (t *trial) dropControlTable() {
 	if t.controlTable == "" {
 		return
 	}
-	db, err := t.target.Open(ctx)
+	db, err := t.target.Open(context.WithoutCancel(t.ctx))
 	if err != nil {
 		t.leave()
 		t.error("drop table %s: %v", t.controlTable, err)
 		return
 	}
 	defer db.Close()
-	t.dropTable(ctx, db, t.controlTable, new(dropRetries))
+	t.dropTable(db, t.controlTable, new(dropRetries))
 }

@@ -113,7 +113,7 @@ func TestSlowOrBroken(t *testing.T) {
 		}, Inconclusive, "open: i/o timeout"},
 		{"the deadline precedes a drop", func(t *trial, _ *atomic.Bool) {
 			<-t.ctx.Done()
-			t.drop(t.ctx, t.box, isDone)
+			t.drop(t.box, isDone)
 		}, Inconclusive, "ran out"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

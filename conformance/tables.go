@@ -1,0 +1,130 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// This file creates and drops a scenario's tables.
+
+// migrating holds a one-slot channel for each engine's name. Some servers admit one migration at
+// a time and limit the wait for it, so scenarios queue here instead.
+var migrating sync.Map
+
+// migrateInTurn waits for other scenarios' migrations, and then migrates.
+func (t *trial) migrateInTurn(box *outbox.Outbox) (applied []int, err error) {
+	v, _ := migrating.LoadOrStore(box.Dialect().Name(), make(chan struct{}, 1))
+	slot, _ := v.(chan struct{})
+	select {
+	case slot <- struct{}{}:
+		defer func() { <-slot }()
+	case <-t.ctx.Done():
+		return nil, t.ctx.Err()
+	}
+	// An interrupted migration would leave tables that nothing drops.
+	return box.Migrate(context.WithoutCancel(t.ctx))
+}
+
+// migrate makes the tables of an outbox, which must not be there, and drops them
+// after the scenario.
+func (t *trial) migrate(box *outbox.Outbox) {
+	in, err := box.Inspect(t.ctx)
+	t.must(err, "inspect")
+	if in.Version != 0 {
+		t.fail("tables named %s exist already and are not the scenario's: nothing was touched", box.Tables().Prefix)
+	}
+	applied, err := t.migrateInTurn(box)
+	if err != nil && len(applied) > 0 {
+		t.leave()
+	}
+	t.must(err, "migrate")
+	if len(applied) != len(box.Schema()) {
+		t.fail("migrate applied versions %v of %d: the tables are not the scenario's, nothing was touched", applied, len(box.Schema()))
+	}
+	t.onCleanup(func() {
+		t.drop(box, func(string) bool { return true })
+		t.dropMove(box)
+	})
+}
+
+// createTable finds the tables in the DDL, named as the engine quotes them.
+var createTable = regexp.MustCompile(`(?m)^CREATE TABLE (?:IF NOT EXISTS )?(.+?) \($`)
+
+// tableNames are the names of the outbox's tables, as the engine quotes them.
+func tableNames(box *outbox.Outbox) (names []string) {
+	for _, step := range box.Schema() {
+		for _, m := range createTable.FindAllStringSubmatch(step.SQL, -1) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
+
+// metaTable returns the quoted name of the meta table, cut around its suffix.
+func (t *trial) metaTable() (before, suffix, after string) {
+	for _, name := range tableNames(t.box) {
+		if i := strings.LastIndex(strings.ToLower(name), "_meta"); i >= 0 {
+			j := i + len("_meta")
+			return name[:i], name[i:j], name[j:]
+		}
+	}
+	t.fail("the schema has no line of the form CREATE TABLE prefix_meta (")
+	return "", "", ""
+}
+
+// drop drops the chosen tables that still exist. Names are quoted as the engine does.
+func (t *trial) drop(box *outbox.Outbox, chosen func(name string) bool) {
+	found, retries := 0, dropRetries
+	for _, name := range tableNames(box) {
+		if !chosen(name) {
+			continue
+		}
+		found++
+		t.mu.Lock()
+		gone := t.dropped[name]
+		t.dropped[name] = true
+		t.mu.Unlock()
+		if gone {
+			continue
+		}
+		t.dropTable(box.DB(), name, &retries)
+	}
+	if found == 0 {
+		t.error("the schema has no matching line of the form CREATE TABLE name (, so tables are left")
+	}
+}
+
+// dropRetries is how often a clean-up asks again, a second apart, if the server does not serve it.
+const dropRetries = 30
+
+// dropTable drops one table, even after the deadline, and counts retries down.
+func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
+	ctx := context.WithoutCancel(t.ctx)
+	_, err := db.ExecContext(ctx, "DROP TABLE "+name)
+	for ; unserved(t.target.Dialect, err) && *retries > 0; *retries-- {
+		time.Sleep(time.Second)
+		_, err = db.ExecContext(ctx, "DROP TABLE "+name)
+		if err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
+			return // only the answer to an earlier try was lost
+		}
+	}
+	if err != nil {
+		t.leave()
+		t.error("drop table %s: %v", name, err)
+	}
+}
+
+// leave records that tables may be left.
+func (t *trial) leave() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.left = true
+}
+
