@@ -23,8 +23,8 @@ const (
 	Skipped Status = "skipped"
 	// Known is a failure that Target.Known expects.
 	Known Status = "known"
-	// Inconclusive is a scenario that was too slow for a verdict. It neither breaks nor proves
-	// its promise. Raise Target.Timeout, or run fewer scenarios at a time.
+	// Inconclusive is a scenario that ran out of time, or that the server did not serve. It
+	// neither breaks nor proves its promise.
 	Inconclusive Status = "inconclusive"
 )
 
@@ -36,6 +36,8 @@ type Result struct {
 	// Reason says why it was skipped or inconclusive, or which issue explains a known failure.
 	// For a scenario that passed, it names any part that could not be tested.
 	Reason string `json:"reason,omitempty"`
+	// TimedOut reports whether an inconclusive scenario reached Target.Timeout.
+	TimedOut bool `json:"timed_out,omitempty"`
 	// Lacks is the need that a skipped scenario missed, if any.
 	Lacks Need `json:"lacks,omitempty"`
 	// Got is what was observed instead of the promise.

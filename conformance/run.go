@@ -105,7 +105,10 @@ func report(t *testing.T, target *Target, res Result) {
 	case Known:
 		t.Logf("known (%s): %s", res.Reason, res.Got)
 	case Inconclusive:
-		t.Errorf("inconclusive, not broken: raise Target.Timeout\n%v", res)
+		if res.TimedOut {
+			res.Reason += "; raise Target.Timeout"
+		}
+		t.Errorf("inconclusive, not broken\n%v", res)
 	case Failed:
 		t.Errorf("\n%v", res)
 	case Passed:

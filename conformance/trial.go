@@ -119,6 +119,7 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	case errors.As(context.Cause(own), &why):
 		res.Status, res.Reason = Inconclusive, string(why)
 	case ctx.Err() != nil:
+		res.TimedOut = true
 		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "ran"))
 	default:
 		res.Reason = t.omitted

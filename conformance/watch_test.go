@@ -133,6 +133,9 @@ func TestSlowOrBroken(t *testing.T) {
 				if res.Status != c.want || !strings.Contains(res.Got+res.Reason, c.says) || strings.Contains(res.Got, "panic") {
 					t.Errorf("got %+v, want %s with %q", res, c.want, c.says)
 				}
+				if res.TimedOut != strings.Contains(res.Reason, "ran out") {
+					t.Errorf("TimedOut is %v with the reason %q", res.TimedOut, res.Reason)
+				}
 				db, err := sqlite.Open(path)
 				if err != nil {
 					t.Fatal(err)

@@ -44,8 +44,8 @@ It exits with 3 when a promise is broken. Each failure shows the promise, what
 happened instead, and the command to repeat it. --report writes a file that you can
 attach to a ticket; it does not contain the DSN.
 
-A slow server breaks no promise. A scenario that reaches --timeout is inconclusive,
-and the command then exits with 4, unless another one failed.
+A slow server breaks no promise. A scenario that reaches --timeout or loses its
+connection is inconclusive. The command then exits with 4, unless another one failed.
 
 Example:
   OUTBOX_DSN=postgres://user@host/test outbox conformance --short
@@ -266,7 +266,7 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	}
 }
 
-var errInconclusive = errors.New("no promise was broken, but some scenarios were too slow for a verdict: raise --timeout, or give the server less to do")
+var errInconclusive = errors.New("no promise was broken, but some scenarios have no verdict; their lines say what to change")
 
 // writeReports overwrites each file with the report.
 func writeReports(paths []string, report conformance.Report) error {

@@ -143,10 +143,12 @@ func (s *suitePrinter) breakSilence() {
 func advised(r conformance.Result, e engine) conformance.Result {
 	needs := func(list ...conformance.Need) bool { return slices.Contains(list, r.Lacks) }
 	switch {
-	case r.Status == conformance.Inconclusive && e.file != nil:
+	case r.TimedOut && e.file != nil:
 		r.Reason += "; raise --timeout"
-	case r.Status == conformance.Inconclusive:
+	case r.TimedOut:
 		r.Reason += "; raise --timeout, or lower --parallel"
+	case r.Status == conformance.Inconclusive:
+		r.Reason += "; lower --parallel, or raise the limits of the server and the DSN"
 	case needs(conformance.Moves):
 		r.Reason += ": name one with --move-to"
 	case e.file != nil && needs(conformance.Networked, conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Zoned):

@@ -86,7 +86,7 @@ func TestConformanceInconclusive(t *testing.T) {
 	var out, said buffer
 	code := run(t.Context(), &process{stdout: &out, stderr: &said, getenv: func(name string) string { return s.env[name] }},
 		[]string{"conformance", "--timeout", "1ns", "--scenario", "^(Enqueue/RollbackLeavesNothing|Move/CarriesEverything)$", "--report", markdown})
-	if code != 4 || !strings.Contains(said.String(), "raise --timeout") {
+	if code != 4 || !strings.Contains(said.String(), "no verdict") {
 		t.Errorf("it exits with %d: %s", code, said.String())
 	}
 	for _, want := range []string{
@@ -101,6 +101,16 @@ func TestConformanceInconclusive(t *testing.T) {
 		t.Errorf("the Markdown report is:\n%s", text)
 	}
 	noTables(t, s)
+}
+
+// A longer --timeout does not help a scenario that the server has refused.
+func TestConformanceAdvice(t *testing.T) {
+	for _, timedOut := range []bool{false, true} {
+		got := advised(conformance.Result{Status: conformance.Inconclusive, TimedOut: timedOut}, engine{}).Reason
+		if strings.Contains(got, "--timeout") != timedOut || !strings.Contains(got, "--parallel") {
+			t.Errorf("timed out %v: the advice is %q", timedOut, got)
+		}
+	}
 }
 
 func TestConformanceBreaksSilence(t *testing.T) {

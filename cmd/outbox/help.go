@@ -12,7 +12,7 @@ const exitCodes = `Exit codes:
   1    failed; the reason is on standard error
   2    usage error: an unknown command or flag, a bad value
   3    a check failed: a limit of health was exceeded, or a promise was broken
-  4    conformance was inconclusive: a scenario ran out of time, and none failed
+  4    conformance was inconclusive: a scenario has no verdict, and none failed
   130  interrupted by SIGINT (Ctrl-C) before it was done, 143 by SIGTERM;
        relay stops gracefully at the first signal, with 0, and at once at the second
 `

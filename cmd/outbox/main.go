@@ -37,7 +37,7 @@ const (
 	exitFailed       = 1
 	exitUsage        = 2
 	exitFinding      = 3   // a check ran and failed
-	exitInconclusive = 4   // a check was too slow for a verdict
+	exitInconclusive = 4   // a check has no verdict
 	exitSignal       = 128 // plus the signal's number
 )
 
