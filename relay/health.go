@@ -22,6 +22,9 @@ type health struct {
 
 	mu      sync.Mutex
 	lastDue time.Time // of the messages parked for backpressure
+	// searched is set when a parked message fails as the probe. It holds the lanes that probe
+	// turns have since searched for a ready one.
+	searched map[int]bool
 }
 
 func newHealth(p Publisher, c *Config) *health {
@@ -67,6 +70,27 @@ func (h *health) closed() bool { return !h.single() || h.destinations.wait("") =
 
 func (h *health) endProbeTurn() { h.destinations.cancelProbe("") }
 
+// seeksReady reports whether a probe turn must leave out the lane's parked messages. They have
+// failed before, so their failure does not show that ready ones would fail.
+func (h *health) seeksReady(lane int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.searched == nil || h.searched[lane] {
+		return false
+	}
+	h.searched[lane] = true
+	return true
+}
+
+// probed notes the result of a probe turn.
+func (h *health) probed(it *item, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.searched = nil; it.parked && err != nil {
+		h.searched = make(map[int]bool)
+	}
+}
+
 // verdict says whether a topic's messages may be published now.
 type verdict struct {
 	stop  bool  // publish nothing more in this turn
@@ -111,6 +135,9 @@ func (h *health) cancelProbe(topic string) {
 
 // record opens and closes breakers by the results of one call.
 func (h *health) record(chunk []*item, errs []error, began time.Time, probeTurn bool) {
+	if probeTurn {
+		h.probed(chunk[0], errs[0])
+	}
 	// A call nearly always has one topic, so slices beat maps.
 	topics, destinations := make(findings, 0, 4), make(findings, 0, 4)
 	for i, it := range chunk {

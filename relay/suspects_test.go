@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -150,4 +153,156 @@ func TestUnavailableForOneParkedMessage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// trickle enqueues n messages of a healthy topic, one each gap, and fails the test if one
+// of them waits for longer than most.
+func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, most time.Duration) {
+	t.Helper()
+	written := make(map[uuid.UUID]time.Time)
+	for range n {
+		written[m.enqueue(t, o, outbox.Message{Key: uuid.NewString(), Topic: "well"})[0]] = time.Now()
+		time.Sleep(gap)
+	}
+	time.Sleep(most)
+	late := 0
+	for id, at := range written {
+		if tries := b.times(id); len(tries) == 0 || tries[len(tries)-1].Sub(at) > most {
+			late++
+		}
+	}
+	if late > 0 {
+		t.Errorf("%d of %d healthy messages waited for over %v", late, n, most)
+	}
+}
+
+// Parked messages that stay unavailable do not stop the ready ones, however many they are.
+func TestParkedUnavailableStopNothing(t *testing.T) {
+	const (
+		sick = 60
+		busy = 400 * time.Millisecond
+		rare = 2 * time.Minute
+	)
+	for _, c := range []struct {
+		name, topic string
+		restart     bool
+		gap         time.Duration // between healthy messages
+	}{
+		{"a sick topic and a restart", "sick", true, busy},
+		{"a sick topic and a short outage", "sick", false, busy},
+		{"a sick topic and a quiet outbox", "sick", true, rare},
+		{"poison and a restart", "well", true, busy},
+		{"poison and a short outage", "well", false, busy},
+		{"poison and a quiet outbox", "well", true, rare},
+	} {
+		for _, ordered := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, ordered=%v", c.name, ordered), func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					m := newMemory(8)
+					o := m.open(t)
+					var parked, away atomic.Bool
+					b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
+						time.Sleep(5 * time.Millisecond)
+						switch {
+						case !parked.Load():
+							return relay.RetryAfter(errors.New("not now"), 10*time.Second)
+						case away.Load() || strings.HasPrefix(msg.Key, "sick"):
+							return relay.Unavailable(errors.New("bad gateway"))
+						}
+						return nil
+					}}
+					var ids []uuid.UUID
+					for i := range sick {
+						ids = append(ids, m.enqueue(t, o, outbox.Message{Key: fmt.Sprint("sick", i), Topic: c.topic})...)
+					}
+					cfg := relay.Config{MaxAttempts: 4}
+					stop := run(t, o, b, cfg)
+					time.Sleep(5 * time.Second)
+					parked.Store(true)
+					if c.restart {
+						stop()
+						time.Sleep(time.Minute)
+						stop = run(t, o, b, cfg)
+					} else {
+						away.Store(true)
+						m.enqueue(t, o, outbox.Message{Key: "during", Topic: "well"})
+						time.Sleep(20 * time.Second)
+						away.Store(false)
+						time.Sleep(time.Minute)
+					}
+					defer stop()
+					trickle(t, m, o, b, map[time.Duration]int{busy: 500, rare: 4}[c.gap], c.gap, 5*time.Minute)
+					dead := 0
+					for _, id := range ids {
+						if state, _ := m.state(id); state == dialect.Dead {
+							dead++
+						}
+					}
+					switch {
+					case c.topic == "sick" && dead > 0:
+						t.Errorf("%d messages of an unavailable topic are dead", dead)
+					case c.topic == "well" && c.gap == busy && dead < sick:
+						t.Errorf("only %d of %d poison messages are dead", dead, sick)
+					}
+				})
+			})
+		}
+	}
+}
+
+// An outage pauses the destination even if only parked messages meet it.
+func TestOutageOfParked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const parked = 300
+		m := newMemory(1)
+		o := m.open(t)
+		var away atomic.Bool
+		var refused atomic.Int64
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			switch {
+			case away.Load():
+				refused.Add(1)
+				return relay.Unavailable(errors.New("connection refused"))
+			case msg.Key != "well":
+				return relay.RetryAfter(errors.New("not now"), 10*time.Second)
+			}
+			return nil
+		}}
+		for i := range parked {
+			m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
+		}
+		m.enqueue(t, o, outbox.Message{Key: "well"})
+		defer run(t, o, b, relay.Config{PublishConcurrency: 1, PublishSize: 1})()
+		time.Sleep(5 * time.Second)
+		away.Store(true)
+		time.Sleep(5 * time.Minute)
+		if n := refused.Load(); n < 5 || n > 30 {
+			t.Errorf("%d tries in an outage of five minutes, want one for each pause", n)
+		}
+	})
+}
+
+// A probe that searches in vain for a ready message does not end a drain.
+func TestDrainAfterOutageOfParked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		o := m.open(t)
+		m.enqueue(t, o, outbox.Message{Key: "a"})
+		away := relay.Unavailable(errors.New("connection refused"))
+		b := &broker{}
+		r, err := relay.New(o, b, relay.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, answer := range []error{relay.RetryAfter(errors.New("not now"), 10*time.Second), away, away, nil} {
+			b.answer = func(context.Context, relay.Message) error { return answer }
+			if err := r.Drain(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		if n := len(b.got()); n != 1 {
+			t.Errorf("the first drain after the outage published %d messages, want 1", n)
+		}
+	})
 }

@@ -46,6 +46,9 @@ func (r *Relay) turn(stop, work, publish context.Context, l lease, probe bool, f
 	t.seat.due.Store(false)
 	t.seat.state.Store(working)
 	if probe {
+		if t.due && r.health.seeksReady(l.Lane) {
+			t.due, t.worked = false, true // an empty search is no reason to rest
+		}
 		defer r.health.endProbeTurn()
 	}
 
