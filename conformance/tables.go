@@ -14,19 +14,18 @@ import (
 
 // This file creates and drops a scenario's tables.
 
-// migrating holds a one-slot channel for each engine's name. Some servers admit one migration at
+// migrating holds a mutex for each engine's name. Some servers admit one migration at
 // a time and limit the wait for it, so scenarios queue here instead.
 var migrating sync.Map
 
 // migrateInTurn waits for other scenarios' migrations, and then migrates.
 func (t *trial) migrateInTurn(box *outbox.Outbox) (applied []int, err error) {
-	v, _ := migrating.LoadOrStore(box.Dialect().Name(), make(chan struct{}, 1))
-	slot, _ := v.(chan struct{})
-	select {
-	case slot <- struct{}{}:
-		defer func() { <-slot }()
-	case <-t.ctx.Done():
-		return nil, t.ctx.Err()
+	v, _ := migrating.LoadOrStore(box.Dialect().Name(), new(sync.Mutex))
+	mu, _ := v.(*sync.Mutex)
+	mu.Lock()
+	defer mu.Unlock()
+	if err := t.ctx.Err(); err != nil {
+		return nil, err
 	}
 	// An interrupted migration would leave tables that nothing drops.
 	return box.Migrate(context.WithoutCancel(t.ctx))
@@ -127,4 +126,3 @@ func (t *trial) leave() {
 	defer t.mu.Unlock()
 	t.left = true
 }
-
