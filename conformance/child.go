@@ -109,6 +109,7 @@ type (
 		GaveUp   bool                `json:",omitempty"` // the relay stopped waiting for this publish
 		Stopped  point               `json:",omitempty"`
 		Event    string              `json:",omitempty"`
+		Trouble  string              `json:",omitempty"` // the event's error, if it disturbs
 		Lane     int                 `json:",omitempty"`
 		Settled  *dialect.Settlement `json:",omitempty"`
 		Up       bool                `json:",omitempty"`
@@ -137,6 +138,8 @@ type child struct {
 	end  context.CancelFunc
 	// expires is set for a relay whose leases would outlast the scenario.
 	expires bool
+	// proxied is set if the scenario can cut its connections.
+	proxied bool
 	// spare stops the expiry of a paused relay's leases.
 	spare func()
 
@@ -189,6 +192,7 @@ func (t *trial) spawn(with childWith) *child {
 		t: t, name: name, cmd: cmd, out: json.NewEncoder(stdin), in: stdin,
 		gone: make(chan struct{}), ctx: ctx, end: end, events: make(map[string]int),
 		expires: with.produce == nil && with.move == nil && spec.Config.Lease > leaseTime,
+		proxied: with.source != "",
 	}
 	t.onStop(end)
 	cmd.Stderr = &lockedWriter{c: c}
@@ -266,6 +270,9 @@ func (c *child) serve(stdout io.Reader) {
 		case line.Settled != nil:
 			c.t.broker.settled(c.name, line.Lane, line.Settled)
 		case line.Event != "":
+			if line.Trouble != "" && !c.proxied {
+				c.t.disturb(line.Trouble)
+			}
 			if line.Event == "LeaseLost" {
 				c.t.broker.fault(c.name, line.Lane)
 			}
@@ -420,7 +427,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 	defer stop()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &worker{out: json.NewEncoder(stdout), spec: spec, waiting: make(map[int]chan []childError), resumed: make(chan struct{})}
+	w := &worker{dialect: d, out: json.NewEncoder(stdout), spec: spec, waiting: make(map[int]chan []childError), resumed: make(chan struct{})}
 	go func() {
 		// Exit when the parent does.
 		if err := w.listen(in); err != nil {
@@ -481,8 +488,9 @@ func produceAndDie(out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childS
 
 // worker is the child's side of the pipe.
 type worker struct {
-	spec childSpec
-	ops  sync.RWMutex // read-locked by every operation of the store
+	dialect dialect.Dialect
+	spec    childSpec
+	ops     sync.RWMutex // read-locked by every operation of the store
 
 	mu      sync.Mutex
 	out     *json.Encoder
@@ -620,6 +628,9 @@ func (w *worker) afterStatement(s statement, err error) error {
 
 func (w *worker) observe(e relay.Event) {
 	line := fromChild{Event: eventName(e)}
+	if err := troubleOf(e); disturbs(w.dialect, err) {
+		line.Trouble = err.Error()
+	}
 	switch e := e.(type) {
 	case relay.Polled:
 		w.first.Do(func() { w.send(line) })

@@ -12,6 +12,7 @@ func (t *trial) proxied() (*proxy.Proxy, *sql.DB) {
 	p := t.newProxy()
 	db, err := t.target.Network.Open(t.ctx, p.Addr())
 	t.must(err, "open through the proxy")
+	t.proxiedDBs.Store(db, true)
 	return p, t.adopt(db)
 }
 

@@ -196,6 +196,11 @@ func (p *process) after(_ context.Context, o op, ok bool, err error) error {
 }
 
 func (p *process) observe(e relay.Event) {
+	if err := troubleOf(e); disturbs(p.t.target.Dialect, err) {
+		if _, proxied := p.t.proxiedDBs.Load(p.db); !proxied {
+			p.t.disturb(err.Error())
+		}
+	}
 	switch e := e.(type) {
 	case relay.LeaseLost:
 		p.t.broker.fault(p.name, e.Lane)

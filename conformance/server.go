@@ -255,6 +255,9 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 		for ctx.Err() == nil {
 			became, err := one()
 			counts[became]++
+			if disturbs(t.target.Dialect, err) {
+				t.disturb(err.Error())
+			}
 			pause := time.Millisecond
 			if err != nil {
 				pause = 20 * time.Millisecond // the server is away

@@ -50,6 +50,11 @@ type trial struct {
 	advanced     atomic.Int64
 	controlTable string
 	controlRows  int
+	// disturbed is the first error given to disturb. Such errors are expected if the scenario
+	// stops the server, and in pools that go through its proxy.
+	disturbed   atomic.Pointer[string]
+	stopsServer bool
+	proxiedDBs  sync.Map
 
 	mu       sync.Mutex
 	got      []string
@@ -90,6 +95,8 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		rand:     source(target.Seed, s.Name),
 		revision: make(map[string]int64),
 		dropped:  make(map[string]bool),
+
+		stopsServer: s.Soak || slices.Contains(s.Needs, Restart) || slices.Contains(s.Needs, Crash),
 	}
 	t.broker = newBroker()
 	done := make(chan struct{})
@@ -120,7 +127,7 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		res.Status, res.Reason = Inconclusive, string(why)
 	case ctx.Err() != nil:
 		res.TimedOut = true
-		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "ran"))
+		res.Status, res.Reason = Inconclusive, fmt.Sprintf("its time (%v) ran out while it %s", timeout, cmp.Or(t.doing, "was running"))
 	default:
 		res.Reason = t.omitted
 	}
@@ -139,7 +146,7 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 func (t *trial) recover() {
 	if p := recover(); p != nil {
 		buf := make([]byte, 8<<10)
-		t.error("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
+		t.breach("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
 	}
 }
 
@@ -252,7 +259,8 @@ func (t *trial) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// error is breach, unless an argument is an [unserved] error. Then the scenario gives up.
+// error is breach, unless an argument is an [unserved] error or the server has disturbed the
+// scenario. Then the scenario gives up.
 func (t *trial) error(format string, args ...any) {
 	for _, arg := range args {
 		if err, ok := arg.(error); ok && t.ctx.Err() == nil && unserved(t.target.Dialect, err) {
@@ -260,12 +268,16 @@ func (t *trial) error(format string, args ...any) {
 			return
 		}
 	}
+	if why := t.disturbed.Load(); why != nil && t.ctx.Err() == nil {
+		t.giveUp("%s, after this error: %s", fmt.Sprintf(format, args...), *why)
+		return
+	}
 	t.breach(format, args...)
 }
 
 // breach records an observation that breaks the promise; the scenario goes on. Call it directly
-// to judge the error of a connection that the scenario has cut. Once t.ctx has ended, calls fail
-// for that reason alone, so the observation is only a note.
+// for what no connection's fault excuses. Once t.ctx has ended, calls fail for that reason alone,
+// so the observation is only a note.
 func (t *trial) breach(format string, args ...any) {
 	if t.ctx.Err() != nil {
 		t.note("not judged: "+format, args...)
@@ -594,10 +606,10 @@ func (t *trial) verify() {
 	t.stopRelays()
 	f := t.judge()
 	for _, b := range f.broken() {
-		t.error("%s", b)
+		t.breach("%s", b)
 	}
 	if overlaps := t.broker.overlapping(); len(overlaps) > 0 {
-		t.error("%d times: %s", len(overlaps), overlaps[0])
+		t.breach("%d times: %s", len(overlaps), overlaps[0])
 	}
 	if f.explained+f.recovered > 0 {
 		t.note("%d duplicates explained by faults, %d messages recovered", f.explained, f.recovered)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // This file tells a slow scenario from a broken promise. A wait fails only when the scenario
@@ -57,6 +58,32 @@ func (t *trial) giveUp(format string, args ...any) {
 	t.cancel(undecidedError(fmt.Sprintf(format, args...)))
 }
 
+// troubleOf returns the database error in a relay's event, or nil.
+func troubleOf(e relay.Event) error {
+	switch e := e.(type) {
+	case relay.Erred:
+		return e.Err
+	case relay.SettleRetried:
+		return e.Err
+	}
+	return nil
+}
+
+// disturbs reports whether err shows that the server refused or lost a connection. The deadline
+// of a short lease does not.
+func disturbs(d dialect.Dialect, err error) bool {
+	return unserved(d, err) && !errors.Is(err, context.DeadlineExceeded)
+}
+
+// disturb records that the server failed a background relay or producer. With the suite's long
+// leases and pauses, a relay may not recover in time. So the scenario can still pass, but only
+// breach can fail it.
+func (t *trial) disturb(why string) {
+	if !t.stopsServer {
+		t.disturbed.CompareAndSwap(nil, &why)
+	}
+}
+
 // advance reports progress that the broker does not see.
 func (t *trial) advance() { t.advanced.Add(1) }
 
@@ -80,6 +107,8 @@ func (t *trial) await(what string, cond func() bool) {
 			steps, next, written = now, time.Now().Add(t.target.Patience), 0
 			t.do("waited for %s", what)
 		case asked.Before(next):
+		case t.disturbed.Load() != nil:
+			t.fail("nothing moved for %v while it waited for %s", t.target.Patience, what)
 		case written == controls:
 			t.fail("waited in vain for %s: nothing moved for %v, nor while the server committed %d other writes",
 				what, t.target.Patience, controls)

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -27,6 +28,7 @@ func (lateConnector) Connect(context.Context) (driver.Conn, error) {
 
 func TestSlowOrBroken(t *testing.T) {
 	never := func() bool { return false }
+	refusal := relay.Erred{Err: &outbox.Error{Op: "release", Class: dialect.Transient, Err: errors.New("no free connection")}}
 	for _, c := range []struct {
 		name string
 		// run may set away to make the server refuse new connections.
@@ -97,6 +99,25 @@ func TestSlowOrBroken(t *testing.T) {
 		{"the scenario cancels a call", func(t *trial, _ *atomic.Bool) {
 			t.fail("wrong count: %v", &outbox.Error{Class: dialect.OutcomeUnknown, Err: context.Canceled})
 		}, Failed, "wrong count"},
+		{"a relay is refused, and then nothing moves", func(t *trial, _ *atomic.Bool) {
+			t.start().observe(refusal)
+			t.await("a miracle", never)
+		}, Inconclusive, "waited for a miracle, after this error: release"},
+		{"a relay is refused, and recovers", func(t *trial, _ *atomic.Bool) {
+			t.start().observe(refusal)
+			t.enqueue("a", 1)
+			t.settleDown()
+		}, Passed, ""},
+		{"a relay is refused, and a message is lost", func(t *trial, _ *atomic.Bool) {
+			(&process{t: t}).observe(refusal)
+			t.enqueue("a", 1)
+			t.verify()
+		}, Failed, "lost"},
+		{"a relay is refused by a server that the scenario stops", func(t *trial, _ *atomic.Bool) {
+			t.stopsServer = true
+			(&process{t: t}).observe(refusal)
+			t.await("a miracle", never)
+		}, Failed, "waited in vain for a miracle"},
 		{"a failure precedes a refusal", func(t *trial, _ *atomic.Bool) {
 			t.error("wrong")
 			t.must(os.ErrDeadlineExceeded, "read")

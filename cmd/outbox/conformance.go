@@ -42,7 +42,7 @@ The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full r
 
 It exits with 3 when a promise is broken. Each failure shows the promise, what
 happened instead, and the command to repeat it. --report writes a file that you can
-attach to a ticket; it does not contain the DSN.
+attach to a ticket; it has no password, but errors in it may name the host and user.
 
 A slow server breaks no promise. A scenario that reaches --timeout or loses its
 connection is inconclusive. The command then exits with 4, unless another one failed.
@@ -233,14 +233,14 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	printer := newSuitePrinter(p, names, c.asJSON)
 	opts.OnStart, opts.OnProgress = printer.start, printer.progress
 	opts.OnResult = func(r conformance.Result) {
-		if err := printer.result(advised(r, e)); err != nil && !c.asJSON {
+		if err := printer.result(advised(r, e, opts.Parallel)); err != nil && !c.asJSON {
 			stop(fmt.Errorf("%w: %w", errClosed, err))
 		}
 	}
 	report, err := conformance.Check(ctx, target, opts)
 	printer.close()
 	for i, r := range report.Results {
-		report.Results[i] = advised(r, e)
+		report.Results[i] = advised(r, e, opts.Parallel)
 	}
 	if err != nil {
 		if ctx.Err() != nil && report.Chosen > 0 { // it was interrupted

@@ -140,15 +140,18 @@ func (s *suitePrinter) breakSilence() {
 }
 
 // advised returns r with what the command's user can do about its reason.
-func advised(r conformance.Result, e engine) conformance.Result {
+func advised(r conformance.Result, e engine, parallel int) conformance.Result {
 	needs := func(list ...conformance.Need) bool { return slices.Contains(list, r.Lacks) }
 	switch {
-	case r.TimedOut && e.file != nil:
-		r.Reason += "; raise --timeout"
-	case r.TimedOut:
-		r.Reason += "; raise --timeout, or lower --parallel"
 	case r.Status == conformance.Inconclusive:
-		r.Reason += "; lower --parallel, or raise the limits of the server and the DSN"
+		if r.TimedOut {
+			r.Reason += "; raise --timeout"
+		} else {
+			r.Reason += "; allow the user more connections or longer timeouts"
+		}
+		if parallel != 1 {
+			r.Reason += ", or lower --parallel"
+		}
 	case needs(conformance.Moves):
 		r.Reason += ": name one with --move-to"
 	case e.file != nil && needs(conformance.Networked, conformance.Restart, conformance.Crash, conformance.Restrict, conformance.Zoned):

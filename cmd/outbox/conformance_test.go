@@ -106,10 +106,13 @@ func TestConformanceInconclusive(t *testing.T) {
 // A longer --timeout does not help a scenario that the server has refused.
 func TestConformanceAdvice(t *testing.T) {
 	for _, timedOut := range []bool{false, true} {
-		got := advised(conformance.Result{Status: conformance.Inconclusive, TimedOut: timedOut}, engine{}).Reason
+		got := advised(conformance.Result{Status: conformance.Inconclusive, TimedOut: timedOut}, engine{}, 4).Reason
 		if strings.Contains(got, "--timeout") != timedOut || !strings.Contains(got, "--parallel") {
 			t.Errorf("timed out %v: the advice is %q", timedOut, got)
 		}
+	}
+	if got := advised(conformance.Result{Status: conformance.Inconclusive}, engine{}, 1).Reason; strings.Contains(got, "--parallel") {
+		t.Errorf("with one scenario at a time the advice is %q", got)
 	}
 }
 
