@@ -81,7 +81,7 @@ func (p program) run(t *testing.T, input string, args ...string) string {
 func (p program) relay(t *testing.T, url string) (stop func()) {
 	t.Helper()
 	var log bytes.Buffer
-	cmd := p.command(t, "relay", "--publish", url+"#allow=127.0.0.1")
+	cmd := p.command(t, "relay", "--breaker-max", "1s", "--publish", url+"#allow=127.0.0.1")
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

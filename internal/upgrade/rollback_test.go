@@ -6,9 +6,11 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -85,7 +87,11 @@ type event struct {
 }
 
 // work counts what one program has done.
-type work struct{ enqueued, delivered atomic.Int64 }
+type work struct {
+	enqueued, delivered atomic.Int64
+	// yields makes its broker unavailable, so that its relay leaves the lanes to the other.
+	yields atomic.Bool
+}
 
 // load produces with both programs and consumes from both relays.
 type load struct {
@@ -114,7 +120,11 @@ func (l *load) consume(by *work, e event) {
 }
 
 // ServeHTTP consumes from the released relay.
-func (l *load) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (l *load) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if l.released.yields.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
 	var e struct{ Data event }
 	if err := json.NewDecoder(r.Body).Decode(&e); err != nil || e.Data.Key == "" {
 		l.t.Errorf("received %+v, %v", e, err)
@@ -122,10 +132,11 @@ func (l *load) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	l.consume(&l.released, e.Data)
 }
 
-// Publish consumes from the current relay. Its producer wakes that relay, so it would win
-// every lane if it did not have a single, slow worker.
+// Publish consumes from the current relay.
 func (l *load) Publish(_ context.Context, messages []relay.Message) []error {
-	time.Sleep(50 * time.Millisecond)
+	if l.current.yields.Load() {
+		return slices.Repeat([]error{relay.Unavailable(errors.New("yielding"))}, len(messages))
+	}
 	errs := make([]error, len(messages))
 	for i, m := range messages {
 		var e event
@@ -173,7 +184,7 @@ func (l *load) produceReleased(p program) (stop func()) {
 
 // runCurrent starts the current program's producer and relay.
 func (l *load) runCurrent(o *outbox.Outbox) (stop func()) {
-	r, err := relay.New(o, l, relay.Config{Workers: 1})
+	r, err := relay.New(o, l, relay.Config{BreakerMax: time.Second})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -199,20 +210,29 @@ func (l *load) runCurrent(o *outbox.Outbox) (stop func()) {
 	}
 }
 
-// progress waits until each program has enqueued and delivered more messages.
+// progress waits until each program has enqueued and delivered more messages. Either relay can
+// keep all lanes for good, so the first to be done yields.
 func (l *load) progress(programs ...*work) {
 	l.t.Helper()
+	enqueued, delivered := make(map[*work]int64), make(map[*work]int64)
 	for _, w := range programs {
-		enqueued, delivered := w.enqueued.Load()+50, w.delivered.Load()+50
-		l.await("progress", func() bool { return w.enqueued.Load() > enqueued && w.delivered.Load() > delivered })
+		enqueued[w], delivered[w] = w.enqueued.Load()+50, w.delivered.Load()+50
 	}
+	l.await("progress", func() bool {
+		waits := slices.ContainsFunc(programs, func(w *work) bool { return w.delivered.Load() <= delivered[w] })
+		for _, w := range programs {
+			w.yields.Store(waits && w.delivered.Load() > delivered[w])
+		}
+		return !waits && !slices.ContainsFunc(programs, func(w *work) bool { return w.enqueued.Load() <= enqueued[w] })
+	})
 }
 
 func (l *load) await(what string, done func() bool) {
 	l.t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
 		if l.t.Failed() || time.Now().After(deadline) {
-			l.t.Fatalf("gave up waiting for %s with %d messages undelivered", what, l.waiting())
+			l.t.Fatalf("gave up waiting for %s: the released program enqueued %d and delivered %d, the current one %d and %d", what,
+				l.released.enqueued.Load(), l.released.delivered.Load(), l.current.enqueued.Load(), l.current.delivered.Load())
 		}
 	}
 }
