@@ -83,8 +83,11 @@ func everythingAtOnce(t *trial) {
 		}
 	}
 
-	// On a slow machine, the start alone can take longer than a short soak.
+	// On a slow machine, the start alone can take longer than a short soak, and no turn may fit
+	// into a short lease.
+	steady := t.start()
 	t.await("the first commit and publish", func() bool { return s.fates[committed].Load() > 0 && t.broker.count() > 0 })
+	steady.stop()
 	began, events := time.Now(), s.events()
 	defer time.AfterFunc(length, stop).Stop()
 	for ctx.Err() == nil {
