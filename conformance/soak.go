@@ -345,13 +345,8 @@ func (s *soak) requeueUntilEmpty() {
 func (s *soak) overruns() (n int) {
 	for _, p := range s.resident {
 		n += len(eventsOf[relay.LeaseLost](p))
-		for _, e := range eventsOf[relay.Erred](p) {
-			if errors.Is(e.Err, context.DeadlineExceeded) {
-				n++
-			}
-		}
-		for _, e := range eventsOf[relay.SettleRetried](p) {
-			if errors.Is(e.Err, context.DeadlineExceeded) {
+		for _, e := range eventsOf[relay.Event](p) {
+			if errors.Is(troubleOf(e), context.DeadlineExceeded) {
 				n++
 			}
 		}
