@@ -24,7 +24,14 @@ type Limit struct {
 	// [MaxExcepted] of them. If an engine ignores Except, the relay drops those rows
 	// itself, and a lane waits once 1,000 of them are in the way.
 	Except []int64
+	// Paused lists up to [MaxPaused] topics. [Turn.Due] should leave out their retry rows and
+	// the rows held after those, and not count them. If an engine ignores some, the relay
+	// parks those rows again after every pause.
+	Paused []string
 }
+
+// MaxPaused is the longest [Limit.Paused].
+const MaxPaused = 1000
 
 // MaxExcepted bounds the cost of a read with [Limit.Except].
 const MaxExcepted = 10_000

@@ -16,7 +16,7 @@ import (
 // groups pairs the statements to change, by their names in any engine, with the tests that
 // run them. Slow and random tests are left out.
 var groups = []struct{ statements, tests string }{
-	{"claim free own", "ClaimOneLane ClaimDoesNotWait OtherLanesLocked"},
+	{"claim free own", "ClaimOneLane ClaimDoesNotWait OtherLanesLocked ClockSetBack"},
 	{"lockLane", "OperatorWaitsForTheLane OtherLanesLocked"},
 	{"fence extend release end lease", "OlderEpoch OtherLease OwnLane LostDuringSurface ReleaseWaits ThiefHasNotCommitted"},
 	{"settle settleArchive", "OlderEpoch OtherLease OwnLane SettleRenews SettleOutcomes SettleNamedRows"},
@@ -31,8 +31,10 @@ var groups = []struct{ statements, tests string }{
 	{"surfaceDue surfaceNeeded", "SurfaceOneLane OtherLease"},
 	{"dueScheduled surfacedTwice scheduledIsReady", "SurfaceOneLane Surface"},
 	{"surface", "SurfaceOneLane Surface LostDuringSurface ThiefHasNotCommitted"},
-	{"due dueHeads dueBarrier dueHeld readParked parkedBodies", "DueOneLane Due"},
-	{"readySmall readyFew readyQuick readyBodies chooseReady blocked", "ReadyPaths"},
+	{"due dueHeads dueBarrier dueHeld readParked parkedBodies", "DueOneLane Due PausedTopics"},
+	{"readRound", "ReadRound"},
+	{"settleRound settleRoundArchive fenceRound renewRound archiveRound deleteRound", "SettleRound"},
+	{"readySmall readyFew readyBodies chooseReady blocked", "ReadyPaths"},
 	{"packed ready readyExcept boundReady chooseExcept", "ReadyPaths ReadyReach"},
 }
 

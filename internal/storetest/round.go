@@ -1,0 +1,5 @@
+package storetest
+
+func testReadRound(*Fixture) {}
+
+func testSettleRound(*Fixture) {}
