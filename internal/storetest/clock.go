@@ -1,3 +1,87 @@
 package storetest
 
-func testClockSetBack(*Fixture) {}
+import (
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// setBack is how far the clock was set back.
+const setBack = 24 * time.Hour
+
+// testClockSetBack moves stored times into the future, where a clock that is set back leaves
+// them. Only a lane with an owner may wait for its time.
+func testClockSetBack(f *Fixture) {
+	ctx := f.Context()
+	seenBy := func(owner string) string {
+		list, err := f.Store.Poll(ctx, f.DB, owner, 9)
+		f.OK(err)
+		_, held, err := f.Store.Pending(ctx, f.DB, owner)
+		f.OK(err)
+		stats, err := f.Store.Stats(ctx, f.DB, 9)
+		f.OK(err)
+		return fmt.Sprint(LanesOf(list), held, stats.LanesHeld, stats.LanesExpired)
+	}
+	f.Insert(in(0, "low"), in(1, "x"), in(2, "high"))
+	// Older relays store the time of the release.
+	f.Exec(`UPDATE {lane} SET owner = {nobody}, served_at = {past}, lease_until = ` + f.fromNow(setBack))
+	f.Is("without an owner", seenBy("me"), "[0 1 2] false 0 0")
+
+	lease := f.Claim(1, "me")
+	f.Exec(`UPDATE {lane} SET lease_until = ` + f.fromNow(setBack))
+	for _, owner := range []string{"a", "z"} {
+		f.Is("with an owner", seenBy(owner), "[0 2] true 1 0")
+		_, ok, err := f.Store.Claim(ctx, f.DB, 1, owner, time.Hour)
+		f.OK(err)
+		f.Is("claimed by "+owner, ok, false)
+	}
+
+	// Older relays look only at the time.
+	f.OK(f.Store.Release(ctx, f.DB, lease))
+	f.Is("released long ago", f.List(`SELECT lane FROM {lane} WHERE lease_until < `+f.fromNow(-365*setBack)), "[1]")
+	_, err := f.Store.(dialect.Viewer).ViewLanes(ctx, f.DB)
+	f.OK(err)
+
+	f.Exec(`UPDATE {meta} SET purge_at = ` + f.fromNow(setBack))
+	for _, want := range []bool{true, false} {
+		ok, err := f.Store.ClaimPurge(ctx, f.DB, time.Hour)
+		f.OK(err)
+		f.Is("purge claimed", ok, want)
+	}
+}
+
+// testMoveHoldsLanes checks that a move waits only for leases that have an owner, and that
+// those still run out after it has freed the lanes.
+func testMoveHoldsLanes(f *Fixture) {
+	mover, _ := dialect.As[dialect.Mover](f.Store)
+	ctx, m := f.Context(), mover.Move(f.DB)
+	claimable := func() (lanes []int) {
+		for lane := range Lanes {
+			epoch, ok, err := f.Store.Claim(ctx, f.DB, lane, "you", time.Hour)
+			f.OK(err)
+			if ok {
+				f.OK(f.Store.Release(ctx, f.DB, dialect.Lease{Lane: lane, Owner: "you", Epoch: epoch}))
+				lanes = append(lanes, lane)
+			}
+		}
+		return lanes
+	}
+	f.OK(m.Claim(ctx))
+	for _, gather := range []bool{true, false} {
+		f.Clear()
+		f.Claim(1, "me")
+		f.Exec(`UPDATE {lane} SET lease_until = ` + f.fromNow(setBack) + ` WHERE lane IN (1, 2)`)
+		if gather {
+			f.OK(m.HoldLanes(ctx, "mover", false))
+			f.Is("gathered", f.List(`SELECT lane FROM {lane} WHERE owner = {arg} ORDER BY lane`, Text("mover")), "[0 2 3]")
+		}
+		f.OK(m.HoldLanes(ctx, "mover", true))
+		f.Is("free during the move", claimable(), "[]")
+		f.Is("leases to await", f.List(`SELECT lane FROM {lane} WHERE served_at > `+f.fromNow(time.Hour)), "[1]")
+		f.OK(m.FreeLanes(ctx, 0))
+		f.Is("ownerless", f.List(`SELECT lane FROM {lane} WHERE owner IS NULL OR owner = {nobody} ORDER BY lane`), "[0 2 3]")
+		f.Is("free after the move", claimable(), "[0 2 3]")
+	}
+	f.OK(m.Drop(ctx))
+}

@@ -28,6 +28,7 @@ var tests = []struct {
 	{"ExceptedKeys", testExceptedKeys},
 	{"PausedTopics", testPausedTopics},
 	{"ClockSetBack", testClockSetBack},
+	{"MoveHoldsLanes", testMoveHoldsLanes},
 	{"ReadRound", testReadRound},
 	{"SettleRound", testSettleRound},
 	{"Surface", testSurface},
