@@ -57,23 +57,40 @@ func (m *Move) Unfence(ctx context.Context, table dialect.Table) error {
 	return m.alter(ctx, list...)
 }
 
-// HoldLanes implements [dialect.Move].
+// HoldLanes implements [dialect.Move]. A lane without an owner has no lease to wait for, even
+// if the clock was set back since its release.
 func (m *Move) HoldLanes(ctx context.Context, owner string, force bool) error {
-	which := "<= " + m.e.Now
-	if force {
-		which = "<> " + m.e.Never
-	}
+	var hold, name statement
 	// served_at comes first, because some servers assign from left to right.
-	hold := statement{text: "UPDATE {lane} SET served_at = lease_until, lease_until = " + m.e.Never + ", epoch = epoch + 1 WHERE lease_until " + which}
-	var name statement
-	name.text = "UPDATE {lane} SET owner = " + m.e.bind(&name, Column{Kind: Text}, []byte(owner)) + " WHERE lease_until = " + m.e.Never
+	hold.text = "UPDATE {lane} SET served_at = CASE WHEN lease_until > " + m.e.Now + " AND " + m.ownerless(&hold) + " THEN " + m.e.Now +
+		" ELSE lease_until END, lease_until = " + m.e.Never + ", epoch = epoch + 1 WHERE lease_until <> " + m.e.Never
+	if !force {
+		hold.text += " AND (lease_until <= " + m.e.Now + " OR " + m.ownerless(&hold) + ")"
+	}
+	name.text = "UPDATE {lane} SET owner = " + m.owner(&name, owner) + " WHERE lease_until = " + m.e.Never
 	return m.write(ctx, hold, name)
 }
 
+// cutShort owns a lane until a lease that a move cut short has run out. Without an owner, the
+// lane would be free at once.
+const cutShort = "a relay that a move stopped"
+
 // FreeLanes implements [dialect.Move]. A lease that was cut short still runs out first.
 func (m *Move) FreeLanes(ctx context.Context, epochs int64) error {
-	var s statement
-	s.text = "UPDATE {lane} SET lease_until = served_at, owner = " + m.e.bind(&s, Column{Kind: Text}, []byte{}) +
-		", epoch = epoch + " + m.e.bind(&s, number, epochs) + " WHERE lease_until = " + m.e.Never
-	return m.write(ctx, s)
+	free := func(owner, which string) (s statement) {
+		s.text = "UPDATE {lane} SET lease_until = served_at, owner = " + m.owner(&s, owner) +
+			", epoch = epoch + " + m.e.bind(&s, number, epochs) + " WHERE lease_until = " + m.e.Never + which
+		return s
+	}
+	return m.write(ctx, free(cutShort, " AND served_at > "+m.e.Now), free("", ""))
+}
+
+// owner binds the name of a lane's owner.
+func (m *Move) owner(s *statement, name string) string {
+	return m.e.bind(s, Column{Kind: Text}, []byte(name))
+}
+
+// ownerless returns the condition that a lane has no owner. Oracle stores empty text as NULL.
+func (m *Move) ownerless(s *statement) string {
+	return "(owner IS NULL OR owner = " + m.owner(s, "") + ")"
 }
