@@ -55,6 +55,7 @@ func (f *fixture) deadLetters() {
 	_, err = f.Store.Requeue(f.Context(), f.DB, dialect.Filter{All: true}, 9)
 	f.OK(err)
 	f.Is("parked", f.Parked(), "[ready:retry* twin:scheduled]")
+	f.Is("paused", f.Due(dialect.Limit{Rows: 9, Paused: []string{"ready"}}), "[]")
 }
 
 func (f *fixture) revisions() {

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -56,6 +57,8 @@ func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 				where = done
 			case "chooseExcept", "ready":
 				where = exceptKeys(make([]int64, ids))
+			case "dueHeads":
+				where = exceptTopics(slices.Repeat([]string{"t"}, ids))
 			}
 			list = append(list, Text{name, filteredOf(store, name).with(&where)})
 		case reflect.TypeFor[listed]():
@@ -69,7 +72,7 @@ func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 
 func filteredOf(s *store, name string) filtered {
 	return map[string]filtered{
-		"chooseExcept": s.sql.chooseExcept, "ready": s.sql.ready,
+		"chooseExcept": s.sql.chooseExcept, "ready": s.sql.ready, "dueHeads": s.sql.dueHeads,
 		"parked": s.sql.parked, "requeueLanes": s.sql.requeueLanes, "discardLanes": s.sql.discardLanes,
 		"chooseRequeue": s.sql.chooseRequeue, "chooseDiscard": s.sql.chooseDiscard, "chooseReplay": s.sql.chooseReplay,
 	}[name]

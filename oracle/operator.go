@@ -221,7 +221,7 @@ func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Dur
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
 	return s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		var one int
-		due, err := sqlstore.QueryRow(ctx, tx, []any{&one}, s.sql.purgeDue, micros(every))
+		due, err := sqlstore.QueryRow(ctx, tx, []any{&one}, s.sql.purgeDue, micros(every), micros(every))
 		if err != nil || !due {
 			return false, err
 		}

@@ -75,12 +75,16 @@ const dueSQL = `(SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(
     OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM {parked} p
          WHERE p.state = 1 AND p.lane = l.lane) <= ` + now + ``
 
+// isFree reports whether a lane is free for an owner. One that has no owner is free even if the
+// clock was set back since its release.
+const isFree = `(l.owner IS NULL OR l.lease_until <= ` + now + ` OR l.owner = ?)`
+
 // pollSQL reads, per lane, at most one entry of ready's primary key and two of
 // parked_due_at. A future time means that the clock was set back.
 const pollSQL = `
 SELECT c.lane, c.epoch, c.due FROM (
   SELECT l.lane, l.epoch, CASE WHEN ` + dueSQL + ` THEN 1 ELSE 0 END AS due FROM {lane} l
-  WHERE (l.lease_until <= ` + now + ` OR l.owner = ?)
+  WHERE ` + isFree + `
     AND ` + workSQL + `
   ORDER BY CASE WHEN l.served_at <= ` + now + ` THEN l.served_at ELSE ` + epoch + ` END, l.lane
 ) c
@@ -91,14 +95,14 @@ const pendingSQL = `
 SELECT NVL(MAX(c.work), 0), NVL(MAX(c.held), 0) FROM (
   SELECT
     CASE WHEN ` + workSQL + ` THEN 1 ELSE 0 END AS work,
-    CASE WHEN l.lease_until > ` + now + ` AND (l.owner IS NULL OR l.owner <> ?) THEN 1 ELSE 0 END AS held
+    CASE WHEN l.lease_until > ` + now + ` AND l.owner IS NOT NULL AND l.owner <> ? THEN 1 ELSE 0 END AS held
   FROM {lane} l
 ) c`
 
 // claimSQL locks one lane row by primary key, or skips it if it is locked.
 const claimSQL = `
 SELECT l.lane FROM {lane} l
-WHERE l.lane = ? AND (l.lease_until <= ` + now + ` OR l.owner = ?)
+WHERE l.lane = ? AND ` + isFree + `
 FOR UPDATE SKIP LOCKED`
 
 // freeSQL reads the row again under claimSQL's lock. Oracle does not document whether SKIP
@@ -106,7 +110,7 @@ FOR UPDATE SKIP LOCKED`
 // does.
 const freeSQL = `
 SELECT l.epoch FROM {lane} l
-WHERE l.lane = ? AND (l.lease_until <= ` + now + ` OR l.owner = ?)`
+WHERE l.lane = ? AND ` + isFree
 
 // ownSQL runs under the lock of claim.
 const ownSQL = `
@@ -127,9 +131,9 @@ const extendSQL = `
 UPDATE {lane} SET lease_until = ` + later + ` WHERE lane = ?`
 
 // releaseSQL runs after the fence. Once the owner is cleared, the epoch no longer passes
-// it.
+// it. Older relays look only at the time, so it must stay past if the clock is set back.
 const releaseSQL = `
-UPDATE {lane} SET owner = NULL, lease_until = ` + now + ` WHERE lane = ?`
+UPDATE {lane} SET owner = NULL, lease_until = ` + epoch + ` WHERE lane = ?`
 
 // insertSQL and scheduleSQL run once per message. Rows get their seq in array order.
 
@@ -244,7 +248,7 @@ SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM {parked} h
       WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
   FROM {parked} p
-  WHERE p.state = 2 AND p.lane = ? AND p.available_at <= ` + now + `
+  WHERE p.state = 2 AND p.lane = ? AND p.available_at <= ` + now + `{filter}
   ORDER BY p.available_at, p.pos
 ) c
 WHERE ROWNUM <= ?`
@@ -517,10 +521,11 @@ SELECT COUNT(*) FROM (
   SELECT 1 AS old FROM {done} d WHERE d.done_at <= ` + ago + ` AND ROWNUM <= ?
 ) c`
 
-// purgeDueSQL locks meta's row. A relay that waited for the lock finds the row changed.
+// purgeDueSQL locks meta's row. A relay that waited for the lock finds the row changed,
+// perhaps to a time after its own. Only one that is an interval ahead shows a clock set back.
 const purgeDueSQL = `
 SELECT m.one FROM {meta} m
-WHERE m.one = 1 AND m.purge_at <= ` + ago + waitForLock
+WHERE m.one = 1 AND (m.purge_at <= ` + ago + ` OR m.purge_at > ` + later + `)` + waitForLock
 
 // claimPurgeSQL runs under the lock of purgeDue.
 const claimPurgeSQL = `
@@ -788,7 +793,7 @@ type statements struct {
 	insert, schedule                                        string
 	dueScheduled, surface, surfacedTwice, deleteParked      string
 	chooseReady                                             string
-	dueHeads, dueHeld                                       string
+	dueHeld                                                 string
 	settle                                                  string
 	archiveReady, archiveParked, fail, failParked, hold     string
 	deleteReady, demote, promote                            string
@@ -809,7 +814,7 @@ type statements struct {
 	identities, policies, foreignKeys                       string
 	condition, empty, step, restoreLanes                    string
 	session, tables, indexes, meta, lanes                   string
-	chooseExcept, ready                                     filtered
+	chooseExcept, ready, dueHeads                           filtered
 	parked, requeueLanes, discardLanes                      filtered
 	chooseRequeue, chooseDiscard, chooseReplay              filtered
 	readParked, keysOfReady, keysOfParked                   listed
@@ -842,7 +847,7 @@ func render(t dialect.Tables) statements {
 		insert: x(insertSQL), schedule: x(scheduleSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		chooseReady: x(chooseReadySQL), chooseExcept: f(chooseExceptSQL), ready: f(readySQL),
-		dueHeads: x(dueHeadsSQL), dueHeld: x(dueHeldSQL),
+		dueHeads: f(dueHeadsSQL), dueHeld: x(dueHeldSQL),
 		settle:       x(settleSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
 		deleteReady: x(deleteReadySQL), demote: x(demoteSQL), promote: x(promoteSQL),

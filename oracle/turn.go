@@ -185,13 +185,29 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 }
 
 // exceptKeys returns the conditions that leave out the ready rows of these keys.
-func exceptKeys(hashes []int64) (w sqlstore.Where) {
-	for part := range slices.Chunk(hashes, mostInList) {
+func exceptKeys(hashes []int64) sqlstore.Where {
+	return notIn("(r.key_hash IS NULL OR r.key_hash NOT IN (%s))", hashes)
+}
+
+// exceptTopics returns the conditions that leave out the parked rows of these topics.
+func exceptTopics(topics []string) sqlstore.Where {
+	var list [][]byte
+	for _, topic := range topics {
+		if topic != "" { // it would be NULL, and no row would pass
+			list = append(list, raw(topic))
+		}
+	}
+	return notIn("p.topic NOT IN (%s)", list)
+}
+
+// notIn returns one condition for each list that values fill. In format, %s is the list.
+func notIn[T any](format string, values []T) (w sqlstore.Where) {
+	for part := range slices.Chunk(values, mostInList) {
 		args := make([]any, padded(len(part)))
 		for i := range args {
 			args[i] = part[min(i, len(part)-1)]
 		}
-		w.Add("(r.key_hash IS NULL OR r.key_hash NOT IN (?"+strings.Repeat(", ?", len(args)-1)+"))", args...)
+		w.Add(fmt.Sprintf(format, "?"+strings.Repeat(", ?", len(args)-1)), args...)
 	}
 	return w
 }
@@ -241,8 +257,9 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 
 // chooseDue chooses the rows for Due, grouped by key.
 func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit dialect.Limit) (chosen [][]sqlstore.Due, err error) {
+	paused := exceptTopics(limit.Paused)
 	heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {
-		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads, lane, n)
+		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads.with(&paused), paused.Between([]any{lane}, n)...)
 	})
 	if err != nil {
 		return nil, err

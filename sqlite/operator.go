@@ -281,7 +281,7 @@ func (s *store) purge(ctx context.Context, db dialect.DB, needed, statement stri
 // ClaimPurge implements [dialect.Operator].
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
 	var due bool
-	if err := db.QueryRowContext(ctx, s.sql.claimPurgeNeeded).Scan(&due); err != nil || !due {
+	if err := db.QueryRowContext(ctx, s.sql.claimPurgeNeeded, every.Microseconds()).Scan(&due); err != nil || !due {
 		return false, err
 	}
 	n, err := s.exec(ctx, db, s.sql.claimPurge, every.Microseconds())

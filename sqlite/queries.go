@@ -104,7 +104,7 @@ VALUES `
 
 const scheduledValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + now + ` + ?)`
 
-// Lanes.
+// Lanes. One without an owner is free whatever its lease_until says.
 
 // dueSQL reports whether the lane has a parked row that is due. It reads at most two
 // entries of parked_due.
@@ -115,7 +115,7 @@ const dueSQL = `EXISTS (SELECT 1 FROM {parked} AS p
 // served in the future sorts as never served, because the clock was set back.
 const pollSQL = `
 SELECT l.lane, l.epoch, ` + dueSQL + ` FROM {lane} AS l
-WHERE (l.lease_until <= ` + now + ` OR l.owner = ?1)
+WHERE (l.owner = '' OR l.lease_until <= ` + now + ` OR l.owner = ?1)
   AND (EXISTS (SELECT 1 FROM {ready} AS r WHERE r.lane = l.lane)
     OR ` + dueSQL + `)
 ORDER BY iif(l.served_at <= ` + now + `, l.served_at, 0), l.lane
@@ -127,13 +127,13 @@ SELECT
   EXISTS (SELECT 1 FROM {lane} AS l
           WHERE EXISTS (SELECT 1 FROM {ready} AS r WHERE r.lane = l.lane)
              OR ` + dueSQL + `),
-  EXISTS (SELECT 1 FROM {lane} AS l WHERE l.lease_until > ` + now + ` AND l.owner <> ?1)`
+  EXISTS (SELECT 1 FROM {lane} AS l WHERE l.owner <> '' AND l.lease_until > ` + now + ` AND l.owner <> ?1)`
 
 // claimSQL, extendSQL and releaseSQL each find their row by primary key and
 // commit by themselves.
 const claimSQL = `
 UPDATE {lane} SET epoch = epoch + 1, owner = ?2, lease_until = ` + now + ` + ?3, served_at = ` + now + `
-WHERE lane = ?1 AND (lease_until <= ` + now + ` OR owner = ?2)
+WHERE lane = ?1 AND (owner = '' OR lease_until <= ` + now + ` OR owner = ?2)
 RETURNING epoch`
 
 const extendSQL = `
@@ -192,12 +192,13 @@ const parkedColumns = `
   4 * p.replay + (p.payload IS NULL), p.payload,
   p.lane, p.pos, p.attempts`
 
-// dueHeadsSQL reads parked_due in its order.
+// dueHeadsSQL reads parked_due in its order. It passes the keys in ?3 and the topics in ?4.
 const dueHeadsSQL = `
 SELECT` + parkedColumns + `
 FROM {parked} AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
+  AND (p.topic IN (SELECT value FROM json_each(?4))) IS NOT TRUE
 ORDER BY p.available_at, p.pos
 LIMIT ?2`
 
@@ -384,7 +385,7 @@ SELECT
                                    WHERE p.lane = l.lane AND p.state = 'retry')), 0),
          ifnull(max(` + now + ` - (SELECT min(p.available_at) FROM {parked} AS p
                                    WHERE p.lane = l.lane AND p.state = 'scheduled')), 0)),
-  ifnull(sum(l.lease_until > ` + now + `), 0),
+  ifnull(sum(l.lease_until > ` + now + ` AND l.owner <> ''), 0),
   ifnull(sum(l.lease_until <= ` + now + ` AND l.owner <> ''), 0),
   count(*)
 FROM {lane} AS l`
@@ -502,11 +503,15 @@ DELETE FROM {done} WHERE pos IN (
 const purgeableSQL = `
 SELECT count(*) FROM (SELECT 1 FROM {done} WHERE done_at <= ` + now + ` - ?1 LIMIT ?2)`
 
+// purgeIsDue reports whether the next purge is due. If it is more than the interval ?1 away,
+// the clock was set back.
+const purgeIsDue = `(purge_at <= ` + now + ` OR purge_at > ` + now + ` + ?1)`
+
 const claimPurgeNeededSQL = `
-SELECT EXISTS (SELECT 1 FROM {meta} WHERE purge_at <= ` + now + `)`
+SELECT EXISTS (SELECT 1 FROM {meta} WHERE ` + purgeIsDue + `)`
 
 const claimPurgeSQL = `
-UPDATE {meta} SET purge_at = ` + now + ` + ?1 WHERE purge_at <= ` + now
+UPDATE {meta} SET purge_at = ` + now + ` + ?1 WHERE ` + purgeIsDue
 
 // Inbox.
 

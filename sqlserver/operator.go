@@ -225,7 +225,7 @@ func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Dur
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		var one int
-		due, err := query1(ctx, tx, []any{&one}, s.sql.purgeDue, -sqlstore.Micros(every))
+		due, err := query1(ctx, tx, []any{&one}, s.sql.purgeDue, -sqlstore.Micros(every), sqlstore.Micros(every))
 		if err != nil || !due {
 			return false, err
 		}

@@ -30,6 +30,7 @@ func (f *fixture) requeues() {
 	f.Park(lease, false, "second")
 	f.Is("requeued", f.Requeue(dialect.Filter{States: []string{dialect.Dead}}, 9), 2)
 	f.Is("parked", f.Parked(), []string{"first:retry*", "second:held", "twin:scheduled"})
+	f.Is("paused", f.Due(dialect.Limit{Rows: 9, Paused: []string{"first"}}), "[]")
 }
 
 // revisions numbers two messages and records a consumer's progress.

@@ -94,6 +94,7 @@ func dirty(index string) string {
 const (
 	refList     = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i')`
 	keyList     = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
+	topicList   = `OPENJSON(@p1) WITH (topic varchar(max) '$.t')`
 	failureList = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r')`
 	messageList = `OPENJSON(CAST(@p1 AS nvarchar(max))) WITH (nth int '$.n', lane int '$.lane', id varchar(32) '$.id', topic varchar(max) '$.topic',
@@ -135,10 +136,11 @@ var pollSQL = `
 -- Reads each lane's row, one entry of ready's primary key and two of parked_due_at. It
 -- looks for the newest ready row, because ghost records collect at the old end. It skips
 -- locked rows: a lane being settled is not free, and an uncommitted row is not ready. A
--- served_at in the future means that the clock was set back.
+-- served_at in the future means that the clock was set back. So does a lease_until there
+-- without an owner.
 SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN ` + someDue(probe("parked_due_at")) + ` THEN 1 ELSE 0 END
 FROM {lane} AS l WITH (` + probePast + `)
-WHERE (l.lease_until <= ` + now + ` OR l.owner = @p1)
+WHERE (l.owner = 0x OR l.lease_until <= ` + now + ` OR l.owner = @p1)
   AND (` + someReady(probePK) + ` > 0
     OR ` + someDue(probe("parked_due_at")) + `)
 ORDER BY CASE WHEN l.served_at <= ` + now + ` THEN l.served_at ELSE ` + epoch + ` END, l.lane`
@@ -151,14 +153,14 @@ FROM (
     SELECT
         CASE WHEN ` + someReady(seekPK) + ` > 0
     OR ` + someDue(seek("parked_due_at")) + ` THEN 1 ELSE 0 END AS work,
-        CASE WHEN l.lease_until > ` + now + ` AND l.owner <> @p1 THEN 1 ELSE 0 END AS held
+        CASE WHEN l.owner <> 0x AND l.lease_until > ` + now + ` AND l.owner <> @p1 THEN 1 ELSE 0 END AS held
     FROM {lane} AS l
 ) AS w`
 
 const claimSQL = `
 -- Locks one lane row by primary key. Skips it if another session holds the lock.
 SELECT l.epoch FROM {lane} AS l WITH (FORCESEEK, INDEX (1), ` + lockPast + `)
-WHERE l.lane = @p1 AND (l.lease_until <= ` + now + ` OR l.owner = @p2)`
+WHERE l.lane = @p1 AND (l.owner = 0x OR l.lease_until <= ` + now + ` OR l.owner = @p2)`
 
 var ownSQL = `
 -- Runs under claim's lock.
@@ -178,7 +180,8 @@ UPDATE {lane} SET lease_until = ` + after(now, `@p1`) + ` WHERE lane = @p2`
 
 const releaseSQL = `
 -- Runs after the fence. Once the owner is cleared, the epoch no longer passes the fence.
-UPDATE {lane} SET owner = 0x, lease_until = ` + now + ` WHERE lane = @p1`
+-- Older relays look only at the time, so it must stay past if the clock is set back.
+UPDATE {lane} SET owner = 0x, lease_until = ` + epoch + ` WHERE lane = @p1`
 
 const lockLaneSQL = `
 -- Locks the lane row, waiting for any other writer.
@@ -296,6 +299,15 @@ var dueHeadsSQL = `
 SELECT TOP (@p2) ` + placeColumns + `
 FROM {parked} AS p ` + seek("parked_due_at") + `
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= ` + now + `
+ORDER BY p.available_at, p.pos`
+
+var dueUnpausedSQL = `
+-- Like dueHeads, without the listed topics.
+SELECT TOP (@p3) ` + placeColumns + `
+FROM {parked} AS p ` + seek("parked_due_at") + `
+WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= ` + now + `
+  AND NOT EXISTS (SELECT 1 FROM ` + topicList + ` AS n
+    WHERE p.topic = ` + hexBytes(`n.topic`) + ` AND DATALENGTH(p.topic) = DATALENGTH(` + hexBytes(`n.topic`) + `))
 ORDER BY p.available_at, p.pos`
 
 var dueBarrierSQL = `
@@ -595,9 +607,11 @@ SELECT COUNT(*) FROM (
     WHERE d.done_at <= ` + fromNow(`@p1`) + `) AS c`
 
 var purgeDueSQL = `
--- A session that waited for the lock sees the new purge_at and gets no row.
+-- A session that waited for the lock sees the new purge_at and gets no row. That time may
+-- be after the session's own. Only one that is an interval ahead shows a clock set back.
 SELECT m.one FROM {meta} AS m ` + lockOne + `
-WHERE m.one = 1 AND m.purge_at <= ` + fromNow(`@p1`)
+WHERE m.one = 1 AND (m.purge_at <= ` + fromNow(`@p1`) + `
+    OR m.purge_at > ` + fromNow(`@p2`) + `)`
 
 const claimPurgeSQL = `
 -- Runs under purgeDue's lock.
@@ -887,7 +901,8 @@ type statements struct {
 	dueScheduled, surface, surfacedTwice, deleteParked string
 	boundReady, chooseReady, chooseExcept              string
 	blocked, ready                                     string
-	dueHeads, dueBarrier, dueHeld, readParked          string
+	dueHeads, dueUnpaused, dueBarrier, dueHeld         string
+	readParked                                         string
 	settle, keysOfReady, keysOfParked                  string
 	archiveReady, archiveParked                        string
 	fail, failParked, hold, deleteReady                string
@@ -930,7 +945,7 @@ func render(t dialect.Tables) statements {
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
 		boundReady: x(boundReadySQL), chooseReady: x(chooseReadySQL), chooseExcept: x(chooseExceptSQL),
 		blocked: x(blockedSQL), ready: x(readySQL),
-		dueHeads: x(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
+		dueHeads: x(dueHeadsSQL), dueUnpaused: x(dueUnpausedSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), deleteReady: x(deleteReadySQL),

@@ -75,5 +75,16 @@ func keyEntries(keys []int64) mssql.NVarCharMax {
 	return asJSON(list)
 }
 
+// topicEntries encodes topics as a list.
+func topicEntries(topics []string) mssql.NVarCharMax {
+	list := make([]struct {
+		Topic string `json:"t"`
+	}, len(topics))
+	for i, topic := range topics {
+		list[i].Topic = sqlstore.Hex(topic)
+	}
+	return asJSON(list)
+}
+
 // number converts a lane or a lane count to its column's type.
 func number(n int) int32 { return int32(n) } //nolint:gosec // at most dialect.MaxLanes

@@ -221,6 +221,9 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			return err
 		}
 		heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {
+			if len(limit.Paused) > 0 {
+				return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueUnpaused, topicEntries(limit.Paused), number(lane), int64(n))
+			}
 			return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads, number(lane), int64(n))
 		})
 		if err != nil || len(heads) == 0 {

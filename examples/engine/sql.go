@@ -63,14 +63,16 @@ func render(r func(text string) string) statements {
 		insertScheduled: r(`INSERT INTO {parked} (` + content + `, state, blocking, attempts, available_at, reason, parked_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now}, ?, 'scheduled', 0, 0, {now} + ?, '', {now})`),
 
-		// One entry of ready_by_lane and two of parked_by_time for each lane.
+		// One entry of ready_by_lane and two of parked_by_time for each lane. The clock may
+		// have been set back: a lane without an owner is free whatever its lease_until says, and
+		// one served in the future comes first.
 		poll: r(`SELECT l.lane, l.epoch, ` + due + ` FROM {lane} AS l
-			WHERE (l.lease_until <= {now} OR l.owner = ?1) AND (` + work + `)
-			ORDER BY l.served_at, l.lane LIMIT ?2`),
+			WHERE (l.owner = '' OR l.lease_until <= {now} OR l.owner = ?1) AND (` + work + `)
+			ORDER BY iif(l.served_at <= {now}, l.served_at, 0), l.lane LIMIT ?2`),
 		pending: r(`SELECT EXISTS (SELECT 1 FROM {lane} AS l WHERE ` + work + `),
-			EXISTS (SELECT 1 FROM {lane} WHERE lease_until > {now} AND owner <> ?1)`),
+			EXISTS (SELECT 1 FROM {lane} WHERE owner <> '' AND lease_until > {now} AND owner <> ?1)`),
 		claim: r(`UPDATE {lane} SET epoch = epoch + 1, owner = ?2, lease_until = {now} + ?3, served_at = {now}
-			WHERE lane = ?1 AND (lease_until <= {now} OR owner = ?2) RETURNING epoch`),
+			WHERE lane = ?1 AND (owner = '' OR lease_until <= {now} OR owner = ?2) RETURNING epoch`),
 		extend: r(`UPDATE {lane} SET lease_until = {now} + ?4
 			WHERE lane = ?1 AND owner = ?2 AND epoch = ?3`),
 		release: r(`UPDATE {lane} SET lease_until = 0, owner = ''
@@ -165,7 +167,7 @@ func render(r func(text string) string) statements {
 			max(0,
 			    ifnull((SELECT max({now} - (SELECT r.ready_at FROM {ready} AS r WHERE r.lane = l.lane ORDER BY r.seq LIMIT 1)) FROM {lane} AS l), 0),
 			    ifnull((SELECT max({now} - (SELECT min(p.available_at) FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'retry')) FROM {lane} AS l), 0)),
-			(SELECT COUNT(*) FROM {lane} WHERE lease_until > {now}),
+			(SELECT COUNT(*) FROM {lane} WHERE owner <> '' AND lease_until > {now}),
 			(SELECT COUNT(*) FROM {lane} WHERE lease_until <= {now} AND owner <> ''),
 			(SELECT COUNT(*) FROM {lane})`),
 		// The statements whose names end in Where are followed by a filter.
@@ -198,7 +200,8 @@ func render(r func(text string) string) statements {
 		purge: r(`DELETE FROM {done} WHERE pos IN (
 			SELECT pos FROM {done} WHERE done_at <= {now} - ?1 ORDER BY done_at, pos LIMIT ?2)`),
 		purgeable: r("SELECT count(*) FROM (SELECT 1 FROM {done} WHERE done_at <= {now} - ?1 LIMIT ?2)"),
-		takePurge: r("UPDATE {meta} SET purge_at = {now} + ?1 WHERE purge_at <= {now}"),
+		// A purge more than one interval away means that the clock was set back.
+		takePurge: r("UPDATE {meta} SET purge_at = {now} + ?1 WHERE purge_at <= {now} OR purge_at > {now} + ?1"),
 
 		record: r(`INSERT INTO {inbox} (consumer, message_id, recorded_at) VALUES (?1, ?2, {now})
 			ON CONFLICT (consumer, message_id) DO NOTHING`),

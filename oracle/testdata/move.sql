@@ -38,13 +38,13 @@ DELETE FROM "SHOP"."OUTBOX_INBOX" WHERE 1 = 0
 UPDATE "SHOP"."OUTBOX_LANE" SET epoch = epoch WHERE 1 = 0
 
 -- move --
-UPDATE "SHOP"."OUTBOX_LANE" SET served_at = lease_until, lease_until = TIMESTAMP '2200-01-01 00:00:00', epoch = epoch + 1 WHERE lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
+UPDATE "SHOP"."OUTBOX_LANE" SET served_at = CASE WHEN lease_until > SYS_EXTRACT_UTC(SYSTIMESTAMP) AND (owner IS NULL OR owner = :1) THEN SYS_EXTRACT_UTC(SYSTIMESTAMP) ELSE lease_until END, lease_until = TIMESTAMP '2200-01-01 00:00:00', epoch = epoch + 1 WHERE lease_until <> TIMESTAMP '2200-01-01 00:00:00' AND (lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR (owner IS NULL OR owner = :2))
 
 -- move --
 UPDATE "SHOP"."OUTBOX_LANE" SET owner = :1 WHERE lease_until = TIMESTAMP '2200-01-01 00:00:00'
 
 -- move --
-UPDATE "SHOP"."OUTBOX_LANE" SET served_at = lease_until, lease_until = TIMESTAMP '2200-01-01 00:00:00', epoch = epoch + 1 WHERE lease_until <> TIMESTAMP '2200-01-01 00:00:00'
+UPDATE "SHOP"."OUTBOX_LANE" SET served_at = CASE WHEN lease_until > SYS_EXTRACT_UTC(SYSTIMESTAMP) AND (owner IS NULL OR owner = :1) THEN SYS_EXTRACT_UTC(SYSTIMESTAMP) ELSE lease_until END, lease_until = TIMESTAMP '2200-01-01 00:00:00', epoch = epoch + 1 WHERE lease_until <> TIMESTAMP '2200-01-01 00:00:00'
 
 -- move --
 CREATE OR REPLACE TRIGGER "SHOP"."OUTBOX_READY_NO_INSERT" BEFORE INSERT ON "SHOP"."OUTBOX" DECLARE n NUMBER; BEGIN SELECT COUNT(*) INTO n FROM "SHOP"."OUTBOX_MOVE" WHERE pass = 1; IF 1 = 1 AND n = 0 THEN RAISE_APPLICATION_ERROR(-20000, 'moved'); END IF; END;
@@ -174,6 +174,9 @@ DROP TRIGGER "SHOP"."OUTBOX_READY_NO_UPDATE"
 
 -- move --
 DROP TRIGGER "SHOP"."OUTBOX_READY_NO_DELETE"
+
+-- move --
+UPDATE "SHOP"."OUTBOX_LANE" SET lease_until = served_at, owner = :1, epoch = epoch + :2 WHERE lease_until = TIMESTAMP '2200-01-01 00:00:00' AND served_at > SYS_EXTRACT_UTC(SYSTIMESTAMP)
 
 -- move --
 UPDATE "SHOP"."OUTBOX_LANE" SET lease_until = served_at, owner = :1, epoch = epoch + :2 WHERE lease_until = TIMESTAMP '2200-01-01 00:00:00'

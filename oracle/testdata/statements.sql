@@ -308,7 +308,7 @@ SELECT c.lane, c.epoch, c.due FROM (
          WHERE p.state = 2 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
     OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
          WHERE p.state = 1 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP) THEN 1 ELSE 0 END AS due FROM "Odd x"."ORDER_LANE" l
-  WHERE (l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :1)
+  WHERE (l.owner IS NULL OR l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :1)
     AND ((SELECT /*+ NO_UNNEST INDEX(r (lane seq)) */ MAX(r.seq) FROM "Odd x"."ORDER" r
          WHERE r.lane = l.lane) IS NOT NULL
     OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
@@ -328,18 +328,18 @@ SELECT NVL(MAX(c.work), 0), NVL(MAX(c.held), 0) FROM (
          WHERE p.state = 2 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
     OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
          WHERE p.state = 1 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP)) THEN 1 ELSE 0 END AS work,
-    CASE WHEN l.lease_until > SYS_EXTRACT_UTC(SYSTIMESTAMP) AND (l.owner IS NULL OR l.owner <> :1) THEN 1 ELSE 0 END AS held
+    CASE WHEN l.lease_until > SYS_EXTRACT_UTC(SYSTIMESTAMP) AND l.owner IS NOT NULL AND l.owner <> :1 THEN 1 ELSE 0 END AS held
   FROM "Odd x"."ORDER_LANE" l
 ) c
 
 -- claim --
 SELECT l.lane FROM "Odd x"."ORDER_LANE" l
-WHERE l.lane = :1 AND (l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :2)
+WHERE l.lane = :1 AND (l.owner IS NULL OR l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :2)
 FOR UPDATE SKIP LOCKED
 
 -- free --
 SELECT l.epoch FROM "Odd x"."ORDER_LANE" l
-WHERE l.lane = :1 AND (l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :2)
+WHERE l.lane = :1 AND (l.owner IS NULL OR l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :2)
 
 -- own --
 UPDATE "Odd x"."ORDER_LANE"
@@ -355,7 +355,7 @@ FOR UPDATE WAIT 10
 UPDATE "Odd x"."ORDER_LANE" SET lease_until = SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:1 / 1000000, 'SECOND') WHERE lane = :2
 
 -- release --
-UPDATE "Odd x"."ORDER_LANE" SET owner = NULL, lease_until = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE lane = :1
+UPDATE "Odd x"."ORDER_LANE" SET owner = NULL, lease_until = TIMESTAMP '1970-01-01 00:00:00' WHERE lane = :1
 
 -- insert --
 INSERT INTO "Odd x"."ORDER" (lane, id, topic, key, key_hash, type, content_type, revision, replay, payload_empty, headers, payload)
@@ -396,17 +396,6 @@ SELECT c.seq, c.weight FROM (
   ORDER BY r.seq
 ) c
 WHERE ROWNUM <= :3
-
--- dueHeads --
-SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
-  SELECT /*+ INDEX(p (state lane available_at)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight,
-    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM "Odd x"."ORDER_PARKED" h
-      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
-  FROM "Odd x"."ORDER_PARKED" p
-  WHERE p.state = 2 AND p.lane = :1 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
-  ORDER BY p.available_at, p.pos
-) c
-WHERE ROWNUM <= :2
 
 -- dueHeld --
 SELECT c.pos, c.seq, c.key_hash, c.weight, 0 FROM (
@@ -542,7 +531,7 @@ DELETE FROM "Odd x"."ORDER_DONE" WHERE pos = :1
 
 -- purgeDue --
 SELECT m.one FROM "Odd x"."ORDER_META" m
-WHERE m.one = 1 AND m.purge_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:1 / 1000000, 'SECOND')
+WHERE m.one = 1 AND (m.purge_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:1 / 1000000, 'SECOND') OR m.purge_at > SYS_EXTRACT_UTC(SYSTIMESTAMP) + NUMTODSINTERVAL(:2 / 1000000, 'SECOND'))
 FOR UPDATE WAIT 10
 
 -- claimPurge --
@@ -801,6 +790,18 @@ FROM "Odd x"."ORDER" r
 WHERE r.lane = :1 AND r.seq > :2 AND r.seq <= :3
     AND (r.key_hash IS NULL OR r.key_hash NOT IN (:4))
 ORDER BY r.seq
+
+-- dueHeads --
+SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
+  SELECT /*+ INDEX(p (state lane available_at)) */ p.pos, p.seq, p.key_hash, NVL(DBMS_LOB.GETLENGTH(p.headers), 2) + NVL(DBMS_LOB.GETLENGTH(p.payload), 0) AS weight,
+    CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(h (lane key_hash state)) */ 1 FROM "Odd x"."ORDER_PARKED" h
+      WHERE h.lane = p.lane AND h.key_hash = p.key_hash AND h.state = 3) THEN 1 ELSE 0 END AS followed
+  FROM "Odd x"."ORDER_PARKED" p
+  WHERE p.state = 2 AND p.lane = :1 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
+    AND p.topic NOT IN (:2)
+  ORDER BY p.available_at, p.pos
+) c
+WHERE ROWNUM <= :3
 
 -- parked --
 SELECT NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type,

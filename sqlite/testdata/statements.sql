@@ -299,7 +299,7 @@ VALUES;
 -- poll
 SELECT l.lane, l.epoch, EXISTS (SELECT 1 FROM "order ""x""_parked" AS p
                WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) FROM "order ""x""_lane" AS l
-WHERE (l.lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR l.owner = ?1)
+WHERE (l.owner = '' OR l.lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR l.owner = ?1)
   AND (EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.lane = l.lane)
     OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p
                WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)))
@@ -312,11 +312,11 @@ SELECT
           WHERE EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.lane = l.lane)
              OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p
                WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000))),
-  EXISTS (SELECT 1 FROM "order ""x""_lane" AS l WHERE l.lease_until > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) AND l.owner <> ?1);
+  EXISTS (SELECT 1 FROM "order ""x""_lane" AS l WHERE l.owner <> '' AND l.lease_until > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) AND l.owner <> ?1);
 
 -- claim
 UPDATE "order ""x""_lane" SET epoch = epoch + 1, owner = ?2, lease_until = (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?3, served_at = (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)
-WHERE lane = ?1 AND (lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR owner = ?2)
+WHERE lane = ?1 AND (owner = '' OR lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR owner = ?2)
 RETURNING epoch;
 
 -- extend
@@ -364,6 +364,7 @@ SELECT
 FROM "order ""x""_parked" AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
+  AND (p.topic IN (SELECT value FROM json_each(?4))) IS NOT TRUE
 ORDER BY p.available_at, p.pos
 LIMIT ?2;
 
@@ -534,7 +535,7 @@ SELECT
                                    WHERE p.lane = l.lane AND p.state = 'retry')), 0),
          ifnull(max((CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - (SELECT min(p.available_at) FROM "order ""x""_parked" AS p
                                    WHERE p.lane = l.lane AND p.state = 'scheduled')), 0)),
-  ifnull(sum(l.lease_until > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)), 0),
+  ifnull(sum(l.lease_until > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) AND l.owner <> ''), 0),
   ifnull(sum(l.lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) AND l.owner <> ''), 0),
   count(*)
 FROM "order ""x""_lane" AS l;
@@ -621,10 +622,10 @@ DELETE FROM "order ""x""_done" WHERE pos IN (
 SELECT count(*) FROM (SELECT 1 FROM "order ""x""_done" WHERE done_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - ?1 LIMIT ?2);
 
 -- claimPurgeNeeded
-SELECT EXISTS (SELECT 1 FROM "order ""x""_meta" WHERE purge_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000));
+SELECT EXISTS (SELECT 1 FROM "order ""x""_meta" WHERE (purge_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR purge_at > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?1));
 
 -- claimPurge
-UPDATE "order ""x""_meta" SET purge_at = (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?1 WHERE purge_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000);
+UPDATE "order ""x""_meta" SET purge_at = (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?1 WHERE (purge_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR purge_at > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?1);
 
 -- record
 INSERT INTO "order ""x""_inbox" (consumer, message_id) VALUES (?1, ?2)

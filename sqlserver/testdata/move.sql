@@ -35,13 +35,13 @@ DELETE FROM [shop].[outbox_inbox] WHERE 1 = 0
 UPDATE [shop].[outbox_lane] SET epoch = epoch WHERE 1 = 0
 
 -- move --
-UPDATE [shop].[outbox_lane] SET served_at = lease_until, lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6)), epoch = epoch + 1 WHERE lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6))
+UPDATE [shop].[outbox_lane] SET served_at = CASE WHEN lease_until > CAST(SYSUTCDATETIME() AS datetime2(6)) AND (owner IS NULL OR owner = @p1) THEN CAST(SYSUTCDATETIME() AS datetime2(6)) ELSE lease_until END, lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6)), epoch = epoch + 1 WHERE lease_until <> CAST('2200-01-01T00:00:00' AS datetime2(6)) AND (lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR (owner IS NULL OR owner = @p2))
 
 -- move --
 UPDATE [shop].[outbox_lane] SET owner = @p1 WHERE lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6))
 
 -- move --
-UPDATE [shop].[outbox_lane] SET served_at = lease_until, lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6)), epoch = epoch + 1 WHERE lease_until <> CAST('2200-01-01T00:00:00' AS datetime2(6))
+UPDATE [shop].[outbox_lane] SET served_at = CASE WHEN lease_until > CAST(SYSUTCDATETIME() AS datetime2(6)) AND (owner IS NULL OR owner = @p1) THEN CAST(SYSUTCDATETIME() AS datetime2(6)) ELSE lease_until END, lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6)), epoch = epoch + 1 WHERE lease_until <> CAST('2200-01-01T00:00:00' AS datetime2(6))
 
 -- move --
 CREATE OR ALTER TRIGGER [shop].[outbox_ready_no_insert] ON [shop].[outbox] AFTER INSERT AS IF 1 = 1 AND NOT EXISTS (SELECT 1 FROM [shop].[outbox_move] WITH (READCOMMITTEDLOCK) WHERE pass = 1) THROW 50000, 'moved', 1
@@ -166,6 +166,9 @@ DROP TRIGGER IF EXISTS [shop].[outbox_ready_no_update]
 
 -- move --
 DROP TRIGGER IF EXISTS [shop].[outbox_ready_no_delete]
+
+-- move --
+UPDATE [shop].[outbox_lane] SET lease_until = served_at, owner = @p1, epoch = epoch + @p2 WHERE lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6)) AND served_at > CAST(SYSUTCDATETIME() AS datetime2(6))
 
 -- move --
 UPDATE [shop].[outbox_lane] SET lease_until = served_at, owner = @p1, epoch = epoch + @p2 WHERE lease_until = CAST('2200-01-01T00:00:00' AS datetime2(6))

@@ -342,13 +342,14 @@ GRANT SELECT, INSERT, UPDATE ON OBJECT::[a]]b[].[]]]]; -- '_progress] TO outbox_
 -- Reads each lane's row, one entry of ready's primary key and two of parked_due_at. It
 -- looks for the newest ready row, because ghost records collect at the old end. It skips
 -- locked rows: a lane being settled is not free, and an uncommitted row is not ready. A
--- served_at in the future means that the clock was set back.
+-- served_at in the future means that the clock was set back. So does a lease_until there
+-- without an owner.
 SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6))
     OR (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6)) THEN 1 ELSE 0 END
 FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK)
-WHERE (l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p1)
+WHERE (l.owner = 0x OR l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p1)
   AND ((SELECT TOP (1) r.seq FROM [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)
          WHERE r.lane = l.lane ORDER BY r.seq DESC) > 0
     OR (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
@@ -369,14 +370,14 @@ FROM (
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6))
     OR (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6)) THEN 1 ELSE 0 END AS work,
-        CASE WHEN l.lease_until > CAST(SYSUTCDATETIME() AS datetime2(6)) AND l.owner <> @p1 THEN 1 ELSE 0 END AS held
+        CASE WHEN l.owner <> 0x AND l.lease_until > CAST(SYSUTCDATETIME() AS datetime2(6)) AND l.owner <> @p1 THEN 1 ELSE 0 END AS held
     FROM [a]]b[].[]]]]; -- '_lane] AS l
 ) AS w
 
 -- claim --
 -- Locks one lane row by primary key. Skips it if another session holds the lock.
 SELECT l.epoch FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (FORCESEEK, INDEX (1), UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK)
-WHERE l.lane = @p1 AND (l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p2)
+WHERE l.lane = @p1 AND (l.owner = 0x OR l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p2)
 
 -- own --
 -- Runs under claim's lock.
@@ -396,7 +397,8 @@ UPDATE [a]]b[].[]]]]; -- '_lane] SET lease_until = DATEADD(microsecond, CAST(@p1
 
 -- release --
 -- Runs after the fence. Once the owner is cleared, the epoch no longer passes the fence.
-UPDATE [a]]b[].[]]]]; -- '_lane] SET owner = 0x, lease_until = CAST(SYSUTCDATETIME() AS datetime2(6)) WHERE lane = @p1
+-- Older relays look only at the time, so it must stay past if the clock is set back.
+UPDATE [a]]b[].[]]]]; -- '_lane] SET owner = 0x, lease_until = CAST('1970-01-01T00:00:00' AS datetime2(6)) WHERE lane = @p1
 
 -- insert --
 -- ORDER BY makes the server assign seqs in list order ("INSERT", limitations). CONVERT
@@ -501,6 +503,15 @@ ORDER BY n.nth
 SELECT TOP (@p2) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
+ORDER BY p.available_at, p.pos
+
+-- dueUnpaused --
+-- Like dueHeads, without the listed topics.
+SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
+FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
+WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
+  AND NOT EXISTS (SELECT 1 FROM OPENJSON(@p1) WITH (topic varchar(max) '$.t') AS n
+    WHERE p.topic = CONVERT(varbinary(max), n.topic, 2) AND DATALENGTH(p.topic) = DATALENGTH(CONVERT(varbinary(max), n.topic, 2)))
 ORDER BY p.available_at, p.pos
 
 -- dueBarrier --
@@ -733,9 +744,11 @@ INNER LOOP JOIN [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX (1))
    ON d.done_at = CAST(DATEADD(microsecond, CAST(n.done_at % 1000000 AS int), DATEADD(second, CAST(n.done_at / 1000000 % 86400 AS int), DATEADD(day, CAST(n.done_at / 1000000 / 86400 AS int), CAST('1970-01-01T00:00:00' AS datetime2(6))))) AS datetime2(6)) AND d.pos = n.pos
 
 -- purgeDue --
--- A session that waited for the lock sees the new purge_at and gets no row.
+-- A session that waited for the lock sees the new purge_at and gets no row. That time may
+-- be after the session's own. Only one that is an interval ahead shows a clock set back.
 SELECT m.one FROM [a]]b[].[]]]]; -- '_meta] AS m WITH (FORCESEEK, INDEX (1), UPDLOCK, ROWLOCK, READCOMMITTEDLOCK)
-WHERE m.one = 1 AND m.purge_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
+WHERE m.one = 1 AND (m.purge_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
+    OR m.purge_at > CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6)))
 
 -- claimPurge --
 -- Runs under purgeDue's lock.
