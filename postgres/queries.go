@@ -290,7 +290,10 @@ ORDER BY b.seq`
 // readyRestSQL ends a ready row. Every value but NULL costs an output call, so the usual 0
 // and false come as NULL.
 const readyRestSQL = `created_at, revision, nullif(replay, 0),
-    (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint, nullif(blocked, false)`
+    ` + ageSQL + `, nullif(blocked, false)`
+
+// ageSQL is a ready row's age.
+const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint`
 
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
 const readyRangeSQL = `FROM {ready} AS m
@@ -1002,6 +1005,7 @@ type statements struct {
 	insert, insertMany, schedule                string
 	surfaceDue, surface, ready, readySmall, due string
 	settle, settleArchive                       string
+	readRound, settleRound, settleRoundArchive  string
 	publishParked, publishParkedArchive         string
 	fail, failParked, hold, promote             string
 	stats, lockLane, clock                      string
@@ -1034,6 +1038,7 @@ func render(t dialect.Tables) statements {
 		insert: x(insertSQL), insertMany: x(insertManySQL), schedule: x(scheduleSQL),
 		surfaceDue: x(surfaceDueSQL), surface: x(surfaceSQL), ready: x(readySQL), readySmall: x(readySmallSQL), due: x(dueSQL),
 		settle: x(settleSQL), settleArchive: x(settleArchiveSQL),
+		readRound: x(readRoundSQL), settleRound: x(settleRoundSQL), settleRoundArchive: x(settleRoundArchiveSQL),
 		publishParked: x(publishParkedSQL), publishParkedArchive: x(publishParkedArchiveSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),

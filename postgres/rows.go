@@ -57,11 +57,11 @@ func isPgx(pool *sql.DB) bool {
 
 // boxedRows reads a batch through database/sql.
 func boxedRows(ctx context.Context, db querier, b batchOf, text string, args []any) ([]dialect.Row, error) {
-	list, err := query(ctx, db, b.columns, text, args...)
-	for i := range list {
-		list[i].Lane = b.lane
+	columns := func(r *dialect.Row) []any {
+		r.Lane = b.lane
+		return b.columns(r)
 	}
-	return list, err
+	return query(ctx, db, columns, text, args...)
 }
 
 // withConn calls do with a native pgx connection.
@@ -154,6 +154,12 @@ func (d *decoder) message(r *dialect.Row) {
 // decodeReady decodes the rest of readyColumns.
 func decodeReady(d *decoder, r *dialect.Row) {
 	r.Blocked = len(d.values[13]) == 1 && d.values[13][0] != 0
+}
+
+// decodeRound decodes the rest of roundColumns.
+func decodeRound(d *decoder, r *dialect.Row) {
+	decodeReady(d, r)
+	r.Lane = int(d.int(14))
 }
 
 // decodeParked decodes the rest of parkedColumns.
@@ -278,6 +284,9 @@ func messageColumns(r *dialect.Row) []any {
 func readyColumns(r *dialect.Row) []any {
 	return append(messageColumns(r), zeroColumn[bool]{&r.Blocked})
 }
+
+// roundColumns scans a row of readRoundSQL.
+func roundColumns(r *dialect.Row) []any { return append(readyColumns(r), &r.Lane) }
 
 // parkedColumns scans a row of dueSQL, or the first columns of parkedSQL.
 func parkedColumns(r *dialect.Row) []any {

@@ -518,6 +518,69 @@ WITH fence AS (
 )
 SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeout', '30s', true)
 
+-- readRound --
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
+    created_at, revision, nullif(replay, 0), (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint,
+    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_series(1, (SELECT 1))
+     WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
+     ORDER BY p.seq LIMIT 1),
+    b.lane
+FROM (SELECT unnest((SELECT $1::int[])) AS lane) AS l
+CROSS JOIN LATERAL (
+    SELECT *, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+    FROM (
+        SELECT m.* FROM "Odd ""x"""."order" AS m, generate_series(1, (SELECT 1))
+        WHERE m.lane = l.lane
+          AND m.seq > CASE WHEN $3::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
+        ORDER BY m.seq
+        LIMIT (SELECT $6::bigint)
+    ) AS r
+    LIMIT 250
+) AS b
+
+-- settleRound --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
+    WHERE lane = ANY (ARRAY(
+        SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
+        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+          AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
+        FOR UPDATE SKIP LOCKED))
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
+      AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
+      AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
+-- settleRoundArchive --
+WITH fence AS (
+    UPDATE "Odd ""x"""."order_lane"
+    SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
+    WHERE lane = ANY (ARRAY(
+        SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
+        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+          AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
+        FOR UPDATE SKIP LOCKED))
+    RETURNING lane
+), gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
+      AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
+      AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq
+)
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL
+
 -- publishParked --
 WITH gone AS (
     DELETE FROM "Odd ""x"""."order_parked"

@@ -1,0 +1,149 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ dialect.Rounder = (*store)(nil)
+
+// These statements run many times a second, so the server must keep one plan for each. A
+// parameter that would change an estimate hides in a subquery. Otherwise a plan for its
+// value would look cheaper, and the server would make one for every call.
+
+//nolint:unqueryvet // columns that pass through the inner queries
+const readRoundSQL = `
+-- Reads one range of ready's primary key per lane, and one entry of parked_blocked per
+-- row. Floors count only on server $3. $4 and $5 are the rows to skip, sorted by seq for a
+-- binary search. A row above $7 bytes comes without its seq and content.
+SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
+    CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
+    created_at, revision, nullif(replay, 0), ` + ageSQL + `,
+    (SELECT true FROM {parked} AS p, ` + byIndexSQL + `
+     WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
+     ORDER BY p.seq LIMIT 1),
+    b.lane
+FROM (SELECT unnest((SELECT $1::int[])) AS lane) AS l
+CROSS JOIN LATERAL (
+    SELECT *, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+    FROM (
+        SELECT m.* FROM {ready} AS m, ` + byIndexSQL + `
+        WHERE m.lane = l.lane
+          AND m.seq > CASE WHEN $3::bigint IN (0, ` + startedSQL + `) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
+        ORDER BY m.seq
+        LIMIT (SELECT $6::bigint)
+    ) AS r
+    -- roundRows. It keeps the estimate for a backlog below the threshold of JIT.
+    LIMIT 250
+) AS b`
+
+// roundRows is the most rows that readRoundSQL returns of a lane.
+const roundRows = 250
+
+// byIndexSQL is one row that the planner takes for a thousand. Joined with a table, it makes
+// a sort look expensive, so ORDER BY uses an index even if the table is empty. The plan
+// may still be in use when the table is large.
+const byIndexSQL = `generate_series(1, (SELECT 1))`
+
+// settleRoundWith settles the rows $5 to $7 under the leases $1 to $3.
+const settleRoundWith = `
+-- The fence locks and renews the newest versions of the lane rows before any other row
+-- changes. Rows are found by ready's index on id.
+WITH fence AS (
+    UPDATE {lane}
+    SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
+    WHERE lane = ANY (ARRAY(
+        SELECT l.lane FROM {lane} AS l
+        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+          AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
+        FOR UPDATE SKIP LOCKED))
+    RETURNING lane
+), gone AS (
+    DELETE FROM {ready}
+    WHERE id = ANY ((SELECT $7::uuid[])::uuid[])
+      AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
+      AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE`
+
+// settledSQL ends a round. If the network cuts the client off before the commit, the server
+// must not keep the lanes locked.
+const settledSQL = `
+SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL`
+
+const settleRoundSQL = settleRoundWith + `
+)` + settledSQL
+
+const settleRoundArchiveSQL = settleRoundWith + `
+    RETURNING *
+), kept AS (
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 1, 'published'
+    FROM gone ORDER BY seq
+)` + settledSQL
+
+// ReadRound implements [dialect.Rounder]. A lane's rows end before one that exceeds an even
+// share of the bytes.
+func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
+	lanes := make([]int32, len(r.Lanes))
+	for i, lane := range r.Lanes {
+		lanes[i] = int32(lane) //nolint:gosec // below MaxLanes
+	}
+	skip := slices.Clone(r.Skip)
+	slices.SortFunc(skip, func(a, b dialect.Ref) int { return cmp.Compare(a.Place, b.Place) })
+	skipped, limit := refs(skip), min(r.Rows, roundRows)
+	read, err := messages(ctx, s.on(db), batchOf{0, dialect.Limit{Rows: limit * len(lanes)}, roundColumns, decodeRound}, s.sql.readRound,
+		lanes, r.Floors.Lanes, r.Floors.Server, skipped[0], skipped[1], limit, r.Bytes/int64(limit))
+	if err != nil {
+		return nil, nil, err
+	}
+	rows = read[:0]
+	for len(read) > 0 {
+		lane := read[0].Lane
+		all := leading(read, func(r *dialect.Row) bool { return r.Lane == lane })
+		small := leading(read[:all], func(r *dialect.Row) bool { return r.Seq != 0 })
+		if small < all || all == limit {
+			more = append(more, lane)
+		}
+		rows, read = append(rows, read[:small]...), read[all:]
+	}
+	return rows, more, nil
+}
+
+// leading counts the rows before the first that does not match.
+func leading(rows []dialect.Row, match func(*dialect.Row) bool) (n int) {
+	for n < len(rows) && match(&rows[n]) {
+		n++
+	}
+	return n
+}
+
+// SettleRound implements [dialect.Rounder] with one statement.
+func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) ([]int, error) {
+	var (
+		leased, laneOfRow []int32
+		owners            []string
+		epochs            []int64
+		rows              []dialect.Ref
+	)
+	for _, d := range lanes {
+		lane := int32(d.Lane) //nolint:gosec // below MaxLanes
+		leased, owners, epochs = append(leased, lane), append(owners, d.Owner), append(epochs, d.Epoch)
+		for _, row := range d.Rows {
+			laneOfRow, rows = append(laneOfRow, lane), append(rows, row)
+		}
+	}
+	text, named := s.sql.settleRound, refs(rows)
+	if archive {
+		text = s.sql.settleRoundArchive
+	}
+	settled, err := query(ctx, s.on(db), sqlstore.One[int], text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
+	if err != nil {
+		return nil, settleError(err)
+	}
+	return settled, nil
+}
