@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// forgetAfter is how long an idle host keeps its window.
+// forgetAfter is how long an idle host or flow is remembered.
 const forgetAfter = time.Minute
 
 var errBusy = errors.New("not sent, because the endpoint is busy with earlier requests")
@@ -36,44 +36,52 @@ func (s *gates) of(host string) *gate {
 	}
 	g := s.hosts[host]
 	if g == nil {
-		g = &gate{window: window{least: s.least, size: s.least}}
+		g = &gate{queue: newQueue(s.least)}
 		s.hosts[host] = g
 	}
 	g.used = now
 	return g
 }
 
-// gate admits requests to one host in the order of their arrival: as many at a time as the
-// window allows, and none during a pause that the host asked for.
+// gate admits requests to one host: as many at a time as its queue allows, and none during a
+// pause that the host asked for.
 type gate struct {
 	used time.Time // guarded by gates.mu
 
 	mu      sync.Mutex
-	window  window
-	active  int
-	waiting []chan struct{}
-	latency time.Duration // of the last accepted request
+	queue   queue
 	resume  time.Time
 	episode episode
+}
+
+func (g *gate) with(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	f()
 }
 
 func (g *gate) idle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.active == 0 && time.Now().After(g.resume) && g.episode.over()
+	return g.queue.empty() && time.Now().After(g.resume) && g.episode.over()
 }
 
 // pass calls request when a slot is free, and reports whether it had to wait.
-func (g *gate) pass(ctx context.Context, request func() error) (waited bool, err error) {
-	turn, waited := g.join()
-	defer g.leave(turn)
+func (g *gate) pass(ctx context.Context, topic string, request func() error) (waited bool, err error) {
+	var t *ticket
+	g.with(func() {
+		t = g.queue.join(caller.From(ctx), topic)
+		waited = !t.admitted
+	})
+	defer g.with(func() { g.queue.leave(t) })
 	if waited {
-		if err := await(ctx, turn); err != nil {
+		if err := await(ctx, t.turn); err != nil {
 			return true, relay.Backpressure(err)
 		}
 	}
 	g.mu.Lock()
-	size, latency, pause := g.window.size, g.latency, time.Until(g.resume)
+	w := &g.queue.windows[t.pace]
+	size, latency, pause := w.size, t.flow.latency, time.Until(g.resume)
 	g.mu.Unlock()
 	if pause > 0 {
 		err := fmt.Errorf("not sent, because the endpoint's Retry-After lasts another %v", pause.Round(time.Millisecond))
@@ -83,20 +91,25 @@ func (g *gate) pass(ctx context.Context, request func() error) (waited bool, err
 		return true, relay.Backpressure(errBusy) // it would likely be cut off
 	}
 	began := time.Now()
+	defer time.AfterFunc(slowAfter, func() { g.with(func() { g.queue.overdue(t) }) }).Stop()
 	err = request()
+	took, canceled := time.Since(began), errors.Is(ctx.Err(), context.Canceled)
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err == nil {
-		g.latency = time.Since(began)
+		t.flow.latency = took
+	}
+	if took < slowAfter && ctx.Err() == nil {
+		t.flow.streak = 0
 	}
 	if resume := time.Now().Add(relay.AskedDelay(err)); relay.IsUnavailable(err) && resume.After(g.resume) {
 		g.resume = resume
 	}
 	// Refused messages, canceled calls and requests from before a resize say nothing
 	// about the current load.
-	if size == g.window.size && !relay.IsPermanent(err) && !errors.Is(ctx.Err(), context.Canceled) {
-		g.window.record(time.Since(began), err != nil)
+	if size == w.size && !relay.IsPermanent(err) && !canceled {
+		w.record(took, err != nil)
 	}
 	return waited, g.episode.judge(err)
 }
@@ -115,37 +128,5 @@ func await(ctx context.Context, turn <-chan struct{}) error {
 		return errBusy
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", errBusy, context.Cause(ctx))
-	}
-}
-
-// join returns a channel that is closed when the caller has a slot.
-func (g *gate) join() (turn chan struct{}, waits bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	turn = make(chan struct{})
-	g.waiting = append(g.waiting, turn)
-	g.admit()
-	waits = len(g.waiting) > 0
-	g.window.full = g.window.full || waits
-	return turn, waits
-}
-
-// leave gives up a slot, or a place in the queue.
-func (g *gate) leave(turn chan struct{}) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if i := slices.Index(g.waiting, turn); i >= 0 {
-		g.waiting = slices.Delete(g.waiting, i, i+1)
-	} else {
-		g.active--
-	}
-	g.admit()
-}
-
-func (g *gate) admit() {
-	for len(g.waiting) > 0 && g.active < g.window.size {
-		close(g.waiting[0])
-		g.waiting = g.waiting[1:]
-		g.active++
 	}
 }

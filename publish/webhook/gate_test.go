@@ -108,7 +108,7 @@ func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 			var requests atomic.Int64
 			p := simulated(t, http.Header{"Retry-After": {"3600"}}, func(int) (time.Duration, int) {
 				if requests.Add(1) <= 4 {
-					return time.Second, status
+					return time.Second / 2, status
 				}
 				return time.Second, http.StatusOK
 			})

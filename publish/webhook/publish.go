@@ -50,7 +50,7 @@ func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error 
 	err := context.Cause(ctx)
 	if err == nil {
 		var waited bool
-		waited, err = c.p.gates.of(host).pass(ctx, func() error { return c.p.post(ctx, u, m) })
+		waited, err = c.p.gates.of(host).pass(ctx, m.Topic, func() error { return c.p.post(ctx, u, m) })
 		c.waited = c.waited || waited
 	}
 	if c.waited && ctx.Err() != nil && !relay.IsPermanent(err) {

@@ -49,6 +49,10 @@
 // the host keeps up, as far as the relay's Workers times PublishConcurrency. It falls when
 // answers slow down or fail. A message that runs out of time after waiting for its turn
 // gets [relay.Backpressure], which costs no attempt.
+//
+// Relays that share a publisher take turns, and so do the topics of each. A relay's topic
+// whose requests take over a second is slow. Slow topics share a second limit of the same
+// kind, so they do not hold up the others.
 package webhook
 
 import (
@@ -104,7 +108,7 @@ type Config struct {
 	// uses for routing, framing or authentication. Default: only traceparent and tracestate.
 	PlainHeaders []string
 	// MinConcurrency is the initial and the lowest limit on concurrent requests to one
-	// host. Default: 4.
+	// host. Slow topics have a second such limit. Default: 4.
 	MinConcurrency int
 	// Allow lists the non-public addresses that may be reached. Default: none.
 	Allow []netip.Prefix

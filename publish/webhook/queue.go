@@ -1,0 +1,179 @@
+package webhook
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// slowAfter is how long a request may hold a quick slot.
+const slowAfter = time.Second
+
+// pace selects one of a host's two windows.
+type pace int
+
+const (
+	quick pace = iota
+	slow
+)
+
+// queue shares a host's slots among flows. Quick and slow flows have a window each, so that
+// slow ones cannot take all slots. A free slot goes to the relay that holds the fewest, and
+// there to the topic that holds the fewest. It is not safe for concurrent use.
+type queue struct {
+	windows [2]window
+	held    [2]int
+	waiting []*ticket
+	turns   uint64 // counts admissions
+
+	relays map[any]*share
+	flows  map[flowName]*flow
+	swept  time.Time
+}
+
+// share is what a relay or a flow has of a host.
+type share struct {
+	held    [2]int
+	served  uint64 // its latest turn
+	tickets int
+	left    time.Time // when its latest ticket left
+}
+
+func (s *share) compare(other *share, p pace) int {
+	return cmp.Or(s.held[p]-other.held[p], cmp.Compare(s.served, other.served))
+}
+
+func (s *share) stale() bool { return s.tickets == 0 && time.Since(s.left) > forgetAfter }
+
+type flowName struct {
+	relay any
+	topic string
+}
+
+// flow is the requests of one relay for one topic.
+type flow struct {
+	share
+	relay   *share
+	overdue int           // active requests that have taken slowAfter
+	streak  int           // requests that have taken slowAfter since the last quick answer
+	latency time.Duration // of the last accepted request
+}
+
+// pace returns the window for f's next request. One slow request may be its message's fault.
+func (f *flow) pace() pace {
+	if max(f.overdue, f.streak) > 1 {
+		return slow
+	}
+	return quick
+}
+
+// ticket is a request's place in the queue, and then its slot.
+type ticket struct {
+	flow *flow
+	turn chan struct{} // closed when it is admitted
+	pace pace          // of its slot
+
+	admitted, overdue, left bool
+}
+
+func newQueue(least int) queue {
+	w := window{least: least, size: least}
+	return queue{windows: [2]window{w, w}, relays: make(map[any]*share), flows: make(map[flowName]*flow)}
+}
+
+func (q *queue) empty() bool { return q.held == [2]int{} }
+
+// join returns a ticket, which must leave.
+func (q *queue) join(relay any, topic string) *ticket {
+	if time.Since(q.swept) > forgetAfter {
+		// Relays go first, so that no flow outlives its relay.
+		maps.DeleteFunc(q.relays, func(_ any, s *share) bool { return s.stale() })
+		maps.DeleteFunc(q.flows, func(_ flowName, f *flow) bool { return f.stale() })
+		q.swept = time.Now()
+	}
+	if q.relays[relay] == nil {
+		q.relays[relay] = new(share)
+	}
+	name := flowName{relay, topic}
+	if q.flows[name] == nil {
+		q.flows[name] = &flow{relay: q.relays[relay]}
+	}
+	t := &ticket{flow: q.flows[name], turn: make(chan struct{})}
+	t.flow.tickets++
+	t.flow.relay.tickets++
+	q.waiting = append(q.waiting, t)
+	q.admit()
+	if !t.admitted {
+		q.windows[t.flow.pace()].full = true
+	}
+	return t
+}
+
+// overdue moves a request that has taken slowAfter to the slow window, even if that is full.
+func (q *queue) overdue(t *ticket) {
+	if t.left {
+		return
+	}
+	q.hold(t, -1)
+	t.pace, t.overdue = slow, true
+	q.hold(t, 1)
+	t.flow.overdue++
+	t.flow.streak++
+	q.admit()
+}
+
+// leave gives up a slot, or a place in the queue.
+func (q *queue) leave(t *ticket) {
+	if t.left = true; t.admitted {
+		q.hold(t, -1)
+	} else {
+		q.waiting = slices.DeleteFunc(q.waiting, func(other *ticket) bool { return other == t })
+	}
+	if t.overdue {
+		t.flow.overdue--
+	}
+	now := time.Now()
+	for _, s := range []*share{&t.flow.share, t.flow.relay} {
+		s.tickets, s.left = s.tickets-1, now
+	}
+	q.admit()
+}
+
+// hold adds n to the slots that t's flow and relay hold.
+func (q *queue) hold(t *ticket, n int) {
+	q.held[t.pace] += n
+	t.flow.held[t.pace] += n
+	t.flow.relay.held[t.pace] += n
+}
+
+// admit gives out the free slots.
+func (q *queue) admit() {
+	for _, p := range []pace{quick, slow} {
+		for q.held[p] < q.windows[p].size {
+			i := q.next(p)
+			if i < 0 {
+				break
+			}
+			t := q.waiting[i]
+			q.waiting = slices.Delete(q.waiting, i, i+1)
+			q.turns++
+			t.admitted, t.pace, t.flow.served, t.flow.relay.served = true, p, q.turns, q.turns
+			q.hold(t, 1)
+			close(t.turn)
+		}
+	}
+}
+
+// next returns the index of the ticket that gets a slot of pace p, or -1.
+func (q *queue) next(p pace) int {
+	var best *flow
+	at := -1
+	for i, t := range q.waiting {
+		if f := t.flow; f != best && f.pace() == p &&
+			(best == nil || cmp.Or(f.relay.compare(best.relay, p), f.compare(&best.share, p)) < 0) {
+			best, at = f, i
+		}
+	}
+	return at
+}
