@@ -24,13 +24,15 @@ type LogConfig struct {
 // a message has its id, topic, lane, epoch, seq, attempt and correlation headers. Payloads
 // and other headers are never logged. Errors keep the publisher's or driver's wording.
 //
-// A Log is safe for concurrent use.
+// A failure's repeats are debug too. They get one line a minute: that of the latest, with
+// their count as "repeats". A Log is safe for concurrent use.
 type Log struct {
 	log      *slog.Logger
 	keys     bool
 	engine   string
 	classify func(error) dialect.Class
 	outage   outage
+	repeats  repeats
 }
 
 // NewLog returns a log for the relays of an outbox.
@@ -38,8 +40,11 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	return &Log{log: cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), classify: o.Dialect().Classify}
+	return &Log{log: cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), classify: o.Dialect().Classify, repeats: repeats{log: cfg.Logger}}
 }
+
+// Flush logs the repeats that have no line yet. Call it after a run that ends by itself.
+func (l *Log) Flush() { l.repeats.report(nil) }
 
 // Observe implements [Observer].
 func (l *Log) Observe(e Event) {
@@ -66,7 +71,7 @@ func (l *Log) Observe(e Event) {
 		}
 		log(slog.LevelInfo, "database is ready again")
 	case Pinned:
-		log(slog.LevelError, "a constraint keeps the message in the outbox: drop it, and refer to messages without a foreign key",
+		l.repeats.add(lineKind{slog.LevelError, "a constraint keeps the message in the outbox: drop it, and refer to messages without a foreign key", ""},
 			append(l.message(e.Message), "published", e.Published, "error", e.Err)...)
 	case Unlisted:
 		log(slog.LevelInfo, "status will not list this relay: migrate, and grant it the relay table", "error", e.Err)
@@ -81,7 +86,7 @@ func (l *Log) Observe(e Event) {
 		log(slog.LevelDebug, "published", "lane", e.Lane, "messages", len(e.Messages), "took", e.Took)
 		for _, err := range e.Errors { // log a panic once per call
 			if p, ok := errors.AsType[*PanicError](err); ok {
-				log(slog.LevelError, "publisher panicked", "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
+				l.repeats.add(lineKind{slog.LevelError, "publisher panicked", ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
 				break
 			}
 		}
@@ -90,10 +95,11 @@ func (l *Log) Observe(e Event) {
 		if untried(e.Err) || IsBackpressure(e.Err) {
 			level = slog.LevelDebug // the pause has one line for all its messages
 		}
-		log(level, "message failed, will be tried again", append(l.message(e.Message),
+		l.repeats.add(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, append(l.message(e.Message),
 			"counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
 	case Died:
-		log(slog.LevelError, "message is dead", append(l.message(e.Message), "kind", ErrorKind(e.Err), "error", e.Err)...)
+		l.repeats.add(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, append(l.message(e.Message),
+			"kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead")...)
 	case Settled:
 		l.succeeded(true)
 		log(slog.LevelDebug, "settled", "lane", e.Lane, "published", e.Published, "held", e.Held, "failed", e.Failed,
@@ -101,23 +107,18 @@ func (l *Log) Observe(e Event) {
 	case SettleRetried:
 		l.failed("settle failed, will be tried again", "settle", e.Err, "lane", e.Lane, "try", e.Try)
 	case ArchiveFailed:
-		log(slog.LevelError, "messages were published but not kept in done", "lane", e.Lane, "messages", e.Messages, "error", e.Err)
+		l.repeats.add(lineKind{slog.LevelError, "messages were published but not kept in done", ""}, "lane", e.Lane, "messages", e.Messages, "error", e.Err)
 	case LeaseLost:
-		log(slog.LevelWarn, "lease lost", "lane", e.Lane, "epoch", e.Epoch, "accepted", e.Accepted)
+		l.repeats.add(lineKind{slog.LevelWarn, "lease lost", ""}, "lane", e.Lane, "epoch", e.Epoch, "accepted", e.Accepted)
 	case Released:
 		log(slog.LevelDebug, "lane released", "lane", e.Lane, "epoch", e.Epoch, "published", e.Published, "took", e.Took)
 	case BreakerOpened:
-		if e.Topic != "" {
-			log(slog.LevelWarn, "topic is left alone", "topic", e.Topic, "wait", e.Wait, "error", e.Err)
-			return
-		}
-		log(slog.LevelWarn, "destination is left alone", append(named(e.Destination), "wait", e.Wait, "error", e.Err)...)
+		what, args := named(e.Destination, e.Topic)
+		l.repeats.add(lineKind{slog.LevelWarn, what + " is left alone", ""}, append(args, "wait", e.Wait, "error", e.Err)...)
 	case BreakerClosed:
-		if e.Topic != "" {
-			log(slog.LevelInfo, "topic is tried again", "topic", e.Topic)
-			return
-		}
-		log(slog.LevelInfo, "destination is back", named(e.Destination)...)
+		what, args := named(e.Destination, e.Topic)
+		message := map[string]string{"topic": "topic is tried again", "destination": "destination is back"}[what]
+		l.repeats.add(lineKind{slog.LevelInfo, message, ""}, args...)
 	case Purged:
 		level := slog.LevelInfo
 		if e.Messages+e.Partitions+e.Inbox == 0 {
@@ -129,34 +130,32 @@ func (l *Log) Observe(e Event) {
 	case Stopping:
 		log(slog.LevelInfo, "relay is stopping")
 	}
+	l.repeats.report(e)
 }
 
 // failed logs a database error: as a warning if it passes by itself, as an error if it
-// needs a person. An outage gets one line at its start and one a minute.
+// needs a person. The failures of an outage are of one kind, whatever their op.
 func (l *Log) failed(message, op string, err error, args ...any) {
-	level, inOutage := slog.LevelWarn, true
+	k := lineKind{slog.LevelWarn, message, inOutage}
 	switch l.classify(err) {
 	case dialect.Other, dialect.Missing, dialect.Duplicate:
-		level, inOutage = slog.LevelError, op == "poll"
+		if k.level = slog.LevelError; op != "poll" {
+			k.detail = op
+		}
 	case dialect.Conflict:
-		inOutage = false
+		k.detail = op
 	default:
 	}
-	if inOutage {
-		failures, lasted, due := l.outage.fail(op, level)
-		if !due {
-			level = slog.LevelDebug
-		} else if failures > 1 {
-			message, args = "database is still failing", append(args, "for", lasted, "failures", failures)
-		}
+	if k.detail == inOutage {
+		args = append(args, l.outage.fail(op)...)
 	}
-	l.log.Log(context.Background(), level, message, append(args, "op", op, "error", err)...)
+	l.repeats.add(k, append(args, "op", op, "error", err)...)
 }
 
-// succeeded logs the end of an outage.
+// succeeded logs the end of an outage. That line counts all its failures.
 func (l *Log) succeeded(settle bool) {
-	if failures, lasted := l.outage.succeed(settle); failures > 0 {
-		l.log.Info("database is back", "after", lasted, "failures", failures)
+	if args := l.outage.succeed(settle); args != nil && l.repeats.add(lineKind{slog.LevelInfo, "database is back", ""}, args...) {
+		l.repeats.forget(inOutage)
 	}
 }
 
@@ -182,12 +181,15 @@ func (l *Log) message(m Message) []any {
 // correlations are the headers that link the logs of several programs.
 var correlations = []string{"traceparent", "correlation-id", "correlationid", "x-correlation-id"}
 
-// named returns the destination attribute, if there is one.
-func named(destination string) []any {
-	if destination == "" {
-		return nil
+// named says what a breaker pauses, and returns the attribute of its name, if it has one.
+func named(destination, topic string) (what string, args []any) {
+	if topic != "" {
+		return "topic", []any{"topic", topic}
 	}
-	return []any{"destination", destination}
+	if destination != "" {
+		args = []any{"destination", destination}
+	}
+	return "destination", args
 }
 
 // clip shortens a user's text.

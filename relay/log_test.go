@@ -5,9 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -81,6 +84,118 @@ func TestLog(t *testing.T) {
 			}
 		}
 	}
+}
+
+// logLine is a line of a JSON log.
+type logLine struct {
+	Level, Msg, Topic string
+	Repeats           int
+}
+
+// jsonLog returns a log, and a function that returns its new lines.
+func jsonLog(t *testing.T, level slog.Level) (*relay.Log, func() []logLine) {
+	t.Helper()
+	var out bytes.Buffer
+	l := relay.NewLog(newMemory(1).open(t), relay.LogConfig{Logger: slog.New(slog.NewJSONHandler(&out, &slog.HandlerOptions{Level: level}))})
+	return l, func() (lines []logLine) {
+		for text := range strings.Lines(out.String()) {
+			var line logLine
+			if err := json.Unmarshal([]byte(text), &line); err != nil {
+				t.Fatal(err)
+			}
+			lines = append(lines, line)
+		}
+		out.Reset()
+		return lines
+	}
+}
+
+// Repeats are one line a minute, and their counts add up however the run ends.
+func TestLogCountsRepeats(t *testing.T) {
+	type each = []relay.Event
+	for name, repeated := range map[string]func(topic string, err error) each{
+		"failed": func(s string, err error) each {
+			return each{relay.Failed{Message: relay.Message{Message: outbox.Message{Topic: s}}, Err: err}}
+		},
+		"died":   func(_ string, err error) each { return each{relay.Died{Err: err}} },
+		"pinned": func(_ string, err error) each { return each{relay.Pinned{Err: err}} },
+		"panics": func(s string, _ error) each {
+			return each{relay.Attempted{Errors: []error{&relay.PanicError{Value: s}}}}
+		},
+		"topics": func(s string, _ error) each {
+			return each{relay.BreakerOpened{Topic: s}, relay.BreakerClosed{Topic: s}}
+		},
+		"destinations": func(s string, _ error) each {
+			return each{relay.BreakerOpened{Destination: s}, relay.BreakerClosed{Destination: s}}
+		},
+		"archive":  func(_ string, err error) each { return each{relay.ArchiveFailed{Err: err}} },
+		"leases":   func(string, error) each { return each{relay.LeaseLost{}} },
+		"grants":   func(_ string, err error) each { return each{relay.Erred{Op: "purge", Err: err}} },
+		"conflict": func(string, error) each { return each{relay.SettleRetried{Err: classError(dialect.Conflict)}} },
+		"flapping database": func(string, error) each {
+			return each{relay.Erred{Op: "poll", Err: classError(dialect.Transient)}, relay.Polled{}}
+		},
+	} {
+		for ending, end := range map[string]func(*relay.Log){
+			"poll":  func(l *relay.Log) { time.Sleep(time.Minute); l.Observe(relay.Polled{}) },
+			"stop":  func(l *relay.Log) { l.Observe(relay.Stopping{}) },
+			"flush": (*relay.Log).Flush,
+		} {
+			t.Run(name+"/"+ending, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					l, lines := jsonLog(t, slog.LevelInfo)
+					const n = 1500 // in two and a half minutes
+					for i := range n {
+						for _, e := range repeated(fmt.Sprint(i), fmt.Errorf("error %d", i)) {
+							l.Observe(e)
+						}
+						time.Sleep(100 * time.Millisecond)
+					}
+					end(l)
+					got := slices.DeleteFunc(lines(), func(l logLine) bool { return l.Msg == "relay is stopping" })
+					sum, kinds := 0, len(repeated("", nil))
+					for _, line := range got {
+						sum += max(line.Repeats, 1)
+					}
+					if sum != n*kinds || len(got) > 4*kinds+1 || len(got) < 4*kinds {
+						t.Errorf("%d lines count %d of %d events: %v", len(got), sum, n*kinds, got[:min(len(got), 10)])
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLogOrdersRepeats(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l, lines := jsonLog(t, slog.LevelDebug)
+		want := func(events []relay.Event, want ...logLine) {
+			t.Helper()
+			for _, e := range events {
+				l.Observe(e)
+			}
+			if got := lines(); !slices.Equal(got[max(0, len(got)-len(want)):], want) {
+				t.Errorf("the log is %v, want it to end with %v", got, want)
+			}
+		}
+		const dead, paused, resumed = "message is dead", "topic is left alone", "topic is tried again"
+		died := func(topic string, err error) relay.Event {
+			return relay.Died{Message: relay.Message{Message: outbox.Message{Topic: topic}}, Err: err}
+		}
+		no, opened, closed := errors.New("no"), relay.BreakerOpened{Topic: "a"}, relay.BreakerClosed{Topic: "a"}
+
+		// Each dead message has a line, and another kind of error is no repeat.
+		want([]relay.Event{died("a", no), died("b", no), died("c", relay.Permanent(no))},
+			logLine{"ERROR", dead, "a", 0}, logLine{"DEBUG", dead, "b", 0}, logLine{"ERROR", dead, "c", 0})
+		// The last line tells the current state.
+		want([]relay.Event{opened, closed, opened, closed, opened, relay.Stopping{}},
+			logLine{"ERROR", dead, "b", 1}, logLine{"INFO", resumed, "a", 1}, logLine{"WARN", paused, "a", 2})
+		// What fails during the stop is counted too.
+		want([]relay.Event{died("d", no), died("e", no), relay.Released{}}, logLine{"ERROR", dead, "e", 2})
+		// After a quiet minute a failure is the first again.
+		time.Sleep(time.Minute)
+		want([]relay.Event{relay.Polled{}, died("f", no)}, logLine{"ERROR", dead, "f", 0})
+	})
 }
 
 // A panic is a mistake in a program, so its stack is logged, once a call.

@@ -1,52 +1,110 @@
 package relay
 
 import (
+	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
 
-// outageEvery is the time between two log lines about one database outage.
-const outageEvery = time.Minute
+// lineKind is what the repeats of a line share. There are few, since none holds a user's text.
+type lineKind struct {
+	level           slog.Level
+	message, detail string
+}
 
-// outage condenses the failures of a database outage for a [Log].
+const inOutage = "outage" // the detail of the failures of a database outage
+
+// repeats condenses the lines of each kind to one a minute.
+type repeats struct {
+	mu       sync.Mutex
+	log      *slog.Logger
+	lines    []repeated // the latest last, so that the log ends with the current state
+	began    time.Time  // of this minute
+	stopping bool
+}
+
+type repeated struct {
+	lineKind
+	count int   // since its last line
+	args  []any // of the latest
+}
+
+// add logs a line, at debug level if it is a repeat. It reports whether it is the first.
+func (r *repeats) add(k lineKind, args ...any) (first bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	line, level := repeated{k, 0, args}, k.level
+	if i := slices.IndexFunc(r.lines, func(l repeated) bool { return l.lineKind == k }); i >= 0 {
+		line.count, level = r.lines[i].count+1, slog.LevelDebug
+		r.lines = slices.Delete(r.lines, i, i+1)
+	} else if len(r.lines) == 0 {
+		r.began = time.Now()
+	}
+	r.lines = append(r.lines, line)
+	r.log.Log(context.Background(), level, k.message, args...)
+	return line.count == 0
+}
+
+// report logs the counts if the minute is over, or if e is nil or may be the last event.
+func (r *repeats) report(e Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	due := e == nil
+	switch e.(type) {
+	case Started, Stopping:
+		r.stopping, due = e == Stopping{}, true
+	case Released, LeaseLost, Erred:
+		due = r.stopping
+	}
+	if len(r.lines) > 0 && time.Since(r.began) >= time.Minute {
+		r.lines = slices.DeleteFunc(r.lines, func(l repeated) bool { return l.count == 0 })
+		r.began, due = time.Now(), true
+	}
+	for i, l := range r.lines {
+		if due && l.count > 0 {
+			if r.lines[i].count = 0; l.detail == inOutage {
+				l.message = "database is still failing"
+			}
+			r.log.Log(context.Background(), l.level, l.message, append([]any{"repeats", l.count}, l.args...)...)
+		}
+	}
+}
+
+func (r *repeats) forget(detail string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lines = slices.DeleteFunc(r.lines, func(l repeated) bool { return l.detail == detail })
+}
+
+// outage follows a database outage from its first failure to its end.
 type outage struct {
-	mu            sync.Mutex
-	began, logged time.Time
-	level         slog.Level // the highest logged
-	failures      int
-	// inTurn reports that polls work and turns fail, as on a read-only server. Only a
-	// settle ends such an outage.
-	inTurn bool
+	mu       sync.Mutex
+	began    time.Time
+	failures int
+	inTurn   bool // polls work and turns fail, as on a read-only server; only a settle ends that
 }
 
-// fail counts a failure. due reports whether it gets a line.
-func (o *outage) fail(op string, level slog.Level) (failures int, lasted time.Duration, due bool) {
+// fail counts a failure, and returns the outage's attributes unless it is the first.
+func (o *outage) fail(op string) []any {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := time.Now()
+	inTurn := slices.Contains([]string{"claim", "surface", "read due", "read ready", "settle"}, op)
 	if o.failures++; o.failures == 1 {
-		o.began, o.logged, o.inTurn = now, time.Time{}, false
+		o.began, o.inTurn = time.Now(), inTurn
+		return nil
 	}
-	switch op {
-	case "poll":
-		o.inTurn = false
-	case "claim", "surface", "read due", "read ready", "settle":
-		o.inTurn = true
-	}
-	if due = now.Sub(o.logged) >= outageEvery || level > o.level; due {
-		o.logged, o.level = now, level
-	}
-	return o.failures, now.Sub(o.began).Round(time.Millisecond), due
+	o.inTurn = inTurn || o.inTurn && op != "poll"
+	return []any{"for", time.Since(o.began).Round(time.Millisecond), "failures", o.failures}
 }
 
-// succeed records a poll or a settle. If that ends an outage, failures is above 0.
-func (o *outage) succeed(settle bool) (failures int, lasted time.Duration) {
+// succeed records a poll or a settle. If that ends an outage, it returns its attributes.
+func (o *outage) succeed(settle bool) (args []any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.failures == 0 || o.inTurn && !settle {
-		return 0, 0
+	if o.failures > 0 && (settle || !o.inTurn) {
+		args, o.failures = []any{"after", time.Since(o.began).Round(time.Millisecond), "failures", o.failures}, 0
 	}
-	failures, o.failures = o.failures, 0
-	return failures, time.Since(o.began).Round(time.Millisecond)
+	return args
 }
