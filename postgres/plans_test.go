@@ -39,7 +39,7 @@ func TestPlans(t *testing.T) {
 			"surface":              `1, 'me', 1, 100, '', ''`,
 			"ready":                `1, 0, 1000, 1000000000, 1, '{5}', 11000`,
 			"readySmall":           `1, 0, 1000, 16000, 1`,
-			"due":                  `1, 1000, 1000000000, '{5}'`,
+			"due":                  `1, 1000, 1000000000, '{5}', '{a}'`,
 			"settle":               `1, 'me', 1, 1000, ` + many("1") + `, ` + many(anID) + `, 1, 1000`,
 			"settleArchive":        `1, 'me', 1, 1000, ` + many("1") + `, ` + many(anID) + `, 1, 1000`,
 			"publishParked":        `1, ` + many("1") + `, ` + many(anID),

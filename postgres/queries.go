@@ -36,7 +36,7 @@ const pollSQL = `
 -- empty lane the floor, from $3, keeps the scan above them. Floors count only on server $4.
 SELECT l.lane, l.epoch, ` + dueSomeSQL + `
 FROM {lane} AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text)
+WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $4::bigint IN (0, ` + startedSQL + `) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
@@ -74,17 +74,18 @@ SELECT
      OR (SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
            AND p.available_at <= statement_timestamp()
          ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
-    coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner <> $1::text), false) AS held
+    coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
 FROM {lane} AS l`
 
 const claimSQL = `
--- Locks one lane row by primary key, or skips it if it is locked.
+-- Locks one lane row by primary key, or skips it if it is locked. A lane without an owner is
+-- free whatever its time says, because the clock may have been set back.
 UPDATE {lane}
 SET owner = $2::text, epoch = epoch + 1, served_at = clock_timestamp(),
     lease_until = clock_timestamp() + $3::bigint * interval '1 microsecond'
 WHERE lane = (
     SELECT lane FROM {lane}
-    WHERE lane = $1::int AND (lease_until <= clock_timestamp() OR owner = $2::text)
+    WHERE lane = $1::int AND (lease_until <= clock_timestamp() OR owner = $2::text OR owner = '')
     FOR UPDATE SKIP LOCKED)
 RETURNING epoch`
 
@@ -97,9 +98,9 @@ WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint`
 const releaseSQL = `
 -- Like extend. Once the owner is cleared, the epoch no longer passes the fence. The commit
 -- is asynchronous: if a crash loses it, the lease expires. A claim or renewal must be
--- durable, or two relays could hold the lane.
+-- durable, or two relays could hold the lane. Older relays go by the time alone.
 UPDATE {lane}
-SET owner = '', lease_until = clock_timestamp()
+SET owner = '', lease_until = 'epoch'
 WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
   AND set_config('synchronous_commit', 'off', true) = 'off'`
 
@@ -313,15 +314,16 @@ const readyBlockedSQL = `CASE WHEN (
     END`
 
 const dueSQL = `
--- Reads heads by parked_due_at. After a blocking head come its key's held rows, by
--- parked_key, up to the next blocking row. Held rows share what the heads leave of the
--- limit.
+-- Reads heads by parked_due_at, and passes the keys in $4 and the topics in $5. After a
+-- blocking head come its key's held rows, by parked_key, up to the next blocking row. Held
+-- rows share what the heads leave of the limit.
 WITH head AS MATERIALIZED (
     SELECT h.pos, h.key_hash, h.blocking, row_number() OVER (ORDER BY h.available_at, h.pos) AS place
     FROM (
         SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM {parked} AS p
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+          AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
         ORDER BY p.available_at, p.pos
         LIMIT $2::bigint
     ) AS h
@@ -690,9 +692,10 @@ SELECT count(*) FROM (
     LIMIT $2::bigint) AS c`
 
 const claimPurgeSQL = `
--- A relay that waited for the row finds it changed.
+-- A relay that waited for the row finds it changed. A future time means that the clock was
+-- set back.
 UPDATE {meta} SET purge_at = clock_timestamp()
-WHERE purge_at <= clock_timestamp() - $1::bigint * interval '1 microsecond'`
+WHERE purge_at <= clock_timestamp() - $1::bigint * interval '1 microsecond' OR purge_at > clock_timestamp()`
 
 const recordSQL = `
 -- Waits for another transaction that has inserted the same, by the primary key.

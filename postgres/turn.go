@@ -103,7 +103,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 
 // Due reads the due heads and the rows held after them in one statement.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
-	return messages(ctx, s.on(db), batchOf{lane, limit, parkedColumns, decodeParked}, s.sql.due, lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except)
+	return messages(ctx, s.on(db), batchOf{lane, limit, parkedColumns, decodeParked}, s.sql.due, lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused)
 }
 
 // Settle takes one statement in the usual case, when it only has published ready rows.

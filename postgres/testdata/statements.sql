@@ -273,7 +273,7 @@ SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHER
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)
 FROM "Odd ""x"""."order_lane" AS l
-WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text)
+WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $4::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
@@ -308,7 +308,7 @@ SELECT
      OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
            AND p.available_at <= statement_timestamp()
          ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
-    coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner <> $1::text), false) AS held
+    coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
 FROM "Odd ""x"""."order_lane" AS l
 
 -- claim --
@@ -317,7 +317,7 @@ SET owner = $2::text, epoch = epoch + 1, served_at = clock_timestamp(),
     lease_until = clock_timestamp() + $3::bigint * interval '1 microsecond'
 WHERE lane = (
     SELECT lane FROM "Odd ""x"""."order_lane"
-    WHERE lane = $1::int AND (lease_until <= clock_timestamp() OR owner = $2::text)
+    WHERE lane = $1::int AND (lease_until <= clock_timestamp() OR owner = $2::text OR owner = '')
     FOR UPDATE SKIP LOCKED)
 RETURNING epoch
 
@@ -328,7 +328,7 @@ WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
 
 -- release --
 UPDATE "Odd ""x"""."order_lane"
-SET owner = '', lease_until = clock_timestamp()
+SET owner = '', lease_until = 'epoch'
 WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
   AND set_config('synchronous_commit', 'off', true) = 'off'
 
@@ -442,6 +442,7 @@ WITH head AS MATERIALIZED (
         SELECT p.pos, p.key_hash, p.blocking, p.available_at FROM "Odd ""x"""."order_parked" AS p
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
+          AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
         ORDER BY p.available_at, p.pos
         LIMIT $2::bigint
     ) AS h
@@ -722,7 +723,7 @@ SELECT count(*) FROM (
 
 -- claimPurge --
 UPDATE "Odd ""x"""."order_meta" SET purge_at = clock_timestamp()
-WHERE purge_at <= clock_timestamp() - $1::bigint * interval '1 microsecond'
+WHERE purge_at <= clock_timestamp() - $1::bigint * interval '1 microsecond' OR purge_at > clock_timestamp()
 
 -- record --
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $2::text)
