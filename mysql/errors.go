@@ -115,6 +115,10 @@ type classError struct {
 
 func (e classError) Unwrap() error { return e.error }
 
+// errReplica refuses messages from a read-only server, which may show some that are settled.
+var errReplica error = classError{errors.New("messages were read from a read-only server, such as a replica: " +
+	"connect to the primary, or make the proxy send whole transactions there"), dialect.ReadOnly}
+
 // insertError leaves [dialect.Duplicate] to the unique keys on the message id.
 func (s *store) insertError(err error) error {
 	if !isDuplicate(err) || violates(err, s.bare("{name:id}")) || violates(err, s.bare("{name:parked_scheduled_id}")) {

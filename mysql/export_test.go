@@ -75,9 +75,6 @@ var Quote = quote
 // Parse parses a DSN.
 var Parse = parse
 
-// PolledElsewhere makes a store believe that its last poll ran on another server.
-func PolledElsewhere(s dialect.Store) { s.(*store).server.Add(1) }
-
 // TrustHints keeps a store's hints for an hour, as if a poll had just found few rows.
 func TrustHints(s dialect.Store) {
 	s.(*store).polled.until.Store(int64(monotonic() + time.Hour))

@@ -30,20 +30,20 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 // SERIALIZABLE, lock what it reads.
 func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floors dialect.Floors, limit int) (lanes []dialect.Candidate, err error) {
 	floor := lowest(floors.Lanes)
-	all, server := !s.many.holds(), int64(0)
+	all, autocommit := !s.many.holds(), false
 	if all && s.polled.holds() {
 		ran, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
-			lanes, all, server, err = s.quickPoll(ctx, c, owner, floor, limit)
-			return server != 0, err
+			lanes, all, autocommit, err = s.quickPoll(ctx, c, owner, floor, limit)
+			return autocommit, err
 		})
 		if ran && all && !s.outdated(lanes) || err != nil {
 			return lanes, err
 		}
 	}
-	server = 0
+	autocommit = false
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		if all { // no backlog is known yet
-			lanes, all, server, err = s.quickPoll(ctx, tx, owner, floor, limit)
+			lanes, all, autocommit, err = s.quickPoll(ctx, tx, owner, floor, limit)
 		}
 		if all || err != nil {
 			return err
@@ -51,8 +51,7 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 		lanes, err = query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), limit)
 		return err
 	})
-	s.server.Store(server)
-	s.polled.set(err == nil && server != 0)
+	s.polled.set(err == nil && autocommit)
 	return lanes, err
 }
 
@@ -65,26 +64,26 @@ func (s *store) outdated(lanes []dialect.Candidate) bool {
 
 // seen is a row of a quick poll: a ready row or, if served is set, a free lane.
 type seen struct {
-	server int64
-	lane   int
-	epoch  int64
-	seq    int64
-	due    bool
-	served sql.Null[int64]
+	autocommit bool
+	lane       int
+	epoch      int64
+	seq        int64
+	due        bool
+	served     sql.Null[int64]
 }
 
 // quickPoll polls using the first ready rows above a floor. all reports that it saw every such
 // row, and so missed no lane.
-func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all bool, server int64, err error) {
+func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all, autocommit bool, err error) {
 	list, err := query(ctx, on, func(l *seen) []any {
-		return []any{&l.server, &l.lane, &l.epoch, &l.seq, &l.due, &l.served}
+		return []any{&l.autocommit, &l.lane, &l.epoch, &l.seq, &l.due, &l.served}
 	}, s.sql.look, floor, readyAboveRows, []byte(owner))
 	if err != nil {
-		return nil, false, 0, err
+		return nil, false, false, err
 	}
 	newest, rows := make(map[int]int64), 0
 	for _, l := range list {
-		if server = max(server, l.server); !l.served.Valid {
+		if autocommit = autocommit || l.autocommit; !l.served.Valid {
 			newest[l.lane] = max(newest[l.lane], l.seq)
 			rows++
 		}
@@ -97,7 +96,7 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string
 		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due, Newest: newest[l.lane]})
 	}
 	s.counted(rows)
-	return lanes, rows < readyAboveRows, server, nil
+	return lanes, rows < readyAboveRows, autocommit, nil
 }
 
 // Horizon implements [dialect.Sweeper].

@@ -9,8 +9,8 @@
 // The engine runs even reads in a transaction with an explicit isolation level. Otherwise
 // the server would finish a statement after its context ended, and a session with
 // autocommit=0 would keep its first snapshot forever. There are two exceptions. Releasing a
-// lane never waits for a row lock, and commits explicitly if needed. Polls and small reads
-// do without one shortly after a poll that had one.
+// lane never waits for a row lock, and commits explicitly if needed. A poll, which returns
+// no messages, does without one shortly after a poll that had one.
 //
 // The schema is the database that holds the tables, by default the session's. The DSN must
 // name a database either way.

@@ -71,11 +71,9 @@ const (
 	servedSQL = `CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE ` + epoch + ` END`
 )
 
-// identity is a positive number for the server that runs a statement. serverSQL is 0 instead
-// if the session lacks autocommit.
+// identity is a positive number for the server that runs a statement.
 const (
 	identity    = `1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port))`
-	serverSQL   = `IF(@@autocommit, ` + identity + `, 0)`
 	identitySQL = `SELECT ` + identity
 )
 
@@ -85,7 +83,7 @@ const lookSQL = `
 -- lanes, whether a parked row is due, and when each was served.
 (SELECT 0, r.lane, 0, r.seq, 0, NULL ` + fromFirstReady + `)
 UNION ALL
-SELECT ` + serverSQL + `, l.lane, l.epoch, 0, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
+SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
 FROM {lane} AS l
 WHERE ` + freeSQL
 
@@ -270,11 +268,14 @@ WHERE p.lane = ?`
 const (
 	// Common values come as NULL. The size is that of the headers, which is below 2^24,
 	// plus 2^24 times that of the payload.
-	packed = `CASE WHEN ` + bodyFits + ` THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
+	packed = onReplica + `,
+    CASE WHEN ` + bodyFits + ` THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN ` + bodyFits + ` THEN NULLIF(m.headers, '{}') END, CASE WHEN ` + bodyFits + ` THEN m.payload END,
     CONCAT(m.id, m.topic), m.{key}, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
     TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, m.created_at)`
 	bodyFits = `LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ?`
+	// As text, read_only is a digit on MySQL and a word on MariaDB.
+	onReplica = `CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only`
 )
 
 const readyCountSQL = `
@@ -304,23 +305,12 @@ WHERE m.lane = ? AND m.seq > ?
 ORDER BY m.seq
 LIMIT ?`
 
-// readyBySeq is the common part of readyFewSQL and readyQuickSQL.
-const readyBySeq = `
+const readyFewSQL = `
+-- Reads one range of the index on seq, which also holds the lane.
 SELECT m.seq, ` + keyBlocked + `,
     ` + readyPacked + `
 FROM {ready} AS m FORCE INDEX ({name:seq})
-WHERE m.lane = ? AND m.seq > ?`
-
-const readyFewSQL = `
--- Reads one range of the index on seq, which also holds the lane.` + readyBySeq + `
-ORDER BY m.seq
-LIMIT ?`
-
-const readyQuickSQL = `
--- Like readyFew, outside a transaction. Finds nothing on another server, or in a session that
--- sees uncommitted rows. MySQL runs only the first comment, and MariaDB only the second.` + readyBySeq + `
-  AND ` + serverSQL + ` = ?
-  AND /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ <> 'READ-UNCOMMITTED'
+WHERE m.lane = ? AND m.seq > ?
 ORDER BY m.seq
 LIMIT ?`
 
@@ -920,7 +910,7 @@ type statements struct {
 	claim, own, fence, extend, release, end             string
 	insert, schedule                                    string
 	dueScheduled, surface, surfacedTwice, deleteParked  string
-	readyCount, ready, readyFew, readyQuick             string
+	readyCount, ready, readyFew                         string
 	readyBodies, parkedBodies                           string
 	dueBarrier, dueHeld, readParked                     string
 	settle, keysOfReady, keysOfParked                   string
@@ -962,7 +952,7 @@ func render(t dialect.Tables) statements {
 		fence: x(fenceSQL), extend: x(extendSQL), release: x(releaseSQL), end: x(endSQL),
 		insert: x(insertSQL), schedule: x(scheduleSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),
-		readyCount: x(readyCountSQL), ready: x(readySQL), readyFew: x(readyFewSQL), readyQuick: x(readyQuickSQL), readyBodies: x(readyBodiesSQL), parkedBodies: x(parkedBodiesSQL),
+		readyCount: x(readyCountSQL), ready: x(readySQL), readyFew: x(readyFewSQL), readyBodies: x(readyBodiesSQL), parkedBodies: x(parkedBodiesSQL),
 		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),

@@ -15,9 +15,6 @@ import (
 // overall, it picks the lane's rows from the index on seq. Otherwise it reads a range of the
 // primary key, which scans other lanes' deleted rows only if the batch is short.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
-	if rows, err := s.quickRead(ctx, db, lane, after, limit); len(rows) > 0 || err != nil {
-		return rows, err
-	}
 	u, b := unpacker{lane: lane, rows: limit.Room[:0]}, sqlstore.NewBudget(limit)
 	fits, backlog := inlined(limit), s.backlog[lane].Load()
 	if backlog {
@@ -70,30 +67,6 @@ func floorHere(ctx context.Context, tx *sql.Tx, floor, server int64) (int64, err
 		return 0, err
 	}
 	return floor, nil
-}
-
-// quickRead reads a trickle in one round trip instead of four. It returns no rows if Ready
-// must use a transaction. The statement itself finds none unless its session is safe and
-// its server is the one that got the last poll's transaction. A replica would show
-// messages that are already settled.
-func (s *store) quickRead(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
-	server := s.server.Load()
-	if server == 0 || limit.Server != 0 && limit.Server != server || !s.polled.holds() || !s.few.holds() || s.backlog[lane].Load() || len(limit.Except) > 0 {
-		return nil, nil
-	}
-	u, b, fits := unpacker{lane: lane, rows: limit.Room[:0]}, sqlstore.NewBudget(limit), inlined(limit)
-	_, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
-		err = u.read(ctx, c, b, s.sql.readyQuick, fits, fits, fits, lane, after, server, limit.Rows)
-		return err == nil && len(u.rows) > 0, err
-	})
-	if hasNumber(err, 1193) { // ER_UNKNOWN_SYSTEM_VARIABLE: MariaDB has deprecated tx_isolation
-		return nil, nil
-	}
-	if err != nil || len(u.missing) > 0 { // a second statement would have another snapshot
-		return nil, err
-	}
-	s.backlog[lane].Store(!b.Left())
-	return u.rows, nil
 }
 
 // fewReady reports whether all lanes together have few rows above a floor. It trusts a

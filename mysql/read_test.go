@@ -26,52 +26,51 @@ func TestExceptWindows(t *testing.T) {
 	})
 }
 
-// TestQuickRead checks when a trickle is read without a transaction. An open producer's
-// message must never show.
-func TestQuickRead(t *testing.T) {
+// TestLeftInSession reads in a session that another user of the pool has changed. An open
+// producer's message must never show, and a newly committed one always.
+func TestLeftInSession(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.OK(f.Store.Insert(t.Context(), f.Begin(), []dialect.Message{storetest.Message("open", "")}))
-		f.Insert(storetest.Message("small", ""))
-		read := func(db *sql.DB, want string) (transactions int64) {
-			t.Helper()
-			mysql.TrustHints(f.Store)
-			return f.transactionsOf(db, func() {
-				rows, err := f.Store.Ready(t.Context(), db, 1, 0, dialect.Limit{Rows: 10})
-				f.OK(err)
-				f.Is("rows", storetest.Topics(rows), want)
-				for i := range rows {
-					f.Is("has a payload", len(rows[i].Payload) > 0, true)
-				}
-			})
-		}
-		poll := func() {
-			_, err := f.Store.Poll(t.Context(), f.DB, "me", 10)
-			f.OK(err)
-		}
-		usual := f.single()
-		poll()
-		f.Is("transactions in a usual session", read(usual, "[small]"), 0)
-
 		for _, setting := range []string{
+			"SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED",
 			"SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED",
+			"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+			"SET SESSION TRANSACTION READ ONLY",
 			"SET autocommit = 0",
 		} {
 			db := f.single()
-			_, err := db.ExecContext(t.Context(), setting)
-			f.OK(err)
-			f.Is("transactions after "+setting, read(db, "[small]"), 1)
-			f.Await("only the producer's transaction", func() bool { return f.openTransactions() == 1 })
+			for name, read := range f.reads(db) {
+				m := storetest.Message("committed", "")
+				f.Insert(m)
+				_, err := f.Store.Poll(t.Context(), f.DB, "me", 10)
+				f.OK(err)
+				mysql.TrustHints(f.Store)
+				_, err = db.ExecContext(t.Context(), setting)
+				f.OK(err)
+				check := func() {
+					rows, err := read()
+					f.OK(err)
+					f.Is(name+" after "+setting, storetest.Topics(rows), "[committed]")
+				}
+				check()
+				// A proxy may send anything but a transaction to a replica.
+				f.Is("transactions of "+name, f.transactionsOf(db, check), 1)
+				f.Exec(`DELETE FROM {ready} WHERE id = ?`, m.ID[:])
+			}
 		}
-
-		large := storetest.Message("large", "")
-		large.Payload = make([]byte, 100_000)
-		f.Insert(large)
-		f.Is("transactions with a large message", read(usual, "[small large]"), 1)
-		f.Exec(`DELETE FROM {ready} WHERE id = ?`, large.ID[:])
-
-		mysql.PolledElsewhere(f.Store)
-		f.Is("transactions on another server", read(usual, "[small]"), 1)
 	})
+}
+
+// reads returns each way to read the ready messages of lane 1.
+func (f *fixture) reads(db *sql.DB) map[string]func() ([]dialect.Row, error) {
+	return map[string]func() ([]dialect.Row, error){
+		"Ready": func() ([]dialect.Row, error) {
+			return f.Store.Ready(f.Context(), db, 1, 0, dialect.Limit{Rows: 10})
+		},
+		"Except": func() ([]dialect.Row, error) {
+			return f.Store.Ready(f.Context(), db, 1, 0, dialect.Limit{Rows: 10, Except: []int64{7}})
+		},
+	}
 }
 
 // TestFailedDirtyRead checks that a session is not reused after its transaction failed to

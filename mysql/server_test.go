@@ -71,7 +71,8 @@ func TestReadOnlyServer(t *testing.T) {
 		f.Exec("GRANT ALL ON {schema}.* TO " + user)
 		g := *f
 		g.DB = f.Open(withUser(f.DSN, user, "secret", f.Tables.Schema))
-		g.Insert(storetest.Message("before", ""))
+		g.Insert(storetest.Message("before", ""), storetest.Message("retry", ""))
+		f.Settle(f.Claim(1, "me"), dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("retry"), Attempts: 1}}})
 		t.Run("ReadOnly", func(t *testing.T) {
 			g, f := g.in(t), f.in(t)
 			f.set("read_only", "1")
@@ -79,6 +80,13 @@ func TestReadOnlyServer(t *testing.T) {
 			f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.ReadOnly)
 			_, _, err = g.Store.Claim(t.Context(), g.DB, 1, "me", 1)
 			f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.ReadOnly)
+			reads := g.reads(g.DB)
+			reads["Due"] = func() ([]dialect.Row, error) { return g.Store.Due(t.Context(), g.DB, 1, dialect.Limit{Rows: 10}) }
+			for name, read := range reads {
+				rows, err := read()
+				f.Says(err, "connect to the primary")
+				f.Is("rows and class of "+name, []any{len(rows), mysql.New().Classify(err)}, []any{0, dialect.ReadOnly})
+			}
 			fresh := *g
 			fresh.Tables.Prefix = "fresh"
 			fresh.Bind()

@@ -14,10 +14,8 @@ import (
 type store struct {
 	tables dialect.Tables
 	sql    statements
-	// polled holds after a poll in a transaction, if its session could do without one. server
-	// is where that poll ran; see serverSQL.
+	// polled holds after a poll in a transaction, if its session could do without one.
 	polled hint
-	server atomic.Int64
 	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after
 	// one found more. Counting them again would pass every row that a drain has just deleted.
 	few, many hint

@@ -48,7 +48,7 @@ const chunk = 64 << 10
 
 // packedRow holds a message's scan destinations. Numbers stay in the driver's form.
 type packedRow struct {
-	seq, blocked, missing, hash, revision, replay, created, age, pos, attempts any
+	seq, blocked, replica, missing, hash, revision, replay, created, age, pos, attempts any
 
 	headers, payload, idTopic, key, kind, content sql.RawBytes
 }
@@ -56,7 +56,7 @@ type packedRow struct {
 func (p *packedRow) columns(parked bool) []any {
 	columns := []any{
 		&p.seq, &p.blocked,
-		&p.missing, &p.headers, &p.payload, &p.idTopic, &p.key, &p.hash, &p.kind, &p.content, &p.revision, &p.replay, &p.created,
+		&p.replica, &p.missing, &p.headers, &p.payload, &p.idTopic, &p.key, &p.hash, &p.kind, &p.content, &p.revision, &p.replay, &p.created,
 		&p.age,
 	}
 	if parked {
@@ -66,8 +66,8 @@ func (p *packedRow) columns(parked bool) []any {
 }
 
 // read runs statement and appends the messages that fit the budget. Call readBodies next.
-func (u *unpacker) read(ctx context.Context, on sqlstore.Querier, b *sqlstore.Budget, statement string, args ...any) (err error) {
-	rows, err := on.QueryContext(ctx, statement, args...)
+func (u *unpacker) read(ctx context.Context, tx *sql.Tx, b *sqlstore.Budget, statement string, args ...any) (err error) {
+	rows, err := tx.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return err
 	}
@@ -105,6 +105,9 @@ func (u *unpacker) add(p *packedRow) (size int64, err error) {
 			failed = err
 		}
 		return n.Int64
+	}
+	if number(p.replica) != 0 {
+		return 0, errReplica
 	}
 	u.rows = append(u.rows, dialect.Row{})
 	row := &u.rows[len(u.rows)-1]

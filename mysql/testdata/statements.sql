@@ -280,7 +280,7 @@ LIMIT ?
 -- lanes, whether a parked row is due, and when each was served.
 (SELECT 0, r.lane, 0, r.seq, 0, NULL FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_seq`) WHERE r.seq > ? ORDER BY r.seq LIMIT ?)
 UNION ALL
-SELECT IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0), l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0), TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE TIMESTAMP'1970-01-01 00:00:00' END)
@@ -393,6 +393,7 @@ SELECT m.seq,
     ELSE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
           WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL
     END,
+    CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
     CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
@@ -406,28 +407,13 @@ LIMIT ?
 -- Reads one range of the index on seq, which also holds the lane.
 SELECT m.seq, (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
           WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL,
+    CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
     CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
     TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', m.created_at), TIMESTAMPDIFF(MICROSECOND, m.ready_at, UTC_TIMESTAMP(6))
 FROM `Odd "x"`.`order` AS m FORCE INDEX (`order_seq`)
 WHERE m.lane = ? AND m.seq > ?
-ORDER BY m.seq
-LIMIT ?
-
--- readyQuick --
--- Like readyFew, outside a transaction. Finds nothing on another server, or in a session that
--- sees uncommitted rows. MySQL runs only the first comment, and MariaDB only the second.
-SELECT m.seq, (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
-          WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL,
-    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
-    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
-    CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
-    TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', m.created_at), TIMESTAMPDIFF(MICROSECOND, m.ready_at, UTC_TIMESTAMP(6))
-FROM `Odd "x"`.`order` AS m FORCE INDEX (`order_seq`)
-WHERE m.lane = ? AND m.seq > ?
-  AND IF(@@autocommit, 1 + CRC32(CONCAT_WS(' ', @@server_id, @@hostname, @@port)), 0) = ?
-  AND /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ <> 'READ-UNCOMMITTED'
 ORDER BY m.seq
 LIMIT ?
 
@@ -458,6 +444,7 @@ LIMIT ?
 -- readParked --
 -- Returns rows in list order.
 SELECT COALESCE(m.seq, 0), 0,
+    CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
     CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
@@ -907,6 +894,7 @@ SELECT m.seq,
     ELSE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
           WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL
     END,
+    CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
     CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
