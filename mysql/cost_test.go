@@ -46,6 +46,7 @@ func TestCost(t *testing.T) {
 		f.Exec(`UPDATE {parked} SET topic = 'next' WHERE state = 'held' ORDER BY pos LIMIT 1`)
 		f.Exec(`UPDATE {parked} SET topic = 'head' WHERE key_hash = 1 AND blocking = 1`)
 		parked := f.ParkedRefs("head", "next")
+		rounder, delivered := store.(dialect.Rounder), []dialect.Delivered{{Lease: lease, Rows: f.Refs("3904", "3905")}}
 		limit := dialect.Limit{Rows: 20, Bytes: 1 << 20}
 		for _, c := range []struct {
 			name string
@@ -56,6 +57,18 @@ func TestCost(t *testing.T) {
 			{"Pending", 60, func() error { _, _, err := store.Pending(ctx, db, "me"); return err }},
 			{"Extend", 10, func() error { _, err := store.Extend(ctx, db, lease, time.Hour); return err }},
 			{"Ready", 1200, func() error { _, err := store.Ready(ctx, db, 1, 0, limit); return err }},
+			{"ReadRound", 900, func() error {
+				_, _, err := rounder.ReadRound(ctx, db, dialect.Round{Lanes: []int{0, 1}, Rows: 20, Bytes: 1 << 20})
+				return err
+			}},
+			{"ReadRound of other lanes", 600, func() error {
+				_, _, err := rounder.ReadRound(ctx, db, dialect.Round{Lanes: []int{0, 2}, Rows: 20, Bytes: 1 << 20})
+				return err
+			}},
+			{"SettleRound", 40, func() error {
+				_, err := rounder.SettleRound(ctx, db, time.Hour, true, delivered)
+				return err
+			}},
 			{"Due", 300, func() error { _, err := store.Due(ctx, db, 1, limit); return err }},
 			{"Surface", 30, func() error { _, _, err := store.Surface(ctx, db, lease, 100); return err }},
 			{"Settle", 400, func() error {

@@ -41,6 +41,10 @@ func Rendered(s dialect.Store) string {
 			switch name {
 			case "chooseReplay":
 				write(name, q.with(&done))
+			case "fenceRound":
+				write(name, q.with(leased(make([]dialect.Delivered, 2))))
+			case "readRound":
+				write(name, q.with(wanted(dialect.Round{Lanes: []int{0, 2}, Skip: []dialect.Ref{{Place: 7}, {Place: 42}}})))
 			case "readyExcept", "dueHeads":
 				write(name, q.with(except(dialect.Limit{Except: []int64{-1, 2}})))
 			default:

@@ -314,6 +314,17 @@ WHERE m.lane = ? AND m.seq > ?
 ORDER BY m.seq
 LIMIT ?`
 
+const readRoundSQL = `
+-- Reads a window of the index on seq, and fetches only the wanted rows. The others come as
+-- NULL, so that the caller can tell a full window.
+SELECT m.seq, ` + keyBlocked + `,
+    ` + readyPacked + `, m.lane
+FROM {ready} AS w FORCE INDEX ({name:seq})
+LEFT JOIN {ready} AS m FORCE INDEX (PRIMARY) ON m.lane = w.lane AND m.seq = IF(TRUE{filter}, w.seq, NULL)
+WHERE w.seq > ?
+ORDER BY w.seq
+LIMIT ?`
+
 const readyExceptSQL = `
 -- Filters a window of ready's primary key, then fetches only the chosen rows.
 SELECT ` + readyColumns + `
@@ -377,17 +388,41 @@ FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS m FORCE INDEX (PRIMARY) ON m.pos = n.pos
 ORDER BY n.nth`
 
-const settleSQL = `
--- Fences a settle and renews the lease. Like the owner, it counts from before any lock
--- wait. It keeps a later renewal that got the lock first. A lease even further ahead means
--- that the clock was set back, so it is replaced.
-UPDATE {lane}
+// renewed renews the lease of a settle. Like the owner, it counts from before any lock wait.
+// It keeps a later renewal that got the lock first. A lease even further ahead means that the
+// clock was set back, so it is replaced.
+const renewed = `
 SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
         lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
-    served_at = UTC_TIMESTAMP(6)
+    served_at = UTC_TIMESTAMP(6)`
+
+const settleSQL = `
+-- Fences a settle and renews the lease.
+UPDATE {lane}` + renewed + `
 WHERE lane = ? AND owner = ? AND epoch = ?`
 
+const fenceRoundSQL = `
+-- Locks the lane rows whose leases hold, and skips those that another session has locked.
+SELECT lane FROM {lane} FORCE INDEX (PRIMARY)
+WHERE TRUE{filter}
+FOR UPDATE SKIP LOCKED`
+
 // The statements below run after the fence, in its transaction, and use the primary key.
+
+const renewRoundSQL = `
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (lane INT PATH '$')) AS n
+STRAIGHT_JOIN {lane} AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane` + renewed
+
+// roundRefs is readyRefs for several lanes.
+const roundRefs = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
+STRAIGHT_JOIN {ready} AS r FORCE INDEX (PRIMARY) ON r.lane = n.lane AND r.seq = n.seq AND r.id = ` + nthID
+
+const archiveRoundSQL = archiveReady + `
+FROM ` + roundRefs + `
+ORDER BY n.nth`
+
+const deleteRoundSQL = `
+DELETE r FROM ` + roundRefs
 
 const keysOfReadySQL = `
 SELECT DISTINCT r.key_hash
@@ -915,6 +950,7 @@ type statements struct {
 	dueBarrier, dueHeld, readParked                     string
 	settle, keysOfReady, keysOfParked                   string
 	archiveReady, archiveOne, archiveParked             string
+	renewRound, archiveRound, deleteRound               string
 	lockRange, archiveRange, deleteRange                string
 	fail, failParked, hold                              string
 	deleteReady, deleteOne, demote, promote             string
@@ -935,7 +971,7 @@ type statements struct {
 	highestSeq, raiseCounter, renumber, anyMessage      string
 	restoreLanes, restoreMeta                           string
 	createSchema, meta, lanes                           string
-	readyExcept, dueHeads                               filtered
+	readRound, fenceRound, readyExcept, dueHeads        filtered
 	parked, requeueLanes, discardLanes                  filtered
 	chooseRequeue, chooseDiscard, chooseReplay          filtered
 }
@@ -956,6 +992,7 @@ func render(t dialect.Tables) statements {
 		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
+		readRound: f(readRoundSQL), fenceRound: f(fenceRoundSQL), renewRound: x(renewRoundSQL), archiveRound: x(archiveRoundSQL), deleteRound: x(deleteRoundSQL),
 		lockRange: x(lockRangeSQL), archiveRange: x(archiveRangeSQL), deleteRange: x(deleteRangeSQL),
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),

@@ -67,6 +67,10 @@ func (f *fixture) reads(db *sql.DB) map[string]func() ([]dialect.Row, error) {
 		"Ready": func() ([]dialect.Row, error) {
 			return f.Store.Ready(f.Context(), db, 1, 0, dialect.Limit{Rows: 10})
 		},
+		"ReadRound": func() ([]dialect.Row, error) {
+			rows, _, err := f.Store.(dialect.Rounder).ReadRound(f.Context(), db, dialect.Round{Lanes: []int{1}, Rows: 10, Bytes: 1 << 20})
+			return rows, err
+		},
 		"Except": func() ([]dialect.Row, error) {
 			return f.Store.Ready(f.Context(), db, 1, 0, dialect.Limit{Rows: 10, Except: []int64{7}})
 		},

@@ -52,6 +52,7 @@ func (f *fixture) everything() {
 	f.Clear()
 	f.Insert(storetest.Message("soon", ""))
 	ctx := f.Context()
+	f.Is("rows of a round", storetest.Topics(f.round(dialect.Round{Lanes: []int{1}})), "[soon]")
 	sweeper := f.Store.(dialect.Sweeper)
 	horizon, err := sweeper.Horizon(ctx, f.DB, dialect.Floors{})
 	f.OK(err)
@@ -61,6 +62,9 @@ func (f *fixture) everything() {
 		f.OK(err)
 		f.Is("poll above a floor", storetest.LanesOf(got), want)
 	}
+	settled, err := f.Store.(dialect.Rounder).SettleRound(ctx, f.DB, time.Hour, true, []dialect.Delivered{{Lease: f.Claim(1, "me"), Rows: f.Refs("soon")}})
+	f.OK(err)
+	f.Is("settled, left", []any{settled, f.ReadyTopics()}, "[[1] []]")
 }
 
 func TestSurfaceOpenProducer(t *testing.T) {

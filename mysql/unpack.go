@@ -157,6 +157,13 @@ func (u *unpacker) add(p *packedRow) (size int64, err error) {
 	return size, failed
 }
 
+// drop forgets the last row.
+func (u *unpacker) drop() {
+	u.flush()
+	u.rows = u.rows[:len(u.rows)-1]
+	u.fresh = len(u.rows)
+}
+
 // name interns a string that many messages share.
 func (u *unpacker) name(text []byte) string {
 	if known, ok := u.names[string(text)]; ok {

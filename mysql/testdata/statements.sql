@@ -454,9 +454,7 @@ STRAIGHT_JOIN `Odd "x"`.`order_parked` AS m FORCE INDEX (PRIMARY) ON m.pos = n.p
 ORDER BY n.nth
 
 -- settle --
--- Fences a settle and renews the lease. Like the owner, it counts from before any lock
--- wait. It keeps a later renewal that got the lock first. A lease even further ahead means
--- that the clock was set back, so it is replaced.
+-- Fences a settle and renews the lease.
 UPDATE `Odd "x"`.`order_lane`
 SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
         lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
@@ -496,6 +494,24 @@ FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS 
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos AND p.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32))
 WHERE p.lane = ?
 ORDER BY n.nth
+
+-- renewRound --
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (lane INT PATH '$')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order_lane` AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane
+SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
+        lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
+    served_at = UTC_TIMESTAMP(6)
+
+-- archiveRound --
+INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.`key`, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'
+FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY) ON r.lane = n.lane AND r.seq = n.seq AND r.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32))
+ORDER BY n.nth
+
+-- deleteRound --
+DELETE r FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY) ON r.lane = n.lane AND r.seq = n.seq AND r.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32))
 
 -- lockRange --
 -- Fails at a row that is not committed.
@@ -884,6 +900,31 @@ FROM (SELECT version, lanes, 0 AS step FROM `Odd "x"`.`order_meta` LIMIT 1) AS m
 -- lanes --
 -- Counts the lane rows inside and outside the valid range.
 SELECT COALESCE(SUM(lane BETWEEN 0 AND ? - 1), 0), COALESCE(SUM(lane NOT BETWEEN 0 AND ? - 1), 0) FROM `Odd "x"`.`order_lane`
+
+-- readRound --
+-- Reads a window of the index on seq, and fetches only the wanted rows. The others come as
+-- NULL, so that the caller can tell a full window.
+SELECT m.seq, (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
+          WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL,
+    CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
+    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
+    CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN NULLIF(m.headers, '{}') END, CASE WHEN LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) <= ? THEN m.payload END,
+    CONCAT(m.id, m.topic), m.`key`, m.key_hash, m.type, NULLIF(m.content_type, 'application/json'), COALESCE(m.revision, 0), m.replay,
+    TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', m.created_at), TIMESTAMPDIFF(MICROSECOND, m.ready_at, UTC_TIMESTAMP(6)), m.lane
+FROM `Odd "x"`.`order` AS w FORCE INDEX (`order_seq`)
+LEFT JOIN `Odd "x"`.`order` AS m FORCE INDEX (PRIMARY) ON m.lane = w.lane AND m.seq = IF(TRUE
+      AND w.lane IN (0,2)
+      AND CONCAT(w.id, w.seq) NOT IN (X'0000000000000000000000000000000037',X'000000000000000000000000000000003432'), w.seq, NULL)
+WHERE w.seq > ?
+ORDER BY w.seq
+LIMIT ?
+
+-- fenceRound --
+-- Locks the lane rows whose leases hold, and skips those that another session has locked.
+SELECT lane FROM `Odd "x"`.`order_lane` FORCE INDEX (PRIMARY)
+WHERE TRUE
+      AND (lane = ? AND owner = ? AND epoch = ? OR lane = ? AND owner = ? AND epoch = ?)
+FOR UPDATE SKIP LOCKED
 
 -- readyExcept --
 -- Filters a window of ready's primary key, then fetches only the chosen rows.
