@@ -45,7 +45,9 @@ func Rendered(s dialect.Store) string {
 				write(name, q.with(leased(make([]dialect.Delivered, 2))))
 			case "readRound":
 				write(name, q.with(wanted(dialect.Round{Lanes: []int{0, 2}, Skip: []dialect.Ref{{Place: 7}, {Place: 42}}})))
-			case "readyExcept", "dueHeads":
+			case "dueHeads":
+				write(name, q.with(dueFilter(dialect.Limit{Except: []int64{-1, 2}, Paused: []string{"a", "b"}})))
+			case "readyExcept":
 				write(name, q.with(except(dialect.Limit{Except: []int64{-1, 2}})))
 			default:
 				write(name, q.with(&parked))

@@ -120,13 +120,32 @@ func except(limit dialect.Limit) *sqlstore.Where {
 	return &w
 }
 
+// dueFilter returns the conditions for limit.Except and limit.Paused. It names as many topics
+// as fit listBytes.
+func dueFilter(limit dialect.Limit) *sqlstore.Where {
+	var topics []any
+	room := listBytes
+	for _, topic := range limit.Paused {
+		if room -= len(topic); room < 0 {
+			break
+		}
+		topics = append(topics, []byte(topic))
+	}
+	w := except(limit)
+	if len(topics) > 0 {
+		w.Add("p.topic NOT IN (?"+strings.Repeat(", ?", len(topics)-1)+")", topics...)
+	}
+	return w
+}
+
 func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Blocking, &p.Size} }
 
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
+	filter := dueFilter(limit)
 	err = read(ctx, db, func(tx *sql.Tx) error {
-		heads, err := query(ctx, tx, dueColumns, s.sql.dueHeads.with(except(limit)), lane, limit.Rows)
+		heads, err := query(ctx, tx, dueColumns, s.sql.dueHeads.with(filter), filter.Between([]any{lane}, limit.Rows)...)
 		if err != nil || len(heads) == 0 {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -151,6 +152,8 @@ func TestLongLists(t *testing.T) {
 		lease, limit := f.Claim(1, "me"), dialect.Limit{Rows: n}
 		f.Settle(lease, dialect.Settlement{Failed: failures(f.Store.Ready(t.Context(), f.DB, 1, 0, limit))})
 		f.Settle(lease, dialect.Settlement{FailedParked: failures(f.Store.Due(t.Context(), f.DB, 1, limit))})
+		limit.Paused = append([]string{"t"}, slices.Repeat([]string{strings.Repeat("'", 255)}, dialect.MaxPaused-1)...)
+		f.Is("due with many paused topics", len(failures(f.Store.Due(t.Context(), f.DB, 1, limit))), 0)
 		f.Is("failed twice", f.Count(`SELECT COUNT(*) FROM {parked} WHERE attempts = 2 AND LENGTH(reason) = 2000`), n)
 
 		f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT pos, reason FROM {parked}`)

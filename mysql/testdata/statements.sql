@@ -958,6 +958,7 @@ SELECT p.pos, p.seq, p.key_hash, p.blocking, LENGTH(p.headers) + COALESCE(LENGTH
 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
 WHERE p.lane = ? AND p.state = 'retry' AND p.available_at <= UTC_TIMESTAMP(6)
       AND (key_hash IS NULL OR key_hash NOT IN (-1,2))
+      AND p.topic NOT IN (?, ?)
 ORDER BY p.available_at, p.pos
 LIMIT ?
 
