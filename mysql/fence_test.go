@@ -59,3 +59,22 @@ func TestSettleInTheSameMicrosecond(t *testing.T) {
 		}
 	})
 }
+
+// TestClaimPurgeAfterWaiting checks that a claim made during the wait is not taken for a clock
+// that was set back.
+func TestClaimPurgeAfterWaiting(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		first := f.Begin()
+		f.OK(first.QueryRowContext(t.Context(), f.SQL(`SELECT one FROM {meta} FOR UPDATE`)).Scan(new(int)))
+		second := make(chan []any, 1)
+		go func() {
+			ok, err := f.Store.ClaimPurge(t.Context(), f.DB, time.Hour)
+			second <- []any{ok, err}
+		}()
+		f.blocked(1)
+		_, err := first.ExecContext(t.Context(), f.SQL(`UPDATE {meta} SET purge_at = UTC_TIMESTAMP(6)`))
+		f.OK(err)
+		f.OK(first.Commit())
+		f.Is("claimed, error", <-second, []any{false, nil})
+	})
+}

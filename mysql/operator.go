@@ -192,10 +192,13 @@ func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Dur
 // ClaimPurge marks the time of the purge under the lock of meta's row.
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		var one int
-		due, err := sqlstore.QueryRow(ctx, tx, []any{&one}, s.sql.purgeDue, sqlstore.Micros(every))
-		if err != nil || !due {
-			return false, err
+		// The first query may wait for another claim, whose time then looks like the future.
+		// The second has the lock, and so a fresh clock.
+		for range 2 {
+			due, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.purgeDue, sqlstore.Micros(every))
+			if err != nil || !due {
+				return false, err
+			}
 		}
 		return true, sqlstore.Exec(ctx, tx, s.sql.claimPurge)
 	})

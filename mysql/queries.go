@@ -64,10 +64,10 @@ const readyAboveSQL = `
 -- Reads the first ready rows above a floor from the index on seq.
 ` + firstReady
 
-// freeSQL reports whether a lane is free, and servedSQL when it was last served. A future
-// time means that the clock was set back.
+// freeSQL reports whether a lane is free, and servedSQL when it was last served. The clock may
+// have been set back, so neither trusts a future time: a lane without an owner is always free.
 const (
-	freeSQL   = `(l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = ?)`
+	freeSQL   = `(l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?)`
 	servedSQL = `CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE ` + epoch + ` END`
 )
 
@@ -117,13 +117,13 @@ const pendingSQL = `
 SELECT
     COALESCE(MAX(` + readySomeSQL + ` IS NOT NULL
     OR COALESCE(` + dueSQL + `, 0)), 0),
-    COALESCE(MAX(l.lease_until > UTC_TIMESTAMP(6) AND l.owner <> ?), 0)
+    COALESCE(MAX(NOT ` + freeSQL + `), 0)
 FROM {lane} AS l`
 
 const claimSQL = `
 -- Locks the lane row, or skips it if another session holds it.
-SELECT epoch FROM {lane}
-WHERE lane = ? AND (lease_until <= UTC_TIMESTAMP(6) OR owner = ?)
+SELECT l.epoch FROM {lane} AS l
+WHERE l.lane = ? AND ` + freeSQL + `
 FOR UPDATE SKIP LOCKED`
 
 const ownSQL = `
@@ -142,8 +142,9 @@ const extendSQL = `
 UPDATE {lane} SET lease_until = UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND WHERE lane = ?`
 
 const endSQL = `
--- Runs after the fence. Clearing the owner makes later fences fail.
-UPDATE {lane} SET owner = '', lease_until = UTC_TIMESTAMP(6) WHERE lane = ?`
+-- Runs after the fence. Clearing the owner makes later fences fail. The time is past on
+-- any clock, for older relays, which ignore the owner.
+UPDATE {lane} SET owner = '', lease_until = ` + epoch + ` WHERE lane = ?`
 
 // releaseSQL runs outside a transaction. It skips a locked lane row, because a waiting
 // statement would continue after its caller gave up. Even a late one can end only the lease
@@ -156,7 +157,7 @@ UPDATE (
     LIMIT 1 FOR UPDATE SKIP LOCKED
 ) AS n
 STRAIGHT_JOIN {lane} AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane
-SET l.owner = '', l.epoch = LAST_INSERT_ID(l.epoch * 2 + @@autocommit) DIV 2, l.lease_until = UTC_TIMESTAMP(6)`
+SET l.owner = '', l.epoch = LAST_INSERT_ID(l.epoch * 2 + @@autocommit) DIV 2, l.lease_until = ` + epoch
 
 // insertSQL and scheduleSQL are followed by one row of values per message. Rows get their
 // seq in list order.
@@ -731,9 +732,9 @@ SELECT COUNT(*) FROM (
     LIMIT ?) AS c`
 
 const purgeDueSQL = `
--- A session that waited for the lock sees the new time and gets no row.
+-- A future time means that the clock was set back, or that this statement waited for the lock.
 SELECT one FROM {meta}
-WHERE one = 1 AND purge_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+WHERE one = 1 AND (purge_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND OR purge_at > UTC_TIMESTAMP(6))
 FOR UPDATE`
 
 const claimPurgeSQL = `

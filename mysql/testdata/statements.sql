@@ -264,7 +264,7 @@ SELECT l.lane, l.epoch, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_p
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0)
 FROM `Odd "x"`.`order_lane` AS l
-WHERE (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = ?)
+WHERE (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?)
   AND ((SELECT r.seq FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
          WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
@@ -285,7 +285,7 @@ SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0), TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE TIMESTAMP'1970-01-01 00:00:00' END)
 FROM `Odd "x"`.`order_lane` AS l
-WHERE (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = ?)
+WHERE (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?)
 
 -- readyAbove --
 -- Reads the first ready rows above a floor from the index on seq.
@@ -304,7 +304,7 @@ SELECT
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0)), 0),
-    COALESCE(MAX(l.lease_until > UTC_TIMESTAMP(6) AND l.owner <> ?), 0)
+    COALESCE(MAX(NOT (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?)), 0)
 FROM `Odd "x"`.`order_lane` AS l
 
 -- lease --
@@ -313,8 +313,8 @@ SELECT COUNT(*) FROM `Odd "x"`.`order_lane` WHERE lane = ? AND owner = ? AND epo
 
 -- claim --
 -- Locks the lane row, or skips it if another session holds it.
-SELECT epoch FROM `Odd "x"`.`order_lane`
-WHERE lane = ? AND (lease_until <= UTC_TIMESTAMP(6) OR owner = ?)
+SELECT l.epoch FROM `Odd "x"`.`order_lane` AS l
+WHERE l.lane = ? AND (l.lease_until <= UTC_TIMESTAMP(6) OR l.owner = '' OR l.owner = ?)
 FOR UPDATE SKIP LOCKED
 
 -- own --
@@ -340,11 +340,12 @@ UPDATE (
     LIMIT 1 FOR UPDATE SKIP LOCKED
 ) AS n
 STRAIGHT_JOIN `Odd "x"`.`order_lane` AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane
-SET l.owner = '', l.epoch = LAST_INSERT_ID(l.epoch * 2 + @@autocommit) DIV 2, l.lease_until = UTC_TIMESTAMP(6)
+SET l.owner = '', l.epoch = LAST_INSERT_ID(l.epoch * 2 + @@autocommit) DIV 2, l.lease_until = TIMESTAMP'1970-01-01 00:00:00'
 
 -- end --
--- Runs after the fence. Clearing the owner makes later fences fail.
-UPDATE `Odd "x"`.`order_lane` SET owner = '', lease_until = UTC_TIMESTAMP(6) WHERE lane = ?
+-- Runs after the fence. Clearing the owner makes later fences fail. The time is past on
+-- any clock, for older relays, which ignore the owner.
+UPDATE `Odd "x"`.`order_lane` SET owner = '', lease_until = TIMESTAMP'1970-01-01 00:00:00' WHERE lane = ?
 
 -- insert --
 INSERT INTO `Odd "x"`.`order` (lane, id, topic, `key`, key_hash, type, content_type, payload, headers, revision, replay)
@@ -706,9 +707,9 @@ SELECT COUNT(*) FROM (
     LIMIT ?) AS c
 
 -- purgeDue --
--- A session that waited for the lock sees the new time and gets no row.
+-- A future time means that the clock was set back, or that this statement waited for the lock.
 SELECT one FROM `Odd "x"`.`order_meta`
-WHERE one = 1 AND purge_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND
+WHERE one = 1 AND (purge_at <= UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND OR purge_at > UTC_TIMESTAMP(6))
 FOR UPDATE
 
 -- claimPurge --
