@@ -67,7 +67,6 @@ type seen struct {
 	autocommit bool
 	lane       int
 	epoch      int64
-	seq        int64
 	due        bool
 	served     sql.Null[int64]
 }
@@ -76,48 +75,46 @@ type seen struct {
 // row, and so missed no lane.
 func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all, autocommit bool, err error) {
 	list, err := query(ctx, on, func(l *seen) []any {
-		return []any{&l.autocommit, &l.lane, &l.epoch, &l.seq, &l.due, &l.served}
+		return []any{&l.autocommit, &l.lane, &l.epoch, &l.due, &l.served}
 	}, s.sql.look, floor, readyAboveRows, []byte(owner))
 	if err != nil {
 		return nil, false, false, err
 	}
-	newest, rows := make(map[int]int64), 0
+	ready, rows := make(map[int]bool), 0
 	for _, l := range list {
 		if autocommit = autocommit || l.autocommit; !l.served.Valid {
-			newest[l.lane] = max(newest[l.lane], l.seq)
+			ready[l.lane] = true
 			rows++
 		}
 	}
-	list = slices.DeleteFunc(list, func(l seen) bool { return !l.served.Valid || !l.due && newest[l.lane] == 0 })
+	list = slices.DeleteFunc(list, func(l seen) bool { return !l.served.Valid || !l.due && !ready[l.lane] })
 	slices.SortFunc(list, func(a, b seen) int {
 		return cmp.Or(cmp.Compare(a.served.V, b.served.V), cmp.Compare(a.lane, b.lane))
 	})
 	for _, l := range list[:min(limit, len(list))] {
-		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due, Newest: newest[l.lane]})
+		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due})
 	}
 	s.counted(rows)
 	return lanes, rows < readyAboveRows, autocommit, nil
 }
 
-// Horizon implements [dialect.Sweeper].
+// Horizon implements [dialect.Sweeper]. It is not sure, so its floors only make polls cheap.
+// A message below a floor may be found late, but is read in order.
 //
 // Listing transactions needs the PROCESS privilege, but any reader can see uncommitted
 // inserts. So the oldest row, committed or not, bounds the floor. A row being deleted
 // counts too, because the delete may roll back. A dirty read misses that row and a
-// committed read sees it. Reading in this order misses nothing, because a row is committed
-// before it is deleted.
+// committed read sees it.
 //
-// That leaves an insert that has its seq but has not written its first row. It stalls there
-// only for a gap lock, which the outbox never takes, and for at most
-// innodb_lock_wait_timeout. So Begun and Running are times: the floor may pass a seq that
-// was assigned longer ago than that.
+// That leaves an insert that has its seq but has not written its row. So Begun and Running
+// are times: the floor may pass a seq that is older than insertWait.
 //
-// None of this holds if other nodes write: each has its own counter and hides its open
-// transactions. There the horizon is zero, so no floor rises.
+// If other nodes write, each has its own counter and hides its open transactions. There the
+// horizon is zero, so no floor rises.
 func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
 	floor := lowest(floors.Lanes)
 	began := monotonic()
-	var seconds, added, there int64
+	var added, there int64
 	var multiPrimary bool
 	err = readDirty(ctx, db, func(tx *sql.Tx) error {
 		var name, create string
@@ -125,7 +122,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 			return err
 		}
 		h.Newest = nextSeq(create) - 1
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&seconds, &multiPrimary, &h.Server}, lockWaitSQL); err != nil || multiPrimary {
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&multiPrimary, &h.Server}, nodeSQL); err != nil || multiPrimary {
 			return err
 		}
 		_, err := sqlstore.QueryRow(ctx, tx, []any{&added}, s.oldest(floor))
@@ -144,8 +141,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	if h.Oldest = min(added, there); h.Oldest == 0 {
 		h.Oldest = max(added, there)
 	}
-	wait := max(time.Duration(seconds)*time.Second, defaultLockWait) + defaultLockWait/5
-	h.Running, h.Begun = began.Microseconds(), (monotonic() + wait).Microseconds()
+	h.Running, h.Begun = began.Microseconds(), (monotonic() + insertWait).Microseconds()
 	return h, nil
 }
 
@@ -166,9 +162,9 @@ func (s *store) oldest(floor int64) string {
 	return s.name("SELECT COALESCE(MIN(o.seq), 0) FROM (\n" + strings.Join(lanes, "\nUNION ALL ") + "\n) AS o")
 }
 
-// defaultLockWait is the default innodb_lock_wait_timeout. Producers' sessions may still have it
-// after the server's was lowered.
-const defaultLockWait = 50 * time.Second
+// insertWait is how long an insert is expected to wait at most between getting its seq and
+// writing its row. It exceeds the default innodb_lock_wait_timeout.
+const insertWait = time.Minute
 
 // monotonic returns the time since the process started, by the monotonic clock.
 func monotonic() time.Duration {

@@ -93,13 +93,10 @@ func TestHorizon(t *testing.T) {
 		oldest("of all deleted", 0, 0)
 		f.Is("newest of all deleted", horizon(0).Newest, first+7)
 
-		// A seq is safe only after the longest lock wait.
+		// An insert may wait for any time before it writes its row, so no read may use a floor.
 		h = horizon(0)
-		var seconds int64
-		f.OK(f.Plain.QueryRowContext(t.Context(), `SELECT @@GLOBAL.innodb_lock_wait_timeout`).Scan(&seconds))
-		if wait := time.Duration(h.Begun-h.Running) * time.Microsecond; wait < time.Duration(seconds)*time.Second || wait < 50*time.Second {
-			t.Errorf("a seq is taken for settled after %v", wait)
-		}
+		f.Is("sure", h.Sure, false)
+		f.Is("a seq is passed after a minute", h.Begun-h.Running >= time.Minute.Microseconds(), true)
 	})
 }
 
@@ -164,11 +161,7 @@ func TestPollAboveManyRows(t *testing.T) {
 			f.Insert(lane3)
 			lanes, err := f.Store.(dialect.Sweeper).PollAbove(t.Context(), f.DB, "me", floors(1), 10)
 			f.OK(err)
-			want := []dialect.Candidate{{Lane: 2}, {Lane: 3}}
-			if n == 248 { // the poll saw every row
-				want[0].Newest, want[1].Newest = f.Count(`SELECT MAX(seq) FROM {ready} WHERE lane = 2`), f.Seq("x")
-			}
-			f.Is(fmt.Sprint("lanes with ", n), lanes, want)
+			f.Is(fmt.Sprint("lanes with ", n), lanes, []dialect.Candidate{{Lane: 2}, {Lane: 3}})
 		}
 	})
 }
@@ -218,6 +211,11 @@ func BenchmarkOldSnapshot(b *testing.B) {
 						for b.Loop() {
 							_, err := f.Store.Ready(b.Context(), f.DB, 1, floor, dialect.Limit{Rows: 100})
 							f.OK(err)
+						}
+					})
+					b.Run("round/"+name, func(b *testing.B) {
+						for b.Loop() {
+							f.round(dialect.Round{Lanes: []int{0, 1, 2, 3}, Floors: floors(floor)})
 						}
 					})
 					b.Run("horizon/"+name, func(b *testing.B) {

@@ -25,9 +25,9 @@
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every
 // innodb_autoinc_lock_mode. Gaps are harmless.
 //
-// InnoDB keeps deleted rows while an older snapshot is open, and polls must skip them; see
-// [dialect.Sweeper]. After 200,000 messages, an idle poll takes 16 to 45 ms from the start
-// of the table and 2 to 4 ms above a floor.
+// InnoDB keeps deleted rows while an older snapshot is open. Polls skip them with a floor; see
+// [dialect.Sweeper]. A relay's reads pass over them, because the servers cannot tell for sure
+// that no message will appear below a floor. So reads get slower until that snapshot ends.
 package mysql
 
 import (

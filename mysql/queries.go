@@ -78,12 +78,12 @@ const (
 )
 
 const lookSQL = `
--- Polls in one round trip and locks nothing. The first part lists the first ready rows
--- above a floor. Grouping them would need a temporary table. The second lists the free
+-- Polls in one round trip and locks nothing. The first part lists the lanes of the first ready
+-- rows above a floor. Grouping them would need a temporary table. The second lists the free
 -- lanes, whether a parked row is due, and when each was served.
-(SELECT 0, r.lane, 0, r.seq, 0, NULL ` + fromFirstReady + `)
+(SELECT 0, r.lane, 0, 0, NULL ` + fromFirstReady + `)
 UNION ALL
-SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
+SELECT @@autocommit, l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
 FROM {lane} AS l
 WHERE ` + freeSQL
 
@@ -102,10 +102,10 @@ const newestSQL = `
 -- Shows the next seq. MySQL's information schema may be a day out of date.
 SHOW CREATE TABLE {ready}`
 
-const lockWaitSQL = `
--- Returns the default lock timeout in seconds, whether the server interleaves its counters
--- with those of other nodes, and its identity.
-SELECT @@GLOBAL.innodb_lock_wait_timeout, @@GLOBAL.auto_increment_increment > 1, ` + identity
+const nodeSQL = `
+-- Returns whether the server interleaves its counters with those of other nodes, and its
+-- identity.
+SELECT @@GLOBAL.auto_increment_increment > 1, ` + identity
 
 // oldestSQL finds a lane's oldest ready row above a floor. It uses the primary key, which
 // gets a row before any other index. Lane and floor are literals, because oldest joins one

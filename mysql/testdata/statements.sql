@@ -275,12 +275,12 @@ ORDER BY CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE TIMESTA
 LIMIT ?
 
 -- look --
--- Polls in one round trip and locks nothing. The first part lists the first ready rows
--- above a floor. Grouping them would need a temporary table. The second lists the free
+-- Polls in one round trip and locks nothing. The first part lists the lanes of the first ready
+-- rows above a floor. Grouping them would need a temporary table. The second lists the free
 -- lanes, whether a parked row is due, and when each was served.
-(SELECT 0, r.lane, 0, r.seq, 0, NULL FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_seq`) WHERE r.seq > ? ORDER BY r.seq LIMIT ?)
+(SELECT 0, r.lane, 0, 0, NULL FROM `Odd "x"`.`order` AS r FORCE INDEX (`order_seq`) WHERE r.seq > ? ORDER BY r.seq LIMIT ?)
 UNION ALL
-SELECT @@autocommit, l.lane, l.epoch, 0, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+SELECT @@autocommit, l.lane, l.epoch, COALESCE(((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
     OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
          WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)), 0), TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', CASE WHEN l.served_at <= UTC_TIMESTAMP(6) THEN l.served_at ELSE TIMESTAMP'1970-01-01 00:00:00' END)
