@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -18,9 +19,12 @@ var healthCommand = command{
 	help: `
 For alarms and probes. It reads only the tables, so it works when no relay is
 running. It exits with 3 if a ready message or an overdue retry has waited longer
-than --max-age, or if more than --max-dead messages are dead. It exits with 1 if it
-cannot read the tables or finds a problem that status would report. Run it as the
-relay's user: row security differs between users.
+than --max-age, or if more than --max-dead messages are dead. It says whether the
+backlog drains or stands still. If the database's clock was set back, a message has
+no age; it is late if no relay has worked on its lane within --max-age.
+
+It exits with 1 if it cannot read the tables or finds a problem that status would
+report. Run it as the relay's user: row security differs between users.
 
 Example:
   outbox health --max-age 1m --max-dead 0 || page-somebody` + shopHelp,
@@ -62,8 +66,12 @@ func health(ctx context.Context, o *opened, maxAge time.Duration, maxDead int64)
 	}
 	problems := o.Problems(o.found)
 	findings := append([]string{}, problems...)
-	if s.OldestReady > maxAge {
-		findings = append(findings, fmt.Sprintf("the message that has waited longest, ready or overdue, has waited %s, the limit is %v: is a relay running, and does it reach the broker?", age(s.OldestReady), maxAge))
+	late, err := lateness(ctx, o.Outbox, s, maxAge)
+	if err != nil && len(problems) == 0 {
+		return reply{}, err
+	}
+	if late != "" {
+		findings = append(findings, late)
 	}
 	if maxDead >= 0 && s.Dead > maxDead {
 		findings = append(findings, fmt.Sprintf("%s dead, the limit is %d: see `outbox parked --state dead`", count(s.Dead), maxDead))
@@ -79,7 +87,7 @@ func health(ctx context.Context, o *opened, maxAge time.Duration, maxDead int64)
 	case len(findings) > 0:
 		r.state, err = "unhealthy", findingError{} // the reply names them
 	default:
-		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", age(s.OldestReady), count(s.Dead))}
+		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", age(max(s.OldestReady, 0)), count(s.Dead))}
 		if s.Dead > 0 {
 			lines[0] += ", which need a person: see `outbox parked --state dead`; --max-dead 0 makes them a finding"
 		}
@@ -89,4 +97,83 @@ func health(ctx context.Context, o *opened, maxAge time.Duration, maxDead int64)
 	}
 	r.text, r.cells = word+strings.Join(lines, "\n"+word)+"\n", []string{strings.Join(lines, "; ")}
 	return r, err
+}
+
+// lateness describes messages that have waited longer than maxAge, or returns "".
+func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time.Duration) (string, error) {
+	viewer, sees := dialect.As[dialect.Viewer](o.Store())
+	switch {
+	case s.OldestReady > maxAge:
+		cause, err := "is a relay running, and does it reach the broker?", error(nil)
+		if sees {
+			cause, err = movement(ctx, o, viewer)
+		}
+		return fmt.Sprintf("the message that has waited longest, ready or overdue, has waited %s, the limit is %v; %s", age(s.OldestReady), maxAge, cause), err
+	case s.Ready == 0 || !sees:
+		return "", nil
+	}
+	idle, err := idleLanes(ctx, o, viewer, maxAge)
+	if err != nil {
+		return "", err
+	}
+	if found, err := hasAgeless(ctx, o, idle); !found {
+		return "", err
+	}
+	return fmt.Sprintf("ready messages stand still: they date from before the database's clock was set back, and no relay has worked on their lane within %v: "+
+		"start a relay, or see its log", maxAge), nil
+}
+
+// movement says whether a backlog drains, and what to do.
+func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (string, error) {
+	idle, err := idleLanes(ctx, o, viewer, survey.TooOld)
+	if err != nil {
+		return "", err
+	}
+	switch done, err := viewer.ViewDone(ctx, o.DB(), 1); {
+	case err != nil:
+		return "", fmt.Errorf("done: %w", err)
+	case len(idle) == o.Tables().Lanes:
+		return "the backlog stands still, and no relay works on it: start a relay, or see its log", nil
+	case len(done) == 0: // relays may keep nothing
+		return "no publish is on record: see the relay's log, and check that it reaches the broker", nil
+	case within(done[0].Ago, survey.TooOld):
+		return "messages are being published: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
+	}
+	return "the backlog stands still, though a relay takes lanes: see its log, and check that it reaches the broker", nil
+}
+
+// within reports whether something happened in the last d. A time that is well ahead is from
+// before a step of the clock.
+func within(ago, d time.Duration) bool { return ago > -time.Second && ago <= d }
+
+// idleLanes returns the lanes that no relay has claimed or settled within d.
+func idleLanes(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer, d time.Duration) (idle []int, err error) {
+	lanes, err := viewer.ViewLanes(ctx, o.DB())
+	if err != nil {
+		return nil, fmt.Errorf("lanes: %w", err)
+	}
+	for _, l := range lanes {
+		if !l.Served.Valid || !within(l.Served.V, d) {
+			idle = append(idle, l.Lane)
+		}
+	}
+	return idle, nil
+}
+
+// hasAgeless reports whether one of the lanes starts with a message that does not age.
+func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error) {
+	for _, lane := range lanes {
+		first, err := head(ctx, o, lane)
+		if err != nil {
+			return false, err
+		}
+		if first == nil || first.Age > 0 {
+			continue
+		}
+		time.Sleep(50 * time.Millisecond) // it may be as new as the clock's last tick
+		if again, err := head(ctx, o, lane); err != nil || again != nil && again.ID == first.ID && again.Age <= 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }

@@ -65,11 +65,12 @@ type site struct {
 	http *http.Server
 	// interrupt cancels the requests' contexts.
 	interrupt context.CancelFunc
+	endWatch  func()
 	unwatch   func() error
 }
 
 // newSite returns the site for a relay of o. The caller must pass its observer to the relay.
-func newSite(o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config, quiet, between time.Duration, workers int) (*site, error) {
+func newSite(o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config, limits patience) (*site, error) {
 	s, err := newBareSite(log)
 	if err != nil {
 		return nil, err
@@ -83,9 +84,15 @@ func newSite(o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config, quiet, be
 	if s.unwatch, err = telemetry.WatchTables(o, cfg); err != nil {
 		return nil, err
 	}
-	p := newPulse(quiet, between, workers, func(err error) bool { return o.Dialect().Classify(err) == dialect.Conflict })
+	p := newPulse(limits, func(err error) bool { return o.Dialect().Classify(err) == dialect.Conflict })
 	c := &checks{pulse: p, check: o.Check}
 	s.observer = relay.Observers(p, metrics)
+	var tables laneHeads
+	s.watch(func(ctx context.Context) {
+		if b, err := tables.look(ctx, o); err == nil { // the check and the polls report errors
+			p.saw(b)
+		}
+	})
 	s.mux.HandleFunc("GET /healthz", c.alive)
 	s.mux.HandleFunc("GET /readyz", c.ready)
 	s.mux.HandleFunc("POST /wake", func(w http.ResponseWriter, _ *http.Request) {
@@ -97,7 +104,7 @@ func newSite(o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config, quiet, be
 
 // newBareSite returns a site that serves only the metrics of the process.
 func newBareSite(log *slog.Logger) (s *site, err error) {
-	s = &site{mux: http.NewServeMux(), registry: prometheus.NewRegistry()}
+	s = &site{mux: http.NewServeMux(), registry: prometheus.NewRegistry(), endWatch: func() {}}
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	logTelemetryErrors(log)
 	if s.provider, err = meterProvider(s.registry); err != nil {
@@ -180,8 +187,28 @@ func (s *site) serve(l net.Listener, log *slog.Logger) {
 	}()
 }
 
+// watch calls look every lookEvery until close is called, so that /readyz knows at its first
+// request how long a backlog has stood.
+func (s *site) watch(look func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.endWatch = cancel
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(lookEvery):
+			}
+			call, cancel := context.WithTimeout(ctx, lookEvery)
+			look(call)
+			cancel()
+		}
+	}()
+}
+
 // close shuts the site down, giving active requests a moment to finish.
 func (s *site) close() {
+	s.endWatch()
 	ctx, cancel := context.WithTimeout(context.Background(), uiGrace)
 	defer cancel()
 	defer s.interrupt()

@@ -161,7 +161,7 @@ func TestReady(t *testing.T) { bubble.Test(t, testReady) }
 
 func testReady(t *testing.T) {
 	ob := outboxtest.New(t, outbox.Config{})
-	s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, time.Minute, failsEvery, 4)
+	s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, usualPatience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,51 +196,42 @@ func testReady(t *testing.T) {
 
 // The response does not reveal the driver's error.
 func TestReadyHidesTheError(t *testing.T) {
-	c := &checks{pulse: newPulse(time.Minute, failsEvery, 4, nil), check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
+	c := &checks{pulse: newPulse(usualPatience, nil), check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
 	if got := c.database(t.Context()); got != "the database does not answer" {
 		t.Errorf("got %q", got)
 	}
 }
 
+var usualPatience = new(relayRun).patience()
+
 // The pulse distinguishes a live relay from a stuck one.
 func TestPulse(t *testing.T) {
-	const quiet = time.Minute
+	type events = []relay.Event // nil is a long silence
 	for name, test := range map[string]struct {
-		events []relay.Event
-		stuck  string
+		events        events
+		alone, inShop bool // it is stuck
 	}{
-		"no poll":         {nil, "has not polled"},
-		"idle":            {[]relay.Event{nil, relay.Polled{}}, ""},
-		"database away":   {[]relay.Event{nil, relay.Erred{Op: "poll"}}, ""},
-		"only purges":     {[]relay.Event{nil, relay.Purged{}, relay.Erred{Op: "purge"}}, "has not polled"},
-		"a silent lane":   {[]relay.Event{relay.Claimed{Lane: 3}, nil, relay.Polled{}}, "lane 3"},
-		"a lane at work":  {[]relay.Event{relay.Claimed{Lane: 3}, nil, relay.Attempted{Lane: 3}, relay.Polled{}}, ""},
-		"settles go on":   {[]relay.Event{relay.Claimed{Lane: 3}, nil, relay.SettleRetried{Lane: 3}, relay.Polled{}}, ""},
-		"a lane released": {[]relay.Event{relay.Claimed{Lane: 3}, relay.Released{Lane: 3}, nil, relay.Polled{}}, ""},
-		"a lane lost":     {[]relay.Event{relay.Claimed{Lane: 3}, relay.LeaseLost{Lane: 3}, nil, relay.Polled{}}, ""},
-		"a call comes back from a lost lane": {[]relay.Event{
-			relay.Claimed{Lane: 3}, relay.LeaseLost{Lane: 3}, relay.Attempted{Lane: 3}, relay.SettleRetried{Lane: 3}, nil, relay.Polled{},
-		}, ""},
-		"all busy": {[]relay.Event{
-			relay.Claimed{Lane: 1}, relay.Claimed{Lane: 2}, nil, relay.Settled{Lane: 1}, relay.Settled{Lane: 2},
-		}, ""},
+		"no poll":          {events{nil}, true, false},
+		"idle":             {events{nil, relay.Polled{}}, false, false},
+		"database away":    {events{relay.Claimed{}, nil, relay.Erred{Op: "poll"}}, false, false},
+		"only purges":      {events{nil, relay.Purged{}, relay.Erred{Op: "purge"}}, true, false},
+		"a silent lane":    {events{relay.Claimed{}, nil, relay.Polled{}}, false, false},
+		"only calls":       {events{relay.Claimed{}, nil, relay.Attempted{}}, true, true},
+		"a long pause":     {events{relay.Claimed{}, relay.BreakerOpened{Wait: time.Hour}, nil}, true, true},
+		"lanes given back": {events{relay.Claimed{}, relay.Claimed{Lane: 1}, relay.Released{}, relay.LeaseLost{Lane: 1}, nil}, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				p := newPulse(quiet, failsEvery, 2, nil)
+				p := newPulse(usualPatience, nil)
 				for _, e := range test.events {
 					if e == nil {
-						time.Sleep(quiet)
-						continue
+						time.Sleep(p.quiet)
 					}
 					p.Observe(e)
 				}
-				if test.events == nil {
-					time.Sleep(quiet)
-				}
-				time.Sleep(quiet / 2)
-				if got := p.stuck(); (got == "") != (test.stuck == "") || !strings.Contains(got, test.stuck) {
-					t.Errorf("stuck: %q, want %q", got, test.stuck)
+				time.Sleep(p.quiet / 2)
+				if alone, inShop := p.stuck(false), p.stuck(true); (alone != "") != test.alone || (inShop != "") != test.inShop {
+					t.Errorf("stuck: %q, and in a shop %q", alone, inShop)
 				}
 			})
 		})
@@ -272,7 +263,7 @@ func TestPulseFailure(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				p := newPulse(time.Hour, failsEvery, 2, func(err error) bool { return errors.Is(err, waiting) })
+				p := newPulse(usualPatience, func(err error) bool { return errors.Is(err, waiting) })
 				for _, e := range test.events {
 					if e != nil {
 						p.Observe(e)
@@ -291,7 +282,7 @@ func TestPulseFailure(t *testing.T) {
 func TestPulseFailsSlowly(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const lease = 5 * time.Minute
-		p := newPulse(time.Hour, failsEvery+lease, 2, nil)
+		p := newPulse(patience{between: failsEvery + lease}, nil)
 		for range 3 {
 			p.Observe(relay.Erred{Op: "read ready"})
 			time.Sleep(lease)
@@ -357,20 +348,4 @@ func TestSystem(t *testing.T) {
 			t.Errorf("%s is %q, want %q", url, got, want)
 		}
 	}
-}
-
-func TestPulseWaitsForRetryAfter(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		p := newPulse(time.Minute, time.Minute, 1, nil)
-		p.Observe(relay.BreakerOpened{Wait: time.Hour})
-		p.Observe(relay.BreakerOpened{Wait: time.Second})
-		time.Sleep(time.Hour)
-		if stuck := p.stuck(); stuck != "" {
-			t.Errorf("during the pause: %s", stuck)
-		}
-		time.Sleep(2 * time.Minute)
-		if p.stuck() == "" {
-			t.Error("no poll follows the pause, yet the relay is not stuck")
-		}
-	})
 }

@@ -15,20 +15,26 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// pulse tracks a relay's progress through its events.
-type pulse struct {
+// patience holds the limits of a [pulse].
+type patience struct {
 	quiet   time.Duration // the longest healthy silence
 	between time.Duration // the longest gap between failures of one streak
-	workers int
-	waits   func(error) bool // reports whether an error is a wait for an open transaction
+	still   time.Duration // the longest healthy standstill of ready messages
+}
+
+// pulse tracks a relay's progress through its events.
+type pulse struct {
+	patience
+	waits func(error) bool // reports whether an error is a wait for an open transaction
 
 	mu       sync.Mutex
 	polled   bool
 	stopping bool
-	dispatch time.Time         // the dispatcher's last event
-	resume   time.Time         // when the longest pause for the broker ends
-	lanes    map[int]time.Time // the last event of each active lane
+	last     time.Time         // of a poll, failed or not
+	lanes    int               // that the relay holds
 	failing  map[string]streak // the steps that have failed since their last success
+	away     bool              // the broker is unavailable
+	since    time.Time         // when the backlog was first seen to stand; zero if it moves
 }
 
 // streak is a period of repeated failures.
@@ -42,8 +48,8 @@ const (
 	failsEvery = 2 * time.Minute
 )
 
-func newPulse(quiet, between time.Duration, workers int, waits func(error) bool) *pulse {
-	return &pulse{quiet: quiet, between: between, workers: workers, waits: waits, dispatch: time.Now(), lanes: make(map[int]time.Time), failing: make(map[string]streak)}
+func newPulse(limits patience, waits func(error) bool) *pulse {
+	return &pulse{patience: limits, waits: waits, last: time.Now(), failing: make(map[string]streak)}
 }
 
 // Observe implements [relay.Observer].
@@ -52,58 +58,54 @@ func (p *pulse) Observe(e relay.Event) {
 	defer p.mu.Unlock()
 	switch e := e.(type) {
 	case relay.Polled:
-		p.polled, p.dispatch = true, time.Now()
+		p.polled, p.last = true, time.Now()
 		delete(p.failing, "poll")
 	case relay.Erred:
-		if e.Op == "poll" || e.Op == "claim" {
-			p.dispatch = time.Now()
-		}
 		switch e.Op {
-		case "poll", "claim", "read due", "read ready":
+		case "poll":
+			p.last = time.Now()
+			p.failed(e.Op)
+		case "claim", "read due", "read ready":
 			p.failed(e.Op)
 		case "surface":
-			// Waiting for an open transaction is not a fault. Any other error ends the turn
-			// before it reads.
-			if !p.waits(e.Err) {
+			if !p.waits(e.Err) { // waiting for an open transaction is not a fault
 				p.failed(e.Op)
 			}
 		default: // other failures show elsewhere
 		}
 	case relay.Claimed:
 		delete(p.failing, "claim")
-		p.lanes[e.Lane] = time.Now()
+		p.lanes++
+	case relay.Released, relay.LeaseLost:
+		p.lanes--
 	case relay.Surfaced:
 		delete(p.failing, "surface")
-		p.moved(e.Lane)
-	case relay.Attempted:
-		p.moved(e.Lane)
 	case relay.Settled:
-		p.moved(e.Lane)
 		for _, step := range []string{"settle", "surface", "read due", "read ready"} {
 			delete(p.failing, step)
 		}
-	case relay.SettleRetried:
-		p.moved(e.Lane)
-		p.failed("settle")
-	case relay.Released:
-		delete(p.lanes, e.Lane)
-		p.dispatch = time.Now()
-	case relay.LeaseLost:
-		delete(p.lanes, e.Lane)
-	case relay.BreakerOpened:
-		if end := time.Now().Add(e.Wait); end.After(p.resume) {
-			p.resume = end
+		if e.Published > 0 {
+			p.away, p.since = false, time.Time{}
 		}
+	case relay.SettleRetried:
+		p.failed("settle")
+	case relay.BreakerOpened:
+		p.away = p.away || e.Topic == ""
+	case relay.BreakerClosed:
+		p.away = p.away && e.Topic != ""
 	case relay.Stopping:
 		p.stopping = true
 	}
 }
 
-// moved records activity in a lane that the relay still holds. Publish calls can return after a
-// lease is lost, and no release would remove the lane again.
-func (p *pulse) moved(lane int) {
-	if _, ours := p.lanes[lane]; ours {
-		p.lanes[lane] = time.Now()
+// saw records a look at the tables. Parking messages for a broker that is away is no progress.
+func (p *pulse) saw(b backlog) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !b.stands && (!p.away || !b.waits) {
+		p.since = time.Time{}
+	} else if p.since.IsZero() {
+		p.since = time.Now()
 	}
 }
 
@@ -117,7 +119,7 @@ func (p *pulse) failed(step string) {
 	p.failing[step] = s
 }
 
-// failure describes a step that has been failing for too long, or returns "".
+// failure describes a step that has failed, or a backlog that has stood, for too long, or returns "".
 func (p *pulse) failure() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -127,22 +129,23 @@ func (p *pulse) failure() string {
 			return fmt.Sprintf("the relay has failed to %s for %v: see its log", step, time.Since(s.first).Round(time.Second))
 		}
 	}
-	return ""
+	switch stood := time.Since(p.since).Round(time.Second); {
+	case p.since.IsZero() || stood < p.still:
+		return ""
+	case p.away:
+		return fmt.Sprintf("messages have waited %v for an unavailable broker: restore it, or this relay's route to it; the log has its error", stood)
+	default:
+		return fmt.Sprintf("ready messages have not moved for %v: see the log, and in `outbox status` who holds the lanes; restart that relay", stood)
+	}
 }
 
-// stuck describes what has been silent for too long, or returns "".
-func (p *pulse) stuck() string {
+// stuck describes a relay that has stopped polling, or returns "". A relay of a shop rests
+// while it holds no lane.
+func (p *pulse) stuck(inShop bool) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for lane, last := range p.lanes {
-		if quiet := time.Since(last); quiet > p.quiet {
-			return fmt.Sprintf("nothing has happened in lane %d for %v", lane, quiet.Round(time.Second))
-		}
-	}
-	// With all workers busy the dispatcher waits for one of them. It may also wait for
-	// hours because of a Retry-After, which a restart would forget.
-	if quiet := time.Since(p.dispatch); min(quiet, time.Since(p.resume)) > p.quiet && len(p.lanes) < p.workers {
-		return fmt.Sprintf("the relay has not polled for %v", quiet.Round(time.Second))
+	if quiet := time.Since(p.last); quiet > p.quiet && (!inShop || p.lanes > 0) {
+		return fmt.Sprintf("the relay has not polled for %v: restart it", quiet.Round(time.Second))
 	}
 	return ""
 }
@@ -170,10 +173,10 @@ const (
 )
 
 // alive serves the liveness probe, which fails if the process needs a restart.
-func (c *checks) alive(w http.ResponseWriter, _ *http.Request) { answer(w, c.pulse.stuck()) }
+func (c *checks) alive(w http.ResponseWriter, _ *http.Request) { answer(w, c.pulse.stuck(false)) }
 
 // ready serves the readiness probe. It passes if the relay is running, the database is
-// reachable and ready, and the relay's statements succeed.
+// reachable and ready, the relay's statements succeed, and waiting messages move.
 func (c *checks) ready(w http.ResponseWriter, r *http.Request) {
 	polled, stopping := c.pulse.state()
 	switch {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
@@ -228,7 +229,8 @@ func (c *relayRun) run(ctx context.Context, p *process) error {
 	defer signal.Stop(broken)
 
 	tally := new(tally)
-	told := relay.Observers(tally, relay.NewLog(o.Outbox, relay.LogConfig{Logger: log, Keys: c.log.keys}))
+	events := relay.NewLog(o.Outbox, relay.LogConfig{Logger: log, Keys: c.log.keys})
+	told := relay.Observers(tally, events)
 	c.cfg.Observer = told
 	var gauges tailGauges
 	export := telemetryOf(c.publish)
@@ -278,6 +280,7 @@ func (c *relayRun) run(ctx context.Context, p *process) error {
 	if err := r.Run(ctx); err != nil {
 		return err
 	}
+	events.Flush()
 	return c.stopped(ctx, log, tally, began)
 }
 
@@ -307,8 +310,7 @@ func (c *relayRun) listen(ctx context.Context, p *process, o *outbox.Outbox, log
 	if c.topics != "" {
 		cfg.Topics = strings.Split(c.topics, ",")
 	}
-	quiet, between := c.patience()
-	s, err := newSite(o, log, cfg, quiet, between, cmp.Or(c.cfg.Workers, 4)) //nolint:contextcheck // metrics belong to no request
+	s, err := newSite(o, log, cfg, c.patience()) //nolint:contextcheck // metrics belong to no request
 	if err != nil {
 		_ = l.Close()
 		return nil, err
@@ -322,12 +324,14 @@ func (c *relayRun) listen(ctx context.Context, p *process, o *outbox.Outbox, log
 }
 
 // patience returns the limits of a [pulse].
-func (c *relayRun) patience() (quiet, between time.Duration) {
-	// Allow for database calls (a lease or a minute each), a publish timeout, and the
-	// dispatcher's configured pauses.
-	quiet = 5*time.Minute + 3*c.cfg.Lease + c.cfg.PublishTimeout + 2*(c.cfg.BreakerMax+c.cfg.PollMax)
-	between = failsEvery + c.cfg.Lease + 2*c.cfg.PollMax
-	return quiet, between
+func (c *relayRun) patience() patience {
+	// Allow for database calls (a lease or a minute each), a dead relay's lease, a publish
+	// timeout, and the configured pauses.
+	return patience{
+		quiet:   5*time.Minute + 3*c.cfg.Lease + 2*c.cfg.PollMax,
+		between: failsEvery + c.cfg.Lease + 2*c.cfg.PollMax,
+		still:   survey.TooOld + c.cfg.Lease + c.cfg.PublishTimeout + c.cfg.PollMax,
+	}
 }
 
 // page returns the operator's page, or nil if other machines could see it without a password.

@@ -21,6 +21,7 @@ import (
 type memberView struct {
 	pulse    *pulse
 	registry *prometheus.Registry
+	counts   counts // only the site's watch uses it
 }
 
 // serve starts the shop's HTTP site. Only the page sends statements.
@@ -65,6 +66,7 @@ func (r *shopRun) serve(ctx context.Context) (closeSite func(), err error) {
 		closePage()
 		return nil, err
 	}
+	r.site.watch(r.look) //nolint:contextcheck // it ends with the site
 	r.site.serve(l, r.logger)
 	return func() { //nolint:contextcheck // runs after the relay has ended
 		r.site.close()
@@ -92,10 +94,20 @@ func (r *shopRun) page(ctx context.Context) (page *ui.Shop, closePage func(), er
 	return page, o.close, asUsage(err)
 }
 
-// alive fails if a lane is stuck. A restart would not help a database that is down.
+// look tells each outbox's pulse what the shop has counted.
+func (r *shopRun) look(context.Context) {
+	for _, s := range r.shop.Status() {
+		if found, ok := r.views.Load(s.Name); ok {
+			view := found.(*memberView)
+			view.pulse.saw(view.counts.look(s.Stats))
+		}
+	}
+}
+
+// alive fails if a relay is stuck. A restart would not help a database that is down.
 func (r *shopRun) alive(w http.ResponseWriter, _ *http.Request) {
 	for name, view := range r.views.Range {
-		if problem := view.(*memberView).pulse.stuck(); problem != "" {
+		if problem := view.(*memberView).pulse.stuck(true); problem != "" {
 			answer(w, name.(string)+": "+problem)
 			return
 		}
@@ -126,9 +138,8 @@ func (r *shopRun) unready(name string) (problem string) {
 
 // attach gives an outbox its metrics, spans, probes and tail, until ctx ends.
 func (r *shopRun) attach(ctx context.Context, m *shop.Member, flags *relayRun, server shopServer, publish string) relay.Observer {
-	quiet, between := flags.patience()
 	waits := func(err error) bool { return server.engine.dialect().Classify(err) == dialect.Conflict }
-	view := &memberView{newPulse(quiet, between, 0, waits), prometheus.NewRegistry()}
+	view := &memberView{pulse: newPulse(flags.patience(), waits), registry: prometheus.NewRegistry()}
 	var gauges *tailGauges
 	if flags.tail {
 		gauges = new(tailGauges)

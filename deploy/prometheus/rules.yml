@@ -24,6 +24,19 @@ groups:
           severity: critical
         annotations: *oldest
 
+      - alert: OutboxStandsStill
+        # It uses no age, since ages are wrong after the database's clock is set back.
+        expr: |
+          max by (job, outbox) (outbox_messages{state="ready"}) > 0
+          unless on (job, outbox) sum by (job, outbox) (increase(outbox_relay_messages_total{outcome="published"}[2m])) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: Ready messages of {{ or $labels.outbox $labels.job }} do not move.
+          description: "{{ $value }} are ready, and no relay has published any for 3 minutes. Ask each relay's /readyz for the cause, and read its log."
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxstandsstill
+
       - alert: OutboxDeadMessages
         expr: max by (job, outbox) (outbox_messages{state="dead"}) > 0
         for: 1m
@@ -45,10 +58,9 @@ groups:
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxrelayabsent
 
       - alert: OutboxRelaySilent
-        # A relay does not poll while its only destination is paused, or the database sleeps.
+        # A relay does not poll while the database sleeps.
         expr: |
           increase(outbox_relay_polls_total[5m]) == 0
-          unless on (job, outbox, instance) outbox_relay_breakers_open{destination="", topic=""} > 0
           unless on (job, outbox, instance) (outbox_relay_asleep == 1 or outbox_relay_serving == 0)
         for: 5m
         labels:

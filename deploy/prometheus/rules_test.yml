@@ -9,6 +9,7 @@ tests:
       - { series: 'outbox_relay_polls_total{job="shop",instance="a"}', values: '0+60x160' }
       - { series: 'outbox_oldest_age_seconds{job="shop",instance="a"}', values: '2x160' }
       - { series: 'outbox_messages{job="shop",instance="a",state="ready"}', values: '5000-1x160' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="a",outcome="published"}', values: '0+1x160' }
       - { series: 'outbox_messages{job="shop",instance="a",state="dead"}', values: '0x160' }
       - { series: 'outbox_lanes{job="shop",instance="a",state="held"}', values: '4x160' }
       - { series: 'outbox_lanes{job="shop",instance="a",state="expired"}', values: '0x160' }
@@ -44,6 +45,32 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="shop",severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="shop",severity="critical"}', value: 1 }
+
+  - name: ready messages stand still, whatever their age
+    interval: 15s
+    input_series:
+      # The clock was set back, and only retries are settled. Another outbox of the shop is well.
+      - { series: 'outbox_messages{job="shop",instance="a",outbox="stands",state="ready"}', values: '0x20 100x40' }
+      - { series: 'outbox_oldest_age_seconds{job="shop",instance="a",outbox="stands"}', values: '0x20 -3600+15x40' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="a",outbox="stands",outcome="published"}', values: '100x60' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="a",outbox="stands",outcome="retry"}', values: '0+5x60' }
+      # A long backlog that one of two relays drains.
+      - { series: 'outbox_messages{job="shop",instance="a",outbox="drains",state="ready"}', values: '100000x60' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="a",outbox="drains",outcome="published"}', values: '0x60' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="b",outbox="drains",outcome="published"}', values: '0+1x60' }
+      # A message after a long rest, and a count that is a minute old.
+      - { series: 'outbox_messages{job="shop",instance="a",outbox="rare",state="ready"}', values: '0x28 1x4 0x28' }
+      - { series: 'outbox_relay_messages_total{job="shop",instance="a",outbox="rare",outcome="published"}', values: '0x32 1x28' }
+    alert_rule_test:
+      - { eval_time: 8m, alertname: OutboxStandsStill, exp_alerts: [] }
+      - eval_time: 9m
+        alertname: OutboxStandsStill
+        exp_alerts:
+          - exp_labels: { severity: critical, job: shop, outbox: stands }
+            exp_annotations:
+              summary: Ready messages of stands do not move.
+              description: "100 are ready, and no relay has published any for 3 minutes. Ask each relay's /readyz for the cause, and read its log."
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxstandsstill
 
   - name: a message is dead
     interval: 15s
@@ -84,13 +111,16 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="OutboxRelaySilent",alertstate="firing",job="shop",instance="b",severity="critical"}', value: 1 }
 
-  - name: a relay waits for a long Retry-After
+  - name: a relay stops polling while its broker is away
     interval: 15s
     input_series:
       - { series: 'outbox_relay_polls_total{job="shop",instance="a"}', values: '1200x80' }
       - { series: 'outbox_relay_breakers_open{job="shop",instance="a"}', values: '1x80' }
     promql_expr_test:
-      - { expr: 'ALERTS{alertname="OutboxRelaySilent"}', eval_time: 16m, exp_samples: [] }
+      - expr: ALERTS{alertname="OutboxRelaySilent"}
+        eval_time: 16m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxRelaySilent",alertstate="firing",job="shop",instance="a",severity="critical"}', value: 1 }
 
   - name: leases have run out and no relay takes the lanes
     interval: 15s

@@ -1,0 +1,157 @@
+package main
+
+import (
+	"database/sql"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/telemetry"
+)
+
+func execSQL(t *testing.T, db *sql.DB, statement string) {
+	t.Helper()
+	if _, err := db.ExecContext(t.Context(), statement); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestReadyNoticesStandstill(t *testing.T) {
+	const (
+		takeOne = "DELETE FROM outbox WHERE seq = (SELECT min(seq) FROM outbox)"
+		takeAll = "DELETE FROM outbox"
+	)
+	away := relay.BreakerOpened{Wait: time.Second}
+	for name, test := range map[string]struct {
+		sql    string // it and the events repeat
+		events []relay.Event
+		want   string
+	}{
+		"nothing moves":           {"", nil, "ready messages have not moved for 1m"},
+		"only retries":            {"", []relay.Event{relay.Settled{Failed: 1}}, "have not moved"},
+		"empty":                   {takeAll, nil, "ok"},
+		"this relay drains":       {"", []relay.Event{relay.Settled{Published: 1}}, "ok"},
+		"another relay drains":    {takeOne, nil, "ok"},
+		"parked for the broker":   {takeOne, []relay.Event{away, relay.BreakerClosed{Topic: "t"}}, "for an unavailable broker"},
+		"no broker, and no work":  {takeAll, []relay.Event{away}, "ok"},
+		"the broker is back":      {takeOne, []relay.Event{away, relay.BreakerClosed{}}, "ok"},
+		"parked for just a topic": {takeOne, []relay.Event{relay.BreakerOpened{Topic: "t"}}, "ok"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				ob := outboxtest.New(t, outbox.Config{})
+				tx, err := ob.DB().BeginTx(t.Context(), nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for range 20 {
+					if _, err := ob.Enqueue(t.Context(), tx, outbox.Message{Topic: "t", Type: "x"}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := tx.Commit(); err != nil {
+					t.Fatal(err)
+				}
+				s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, usualPatience)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer s.close()
+				s.observer.Observe(relay.Polled{})
+				want := func(text string) {
+					t.Helper()
+					if code, body := ask(t, s, "/readyz"); (code == 200) != (text == "ok") || !strings.Contains(body, text) {
+						t.Errorf("/readyz is %d %q, want %q", code, body, text)
+					}
+				}
+				time.Sleep(time.Second)
+				for i := range 4 {
+					want("ok")
+					if test.sql != "" {
+						execSQL(t, ob.DB(), test.sql)
+					}
+					for _, e := range test.events {
+						s.observer.Observe(e)
+					}
+					time.Sleep(time.Duration(20+i/3*10) * time.Second)
+				}
+				want(test.want)
+				s.observer.Observe(relay.Settled{Published: 1})
+				want("ok")
+			})
+		})
+	}
+}
+
+func TestShopCountsShowStandstill(t *testing.T) {
+	for name, test := range map[string]struct {
+		now  *outbox.Stats // after 10 were ready
+		want backlog
+	}{
+		"unknown":        {nil, backlog{}},
+		"empty":          {&outbox.Stats{Retry: 3}, backlog{}},
+		"overdue":        {&outbox.Stats{Retry: 3, OldestReady: time.Hour}, backlog{waits: true}},
+		"steady":         {&outbox.Stats{Ready: 20, OldestReady: time.Second}, backlog{waits: true}},
+		"drains":         {&outbox.Stats{Ready: 9, OldestReady: time.Hour}, backlog{waits: true}},
+		"stands":         {&outbox.Stats{Ready: 10, OldestReady: time.Hour}, backlog{true, true}},
+		"clock set back": {&outbox.Stats{Ready: 11, OldestReady: -time.Hour}, backlog{true, true}},
+		"no age":         {&outbox.Stats{Ready: 10}, backlog{true, true}},
+	} {
+		var c counts
+		c.look(&outbox.Stats{Ready: 10})
+		if got := c.look(test.now); got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+func TestHealthTellsStandstillFromBacklog(t *testing.T) {
+	const (
+		day       = "86400000000"
+		old       = "UPDATE outbox SET ready_at = ready_at - " + day + ";"
+		future    = "UPDATE outbox SET ready_at = ready_at + " + day + ";"
+		oldDone   = "UPDATE outbox_done SET done_at = done_at - " + day + ";"
+		laterDone = "UPDATE outbox_done SET done_at = done_at + " + day + ";"
+		oldLane   = "UPDATE outbox_lane SET served_at = served_at - " + day + " WHERE served_at > 0;"
+		laterLane = "UPDATE outbox_lane SET served_at = served_at + " + day + " WHERE served_at > 0;"
+	)
+	for name, test := range map[string]struct {
+		sql  string
+		code int
+		want string
+	}{
+		"fresh":                   {oldLane, exitOK, "healthy"},
+		"drains":                  {old, exitFinding, "messages are being published"},
+		"no relay":                {old + oldDone + oldLane, exitFinding, "stands still, and no relay works"},
+		"no broker":               {old + oldDone, exitFinding, "stands still, though a relay takes lanes"},
+		"no retention":            {old + "DELETE FROM outbox_done", exitFinding, "no publish is on record"},
+		"set back":                {future + laterDone + laterLane, exitFinding, "before the database's clock was set back"},
+		"set back, long idle":     {future + oldLane, exitFinding, "before the database's clock was set back"},
+		"set back, relay at work": {future, exitOK, "healthy: the oldest waits 0"},
+		"enqueued after the step": {old + laterDone + laterLane, exitFinding, "stands still, and no relay works"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, began := migrated(t), time.Now()
+			s.enqueueKeys("orders", 1, "k")
+			s.deliver()
+			s.enqueueKeys("orders", 1, "k")
+			db, err := sqlite.Open(sqlitePath(s.env["OUTBOX_DSN"]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer db.Close()
+			execSQL(t, db, test.sql)
+			if test.code == exitFinding && time.Since(began) > survey.TooOld/2 {
+				test.want = "unhealthy" // the machine froze, which changes the cause
+			}
+			s.says(test.code, "health --max-age 1h", test.want)
+		})
+	}
+}
