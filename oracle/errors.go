@@ -26,6 +26,9 @@ func (engine) Classify(err error) dialect.Class {
 	if errors.Is(err, errSurfaceWaits) || errors.Is(err, errUnseen) {
 		return dialect.Conflict
 	}
+	if errors.Is(err, errStandby) {
+		return dialect.ReadOnly
+	}
 	if server := new(network.OracleError); errors.As(err, &server) {
 		return classifyServer(server.ErrCode)
 	}

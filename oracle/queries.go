@@ -54,9 +54,13 @@ const (
 const waitForLock = `
 FOR UPDATE WAIT 10`
 
-// readCommittedSQL starts each transaction that locks rows. BeginTx accepts no isolation
-// level, and in a SERIALIZABLE session a wait for a changed row fails (ORA-08177).
+// readCommittedSQL starts each transaction that locks rows or reads messages to publish. BeginTx
+// accepts no isolation level, and in a SERIALIZABLE session a wait for a changed row fails
+// (ORA-08177).
 const readCommittedSQL = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED`
+
+// roleSQL tells a primary from a standby.
+const roleSQL = `SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM DUAL`
 
 // SET TRANSACTION READ ONLY would give several queries one snapshot, but they may fail with
 // ORA-01466 within a second of DDL. Reads of several queries verify their results instead;
@@ -788,7 +792,7 @@ FROM {lane} l`
 // statements holds the SQL rendered for one set of tables. Each field is named after its
 // constant.
 type statements struct {
-	readCommitted                                           string
+	readCommitted, role                                     string
 	poll, pending, claim, free, own, fence, extend, release string
 	insert, schedule                                        string
 	dueScheduled, surface, surfacedTwice, deleteParked      string
@@ -841,8 +845,8 @@ func render(t dialect.Tables) statements {
 		return listed{head: expand(head, t), tail: expand(tail, t), binds: binds, width: width}
 	}
 	return statements{
-		readCommitted: x(readCommittedSQL),
-		poll:          x(pollSQL), pending: x(pendingSQL), claim: x(claimSQL), free: x(freeSQL), own: x(ownSQL),
+		readCommitted: x(readCommittedSQL), role: x(roleSQL),
+		poll: x(pollSQL), pending: x(pendingSQL), claim: x(claimSQL), free: x(freeSQL), own: x(ownSQL),
 		fence: x(fenceSQL), extend: x(extendSQL), release: x(releaseSQL),
 		insert: x(insertSQL), schedule: x(scheduleSQL),
 		dueScheduled: x(dueScheduledSQL), surface: x(surfaceSQL), surfacedTwice: x(surfacedTwiceSQL), deleteParked: x(deleteParkedSQL),

@@ -261,6 +261,23 @@ func TestSettleSends(t *testing.T) {
 	}
 }
 
+// TestReadsSetTheirLevel checks that no read of messages uses a snapshot that the session's
+// last user left open.
+func TestReadsSetTheirLevel(t *testing.T) {
+	for _, due := range []bool{false, true} {
+		r, db, store := recording(t)
+		var err error
+		if due {
+			_, err = store.Due(t.Context(), db, 3, dialect.Limit{Rows: 9})
+		} else {
+			_, err = store.Ready(t.Context(), db, 3, 0, dialect.Limit{Rows: 9})
+		}
+		if texts := r.texts(); err != nil || texts[1] != "SET TRANSACTION ISOLATION LEVEL READ COMMITTED" {
+			t.Errorf("sent %q: %v", texts, err)
+		}
+	}
+}
+
 // TestLostLeaseSendsNothing writes nothing without a row from the fence.
 func TestLostLeaseSendsNothing(t *testing.T) {
 	r, db, store := recording(t)

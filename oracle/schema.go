@@ -99,7 +99,9 @@ type standing struct {
 	serves         int // the oldest version that a program may know
 }
 
-func (st standing) standby() bool { return st.role != "" && st.role != "PRIMARY" }
+func (st standing) standby() bool { return isStandby(st.role) }
+
+func isStandby(role string) bool { return role != "" && role != "PRIMARY" }
 
 // needed returns the version whose tables must exist.
 func (st standing) needed() int { return min(st.version, required) }

@@ -100,3 +100,9 @@ func TestSurfaceOpenProducer(t *testing.T) {
 		f.Is("surfaced", ok, false)
 	})
 }
+
+func TestReadsRefuseStandby(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	f.CheckReadsRefuse(f.open(f.DSN, "READ_ONLY = TRUE"), "connect to the primary")
+}

@@ -156,7 +156,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		choose = s.sql.chooseExcept.with(&except)
 		args = except.Between([]any{lane, after, limit.Rows + dialect.MaxExcepted, lane, after}, limit.Rows)
 	}
-	err = read(ctx, db, func(tx *sql.Tx) error {
+	err = s.readCurrent(ctx, db, func(tx *sql.Tx) error {
 		type choice struct{ seq, size int64 }
 		choices, err := sqlstore.Query(ctx, tx, func(c *choice) []any { return []any{&c.seq, &c.size} }, choose, args...)
 		if err != nil || len(choices) == 0 {
@@ -218,7 +218,7 @@ func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, 
 // for a later call if its head changed meanwhile: after an operator's discard or requeue,
 // the chosen rows may lack the new head.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
+	err = s.readCurrent(ctx, db, func(tx *sql.Tx) error {
 		chosen, err := s.chooseDue(ctx, tx, lane, limit)
 		if err != nil {
 			return err

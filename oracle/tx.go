@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
+	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -113,6 +115,26 @@ func (s *store) inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bo
 		return do(tx)
 	})
 }
+
+// readCurrent is read for messages to publish, which must not come from the past. It refuses a
+// standby, because Inspect sees only one connection of the pool. It fails with a
+// [dialect.Conflict] if the session's last user left a snapshot open, and ends that snapshot.
+func (s *store) readCurrent(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		var role sql.NullString
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&role}, s.sql.role); err != nil {
+			return false, err
+		}
+		if isStandby(role.String) {
+			return false, fmt.Errorf("the database's role is %s: %w", role.String, errStandby)
+		}
+		return false, do(tx)
+	})
+	return err
+}
+
+// errStandby is a [dialect.ReadOnly] error.
+var errStandby = errors.New("connect to the primary, through a service that runs only there")
 
 // write runs one statement in a transaction of its own.
 func (s *store) write(ctx context.Context, db dialect.DB, statement string, args ...any) error {

@@ -2,6 +2,7 @@ package sqlite_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -75,5 +76,17 @@ func TestUsersUniqueIndexIsNoDuplicateID(t *testing.T) {
 	defer func() { _ = tx.Rollback() }()
 	if err := e.store.Insert(e.ctx, tx, e.messages("k", "k")); err == nil || sqlite.New().Classify(err) != dialect.Other {
 		t.Errorf("got %v of class %v", err, sqlite.New().Classify(err))
+	}
+}
+
+// TestInspectRefusesStaleReaders opens the file in ways that miss other sessions' commits.
+func TestInspectRefusesStaleReaders(t *testing.T) {
+	e := fresh(t, 1)
+	e.exec(`PRAGMA wal_checkpoint(TRUNCATE)`)
+	for option, want := range map[string]string{"immutable=1": "immutable", "nolock=1": "nolock"} {
+		in, err := e.store.Inspect(e.ctx, open(t, e.path+"?"+option))
+		if got := fmt.Sprint(in.Problems, err); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s", option, got)
+		}
 	}
 }

@@ -15,7 +15,15 @@ import (
 // Ready implements [dialect.Turn]. It reads the batch packed into one row, which is faster,
 // and falls back to plain columns.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
-	defer func() { s.remember(lane, rows, limit) }()
+	err = s.read(ctx, db, func(tx *sql.Tx) (err error) {
+		rows, err = s.readReady(ctx, tx, lane, after, limit)
+		return err
+	})
+	s.remember(lane, rows, limit)
+	return rows, err
+}
+
+func (s *store) readReady(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	if s.unpackable.Add(-1) < 0 {
 		rows, ok, err := s.readPacked(ctx, db, lane, after, limit)
 		if ok || err != nil {
@@ -27,7 +35,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 }
 
 // readColumns reads one row per message, which always works.
-func (s *store) readColumns(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
+func (s *store) readColumns(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	into := newScanner()
 	into.row.Lane = lane
 	return readRows(ctx, db, sqlstore.NewBudget(limit), into, s.sql.ready, lane, after, limit.Rows, excepted(limit), sqlstore.Reach(limit))
@@ -46,7 +54,7 @@ func excepted(limit dialect.Limit) any {
 const largestPacked = 2048
 
 // readPacked returns false if a message is too large or has text that cannot be packed.
-func (s *store) readPacked(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, ok bool, err error) {
+func (s *store) readPacked(ctx context.Context, db sqlstore.Querier, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, ok bool, err error) {
 	var (
 		p            packed
 		complete     bool

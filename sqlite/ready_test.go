@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -122,4 +123,27 @@ func TestUnpackableIsRemembered(t *testing.T) {
 	e.exec(`UPDATE {ready} SET payload = x'' WHERE octet_length(payload) = 4096`)
 	e.equal(len(e.ready(0)), 2, "messages")
 	e.equal(sqlite.Unpackable(e.store) < 0, true, "reads are packed again")
+}
+
+// TestReadyIgnoresReadUncommitted reads beside an open transaction in the same cache. The read
+// may wait or fail.
+func TestReadyIgnoresReadUncommitted(t *testing.T) {
+	e := fresh(t, 1)
+	dsn := e.path + "?cache=shared&_pragma=read_uncommitted(1)"
+	reader := open(t, dsn)
+	reader.SetMaxOpenConns(1)
+	e.must(reader.PingContext(e.ctx))
+	tx, err := open(t, dsn).BeginTx(e.ctx, nil)
+	e.must(err)
+	e.must(e.store.Insert(e.ctx, tx, e.messages("a")))
+	// The delay only gives a dirty read its chance.
+	time.AfterFunc(100*time.Millisecond, func() { _ = tx.Rollback() })
+	rows, err := e.store.Ready(e.ctx, reader, 0, 0, dialect.Limit{Rows: 9})
+	if sqlite.New().Classify(err) != dialect.Conflict {
+		e.must(err)
+	}
+	e.equal(len(rows), 0, "uncommitted rows")
+	var dirty bool
+	e.must(reader.QueryRowContext(e.ctx, "PRAGMA read_uncommitted").Scan(&dirty))
+	e.equal(dirty, true, "the session's setting")
 }

@@ -285,13 +285,24 @@ func setBusyTimeout(ctx context.Context, conn *sql.Conn, patience time.Duration)
 	return err
 }
 
-// read runs f on one snapshot, without a lock.
+// read runs f on one snapshot, without a lock. In a shared cache, read_uncommitted would show
+// messages that may yet roll back, so read turns it off meanwhile.
 func (s *store) read(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {
 		return err
 	}
 	defer rollback(tx)
+	var dirty bool
+	if err := tx.QueryRowContext(ctx, "PRAGMA read_uncommitted").Scan(&dirty); err != nil {
+		return ended(ctx, err)
+	}
+	if dirty {
+		if _, err := tx.ExecContext(ctx, "PRAGMA read_uncommitted = 0"); err != nil {
+			return ended(ctx, err)
+		}
+		defer func() { _, _ = tx.ExecContext(ctx, "PRAGMA read_uncommitted = 1") }() // off is safe too
+	}
 	return ended(ctx, f(tx))
 }
 

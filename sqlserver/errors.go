@@ -27,6 +27,8 @@ func (engine) Classify(err error) dialect.Class {
 	switch {
 	case errors.Is(err, errOtherKey), errors.Is(err, dialect.ErrConstraint):
 		return dialect.Other
+	case errors.Is(err, errSecondary):
+		return dialect.ReadOnly
 	case errors.Is(err, errHidden):
 		return dialect.Conflict
 	// The driver returns RetryableError if a request was not fully sent, and ErrBadConn if

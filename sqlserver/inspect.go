@@ -3,6 +3,7 @@ package sqlserver
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -19,6 +20,13 @@ type server struct {
 	delayed       int // 2 is delayed_durability FORCED
 	updateability string
 }
+
+// readOnly is the updateability of a secondary.
+const readOnly = "READ_ONLY"
+
+// errSecondary is a [dialect.ReadOnly] error.
+var errSecondary = errors.New("the database accepts no writes (Updateability is READ_ONLY), as a secondary does: " +
+	"connect to the primary, without ApplicationIntent=ReadOnly")
 
 // The engine editions that matter.
 const (
@@ -60,8 +68,8 @@ func (v *server) problems() (list []string) {
 	if v.compatibility < openJSON {
 		list = append(list, fmt.Sprintf("the database's compatibility level is %d, which has no OPENJSON: set it to 130 or higher with ALTER DATABASE CURRENT SET COMPATIBILITY_LEVEL", v.compatibility))
 	}
-	if v.updateability == "READ_ONLY" {
-		list = append(list, "the database accepts no writes (Updateability is READ_ONLY), as a secondary does: connect to the primary, without ApplicationIntent=ReadOnly")
+	if v.updateability == readOnly {
+		list = append(list, errSecondary.Error())
 	}
 	if v.delayed == 2 {
 		list = append(list, "commits are not durable at once (DELAYED_DURABILITY = FORCED), so a crash can undo one whose message was published: set it to DISABLED or ALLOWED")

@@ -183,6 +183,10 @@ const releaseSQL = `
 -- Older relays look only at the time, so it must stay past if the clock is set back.
 UPDATE {lane} SET owner = 0x, lease_until = ` + epoch + ` WHERE lane = @p1`
 
+const updateabilitySQL = `
+-- READ_ONLY on a secondary.
+SELECT CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128))`
+
 const lockLaneSQL = `
 -- Locks the lane row, waiting for any other writer.
 SELECT l.lane FROM {lane} AS l ` + lockOne + ` WHERE l.lane = @p1`
@@ -907,7 +911,7 @@ type statements struct {
 	archiveReady, archiveParked                        string
 	fail, failParked, hold, deleteReady                string
 	firstRows, demote, promote                         string
-	stats, lockLane                                    string
+	stats, lockLane, updateability                     string
 	requeueWaiting, requeueUnplaced                    string
 	requeueKeyless, requeueKeyed, discard              string
 	clock, replay, choosePurge, purge                  string
@@ -950,7 +954,7 @@ func render(t dialect.Tables) statements {
 		archiveReady: x(archiveReadySQL), archiveParked: x(archiveParkedSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), deleteReady: x(deleteReadySQL),
 		firstRows: x(firstRowsSQL), demote: x(demoteSQL), promote: x(promoteSQL),
-		stats: x(statsSQL), lockLane: x(lockLaneSQL),
+		stats: x(statsSQL), lockLane: x(lockLaneSQL), updateability: updateabilitySQL,
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),

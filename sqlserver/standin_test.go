@@ -118,6 +118,12 @@ func TestStandInRefuses(t *testing.T) {
 	}
 }
 
+func TestReadsRefuseSecondary(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	f.CheckReadsRefuse(f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")), "without ApplicationIntent=ReadOnly")
+}
+
 // TestMigrateOnSecondary uses the stand-in, because a real secondary needs a cluster.
 func TestMigrateOnSecondary(t *testing.T) {
 	f := unmigrated(t, standIn(t))

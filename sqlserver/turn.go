@@ -67,6 +67,19 @@ func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
 	return err
 }
 
+// lockToRead is lockLane before a read of messages. It refuses a secondary, which ignores the
+// lock and may still show published messages. Inspect sees only one connection of the pool.
+func (s *store) lockToRead(ctx context.Context, tx *sql.Tx, lane int) error {
+	var updateability string
+	if _, err := query1(ctx, tx, []any{&updateability}, s.sql.updateability); err != nil {
+		return err
+	}
+	if updateability == readOnly {
+		return errSecondary
+	}
+	return s.lockLane(ctx, tx, lane)
+}
+
 func (s *store) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration) (bool, error) {
 	return s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		return sqlstore.Exec(ctx, tx, s.sql.extend, sqlstore.Micros(ttl), number(lease.Lane))
@@ -144,7 +157,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		if err != nil || len(choices) == 0 {
 			return err
 		}
-		if err := s.lockLane(ctx, tx, lane); err != nil {
+		if err := s.lockToRead(ctx, tx, lane); err != nil {
 			return err
 		}
 		blocked, err := s.blocked(ctx, tx, lane, choices)
@@ -217,7 +230,7 @@ func dueColumns(p *sqlstore.Due) []any {
 // discard could promote the next row, and the result would miss it.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
-		if err := s.lockLane(ctx, tx, lane); err != nil {
+		if err := s.lockToRead(ctx, tx, lane); err != nil {
 			return err
 		}
 		heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {

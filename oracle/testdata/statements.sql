@@ -302,6 +302,9 @@ COMMIT;
 -- readCommitted --
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED
 
+-- role --
+SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM DUAL
+
 -- poll --
 SELECT c.lane, c.epoch, c.due FROM (
   SELECT l.lane, l.epoch, CASE WHEN (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p

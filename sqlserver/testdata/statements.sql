@@ -675,6 +675,10 @@ SELECT
 -- Locks the lane row, waiting for any other writer.
 SELECT l.lane FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (FORCESEEK, INDEX (1), UPDLOCK, ROWLOCK, READCOMMITTEDLOCK) WHERE l.lane = @p1
 
+-- updateability --
+-- READ_ONLY on a secondary.
+SELECT CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128))
+
 -- requeueWaiting --
 UPDATE p
 SET available_at = CAST(SYSUTCDATETIME() AS datetime2(6))
