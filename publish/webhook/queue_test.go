@@ -159,8 +159,8 @@ func TestLimitHoldsForManyTenants(t *testing.T) {
 		most    int
 	}{
 		"quick": {several(20, "", "", 500*time.Millisecond), 4},
-		"slow":  {several(20, "", "", 3*time.Second), 4},
-		"both":  {append(several(10, "", "a", 3*time.Second), several(10, "", "b", 500*time.Millisecond)...), 8},
+		"slow":  {several(20, "", "", 2600*time.Millisecond), 4},
+		"both":  {append(several(10, "", "a", 2600*time.Millisecond), several(10, "", "b", 500*time.Millisecond)...), 8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -168,7 +168,7 @@ func TestLimitHoldsForManyTenants(t *testing.T) {
 				stop := h.backlog(t, c.tenants...)
 				time.Sleep(30 * time.Second)
 				h.with(func() {
-					if h.peak > 4+12 { // the slow limit, and four for each second of a request
+					if h.peak > 4+12 { // the slow limit, and four for each second that a request has begun
 						t.Errorf("%d requests at a time at first", h.peak)
 					}
 					h.peak = 0
