@@ -43,6 +43,8 @@ func Rendered(s dialect.Store) string {
 				write(name, q.with(&done))
 			case "fenceRound":
 				write(name, q.with(leased(make([]dialect.Delivered, 2))))
+			case "renewRound":
+				write(name, q.with(among("lane", []int{0, 2})))
 			case "readRound":
 				write(name, q.with(wanted(dialect.Round{Lanes: []int{0, 2}, Skip: []dialect.Ref{{Place: 7}, {Place: 42}}})))
 			case "dueHeads":

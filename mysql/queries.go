@@ -317,12 +317,12 @@ LIMIT ?`
 
 const readRoundSQL = `
 -- Reads a window of the index on seq, and fetches only the wanted rows. The others come as
--- NULL, so that the caller can tell a full window.
+-- NULL, so that the caller can tell a full window. A floor of 0 saves planning a range.
 SELECT m.seq, ` + keyBlocked + `,
     ` + readyPacked + `, m.lane
 FROM {ready} AS w FORCE INDEX ({name:seq})
 LEFT JOIN {ready} AS m FORCE INDEX (PRIMARY) ON m.lane = w.lane AND m.seq = IF(TRUE{filter}, w.seq, NULL)
-WHERE w.seq > ?
+WHERE ? = 0 OR w.seq > ?
 ORDER BY w.seq
 LIMIT ?`
 
@@ -411,8 +411,8 @@ FOR UPDATE SKIP LOCKED`
 // The statements below run after the fence, in its transaction, and use the primary key.
 
 const renewRoundSQL = `
-UPDATE JSON_TABLE(?, '$[*]' COLUMNS (lane INT PATH '$')) AS n
-STRAIGHT_JOIN {lane} AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane` + renewed
+UPDATE {lane} FORCE INDEX (PRIMARY)` + renewed + `
+WHERE TRUE{filter}`
 
 // roundRefs is readyRefs for several lanes.
 const roundRefs = `JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, lane INT PATH '$[0]', seq BIGINT PATH '$[1]')) AS n
@@ -941,40 +941,40 @@ SELECT COALESCE(SUM(lane BETWEEN 0 AND ? - 1), 0), COALESCE(SUM(lane NOT BETWEEN
 // statements holds the SQL rendered for one set of tables. Each field is named after its
 // constant.
 type statements struct {
-	poll, look, readyAbove, newest                      string
-	pending, lease                                      string
-	claim, own, fence, extend, release, end             string
-	insert, schedule                                    string
-	dueScheduled, surface, surfacedTwice, deleteParked  string
-	readyCount, ready, readyFew                         string
-	readyBodies, parkedBodies                           string
-	dueBarrier, dueHeld, readParked                     string
-	settle, keysOfReady, keysOfParked                   string
-	archiveReady, archiveOne, archiveParked             string
-	renewRound, archiveRound, deleteRound               string
-	lockRange, archiveRange, deleteRange                string
-	fail, failParked, hold                              string
-	deleteReady, deleteOne, demote, promote             string
-	stats, lockLane, keepOwner                          string
-	requeueWaiting, requeueUnplaced                     string
-	requeueKeyless, requeueKeyed, discard               string
-	replay, choosePurge, purge, purgeable               string
-	purgeDue, claimPurge                                string
-	record, recorded, choosePurgeInbox, purgeInbox      string
-	nextRevision, beginRevision, givenRevision          string
-	giveBack, lastRevision, revised                     string
-	beginProgress, advance, lastProgress                string
-	progress, setProgress                               string
-	writeAudit, audit, viewLanes, viewDone, viewReasons string
-	viewMessage                                         string
-	readyContent, parkedContent, doneContent            string
-	announce, expiredRelays, withdraw, relays           string
-	highestSeq, raiseCounter, renumber, anyMessage      string
-	restoreLanes, restoreMeta                           string
-	createSchema, meta, lanes                           string
-	readRound, fenceRound, readyExcept, dueHeads        filtered
-	parked, requeueLanes, discardLanes                  filtered
-	chooseRequeue, chooseDiscard, chooseReplay          filtered
+	poll, look, readyAbove, newest                           string
+	pending, lease                                           string
+	claim, own, fence, extend, release, end                  string
+	insert, schedule                                         string
+	dueScheduled, surface, surfacedTwice, deleteParked       string
+	readyCount, ready, readyFew                              string
+	readyBodies, parkedBodies                                string
+	dueBarrier, dueHeld, readParked                          string
+	settle, keysOfReady, keysOfParked                        string
+	archiveReady, archiveOne, archiveParked                  string
+	archiveRound, deleteRound                                string
+	lockRange, archiveRange, deleteRange                     string
+	fail, failParked, hold                                   string
+	deleteReady, deleteOne, demote, promote                  string
+	stats, lockLane, keepOwner                               string
+	requeueWaiting, requeueUnplaced                          string
+	requeueKeyless, requeueKeyed, discard                    string
+	replay, choosePurge, purge, purgeable                    string
+	purgeDue, claimPurge                                     string
+	record, recorded, choosePurgeInbox, purgeInbox           string
+	nextRevision, beginRevision, givenRevision               string
+	giveBack, lastRevision, revised                          string
+	beginProgress, advance, lastProgress                     string
+	progress, setProgress                                    string
+	writeAudit, audit, viewLanes, viewDone, viewReasons      string
+	viewMessage                                              string
+	readyContent, parkedContent, doneContent                 string
+	announce, expiredRelays, withdraw, relays                string
+	highestSeq, raiseCounter, renumber, anyMessage           string
+	restoreLanes, restoreMeta                                string
+	createSchema, meta, lanes                                string
+	readRound, fenceRound, renewRound, readyExcept, dueHeads filtered
+	parked, requeueLanes, discardLanes                       filtered
+	chooseRequeue, chooseDiscard, chooseReplay               filtered
 }
 
 func render(t dialect.Tables) statements {
@@ -993,7 +993,7 @@ func render(t dialect.Tables) statements {
 		readyExcept: f(readyExceptSQL), dueHeads: f(dueHeadsSQL), dueBarrier: x(dueBarrierSQL), dueHeld: x(dueHeldSQL), readParked: x(readParkedSQL),
 		settle: x(settleSQL), keysOfReady: x(keysOfReadySQL), keysOfParked: x(keysOfParkedSQL),
 		archiveReady: x(archiveReadySQL), archiveOne: x(archiveOneSQL), archiveParked: x(archiveParkedSQL), fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL),
-		readRound: f(readRoundSQL), fenceRound: f(fenceRoundSQL), renewRound: x(renewRoundSQL), archiveRound: x(archiveRoundSQL), deleteRound: x(deleteRoundSQL),
+		readRound: f(readRoundSQL), fenceRound: f(fenceRoundSQL), renewRound: f(renewRoundSQL), archiveRound: x(archiveRoundSQL), deleteRound: x(deleteRoundSQL),
 		lockRange: x(lockRangeSQL), archiveRange: x(archiveRangeSQL), deleteRange: x(deleteRangeSQL),
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),

@@ -46,7 +46,7 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 			}
 			u.lane = int(lane.Int64)
 			return shares[u.lane].take(&u, &p)
-		}, s.sql.readRound.with(wanted(r)), fits, fits, fits, slices.Min(floors), window)
+		}, s.sql.readRound.with(wanted(r)), fits, fits, fits, slices.Min(floors), slices.Min(floors), window)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -104,10 +104,16 @@ func floorsHere(ctx context.Context, tx *sql.Tx, r dialect.Round) ([]int64, erro
 	return floors, err
 }
 
+// among returns the condition that a column holds one of the lanes.
+func among(column string, lanes []int) *sqlstore.Where {
+	var w sqlstore.Where
+	w.Add(column + " IN (" + strings.Trim(sqlstore.JSON(lanes), "[]") + ")")
+	return &w
+}
+
 // wanted returns the conditions for the rows of a round. It uses literals, like except.
 func wanted(r dialect.Round) *sqlstore.Where {
-	var w sqlstore.Where
-	w.Add("w.lane IN (" + strings.Trim(sqlstore.JSON(r.Lanes), "[]") + ")")
+	w := among("w.lane", r.Lanes)
 	var list []byte
 	for _, ref := range r.Skip {
 		name := strconv.AppendInt(append(make([]byte, 0, 40), ref.ID[:]...), ref.Place, 10)
@@ -116,7 +122,7 @@ func wanted(r dialect.Round) *sqlstore.Where {
 	if len(list) > 0 {
 		w.Add("CONCAT(w.id, w.seq) NOT IN (" + string(list[1:]) + ")")
 	}
-	return &w
+	return w
 }
 
 // SettleRound takes the same few statements for any number of lanes.
@@ -130,7 +136,7 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 			return false, err
 		}
 		micros := sqlstore.Micros(ttl)
-		if err := execList(ctx, tx, s.sql.renewRound, settled, micros, micros, micros); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.renewRound.with(among("lane", settled)), micros, micros, micros); err != nil {
 			return false, err
 		}
 		var places [][2]int64

@@ -496,13 +496,6 @@ STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.p
 WHERE p.lane = ?
 ORDER BY n.nth
 
--- renewRound --
-UPDATE JSON_TABLE(?, '$[*]' COLUMNS (lane INT PATH '$')) AS n
-STRAIGHT_JOIN `Odd "x"`.`order_lane` AS l FORCE INDEX (PRIMARY) ON l.lane = n.lane
-SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
-        lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
-    served_at = UTC_TIMESTAMP(6)
-
 -- archiveRound --
 INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
 SELECT r.lane, r.seq, r.id, r.topic, r.`key`, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 1, 'published'
@@ -904,7 +897,7 @@ SELECT COALESCE(SUM(lane BETWEEN 0 AND ? - 1), 0), COALESCE(SUM(lane NOT BETWEEN
 
 -- readRound --
 -- Reads a window of the index on seq, and fetches only the wanted rows. The others come as
--- NULL, so that the caller can tell a full window.
+-- NULL, so that the caller can tell a full window. A floor of 0 saves planning a range.
 SELECT m.seq, (SELECT 1 FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_blocked`)
           WHERE p.blocking = 1 AND p.lane = m.lane AND p.key_hash = m.key_hash LIMIT 1) IS NOT NULL,
     CONCAT(@@read_only) IN ('1', 'ON') OR @@innodb_read_only,
@@ -916,7 +909,7 @@ FROM `Odd "x"`.`order` AS w FORCE INDEX (`order_seq`)
 LEFT JOIN `Odd "x"`.`order` AS m FORCE INDEX (PRIMARY) ON m.lane = w.lane AND m.seq = IF(TRUE
       AND w.lane IN (0,2)
       AND CONCAT(w.id, w.seq) NOT IN (X'0000000000000000000000000000000037',X'000000000000000000000000000000003432'), w.seq, NULL)
-WHERE w.seq > ?
+WHERE ? = 0 OR w.seq > ?
 ORDER BY w.seq
 LIMIT ?
 
@@ -926,6 +919,14 @@ SELECT lane FROM `Odd "x"`.`order_lane` FORCE INDEX (PRIMARY)
 WHERE TRUE
       AND (lane = ? AND owner = ? AND epoch = ? OR lane = ? AND owner = ? AND epoch = ?)
 FOR UPDATE SKIP LOCKED
+
+-- renewRound --
+UPDATE `Odd "x"`.`order_lane` FORCE INDEX (PRIMARY)
+SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
+        lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),
+    served_at = UTC_TIMESTAMP(6)
+WHERE TRUE
+      AND lane IN (0,2)
 
 -- readyExcept --
 -- Filters a window of ready's primary key, then fetches only the chosen rows.
