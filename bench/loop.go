@@ -19,13 +19,15 @@ type loop struct {
 	mark    func(ids []int64) (string, []any)
 	tables  tables
 	publish func(payload []byte) // nil discards
+	pause   time.Duration        // of follow, when it has caught up
+	marked  func(total int64)    // if set, receives the number of messages that follow has marked
 }
 
 // loopPause is how long the loop sleeps when it found nothing.
 const loopPause = 100 * time.Millisecond
 
 func (r *run) loop(db *sql.DB, t tables, batch int, mark func([]int64) (string, []any)) *loop {
-	return &loop{r: r, db: db, query: t.expand(r.base.Select(batch)), mark: mark, tables: t}
+	return &loop{r: r, db: db, query: t.expand(r.base.Select(batch)), mark: mark, tables: t, pause: loopPause}
 }
 
 // turn is one transaction. It returns how many messages there were.
@@ -98,6 +100,7 @@ func (l *loop) drain(ctx context.Context, n, loops int) (time.Duration, error) {
 
 // follow publishes what comes until ctx ends.
 func (l *loop) follow(ctx context.Context, batch int) error {
+	var total int64
 	for {
 		n, err := l.turn(ctx)
 		if ctx.Err() != nil {
@@ -106,13 +109,17 @@ func (l *loop) follow(ctx context.Context, batch int) error {
 		if err != nil && l.r.target.Dialect.Classify(err) != dialect.Conflict {
 			return err
 		}
+		if err == nil && l.marked != nil {
+			total += int64(n)
+			l.marked(total)
+		}
 		if n == batch {
 			continue
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(loopPause):
+		case <-time.After(l.pause):
 		}
 	}
 }

@@ -94,6 +94,13 @@ func Measures() []Measure {
 			run:    latency,
 		},
 		{
+			Name: "steady",
+			About: "what a message costs the server at 500 and 2,000 a second with default settings, polling and woken: CPU time in the " +
+				"relay's sessions, and writing commits and log bytes beyond the producers', against the loop with a pause of 25 ms",
+			Target: "",
+			run:    steady,
+		},
+		{
 			Name:   "blocked-key",
 			About:  "the drain rate of all other keys while one blocked key holds back a great many messages, against the same without",
 			Target: "at least 95%",

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -30,6 +31,9 @@ type Scale struct {
 	memory   int
 	idle     time.Duration
 	least    int // a round of more messages is taken at most fewRounds times
+
+	steady       []int // rates of the measure steady
+	steadyRounds int   // and its most rounds
 }
 
 const fewRounds = 3
@@ -42,18 +46,21 @@ func Scales() []Scale {
 			sizes: []int{10_000, 100_000, 1_000_000}, done: []int{500_000}, polls: time.Second,
 			rates: []int{100, 500, 2000}, paced: 2 * time.Second, stall: 5 * time.Second,
 			slow: 20_000, slower: 20_000, serial: 500, held: 10_000, snapshot: 50_000, memory: 100_000, idle: 5 * time.Second, least: 500_000,
+			steady: []int{500, 2000}, steadyRounds: fewRounds,
 		},
 		{
 			Name: "full", drain: 200_000, single: 3000, round: 15 * time.Second, turns: 20, slice: 20,
 			sizes: []int{10_000, 100_000, 1_000_000, 5_000_000}, done: []int{500_000, 5_000_000}, polls: 3 * time.Second,
 			rates: []int{100, 500, 2000}, paced: 5 * time.Second, stall: 5 * time.Second,
 			slow: 60_000, slower: 40_000, serial: 1000, held: 100_000, snapshot: 200_000, memory: 1_000_000, idle: time.Minute, least: 500_000,
+			steady: []int{500, 2000}, steadyRounds: math.MaxInt,
 		},
 		{
 			Name: "tiny", drain: 60, single: 20, round: 10 * time.Millisecond, turns: 2, slice: 2,
 			sizes: []int{40, 80}, done: []int{60}, polls: 50 * time.Millisecond,
 			rates: []int{100}, paced: 200 * time.Millisecond, stall: 100 * time.Millisecond,
 			slow: 60, slower: 60, serial: 10, held: 30, snapshot: 40, memory: 100, idle: 100 * time.Millisecond, least: 1000,
+			steady: []int{500}, steadyRounds: fewRounds,
 		},
 	}
 }

@@ -83,6 +83,12 @@ type Baseline struct {
 	// LogBytes returns how many bytes the server has written to its log (WAL,
 	// redo) so far. nil: the engine cannot tell.
 	LogBytes func(ctx context.Context, db *sql.DB) (int64, error)
+	// Commits returns how many transactions that wrote the server has committed so far.
+	// nil: the engine cannot tell.
+	Commits func(ctx context.Context, db *sql.DB) (int64, error)
+	// Thread selects the operating system's id of the thread or process that serves the
+	// session. It is empty if the engine cannot tell.
+	Thread string
 	// Locked returns how many rows of these tables other transactions have locked or
 	// changed. It is nil if the engine has no row locks.
 	Locked func(ctx context.Context, db *sql.DB, tables []string) (int64, error)
@@ -103,7 +109,7 @@ type Baseline struct {
 func (b *Baseline) check() error {
 	if b.Name == "" || len(b.Create) == 0 || b.Business == "" || b.Insert == nil || b.MessageID == nil || b.Select == nil ||
 		b.Update == nil || b.Delete == nil || b.Tidy == nil || len(b.Snapshot) == 0 {
-		return errors.New("bench: baseline: only LogBytes, Locked, ServerTime, WithCommit, Settings and Goals may be left out")
+		return errors.New("bench: baseline: only LogBytes, Commits, Thread, Locked, ServerTime, WithCommit, Settings and Goals may be left out")
 	}
 	return nil
 }

@@ -248,8 +248,8 @@ func (r *run) statements(ctx context.Context, db *sql.DB, o *outbox.Outbox, t ta
 }
 
 // pace commits single-message transactions at a steady rate and returns their commit
-// times.
-func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(keys ...string), rate int, during time.Duration) (committed []time.Time, err error) {
+// times. Writers that fall behind stop after limit, unless it is 0.
+func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(keys ...string), rate int, during, limit time.Duration) (committed []time.Time, err error) {
 	db, err := r.pool(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -289,10 +289,14 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(key
 				if wake != nil {
 					wake(messages[i].Key)
 				}
+				if limit > 0 && time.Since(began) > limit {
+					return
+				}
 			}
 		})
 	}
 	group.Wait()
+	n = min(n, int(next.Load()))
 	if took := time.Since(began); took > during*11/10 {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -300,7 +304,7 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(key
 			r.reached[rate] = perSecond(n, took)
 		}
 	}
-	return committed, context.Cause(ctx)
+	return committed[:n], context.Cause(ctx)
 }
 
 // arrivals notes when each of n messages was published.
@@ -412,7 +416,7 @@ func (r *run) relayLatency(ctx context.Context, rate, n int, woken, stall bool) 
 	if woken {
 		wake = o.WakeKeys
 	}
-	committed, err := r.pace(ctx, t, enqueueIn(o), wake, rate, r.scale.paced)
+	committed, err := r.pace(ctx, t, enqueueIn(o), wake, rate, r.scale.paced, 0)
 	var figures []float64
 	if err == nil {
 		figures, err = a.wait(ctx, committed)
@@ -443,7 +447,7 @@ func (r *run) loopLatency(ctx context.Context, rate, n int) ([]float64, error) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- l.follow(following, batch) }()
-	committed, err := r.pace(ctx, t, r.insertIn(t), nil, rate, r.scale.paced)
+	committed, err := r.pace(ctx, t, r.insertIn(t), nil, rate, r.scale.paced, 0)
 	var figures []float64
 	if err == nil {
 		figures, err = a.wait(ctx, committed)

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"time"
+
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -14,14 +17,22 @@ type queue interface {
 	send(ctx context.Context, messages ...event) error
 	// relay publishes to b until stop is closed. It should keep its connections when it stops.
 	relay(ctx context.Context, b *broker, stop <-chan struct{}) error
+	// pool returns the pool that relay uses.
+	pool() wsql.Beginner
 }
 
-type opener func(ctx context.Context, d *database, batch int) (queue, error)
+// tuning holds the settings that a measure gives every contender.
+type tuning struct {
+	batch int
+	poll  time.Duration // a peer's pause when it has caught up
+}
+
+type opener func(ctx context.Context, d *database, t tuning) (queue, error)
 
 type contender struct {
-	name        string
-	open        opener
-	latencyOnly bool
+	name      string
+	open      opener
+	pacedOnly bool // it differs from another only in how it learns of messages
 }
 
 // contenders returns those that support the engine.
@@ -30,7 +41,7 @@ func contenders(e *engine) []contender {
 		{name: "ours", open: ours{retention: relay.NoRetention}.open},
 		{name: "ours-kept", open: ours{}.open},
 		{name: "ours-single", open: ours{retention: relay.NoRetention, workers: 1}.open},
-		{name: "ours-polling", open: ours{apart: true}.open, latencyOnly: true},
+		{name: "ours-polling", open: ours{apart: true}.open, pacedOnly: true},
 		{name: "loop-update", open: loop{mark: "UPDATE messages SET published_at = " + e.now}.open},
 		{name: "loop-delete", open: loop{mark: "DELETE FROM messages"}.open},
 	}
@@ -44,7 +55,7 @@ func contenders(e *engine) []contender {
 	if e == postgresEngine {
 		all = append(all,
 			contender{name: "river", open: openRiver},
-			contender{name: "ours-notify", open: ours{apart: true, notify: true}.open, latencyOnly: true})
+			contender{name: "ours-notify", open: ours{apart: true, notify: true}.open, pacedOnly: true})
 	}
 	return all
 }

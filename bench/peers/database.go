@@ -22,9 +22,14 @@ import (
 // database is a trial's own schema, or its own file on SQLite.
 type database struct {
 	*engine
+	probes   probes
 	dsn      string
+	admin    *sql.DB // nil on SQLite
 	cleanups []func() error
 }
+
+// poolSize is that of the engines' Open functions.
+const poolSize = 20
 
 var warnNotDurable = sync.OnceFunc(func() { log.Print("peers: this server's commits are not durable: do not quote these figures") })
 
@@ -46,6 +51,16 @@ func (d *database) create(ctx context.Context, dsn string) error {
 	db, err := d.pool("")
 	if err != nil {
 		return err
+	}
+	d.admin, d.probes = db, d.engine.probes
+	if d.engine == mysqlEngine {
+		var version string
+		if err := db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
+			return err
+		}
+		if strings.Contains(version, "MariaDB") {
+			d.probes = mariaDBProbes
+		}
 	}
 	var durable bool
 	if err := db.QueryRowContext(ctx, d.durable).Scan(&durable); err != nil {
@@ -92,7 +107,7 @@ func (d *database) pool(options string) (*sql.DB, error) {
 }
 
 func (d *database) pgxPool(ctx context.Context) (*pgxpool.Pool, error) {
-	pool, err := pgxpool.New(ctx, d.dsn+"&pool_max_conns=20")
+	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s&pool_max_conns=%d", d.dsn, poolSize))
 	if err == nil {
 		d.cleanups = append(d.cleanups, func() error { pool.Close(); return nil })
 	}

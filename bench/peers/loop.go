@@ -12,23 +12,22 @@ import (
 	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 )
 
-// poll is a peer's pause when it has caught up. Their defaults would dominate the latency.
-const poll = 10 * time.Millisecond
-
 // loop is the hand-written relay. It locks, publishes and marks a batch in one transaction.
 type loop struct {
 	mark string // lacks its WHERE
 
 	engine *engine
 	db     wsql.Beginner
-	batch  int
+	tuning
 }
 
-func (l loop) open(ctx context.Context, d *database, batch int) (_ queue, err error) {
-	l.engine, l.batch = d.engine, batch
+func (l loop) open(ctx context.Context, d *database, t tuning) (_ queue, err error) {
+	l.engine, l.tuning = d.engine, t
 	l.db, err = d.fastPool(ctx, "")
 	return l, err
 }
+
+func (l loop) pool() wsql.Beginner { return l.db }
 
 func (l loop) create(ctx context.Context) error {
 	for _, statement := range l.engine.table {
@@ -75,7 +74,7 @@ func (l loop) relay(ctx context.Context, b *broker, stop <-chan struct{}) error 
 			select {
 			case <-stop:
 				return nil
-			case <-time.After(poll):
+			case <-time.After(l.poll):
 			}
 		}
 	}

@@ -19,8 +19,9 @@ import (
 
 // workload is the same for every contender.
 type workload struct {
-	messages, batch, rate int
-	duration              time.Duration
+	tuning
+	messages, rate int
+	duration       time.Duration
 }
 
 func main() {
@@ -33,17 +34,17 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
-	var w workload
+	w := workload{tuning: tuning{poll: 10 * time.Millisecond}} // the peers' defaults would dominate the latency
 	flags := flag.NewFlagSet("peers", flag.ExitOnError)
 	dsn := flags.String("dsn", "", "postgres://…, mysql://… or sqlite:DIRECTORY")
 	only := flags.String("only", "", "contenders, separated by commas (default all)")
-	which := flags.String("measures", "drain,order,latency,writers", "measures, separated by commas")
+	which := flags.String("measures", "drain,order,latency,writers,steady", "measures, separated by commas")
 	rounds := flags.Int("rounds", 5, "rounds of each measure")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this `file`")
 	flags.IntVar(&w.messages, "messages", 50_000, "messages in a backlog")
-	flags.IntVar(&w.batch, "batch", 1000, "messages in a batch")
+	flags.IntVar(&w.batch, "batch", 1000, "messages in a batch, except for steady")
 	flags.IntVar(&w.rate, "rate", 500, "messages per second, for latency")
-	flags.DurationVar(&w.duration, "duration", 2*time.Second, "length of a latency round")
+	flags.DurationVar(&w.duration, "duration", 2*time.Second, "length of a round of latency or steady")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -74,27 +75,55 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		defer pprof.StopCPUProfile()
 	}
 	for _, m := range chosen {
-		field := slices.DeleteFunc(slices.Clone(field), func(c contender) bool { return c.latencyOnly && m.name != "latency" })
-		if len(field) == 0 {
-			log.Printf("peers: %s is skipped: these contenders take part only in latency", m.name)
+		paced := m.name == "latency" || m.name == "steady"
+		field := slices.DeleteFunc(slices.Clone(field), func(c contender) bool { return c.pacedOnly && !paced })
+		switch {
+		case len(field) == 0:
+			log.Printf("peers: %s is skipped: these contenders take part only in latency and steady", m.name)
+			continue
+		case m.name == "steady" && e == sqliteEngine:
+			log.Print("peers: steady is skipped: SQLite has no server")
 			continue
 		}
-		results := make([]result, len(field))
-		for round := range *rounds {
-			for turn := range field {
-				i := (round + turn) % len(field) // each round starts with another contender
-				figures, err := try(ctx, e, *dsn, w, m, field[i])
-				if err != nil {
-					return fmt.Errorf("%s of %s: %w", m.name, field[i].name, err)
-				}
-				results[i] = result{field[i].name, append(results[i].rounds, figures)}
+		for _, w := range w.of(m) {
+			results, err := compete(ctx, e, *dsn, w, m, field, *rounds)
+			if err != nil {
+				return err
 			}
-		}
-		if _, err := fmt.Fprintln(out, table(m, results)); err != nil {
-			return err
+			text := table(m, results)
+			if m.name == "steady" {
+				text = costTable(fmt.Sprintf("steady, %d/s", w.rate), m, results)
+			}
+			if _, err := fmt.Fprintln(out, text); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// of returns the workloads of a measure.
+func (w workload) of(m measure) []workload {
+	if m.name != "steady" {
+		return []workload{w}
+	}
+	return []workload{{tuning: steadyTuning, rate: 500, duration: w.duration}, {tuning: steadyTuning, rate: 2000, duration: w.duration}}
+}
+
+// compete lets the contenders take turns at a measure.
+func compete(ctx context.Context, e *engine, dsn string, w workload, m measure, field []contender, rounds int) ([]result, error) {
+	results := make([]result, len(field))
+	for round := range rounds {
+		for turn := range field {
+			i := (round + turn) % len(field) // each round starts with another contender
+			figures, err := try(ctx, e, dsn, w, m, field[i])
+			if err != nil {
+				return nil, fmt.Errorf("%s of %s: %w", m.name, field[i].name, err)
+			}
+			results[i] = result{field[i].name, append(results[i].rounds, figures)}
+		}
+	}
+	return results, nil
 }
 
 // choose returns the items that list names, in its order. An empty list names all.

@@ -22,6 +22,7 @@ var measures = []measure{
 	{"order", 2, (*trial).drain, []string{"messages/s", "duplicates", "out of order"}},
 	{"latency", 1, (*trial).latency, []string{"p99, ms", "median, ms", "sent/s", "lost"}},
 	{"writers", 1, (*trial).writers, []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
+	{"steady", 1, (*trial).steady, []string{"server CPU, µs", "commits", "log bytes", "sent/s"}},
 }
 
 // drain times a backlog from the start of the relays to their last commit.
@@ -40,17 +41,11 @@ func (t *trial) latency(ctx context.Context) ([]float64, error) {
 	n := counted + counted/4 // the first ones wake the relay up
 	b, committed := newBroker(n), make([]time.Duration, n)
 	_, err := t.relay(ctx, b, func(ctx context.Context) error {
-		senders, ctx := errgroup.WithContext(ctx)
-		senders.SetLimit(16)
-		for i := 0; i < n && ctx.Err() == nil; i++ {
-			time.Sleep(time.Duration(i)*time.Second/time.Duration(t.rate) - time.Since(b.began))
-			senders.Go(func() error {
-				err := t.relays[0].send(ctx, eventAt(i))
-				committed[i] = time.Since(b.began)
-				return err
-			})
-		}
-		return senders.Wait()
+		return t.pace(ctx, 0, n, func(e event) error {
+			err := t.relays[0].send(ctx, e)
+			committed[e.N] = time.Since(b.began)
+			return err
+		})
 	})
 	if err != nil && !errors.Is(err, errStalled) {
 		return nil, err

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"time"
 
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -21,7 +23,7 @@ type ours struct {
 	reader, writer *outbox.Outbox
 }
 
-func (o ours) open(_ context.Context, d *database, batch int) (queue, error) {
+func (o ours) open(_ context.Context, d *database, t tuning) (queue, error) {
 	db, err := d.pool("")
 	if err != nil {
 		return nil, err
@@ -29,12 +31,14 @@ func (o ours) open(_ context.Context, d *database, batch int) (queue, error) {
 	if o.reader, err = outbox.New(db, d.dialect, outbox.Config{Lanes: o.lanes}); err != nil {
 		return nil, err
 	}
-	o.batch, o.writer = batch, o.reader
+	o.batch, o.writer = t.batch, o.reader
 	if o.apart {
 		o.writer, err = outbox.New(db, d.dialect, outbox.Config{Lanes: o.lanes, Notify: o.notify})
 	}
 	return o, err
 }
+
+func (o ours) pool() wsql.Beginner { return wsql.BeginnerFromStdSQL(o.reader.DB()) }
 
 func (o ours) create(ctx context.Context) error {
 	_, err := o.writer.Migrate(ctx)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"os"
 	"strings"
 	"testing"
@@ -28,11 +29,21 @@ func TestTableShowsMedians(t *testing.T) {
 	}
 }
 
+func TestCostTableComparesWithTheLoop(t *testing.T) {
+	got := costTable("steady", measure{columns: []string{"cpu", "commits", "sent"}}, []result{
+		{"a", [][]float64{{90, math.NaN(), 500}}},
+		{"loop-update", [][]float64{{60, math.NaN(), 499}}},
+	})
+	if want := "|a|90(1.5×)|–|500|\n|loop-update|60(1×)|–|499|\n"; !strings.HasSuffix(strings.ReplaceAll(got, " ", ""), want) {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
 func TestRun(t *testing.T) {
 	for name, c := range map[string]struct{ dsn, args, want string }{
-		"sqlite":   {"sqlite:" + t.TempDir(), "-measures drain,order,latency", "ours-polling"},
-		"postgres": {os.Getenv("OUTBOX_TEST_POSTGRES_DSN"), "-measures writers -only ours,loop-update,watermill,river", "river"},
-		"mysql":    {os.Getenv("OUTBOX_TEST_MYSQL_DSN"), "-measures drain -only ours,loop-update,watermill", "watermill"},
+		"sqlite":   {"sqlite:" + t.TempDir(), "-measures drain,order,latency,steady", "ours-polling"},
+		"postgres": {os.Getenv("OUTBOX_TEST_POSTGRES_DSN"), "-measures writers,steady -only ours,loop-update,watermill,river", "steady, 2000/s"},
+		"mysql":    {os.Getenv("OUTBOX_TEST_MYSQL_DSN"), "-measures drain,steady -only ours,loop-update,watermill", "steady, 2000/s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.dsn == "" {
@@ -41,7 +52,7 @@ func TestRun(t *testing.T) {
 			var out strings.Builder
 			args := append(strings.Fields(c.args+" -rounds 1 -messages 50 -batch 20 -duration 20ms -dsn"), c.dsn)
 			if err := run(t.Context(), args, &out); err != nil || !strings.Contains(out.String(), c.want) {
-				t.Errorf("error %v; want a row for %s in\n%s", err, c.want, &out)
+				t.Errorf("error %v; want %q in\n%s", err, c.want, &out)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/riverqueue/river"
@@ -13,29 +14,31 @@ import (
 
 // jobs is River with a job per message, and as many workers as a batch has messages.
 type jobs struct {
-	pool     *pgxpool.Pool
+	db       *pgxpool.Pool
 	producer *river.Client[pgx.Tx]
-	workers  int
+	tuning
 }
 
 // Kind makes an event a job's arguments.
 func (event) Kind() string { return "publish" }
 
-func riverConfig() *river.Config {
-	return &river.Config{FetchCooldown: river.FetchCooldownMin, FetchPollInterval: poll, Logger: slog.New(slog.DiscardHandler)}
+func riverConfig(t tuning) *river.Config {
+	return &river.Config{FetchCooldown: river.FetchCooldownMin, FetchPollInterval: t.poll, Logger: slog.New(slog.DiscardHandler)}
 }
 
-func openRiver(ctx context.Context, d *database, batch int) (queue, error) {
+func openRiver(ctx context.Context, d *database, t tuning) (queue, error) {
 	pool, err := d.pgxPool(ctx)
 	if err != nil {
 		return nil, err
 	}
-	producer, err := river.NewClient(riverpgxv5.New(pool), riverConfig())
-	return jobs{pool, producer, batch}, err
+	producer, err := river.NewClient(riverpgxv5.New(pool), riverConfig(t))
+	return jobs{pool, producer, t}, err
 }
 
+func (j jobs) pool() wsql.Beginner { return wsql.BeginnerFromPgx(j.db) }
+
 func (j jobs) create(ctx context.Context) error {
-	migrator, err := rivermigrate.New(riverpgxv5.New(j.pool), nil)
+	migrator, err := rivermigrate.New(riverpgxv5.New(j.db), nil)
 	if err != nil {
 		return err
 	}
@@ -48,21 +51,21 @@ func (j jobs) send(ctx context.Context, events ...event) error {
 	for i, e := range events {
 		params[i].Args = e
 	}
-	return pgx.BeginFunc(ctx, j.pool, func(tx pgx.Tx) error {
+	return pgx.BeginFunc(ctx, j.db, func(tx pgx.Tx) error {
 		_, err := j.producer.InsertManyTx(ctx, tx, params)
 		return err
 	})
 }
 
 func (j jobs) relay(ctx context.Context, b *broker, stop <-chan struct{}) error {
-	config := riverConfig()
-	config.Queues = map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: j.workers}}
+	config := riverConfig(j.tuning)
+	config.Queues = map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: j.batch}}
 	config.Workers = river.NewWorkers()
 	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, job *river.Job[event]) error {
 		b.record(job.Args.K, job.Args.N)
 		return nil
 	}))
-	client, err := river.NewClient(riverpgxv5.New(j.pool), config)
+	client, err := river.NewClient(riverpgxv5.New(j.db), config)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -23,15 +24,8 @@ func (r result) column(i int) []float64 {
 // table formats medians as Markdown. Range and ratio refer to the first column.
 func table(m measure, results []result) string {
 	var b strings.Builder
-	row := func(name string, cells ...string) {
-		fmt.Fprintf(&b, "| %-17s |", name)
-		for _, cell := range cells {
-			fmt.Fprintf(&b, " %13s |", cell)
-		}
-		b.WriteByte('\n')
-	}
-	row(m.name, slices.Insert(slices.Clone(m.columns), 1, "range", results[0].name+" ÷ this")...)
-	row("---", slices.Repeat([]string{"---:"}, len(m.columns)+2)...)
+	row(&b, m.name, slices.Insert(slices.Clone(m.columns), 1, "range", results[0].name+" ÷ this")...)
+	row(&b, "---", slices.Repeat([]string{"---:"}, len(m.columns)+2)...)
 	for _, r := range results {
 		var cells []string
 		for i := range m.columns {
@@ -40,12 +34,45 @@ func table(m measure, results []result) string {
 		first := r.column(0)
 		spread := number(slices.Min(first)) + "–" + number(slices.Max(first))
 		ratio := number(quantile(results[0].column(0), 0.5) / quantile(first, 0.5))
-		row(r.name, slices.Insert(cells, 1, spread, ratio)...)
+		row(&b, r.name, slices.Insert(cells, 1, spread, ratio)...)
 	}
 	return b.String()
 }
 
+// costTable formats medians as Markdown. All but the last column are costs, which get their
+// ratio to the loop's if it took part.
+func costTable(title string, m measure, results []result) string {
+	var b strings.Builder
+	row(&b, title, m.columns...)
+	row(&b, "---", slices.Repeat([]string{"---:"}, len(m.columns))...)
+	loop := slices.IndexFunc(results, func(r result) bool { return r.name == "loop-update" })
+	for _, r := range results {
+		var cells []string
+		for i := range m.columns {
+			median := quantile(r.column(i), 0.5)
+			cell := number(median)
+			if loop >= 0 && i < len(m.columns)-1 && !math.IsNaN(median) {
+				cell += " (" + number(median/quantile(results[loop].column(i), 0.5)) + " ×)"
+			}
+			cells = append(cells, cell)
+		}
+		row(&b, r.name, cells...)
+	}
+	return b.String()
+}
+
+func row(b *strings.Builder, name string, cells ...string) {
+	fmt.Fprintf(b, "| %-17s |", name)
+	for _, cell := range cells {
+		fmt.Fprintf(b, " %16s |", cell)
+	}
+	b.WriteByte('\n')
+}
+
 func number(x float64) string {
+	if math.IsNaN(x) || math.IsInf(x, 0) {
+		return "–"
+	}
 	if x >= 100 {
 		return fmt.Sprintf("%.0f", x)
 	}

@@ -28,13 +28,16 @@ func try(ctx context.Context, e *engine, dsn string, w workload, m measure, c co
 	}
 	queues := make([]queue, 1+m.relays)
 	for i := range queues {
-		if queues[i], err = c.open(ctx, db, w.batch); err != nil {
+		if queues[i], err = c.open(ctx, db, w.tuning); err != nil {
 			return nil, err
 		}
 	}
 	t := &trial{w, db, queues[0], queues[1:]}
 	if err := t.producer.create(ctx); err != nil {
 		return nil, err
+	}
+	if m.name == "steady" { // it warms up with its own traffic, from which the server chooses other plans
+		return m.run(t, ctx)
 	}
 	warm := min(w.messages*2/5, 20_000)
 	if err := t.fill(ctx, warm); err != nil {
@@ -59,6 +62,18 @@ func (t *trial) fill(ctx context.Context, n int) error {
 	}
 	defer runtime.GC()
 	return t.db.tidy(ctx)
+}
+
+// pace calls send for n events from number first on, at the trial's rate.
+func (t *trial) pace(ctx context.Context, first, n int, send func(event) error) error {
+	senders, ctx := errgroup.WithContext(ctx)
+	senders.SetLimit(16)
+	began := time.Now()
+	for i := 0; i < n && ctx.Err() == nil; i++ {
+		time.Sleep(time.Duration(i)*time.Second/time.Duration(t.rate) - time.Since(began))
+		senders.Go(func() error { return send(eventAt(first + i)) })
+	}
+	return senders.Wait()
 }
 
 // relay runs the relays, and beside if it is not nil. It returns how long b waited for its messages.

@@ -20,23 +20,23 @@ type mill struct {
 	reader, writer wsql.Beginner
 }
 
-func (m mill) open(ctx context.Context, d *database, batch int) (_ queue, err error) {
+func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err error) {
 	// Binary payloads spare the server from parsing JSON.
 	bytea, blob := func(string) string { return "BYTEA" }, func(string) string { return "LONGBLOB" }
 	c := &m.config
-	c.PollInterval = poll
+	c.PollInterval = t.poll
 	switch {
 	case d.engine == postgresEngine && m.keeps:
-		c.SchemaAdapter = wsql.DefaultPostgreSQLSchema{SubscribeBatchSize: batch, GeneratePayloadType: bytea}
+		c.SchemaAdapter = wsql.DefaultPostgreSQLSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: bytea}
 		c.OffsetsAdapter = wsql.DefaultPostgreSQLOffsetsAdapter{}
 	case d.engine == postgresEngine:
-		c.SchemaAdapter = wsql.PostgreSQLQueueSchema{SubscribeBatchSize: batch, GeneratePayloadType: bytea}
+		c.SchemaAdapter = wsql.PostgreSQLQueueSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: bytea}
 		c.OffsetsAdapter = wsql.PostgreSQLQueueOffsetsAdapter{DeleteOnAck: true}
 	case m.keeps:
-		c.SchemaAdapter = wsql.DefaultMySQLSchema{SubscribeBatchSize: batch, GeneratePayloadType: blob}
+		c.SchemaAdapter = wsql.DefaultMySQLSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: blob}
 		c.OffsetsAdapter = wsql.DefaultMySQLOffsetsAdapter{}
 	default:
-		c.SchemaAdapter = wsql.MySQLQueueSchema{SubscribeBatchSize: batch, GeneratePayloadType: blob}
+		c.SchemaAdapter = wsql.MySQLQueueSchema{SubscribeBatchSize: t.batch, GeneratePayloadType: blob}
 		c.OffsetsAdapter = wsql.MySQLQueueOffsetsAdapter{DeleteOnAck: true}
 	}
 	if m.reader, err = d.fastPool(ctx, ""); err != nil {
@@ -46,6 +46,8 @@ func (m mill) open(ctx context.Context, d *database, batch int) (_ queue, err er
 	m.writer, err = d.fastPool(ctx, "&interpolateParams=false")
 	return m, err
 }
+
+func (m mill) pool() wsql.Beginner { return m.reader }
 
 func (m mill) create(context.Context) error {
 	s, err := wsql.NewSubscriber(m.writer, m.config, nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -150,6 +151,12 @@ func postgresBaseline() *bench.Baseline {
 			err = db.QueryRowContext(ctx, "SELECT pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0')::bigint").Scan(&n)
 			return n, err
 		},
+		// Only a transaction that writes or locks rows gets an id.
+		Commits: func(ctx context.Context, db *sql.DB) (n int64, err error) {
+			err = db.QueryRowContext(ctx, "SELECT txid_snapshot_xmax(txid_current_snapshot())").Scan(&n)
+			return n, err
+		},
+		Thread: "SELECT pg_backend_pid()",
 		// A row keeps its xmax after the transaction ends, so count only running ones.
 		Locked: func(ctx context.Context, db *sql.DB, tables []string) (n int64, err error) {
 			for _, t := range tables {
@@ -225,11 +232,22 @@ func mysqlBaseline(mariaDB bool) *bench.Baseline {
 			}
 			return mysqlPurged(ctx, db, mariaDB)
 		},
-		LogBytes: func(ctx context.Context, db *sql.DB) (n int64, err error) {
-			var name string
-			err = db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Innodb_os_log_written'").Scan(&name, &n)
+		// MySQL counts a block again each time it writes it, so prefer the log's position.
+		LogBytes: func(ctx context.Context, db *sql.DB) (int64, error) {
+			n, err := mysqlStatus(ctx, db, "Innodb_redo_log_current_lsn")
+			if errors.Is(err, sql.ErrNoRows) { // MariaDB, or MySQL before 8.0.30
+				return mysqlStatus(ctx, db, "Innodb_os_log_written")
+			}
 			return n, err
 		},
+		Commits: func(ctx context.Context, db *sql.DB) (int64, error) {
+			n, err := mysqlStatus(ctx, db, "Binlog_cache_use")
+			if err == nil && n == 0 {
+				err = errors.New("MySQL counts them only with a binary log")
+			}
+			return n, err
+		},
+		Thread: "SELECT thread_os_id FROM performance_schema.threads WHERE processlist_id = CONNECTION_ID()",
 		// The server's own count, over all tables.
 		Locked: func(ctx context.Context, db *sql.DB, _ []string) (n int64, err error) {
 			err = db.QueryRowContext(ctx, "SELECT COALESCE(SUM(trx_rows_locked), 0) FROM information_schema.innodb_trx").Scan(&n)
@@ -245,8 +263,20 @@ func mysqlBaseline(mariaDB bool) *bench.Baseline {
 		b.Name = "mariadb"
 		delete(b.Goals, "drain/delete/0")
 		b.Settings[len(b.Settings)-1].Query = "SELECT @@tx_isolation"
+		b.Thread = "SELECT tid FROM information_schema.processlist WHERE id = CONNECTION_ID() AND @@thread_handling = 'one-thread-per-connection'"
+		// A transaction that writes takes one number when it begins and one when it commits.
+		b.Commits = func(ctx context.Context, db *sql.DB) (int64, error) {
+			n, err := mysqlStatus(ctx, db, "Innodb_max_trx_id")
+			return n / 2, err
+		}
 	}
 	return b
+}
+
+// mysqlStatus returns one of the server's counters.
+func mysqlStatus(ctx context.Context, db *sql.DB, name string) (n int64, err error) {
+	err = db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE '"+name+"'").Scan(&name, &n)
+	return n, err
 }
 
 // scanned runs a query and discards its rows.

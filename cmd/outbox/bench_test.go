@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
@@ -81,7 +82,8 @@ func TestBenchMeasuresEverything(t *testing.T) {
 		if m.Name == "cpu" && runtime.GOOS != "linux" {
 			continue
 		}
-		if rows[m.Name] == 0 && m.Name != "log-bytes" && m.Name != "rows-locked" { // SQLite reports no log size and locks no rows
+		// SQLite has no server, reports no log size and locks no rows.
+		if rows[m.Name] == 0 && m.Name != "steady" && m.Name != "log-bytes" && m.Name != "rows-locked" {
 			t.Errorf("%s gave no figures", m.Name)
 		}
 	}
@@ -194,6 +196,82 @@ func TestBenchRowsLocked(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Other tests share the server, so its counters have no bounds here.
+func TestBenchSteady(t *testing.T) {
+	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
+		t.Run(engine, func(t *testing.T) {
+			server := containers.Servers(t, engine)[0]
+			e, err := engineOf(server.DSN)
+			if err != nil {
+				t.Fatal(err)
+			}
+			target, err := benchTarget(t.Context(), e, server.DSN)
+			if err != nil {
+				t.Fatal(err)
+			}
+			report := runSteady(t, target)
+			rows := make(map[string]bench.Row)
+			for _, row := range report.Rows {
+				rows[row.Case] = row
+			}
+			for _, what := range []string{"polling: commits", "polling: log bytes", "woken: commits", "woken: log bytes"} {
+				if _, ok := rows["500/s, "+what]; !ok {
+					t.Errorf("%s is missing; notes: %q", what, report.Notes)
+				}
+			}
+			cpu, ok := rows["500/s, woken: server CPU"]
+			if hidden := strings.Contains(strings.Join(report.Notes, " "), "threads cannot be identified"); ok == hidden {
+				t.Errorf("want either server CPU or a note: %+v", report)
+			}
+			if ok && (cpu.Ours.Median <= 0 || cpu.Ratio == nil) {
+				t.Errorf("server CPU is %+v", cpu)
+			}
+		})
+	}
+}
+
+// The producers' share is left out, and a figure that cannot be had becomes a note.
+func TestBenchSteadyWithoutServer(t *testing.T) {
+	s := newShell(t)
+	target := benchTargetOf(t, s)
+	if report := runSteady(t, target); len(report.Rows) > 0 || len(report.Notes) != 3 {
+		t.Errorf("rows %+v and notes %q, want three notes alone", report.Rows, report.Notes)
+	}
+	target.Baseline.Thread = "SELECT 0"
+	target.Baseline.LogBytes = func(context.Context, *sql.DB) (int64, error) { return 0, errors.New("denied") }
+	// Only producers move this counter.
+	target.Baseline.Commits = func(ctx context.Context, db *sql.DB) (n int64, err error) {
+		err = db.QueryRowContext(ctx, "SELECT COALESCE(SUM(seq), 0) FROM sqlite_sequence WHERE name LIKE '%business'").Scan(&n)
+		return n, err
+	}
+	report := runSteady(t, target)
+	if len(report.Rows) != 2 {
+		t.Fatalf("rows %+v, want the commits of both relays", report.Rows)
+	}
+	for _, row := range report.Rows {
+		if row.Ours.Median != 0 || row.Baseline.Median != 0 {
+			t.Errorf("%s: %v and the loop's %v, want 0", row.Case, row.Ours, row.Baseline)
+		}
+	}
+	for _, want := range []string{"server CPU: the server's threads cannot be identified", "log bytes: denied"} {
+		if !strings.Contains(strings.Join(report.Notes, " "), want) {
+			t.Errorf("the notes lack %q: %q", want, report.Notes)
+		}
+	}
+	noTables(t, s)
+}
+
+func runSteady(t *testing.T, target bench.Target) bench.Report {
+	t.Helper()
+	report, err := bench.Run(t.Context(), target, bench.Options{
+		Rounds: 1, Scale: scaleNamed(t, "tiny"), Match: regexp.MustCompile("^steady$"), NotDurable: true,
+	})
+	if err != nil || len(report.Failed) > 0 {
+		t.Fatalf("Run: %v, failed: %v", err, report.Failed)
+	}
+	return report
 }
 
 // Tables are removed when a run is interrupted.
