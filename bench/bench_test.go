@@ -109,10 +109,10 @@ func TestMarkdown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"Some &lt;server> 1: 1 targets met, 1 missed.",
+		"- Server: Some &lt;server> 1\n",
 		"](p.svg)",
-		`| drain | batch 1\|2 | 105,000 messages/s | 50 (loop) | 2.1 (1.9–2.25) | ≥ 2 | yes |`,
-		"| memory | allocations; all counted | 9 a message |  |  | ≤ 5 | no |",
+		`| drain | batch 1\|2 | 105,000 messages/s | 50 (loop) | 2.1 (1.9–2.25) |` + "\n",
+		"| memory | allocations; all counted | 9 a message |  |  |\n",
 		"busy could not be measured: it broke",
 		"- Machine: linux/amd64, 2 cores\n",
 		"- Scale: quick, 5 rounds, seed 7\n",

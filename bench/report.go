@@ -64,7 +64,7 @@ type Failure struct {
 	Reason  string `json:"reason"`
 }
 
-// WriteMarkdown writes the report without a heading or DSN. chart is an optional link
+// WriteMarkdown writes the report without a heading, targets or DSN. chart is an optional link
 // to the chart. It fails only if w does.
 func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 	var b strings.Builder
@@ -74,20 +74,10 @@ func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 	if r.Scale == "tiny" {
 		b.WriteString("**Taken at the scale tiny, which only tries that everything works**: these figures mean nothing.\n\n")
 	}
-	met, missed := 0, 0
-	for _, row := range r.Rows {
-		switch row.Met {
-		case "yes":
-			met++
-		case "no":
-			missed++
-		}
-	}
-	fmt.Fprintf(&b, "%s: %d targets met, %d missed.\n\n", cell(r.Server), met, missed)
 	if chart != "" {
 		fmt.Fprintf(&b, "![How figures grow on %s](%s)\n\n", cell(r.Server), chart)
 	}
-	b.WriteString("| measure | case | ours | baseline | ratio | target | met? |\n|---|---|---:|---:|---:|---|---|\n")
+	b.WriteString("| measure | case | ours | baseline | ratio |\n|---|---|---:|---:|---:|\n")
 	for _, row := range r.Rows {
 		base, ratio := "", ""
 		if row.Baseline != nil {
@@ -100,8 +90,8 @@ func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 		if row.Note != "" {
 			name += "; " + row.Note
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s %s | %s | %s | %s | %s |\n", cell(row.Measure), cell(name),
-			number(row.Ours.Median), cell(row.Unit), base, ratio, cell(row.Target), row.Met)
+		fmt.Fprintf(&b, "| %s | %s | %s %s | %s | %s |\n", cell(row.Measure), cell(name),
+			number(row.Ours.Median), cell(row.Unit), base, ratio)
 	}
 	for _, f := range r.Failed {
 		fmt.Fprintf(&b, "\n%s could not be measured: %s\n", cell(f.Measure), cell(f.Reason))

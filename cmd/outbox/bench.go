@@ -95,11 +95,11 @@ func listMeasures(p *process, match *regexp.Regexp, asJSON bool) error {
 		Target string `json:"target,omitempty"`
 	}
 	var entries []entry
-	rows := [][]string{{"MEASURE", "ABOUT", "TARGET"}}
+	rows := [][]string{{"MEASURE", "ABOUT"}}
 	for _, m := range bench.Measures() {
 		if match.MatchString(m.Name) {
 			entries = append(entries, entry{m.Name, m.About, m.Target})
-			rows = append(rows, []string{m.Name, m.About, m.Target})
+			rows = append(rows, []string{m.Name, m.About})
 		}
 	}
 	if asJSON {
@@ -260,9 +260,6 @@ func showRow(p *process, r bench.Row) error {
 	text := fmt.Sprintf("%-14s  %-44s  %9s %s", r.Measure, r.Case, r.Ours, r.Unit)
 	if r.Ratio != nil {
 		text += fmt.Sprintf("; %s (%s) × %s (%s)", r.Ratio, r.Ratio.Range(), r.Against, r.Baseline)
-	}
-	if r.Target != "" {
-		text += fmt.Sprintf("; target %s: %s", r.Target, map[string]string{"yes": "met", "no": "missed"}[r.Met])
 	}
 	_, err := fmt.Fprintln(p.stdout, text)
 	return err
