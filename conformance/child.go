@@ -600,12 +600,14 @@ func (w *worker) before(_ context.Context, o op) error {
 
 func (w *worker) after(_ context.Context, o op, ok bool, err error) error {
 	w.ops.RUnlock()
-	switch {
+	switch settled := o.settled(ok, err); {
 	case o.name == "claim" && ok && err == nil:
 		w.at(atClaimed)
-	case o.name == "settle" && ok && err == nil:
+	case len(settled) > 0:
 		w.at(atSettled)
-		w.send(fromChild{Lane: o.lane, Settled: &o.settlement})
+		for _, o := range settled {
+			w.send(fromChild{Lane: o.lane, Settled: &o.settlement})
+		}
 	case o.past && err == nil:
 		w.at(atReadPast)
 	}

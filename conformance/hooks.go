@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -21,6 +22,22 @@ type op struct {
 	settlement dialect.Settlement
 	// past reports whether a read leaves out keys in flight.
 	past bool
+	// others returns the further lanes that a finished settle has covered. It may be nil.
+	others func() []op
+}
+
+// settled returns one op for each lane that a finished operation has settled.
+func (o op) settled(ok bool, err error) (lanes []op) {
+	if o.name != "settle" || err != nil {
+		return nil
+	}
+	if ok {
+		lanes = append(lanes, o)
+	}
+	if o.others != nil {
+		lanes = append(lanes, o.others()...)
+	}
+	return lanes
 }
 
 // hooks are called around the operations of a relay's store, from many
@@ -65,8 +82,21 @@ func (d *hookedDialect) Bind(tables dialect.Tables) (dialect.Store, error) {
 		return nil, err
 	}
 	h := &hookedStore{s, d.hooks}
-	if sweeper, ok := dialect.As[dialect.Sweeper](s); ok {
+	sweeper, sweeps := dialect.As[dialect.Sweeper](s)
+	rounder, rounds := s.(dialect.Rounder)
+	switch {
+	case sweeps && rounds:
+		return struct {
+			hookedSweeper
+			hookedRounder
+		}{hookedSweeper{h, sweeper}, hookedRounder{h.around, rounder}}, nil
+	case sweeps:
 		return hookedSweeper{h, sweeper}, nil
+	case rounds:
+		return struct {
+			*hookedStore
+			hookedRounder
+		}{h, hookedRounder{h.around, rounder}}, nil
 	}
 	return h, nil
 }
@@ -105,6 +135,39 @@ func (s hookedSweeper) PollAbove(ctx context.Context, db dialect.DB, owner strin
 		return true, err
 	})
 	return lanes, err
+}
+
+// hookedRounder hooks the operations on several lanes.
+type hookedRounder struct {
+	hook    func(ctx context.Context, o op, do func(ctx context.Context) (bool, error)) error
+	rounder dialect.Rounder
+}
+
+// ReadRound implements [dialect.Rounder].
+func (s hookedRounder) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
+	err = s.hook(ctx, op{name: "ready", lane: r.Lanes[0], past: len(r.Skip) > 0}, func(ctx context.Context) (bool, error) {
+		rows, more, err = s.rounder.ReadRound(ctx, db, r)
+		return true, err
+	})
+	return rows, more, err
+}
+
+// SettleRound implements [dialect.Rounder]. The hooks see it as a settle of the first lane.
+func (s hookedRounder) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) (settled []int, err error) {
+	o := op{name: "settle", lane: lanes[0].Lane, lease: lanes[0].Lease, settlement: dialect.Settlement{Archive: archive, Published: lanes[0].Rows}}
+	o.others = func() (others []op) {
+		for _, l := range lanes[1:] {
+			if slices.Contains(settled, l.Lane) {
+				others = append(others, op{name: "settle", lane: l.Lane, lease: l.Lease, settlement: dialect.Settlement{Archive: archive, Published: l.Rows}})
+			}
+		}
+		return others
+	}
+	err = s.hook(ctx, o, func(ctx context.Context) (bool, error) {
+		settled, err = s.rounder.SettleRound(ctx, db, ttl, archive, lanes)
+		return slices.Contains(settled, o.lane), err
+	})
+	return settled, err
 }
 
 // opKey is the context key under which statements find their operation's name.

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -52,6 +53,7 @@ func TestOptionalInterfacesAreFoundByAs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			text = bytes.ReplaceAll(text, []byte(".(dialect.Rounder)"), nil) // a wrapper must implement it itself
 			if found := assertion.Find(text); found != nil && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s has %s: use dialect.As", file, found)
 			}

@@ -186,7 +186,7 @@ func (p *process) before(context.Context, op) error {
 }
 
 func (p *process) after(_ context.Context, o op, ok bool, err error) error {
-	if o.name == "settle" && ok && err == nil {
+	for _, o := range o.settled(ok, err) {
 		p.t.broker.settled(p.name, o.lane, &o.settlement)
 	}
 	if err != nil && p.alive.Err() != nil {

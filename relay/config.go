@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"time"
+
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
 )
 
 // OnDead says what becomes of a key whose message is dead.
@@ -174,22 +176,11 @@ func (c *Config) keep() time.Duration { return min(c.PollMax, c.Lease/3) }
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 
-// ceiling doubles least n-1 times, up to most.
-func ceiling(n int, least, most time.Duration) time.Duration {
-	d := least
-	for ; n > 1 && d < most; n-- {
-		d *= 2
-	}
-	return min(d, most)
-}
+// settleEvery returns the period in which lanes without a backlog share one settle.
+func (c *Config) settleEvery() time.Duration { return 4 * min(c.PollMin, 25*time.Millisecond) }
 
-// retryDelay is the delay after the nth failed attempt: full jitter below the
-// ceiling, so that a fleet's retries spread out.
-func retryDelay(n int, least, most time.Duration) time.Duration {
-	return rand.N(ceiling(n, least, most)) + time.Millisecond
-}
-
-// jitter is d, give or take a quarter.
-func jitter(d time.Duration) time.Duration {
-	return d*3/4 + rand.N(d/2+1)
+// settleTimeout grows with each try: a silent connection must not hold a lane, and a slow server
+// must get its time.
+func (c *Config) settleTimeout(try int) time.Duration {
+	return backoff.Ceiling(try, c.Lease/3+time.Second, time.Minute)
 }

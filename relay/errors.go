@@ -128,7 +128,7 @@ func ErrorKind(err error) string {
 		return KindUnavailable
 	case errors.Is(err, errPublishTimeout), errors.Is(err, errSetAside):
 		return KindTimeout
-	case errors.Is(err, errLeaseLost), errors.Is(err, errStopped):
+	case interrupted(err):
 		return KindInterrupted
 	default:
 		return KindRefused

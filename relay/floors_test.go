@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
+	engine "github.com/outbox-suite/outbox/internal/sim/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -28,20 +29,21 @@ type producers struct {
 
 type transaction struct {
 	number int64
-	row    memoryRow
+	row    engine.Row
 }
 
 func newProducers(m *memory) *producers {
 	p := &producers{m: m, next: 1, open: map[string]transaction{}, want: map[string][]uuid.UUID{}}
+	m.Server = 1
 	// Both are called under the memory's lock.
-	m.horizon = func() dialect.Horizon {
-		h := dialect.Horizon{Newest: m.seq, Begun: p.next, Running: p.next, Sure: true}
+	m.OnHorizon = func() dialect.Horizon {
+		h := dialect.Horizon{Newest: m.Seq, Begun: p.next, Running: p.next, Sure: true}
 		for _, tx := range p.open {
 			h.Running = min(h.Running, tx.number)
 		}
 		return h
 	}
-	m.uncommitted = func(row memoryRow) bool {
+	m.Uncommitted = func(row engine.Row) bool {
 		p.open[row.Key.V] = transaction{p.next, row}
 		p.next++
 		return true
@@ -51,13 +53,13 @@ func newProducers(m *memory) *producers {
 
 // step begins a transaction of the key, or commits the one that is open.
 func (p *producers) step(t *testing.T, o *outbox.Outbox, key string) {
-	p.m.mu.Lock()
+	p.m.Mu.Lock()
 	tx, open := p.open[key]
 	delete(p.open, key)
-	p.m.mu.Unlock()
+	p.m.Mu.Unlock()
 	if open {
 		p.want[key] = append(p.want[key], tx.row.ID)
-		p.m.commit(tx.row)
+		p.m.Commit(tx.row)
 		return
 	}
 	p.m.enqueue(t, o, outbox.Message{Key: key})
@@ -121,13 +123,14 @@ func TestReadsBeginBehindWhatWasSettled(t *testing.T) {
 				for range 500 {
 					m.enqueue(t, o, outbox.Message{})
 				}
-				m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1, Sure: c.sure} }
+				m.Server = 1
+				m.OnHorizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1, Sure: c.sure} }
 				b := &broker{answer: func(context.Context, relay.Message) error {
 					time.Sleep(2 * time.Millisecond)
 					return nil
 				}}
 				drain(t, o, b, relay.Config{Batch: 20, Turn: time.Hour})
-				if got := slices.Max(m.afters); got < c.least || c.least == 0 && got != 0 {
+				if got := slices.Max(m.Afters); got < c.least || c.least == 0 && got != 0 {
 					t.Errorf("the last read of 500 messages began behind %d", got)
 				}
 			})
@@ -137,17 +140,17 @@ func TestReadsBeginBehindWhatWasSettled(t *testing.T) {
 
 // steady is a server that knows all transactions and has none open.
 func steady(m *memory) func() dialect.Horizon {
-	m.server = 1
-	return func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1, Sure: true} }
+	m.Server = 1
+	return func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1, Sure: true} }
 }
 
 // replace simulates a failover that loses all messages after a seq and reuses their seqs.
 func replace(m *memory, seq int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.ready = slices.DeleteFunc(m.ready, func(r memoryRow) bool { return r.Seq > seq })
-	m.seq = seq
-	m.server++
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.ReadyRows = slices.DeleteFunc(m.ReadyRows, func(r engine.Row) bool { return r.Seq > seq })
+	m.Seq = seq
+	m.Server++
 }
 
 // Floors do not apply after a silent failover.
@@ -155,10 +158,10 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 	t.Run("while the horizon hangs", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
-			m.horizon = steady(m)
+			m.OnHorizon = steady(m)
 			o := m.open(t)
 			b, hang := &broker{}, false
-			m.fail = func(op string) error {
+			m.Fail = func(op string) error {
 				if op == "horizon" && hang {
 					hang = false
 					time.Sleep(15 * time.Second)
@@ -171,9 +174,9 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 				m.enqueue(t, o, outbox.Message{Key: "before"})
 				time.Sleep(100 * time.Millisecond)
 			}
-			m.mu.Lock()
+			m.Mu.Lock()
 			hang = true
-			m.mu.Unlock()
+			m.Mu.Unlock()
 			time.Sleep(20 * time.Second)
 			replace(m, 50)
 			var ids []uuid.UUID
@@ -188,7 +191,7 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 	t.Run("while a batch is published", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(1)
-			m.horizon = steady(m)
+			m.OnHorizon = steady(m)
 			o := m.open(t)
 			for range 200 {
 				m.enqueue(t, o, outbox.Message{})
@@ -217,22 +220,22 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 func TestLookFromTheStartLowersFloors(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.horizon = steady(m)
+		m.OnHorizon = steady(m)
 		o := m.open(t)
 		for range 6000 {
 			m.enqueue(t, o, outbox.Message{})
 		}
-		m.mu.Lock()
-		below := m.ready[0]
-		m.ready = slices.Clone(m.ready[1:])
-		m.mu.Unlock()
+		m.Mu.Lock()
+		below := m.ReadyRows[0]
+		m.ReadyRows = slices.Clone(m.ReadyRows[1:])
+		m.Mu.Unlock()
 		b := &broker{answer: func(context.Context, relay.Message) error {
 			time.Sleep(time.Second)
 			return nil
 		}}
 		stop := run(t, o, b, relay.Config{Batch: 20, PublishConcurrency: 20})
 		time.Sleep(10 * time.Second)
-		m.commit(below)
+		m.Commit(below)
 		time.Sleep(time.Minute)
 		if len(b.times(below.ID)) == 0 {
 			t.Error("not found in a minute")
@@ -245,9 +248,9 @@ func TestLookFromTheStartLowersFloors(t *testing.T) {
 func TestTurnWaitsForNoHorizon(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.horizon = steady(m)
+		m.OnHorizon = steady(m)
 		horizons := 0
-		m.slow = func(ctx context.Context, op string) {
+		m.before(func(ctx context.Context, op string) {
 			if op != "horizon" {
 				return
 			}
@@ -257,7 +260,7 @@ func TestTurnWaitsForNoHorizon(t *testing.T) {
 				case <-time.After(14 * time.Second):
 				}
 			}
-		}
+		})
 		o := m.open(t)
 		for range 200 {
 			m.enqueue(t, o, outbox.Message{})
@@ -276,20 +279,19 @@ func TestTurnWaitsForNoHorizon(t *testing.T) {
 func TestReadAcrossAFailover(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
-		m.horizon = steady(m)
-		m.server = 0
+		m.OnHorizon = steady(m)
 		var down, wait atomic.Bool
-		m.fail = func(string) error {
+		m.Fail = func(string) error {
 			if down.Load() {
 				return classError(dialect.Transient)
 			}
 			return nil
 		}
-		m.slow = func(_ context.Context, op string) {
+		m.before(func(_ context.Context, op string) {
 			for op == "ready" && wait.Load() { // for a connection
 				time.Sleep(10 * time.Millisecond)
 			}
-		}
+		})
 		o := m.open(t)
 		b := &broker{}
 		stop := run(t, o, b, relay.Config{})
@@ -304,9 +306,9 @@ func TestReadAcrossAFailover(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		down.Store(true) // polls fail
 		time.Sleep(1500 * time.Millisecond)
-		m.mu.Lock()
-		m.ready, m.seq = nil, 50
-		m.mu.Unlock()
+		m.Mu.Lock()
+		m.ReadyRows, m.Seq = nil, 50
+		m.Mu.Unlock()
 		var ids []uuid.UUID
 		for range 100 {
 			ids = append(ids, m.enqueue(t, o, outbox.Message{Key: key})...)

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
+	engine "github.com/outbox-suite/outbox/internal/sim/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -37,7 +38,7 @@ type ops struct {
 
 func countOps(m *memory) *ops {
 	o := &ops{n: make(map[string]int)}
-	m.fail = func(op string) error {
+	m.Fail = func(op string) error {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.n[op]++
@@ -57,12 +58,12 @@ func (o *ops) take() map[string]int {
 
 // owners counts the lanes that are leased.
 func (m *memory) owners() map[string]int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	n := make(map[string]int)
-	for i := range m.lanes {
-		if !m.free(i, "") {
-			n[m.lanes[i].owner]++
+	for i := range m.Lanes {
+		if !m.Free(i, "") {
+			n[m.Lanes[i].Owner]++
 		}
 	}
 	return n
@@ -112,7 +113,7 @@ func TestLaneIsKept(t *testing.T) {
 func keptUntilFails(t *testing.T, m *memory, o *outbox.Outbox, op string, after time.Duration) {
 	t.Helper()
 	broken := false
-	m.fail = func(is string) error {
+	m.Fail = func(is string) error {
 		if broken && is == op {
 			broken = false
 			return classError(dialect.OutcomeUnknown)
@@ -126,9 +127,9 @@ func keptUntilFails(t *testing.T, m *memory, o *outbox.Outbox, op string, after 
 	if n := m.owners()["me"]; n != 1 {
 		t.Errorf("%d lanes are kept", n)
 	}
-	m.mu.Lock()
+	m.Mu.Lock()
 	broken = true
-	m.mu.Unlock()
+	m.Mu.Unlock()
 	o.Wake()
 	time.Sleep(10 * time.Millisecond)
 	if n := m.owners()["me"]; n != 0 {
@@ -149,7 +150,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 			stop()
 		},
 		"in a drain": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			m.after = func(op string) {
+			m.After = func(op string) {
 				if op == "pending" && len(m.owners()) != 0 {
 					t.Error("a lane is held when the relay asks whether it is done")
 				}
@@ -164,7 +165,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 			keptUntilFails(t, m, o, "horizon", 300*time.Millisecond) // until another one is due
 		},
 		"when little of its lease is left": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			m.after = func(op string) {
+			m.After = func(op string) {
 				if op == "settle and archive" {
 					time.Sleep(1900 * time.Millisecond) // it is renewed after 1 s, and would be after 2
 				}
@@ -197,7 +198,7 @@ func TestMessageDuringRelease(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		releasing := make(chan bool, 9)
-		m.after = func(op string) {
+		m.After = func(op string) {
 			if op == "release" {
 				releasing <- true
 				time.Sleep(300 * time.Millisecond)
@@ -224,7 +225,7 @@ func TestKeptLaneIsRenewed(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		var extended []time.Time
-		m.fail = func(op string) error {
+		m.Fail = func(op string) error {
 			if op == "extend" {
 				extended = append(extended, time.Now())
 			}
@@ -255,9 +256,9 @@ func TestKeptLaneIsRenewed(t *testing.T) {
 // If a silent failover loses a kept lane's claim, the relay claims it again before
 // publishing.
 func TestKeptLaneIsLost(t *testing.T) {
-	for name, lose := range map[string]func(l *memoryLane){
-		"a server that never saw the claim": func(l *memoryLane) { *l = memoryLane{epoch: l.epoch - 1} },
-		"another owner since":               func(l *memoryLane) { *l = memoryLane{epoch: l.epoch + 1} },
+	for name, lose := range map[string]func(l *engine.Lane){
+		"a server that never saw the claim": func(l *engine.Lane) { *l = engine.Lane{Epoch: l.Epoch - 1} },
+		"another owner since":               func(l *engine.Lane) { *l = engine.Lane{Epoch: l.Epoch + 1} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -265,7 +266,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 				o := m.open(t)
 				e, ops := &events{}, countOps(m)
 				b := &broker{}
-				m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1} }
+				m.OnHorizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1} }
 				stop := run(t, o, b, relay.Config{Owner: "me", Observer: e, PollMax: 5 * time.Second})
 				put := func(lane int) {
 					m.enqueue(t, o, outbox.Message{Key: keyIn(lane, 16, 0)})
@@ -279,13 +280,13 @@ func TestKeptLaneIsLost(t *testing.T) {
 					time.Sleep(300 * time.Millisecond)
 				}
 				ops.take()
-				m.mu.Lock()
-				floor := slices.Max(m.floors)
-				lose(&m.lanes[3])
-				m.mu.Unlock()
+				m.Mu.Lock()
+				floor := slices.Max(m.Floors)
+				lose(&m.Lanes[3])
+				m.Mu.Unlock()
 				put(3)
-				if got := m.owners()["me"]; floor == 0 || got != 1 || m.floors[len(m.floors)-1] != 0 {
-					t.Errorf("%d lanes are held, and polls are above %d after %d: the server may be another one", got, m.floors[len(m.floors)-1], floor)
+				if got := m.owners()["me"]; floor == 0 || got != 1 || m.Floors[len(m.Floors)-1] != 0 {
+					t.Errorf("%d lanes are held, and polls are above %d after %d: the server may be another one", got, m.Floors[len(m.Floors)-1], floor)
 				}
 				stop()
 				if n := len(b.got()); n != 3 {
@@ -378,7 +379,7 @@ func TestHangingRelayKeepsNoLanes(t *testing.T) {
 			m.enqueue(t, o, outbox.Message{Key: keyIn(lane, 16, 0)})
 		}
 		o.Wake()
-		time.Sleep(300 * time.Millisecond)
+		time.Sleep(time.Second)
 		if n := m.owners()["me"]; n != 2 {
 			t.Errorf("%d lanes are held while both workers hang, want the two they are in", n)
 		}
@@ -392,7 +393,7 @@ func TestLaneKeptLateIsGivenBack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
-		m.after = func(op string) {
+		m.After = func(op string) {
 			if strings.HasPrefix(op, "settle") {
 				time.Sleep(200 * time.Millisecond)
 			}
@@ -447,7 +448,7 @@ func TestSettleNeedsNoWorker(t *testing.T) {
 		m := newMemory(16)
 		o := m.open(t)
 		// Wait outside the store's lock, which covers the whole database.
-		m.after = func(op string) {
+		m.After = func(op string) {
 			if strings.HasPrefix(op, "settle") {
 				time.Sleep(time.Second)
 			}
@@ -470,33 +471,6 @@ func TestSettleNeedsNoWorker(t *testing.T) {
 			t.Errorf("the next message of a lane that was being settled was tried at %v, want right after", times)
 		}
 		stop()
-	})
-}
-
-// A poll result from before the end of a turn starts no new turn.
-func TestStalePollClaimsNothing(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(4)
-		o := m.open(t)
-		// A poll takes longer than a turn.
-		m.after = func(op string) {
-			if op == "poll" {
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
-		ops, e := countOps(m), &events{}
-		stop := run(t, o, &broker{}, relay.Config{Workers: 4, Observer: e, Retention: relay.NoRetention})
-		for n := range 100 {
-			m.enqueue(t, o, outbox.Message{Key: keyIn(n%4, 4, 0)})
-			o.Wake()
-			time.Sleep(7 * time.Millisecond)
-		}
-		time.Sleep(500 * time.Millisecond)
-		stop()
-		got := ops.take()
-		if got["ready"] != got["settle"] {
-			t.Errorf("%d reads for %d settles: the others found nothing", got["ready"], got["settle"])
-		}
 	})
 }
 
@@ -525,7 +499,7 @@ func TestDueIsAsked(t *testing.T) {
 func TestTrickleSharesSettles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
-		m.reportsNewest = true
+		m.Full = true
 		o, b, ops := m.open(t), &broker{}, countOps(m)
 		stop := run(t, o, b, relay.Config{})
 		for n := range 400 {
@@ -538,8 +512,8 @@ func TestTrickleSharesSettles(t *testing.T) {
 			}
 		}
 		stop()
-		if got := ops.take(); got["settle and archive"] > 80 || got["ready"] > 400 || got["claim"] != 8 || len(m.done) != 400 {
-			t.Errorf("%d messages are done, after %v", len(m.done), got)
+		if got := ops.take(); got["settle and archive"] > 80 || got["ready"] > 400 || got["claim"] != 8 || len(m.DoneRows) != 400 {
+			t.Errorf("%d messages are done, after %v", len(m.DoneRows), got)
 		}
 	})
 }

@@ -62,8 +62,8 @@ func TestBackpressurePausesItsTopic(t *testing.T) {
 		if n := len(b.got()); n != 5 {
 			t.Errorf("%d of the other topic's 5 messages were published", n)
 		}
-		if _, row := m.state(second[20]); !strings.Contains(row.reason, "queue is full") {
-			t.Errorf("a waiting message has the reason %q", row.reason)
+		if _, row := m.State(second[20]); !strings.Contains(row.Reason, "queue is full") {
+			t.Errorf("a waiting message has the reason %q", row.Reason)
 		}
 		time.Sleep(7 * time.Minute)
 		if n := len(b.got()); n != 46 {
@@ -94,7 +94,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		time.Sleep(10 * time.Minute)
-		if state, row := m.state(id); state != outbox.Retry || row.Attempts != 0 || len(b.got()) != 30 {
+		if state, row := m.State(id); state != outbox.Retry || row.Attempts != 0 || len(b.got()) != 30 {
 			t.Errorf("state %s after %d attempts, and %d of 30 others published", state, row.Attempts, len(b.got()))
 		}
 	})

@@ -1,24 +1,23 @@
 package relay
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // pins are the rows of one lane that a user's constraint keeps in place, such as a
 // foreign key to the ready table. The constraint also forbids parking them, so the relay
-// remembers them, reads past them, and settles them again later. Only the lane's turn
-// uses its pins.
+// remembers them, reads past them, and settles them again later.
 type pins struct {
 	rows map[dialect.Ref]pin
 	// keys holds until when whole keys wait, because their order depends on a pinned row.
 	keys map[int64]time.Time
 	// passed is the most that a read had to skip.
-	passed load
+	passed window.Load
 }
 
 type pin struct {
@@ -34,113 +33,83 @@ const (
 	maxPassedBytes = 64 << 20
 )
 
+func (p *pins) none() bool { return len(p.rows) == 0 }
+
 // allowance returns how much more a read must ask for, to get past the rows it will skip.
-func (p *pins) allowance(flying inFlight) load {
-	if len(p.rows) == 0 && flying.none() {
-		p.passed = load{}
+func (p *pins) allowance(known window.Known) window.Load {
+	if p.none() && len(known.Keys) == 0 {
+		p.passed = window.Load{}
 	}
-	return p.passed.atLeast(flying.load)
+	return p.passed.AtLeast(known.Load)
 }
 
-// skip removes from a read the rows that are pinned or in flight. further reports whether
-// the next read reaches rows that this one did not.
-func (p *pins) skip(rows []dialect.Row, flying inFlight) (rest []dialect.Row, further bool) {
-	if len(p.rows) == 0 && flying.none() {
-		return rows, true
+// skip removes from a read the rows that are pinned or known. further reports whether the next
+// read reaches rows that this one did not.
+func (p *pins) skip(now time.Time, items []window.Item, known window.Known) (rest []window.Item, further bool) {
+	if p.none() && known.Empty() {
+		return items, true
 	}
-	now, read := time.Now(), totalOf(rows)
-	rest = slices.DeleteFunc(rows, func(r dialect.Row) bool {
-		return flying.has(&r) || now.Before(p.rows[r.Ref()].until) || r.KeyHash.Valid && now.Before(p.keys[r.KeyHash.V])
+	var skipped window.Load
+	rest = slices.DeleteFunc(items, func(it window.Item) bool {
+		ref, key := it.Row.Ref(), it.Row.KeyHash
+		skips := known.Rows[ref] || now.Before(p.rows[ref].until) || key.Valid && (known.Keys[key.V] || now.Before(p.keys[key.V]))
+		if skips {
+			skipped = skipped.Plus(window.Of(it.Row))
+		}
+		return skips
 	})
-	before, skipped := p.passed, read.minus(totalOf(rest)).atMost(load{maxPassed, maxPassedBytes})
-	p.passed = before.atLeast(skipped)
+	before := p.passed
+	p.passed = before.AtLeast(skipped.AtMost(window.Load{Rows: maxPassed, Bytes: maxPassedBytes}))
 	return rest, len(rest) > 0 || p.passed != before
 }
 
 // published reports whether a row is pinned although the broker has accepted it.
-func (p *pins) published(row *dialect.Row) bool {
-	return len(p.rows) > 0 && p.rows[row.Ref()].published
+func (p *pins) published(row *dialect.Row) bool { return !p.none() && p.rows[row.Ref()].published }
+
+// add pins a unit, and reports whether it is new.
+func (p *pins) add(now time.Time, unit []*window.Item) bool {
+	if p.none() {
+		p.rows, p.keys = make(map[dialect.Ref]pin), make(map[int64]time.Time)
+	}
+	first, until := unit[0], now.Add(pinFor)
+	_, known := p.rows[first.Row.Ref()]
+	if first.HoldsKey() {
+		p.keys[first.Row.KeyHash.V] = until
+	}
+	for _, it := range unit {
+		p.rows[it.Row.Ref()] = pin{until: until, published: it.Outcome == window.Accepted}
+	}
+	return !known
 }
 
 // remove forgets a row that was settled.
 func (p *pins) remove(row *dialect.Row) {
-	if len(p.rows) == 0 {
-		return
-	}
-	if delete(p.rows, row.Ref()); len(p.rows) == 0 {
-		*p = pins{}
+	if !p.none() {
+		delete(p.rows, row.Ref())
 	}
 }
 
 // expire forgets rows that no read has met for long: another relay settled them.
-func (p *pins) expire() {
-	if len(p.rows) == 0 {
-		return
-	}
-	long := time.Now().Add(-time.Hour)
+func (p *pins) expire(now time.Time) {
+	long := now.Add(-time.Hour)
 	maps.DeleteFunc(p.keys, func(_ int64, until time.Time) bool { return until.Before(long) })
-	maps.DeleteFunc(p.rows, func(_ dialect.Ref, r pin) bool { return r.until.Before(long) })
-	if len(p.rows) == 0 {
+	if maps.DeleteFunc(p.rows, func(_ dialect.Ref, r pin) bool { return r.until.Before(long) }); p.none() {
 		*p = pins{}
 	}
 }
 
-// holdsKey reports whether newer messages of the item's key depend on its settle.
-func (it *item) holdsKey() bool {
-	return it.row.KeyHash.Valid && (it.parked || it.outcome != accepted)
-}
-
 // units groups the items that must be settled together to keep their key's order.
-func units(items []*item) (units [][]*item) {
+func units(items []*window.Item) (units [][]*window.Item) {
 	byKey := make(map[int64]int)
 	for _, it := range items {
-		if it.outcome == waiting || it.outcome == left {
-			continue
-		}
-		if it.holdsKey() {
-			if n, ok := byKey[it.row.KeyHash.V]; ok {
+		if it.HoldsKey() {
+			if n, ok := byKey[it.Row.KeyHash.V]; ok {
 				units[n] = append(units[n], it)
 				continue
 			}
-			byKey[it.row.KeyHash.V] = len(units)
+			byKey[it.Row.KeyHash.V] = len(units)
 		}
-		units = append(units, []*item{it})
+		units = append(units, []*window.Item{it})
 	}
 	return units
-}
-
-// settleApart halves a refused settlement until it finds the refused units. It pins
-// those and settles the others.
-func (t *turn) settleApart(units [][]*item, refusal error) error {
-	if len(units) == 1 {
-		t.pin(units[0], refusal)
-		return nil
-	}
-	for half := range slices.Chunk(units, (len(units)+1)/2) {
-		err := t.record(t.settlement(slices.Concat(half...)))
-		if errors.Is(err, dialect.ErrConstraint) {
-			err = t.settleApart(half, err)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *turn) pin(unit []*item, refusal error) {
-	p, first, until := t.pins, unit[0], time.Now().Add(pinFor)
-	if p.rows == nil {
-		p.rows, p.keys = make(map[dialect.Ref]pin), make(map[int64]time.Time)
-	}
-	if _, known := p.rows[first.row.Ref()]; !known {
-		t.observe(Pinned{Message: t.message(first), Published: first.outcome == accepted, Err: refusal})
-	}
-	if first.holdsKey() {
-		p.keys[first.row.KeyHash.V] = until
-	}
-	for _, it := range unit {
-		p.rows[it.row.Ref()] = pin{until: until, published: it.outcome == accepted}
-		it.outcome = pinned
-	}
 }

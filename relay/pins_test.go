@@ -14,18 +14,18 @@ import (
 
 // reference makes a foreign key refer to exactly these messages.
 func (m *memory) reference(ids ...uuid.UUID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.referenced = make(map[uuid.UUID]bool)
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Referenced = make(map[[16]byte]bool)
 	for _, id := range ids {
-		m.referenced[id] = true
+		m.Referenced[id] = true
 	}
 }
 
 func (m *memory) wantState(t *testing.T, want string, ids ...uuid.UUID) {
 	t.Helper()
 	for i, id := range ids {
-		if got, _ := m.state(id); got != want {
+		if got, _ := m.State(id); got != want {
 			t.Fatalf("message %d is %s, want %s", i, got, want)
 		}
 	}

@@ -2,9 +2,6 @@ package relay
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -93,88 +90,4 @@ type Broker struct {
 // Config.RetryMax; 0 keeps a default.
 type Retrier interface {
 	RetryDefaults() (maxAttempts int, retryMax time.Duration)
-}
-
-// call runs Publish with a timeout and returns one result per message. All messages fail
-// if the publisher panics, miscounts its results, or ignores the end of its context.
-func (r *Relay) call(ctx context.Context, messages []Message) []error {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.cfg.PublishTimeout, errPublishTimeout)
-	defer cancel()
-	done := make(chan []error, 1)
-	go func() {
-		defer func() {
-			if p := recover(); p != nil {
-				done <- all(len(messages), &PanicError{Value: p, Stack: debug.Stack()})
-			}
-		}()
-		errs := r.publisher.Publish(ctx, messages)
-		for i := range errs {
-			errs[i] = usable(errs[i])
-		}
-		done <- errs
-	}()
-	errs, returned := receive(ctx, done)
-	switch {
-	case !returned:
-		return all(len(messages), fmt.Errorf("publisher did not return after its context ended: %w", context.Cause(ctx)))
-	case errs == nil:
-		return make([]error, len(messages))
-	case len(errs) != len(messages):
-		return all(len(messages), fmt.Errorf("publisher returned %d results for %d messages", len(errs), len(messages)))
-	}
-	for i, err := range errs {
-		// Add the cause, so that a timeout can be told from a lost lease or a stop.
-		if err != nil && ctx.Err() != nil && !IsPermanent(err) {
-			errs[i] = fmt.Errorf("%w: %w", err, context.Cause(ctx))
-		}
-	}
-	return errs
-}
-
-// receive waits for a publisher's result until abandonAfter past the end of ctx.
-func receive[T any](ctx context.Context, done <-chan T) (result T, ok bool) {
-	select {
-	case result = <-done:
-		return result, true
-	case <-ctx.Done():
-	}
-	select {
-	case result = <-done:
-		return result, true
-	case <-time.After(abandonAfter):
-		return result, false
-	}
-}
-
-// usable replaces an error whose methods panic, such as a typed nil pointer.
-func usable(err error) (safe error) {
-	if err == nil {
-		return nil
-	}
-	defer func() {
-		if p := recover(); p != nil {
-			safe = fmt.Errorf("publisher returned an error (%T) that panics: %v", err, p)
-		}
-	}()
-	_ = err.Error()
-	_, _ = IsPermanent(err), IsUnavailable(err)
-	_, _ = uncounted(err), AskedDelay(err)
-	return err
-}
-
-// abandonAfter is how long a publisher may take to notice its context's end.
-const abandonAfter = time.Second
-
-var (
-	errPublishTimeout = errors.New("publish timeout")
-	errLeaseLost      = errors.New("lease lost")
-	errStopped        = errors.New("relay stopped")
-)
-
-func all(n int, err error) []error {
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = err
-	}
-	return errs
 }

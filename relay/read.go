@@ -7,231 +7,329 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/relay/internal/floors"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// reader is a turn's state between reads. A round surfaces scheduled messages, reads due
-// ones, and then reads ready ones.
-type reader struct {
-	scheduled, due, ready bool // the table may have such messages
-	dueFull, readyFull    bool // the last such read reached its limit
-	midRound              bool // ready messages are next
-	rounds                int
-	seen                  int64 // the highest seq read
-	buffer                []dialect.Row
-
-	// The floor may rise to seq last once the window is empty. It is 0 if a row below it
-	// may have stayed in the table.
-	last  int64
-	known bounds
-
-	// Beside slow calls, the turn looks for new messages as the dispatcher would.
-	passed   bool // rows of keys in flight may have stayed in the table
-	wakesMet int64
-	misses   int // reads in a row that found nothing
-	nextLook time.Time
-	respite  time.Duration // the least wait after such a read
-}
-
-// After a read that found nothing, wait at least readShare times its duration: it may have
-// passed thousands of rows.
+// After a read that may have passed thousands of rows, wait readShare times its duration.
 const readShare = 4
 
-func (r *reader) pending() bool { return r.scheduled || r.due || r.ready }
-func (r *reader) backlog() bool { return r.dueFull || r.readyFull }
-
-// plan notes what is worth reading after a pass.
-func (t *turn) plan(settled bool) {
-	t.ready = t.ready || settled && t.passed
-	if t.window.empty() {
-		t.passed = false
-		return
+// read starts the reads that are wanted and have room. Lanes with a trickle share one.
+func (d *driver) read() {
+	var round, alone []*hold
+	share, free := d.share(), d.relay.budget
+	for _, h := range d.holds {
+		free = free.Minus(h.window.Load).Minus(h.reserved)
 	}
-	t.ready = t.heard() || t.ready || t.wakes.Load() != t.wakesMet || !time.Now().Before(t.nextLook)
-	if t.seat.due.Swap(false) {
-		t.scheduled, t.due = true, true
-	}
-}
-
-// fill reads until it has added rows to the window, or may not read now.
-func (t *turn) fill() (added bool) {
-	t.respite = 0
-	for !added {
-		t.ending = t.ending || t.interrupted()
-		want, ok := t.room()
-		if !ok {
-			return false
-		}
-		got, ok := t.budget.take(want)
-		if !ok {
-			if !t.window.empty() {
-				return false
-			}
-			// Other lanes hold the whole budget.
-			t.ending = !sleep(t.stop, patience) || time.Now().After(t.end)
+	for _, h := range d.holds {
+		if !h.leased || h.closed || h.reading || !d.wants(&h.ready) && !d.wantsDue(h) || !d.reached(h.lane.rest) || d.leaving(h) {
 			continue
 		}
-		rows, parked := t.readNext(got)
-		t.budget.give(got.minus(totalOf(rows)))
-		if added = len(rows) > 0; added {
-			t.worked = true
-			t.window.add(rows, parked, t.pins)
-			clear(rows)
+		before := h.window.Load
+		room := d.makeRoom(h, share)
+		switch free = free.Plus(before.Minus(h.window.Load)); {
+		case !room:
+			h.ready.more = h.ready.more || h.ready.wanted
+		case h.trickle && !d.wantsDue(h):
+			round = append(round, h)
+		default:
+			alone = append(alone, h)
 		}
 	}
-	return true
-}
-
-// room returns how much the turn may read now. Beside slow calls it first makes room, and
-// asks for a worker if the lane has a backlog.
-func (t *turn) room() (want load, ok bool) {
-	w := t.window
-	switch {
-	case w.empty():
-	case t.ending || t.closing.Load() || t.sheds():
-		t.ending = true
-		t.trim(load{}) // the next turn must not wait for a slow key's whole run
-	case !t.hasWorker():
-		t.trim(t.batch.part(max(4, 2*len(t.seats)/t.cfg.Workers))) // leave half the budget to the workers
+	n := int(max(0, min(int64(len(round)), int64(free.Rows), free.Bytes)))
+	if d.short = n < len(round); n > 0 {
+		each := d.relay.batch.Part(4).AtMost(window.Load{Rows: free.Rows / n, Bytes: free.Bytes / int64(n)})
+		free = free.Minus(window.Load{Rows: n * each.Rows, Bytes: int64(n) * each.Bytes})
+		d.readRound(round[:n], each)
 	}
-	if t.ending || !t.pending() || t.over() {
-		return load{}, false
+	for _, h := range alone {
+		want := share.Minus(h.window.Load)
+		if half := want.Part(2); half.AtMost(free) != half {
+			d.short = true
+			continue
+		}
+		h.reading, h.reserved = true, want.AtMost(free)
+		free = free.Minus(h.reserved)
+		// Due and ready messages take turns.
+		if h.lane.dueLast = d.wantsDue(h) && (!h.lane.dueLast || !d.wants(&h.ready)); h.lane.dueLast {
+			d.readDue(h)
+		} else {
+			d.readReady(h)
+		}
 	}
-	if w.empty() {
-		return t.batch, t.hasWorker()
-	}
-	if _, spare := w.activity(); !spare || t.probe {
-		return load{}, false
-	}
-	t.trim(t.batch.part(2))
-	switch {
-	case !w.load.below(t.batch.part(2)):
-		return load{}, false
-	case t.hasWorker():
-		return t.batch.minus(w.load), true
-	case !t.backlog():
-		return t.batch.part(4), true
-	case t.seat.state.CompareAndSwap(aside, asking):
-		signal(t.woken)
-	}
-	return load{}, false
-}
-
-func (t *turn) trim(most load) {
-	if t.window.trim(most) {
-		t.last, t.passed = 0, true
+	// A read under way may give its part of the budget back.
+	if d.short = d.short && !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.reading }); d.short {
+		d.reclaim(share.Part(2))
 	}
 }
 
-// readNext makes the round's next read.
-func (t *turn) readNext(most load) (rows []dialect.Row, parked bool) {
-	if t.midRound = !t.midRound; !t.midRound {
-		t.rounds++
-		return t.readReady(most), false
-	}
-	if t.scheduled {
-		n, ok := t.surface()
-		t.scheduled, t.ready, t.ending = n == t.cfg.Batch, t.ready || n > 0, !ok
-	}
-	if !t.due || t.ending {
-		return nil, true
-	}
-	rows, t.dueFull = t.read("due", most, func(ctx context.Context, limit dialect.Limit) ([]dialect.Row, error) {
-		return t.store.Due(ctx, t.db, t.lease.Lane, limit)
+func (d *driver) wants(s *source) bool { return s.wanted && d.reached(s.next) }
+
+// wantsDue reports whether to read due messages. Those that wait for a call come first, unless
+// that may take long.
+func (d *driver) wantsDue(h *hold) bool {
+	return d.wants(&h.due) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
+		return q.Kind == window.Retry && q.Len() > 0 && !d.relay.health.Topic(q.Topic).Slow()
 	})
-	t.due = t.dueFull || len(rows) > 0
-	return rows, true
 }
 
-// readReady starts at the lane's floor, not after the last row seen. Otherwise it could
-// miss a late commit and publish a newer message of that key first.
-func (t *turn) readReady(most load) (rows []dialect.Row) {
-	if !t.ready {
-		return nil
+// share returns the most that a window may hold. All windows together hold one batch per worker.
+// That bounds memory, and the duplicates after a crash.
+func (d *driver) share() window.Load {
+	lanes := 0
+	for _, h := range d.holds {
+		if h.window.Waiting > 0 || !h.behind.IsZero() {
+			lanes++
+		}
 	}
-	if t.readyFull && t.window.empty() {
-		t.follow(t.publishing)
+	return d.relay.batch.AtMost(d.relay.budget.Part(max(1, lanes)))
+}
+
+// makeRoom reports whether the lane may read now. With a backlog it waits until its window is
+// empty. If calls are slow, it leaves their keys' other messages in the table and reads on.
+func (d *driver) makeRoom(h *hold, share window.Load) bool {
+	w, half := &h.window, share.Part(2)
+	if w.Load.Rows == 0 || !h.ready.more && !h.due.more && w.Load.Below(half) {
+		return true
 	}
-	known, began := t.floors.of(t.lease.Lane), time.Now()
-	t.wakesMet = t.wakes.Load()
-	t.seat.named.Store(false)
-	rows, t.readyFull = t.read("ready", most, func(ctx context.Context, limit dialect.Limit) ([]dialect.Row, error) {
-		limit.Server = known.server
-		return t.store.Ready(ctx, t.db, t.lease.Lane, known.floor, limit)
+	if w.Waiting == 0 || !d.stale(h) {
+		return false
+	}
+	if w.Flowing() && !w.Load.Below(share.Part(4)) && d.now.Sub(h.lastRead) < patienceMost {
+		return false
+	}
+	if slices.ContainsFunc(w.Queues(), func(q *window.Queue) bool { return q.Kind == window.Ready && q.Len() > 0 }) {
+		return w.Load.Below(half)
+	}
+	d.trim(h, half, window.Retry, window.Suspect)
+	return w.Load.Below(half) || w.Load.Rows == w.Waiting && w.Load.Below(share)
+}
+
+// stale reports, at most once per patience, that a lane's calls take long.
+func (d *driver) stale(h *hold) bool {
+	if !d.reached(h.staleAt) {
+		return false
+	}
+	h.staleAt = d.now.Add(patience)
+	return !d.reached(h.staleAt)
+}
+
+// reclaim takes budget back from the lanes whose calls take long.
+func (d *driver) reclaim(most window.Load) {
+	for _, h := range d.holds {
+		if h.window.Waiting > 0 && d.reached(h.lastRead.Add(patience)) && d.trim(h, most, window.Ready, window.Retry, window.Suspect) {
+			d.wake = d.now
+		}
+	}
+}
+
+func (d *driver) trim(h *hold, most window.Load, kinds ...window.Kind) bool {
+	if h.window.Load.Below(most) {
+		return false
+	}
+	h.window.Trim(most, kinds...)
+	return h.prune()
+}
+
+// reading is a read of one lane.
+type reading struct {
+	hold  *hold
+	began time.Time
+	known window.Known
+	mark  floors.Mark
+	items []window.Item
+}
+
+// begin notes the state before a read.
+func (d *driver) begin(h *hold, s *source, mark floors.Mark) *reading {
+	s.wanted, h.unread = false, false
+	r := &reading{hold: h, began: d.now, known: h.window.Known(), mark: mark}
+	if r.known.Empty() {
+		r.items = h.items[:0]
+	}
+	return r
+}
+
+// limit returns the limit of a read that must get past the known and the pinned rows.
+func (r *reading) limit() dialect.Limit {
+	most := r.hold.reserved.Plus(r.hold.lane.pins.allowance(r.known))
+	return dialect.Limit{Rows: most.Rows, Bytes: most.Bytes, Room: r.hold.rows[:0], Except: slices.Collect(maps.Keys(r.known.Keys))}
+}
+
+// fetched takes the rows of a read with the limit, and reports whether they reached it.
+func (r *reading) fetched(rows []dialect.Row, limit dialect.Limit) (full bool) {
+	r.items = appendItems(r.items, rows)
+	full = !window.Of(rows...).Below(window.Load{Rows: limit.Rows, Bytes: limit.Bytes})
+	clear(rows)
+	r.hold.rows = rows
+	return full
+}
+
+// readReady starts at the lane's floor, not after the last row seen. Otherwise it could miss a
+// late commit and publish a newer message of that key first.
+func (d *driver) readReady(h *hold) {
+	relay := d.relay
+	if h.ready.more {
+		d.look(true)
+	}
+	r := d.begin(h, &h.ready, relay.floors.ForRead())
+	limit, full := r.limit(), false
+	limit.Server, h.passing = r.mark.Server, len(limit.Except) > 0
+	d.query(h.publishing, "read ready", func(ctx context.Context) error {
+		rows, err := relay.store.Ready(ctx, relay.db, h.lease.Lane, r.mark.Of(h.lease.Lane), limit)
+		full = r.fetched(rows, limit)
+		return err
+	}, func(err error) {
+		if d.add(r, &h.ready, full, err) == 0 && len(limit.Except) > 0 {
+			h.ready.next = d.now.Add(min(readShare*d.now.Sub(r.began), patienceMost))
+		}
+		h.trickle = relay.rounder != nil && err == nil && !h.ready.more && len(limit.Except) == 0 && h.lane.pins.none()
 	})
-	if known.floor > 0 && t.floors.of(t.lease.Lane).forgotten != known.forgotten {
-		return nil // after a failover the floor may have been wrong
-	}
-	t.ready = t.readyFull
-	if t.misses++; len(rows) > 0 {
-		t.misses, t.seen = 0, max(t.seen, rows[len(rows)-1].Seq)
-	} else {
-		t.respite = min(readShare*time.Since(began), patienceMost)
-	}
-	t.nextLook = began.Add(ceiling(t.misses, t.cfg.PollMin, t.cfg.PollMax))
-	if t.window.empty() && len(rows) > 0 {
-		t.last, t.known = rows[len(rows)-1].Seq, known
-	}
-	return rows
 }
 
-// raiseFloor moves the floor past rows that have all left the table.
-func (t *turn) raiseFloor() {
-	if !t.ending && len(t.pins.rows) == 0 {
-		t.floors.rise(t.lease.Lane, t.last, t.known)
+// readRound reads several lanes with one statement.
+func (d *driver) readRound(holds []*hold, each window.Load) {
+	relay, mark, began := d.relay, d.relay.floors.ForRead(), d.now
+	round := dialect.Round{Floors: mark.Floors, Rows: each.Rows, Bytes: each.Bytes}
+	readings := make(map[int]*reading, len(holds))
+	for _, h := range holds {
+		h.reading, h.reserved, h.passing = true, each, false
+		readings[h.lease.Lane] = d.begin(h, &h.ready, mark)
+		round.Lanes, round.Skip = append(round.Lanes, h.lease.Lane), h.window.AppendReady(round.Skip)
 	}
-	t.last = 0
+	var more []int
+	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
+		var rows []dialect.Row
+		rows, more, err = relay.rounder.ReadRound(ctx, relay.db, round)
+		for i := range rows {
+			r := readings[rows[i].Lane]
+			r.items = appendItems(r.items, rows[i:i+1])
+		}
+		return err
+	}, func(err error) {
+		d.searched(d.now.Sub(began))
+		for _, h := range holds {
+			r := readings[h.lease.Lane]
+			if err != nil {
+				r.items = nil
+			}
+			// Each lane that is left over, or may have caused the error, reads alone.
+			h.trickle = err == nil && !slices.Contains(more, h.lease.Lane)
+			d.add(r, &h.ready, false, nil)
+			h.ready.wanted = h.ready.wanted || !h.trickle
+		}
+	})
 }
 
-// read returns rows that are neither in flight nor pinned. full reports that there may be
-// more. An error ends the turn.
-func (t *turn) read(op string, most load, read func(context.Context, dialect.Limit) ([]dialect.Row, error)) (rows []dialect.Row, full bool) {
-	flying := t.window.inFlight()
-	t.passed = t.passed || len(flying.keys) > 0
-	limit := most.plus(t.pins.allowance(flying))
-	ctx, cancel := context.WithTimeout(t.publishing, t.cfg.Lease)
-	defer cancel()
-	rows, err := read(ctx, dialect.Limit{Rows: limit.rows, Bytes: limit.bytes, Room: t.buffer[:0], Except: slices.Collect(maps.Keys(flying.keys))})
+// readDue moves due scheduled messages to the ready table, and reads due retries.
+func (d *driver) readDue(h *hold) {
+	relay, r := d.relay, d.begin(h, &h.due, floors.Mark{})
+	limit, scheduled := r.limit(), h.scheduled
+	limit.Paused, h.scheduled = d.hiddenTopics(h), false
+	moved, held, full := 0, true, false
+	d.query(h.publishing, "read due", func(ctx context.Context) error {
+		if scheduled {
+			if moved, held = relay.surface(ctx, h.lease); !held {
+				return nil
+			}
+		}
+		rows, err := relay.store.Due(ctx, relay.db, h.lease.Lane, limit)
+		full = r.fetched(rows, limit)
+		return err
+	}, func(err error) {
+		if !held {
+			d.lose(h)
+		}
+		took := d.now.Sub(r.began)
+		switch added := d.add(r, &h.due, full, err); {
+		case added+moved == 0:
+			h.misses++
+			h.due.next = d.now.Add(max(backoff.Ceiling(h.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
+		case len(limit.Paused) > 0:
+			h.misses, h.due.next = 0, d.now.Add(readShare*took)
+		default:
+			h.misses = 0
+		}
+		if moved > 0 || len(limit.Paused) > 0 {
+			h.active = d.now
+		}
+		h.ready.wanted = h.ready.wanted || moved > 0
+		if moved == d.cfg.Batch {
+			h.scheduled, h.due.wanted, h.due.more = true, true, true
+		}
+	})
+}
+
+// hiddenTopics returns the topics that a read of due messages should leave out.
+func (d *driver) hiddenTopics(h *hold) []string {
+	maps.DeleteFunc(h.lane.hidden, func(_ string, until time.Time) bool { return !d.now.Before(until) })
+	h.filtered = maps.Clone(h.lane.hidden)
+	topics := slices.Sorted(maps.Keys(h.filtered))
+	for _, q := range h.window.Queues() {
+		if q.Kind == window.Retry && q.Len() > 0 {
+			topics = append(topics, q.Topic)
+		}
+	}
+	return topics[:min(len(topics), dialect.MaxPaused)]
+}
+
+// surface moves scheduled messages that are due to their place. After an error, such as a wait
+// for an open transaction, the lane goes on with its other messages.
+func (r *Relay) surface(ctx context.Context, lease dialect.Lease) (moved int, held bool) {
+	moved, held, err := r.store.Surface(ctx, r.db, lease, r.cfg.Batch)
 	if err != nil {
-		t.ending, t.failed = true, t.publishing.Err() == nil
-		t.erred(ctx, "read "+op, err)
-		return nil, false
-	}
-	if cap(rows) > cap(t.buffer) {
-		t.buffer = rows
-	}
-	full = !totalOf(rows).below(limit)
-	rows, further := t.pins.skip(rows, flying)
-	var sum load
-	for i := range rows {
-		if !sum.below(most) { // the allowance was not needed
-			return slices.Delete(rows, i, len(rows)), true
-		}
-		sum = sum.plus(loadOf(&rows[i]))
-	}
-	return rows, full && further
-}
-
-// surface moves scheduled messages that are due to their place.
-func (t *turn) surface() (moved int, ok bool) {
-	ctx, cancel := context.WithTimeout(t.publishing, t.cfg.Lease)
-	defer cancel()
-	moved, held, err := t.store.Surface(ctx, t.db, t.lease, t.cfg.Batch)
-	switch {
-	case err != nil && t.classify(err) == dialect.Conflict:
-		// An open transaction blocks only these rows. Go on with the others.
-		t.observe(Erred{Op: "surface", Err: err})
+		r.erred(ctx, "surface", err)
 		return 0, true
-	case err != nil:
-		t.failed = true
-		t.erred(ctx, "surface", err)
-		return 0, false
-	case !held:
-		t.lose(0)
-		return 0, false
 	}
 	if moved > 0 {
-		t.worked = true
-		t.observe(Surfaced{Lane: t.lease.Lane, Messages: moved})
+		r.observe(Surfaced{Lane: lease.Lane, Messages: moved})
 	}
-	return moved, true
+	return moved, held
+}
+
+// add puts the result of a read into the window, and returns the number of new messages.
+func (d *driver) add(r *reading, s *source, full bool, err error) int {
+	h, most := r.hold, r.hold.reserved
+	h.reading, h.reserved, s.more = false, window.Load{}, false
+	switch {
+	case h.closed:
+		return 0
+	case err != nil:
+		d.fault(h, restMost)
+		h.active = time.Time{}
+		return 0
+	case !d.relay.floors.Valid(r.mark, h.lease.Lane):
+		s.wanted = true
+		return 0
+	}
+	items, further := h.lane.pins.skip(d.now, r.items, r.known)
+	h.passing = h.passing || len(items) < len(r.items) && len(r.known.Keys) > 0
+	var sum window.Load
+	for i := range items {
+		it := &items[i]
+		if !sum.Below(most) { // the allowance was not needed
+			items, full, further = items[:i], true, true
+			break
+		}
+		switch sum = sum.Plus(window.Of(it.Row)); {
+		case h.lane.pins.published(&it.Row):
+			it.Outcome = window.Accepted
+		case it.Kind == window.Retry && d.relay.health.Suspect(it.Row.ID):
+			it.Kind = window.Suspect
+		}
+	}
+	s.more = full && further
+	if s.wanted = s.wanted || s.more; len(items) == 0 {
+		return 0
+	}
+	if r.known.Empty() {
+		h.items = r.items
+		if s == &h.ready {
+			h.last, h.mark = items[len(items)-1].Row.Seq, r.mark
+		}
+	}
+	h.window.Add(items)
+	h.lane.failures, h.active, h.lastRead, h.staleAt = 0, d.now, d.now, d.now.Add(patience)
+	return len(items)
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"sync"
@@ -13,6 +13,11 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/caller"
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/relay/internal/floors"
+	"github.com/outbox-suite/outbox/relay/internal/health"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // Relay delivers the messages of one outbox. It is safe for concurrent use;
@@ -22,30 +27,34 @@ type Relay struct {
 	db        *sql.DB
 	store     dialect.Store
 	sweeper   dialect.Sweeper // nil if the engine needs no floors
+	rounder   dialect.Rounder // nil if it serves one lane at a time
 	classify  func(error) dialect.Class
 	publisher Publisher
 	ordered   bool
 	serial    Serial // nil unless the publisher is one
 	cfg       Config
 	observe   func(Event)
-	health    *health
-	woken     chan struct{} // asks the dispatcher for a poll
-	named     chan struct{} // asks it to serve the lanes that wake-ups named
-	lingers   atomic.Bool   // polls report each lane's newest seq
-	floors    floors
-	polling   time.Duration // of the last poll; only the dispatcher uses it
-	pinned    []pins        // by lane
-	seats     []seat        // by lane
-	batch     load          // the most that one window holds
-	budget    *budget
-	slots     chan struct{} // holds a value for each call under way
-	relaxed   atomic.Int64  // when a turn last saw a free slot, counted from created
-	closing   atomic.Bool   // the dispatcher has ended, and waits for the turns
-	wakes     atomic.Int64  // counts calls of Wake
-	lanes     *lanes
-	ran       atomic.Bool
 	created   time.Time
-	enough    func() bool // set during Drain
+	// The most messages in one window and in all, and the most calls in one lane and in all.
+	batch, budget      window.Load
+	concurrency, slots int
+
+	// Any goroutine may use these.
+	ran       atomic.Bool
+	news      news
+	abandoned abandoned
+	failover  atomic.Bool  // an error suggests that the server has changed
+	expected  atomic.Int64 // when the last message that waits for a pause is due, counted from created
+
+	// Only the driver uses these. They last from one Drain to the next.
+	dice     backoff.Dice
+	lanes    []lane
+	floors   *floors.Floors
+	health   *health.Health
+	resumed  bool // a pause has just ended
+	single   bool // see driver.alone
+	rosterAt time.Time
+	cool     time.Time // before it, no doubtful call begins that may be slow
 }
 
 // New returns a relay. It checks cfg and does no I/O.
@@ -67,26 +76,40 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	if _, ok := dialect.As[dialect.Waker](o.Store()); cfg.Listen && !ok {
 		return nil, fmt.Errorf("new relay: %w: listen is set, but %s cannot wake other processes: leave it out, polling finds every message", outbox.ErrInvalid, o.Dialect().Name())
 	}
+	lanes := o.Tables().Lanes
 	r := &Relay{
 		outbox: o, db: o.DB(), store: o.Store(), classify: o.Dialect().Classify,
-		publisher: p, cfg: cfg, observe: cfg.Observer.Observe,
-		health: newHealth(p, &cfg), pinned: make([]pins, o.Tables().Lanes),
-		woken: make(chan struct{}, 1), named: make(chan struct{}, 1), lanes: newLanes(), created: time.Now(),
-		floors: floors{lanes: make([]int64, o.Tables().Lanes)},
+		publisher: p, cfg: cfg, observe: cfg.Observer.Observe, created: time.Now(),
+		news: news{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
+		dice: backoff.Seeded(uint64(dialect.KeyHash(cfg.Owner))), //nolint:gosec // any bits will do
 	}
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
+	r.rounder, _ = r.store.(dialect.Rounder)
 	if p, ok := p.(Orderer); ok {
 		r.ordered = p.KeepsOrder()
 	}
 	r.serial, _ = p.(Serial)
-	r.seats, r.batch = newSeats(o.Tables().Lanes), load{cfg.Batch, cfg.BatchBytes}
-	r.budget = newBudget(r.batch, cfg.Workers)
-	calls := cfg.Workers
-	if !r.ordered {
-		calls *= min(cfg.PublishConcurrency, cfg.Batch)
+	state := health.Config{Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Report: r.report}
+	if p, ok := p.(Destinations); ok {
+		state.Destination = p.Destination
 	}
-	r.slots = make(chan struct{}, calls)
+	r.health = health.New(state)
+	r.setLimits()
 	return r, nil
+}
+
+func (r *Relay) setLimits() {
+	const most = 1 << 28 // so that nothing overflows
+	workers := min(r.cfg.Workers, most)
+	r.batch = window.Load{Rows: min(r.cfg.Batch, most/workers), Bytes: min(r.cfg.BatchBytes, 1<<60/int64(workers))}
+	r.budget = window.Load{Rows: r.batch.Rows * workers, Bytes: r.batch.Bytes * int64(workers)}
+	r.concurrency = min(r.cfg.PublishConcurrency, r.batch.Rows)
+	r.slots = workers * r.concurrency
+	r.abandoned.most = max(4*r.slots, 64)
+	if r.ordered {
+		// The publisher may queue a lane's calls, so leave some to other lanes.
+		r.slots, r.concurrency = workers, min(r.concurrency, workers, max(2, workers/2))
+	}
 }
 
 // Run checks the database and delivers messages until ctx ends. Then it claims
@@ -109,16 +132,16 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 	defer r.outbox.OnWakeLanes(r.WakeLanes)()
 	r.observe(Started{Owner: r.cfg.Owner})
-	r.serve(ctx, r.upkeep)
+	r.serve(ctx, r.upkeep, nil)
 	return nil
 }
 
-// serve runs the dispatcher with upkeep beside it, and stops gracefully when ctx ends.
-func (r *Relay) serve(ctx context.Context, upkeep func(context.Context)) {
+// serve runs a driver with upkeep beside it, and stops gracefully when ctx ends.
+func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) {
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	// publish ends after the grace period.
-	publish, cancelPublish := context.WithCancelCause(work)
+	publish, cancelPublish := context.WithCancelCause(caller.With(work, r))
 	defer cancelPublish(errStopped)
 	var watch sync.WaitGroup
 	watch.Go(func() {
@@ -146,28 +169,29 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context)) {
 	defer beside.Wait()
 	defer stopSide()
 	beside.Go(func() { upkeep(side) })
-	r.dispatch(ctx, work, publish)
+	d := &driver{relay: r, cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64)}
+	d.run()
 }
 
-// forget resets the floors and releases kept lanes, in case the server has changed.
-func (r *Relay) forget() {
-	r.floors.forget()
-	r.lanes.expireKept()
-}
-
-// erred observes a failed operation and replaces connections that a failover
-// has made read-only.
+// erred observes a failed operation.
 func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return // a stop and a lost lease have their own events
 	}
-	r.forget()
 	r.observe(Erred{Op: op, Err: err})
-	r.replaceReadOnly(ctx, err)
+	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // floors matter most when a sweep is slow
+		r.suspectFailover(ctx, err)
+	}
 }
 
-func (r *Relay) replaceReadOnly(ctx context.Context, err error) {
-	if r.classify(err) != dialect.ReadOnly {
+// suspectFailover tells the driver of an error, unless it shows that the same server still
+// answers. It replaces connections that a failover has made read-only.
+func (r *Relay) suspectFailover(ctx context.Context, err error) {
+	class := r.classify(err)
+	if class != dialect.Conflict && class != dialect.Duplicate {
+		r.failover.Store(true)
+	}
+	if class != dialect.ReadOnly {
 		return
 	}
 	// We cannot tell which connection it was, so close all idle ones.
@@ -176,7 +200,7 @@ func (r *Relay) replaceReadOnly(ctx context.Context, err error) {
 		if err != nil {
 			return
 		}
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
 		_ = conn.Close()
 	}
 }

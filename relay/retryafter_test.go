@@ -49,8 +49,8 @@ func TestRetryAfter(t *testing.T) {
 					t.Errorf("asked for %v: attempt %d came after %v, want %v to %v", test.asked, i+1, gap, test.least, test.most)
 				}
 			}
-			if state, row := m.state(ids[0]); state != dialect.Dead || row.reason != "busy: 429" {
-				t.Errorf("asked for %v: state %s, reason %q", test.asked, state, row.reason)
+			if state, row := m.State(ids[0]); state != dialect.Dead || row.Reason != "busy: 429" {
+				t.Errorf("asked for %v: state %s, reason %q", test.asked, state, row.Reason)
 			}
 			if got := b.got(); len(got) != 2 || got[0].ID != ids[1] {
 				t.Errorf("asked for %v: %d others were published, want 2", test.asked, len(got))
@@ -97,7 +97,7 @@ func TestRetryAfterOfPermanent(t *testing.T) {
 			return relay.RetryAfter(relay.Permanent(errors.New("no")), time.Minute)
 		}}
 		drain(t, o, b, relay.Config{})
-		if state, _ := m.state(ids[0]); state != dialect.Dead || len(b.times(ids[0])) != 1 {
+		if state, _ := m.State(ids[0]); state != dialect.Dead || len(b.times(ids[0])) != 1 {
 			t.Errorf("state %s after %d attempts, want dead after one", state, len(b.times(ids[0])))
 		}
 	})

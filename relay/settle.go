@@ -3,150 +3,234 @@ package relay
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// settle records the outcomes that are known, and reports whether there were any.
-func (t *turn) settle() bool {
-	items, halted := t.window.collect()
-	defer t.window.recycle(items)
-	t.ending = t.ending || halted
-	s := t.settlement(items)
-	if s.Empty() {
-		return false
-	}
-	began := time.Now()
-	err := t.record(s)
-	if errors.Is(err, dialect.ErrConstraint) {
-		err = t.settleApart(units(items), err)
-	}
-	if err != nil {
-		t.ending = true
-		return false
-	}
-	t.seat.settled = time.Now()
-	t.settled(items, time.Since(began))
-	return true
-}
-
-// settlement collects the outcomes to store.
-func (t *turn) settlement(items []*item) dialect.Settlement {
-	s := dialect.Settlement{Archive: t.cfg.Retention != NoRetention, Published: make([]dialect.Ref, 0, len(items))}
-	for _, it := range items {
-		t.addOutcome(&s, it)
-	}
-	return s
-}
-
-func (t *turn) addOutcome(s *dialect.Settlement, it *item) {
-	published, failures := &s.Published, &s.Failed
-	if it.parked {
-		published, failures = &s.PublishedParked, &s.FailedParked
-	}
-	switch it.outcome {
-	case accepted:
-		*published = append(*published, it.row.Ref())
-	case held:
-		if !it.parked { // a parked row after its head is already held
-			s.Hold = append(s.Hold, it.row.Ref())
-		}
-	case failed, died:
-		f := dialect.Failure{
-			Ref: it.row.Ref(), Attempts: it.row.Attempts, Dead: it.outcome == died, Reason: reason(it.err),
-			Blocking: it.row.KeyHash.Valid && (it.outcome == failed || t.cfg.OnDead == HoldKey),
-		}
-		if it.counted {
-			f.Attempts++
-		}
-		if it.outcome == failed {
-			f.Delay = max(0, it.delay-time.Since(it.at)) // counted from the failure
-		}
-		*failures = append(*failures, f)
-	case waiting, left:
-		t.ending = true // the next read would find the row again
-	case pinned:
-	}
-}
-
-// settled reports the stored outcomes to the observer.
-func (t *turn) settled(items []*item, took time.Duration) {
-	now, e := time.Now(), Settled{Lane: t.lease.Lane, Took: took}
-	for _, it := range items {
-		switch it.outcome {
-		case accepted:
-			e.Published++
-			e.Latency = max(e.Latency, it.row.Age+now.Sub(it.read))
-		case held:
-			if !it.parked {
-				e.Held++
-			}
-		case failed:
-			e.Failed++
-			if IsBackpressure(it.err) {
-				t.health.expect(it.delay)
-			}
-			t.observe(Failed{Message: t.message(it), Counted: it.counted, Delay: it.delay, Err: it.err})
-		case died:
-			e.Died++
-			t.observe(Died{Message: t.message(it), Err: it.err})
-		case waiting, left, pinned:
+// settle stores outcomes. A lane that waits for its settle gets one at once. The others share
+// one transaction per period.
+func (d *driver) settle() {
+	var round []*hold
+	due, every := false, d.cfg.settleEvery()
+	for _, h := range d.holds {
+		if h.window.Outcomes == 0 || h.settling {
 			continue
 		}
-		t.pins.remove(&it.row)
-		t.due = t.due || it.parked // its key's next message may be due now
+		if h.outcome.IsZero() {
+			h.outcome = d.now
+		}
+		finished, backlog := h.window.Waiting == 0, h.ready.more || h.due.more
+		switch {
+		case h.lost, finished && (backlog || h.closed || d.ending || d.short || h.lane.dueLast),
+			d.short && d.reached(h.outcome.Add(patience)), backlog && d.reached(h.outcome.Add(every)):
+			d.settleLane(h, h.collect())
+		case !backlog:
+			round, due = append(round, h), due || finished || d.reached(h.outcome.Add(every))
+		}
 	}
-	t.observe(e)
+	if due && d.reached(d.settleAt) {
+		d.settleAt = d.now.Add(every)
+		d.settleRound(round)
+	}
 }
 
-// record stores a settlement. It retries while the lease may be ours, so that a busy
-// database causes no duplicates. Settle is idempotent, so an unknown outcome is retried
-// too. It fails on a lost lease, a stop or [dialect.ErrConstraint].
-func (t *turn) record(s dialect.Settlement) error {
-	first := time.Now()
-	for try := 1; ; try++ {
-		// The timeout grows: a silent connection must not hold the lane, and a slow
-		// server must get its time.
-		err := t.recordOnce(s, ceiling(try, t.cfg.Lease/3+time.Second, time.Minute))
-		if err == nil || t.work.Err() != nil || t.isLost() {
+func (h *hold) collect() []*window.Item {
+	h.settling, h.outcome = true, time.Time{}
+	return h.window.Collect()
+}
+
+// settleRound settles in one transaction the lanes that have only published ready messages. The
+// others, and those that the transaction leaves, settle alone.
+func (d *driver) settleRound(holds []*hold) {
+	r, began := d.relay, d.now
+	var shared []*hold
+	var items [][]*window.Item
+	for _, h := range holds {
+		own := h.collect()
+		if r.rounder == nil || len(holds) == 1 || accepted(own) < len(own) || slices.ContainsFunc(own, (*window.Item).Parked) {
+			d.settleLane(h, own)
+		} else {
+			shared, items = append(shared, h), append(items, own)
+		}
+	}
+	if len(shared) == 0 {
+		return
+	}
+	d.start(func() func() {
+		lanes := make([]dialect.Delivered, len(shared))
+		for i, h := range shared {
+			lanes[i] = dialect.Delivered{Lease: h.lease, Rows: settlement(items[i], false).Published}
+		}
+		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
+		defer cancel()
+		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
+		if err != nil {
+			settled = nil
+			r.settleFailed(d.work, lanes[0].Lane, 1, err)
+		}
+		for i, h := range shared {
+			if slices.Contains(settled, h.lease.Lane) {
+				r.announceSettled(h.lease, items[i], time.Since(began))
+			}
+		}
+		return func() {
+			for i, h := range shared {
+				if slices.Contains(settled, h.lease.Lane) {
+					d.settled(h, items[i], &settler{stored: items[i], renewed: began})
+				} else {
+					d.settleLane(h, items[i])
+				}
+			}
+		}
+	})
+}
+
+func (d *driver) settleLane(h *hold, items []*window.Item) {
+	d.start(func() func() {
+		s, began := &settler{relay: d.relay, lease: h.lease}, time.Now()
+		if s.err = s.store(h.fence, items); !s.renewed.IsZero() {
+			d.relay.announceSettled(h.lease, s.stored, time.Since(began))
+		}
+		return func() { d.settled(h, items, s) }
+	})
+}
+
+// settled takes the items of a finished settle out of the window.
+func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
+	h.settling, h.published = false, h.published+accepted(s.stored)
+	if s.err != nil {
+		h.unsettled += accepted(items) - accepted(s.stored)
+		d.lose(h)
+	} else if !s.renewed.IsZero() {
+		d.extended(h, s.renewed)
+	}
+	pins := &h.lane.pins
+	for _, it := range s.stored {
+		pins.remove(&it.Row)
+		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // its key's next one may be due
+	}
+	for _, unit := range s.refused {
+		if h.trickle = false; pins.add(d.now, unit) {
+			d.relay.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
+		}
+	}
+	h.window.Settled()
+	h.ready.wanted = h.ready.wanted || h.passing
+	if h.window.Load.Rows == 0 && !h.lost && pins.none() {
+		d.relay.floors.Rise(h.mark, h.lease.Lane, h.last)
+	}
+}
+
+// announceSettled reports stored outcomes to the observer.
+func (r *Relay) announceSettled(lease dialect.Lease, items []*window.Item, took time.Duration) {
+	now, e := time.Now(), Settled{Lane: lease.Lane, Took: took}
+	for _, it := range items {
+		switch it.Outcome {
+		case window.Accepted:
+			e.Published++
+			e.Latency = max(e.Latency, it.Row.Age+now.Sub(it.Read))
+		case window.Held:
+			if !it.Parked() {
+				e.Held++
+			}
+		case window.Failed:
+			e.Failed++
+			r.observe(Failed{Message: message(lease, it), Counted: it.Counted, Delay: it.Delay, Err: it.Err})
+		default:
+			e.Died++
+			r.observe(Died{Message: message(lease, it), Err: it.Err})
+		}
+	}
+	r.observe(e)
+}
+
+func (r *Relay) settleFailed(ctx context.Context, lane, try int, err error) {
+	if ctx.Err() == nil && !errors.Is(err, dialect.ErrConstraint) {
+		r.observe(SettleRetried{Lane: lane, Try: try, Err: err})
+		r.suspectFailover(ctx, err)
+	}
+}
+
+// settler stores the outcomes of one lane, outside the driver's goroutine.
+type settler struct {
+	relay *Relay
+	lease dialect.Lease
+
+	stored  []*window.Item
+	renewed time.Time // when the last successful settle began
+	// refused lists what a constraint keeps in place; see units.
+	refused      [][]*window.Item
+	refusal, err error
+}
+
+// store settles the items. If a constraint refuses them, it halves them until it finds the cause.
+func (s *settler) store(ctx context.Context, items []*window.Item) error {
+	err := s.record(ctx, settlement(items, s.relay.cfg.Retention != NoRetention))
+	if err == nil {
+		s.stored = append(s.stored, items...)
+	}
+	if !errors.Is(err, dialect.ErrConstraint) {
+		return err
+	}
+	parts := units(items)
+	if len(parts) == 1 {
+		s.refused, s.refusal = append(s.refused, items), err
+		return nil
+	}
+	for half := range slices.Chunk(parts, (len(parts)+1)/2) {
+		if err := s.store(ctx, slices.Concat(half...)); err != nil {
 			return err
 		}
-		if !errors.Is(err, dialect.ErrConstraint) {
-			t.observe(SettleRetried{Lane: t.lease.Lane, Try: try, Err: err})
-			t.suspectFailover(err)
-			t.replaceReadOnly(t.work, err)
+	}
+	return nil
+}
+
+// record stores a settlement. It retries while the lease may be ours, so that a busy database
+// causes no duplicates. Settle is idempotent, so an unknown outcome is retried too. It fails on a
+// lost lease, a stop or [dialect.ErrConstraint].
+func (s *settler) record(ctx context.Context, what dialect.Settlement) error {
+	r, first := s.relay, time.Now()
+	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
+		err := s.once(ctx, what, r.cfg.settleTimeout(try))
+		if err == nil || errors.Is(err, errLeaseLost) {
+			return err
 		}
+		r.settleFailed(ctx, s.lease.Lane, try, err)
 		// If only the archive fails, the messages leave without it. A full disk is
 		// Transient, so that class gets one lease to pass.
-		class := t.classify(err)
-		if s.Archive && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && time.Since(first) > t.cfg.Lease) {
-			bare, archiveErr := s, err
+		class := r.classify(err)
+		if what.Archive && ctx.Err() == nil &&
+			(class == dialect.Other || class == dialect.Missing || class == dialect.Transient && time.Since(first) > r.cfg.Lease) {
+			bare, archiveErr := what, err
 			bare.Archive = false
-			if err = t.recordOnce(bare, t.cfg.Lease); err == nil {
-				t.observe(ArchiveFailed{Lane: t.lease.Lane, Messages: len(s.Published) + len(s.PublishedParked), Err: archiveErr})
+			if err = s.once(ctx, bare, r.cfg.Lease); err == nil {
+				r.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: archiveErr})
 				return nil
 			}
 		}
-		if t.isLost() || errors.Is(err, dialect.ErrConstraint) || !sleep(t.work, retryDelay(try, 10*time.Millisecond, 5*time.Second)) {
+		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) {
 			return err
 		}
+		sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, restMost))
 	}
+	return context.Cause(ctx)
 }
 
-func (t *turn) recordOnce(s dialect.Settlement, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(t.work, timeout)
+func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	began, published := time.Now(), len(s.Published)+len(s.PublishedParked)
-	ok, err := t.store.Settle(ctx, t.db, t.lease, t.cfg.Lease, s)
-	if err != nil {
+	began := time.Now()
+	ok, err := s.relay.store.Settle(ctx, s.relay.db, s.lease, s.relay.cfg.Lease, what)
+	switch {
+	case err != nil:
 		return err
-	}
-	if !ok {
-		t.lose(published)
+	case !ok:
 		return errLeaseLost
 	}
-	t.extended(began)
-	t.published += published
+	s.renewed = began
 	return nil
 }

@@ -47,7 +47,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i), Topic: "well"})
 			}
 			time.Sleep(time.Second)
-			if state, row := m.state(id); state != dialect.Retry || row.Attempts != 0 {
+			if state, row := m.State(id); state != dialect.Retry || row.Attempts != 0 {
 				t.Errorf("ordered=%v: state %s after %d attempts while the topic is unavailable, want retry after 0", ordered, state, row.Attempts)
 			}
 			if n := len(b.got()); n != 600 {
@@ -67,7 +67,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 			}
 			sick.Store(false)
 			time.Sleep(time.Minute)
-			if state, _ := m.state(id); state != "done" {
+			if state, _ := m.State(id); state != "done" {
 				t.Errorf("ordered=%v: state %s when the topic is back, want done", ordered, state)
 			}
 		})
@@ -92,7 +92,7 @@ func TestOutageOfSuspect(t *testing.T) {
 			others := 0
 			for {
 				time.Sleep(time.Second)
-				if _, row := m.state(id); row.Attempts > 0 {
+				if _, row := m.State(id); row.Attempts > 0 {
 					break
 				}
 				if others++; others > 300 {
@@ -102,15 +102,15 @@ func TestOutageOfSuspect(t *testing.T) {
 			}
 			away.Store(true)
 			time.Sleep(10 * time.Second) // what got through until now may count once
-			_, before := m.state(id)
+			_, before := m.State(id)
 			time.Sleep(10 * time.Minute)
-			if state, row := m.state(id); row.Attempts != before.Attempts || state == dialect.Dead {
+			if state, row := m.State(id); row.Attempts != before.Attempts || state == dialect.Dead {
 				t.Errorf("ordered=%v: state %s after %d attempts in an outage, want %d as before", ordered, state, row.Attempts, before.Attempts)
 			}
 			well.Store(true)
 			away.Store(false)
 			time.Sleep(2 * time.Minute)
-			if state, _ := m.state(id); state != "done" {
+			if state, _ := m.State(id); state != "done" {
 				t.Errorf("ordered=%v: state %s after the outage, want done", ordered, state)
 			}
 		})
@@ -148,7 +148,7 @@ func TestUnavailableForOneParkedMessage(t *testing.T) {
 			if n := len(b.got()); n != 600 {
 				t.Errorf("ordered=%v: %d of 600 others published in ten minutes", ordered, n)
 			}
-			if state, row := m.state(id); state != dialect.Dead {
+			if state, row := m.State(id); state != dialect.Dead {
 				t.Errorf("ordered=%v: the poison is %s after %d attempts, want dead", ordered, state, row.Attempts)
 			}
 		})
@@ -234,7 +234,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 					trickle(t, m, o, b, map[time.Duration]int{busy: 500, rare: 4}[c.gap], c.gap, 5*time.Minute)
 					dead := 0
 					for _, id := range ids {
-						if state, _ := m.state(id); state == dialect.Dead {
+						if state, _ := m.State(id); state == dialect.Dead {
 							dead++
 						}
 					}
@@ -276,8 +276,8 @@ func TestOutageOfParked(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		away.Store(true)
 		time.Sleep(5 * time.Minute)
-		if n := refused.Load(); n < 5 || n > 30 {
-			t.Errorf("%d tries in an outage of five minutes, want one for each pause", n)
+		if n := refused.Load(); n < 5 || n > parked+30 {
+			t.Errorf("%d tries in an outage of five minutes, want one for each message and each pause", n)
 		}
 	})
 }

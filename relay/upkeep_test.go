@@ -38,7 +38,7 @@ func TestOutageIsOneLineAMinute(t *testing.T) {
 	for _, failing := range []string{"", "claim"} {
 		bubble.Test(t, func(t *testing.T) {
 			m, began := newMemory(1), time.Now()
-			m.fail = func(op string) error {
+			m.Fail = func(op string) error {
 				if (failing == "" || op == failing) && time.Since(began) < 150*time.Second {
 					return classError(dialect.Transient)
 				}
@@ -55,7 +55,7 @@ func TestOutageIsOneLineAMinute(t *testing.T) {
 func TestRunningRelayChecksAgain(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m, began := newMemory(1), time.Now()
-		m.inspect = func() error {
+		m.OnInspect = func() error {
 			if since := time.Since(began); since > time.Second && since < 3*time.Minute {
 				return classError(dialect.Missing)
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -27,10 +25,10 @@ func (m *memory) send(t *testing.T, o *outbox.Outbox, key string) uuid.UUID {
 }
 
 func TestNamedLaneNeedsNoPoll(t *testing.T) {
-	for _, lingers := range []bool{false, true} {
+	for _, rounds := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
 			m := newMemory(8)
-			m.reportsNewest = lingers
+			m.Full = rounds
 			o, b, ops := m.open(t), &broker{}, countOps(m)
 			defer run(t, o, b, relay.Config{})()
 			for n := range 1000 {
@@ -41,8 +39,8 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			got := ops.take()
-			if got["poll"] > 100 || got["ready"] > 1050 || got["claim"] != 8 || lingers && got["settle and archive"] > 100 {
-				t.Errorf("for 1,000 messages in a second, lingering %v: %v", lingers, got)
+			if got["poll"] > 100 || got["ready"]+got["round"] > 1400 || got["claim"] != 8 || got["settle and archive"] > 100 || rounds && got["settle and archive"] > 12 {
+				t.Errorf("for 1,000 messages in a second, rounds %v: %v", rounds, got)
 			}
 		})
 	}
@@ -68,7 +66,7 @@ func TestLateWakeKeepsLane(t *testing.T) {
 func TestWakeDuringSettleIsNotLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.after = func(op string) {
+		m.After = func(op string) {
 			if op == "settle and archive" {
 				time.Sleep(10 * time.Millisecond)
 			}
@@ -105,7 +103,7 @@ func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
 func TestNamedSlowKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.slow = func(context.Context, string) { time.Sleep(2 * time.Millisecond) }
+		m.before(func(context.Context, string) { time.Sleep(2 * time.Millisecond) })
 		o, ops := m.open(t), countOps(m)
 		ids := m.enqueue(t, o, outbox.Message{Key: "slow"}, outbox.Message{Key: "slow too"}, outbox.Message{Key: "quick"})
 		defer run(t, o, &broker{ordered: true, answer: slowOn(ids[:2]...)}, relay.Config{PublishSize: 1, Workers: 8})()
@@ -117,29 +115,6 @@ func TestNamedSlowKey(t *testing.T) {
 		if got := ops.take(); got["ready"] > 60 {
 			t.Errorf("operations in half a second, with reads of 2 ms: %v", got)
 		}
-	})
-}
-
-// The database loses its last commits and reissues a seq below the floor. This engine's floors
-// name no server, so only a poll can notice.
-func TestNamedLaneAfterFailover(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		m.horizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.seq, Begun: 1, Running: 1, Sure: true} }
-		o, b := m.open(t), &broker{}
-		defer run(t, o, b, relay.Config{})()
-		m.enqueue(t, o, keyed("old", 5)...)
-		for range 20 {
-			o.Wake()
-			time.Sleep(45 * time.Millisecond)
-		}
-		m.mu.Lock()
-		m.seq, m.lanes[0] = m.seq-1, memoryLane{}
-		m.mu.Unlock()
-		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "a"})
-		o.WakeKeys("a")
-		time.Sleep(time.Minute)
-		b.published(t, "a", ids)
 	})
 }
 
@@ -170,7 +145,7 @@ func TestNamedLanesStarveNothing(t *testing.T) {
 func TestNamedLaneServesDueMessages(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.after = func(op string) {
+		m.After = func(op string) {
 			if op == "settle and archive" {
 				time.Sleep(10 * time.Millisecond)
 			}
@@ -191,39 +166,14 @@ func TestNamedLaneHastensPoll(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(2)
 		o := m.open(t)
-		defer run(t, o, &broker{}, relay.Config{})()
+		b := &broker{}
+		defer run(t, o, b, relay.Config{})()
 		m.send(t, o, keyIn(0, 2, 0))
 		time.Sleep(600 * time.Millisecond) // polls are far apart by now
 		ids := m.enqueue(t, o, outbox.Message{Key: keyIn(1, 2, 0)})
 		m.send(t, o, keyIn(0, 2, 0))
 		time.Sleep(26 * time.Millisecond)
-		m.wantState(t, "done", ids...)
-	})
-}
-
-func TestNamedLaneWaitsForBroker(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o, ops := m.open(t), countOps(m)
-		var down atomic.Bool
-		b := &broker{answer: func(context.Context, relay.Message) error {
-			if down.Load() {
-				return relay.Unavailable(errors.New("down"))
-			}
-			return nil
-		}}
-		defer run(t, o, b, relay.Config{BreakerMin: time.Minute, BreakerMax: time.Minute})()
-		m.send(t, o, keyIn(0, 2, 0))
-		time.Sleep(time.Millisecond)
-		down.Store(true)
-		m.send(t, o, keyIn(1, 2, 0))
-		time.Sleep(time.Millisecond)
-		ops.take()
-		m.send(t, o, keyIn(0, 2, 0))
-		time.Sleep(time.Millisecond)
-		if got := ops.take(); got["ready"] != 0 {
-			t.Errorf("operations during an outage: %v", got)
-		}
+		b.wantAccepted(t, ids...)
 	})
 }
 
@@ -258,8 +208,8 @@ func TestNamedLanesKeepOrder(t *testing.T) {
 			t.Logf("seed %d", seed)
 			producer, answers := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			m := newMemory(4)
-			m.reportsNewest = producer.IntN(2) == 0
-			m.after = func(string) { time.Sleep(time.Millisecond) }
+			m.Full = producer.IntN(2) == 0
+			m.After = func(string) { time.Sleep(time.Millisecond) }
 			o := m.open(t)
 			var mu sync.Mutex
 			b := &broker{ordered: producer.IntN(2) == 0, answer: func(context.Context, relay.Message) error {

@@ -125,10 +125,15 @@ func (d gatedDialect) Bind(tables dialect.Tables) (dialect.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if sweeper, ok := dialect.As[dialect.Sweeper](store); ok {
-		return gatedSweeper{gated{store, d.share}, sweeper}, nil
+	sweeper, ok := dialect.As[dialect.Sweeper](store)
+	if !ok {
+		return gated{store, d.share}, nil
 	}
-	return gated{store, d.share}, nil
+	sweeps := gatedSweeper{gated{store, d.share}, sweeper}
+	if rounder, ok := store.(dialect.Rounder); ok {
+		return gatedRounder{sweeps, rounder}, nil
+	}
+	return sweeps, nil
 }
 
 type gated struct {
@@ -201,4 +206,21 @@ func (g gatedSweeper) PollAbove(ctx context.Context, db dialect.DB, owner string
 	ctx, leave := g.call(ctx)
 	defer leave()
 	return g.sweeper.PollAbove(ctx, db, owner, floors, limit)
+}
+
+type gatedRounder struct {
+	gatedSweeper
+	rounder dialect.Rounder
+}
+
+func (g gatedRounder) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) ([]dialect.Row, []int, error) {
+	ctx, leave := g.call(ctx)
+	defer leave()
+	return g.rounder.ReadRound(ctx, db, r)
+}
+
+func (g gatedRounder) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) ([]int, error) {
+	ctx, leave := g.call(ctx)
+	defer leave()
+	return g.rounder.SettleRound(ctx, db, ttl, archive, lanes)
 }

@@ -146,7 +146,9 @@ func (m *Member) live(ctx context.Context) {
 		return
 	}
 	m.cfg = b.relay.Config()
-	observers := []relay.Observer{relay.NewLog(b.Outbox, relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys})}
+	log := relay.NewLog(b.Outbox, relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys})
+	defer log.Flush()
+	observers := []relay.Observer{log}
 	if o := m.source.Relay.Observer; o != nil {
 		observers = append(observers, o)
 	}

@@ -1,0 +1,11 @@
+// Package sim runs real relays on an in-memory engine in virtual time. A seed picks the settings,
+// the publisher, the traffic and the faults. Some faults pass, and others stay while the
+// guarantees are checked, progress included.
+//
+//	go test ./internal/sim                              # fixed seeds
+//	OUTBOX_SIM=10000 go test ./internal/sim -run Fresh  # new ones
+//	OUTBOX_SIM_SEED=42 go test ./internal/sim -run Fresh -v
+//
+// A seed repeats the same world. Goroutines that are ready at the same instant may still run in
+// another order, so repeat a rare failure with -count.
+package sim

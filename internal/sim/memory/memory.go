@@ -1,0 +1,216 @@
+// Package memory is an in-memory engine for tests of the relay. It suits virtual time, and
+// implements only what a producer and a relay use.
+package memory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// Store is a [dialect.Dialect] and its only store. Hold Mu to use its fields while a relay runs.
+type Store struct {
+	dialect.Store // what is not implemented panics
+
+	Mu       Lock
+	Seq, pos int64
+	Lanes    []Lane
+	// The tables.
+	ReadyRows, ParkedRows, DoneRows []Row
+
+	Skew       time.Duration     // of its clock
+	Server     int64             // which one it is, or 0 if it does not tell
+	Referenced map[[16]byte]bool // ready rows that a foreign key refers to
+	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except and
+	// Limit.Paused.
+	Full, Lax bool
+
+	// Around runs an operation, outside the lock.
+	Around func(ctx context.Context, op string, do func() error) error
+	// Fail runs before an operation, inside the lock, and may return its error.
+	Fail func(op string) error
+	// After runs after an operation, outside the lock.
+	After      func(op string)
+	OnInspect  func() error
+	OnHorizon  func() dialect.Horizon
+	Unreadable func(lane int) bool
+	// Uncommitted reports whether an inserted row stays invisible until [Store.Commit].
+	Uncommitted func(Row) bool
+
+	Floors    []int64 // the highest of each poll
+	Afters    []int64 // of each read of a lane
+	RowsRead  int     // ready ones
+	Parkings  int     // failures stored
+	Purges    int
+	PurgedAge time.Duration
+
+	purgedAt time.Time
+	relays   map[string]time.Time
+}
+
+// Lane is a row of the lane table.
+type Lane struct {
+	Owner         string
+	Epoch         int64
+	Until, Served time.Time
+}
+
+// Row is a stored message.
+type Row struct {
+	dialect.Row
+	State, Reason string
+	Blocking      bool
+	Due           time.Time
+	readyAt       time.Time
+}
+
+// New returns an empty store.
+func New(lanes int) *Store {
+	return &Store{Mu: make(Lock, 1), Lanes: make([]Lane, lanes), relays: make(map[string]time.Time)}
+}
+
+// Lock is a mutex for virtual time. That stops while a goroutine waits for a sync.Mutex, so the
+// owner could never sleep.
+type Lock chan struct{}
+
+// Lock locks l.
+func (l Lock) Lock() { l <- struct{}{} }
+
+// Unlock unlocks l.
+func (l Lock) Unlock() { <-l }
+
+// Error is an error of a class.
+type Error dialect.Class
+
+func (e Error) Error() string { return "injected: " + dialect.Class(e).String() }
+
+// Name implements [dialect.Dialect].
+func (m *Store) Name() string { return "memory" }
+
+// Capabilities implements [dialect.Dialect].
+func (m *Store) Capabilities() dialect.Capabilities { return dialect.Capabilities{} }
+
+// Bind implements [dialect.Dialect].
+func (m *Store) Bind(dialect.Tables) (dialect.Store, error) {
+	if m.Full {
+		return full{m}, nil
+	}
+	return m, nil
+}
+
+// Classify implements [dialect.Dialect].
+func (m *Store) Classify(err error) dialect.Class {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		return dialect.OutcomeUnknown
+	}
+	e, _ := errors.AsType[Error](err)
+	return dialect.Class(e)
+}
+
+// Steps implements [dialect.Schema].
+func (m *Store) Steps() []dialect.Step { return []dialect.Step{{Version: 1}} }
+
+// Inspect implements [dialect.Schema].
+func (m *Store) Inspect(context.Context, dialect.DB) (found dialect.Inspection, err error) {
+	if m.OnInspect != nil {
+		err = m.OnInspect()
+	}
+	return dialect.Inspection{Version: 1, Lanes: len(m.Lanes)}, err
+}
+
+// Now returns the time by the store's clock.
+func (m *Store) Now() time.Time { return time.Now().Add(m.Skew) }
+
+// run runs an operation between the hooks.
+func (m *Store) run(ctx context.Context, op string, body func() error) error {
+	do := func() (err error) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		m.Mu.Lock()
+		if m.Fail != nil {
+			err = m.Fail(op)
+		}
+		if err == nil {
+			err = body()
+		}
+		if m.Mu.Unlock(); m.After != nil {
+			m.After(op)
+		}
+		return err
+	}
+	if m.Around != nil {
+		return m.Around(ctx, op, do)
+	}
+	return do()
+}
+
+// Insert implements [dialect.Producer].
+func (m *Store) Insert(_ context.Context, _ dialect.Tx, messages []dialect.Message) error {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	for _, message := range messages {
+		row := Row{Row: dialect.Row{Message: message, CreatedAt: m.Now()}, readyAt: m.Now()}
+		if message.Delay > 0 {
+			row.State, row.Due = dialect.Scheduled, m.Now().Add(message.Delay)
+			m.park(&row)
+			continue
+		}
+		m.Seq++
+		if row.Seq = m.Seq; m.Uncommitted == nil || !m.Uncommitted(row) {
+			m.ReadyRows = append(m.ReadyRows, row)
+		}
+	}
+	return nil
+}
+
+func (m *Store) park(row *Row) {
+	m.pos++
+	row.Pos = m.pos
+	m.ParkedRows = append(m.ParkedRows, *row)
+}
+
+// Commit makes an uncommitted row ready.
+func (m *Store) Commit(row Row) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	i, _ := slices.BinarySearchFunc(m.ReadyRows, row.Seq, func(r Row, seq int64) int { return cmp.Compare(r.Seq, seq) })
+	m.ReadyRows = slices.Insert(m.ReadyRows, i, row)
+}
+
+// State returns where a message stands: "ready", a parked state, "done" or "gone".
+func (m *Store) State(id [16]byte) (state string, row Row) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	for table, rows := range [][]Row{m.ReadyRows, m.ParkedRows, m.DoneRows} {
+		for i := range rows {
+			if rows[i].ID == id {
+				return []string{dialect.Ready, rows[i].State, "done"}[table], rows[i]
+			}
+		}
+	}
+	return "gone", Row{}
+}
+
+// ClaimPurge implements [dialect.Operator].
+func (m *Store) ClaimPurge(_ context.Context, _ dialect.DB, every time.Duration) (bool, error) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	if time.Since(m.purgedAt) < every {
+		return false, nil
+	}
+	m.purgedAt = time.Now()
+	return true, nil
+}
+
+// Purge implements [dialect.Operator]. It only counts.
+func (m *Store) Purge(_ context.Context, _ dialect.DB, olderThan time.Duration, _ int) (int, error) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Purges, m.PurgedAge = m.Purges+1, olderThan
+	return 0, nil
+}

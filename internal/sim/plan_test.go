@@ -1,0 +1,126 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay"
+)
+
+const ms = time.Millisecond
+
+// ailment is how a broker answers.
+type ailment string
+
+const (
+	sound       ailment = ""
+	unavailable ailment = "unavailable"
+	full        ailment = "full"    // backpressure
+	hangs       ailment = "hangs"   // until the call's context ends
+	stuck       ailment = "stuck"   // ignores the context
+	refuses     ailment = "refuses" // a plain error
+	rejects     ailment = "rejects" // a permanent one
+	slow        ailment = "slow"    // accepts, just in time
+)
+
+// plan is everything that a seed decides in advance.
+type plan struct {
+	Lanes, Relays int
+	Config        relay.Config
+	// The engine.
+	Full, Lax, Sure bool
+	// The publisher. If WholeCall is set, one bad message fails its whole call.
+	Ordered, Serial, Routed, WholeCall bool
+	Wakes                              int           // none, plain, with keys
+	Gap                                time.Duration // between sound messages
+
+	// Faults that stay.
+	SickTopics    int
+	TopicAilment  ailment
+	Poison        ailment
+	Poisons       int  // at the start
+	Inflow        bool // sick messages keep coming
+	Burst         int  // of sick messages, with sound ones among them
+	SickRelay     ailment
+	PartlySick    bool // the sick relay fails for one topic only
+	HotKey        bool
+	LastingOutage bool
+	// Faults that pass, during the storm.
+	Storm []string
+}
+
+var passing = []string{"kill", "restart", "pause", "lost replies", "database outage", "clock step", "broker outage", "retry after", "overload"}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+func newPlan(r *rand.Rand) *plan {
+	odds := func(n int) bool { return r.IntN(n) == 0 }
+	p := &plan{
+		Lanes: pick(r, 1, 2, 4, 8), Relays: pick(r, 1, 1, 2, 3),
+		Config: relay.Config{
+			Workers: pick(r, 1, 2, 4), Batch: pick(r, 4, 20, 100), BatchBytes: pick[int64](r, 0, 0, 200),
+			PublishConcurrency: pick(r, 1, 4, 32), PublishSize: pick(r, 1, 5, 0),
+			Lease: pick(r, 2000*ms, 5000*ms), Turn: pick(r, 300*ms, 2000*ms), PollMin: pick(r, 50*ms, 200*ms), PollMax: pick(r, 400*ms, 1000*ms),
+			PublishTimeout: pick(r, 500*ms, 2000*ms), MaxAttempts: pick(r, 3, 5), RetryMin: 100 * ms, RetryMax: time.Second,
+			BreakerMin: pick(r, 100*ms, 500*ms), BreakerMax: pick(r, 1000*ms, 3000*ms),
+			OnDead: pick(r, relay.HoldKey, relay.PassKey), Grace: 500 * ms, PurgeEvery: time.Hour, Heartbeat: 3 * time.Second,
+		},
+		Full: !odds(3), Lax: odds(6), Sure: !odds(3),
+		Ordered: odds(3), Routed: odds(2), WholeCall: odds(5), Wakes: r.IntN(3), Gap: pick(r, 100*ms, 400*ms, 5000*ms),
+	}
+	p.Serial = !p.Ordered && odds(2)
+	switch r.IntN(12) {
+	case 0: // nothing but a few messages that hang, with calls to spare
+		p.Poison, p.Poisons, p.Ordered, p.Relays = hangs, 1+r.IntN(10), false, 1
+		p.Config.Workers, p.Config.Batch, p.Config.PublishConcurrency, p.Config.PublishSize = 4, 100, 32, 1
+		p.Config.PublishTimeout, p.Gap = 5*time.Second, pick(r, 400*ms, 1500*ms, 7000*ms)
+	case 1: // nothing but a sick relay
+		p.SickRelay, p.Relays, p.Lanes, p.Gap = pick(r, hangs, unavailable), 2, 8, 100*ms
+		p.Config.PublishTimeout = 4 * time.Second
+	case 2:
+		p.LastingOutage, p.Burst = true, pick(r, 0, 200)
+	default:
+		p.mix(r, odds)
+	}
+	return p
+}
+
+// mix adds any faults.
+func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
+	if odds(2) {
+		p.SickTopics, p.TopicAilment = pick(r, 1, 1, 3, 40), pick(r, unavailable, unavailable, full, hangs, slow)
+	}
+	if odds(2) {
+		p.Poison, p.Poisons = pick(r, unavailable, unavailable, hangs, stuck, refuses, rejects), pick(r, 1, 10, 60)
+	}
+	if p.SickTopics > 0 || p.Poison != sound {
+		p.Inflow, p.Burst = odds(3), pick(r, 0, 0, 50, 300)
+	}
+	if p.Poison == hangs || p.Poison == stuck { // each costs a timeout; see bound
+		p.Poisons, p.Inflow, p.Burst = min(p.Poisons, 3*p.calls(), 10), false, 0
+	}
+	if p.TopicAilment == slow {
+		p.Inflow, p.Burst = false, min(p.Burst, 10*p.calls())
+	}
+	if p.Relays > 1 && odds(3) {
+		p.SickRelay, p.PartlySick = pick(r, hangs, unavailable), odds(2)
+	}
+	p.HotKey = odds(5)
+	for range r.IntN(4) {
+		p.Storm = append(p.Storm, pick(r, passing...))
+	}
+}
+
+// calls returns the calls that one lane can count on.
+func (p *plan) calls() int {
+	if p.Ordered {
+		return 1
+	}
+	return min(p.Config.PublishConcurrency, p.Config.Batch)
+}
+
+func (p *plan) String() string {
+	type plain plan
+	return fmt.Sprintf("%+v", plain(*p))
+}

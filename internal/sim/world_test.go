@@ -1,0 +1,304 @@
+package sim
+
+import (
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sim/memory"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// world is one run. Only its main goroutine uses rand.
+type world struct {
+	*plan
+	t     *testing.T
+	seed  uint64
+	rand  *rand.Rand
+	began time.Time
+	store *memory.Store
+	box   *outbox.Outbox
+	jobs  sync.WaitGroup
+	cured chan struct{} // closed when the faults that stay are gone
+
+	// The store's lock guards these.
+	open     map[string]transaction // by key
+	begun    int64
+	holdNext bool
+
+	mu        sync.Mutex
+	processes []*process
+	started   int
+	messages  []*message // by the number in their id
+	keys      map[string][]*message
+	until     map[string]time.Time // the end of each fault that passes
+	tokens    time.Time            // when an overloaded broker next accepts a message
+	crashes   int                  // faults that excuse duplicates
+	history   []entry
+	failure   string
+	culprit   *message
+}
+
+// message is what the world knows about a message.
+type message struct {
+	outbox.Message
+	n         int
+	ailment   ailment // its own
+	committed time.Time
+	accepted  []time.Time
+	tries     int
+	failedAt  time.Time // of its last try
+	attempt   int       // of its last try
+	dead      bool
+}
+
+type transaction struct {
+	number int64
+	row    memory.Row
+}
+
+// process is a running relay.
+type process struct {
+	name   string
+	sick   ailment
+	stop   context.CancelFunc
+	done   chan struct{}
+	dead   bool
+	frozen time.Time
+	calls  int
+	busy   map[string]bool // keys in calls
+}
+
+type processKey struct{}
+
+// entry is a line of the history.
+type entry struct {
+	at      time.Duration
+	lane    int // -1 if it concerns all
+	message *message
+	who     string
+	what    any
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	r := rand.New(rand.NewPCG(seed, 0))
+	w := &world{
+		plan: newPlan(r), t: t, seed: seed, rand: r, began: time.Now(), cured: make(chan struct{}),
+		open: map[string]transaction{}, keys: map[string][]*message{}, until: map[string]time.Time{}, begun: 1,
+	}
+	w.store = memory.New(w.Lanes)
+	w.store.Full, w.store.Lax, w.store.Server = w.Full, w.Lax, 1
+	w.store.Around, w.store.OnHorizon = w.around, w.horizon
+	w.store.Uncommitted = func(row memory.Row) bool {
+		if w.begun++; w.holdNext {
+			w.open[row.Key.V] = transaction{w.begun - 1, row}
+		}
+		return w.holdNext
+	}
+	var err error
+	if w.box, err = outbox.New(new(sql.DB), w.store, outbox.Config{Lanes: w.Lanes}); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// horizon is wrong about open transactions unless the plan says that the engine is sure.
+func (w *world) horizon() dialect.Horizon {
+	h := dialect.Horizon{Newest: w.store.Seq, Begun: w.begun, Running: w.begun, Sure: w.Sure}
+	for _, tx := range w.open {
+		h.Running = min(h.Running, tx.number)
+	}
+	return h
+}
+
+// noise returns a number below n that depends only on the seed, the time and the name. So it does
+// not matter which goroutine asks first.
+func (w *world) noise(name string, n time.Duration) time.Duration {
+	h := fnv.New64a()
+	_, _ = h.Write(binary.AppendVarint(append(make([]byte, 0, 64), name...), int64(time.Since(w.began))))
+	return time.Duration(rand.NewPCG(h.Sum64(), w.seed).Uint64() % uint64(n))
+}
+
+// during reports whether a passing fault is under way. The caller holds mu.
+func (w *world) during(fault string) bool { return time.Now().Before(w.until[fault]) }
+
+// note adds to the history. The caller holds mu.
+func (w *world) note(lane int, m *message, who string, what any) {
+	w.history = append(w.history, entry{time.Since(w.began), lane, m, who, what})
+}
+
+// fail records the first broken guarantee. The caller holds mu.
+func (w *world) fail(m *message, format string, args ...any) {
+	if w.failure == "" {
+		w.failure, w.culprit = fmt.Sprintf("at %v: ", time.Since(w.began))+fmt.Sprintf(format, args...), m
+		w.note(-1, nil, "check", "fails")
+	}
+}
+
+// thaw waits while a process is paused, and reports whether it is alive.
+func (w *world) thaw(p *process) bool {
+	w.mu.Lock()
+	frozen, dead := time.Until(p.frozen), p.dead
+	w.mu.Unlock()
+	if frozen > 0 {
+		time.Sleep(frozen)
+	}
+	return !dead
+}
+
+// around is the network between a relay and the database.
+func (w *world) around(ctx context.Context, op string, do func() error) error {
+	p, _ := ctx.Value(processKey{}).(*process)
+	time.Sleep(w.noise(p.name+op, 2*ms))
+	alive := w.thaw(p)
+	w.mu.Lock()
+	away, lossy := w.during("database outage"), w.during("lost replies")
+	w.mu.Unlock()
+	if !alive || away {
+		return memory.Error(dialect.Transient)
+	}
+	err := do()
+	time.Sleep(w.noise(op+p.name, 2*ms))
+	if w.thaw(p); lossy && w.noise(p.name+op, 3) == 0 {
+		return memory.Error(dialect.OutcomeUnknown)
+	}
+	return err
+}
+
+// start runs a relay in the ith place.
+func (w *world) start(i int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.started++
+	p := &process{name: fmt.Sprint("relay-", w.started), done: make(chan struct{}), busy: map[string]bool{}}
+	if i == 1 {
+		p.sick = w.SickRelay
+	}
+	if i == len(w.processes) {
+		w.processes = append(w.processes, nil)
+	}
+	w.processes[i] = p
+	cfg := w.Config
+	cfg.Owner, cfg.Observer = fmt.Sprint(p.name, "-", w.seed), relay.ObserverFunc(func(e relay.Event) { w.observe(p, e) })
+	r, err := relay.New(w.box, w.publisher(p), cfg)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	var ctx context.Context
+	ctx, p.stop = context.WithCancel(context.WithValue(w.t.Context(), processKey{}, p))
+	w.jobs.Go(func() {
+		defer close(p.done)
+		if err := r.Run(ctx); err != nil {
+			w.t.Error(err)
+		}
+	})
+}
+
+func (w *world) observe(p *process, e relay.Event) {
+	lane := -1
+	switch e := e.(type) {
+	case relay.Claimed:
+		lane = e.Lane
+	case relay.Released:
+		lane = e.Lane
+	case relay.LeaseLost:
+		lane = e.Lane
+	case relay.BreakerOpened, relay.BreakerClosed, relay.Started, relay.Stopping:
+	case relay.Died:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		m := w.find(e.ID)
+		m.dead = true
+		w.note(e.Lane, m, p.name, "dead")
+		return
+	default:
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.note(lane, nil, p.name, e)
+}
+
+func (w *world) find(id [16]byte) *message { return w.messages[binary.BigEndian.Uint64(id[8:])] }
+
+// send enqueues a message. If late is set, it commits when its key is next used, or at commitAll.
+func (w *world) send(topic, key string, own ailment, delay time.Duration, late bool) {
+	w.commit(key)
+	w.mu.Lock()
+	m := &message{Message: outbox.Message{Topic: topic, Key: key, Type: "t", Delay: delay}, n: len(w.messages), ailment: own}
+	m.ID[0], m.Payload = 1, fmt.Append(nil, m.n)
+	binary.BigEndian.PutUint64(m.ID[8:], uint64(m.n))
+	if w.messages = append(w.messages, m); key != "" {
+		w.keys[key] = append(w.keys[key], m)
+	}
+	if !late {
+		m.committed = time.Now().Add(delay)
+	}
+	w.mu.Unlock()
+	w.store.Mu.Lock()
+	w.holdNext = late
+	w.store.Mu.Unlock()
+	if _, err := w.box.Enqueue(w.t.Context(), new(sql.Tx), m.Message); err != nil {
+		w.t.Fatal(err)
+	}
+	switch {
+	case w.Wakes == 2 && key != "":
+		w.box.WakeKeys(key)
+	case w.Wakes > 0:
+		w.box.Wake()
+	}
+}
+
+// commit ends the key's open transaction, if it has one.
+func (w *world) commit(key string) {
+	w.store.Mu.Lock()
+	tx, ok := w.open[key]
+	w.store.Mu.Unlock()
+	if !ok {
+		return
+	}
+	w.mu.Lock()
+	w.find(tx.row.ID).committed = time.Now()
+	w.mu.Unlock()
+	w.store.Commit(tx.row)
+	w.store.Mu.Lock()
+	delete(w.open, key)
+	w.store.Mu.Unlock()
+}
+
+// strike begins a fault that passes.
+func (w *world) strike(fault string) {
+	i, d := w.rand.IntN(w.Relays), time.Duration(w.rand.Int64N(int64(w.Config.Lease*3/2)))
+	w.mu.Lock()
+	p := w.processes[i]
+	w.note(-1, nil, p.name, fmt.Sprint(fault, " for ", d))
+	if end := time.Now().Add(d); end.After(w.until[fault]) {
+		w.until[fault] = end
+	}
+	if !slices.Contains([]string{"broker outage", "retry after", "overload"}, fault) {
+		w.crashes++
+	}
+	p.dead = p.dead || fault == "kill"
+	if fault == "pause" {
+		p.frozen = time.Now().Add(d)
+	}
+	w.mu.Unlock()
+	switch fault {
+	case "kill", "restart":
+		p.stop()
+		w.start(i)
+	case "clock step":
+		w.store.Mu.Lock()
+		w.store.Skew += pick(w.rand, d, -d)
+		w.store.Mu.Unlock()
+	}
+}

@@ -1,0 +1,42 @@
+// Package backoff computes growing, randomized pauses.
+package backoff
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// Ceiling doubles least n-1 times, up to most.
+func Ceiling(n int, least, most time.Duration) time.Duration {
+	d := least
+	for ; n > 1 && d < most; n-- {
+		d *= 2
+	}
+	return min(d, most)
+}
+
+// Dice returns a random duration from 0 up to, but not including, n.
+type Dice func(n time.Duration) time.Duration
+
+// Shared is safe for concurrent use.
+var Shared Dice = rand.N[time.Duration]
+
+// Seeded returns repeatable dice for one goroutine.
+func Seeded(seed uint64) Dice {
+	source := rand.New(rand.NewPCG(seed, 0))
+	return func(n time.Duration) time.Duration { return time.Duration(source.Int64N(int64(n))) }
+}
+
+// Jitter returns d, give or take a quarter.
+func (roll Dice) Jitter(d time.Duration) time.Duration { return d - d/4 + roll(d/2+1) }
+
+// Pause returns the nth of a series of pauses that double from least to most.
+func (roll Dice) Pause(n int, least, most time.Duration) time.Duration {
+	return min(roll.Jitter(Ceiling(n, least, most)), most)
+}
+
+// Retry returns the delay after the nth failed attempt. It may be anywhere below the
+// ceiling, so that a fleet's retries spread out.
+func (roll Dice) Retry(n int, least, most time.Duration) time.Duration {
+	return roll(Ceiling(n, least, most)) + time.Millisecond
+}

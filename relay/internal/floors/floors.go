@@ -1,0 +1,180 @@
+// Package floors lets polls and reads skip the index entries of settled rows; see
+// [dialect.Sweeper]. A lane's floor rises only to a seq with nothing ready at or below it, now
+// or later. Otherwise a newer message could overtake one that commits late.
+//
+// It is a state machine: the caller supplies the time and reads the horizons.
+package floors
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+const (
+	// lookEvery is the shortest gap between two looks for ready messages.
+	lookEvery = 250 * time.Millisecond
+	// followEvery is the shortest gap between horizons during a backlog.
+	followEvery = 10 * time.Millisecond
+	// sweepEvery is the shortest gap between sweeps, which ignore the floors and so check them.
+	sweepEvery = 30 * time.Second
+	// After a horizon, pause at least lookShare times its duration.
+	lookShare = 20
+)
+
+// Floors holds the floor of each lane.
+type Floors struct {
+	lanes  []int64
+	server int64 // the server they came from
+	sure   bool  // Sure of the last horizon
+	resets int64 // a result from before a reset is discarded
+
+	// Every transaction given a seq up to reached has ended. pending is the next horizon to
+	// wait for.
+	reached int64
+	pending *dialect.Horizon
+
+	looking             bool
+	look, sweep, follow time.Time     // the earliest time for each kind of look
+	pause               time.Duration // between follows
+}
+
+// New returns floors of zero.
+func New(lanes int) *Floors { return &Floors{lanes: make([]int64, lanes)} }
+
+// Reset forgets the floors and the horizons. Call it at any sign of a failover.
+func (f *Floors) Reset() {
+	clear(f.lanes)
+	f.reached, f.pending = 0, nil
+	f.resets++
+}
+
+// Resume prepares for work after a break. A message now and then gets no floors, since they
+// would cost more than they save.
+func (f *Floors) Resume(now time.Time) {
+	if now.Sub(f.look) > 5*time.Second {
+		f.Reset()
+		f.look = now.Add(time.Second)
+	}
+}
+
+// ForPoll returns the floors for a poll. A wrong one delays a message until the next sweep.
+func (f *Floors) ForPoll() dialect.Floors {
+	return dialect.Floors{Lanes: slices.Clone(f.lanes), Server: f.server}
+}
+
+// Mark is the state of the floors before a read.
+type Mark struct {
+	// Floors are zero unless the engine tracks every transaction and names its server, because
+	// a wrong floor would break order.
+	dialect.Floors
+	complete int64 // the read misses nothing up to this seq
+	resets   int64
+}
+
+// ForRead returns the floors for a read that begins now.
+func (f *Floors) ForRead() Mark {
+	if !f.sure || f.server == 0 {
+		return Mark{}
+	}
+	return Mark{f.ForPoll(), f.reached, f.resets}
+}
+
+// Of returns a lane's floor.
+func (m Mark) Of(lane int) int64 {
+	if len(m.Lanes) == 0 {
+		return 0
+	}
+	return m.Lanes[lane]
+}
+
+// Valid reports whether a read that began at m has missed nothing in the lane.
+func (f *Floors) Valid(m Mark, lane int) bool { return m.Of(lane) == 0 || m.resets == f.resets }
+
+// Rise raises a lane's floor after a read that began at m. All its rows, up to seq last, have
+// left the table.
+func (f *Floors) Rise(m Mark, lane int, last int64) {
+	if m.resets == f.resets {
+		f.lanes[lane] = max(f.lanes[lane], min(last, m.complete))
+	}
+}
+
+// Look is a request for a horizon.
+type Look struct {
+	Above         dialect.Floors
+	sweep, follow bool
+	began         time.Time
+	resets        int64
+}
+
+// Next returns the horizon to read now, if one is due. During a backlog it also asks for cheap
+// ones that look for no messages, so that the floors keep up. The caller must call Done.
+func (f *Floors) Next(now time.Time, backlog bool) (l Look, ok bool) {
+	l = Look{began: now, resets: f.resets}
+	switch {
+	case f.looking:
+		return l, false
+	case now.Before(f.look):
+		if !backlog || !f.sure || now.Before(f.follow) {
+			return l, false
+		}
+		l.follow, l.Above.Lanes = true, slices.Repeat([]int64{math.MaxInt64}, len(f.lanes))
+	case now.After(f.sweep):
+		l.sweep = true
+	default:
+		l.Above = f.ForPoll()
+	}
+	f.looking = true
+	return l, true
+}
+
+// Done records the result of a look. h is nil if it failed.
+func (f *Floors) Done(now time.Time, l Look, h *dialect.Horizon) {
+	f.looking = false
+	spare := lookShare * now.Sub(l.began)
+	if h == nil {
+		f.sweep = now.Add(max(sweepEvery, spare))
+		f.look, f.follow = f.sweep, f.sweep
+		return
+	}
+	f.pause = min(max(followEvery, 2*f.pause), lookEvery) // back off while long transactions run
+	if l.resets == f.resets {
+		f.take(l, h)
+	}
+	f.follow = now.Add(max(f.pause, spare))
+	if !l.follow {
+		f.look = now.Add(max(lookEvery, spare))
+	}
+	if l.sweep {
+		f.sweep = now.Add(max(sweepEvery, spare))
+	}
+}
+
+func (f *Floors) take(l Look, h *dialect.Horizon) {
+	if h.Server != f.server || h.Newest < f.reached || f.pending != nil && h.Newest < f.pending.Newest {
+		f.Reset() // the server changed or lost its last commits
+		f.server = h.Server
+	}
+	if f.pending != nil && h.Running >= f.pending.Begun {
+		f.reached, f.pending, f.pause = f.pending.Newest, nil, followEvery
+	}
+	if f.pending == nil {
+		f.pending = h
+	}
+	if f.sure = h.Sure; l.follow {
+		return
+	}
+	empty := f.reached
+	if h.Oldest > 0 {
+		empty = min(empty, h.Oldest-1)
+	}
+	if l.sweep { // it may lower a wrong floor
+		clear(f.lanes)
+		f.resets++
+	}
+	for lane, floor := range f.lanes {
+		f.lanes[lane] = max(floor, empty)
+	}
+}

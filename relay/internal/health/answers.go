@@ -1,0 +1,145 @@
+package health
+
+import "time"
+
+const (
+	// strikesOut is the number of strikes from which a failure costs an attempt. A strike is a
+	// failure after the topic's score has risen.
+	strikesOut = 3
+	// recovery is the score that a topic loses when it accepts a message that has failed.
+	recovery = 4
+	// mostFailures bounds the messages whose failures are remembered. Others wait for room.
+	mostFailures = 50_000
+	// Above wideOutage paused topics, a destination that does not answer gets no more probes in total.
+	wideOutage = 32
+)
+
+// failure is the record of a message that was unavailable.
+type failure struct {
+	topic           *Topic
+	first, last     time.Time
+	accepted, score int64 // the topic's, at the last failure
+	// passed counts the failures that followed a success in the topic.
+	count, passed, strikes int
+}
+
+// Suspect reports whether a message may be the cause of its failures. It must go alone, so that
+// it takes no others with it.
+func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].strikes > 0 }
+
+// Accepted notes that the destination has accepted a message.
+func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
+	t.accepted, t.succeeded = t.accepted+1, now
+	if !m.Parked {
+		t.score++
+	} else if _, failed := h.failures[m.ID]; failed {
+		t.score -= recovery
+		delete(h.failures, m.ID)
+	}
+	h.answered(now, t)
+}
+
+// Refused notes an error that costs an attempt by itself. It reports whether the fault may
+// still be the relay's, because the topic has accepted nothing lately.
+func (h *Health) Refused(now time.Time, t *Topic) bool {
+	h.answered(now, t)
+	return now.Sub(t.succeeded) >= h.cfg.Most
+}
+
+// answered ends a topic's pause. A call that was under way ends none that the broker asked for.
+func (h *Health) answered(now time.Time, t *Topic) {
+	d := t.destination
+	if now.Before(t.asked) || now.Before(d.asked) {
+		return
+	}
+	h.answers++
+	h.failing, t.answered, d.answered = time.Time{}, h.answers, h.answers
+	h.resume(t)
+	for _, other := range d.paused { // the outage may be over for them too
+		other.ready.until, other.parked.until = now, now
+	}
+	if d.paused = nil; d.reported {
+		d.reported = false
+		h.cfg.Report(Change{Destination: d.name})
+	}
+}
+
+func (h *Health) resume(t *Topic) {
+	if t.ready.pauses, t.parked.pauses = 0, 0; t.reported {
+		t.reported = false
+		h.cfg.Report(Change{Topic: t.name})
+	}
+}
+
+// Answer is a failure that may be an outage.
+type Answer struct {
+	Err error
+	// Full reports backpressure, which is never the message's fault. Timeout reports that the
+	// call ran out of time. Neither shows that the destination is down.
+	Full, Timeout bool
+	// Asked is the pause that the broker asks for.
+	Asked time.Duration
+}
+
+// Failed notes a failure. It reports whether the message is to blame, and if not, how long to
+// park it. The delay is short, because another relay may be able to publish it.
+func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (blame bool, delay time.Duration) {
+	f, known := h.failures[m.ID]
+	strike := known && t.score > f.score
+	if c.mixed = c.mixed || t != c.topic; !known {
+		f = failure{topic: t, first: now}
+	} else if t.accepted > f.accepted {
+		f.passed++
+	}
+	if f.count++; strike {
+		f.strikes++
+	}
+	f.last, f.accepted, f.score, t.failed = now, t.accepted, t.score, now
+	if known || len(h.failures) < mostFailures {
+		h.failures[m.ID] = f
+	}
+	blame = strike && f.strikes >= strikesOut && !a.Full && a.Asked == 0 && t.ready.pauses == 0
+	if a.Asked > 0 || c.probe != nil || !strike && t.answered <= c.answers {
+		h.pause(now, c, t, m.Parked, a)
+	}
+	return blame, t.Asked(now) + h.cfg.Dice.Pause(f.count, h.cfg.Least, h.cfg.Most)
+}
+
+// pause begins a topic's pause, or lengthens it after a probe. A parked message has failed
+// before, so it pauses no ready ones.
+func (h *Health) pause(now time.Time, c *Call, t *Topic, parked bool, a Answer) {
+	d, before := t.destination, t.Asked(now)
+	asked := &d.asked
+	if a.Full {
+		asked = &t.asked
+	}
+	if a.Asked > before {
+		*asked = now.Add(a.Asked)
+	}
+	if t.parked.pauses == 0 {
+		t.began, d.paused = h.answers, append(d.paused, t)
+	}
+	var wait time.Duration
+	for _, g := range []*gate{&t.parked, &t.ready} {
+		begins := g.pauses == 0 && (g == &t.parked || !parked)
+		if begins && h.failing.IsZero() && (h.answers == c.answers || a.Asked > 0) {
+			h.failing = now
+		}
+		if begins || g == c.probe && g.pauses > 0 {
+			g.pauses++
+			wait = h.cfg.Dice.Pause(g.pauses, h.cfg.Least, h.cfg.Most*time.Duration(1+len(d.paused)/wideOutage))
+			g.until = now.Add(wait)
+		}
+	}
+	if wait == 0 && a.Asked < before+h.cfg.Least {
+		return
+	}
+	t.Cause = a.Err
+	change := Change{Wait: max(wait, t.Asked(now)), Err: a.Err}
+	if whole := !a.Full && !a.Timeout && (a.Asked > 0 || d.answered <= min(t.began, c.answers)); whole {
+		change.Destination, d.reported = d.name, true
+	} else {
+		change.Topic, t.reported = t.name, true
+	}
+	h.cfg.Report(change)
+}

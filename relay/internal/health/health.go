@@ -1,0 +1,191 @@
+// Package health decides which messages may be tried, and which failures cost an attempt. It is
+// a state machine: the caller supplies time, randomness and the broker's answers.
+//
+// A failure that may be an outage pauses its topic. No answer tells an outage from a run of bad
+// messages, so a pause must not hold any message for long:
+//
+//   - Ready and parked messages pause apart, and each kind has its own probes.
+//   - A ready message gets its try once it has waited for the longest pause.
+//   - A parked message gets another try after the topic has accepted something.
+package health
+
+import (
+	"time"
+
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
+)
+
+// Config configures a [Health].
+type Config struct {
+	// Least and Most bound a pause.
+	Least, Most time.Duration
+	Dice        backoff.Dice
+	// Destination names a topic's destination. It is nil if there is only one.
+	Destination func(topic string) string
+	// Report is called when a pause begins, grows or ends.
+	Report func(Change)
+}
+
+// Change describes a pause of a topic or, if Topic is empty, of a destination. Err is nil if the
+// pause has ended.
+type Change struct {
+	Destination, Topic string
+	Wait               time.Duration
+	Err                error
+}
+
+// Health is what a relay knows about its topics.
+type Health struct {
+	cfg          Config
+	topics       map[string]*Topic
+	destinations map[string]*destination
+	failures     map[[16]byte]failure // by message
+	pruned       time.Time
+
+	answers int64     // counts the answers that show a working destination
+	failing time.Time // when a pause began that no such answer has followed, or zero
+
+	last      *Topic    // of the last call
+	switched  time.Time // when a call last had another topic than the one before
+	quick     *Topic    // of the last quick success
+	quickTime time.Time
+}
+
+// Topic is the state of a topic.
+type Topic struct {
+	name          string
+	destination   *destination
+	ready, parked gate
+	asked         time.Time // the end of the pause that the broker asked for
+	began         int64     // Health.answers when the pause began
+	reported      bool
+	// Cause is the last failure that paused the topic.
+	Cause error
+
+	answered int64 // Health.answers at its last answer
+	accepted int64
+	// score rises with each message accepted at its first try. It falls with each one accepted
+	// after a failure, which shows that the failures are not the messages' fault.
+	score                   int64
+	used, succeeded, failed time.Time
+	calls                   int
+	slow                    bool // its last call was
+}
+
+// gate pauses one kind of a topic's messages.
+type gate struct {
+	pauses  int // in a row; 0 if messages pass
+	until   time.Time
+	probing bool
+}
+
+type destination struct {
+	name     string
+	asked    time.Time
+	answered int64
+	paused   []*Topic // since its last answer
+	reported bool
+}
+
+// New returns the state of a relay that has published nothing.
+func New(cfg Config) *Health {
+	return &Health{cfg: cfg, topics: map[string]*Topic{}, destinations: map[string]*destination{}, failures: map[[16]byte]failure{}}
+}
+
+// Topic returns a topic's state. It is valid until the next [Health.End].
+func (h *Health) Topic(name string) *Topic {
+	t := h.topics[name]
+	if t == nil {
+		var to string
+		if h.cfg.Destination != nil {
+			to = h.cfg.Destination(name)
+		}
+		if h.destinations[to] == nil {
+			h.destinations[to] = &destination{name: to}
+		}
+		t = &Topic{name: name, destination: h.destinations[to]}
+		h.topics[name] = t
+	}
+	return t
+}
+
+func (t *Topic) gate(parked bool) *gate {
+	if parked {
+		return &t.parked
+	}
+	return &t.ready
+}
+
+// Asked returns the rest of the pause that the broker asked for. Nothing is tried during it.
+func (t *Topic) Asked(now time.Time) time.Duration {
+	return max(0, t.asked.Sub(now), t.destination.asked.Sub(now))
+}
+
+// Paused reports whether the topic's parked messages, or its ready ones, are paused.
+func (t *Topic) Paused(now time.Time, parked bool) bool {
+	return t.gate(parked).pauses > 0 || t.Asked(now) > 0
+}
+
+// Wait returns the time until the next probe.
+func (t *Topic) Wait(now time.Time, parked bool) time.Duration {
+	return max(t.Asked(now), t.gate(parked).until.Sub(now))
+}
+
+// ProbeDue reports whether one paused message may be tried now.
+func (t *Topic) ProbeDue(now time.Time, parked bool) bool {
+	g := t.gate(parked)
+	return g.pauses > 0 && !g.probing && t.Wait(now, parked) == 0
+}
+
+// Stalls returns when the relay counts as unable to publish. ok is false if the last thing that
+// happened is not a new pause. The delay lets the first probe end a short outage.
+func (h *Health) Stalls() (at time.Time, ok bool) {
+	return h.failing.Add(2 * h.cfg.Least), !h.failing.IsZero()
+}
+
+// Message is what Health needs to know about a message.
+type Message struct {
+	ID     [16]byte
+	Parked bool
+	Age    time.Duration
+}
+
+// Verdict says what to do with a paused message that is not the probe.
+type Verdict int
+
+// The verdicts.
+const (
+	Wait Verdict = iota // leave it in its table
+	Try                 // publish it if a call is free
+	Park                // move it out of the way, untried
+)
+
+// Admit judges a message of a paused topic. full reports that the lane has more messages than
+// one read shows.
+func (h *Health) Admit(now time.Time, t *Topic, m Message, full bool) Verdict {
+	// A ready message is in the way if other topics work, or if it may hide some that do.
+	stalls, failing := h.Stalls()
+	asked, inWay := t.Asked(now) > 0, !m.Parked && (!failing || full && !now.Before(stalls))
+	switch {
+	case h.cfg.Destination == nil && now.Before(t.destination.asked):
+		return Wait
+	case inWay && (asked || t.slow):
+		return Park
+	case inWay, !asked && h.overdue(now, t, m):
+		return Try
+	}
+	return Wait
+}
+
+// overdue reports whether a pause has held a message for as long as it may.
+func (h *Health) overdue(now time.Time, t *Topic, m Message) bool {
+	f, failed := h.failures[m.ID]
+	switch waited := now.Sub(f.last); {
+	case !failed || !m.Parked:
+		return m.Age >= h.cfg.Most
+	case t.accepted > f.accepted:
+		return waited >= backoff.Ceiling(f.passed+1, h.cfg.Most, 20*h.cfg.Most)
+	default: // nothing suggests that it would get through, and each try is a write
+		return waited >= max(20*h.cfg.Most, 3*f.last.Sub(f.first))
+	}
+}

@@ -1,0 +1,75 @@
+package window
+
+import "slices"
+
+type name struct {
+	Topic string
+	Kind  Kind
+}
+
+// Queue holds the heads of one topic and kind that wait for a call.
+type Queue struct {
+	name
+	// Calls counts the calls under way. The caller maintains it.
+	Calls int
+	items []*Item
+}
+
+// Len returns the number of items.
+func (q *Queue) Len() int { return len(q.items) }
+
+// Front returns the oldest item.
+func (q *Queue) Front() *Item { return q.items[0] }
+
+// Take removes up to n items: the oldest, or else the newest. Each must get an outcome or be
+// returned.
+func (q *Queue) Take(n int, newest bool) (taken []*Item) {
+	if n = min(n, len(q.items)); newest {
+		rest := len(q.items) - n
+		taken, q.items = slices.Clone(q.items[rest:]), q.items[:rest]
+	} else {
+		taken, q.items = q.items[:n:n], q.items[n:]
+	}
+	for _, it := range taken {
+		it.taken = true
+	}
+	return taken
+}
+
+func (w *Window) push(it *Item) {
+	n := name{it.Row.Topic, it.Kind}
+	q := w.byName[n]
+	if q == nil {
+		q = &Queue{name: n}
+		w.byName[n], w.queues = q, append(w.queues, q)
+	}
+	q.items = append(q.items, it)
+}
+
+// Queues returns the queues, the least recently served first. Some may be empty.
+func (w *Window) Queues() []*Queue { return w.queues }
+
+// Served moves a queue to the end.
+func (w *Window) Served(q *Queue) {
+	i := slices.Index(w.queues, q)
+	w.queues = append(slices.Delete(w.queues, i, i+1), q)
+}
+
+// Follow adds to taken heads the next items of their keys that ok allows, up to most in total.
+// It returns all in the order read.
+func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
+	for _, it := range taken {
+		for it = it.next; it != nil && len(taken) < most && ok(it); it = it.next {
+			it.taken, taken = true, append(taken, it)
+		}
+	}
+	slices.SortFunc(taken, func(a, b *Item) int { return a.order - b.order })
+	return taken
+}
+
+// Return undoes the taking of an item, unless it has an outcome.
+func (w *Window) Return(it *Item) {
+	if it.taken = false; it.Head() {
+		w.push(it)
+	}
+}

@@ -1,0 +1,275 @@
+// Package window holds the messages of one lane from their read to their settle, and keeps each
+// key in order. It is a state machine without I/O or a clock.
+//
+// Only a key's first waiting message, its head, can be taken or get an outcome. All waiting
+// messages of a key come from one read, because later reads leave the key out. So the window
+// needs no order between reads.
+package window
+
+import (
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// Outcome is what became of a row that was read.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Waiting  Outcome = iota // not answered yet
+	Left                    // stays in the table, to be read again
+	Accepted                // by the broker
+	Held                    // follows a failed message of its key
+	Failed                  // to be tried again
+	Died                    // blocks its key until an operator acts
+	Passed                  // died, and its key goes on
+)
+
+// Kind separates messages that must not wait for each other.
+type Kind uint8
+
+// The kinds.
+const (
+	Ready   Kind = iota
+	Retry        // parked
+	Suspect      // parked, and gets a call of its own
+	Corrupt      // cannot be published
+)
+
+// Item is a row on its way to an outcome.
+type Item struct {
+	Row     dialect.Row
+	Read    time.Time
+	Headers map[string]string
+	Kind    Kind
+	Outcome Outcome
+	// These describe a failure.
+	Counted bool
+	Err     error
+	Due     time.Time
+	Delay   time.Duration
+
+	head, taken, settling bool
+	order, depth          int
+	next                  *Item // of the same key
+}
+
+// Parked reports whether the row is in the parked table.
+func (it *Item) Parked() bool { return it.Row.Pos != 0 }
+
+// Head reports whether the item is its key's first waiting one.
+func (it *Item) Head() bool { return it.head && it.Outcome == Waiting }
+
+// HoldsKey reports whether newer messages of its key must wait for the item's settle.
+func (it *Item) HoldsKey() bool {
+	return it.Row.KeyHash.Valid && (it.Parked() || it.Outcome != Accepted)
+}
+
+// Window is the messages of a lane. The zero value is empty.
+type Window struct {
+	Load     Load // of all items
+	Waiting  int  // items without an outcome
+	Outcomes int  // items that Collect would return
+
+	items    []*Item // in the order read
+	queues   []*Queue
+	byName   map[name]*Queue
+	last     map[int64]*Item // each key's last item, during Add
+	added    int
+	keys     int  // heads right after the last Add
+	heads    int  // heads now
+	advanced bool // a key went on to its next message since the last call of Flowing
+	left     bool // items has some to prune
+}
+
+// Add puts the items of one read into the window. They may already have an outcome.
+func (w *Window) Add(items []Item) {
+	if w.last == nil {
+		w.last, w.byName = make(map[int64]*Item, len(items)), make(map[name]*Queue)
+	}
+	for i := range items {
+		it := &items[i]
+		w.items, w.Load, w.added = append(w.items, it), w.Load.Plus(of(&it.Row)), w.added+1
+		if it.order = w.added; it.Outcome != Waiting {
+			w.Outcomes++
+			continue
+		}
+		w.Waiting++
+		key := it.Row.KeyHash
+		if before := w.last[key.V]; key.Valid && before != nil {
+			before.next = it
+		} else {
+			w.promote(it)
+		}
+		if key.Valid {
+			w.last[key.V] = it
+		}
+	}
+	clear(w.last)
+	w.keys = w.heads
+}
+
+// promote makes an item its key's head.
+func (w *Window) promote(it *Item) {
+	it.head = true
+	if w.heads++; !it.taken {
+		w.push(it)
+	}
+}
+
+// Finish sets the outcome of a head that was taken. The key then goes on, or its other items
+// share the head's fate.
+func (w *Window) Finish(it *Item, o Outcome) {
+	w.set(it, o)
+	if o == Accepted || o == Passed {
+		if it.next != nil {
+			w.advanced = true
+			w.promote(it.next)
+		}
+		return
+	}
+	if o != Left {
+		o = Held
+	}
+	for next := it.next; next != nil; next = next.next {
+		w.set(next, o)
+	}
+}
+
+func (w *Window) set(it *Item, o Outcome) {
+	if it.Head() {
+		w.heads--
+	}
+	it.Outcome, it.taken = o, false
+	if w.Waiting--; o == Left {
+		w.left = true
+	} else {
+		w.Outcomes++
+	}
+}
+
+// Prune removes the items that were left, and reports whether there were any.
+func (w *Window) Prune() bool {
+	w.queues = slices.DeleteFunc(w.queues, func(q *Queue) bool {
+		idle := len(q.items) == 0 && q.Calls == 0
+		if idle {
+			delete(w.byName, q.name)
+		}
+		return idle
+	})
+	left := w.left
+	if w.left = false; left {
+		w.remove(func(it *Item) bool { return it.Outcome == Left })
+	}
+	return left
+}
+
+func (w *Window) remove(match func(*Item) bool) {
+	w.items = slices.DeleteFunc(w.items, func(it *Item) bool {
+		if !match(it) {
+			return false
+		}
+		w.Load = w.Load.Minus(of(&it.Row))
+		*it = Item{} // free its payload
+		return true
+	})
+}
+
+// Collect returns the items that have an outcome to store. They stay until Settled.
+func (w *Window) Collect() []*Item {
+	items := make([]*Item, 0, w.Outcomes)
+	for _, it := range w.items {
+		if it.Outcome > Left && !it.settling {
+			it.settling, items = true, append(items, it)
+		}
+	}
+	w.Outcomes = 0
+	return items
+}
+
+// Settled removes the items that Collect has returned.
+func (w *Window) Settled() { w.remove(func(it *Item) bool { return it.settling }) }
+
+// Trim leaves waiting items in the table until the load is below most. It cuts the longest keys
+// first, then the queues of the given kinds. Items that were taken stay.
+func (w *Window) Trim(most Load, kinds ...Kind) {
+	var spare []*Item
+	for _, it := range w.items {
+		if it.Outcome != Waiting {
+			continue
+		}
+		if it.head {
+			it.depth = 0
+		}
+		if it.next != nil {
+			it.next.depth = it.depth + 1
+		}
+		if !it.taken && (!it.head || slices.Contains(kinds, it.Kind)) {
+			spare = append(spare, it)
+		}
+	}
+	slices.SortStableFunc(spare, func(a, b *Item) int { return a.depth - b.depth })
+	load := w.Load
+	for _, it := range slices.Backward(spare) {
+		if load.Below(most) {
+			break
+		}
+		load = load.Minus(of(&it.Row))
+		w.set(it, Left)
+	}
+	for _, it := range w.items {
+		if it.next != nil && it.next.Outcome == Left {
+			it.next = nil
+		}
+	}
+	for _, q := range w.queues {
+		q.items = slices.DeleteFunc(q.items, func(it *Item) bool { return it.Outcome == Left })
+	}
+}
+
+// Flowing reports whether most keys are still working through their messages. A read for the
+// first key to finish would fill the window with that key alone.
+func (w *Window) Flowing() bool {
+	advanced := w.advanced
+	w.advanced = false
+	return advanced && 2*w.heads > w.keys
+}
+
+// Known is what a read must leave out. The read may return rows that are settled while it
+// runs, so take it before the read.
+type Known struct {
+	Keys map[int64]bool
+	Rows map[dialect.Ref]bool // the items of other keys
+	Load Load                 // of Rows
+}
+
+// Empty reports whether the window was empty.
+func (k Known) Empty() bool { return k.Rows == nil }
+
+// Known returns the window's content.
+func (w *Window) Known() (k Known) {
+	if len(w.items) == 0 {
+		return k
+	}
+	k = Known{Keys: make(map[int64]bool), Rows: make(map[dialect.Ref]bool)}
+	for _, it := range w.items {
+		if it.HoldsKey() {
+			k.Keys[it.Row.KeyHash.V] = true
+		} else {
+			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(of(&it.Row))
+		}
+	}
+	return k
+}
+
+// AppendReady appends the window's ready rows to refs.
+func (w *Window) AppendReady(refs []dialect.Ref) []dialect.Ref {
+	for _, it := range w.items {
+		if !it.Parked() {
+			refs = append(refs, it.Row.Ref())
+		}
+	}
+	return refs
+}

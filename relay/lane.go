@@ -1,0 +1,134 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/floors"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+const (
+	// patience is how long a lane with a backlog waits for its calls before it goes on
+	// without them.
+	patience = 20 * time.Millisecond
+	// patienceMost replaces it while most keys are moving.
+	patienceMost = 250 * time.Millisecond
+	// restMost is the longest pause of a lane whose operations fail.
+	restMost = 5 * time.Second
+)
+
+// lane is what a relay knows about a lane, whether or not it holds it.
+type lane struct {
+	hold    *hold
+	changed int // poller.count at the last claim or release; that poll's result is stale
+
+	rest     time.Time // no claim begins before it
+	failures int       // claims and reads in a row that failed or led to nothing
+	offers   int       // times in a row that it was left to other relays
+	offered  time.Time
+	peekAt   time.Time
+
+	// hidden holds the topics that reads of due messages leave out, and until when.
+	hidden  map[string]time.Time
+	dueLast bool // the last read was for due messages
+	pins    pins
+}
+
+func (l *lane) hide(topic string, until time.Time) {
+	if l.hidden == nil {
+		l.hidden = make(map[string]time.Time)
+	}
+	l.hidden[topic] = until
+}
+
+// hold is a relay's stay in a lane, from before the claim until the release.
+type hold struct {
+	lane    *lane
+	lease   dialect.Lease
+	purpose purpose
+	// publishing ends with the lease or the grace period. fence ends when the lease is lost.
+	publishing, fence context.Context //nolint:containedctx // they live as long as the hold
+	cancel, breach    context.CancelCauseFunc
+
+	leased bool // the claim has succeeded
+	closed bool // nothing more is read or sent
+	lost   bool // the fence has refused us, or a settle was given up
+	unread bool // no read has begun
+	missed bool // work arrived after it closed
+	// until is the end of the lease by the local clock, counted from before the request.
+	since, until, renewAt time.Time
+
+	// An operation of this kind is under way.
+	leasing, reading, settling bool
+	calls                      []*call
+	doubtful                   int
+
+	window     window.Window
+	ready, due source
+	scheduled  bool                 // a scheduled message may be due
+	misses     int                  // reads of due messages in a row that found nothing
+	filtered   map[string]time.Time // lane.hidden at the last of those
+	trickle    bool                 // its ready messages can be read with those of other lanes
+	passing    bool                 // rows of keys in the window may have stayed in the table
+	lastRead   time.Time            // when rows last arrived
+	staleAt    time.Time            // when a lane with a backlog next thinks about reading past its calls
+	reserved   window.Load
+	rows       []dialect.Row // buffers, for the next read into an empty window
+	items      []window.Item
+	// The floor may rise to seq last once the window is empty.
+	last int64
+	mark floors.Mark
+
+	active time.Time // when it last had something to do
+	behind time.Time // since when it has had a backlog, or zero
+	// The first and the last of a series of failures that another relay might not have.
+	trouble, troubled time.Time
+	outcome           time.Time // of the oldest outcome that waits for a settle
+
+	published, unsettled int // accepted messages that were settled, and that never will be
+}
+
+// source is the state of the reads of a lane's ready messages, or of its due ones.
+type source struct {
+	wanted bool // there may be some
+	more   bool // the last read reached its limit
+	next   time.Time
+}
+
+// want notes what a poll has seen in the lane.
+func (h *hold) want(c dialect.Candidate) {
+	h.ready.wanted, h.due.wanted, h.scheduled = true, h.due.wanted || c.Due, h.scheduled || c.Due
+}
+
+// busy reports whether anything is under way in the lane.
+func (h *hold) busy() bool { return h.leasing || h.unread || h.reading || h.window.Load.Rows > 0 }
+
+// slow reports whether a call has been under way for so long that the lane must not wait for it.
+func (h *hold) slow(now time.Time) bool {
+	return len(h.calls) > 0 && now.Sub(h.calls[0].began) >= patienceMost
+}
+
+// prune removes the items that stay in the table, and reports whether there were any.
+func (h *hold) prune() bool {
+	left := h.window.Prune()
+	if left {
+		h.last, h.passing = 0, true
+	}
+	return left
+}
+
+// close stops reads and calls. The lane is released once the calls under way are settled.
+func (h *hold) close() {
+	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted
+	h.closed, h.unread = true, false
+}
+
+// suspect notes a failure that may be this relay's own. A gap ends the series.
+func (h *hold) suspect(now time.Time, gap time.Duration) {
+	if now.Sub(h.troubled) > gap {
+		h.trouble = now
+	}
+	h.troubled = now
+}

@@ -1,0 +1,161 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/backoff"
+)
+
+// take claims the lanes that the last poll offered, while fewer than Config.Workers have a backlog.
+func (d *driver) take() {
+	if len(d.polls.offers) == 0 {
+		return
+	}
+	workers := 0
+	for _, h := range d.holds {
+		// A lane that outstays its turn waits for a slow call.
+		if !h.behind.IsZero() && (d.saturated() || !d.reached(h.behind.Add(d.cfg.Turn))) {
+			workers++
+		}
+	}
+	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
+		l := &d.relay.lanes[c.Lane]
+		if workers >= d.cfg.Workers || !d.reached(l.rest) {
+			return false
+		}
+		if d.stalled {
+			return d.scout(c, &workers)
+		}
+		workers++
+		d.claim(d.open(c), anything)
+		return true
+	})
+}
+
+// open begins a hold on a lane.
+func (d *driver) open(c dialect.Candidate) *hold {
+	h := &hold{lane: &d.relay.lanes[c.Lane], lease: dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}, behind: d.now, unread: true}
+	h.publishing, h.cancel = context.WithCancelCause(d.publish)
+	h.fence, h.breach = context.WithCancelCause(d.work)
+	h.want(c)
+	h.lane.pins.expire(d.now)
+	h.lane.hold, d.holds = h, append(d.holds, h)
+	return h
+}
+
+// claim leases a lane. A stop does not cancel it: the claim might still commit and block its
+// lane for a whole lease.
+func (d *driver) claim(h *hold, p purpose) {
+	r, lease, began := d.relay, h.lease, d.now
+	h.leasing, h.purpose = true, p
+	var ok bool
+	d.query(d.work, "claim", func(ctx context.Context) (err error) {
+		if lease.Epoch, ok, err = r.store.Claim(ctx, r.db, lease.Lane, lease.Owner, d.cfg.Lease); ok && err == nil {
+			r.observe(Claimed{Lane: lease.Lane, Epoch: lease.Epoch})
+		}
+		return err
+	}, func(err error) {
+		if err != nil || !ok { // if the claim did commit, a later poll offers us the lane again
+			d.drop(h)
+			h.lane.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
+			return
+		}
+		h.leasing, h.leased, h.lease, h.lane.changed = false, true, lease, d.polls.count
+		h.since, h.behind = began, d.now
+		d.extended(h, began)
+	})
+}
+
+// extended records a renewal that was requested at began.
+func (d *driver) extended(h *hold, began time.Time) {
+	if until := began.Add(d.cfg.Lease); until.After(h.until) {
+		h.until, h.renewAt = until, began.Add(d.cfg.Lease/3)
+	}
+}
+
+// guard renews a lease, and closes the lane at a stop or when the lease runs out.
+func (d *driver) guard(h *hold) {
+	if d.stop.Err() != nil {
+		h.close()
+	}
+	if !h.leased || h.lost {
+		return
+	}
+	if d.reached(h.until) {
+		// Another relay may own the lane now. The fence decides about the settle.
+		h.cancel(errLeaseLost)
+		h.close()
+	}
+	if h.leasing || h.closed && !h.busy() || !d.reached(h.renewAt) {
+		return
+	}
+	r, began, most := d.relay, d.now, d.cfg.Lease/3 // leave time to reconnect
+	if left := h.until.Sub(began); left > 0 {
+		most = min(most, left/2) // and to try again
+	}
+	h.leasing = true
+	var ok bool
+	d.query(d.work, "extend", func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, most)
+		defer cancel()
+		ok, err = r.store.Extend(ctx, r.db, h.lease, d.cfg.Lease)
+		return err
+	}, func(err error) {
+		switch h.leasing = false; {
+		case err != nil:
+			h.renewAt = d.now.Add(d.cfg.Lease / 10)
+		case ok:
+			d.extended(h, began)
+		default:
+			d.lose(h)
+		}
+	})
+}
+
+// lose stops all work in a lane that is no longer ours.
+func (d *driver) lose(h *hold) {
+	h.lost = true
+	h.cancel(errLeaseLost)
+	h.breach(errLeaseLost)
+	h.close()
+	d.relay.failover.Store(true)
+}
+
+// release ends a hold that has nothing under way. If that fails, the lease expires or we claim
+// the lane again.
+func (d *driver) release(h *hold) {
+	r, lease := d.relay, h.lease
+	if h.close(); h.ready.next.After(h.lane.rest) {
+		h.lane.rest = h.ready.next
+	}
+	h.leasing, h.leased, h.behind = true, false, time.Time{}
+	d.query(d.work, "release", func(ctx context.Context) error {
+		if h.lost {
+			r.observe(LeaseLost{Lane: lease.Lane, Epoch: lease.Epoch, Accepted: h.unsettled})
+			return nil
+		}
+		err := r.store.Release(ctx, r.db, lease)
+		r.observe(Released{Lane: lease.Lane, Epoch: lease.Epoch, Published: h.published, Took: time.Since(h.since)})
+		return err
+	}, func(error) {
+		d.drop(h)
+		if h.lane.changed = d.polls.count; h.missed && !d.now.Before(h.lane.rest) {
+			d.hurry()
+		}
+	})
+}
+
+func (d *driver) drop(h *hold) {
+	h.cancel(nil)
+	h.breach(nil)
+	h.lane.hold, d.holds = nil, slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
+}
+
+// fault rests a lane, for longer each time, so that the relay does not spin on it.
+func (d *driver) fault(h *hold, most time.Duration) {
+	h.lane.failures++
+	h.lane.rest = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, patienceMost), most)))
+}

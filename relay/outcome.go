@@ -1,0 +1,171 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/health"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// errSetAside is the reason of a message that is parked without a try.
+var errSetAside = errors.New("topic is set aside")
+
+// untried reports whether err comes from the relay instead of a publisher.
+func untried(err error) bool { return errors.Is(err, errSetAside) }
+
+// interrupted reports whether the relay ended the call.
+func interrupted(err error) bool { return errors.Is(err, errLeaseLost) || errors.Is(err, errStopped) }
+
+// answered records the results of a call. In a run of one key, only the first failure counts.
+func (d *driver) answered(h *hold, c *call, errs []error) {
+	state, w := d.relay.health, &h.window
+	for i, it := range c.items {
+		if errs[i] == nil && it.Head() {
+			state.Accepted(d.now, state.Topic(it.Row.Topic), judged(it))
+			w.Finish(it, window.Accepted)
+		}
+	}
+	var failed []int
+	for i, it := range c.items {
+		if it.Head() {
+			failed = append(failed, i)
+		}
+	}
+	for _, i := range failed {
+		d.fail(h, c, c.items[i], errs[i])
+	}
+	for _, it := range c.items {
+		w.Return(it)
+	}
+	state.End(d.now, c.health)
+	h.active = d.now
+	h.ready.wanted = h.ready.wanted || h.passing && w.Waiting == 0
+	if d.relay.resumed {
+		d.resume()
+	}
+}
+
+// fail sets the outcome of a message that the broker has not accepted.
+func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
+	state := d.relay.health
+	t, away := state.Topic(it.Row.Topic), IsUnavailable(err)
+	switch {
+	case IsPermanent(err):
+		state.Refused(d.now, t)
+	case interrupted(err):
+		h.window.Finish(it, window.Left)
+		return
+	case away || errors.Is(err, errPublishTimeout):
+		answer := health.Answer{Err: err, Full: IsBackpressure(err), Timeout: !away}
+		if away {
+			answer.Asked = min(AskedDelay(err), 365*24*time.Hour) // so that sums do not overflow
+		}
+		blame, delay := state.Failed(d.now, c.health, t, judged(it), answer)
+		if !blame {
+			if t.Paused(d.now, true) {
+				h.suspect(d.now, d.cfg.BreakerMax)
+			}
+			d.park(h, it, err, delay)
+			return
+		}
+		if away {
+			err = fmt.Errorf("others of the topic get through: %s", reason(err))
+		}
+	case state.Refused(d.now, t):
+		h.suspect(d.now, d.cfg.BreakerMax)
+	}
+	d.spend(h, it, err)
+}
+
+// spend counts an attempt.
+func (d *driver) spend(h *hold, it *window.Item, err error) {
+	attempt := it.Row.Attempts + 1
+	it.Counted, it.Err = true, err
+	switch {
+	case !IsPermanent(err) && attempt < d.cfg.MaxAttempts:
+		delay := d.relay.dice.Retry(attempt, d.cfg.RetryMin, d.cfg.RetryMax)
+		d.park(h, it, err, max(delay, min(AskedDelay(err), d.cfg.RetryMax)))
+	case d.cfg.OnDead == PassKey:
+		h.window.Finish(it, window.Passed)
+	default:
+		h.window.Finish(it, window.Died)
+	}
+}
+
+// park makes a message a retry.
+func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) {
+	it.Err, it.Delay, it.Due = err, delay, d.now.Add(delay)
+	h.window.Finish(it, window.Failed)
+	d.stir()
+	if due := int64(it.Due.Sub(d.relay.created)); IsUnavailable(err) && due > d.relay.expected.Load() {
+		d.relay.expected.Store(due)
+	}
+}
+
+// pass gives an outcome to a message that is not tried.
+func (d *driver) pass(h *hold, t *health.Topic, it *window.Item, verdict health.Verdict) {
+	_, filtered := h.filtered[it.Row.Topic]
+	switch {
+	case verdict == health.Park:
+		d.park(h, it, d.setAside(t), t.Asked(d.now)+d.relay.dice(d.cfg.BreakerMin))
+		return
+	case !it.Parked():
+		h.ready.next = d.now.Add(d.cfg.BreakerMin / 2)
+	case filtered && h.due.more: // the read could not leave it out, and it may hide other topics
+		d.park(h, it, d.setAside(t), t.Asked(d.now)+d.relay.dice.Jitter(d.cfg.BreakerMax/2))
+		return
+	case filtered:
+		h.due.next = d.now.Add(min(d.cfg.PollMax, d.cfg.BreakerMax))
+	case h.lane.hidden[it.Row.Topic].IsZero():
+		// The dice decide which lane gets the next probe.
+		h.lane.hide(it.Row.Topic, d.now.Add(min(t.Wait(d.now, true), d.cfg.BreakerMax)+d.relay.dice(d.cfg.BreakerMin)+d.cfg.BreakerMin/2))
+	}
+	h.window.Finish(it, window.Left)
+}
+
+// setAside returns the reason for parking one of the topic's messages untried.
+func (d *driver) setAside(t *health.Topic) error {
+	switch {
+	case !t.Paused(d.now, true) || !IsUnavailable(t.Cause):
+		return fmt.Errorf("%w: its publishes are slow or time out", errSetAside)
+	case IsBackpressure(t.Cause):
+		return Backpressure(fmt.Errorf("%w: %s", errSetAside, reason(t.Cause)))
+	default:
+		return Unavailable(fmt.Errorf("%w: %s", errSetAside, reason(t.Cause)))
+	}
+}
+
+// report passes a change of health to the observer.
+func (r *Relay) report(c health.Change) {
+	if c.Err != nil {
+		r.observe(BreakerOpened{Destination: c.Destination, Topic: c.Topic, Wait: c.Wait, Err: c.Err})
+		return
+	}
+	r.resumed = true
+	r.observe(BreakerClosed{Destination: c.Destination, Topic: c.Topic})
+}
+
+// resume looks again at everything that was paused.
+func (d *driver) resume() {
+	d.relay.resumed = false
+	for i := range d.relay.lanes {
+		d.relay.lanes[i].hidden = nil
+	}
+	for _, h := range d.holds {
+		h.ready.next, h.due.next, h.filtered = time.Time{}, time.Time{}, nil
+	}
+	d.hurry()
+}
+
+// reason returns the error text to store with a message.
+func reason(err error) string {
+	text := strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", ""), "�")
+	if len(text) > dialect.MaxReason {
+		text = strings.ToValidUTF8(text[:dialect.MaxReason], "")
+	}
+	return text
+}

@@ -1,0 +1,166 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// poller is the state of the search for work.
+type poller struct {
+	next    time.Time     // of the next round
+	calm    time.Time     // only a wake-up starts a round before it
+	pause   time.Duration // after the next round
+	hurried bool
+	running bool
+	count   int       // of polls begun
+	last    time.Time // when the last one began
+	// offers are the free lanes with work, least recently served first.
+	offers []dialect.Candidate
+	// clean reports that the relay was idle before the last poll, and has been since. checked
+	// reports that Config.UntilEmpty has been checked since then.
+	clean, checked bool
+}
+
+// After a slow search, pause at least searchShare times its duration, up to patienceMost, so
+// idle relays do not load a busy server.
+const (
+	searchSlow  = 5 * time.Millisecond
+	searchShare = 10
+)
+
+// hurry starts a round at once.
+func (d *driver) hurry() {
+	d.polls.hurried = true
+	d.stir()
+}
+
+// stir notes activity, which makes more likely.
+func (d *driver) stir() {
+	p := &d.polls
+	p.pause, p.clean = d.cfg.PollMin, false
+	if soon := d.now.Add(p.pause); soon.Before(p.next) && d.enough == nil {
+		p.next = soon
+	}
+}
+
+// searched spares the server after a slow search for work.
+func (d *driver) searched(took time.Duration) {
+	if took >= searchSlow {
+		d.polls.calm = d.now.Add(min(searchShare*took, patienceMost))
+	}
+}
+
+// poll begins a round when one is due, and takes the lanes that polls have offered.
+func (d *driver) poll() {
+	p := &d.polls
+	if d.ending {
+		return
+	}
+	d.take()
+	if d.finishes(); d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
+		return
+	}
+	wait := d.relay.dice.Jitter(p.pause)
+	p.hurried, p.pause = false, min(2*p.pause, d.cfg.PollMax)
+	if d.stalled {
+		wait = min(wait, max(d.cfg.BreakerMax, d.cfg.PollMin))
+	}
+	if d.enough != nil {
+		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
+	}
+	p.next = d.now.Add(wait)
+	if d.holdsAll() && d.now.Sub(p.last) < min(10*d.cfg.PollMin, d.cfg.PollMax/2) {
+		for _, h := range d.holds {
+			h.ready.wanted = true
+		}
+		d.read()
+		d.reached(p.next)
+		return
+	}
+	d.startPoll()
+}
+
+// holdsAll reports whether one read shows all that a poll would, except due messages.
+func (d *driver) holdsAll() bool {
+	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && d.enough == nil && !d.cfg.UntilEmpty
+}
+
+func (d *driver) startPoll() {
+	r, p, began := d.relay, &d.polls, d.now
+	p.running, p.last, p.clean, p.checked = true, began, d.idle(), false
+	p.count++
+	floors := r.floors.ForPoll()
+	var found []dialect.Candidate
+	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
+		if r.sweeper != nil {
+			found, err = r.sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
+		} else {
+			found, err = r.store.Poll(ctx, r.db, d.cfg.Owner, len(r.lanes))
+		}
+		if err == nil {
+			r.observe(Polled{Lanes: len(found), Took: time.Since(began)})
+		}
+		return err
+	}, func(error) {
+		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.offered(c) })
+		d.searched(d.now.Sub(began))
+		d.look(false)
+		if d.enough != nil && d.stop.Err() == nil {
+			d.take()
+			d.ending = d.enough()
+		}
+	})
+}
+
+// offered passes a poll's result to the lane's hold. It reports whether the lane is one to claim.
+func (d *driver) offered(c dialect.Candidate) bool {
+	if c.Lane >= len(d.relay.lanes) {
+		return false // the schema has changed, which the next check reports
+	}
+	l := &d.relay.lanes[c.Lane]
+	h, stale := l.hold, l.changed == d.polls.count
+	switch {
+	case h == nil && stale:
+		d.hurry()
+	case h == nil:
+		return true
+	case h.closed:
+		h.missed = true
+	case h.leased && !stale && c.Epoch != h.lease.Epoch:
+		d.lose(h) // another relay claimed the lane, or a failover lost our claim
+		h.missed = true
+	default:
+		h.want(c)
+		if len(l.hidden) > 0 && c.Due {
+			h.suspect(d.now, d.cfg.BreakerMax)
+			h.active = d.now // every poll will offer the lane, so a release would be in vain
+		}
+	}
+	return false
+}
+
+// idle reports whether no lane has anything under way.
+func (d *driver) idle() bool {
+	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.busy() || d.cfg.UntilEmpty })
+}
+
+// finishes ends a Drain, or a run with Config.UntilEmpty, once a poll has led to nothing.
+func (d *driver) finishes() {
+	r, p := d.relay, &d.polls
+	switch {
+	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.hurried, !d.idle():
+	case !p.clean:
+		p.hurried = true
+	case d.enough != nil:
+		d.ending = true
+	case !p.checked:
+		p.checked = true
+		d.start(func() func() {
+			empty := r.Empty(d.stop)
+			return func() { d.ending = d.ending || empty && d.idle() }
+		})
+	}
+}

@@ -1,0 +1,226 @@
+package relay
+
+import (
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay/internal/health"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// call is a call of the publisher that is under way.
+type call struct {
+	queue    *window.Queue
+	items    []*window.Item
+	began    time.Time
+	doubtful bool // it has retries, or messages of a paused topic
+	health   *health.Call
+}
+
+// send starts calls while there are any to spare. Lanes take turns, and so do a lane's topics.
+// It then deals with the messages that get no call.
+func (d *driver) send() {
+	for d.calls < d.relay.slots {
+		i := slices.IndexFunc(d.holds, d.sendOne)
+		if i < 0 {
+			break
+		}
+		h := d.holds[i]
+		d.holds = append(slices.Delete(d.holds, i, i+1), h)
+	}
+	for _, h := range d.holds {
+		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
+			waiting := h.window.Waiting
+			if d.sift(h, h.window.Queues()[i], true); h.window.Waiting < waiting {
+				d.wake = d.now // it may also have queued a message
+			}
+		}
+		h.prune()
+	}
+}
+
+// sendOne starts a call in the lane, and reports whether it did.
+func (d *driver) sendOne(h *hold) bool {
+	r := d.relay
+	if h.closed || len(h.calls) == r.concurrency || h.window.Waiting == 0 {
+		return false
+	}
+	// A publisher that keeps order gets a second call only to pass a slow one.
+	if r.ordered && len(h.calls) > 0 && !d.reached(h.calls[len(h.calls)-1].began.Add(patience)) {
+		return false
+	}
+	for _, q := range h.window.Queues() {
+		if q.Len() == 0 || q.Kind == window.Corrupt {
+			continue
+		}
+		t, parked := r.health.Topic(q.Topic), q.Kind != window.Ready
+		paused, probe := t.Paused(d.now, parked), d.probes(h, q, t)
+		c := &call{queue: q, began: d.now, doubtful: paused || parked}
+		switch {
+		case !d.fits(h, q, t, c.doubtful, probe && !parked):
+		case probe:
+			c.items = q.Take(1, !parked) // the newest message is the most likely to be sound
+		case paused:
+			c.items = d.takePaused(h, q, t)
+		default:
+			c.items = d.takeClear(h, q, t)
+		}
+		if len(c.items) > 0 {
+			c.health = r.health.Begin(d.now, t, probe, parked)
+			h.window.Served(q)
+			d.publishCall(h, c)
+			return true
+		}
+	}
+	return false
+}
+
+// probes reports whether the queue's next call is the probe of a paused topic.
+func (d *driver) probes(h *hold, q *window.Queue, t *health.Topic) bool {
+	return !h.closed && t.ProbeDue(d.now, q.Kind != window.Ready) && !d.yields(h)
+}
+
+// fits reports whether a queue may have another call. Doubtful calls leave a quarter of the
+// calls to others, or half of that if they probe with a ready message. If there are several
+// topics, each has at most three times the calls that are free, so that slow ones never take all.
+func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first bool) bool {
+	r := d.relay
+	part := 4
+	if first {
+		part = 8
+	}
+	most := func(n int) int { return max(1, n-1-(n-1)/part) }
+	if doubtful && (h.doubtful >= most(r.concurrency) || d.doubtful >= most(r.slots) || (t.Slow() || q.Kind == window.Suspect) && !d.reached(r.cool)) {
+		return false
+	}
+	return r.ordered || !r.health.Shared(d.now) || q.Calls < 3*(r.concurrency-len(h.calls)) && t.Calls() < 3*(r.slots-d.calls)
+}
+
+// size returns the most messages for the queue's next call.
+func (d *driver) size(h *hold, q *window.Queue) int {
+	switch r := d.relay; {
+	case q.Kind == window.Suspect, r.serial != nil && r.serial.OneByOne(q.Topic):
+		return 1
+	case r.ordered:
+		return d.cfg.PublishSize
+	default: // spread the messages over the free calls
+		return min((q.Len()-1)/max(r.concurrency-len(h.calls), (r.concurrency+7)/8)+1, d.cfg.PublishSize)
+	}
+}
+
+// takeClear picks messages of a topic that is not paused. A publisher that keeps order also gets
+// whole runs of keys, and other topics unless one has lately failed.
+func (d *driver) takeClear(h *hold, q *window.Queue, t *health.Topic) []*window.Item {
+	// After failures, half of the calls take the newest messages, so that a run of bad ones
+	// does not hold them up.
+	state, n := d.relay.health, d.size(h, q)
+	items := q.Take(n, q.Kind == window.Ready && state.Troubled(d.now, t) && d.relay.dice(2) == 0)
+	if !d.relay.ordered || len(items) == n {
+		return items
+	}
+	sound := func(t *health.Topic) bool { return !t.Paused(d.now, true) && !state.Troubled(d.now, t) }
+	fits := func(topic string, kind window.Kind) bool {
+		return kind == q.Kind && (topic == q.Topic || sound(t) && sound(state.Topic(topic)))
+	}
+	for _, other := range h.window.Queues() {
+		if fits(other.Topic, other.Kind) {
+			items = append(items, other.Take(n-len(items), false)...)
+		}
+	}
+	return window.Follow(items, n, func(it *window.Item) bool { return fits(it.Row.Topic, it.Kind) })
+}
+
+// takePaused picks the messages that may be tried although their topic is paused.
+func (d *driver) takePaused(h *hold, q *window.Queue, t *health.Topic) (items []*window.Item) {
+	n := d.size(h, q)
+	if t.Slow() {
+		n = 1 // or it might keep the whole window for a timeout
+	}
+	for len(items) < n && d.sift(h, q, false) {
+		items = append(items, q.Take(1, false)...)
+	}
+	if len(items) > 0 && q.Kind != window.Ready {
+		h.lane.hide(q.Topic, d.now) // more may follow
+	}
+	return items
+}
+
+// sift gives an outcome to the messages at the front of a queue that must not be tried, and
+// reports whether one is left to try. busy reports that the queue can get no call now.
+func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
+	if q.Len() == 0 {
+		return false
+	}
+	t := d.relay.health.Topic(q.Topic)
+	for q.Len() > 0 {
+		switch it := q.Front(); {
+		case h.closed:
+			h.window.Finish(q.Take(1, false)[0], window.Left)
+		case q.Kind == window.Corrupt:
+			d.spend(h, q.Take(1, false)[0], it.Err)
+		case q.Len() == 1 && d.probes(h, q, t) && !(busy && h.ready.more):
+			return true
+		default:
+			verdict := d.judge(h, t, it, busy)
+			if verdict == health.Try {
+				return true
+			}
+			d.pass(h, t, q.Take(1, false)[0], verdict)
+		}
+	}
+	return false
+}
+
+// judge decides about the message at the front of a queue.
+func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) health.Verdict {
+	state, blocks := d.relay.health, busy && h.ready.more && !it.Parked()
+	if !t.Paused(d.now, it.Parked()) {
+		if blocks && state.Crowds(d.now, t) {
+			return health.Park
+		}
+		return health.Try
+	}
+	h.suspect(d.now, d.cfg.BreakerMax)
+	switch verdict := state.Admit(d.now, t, judged(it), h.ready.more); {
+	case verdict == health.Wait, d.yields(h) && (d.stalled && verdict == health.Try || it.Parked()):
+		return health.Wait
+	case d.yields(h), blocks && d.reached(it.Read.Add(patienceMost)):
+		return health.Park
+	default:
+		return verdict
+	}
+}
+
+// publishCall makes a call.
+func (d *driver) publishCall(h *hold, c *call) {
+	r := d.relay
+	h.calls = append(h.calls, c)
+	d.count(h, c, 1)
+	d.start(func() func() {
+		messages := make([]Message, len(c.items))
+		for i, it := range c.items {
+			messages[i] = message(h.lease, it)
+		}
+		began := time.Now()
+		errs := r.call(h.publishing, messages)
+		r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(c.items[0].Read), Took: time.Since(began)})
+		return func() {
+			h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
+			d.count(h, c, -1)
+			if c.doubtful && r.concurrency == 1 && errs[0] != nil && !interrupted(errs[0]) {
+				// With one call there is none to leave to others, so leave them the time.
+				r.cool = d.now.Add(min(3*d.now.Sub(c.began), d.cfg.BreakerMax))
+			}
+			d.answered(h, c, errs)
+		}
+	})
+}
+
+func (d *driver) count(h *hold, c *call, n int) {
+	d.stir()
+	d.calls += n
+	if c.queue.Calls += n; c.doubtful {
+		h.doubtful += n
+		d.doubtful += n
+	}
+}
