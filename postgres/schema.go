@@ -37,6 +37,8 @@ func (s *store) Steps() []dialect.Step {
 		whole := strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes))
 		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: s.name(whole), Optional: i+1 > needed}
 	}
+	// The names stand inside dollar quotes here.
+	steps[0].SQL += dialect.Expand(sqlstore.Script(files, "schema/compression.sql"), s.tables, escape)
 	return steps
 }
 
