@@ -57,6 +57,9 @@ func (engine) Classify(err error) dialect.Class {
 
 // classifyServer classifies an error from the server or a pooler.
 func classifyServer(err *pgconn.PgError) dialect.Class {
+	if onStandby(err) {
+		return dialect.ReadOnly
+	}
 	switch err.Code {
 	case "23505": // unique_violation
 		return dialect.Duplicate
@@ -116,7 +119,11 @@ func hint(err error) error {
 	if err == nil {
 		return nil
 	}
-	switch serverError(err).Code {
+	pg := serverError(err)
+	if onStandby(pg) {
+		return hintError{err, "the statement reached a standby, whose rows may be out of date: " + standbyRemedy}
+	}
+	switch pg.Code {
 	case "26000", "42P05": // invalid_sql_statement_name, duplicate_prepared_statement
 		return hintError{err, "a pooler between here and the server mixes up prepared statements: " +
 			"add default_query_exec_mode=exec to the DSN, or binary_parameters=yes for lib/pq"}

@@ -77,7 +77,7 @@ func (in *inspector) settings() {
 		in.problemf("the database's encoding is %s, which cannot store all text: use a database with encoding UTF8", on.encoding)
 	}
 	if on.standby {
-		in.problemf("the server is a standby, which accepts no writes: connect to the primary, for example with target_session_attrs=read-write")
+		in.problemf("the server is a standby, which accepts no writes: %s", standbyRemedy)
 	} else if on.readOnly {
 		in.problemf("sessions are read-only (default_transaction_read_only=on): set it to off for this role")
 	}

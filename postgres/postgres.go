@@ -6,6 +6,9 @@
 // transactions. If a pooler loses prepared statements, the error names the remedy:
 // default_query_exec_mode=exec in the DSN. All other pgx modes work too.
 //
+// It asks Pgpool-II to send its reads to the primary. If any proxy sends a relay's read to a
+// standby, the read fails.
+//
 // Every statement is written for READ COMMITTED, and the engine's transactions ask for
 // it. Once Check has seen a stricter default, single statements get such a transaction
 // too. A relay calls Check when it starts.

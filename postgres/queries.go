@@ -28,7 +28,7 @@ const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND 
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)`
 
 // startedSQL is the server's start time, which distinguishes it from its successor.
-const startedSQL = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
+const startedSQL = `(date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint`
 
 const pollSQL = `
 -- Reads one entry each of ready's primary key and parked_due_at per lane, and locks
@@ -43,7 +43,7 @@ WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner =
     OR ` + dueSomeSQL + `)
 -- A future time means that the clock was set back.
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
-LIMIT $2::bigint`
+LIMIT (SELECT $2::bigint WHERE ` + primarySQL + `)`
 
 const lastSeqSQL = `
 -- The last seq assigned, committed or not.
@@ -60,7 +60,8 @@ FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_
     (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
             CASE WHEN $2::bigint IN (0, ` + startedSQL + `) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
-     FROM {lane} AS l) AS o`
+     FROM {lane} AS l) AS o
+WHERE ` + primarySQL
 
 const pendingSQL = `
 -- As poll, over all lanes.
@@ -75,7 +76,8 @@ SELECT
            AND p.available_at <= statement_timestamp()
          ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
     coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
-FROM {lane} AS l`
+FROM {lane} AS l
+WHERE ` + primarySQL
 
 const claimSQL = `
 -- Locks one lane row by primary key, or skips it if it is locked. A lane without an owner is
@@ -217,7 +219,8 @@ const surfaceDueSQL = `
 SELECT
     EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint),
     (SELECT p.pos FROM {parked} AS p WHERE p.lane = $1::int AND p.state = 'scheduled'
-        AND p.available_at <= statement_timestamp() ORDER BY p.available_at LIMIT 1) IS NOT NULL`
+        AND p.available_at <= statement_timestamp() ORDER BY p.available_at LIMIT 1) IS NOT NULL
+WHERE ` + primarySQL
 
 const surfaceTimeoutSQL = `
 -- For this transaction only. A producer that has inserted the same id and does
@@ -268,7 +271,7 @@ FROM (
             FROM (SELECT * ` + readyRangeSQL + ` LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
             ORDER BY m.seq
-            LIMIT (SELECT $3::bigint)
+            LIMIT (SELECT $3::bigint WHERE ` + primarySQL + `)
         ) AS chosen
     ) AS sized
 ) AS summed
@@ -284,7 +287,7 @@ FROM (
     SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $4::bigint AS small,
         ` + readyBlockedSQL + ` AS blocked
     ` + readyRangeSQL + `
-    LIMIT (SELECT $3::bigint)
+    LIMIT (SELECT $3::bigint WHERE ` + primarySQL + `)
 ) AS b
 ORDER BY b.seq`
 
@@ -364,7 +367,7 @@ FROM (
     ) AS d
     CROSS JOIN LATERAL (SELECT * FROM {parked} AS f WHERE f.pos = d.pos LIMIT 1) AS p
 ) AS r
-WHERE before < $3::bigint
+WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)
 ORDER BY place, nth`
 
 // A settlement starts with one of these two statements. It needs no other if it only has

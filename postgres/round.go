@@ -3,8 +3,13 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"errors"
 	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -13,8 +18,8 @@ import (
 var _ dialect.Rounder = (*store)(nil)
 
 // These statements run many times a second, so the server must keep one plan for each. A
-// parameter that would change an estimate hides in a subquery. Otherwise a plan for its
-// value would look cheaper, and the server would make one for every call.
+// parameter that would change an estimate hides in a subquery or behind a volatile function.
+// Otherwise a plan for its value would look cheaper, and the server would plan every call.
 
 //nolint:unqueryvet // columns that pass through the inner queries
 const readRoundSQL = `
@@ -24,20 +29,19 @@ const readRoundSQL = `
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
     created_at, revision, nullif(replay, 0), ` + ageSQL + `,
-    (SELECT true FROM {parked} AS p, ` + byIndexSQL + `
+    (SELECT true FROM {parked} AS p, ` + thousandSQL + `
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
      ORDER BY p.seq LIMIT 1),
     b.lane
-FROM (SELECT unnest((SELECT $1::int[])) AS lane) AS l
+FROM (SELECT unnest(CASE WHEN ` + primarySQL + ` THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
-    SELECT *, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
-    FROM (
-        SELECT m.* FROM {ready} AS m, ` + byIndexSQL + `
+    SELECT * FROM (
+        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+        FROM {ready} AS m, ` + thousandSQL + `
         WHERE m.lane = l.lane
           AND m.seq > CASE WHEN $3::bigint IN (0, ` + startedSQL + `) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
-        ORDER BY m.seq
-        LIMIT (SELECT $6::bigint)
+        ORDER BY m.seq LIMIT l.most
     ) AS r
     -- roundRows. It keeps the estimate for a backlog below the threshold of JIT.
     LIMIT 250
@@ -46,10 +50,10 @@ CROSS JOIN LATERAL (
 // roundRows is the most rows that readRoundSQL returns of a lane.
 const roundRows = 250
 
-// byIndexSQL is one row that the planner takes for a thousand. Joined with a table, it makes
+// thousandSQL is one row that the planner takes for a thousand. Joined with a table, it makes
 // a sort look expensive, so ORDER BY uses an index even if the table is empty. The plan
 // may still be in use when the table is large.
-const byIndexSQL = `generate_series(1, (SELECT 1))`
+const thousandSQL = `generate_subscripts('{1}'::int[], 1)`
 
 // settleRoundWith settles the rows $5 to $7 under the leases $1 to $3.
 const settleRoundWith = `
@@ -60,7 +64,8 @@ WITH fence AS (
     SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
     WHERE lane = ANY (ARRAY(
         SELECT l.lane FROM {lane} AS l
-        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+        WHERE l.lane = ANY ((SELECT $1::int[])::int[])
+          AND l.owner = ($2::text[])[array_position($1::int[], l.lane)]
           AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
         FOR UPDATE SKIP LOCKED))
     RETURNING lane
@@ -141,9 +146,31 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	if archive {
 		text = s.sql.settleRoundArchive
 	}
-	settled, err := query(ctx, s.on(db), sqlstore.One[int], text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
+	settled, err := byIndex(ctx, s.on(db), text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
 	if err != nil {
 		return nil, settleError(err)
 	}
 	return settled, nil
+}
+
+const noScanSQL = `SELECT set_config('enable_seqscan', 'off', true)`
+
+// byIndex returns the numbers that a statement selects. pgx keeps plans, and one that was made
+// for a small table would scan a backlog until the next ANALYZE. No wording of a DELETE
+// prevents that, so a setting goes with the statement, in the same round trip.
+func byIndex(ctx context.Context, db querier, text string, args ...any) (list []int, err error) {
+	if pool, ok := db.(*sql.DB); ok && isPgx(pool) {
+		var batch pgx.Batch
+		batch.Queue(toPrimary(noScanSQL))
+		batch.Queue(toPrimary(text), portable(args)...).Query(func(rows pgx.Rows) (err error) {
+			list, err = pgx.CollectRows(rows, pgx.RowTo[int])
+			return err
+		})
+		err = withConn(ctx, pool, func(conn *pgx.Conn) error { return conn.SendBatch(ctx, &batch).Close() })
+		// Repeating a settlement is harmless, and database/sql replaces a dead connection.
+		if !errors.Is(err, errFallback) && !pgconn.SafeToRetry(err) {
+			return list, ended(ctx, hint(err))
+		}
+	}
+	return query(ctx, db, sqlstore.One[int], text, args...)
 }

@@ -92,7 +92,7 @@ func binaryRows(ctx context.Context, conn *pgx.Conn, b batchOf, text string, arg
 	if conn.Config().DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol {
 		return nil, errFallback
 	}
-	rows, err := conn.Query(ctx, text, append([]any{pgx.QueryResultFormats{pgx.BinaryFormatCode}}, args...)...)
+	rows, err := conn.Query(ctx, toPrimary(text), append([]any{pgx.QueryResultFormats{pgx.BinaryFormatCode}}, args...)...)
 	if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func send(ctx context.Context, on execer, query string, args []any) (sql.Result,
 	if db, ok := on.(readCommitted); ok {
 		return isolated(ctx, db, func(tx *sql.Tx) (sql.Result, error) { return send(ctx, tx, query, args) })
 	}
-	result, err := on.ExecContext(ctx, query, portable(args)...)
+	result, err := on.ExecContext(ctx, toPrimary(query), portable(args)...)
 	return result, ended(ctx, hint(err))
 }
 
@@ -71,7 +71,7 @@ func query1(ctx context.Context, on querier, into []any, query string, args ...a
 	if db, ok := on.(readCommitted); ok {
 		return isolated(ctx, db, func(tx *sql.Tx) (bool, error) { return query1(ctx, tx, into, query, args...) })
 	}
-	err := on.QueryRowContext(ctx, query, portable(args)...).Scan(into...)
+	err := on.QueryRowContext(ctx, toPrimary(query), portable(args)...).Scan(into...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -84,7 +84,7 @@ func query[T any](ctx context.Context, on querier, into func(*T) []any, text str
 	if db, ok := on.(readCommitted); ok {
 		return isolated(ctx, db, func(tx *sql.Tx) ([]T, error) { return query(ctx, tx, into, text, args...) })
 	}
-	rows, err := on.QueryContext(ctx, text, portable(args)...)
+	rows, err := on.QueryContext(ctx, toPrimary(text), portable(args)...)
 	if err != nil {
 		return nil, ended(ctx, hint(err))
 	}

@@ -48,6 +48,7 @@ func TestMutants(t *testing.T) {
 func (f *fixture) everything() {
 	f.Helper()
 	f.Everything()
+	f.rounds()
 	f.Is("server", strings.HasPrefix(f.Inspect().Server, "PostgreSQL "), true)
 	f.OK(f.Store.(dialect.Waker).Wake(f.Context(), f.DB))
 }

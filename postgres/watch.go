@@ -78,7 +78,7 @@ func (engine) Watch(ctx context.Context, session *sql.Conn) (dialect.Watch, erro
 	if _, err := query1(ctx, session, []any{&pid}, `SELECT pg_backend_pid()`); err != nil {
 		return nil, err
 	}
-	w := &watch{looks: sqlstore.Looks{Session: session, Render: renderWatch}}
+	w := &watch{looks: sqlstore.Looks{Session: session, Render: func(t []dialect.Tables) string { return toPrimary(renderWatch(t)) }}}
 	err := session.Raw(func(driverConn any) error {
 		if c, err := native(driverConn); err == nil {
 			w.direct = c.PgConn().PID() == pid
@@ -96,7 +96,7 @@ func renderWatch(outboxes []dialect.Tables) string {
 	for i, t := range outboxes {
 		rows[i] = dialect.Expand(fmt.Sprintf(watchOneSQL, i, sqlstore.LaneList(t.Lanes)), t, quote)
 	}
-	return "SELECT i FROM (VALUES " + strings.Join(rows, ", ") + ") AS o (i, busy) WHERE busy"
+	return "SELECT i FROM (VALUES " + strings.Join(rows, ", ") + ") AS o (i, busy) WHERE busy AND (SELECT " + primarySQL + ")"
 }
 
 // numbers runs a query under the watch's settings.
@@ -116,7 +116,8 @@ func (w *watch) numbers(ctx context.Context, text string, args ...any) ([]int, e
 
 func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) ([]int, error) {
 	if w.direct {
-		return w.looks.Look(ctx, outboxes)
+		work, err := w.looks.Look(ctx, outboxes)
+		return work, hint(err)
 	}
 	return w.numbers(ctx, renderWatch(outboxes))
 }

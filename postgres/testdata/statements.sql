@@ -184,6 +184,11 @@ CREATE TABLE "Odd ""x"""."order_meta" (
 INSERT INTO "Odd ""x"""."order_lane" (lane) SELECT generate_series(0, 11 - 1);
 INSERT INTO "Odd ""x"""."order_meta" (version, lanes) VALUES (1, 11);
 
+-- Large payloads cost far less with lz4 than with the default, pglz. A server before
+-- version 14, or built without lz4, does without. Partitions of done inherit the setting.
+-- The block is one line, because migration tools end a statement at a line's last semicolon.
+DO $do$ BEGIN EXECUTE $lz4$ALTER TABLE "Odd ""x"""."order" ALTER payload SET COMPRESSION lz4; ALTER TABLE "Odd ""x"""."order_parked" ALTER payload SET COMPRESSION lz4; ALTER TABLE "Odd ""x"""."order_done" ALTER payload SET COMPRESSION lz4$lz4$; EXCEPTION WHEN syntax_error OR feature_not_supported THEN NULL; END $do$;
+
 -- step 2: revisions --
 -- The outbox, version 2: revisions, which count the messages of every key.
 --
@@ -275,7 +280,7 @@ SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHER
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $4::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
@@ -284,18 +289,19 @@ WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner =
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL))
 ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'epoch' END, l.lane
-LIMIT $2::bigint
+LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 
 -- lastSeq --
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint
+SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
 
 -- horizon --
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, o.seq
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint, o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
     (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $2::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM "Odd ""x"""."order_lane" AS l) AS o
+WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
 
 -- pending --
 SELECT
@@ -310,6 +316,7 @@ SELECT
          ORDER BY p.available_at LIMIT 1) IS NOT NULL), false) AS work,
     coalesce(bool_or(l.lease_until > statement_timestamp() AND l.owner NOT IN ('', $1::text)), false) AS held
 FROM "Odd ""x"""."order_lane" AS l
+WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
 
 -- claim --
 UPDATE "Odd ""x"""."order_lane"
@@ -356,6 +363,7 @@ SELECT
     EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint),
     (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = $1::int AND p.state = 'scheduled'
         AND p.available_at <= statement_timestamp() ORDER BY p.available_at LIMIT 1) IS NOT NULL
+WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
 
 -- surface --
 WITH fence AS MATERIALIZED (
@@ -402,11 +410,11 @@ FROM (
         LIMIT 1) IS NOT NULL
     END AS blocked
             FROM (SELECT * FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
             ORDER BY m.seq
-            LIMIT (SELECT $3::bigint)
+            LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
         ) AS chosen
     ) AS sized
 ) AS summed
@@ -429,9 +437,9 @@ FROM (
         LIMIT 1) IS NOT NULL
     END AS blocked
     FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq
-    LIMIT (SELECT $3::bigint)
+    LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 ) AS b
 ORDER BY b.seq
 
@@ -483,7 +491,7 @@ FROM (
     ) AS d
     CROSS JOIN LATERAL (SELECT * FROM "Odd ""x"""."order_parked" AS f WHERE f.pos = d.pos LIMIT 1) AS p
 ) AS r
-WHERE before < $3::bigint
+WHERE before < $3::bigint AND (SELECT (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 ORDER BY place, nth
 
 -- settle --
@@ -523,20 +531,19 @@ SELECT EXISTS (SELECT FROM fence), set_config('idle_in_transaction_session_timeo
 SELECT CASE WHEN small THEN seq END, id, topic, key, key_hash, type, content_type,
     CASE WHEN small THEN payload END, CASE WHEN small THEN headers ELSE '' END,
     created_at, revision, nullif(replay, 0), (date_part('epoch', statement_timestamp() - ready_at) * 1000000)::bigint,
-    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_series(1, (SELECT 1))
+    (SELECT true FROM "Odd ""x"""."order_parked" AS p, generate_subscripts('{1}'::int[], 1)
      WHERE p.lane = b.lane AND p.key_hash = b.key_hash AND p.blocking
      ORDER BY p.seq LIMIT 1),
     b.lane
-FROM (SELECT unnest((SELECT $1::int[])) AS lane) AS l
+FROM (SELECT unnest(CASE WHEN (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL) THEN $1::int[] END) AS lane, $6::bigint AS most) AS l
 CROSS JOIN LATERAL (
-    SELECT *, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
-    FROM (
-        SELECT m.* FROM "Odd ""x"""."order" AS m, generate_series(1, (SELECT 1))
+    SELECT * FROM (
+        SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
+        FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
-        ORDER BY m.seq
-        LIMIT (SELECT $6::bigint)
+        ORDER BY m.seq LIMIT l.most
     ) AS r
     LIMIT 250
 ) AS b
@@ -547,7 +554,8 @@ WITH fence AS (
     SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
     WHERE lane = ANY (ARRAY(
         SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
-        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+        WHERE l.lane = ANY ((SELECT $1::int[])::int[])
+          AND l.owner = ($2::text[])[array_position($1::int[], l.lane)]
           AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
         FOR UPDATE SKIP LOCKED))
     RETURNING lane
@@ -565,7 +573,8 @@ WITH fence AS (
     SET lease_until = clock_timestamp() + $4::bigint * interval '1 microsecond', served_at = clock_timestamp()
     WHERE lane = ANY (ARRAY(
         SELECT l.lane FROM "Odd ""x"""."order_lane" AS l
-        WHERE l.owner = ($2::text[])[array_position($1::int[], l.lane)]
+        WHERE l.lane = ANY ((SELECT $1::int[])::int[])
+          AND l.owner = ($2::text[])[array_position($1::int[], l.lane)]
           AND l.epoch = ($3::bigint[])[array_position($1::int[], l.lane)]
         FOR UPDATE SKIP LOCKED))
     RETURNING lane

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,16 +21,22 @@ import (
 // Primary starts a server with wal_level = logical and without TLS, and returns its DSN.
 func Primary(t *testing.T) string {
 	t.Helper()
-	return start(t, false)
+	return start(t, false, "")
 }
 
 // Standby starts a server in recovery and returns its DSN.
 func Standby(t *testing.T) string {
 	t.Helper()
-	return start(t, true)
+	return start(t, true, "")
 }
 
-func start(t *testing.T, standby bool) string {
+// Follower starts a standby that streams from a server of [Primary], and returns its DSN.
+func Follower(t *testing.T, primary string) string {
+	t.Helper()
+	return start(t, true, primary)
+}
+
+func start(t *testing.T, standby bool, primary string) string {
 	t.Helper()
 	long.Skip(t)
 	must := func(err error) {
@@ -50,13 +57,21 @@ func start(t *testing.T, standby bool) string {
 	}
 	password := rand.Text()
 	must(os.WriteFile(filepath.Join(dir, "password"), []byte(password), 0o600))
-	control := []string{pgctl, "-D", "data"}
+	var user []string
 	if os.Getuid() == 0 { // the server does not run as root
 		run("chown", "-R", "nobody", dir)
-		control = slices.Concat([]string{"runuser", "-u", "nobody", "--"}, control)
+		user = []string{"runuser", "-u", "nobody", "--"}
 	}
-	run(append(control, "init", "-o", "--no-sync --no-locale -E UTF8 -U postgres -A scram-sha-256 --pwfile=password")...)
-	if standby {
+	control := slices.Concat(user, []string{pgctl, "-D", "data"})
+	if primary == "" {
+		run(append(control, "init", "-o", "--no-sync --no-locale -E UTF8 -U postgres -A scram-sha-256 --pwfile=password")...)
+	} else {
+		u, err := url.Parse(primary)
+		must(err)
+		password, _ = u.User.Password()
+		run(append(user, filepath.Join(filepath.Dir(pgctl), "pg_basebackup"), "-D", "data", "-d", primary, "-R", "-c", "fast", "--no-sync")...)
+	}
+	if standby && primary == "" {
 		must(os.WriteFile(filepath.Join(dir, "data", "standby.signal"), nil, 0o600))
 	}
 	port := freeport.For(t)
@@ -66,11 +81,13 @@ func start(t *testing.T, standby bool) string {
 	return fmt.Sprintf("postgres://postgres:%s@%s/postgres?sslmode=disable", password, freeport.Address(port))
 }
 
-// find returns the path of pg_ctl. Debian keeps it outside the PATH.
+// find returns the path of pg_ctl, beside the other programs. Debian keeps it outside the PATH.
 func find(t *testing.T) string {
 	t.Helper()
 	if path, err := exec.LookPath("pg_ctl"); err == nil {
-		return path
+		if path, err = filepath.EvalSymlinks(path); err == nil {
+			return path
+		}
 	}
 	paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_ctl")
 	if len(paths) == 0 {
