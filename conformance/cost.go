@@ -30,6 +30,8 @@ type burden struct {
 	table string
 	// floor, if positive, is where polls and reads of the burdened outbox start.
 	floor int64
+	// pollsOnly reports that reads do not use the floor, so their cost is not compared.
+	pollsOnly bool
 	// also makes further calls to compare. It may be nil.
 	also func(g *gauge)
 }
@@ -80,7 +82,7 @@ func (t *trial) compareCosts(plain *outbox.Outbox, b burden) {
 		}
 		base, n := median(without.reads[call]), median(with.reads[call])
 		reads = append(reads, fmt.Sprintf("%s %d/%d", call, base, n))
-		if n > costFactor*base+costSlack {
+		if n > costFactor*base+costSlack && (!b.pollsOnly || call != "a read") {
 			t.error("%s reads %d %s with %s, and %d without", call, n, with.meter.Unit().Name, b.what, base)
 		}
 	}

@@ -16,6 +16,8 @@ type floorWatch struct {
 	mu sync.Mutex
 	// quiet is set while nothing is being enqueued.
 	quiet bool
+	// sure reports whether the last horizon allows floors for reads.
+	sure bool
 	// pending is the horizon to reach next, and running is Running of the last one.
 	pending dialect.Horizon
 	running int64
@@ -67,6 +69,7 @@ func (s watchedStore) Horizon(ctx context.Context, db dialect.DB, floors dialect
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.sure = h.Sure && h.Server != 0
 	moves := h.Running > w.running
 	if w.running = h.Running; quiet && moves && !h.Sure {
 		h.Running = h.Begun

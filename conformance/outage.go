@@ -51,40 +51,35 @@ func (t *trial) noAttemptLost() {
 }
 
 func outageConsumesNoAttempts(t *trial) {
-	const messages, probes, mostPause = 200, 5, 80 * time.Millisecond
+	const messages, probes, mostPause = 200, 30, 80 * time.Millisecond
 	away := t.broker.when(anyMessage, refuse(relay.Unavailable(errAway)))
-	relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax = 2, mostPause })
+	began := time.Now()
+	relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax, c.Batch = 2, mostPause, 2*messages })
 	t.produce(load{messages: messages, keys: 20, unkeyed: 5})
-	opened := func() (all int, each bool) {
-		each = true
+	opened := func() (n int) {
 		for _, r := range relays {
-			n := len(eventsOf[relay.BreakerOpened](r))
-			all, each = all+n, each && n >= probes
+			n += len(eventsOf[relay.BreakerOpened](r))
 		}
-		return all, each
+		return n
 	}
-	t.await("every relay to know of the outage", func() bool { _, each := opened(); return each })
-	// From now on each call is a probe with one message.
-	marks := make([]int, len(relays))
-	for i, r := range relays {
-		marks[i] = len(eventsOf[relay.Attempted](r))
+	t.await("the relays to probe again and again", func() bool { return opened() >= probes })
+	// Each relay probes with a ready and a parked message per pause. Beyond that, it tries a
+	// message once, and again each time that the outage has grown fourfold.
+	tries, probed, took := away.seen(), opened(), time.Since(began)
+	if most := 4 * (5 + int(took/(mostPause*3/4))); probed > most {
+		t.error("during the outage two relays made %d probes in %v, more than %d", probed, took, most)
 	}
-	began := time.Now() // before counting, so every counted probe is timed
-	before, _ := opened()
-	t.await("some more probes", func() bool { all, _ := opened(); return all >= before+2*(probes+1) })
-	// Probes are a pause apart, but the first two pauses may have begun earlier.
-	if took, least := time.Since(began), (probes-1)*mostPause*3/4; took < least {
-		t.error("during the outage two relays made %d probes in %v, less than %v", 2*(probes+1), took, least)
+	rounds := 2
+	for d := 20 * mostPause; d < took; d *= 4 {
+		rounds++
 	}
-	for i, r := range relays {
-		for _, e := range eventsOf[relay.Attempted](r)[marks[i]:] {
-			if len(e.Messages) != 1 {
-				t.error("during the outage %d messages were tried at a time", len(e.Messages))
-			}
+	if most := 2*rounds*messages + probed; tries > most {
+		t.error("during the outage %d messages were tried %d times, more than %d", messages, tries, most)
+	}
+	for _, p := range t.parked(outbox.Filter{All: true}) {
+		if p.Attempts != 0 || p.State == outbox.Dead {
+			t.fail("during the outage a message is %s after %d attempts", p.State, p.Attempts)
 		}
-	}
-	if s := t.stats(); s.Ready != messages || s.Retry+s.Held+s.Dead != 0 {
-		t.error("during the outage %d of %d messages are ready, %d wait for a retry, %d are held and %d dead", s.Ready, messages, s.Retry, s.Held, s.Dead)
 	}
 	away.remove()
 	t.settleDown()
@@ -139,7 +134,7 @@ func outageInMidBatch(t *trial) {
 		return r, away
 	}
 	awaitSettled := func() {
-		t.await("what was accepted to be settled", func() bool { return t.stats().Ready <= all-taken })
+		t.await("what was accepted to be settled", func() bool { s := t.stats(); return s.Ready+s.Retry <= all-taken })
 	}
 	// finish checks what the relay has left, and delivers it.
 	before := 0
@@ -147,14 +142,14 @@ func outageInMidBatch(t *trial) {
 		if n := t.broker.count() - before; n != taken {
 			t.error("%s: the broker took %d messages instead of %d", way, n, taken)
 		}
+		r.stop()
 		s := t.stats()
-		if s.Ready != all-taken || s.Retry+s.Held+s.Dead != 0 {
+		if s.Ready+s.Retry != all-taken || s.Held+s.Dead != 0 {
 			t.error("%s: after %d of %d were accepted %d are ready, %d wait for a retry, %d are held, %d dead", way, taken, all, s.Ready, s.Retry, s.Held, s.Dead)
 		}
-		if r.ended() && s.LanesHeld+s.LanesExpired != 0 {
+		if s.LanesHeld+s.LanesExpired != 0 {
 			t.fail("%s: %d lanes are still leased", way, s.LanesHeld+s.LanesExpired)
 		}
-		r.stop()
 		away.remove()
 		next := t.start()
 		t.awaitPublished()

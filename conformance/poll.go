@@ -25,7 +25,7 @@ var pollScenarios = []Scenario{
 	},
 	{
 		Name:    "Poll/OldSnapshotOpen",
-		Promise: "polls and batches do not go on reading the settled messages that an open snapshot keeps",
+		Promise: "polls do not go on reading the settled messages that an open snapshot keeps; nor do batches, if the engine sees every open transaction",
 		run:     oldSnapshotOpen,
 	},
 	{
@@ -85,7 +85,13 @@ func oldSnapshotOpen(t *trial) {
 		pass(100)
 	}
 	r.stop()
-	if floors && watch.after < settled.floor {
+	switch {
+	case floors && !watch.sure && watch.after > 0:
+		t.error("the relay reads above seq %d, though the engine cannot see every open transaction", watch.after)
+	case floors && !watch.sure:
+		t.note("only polls skip the settled messages, because the engine cannot see every open transaction")
+		settled.pollsOnly = true
+	case floors && watch.after < settled.floor:
 		t.error("the relay polls above seq %d, but reads above %d", settled.floor, watch.after)
 	}
 	settled.floor = watch.newest
@@ -107,7 +113,7 @@ func oldSnapshotOpen(t *trial) {
 	t.produce(load{messages: live, keys: 500, perTx: 500})
 	h, err := sweeper.Horizon(t.ctx, t.db, dialect.Floors{})
 	t.must(err, "read a horizon")
-	t.compareCosts(plain, burden{what: fmt.Sprint(live, " messages below the floor"), table: "{ready}", floor: h.Newest})
+	t.compareCosts(plain, burden{what: fmt.Sprint(live, " messages below the floor"), table: "{ready}", floor: h.Newest, pollsOnly: settled.pollsOnly})
 }
 
 func holdIsCheap(t *trial) {

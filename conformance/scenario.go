@@ -38,6 +38,7 @@ func scenarios() []Scenario {
 		deliveryScenarios,
 		retryScenarios,
 		outageScenarios,
+		progressScenarios,
 		turnScenarios,
 		slowScenarios,
 		fenceScenarios,

@@ -176,6 +176,9 @@ func (c *Config) keep() time.Duration { return min(c.PollMax, c.Lease/3) }
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 
+// glance returns the time between two looks at messages that are paused.
+func (c *Config) glance() time.Duration { return min(c.BreakerMin/2, patienceMost) }
+
 // settleEvery returns the period in which lanes without a backlog share one settle.
 func (c *Config) settleEvery() time.Duration { return 4 * min(c.PollMin, 25*time.Millisecond) }
 

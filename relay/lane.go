@@ -97,6 +97,13 @@ type source struct {
 	next   time.Time
 }
 
+func (h *hold) source(it *window.Item) *source {
+	if it.Parked() {
+		return &h.due
+	}
+	return &h.ready
+}
+
 // want notes what a poll has seen in the lane.
 func (h *hold) want(c dialect.Candidate) {
 	h.ready.wanted, h.due.wanted, h.scheduled = true, h.due.wanted || c.Due, h.scheduled || c.Due

@@ -3,6 +3,7 @@ package relay
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -108,21 +109,26 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 
 // pass gives an outcome to a message that is not tried.
 func (d *driver) pass(h *hold, t *health.Topic, it *window.Item, verdict health.Verdict) {
+	roll := d.relay.dice
 	_, filtered := h.filtered[it.Row.Topic]
 	switch {
-	case verdict == health.Park:
-		d.park(h, it, d.setAside(t), t.Asked(d.now)+d.relay.dice(d.cfg.BreakerMin))
+	case verdict == health.Park && !it.Parked():
+		d.park(h, it, d.setAside(t), t.Asked(d.now)+roll(d.cfg.glance()))
 		return
 	case !it.Parked():
-		h.ready.next = d.now.Add(d.cfg.BreakerMin / 2)
-	case filtered && h.due.more: // the read could not leave it out, and it may hide other topics
-		d.park(h, it, d.setAside(t), t.Asked(d.now)+d.relay.dice.Jitter(d.cfg.BreakerMax/2))
+		h.ready.next = d.now.Add(d.cfg.glance())
+	case verdict == health.Park, filtered && h.due.more: // reads cannot leave it out, and it may hide others
+		d.park(h, it, d.setAside(t), t.Asked(d.now)+roll.Jitter(d.cfg.BreakerMax))
 		return
 	case filtered:
 		h.due.next = d.now.Add(min(d.cfg.PollMax, d.cfg.BreakerMax))
 	case h.lane.hidden[it.Row.Topic].IsZero():
 		// The dice decide which lane gets the next probe.
-		h.lane.hide(it.Row.Topic, d.now.Add(min(t.Wait(d.now, true), d.cfg.BreakerMax)+d.relay.dice(d.cfg.BreakerMin)+d.cfg.BreakerMin/2))
+		wait := t.Wait(d.now, true)
+		if t.ProbeDue(d.now, true) { // and got no call
+			wait = roll(d.cfg.BreakerMax)
+		}
+		h.lane.hide(it.Row.Topic, d.now.Add(min(wait, d.cfg.BreakerMax)+roll.Jitter(2*d.cfg.glance())))
 	}
 	h.window.Finish(it, window.Left)
 }
@@ -149,11 +155,14 @@ func (r *Relay) report(c health.Change) {
 	r.observe(BreakerClosed{Destination: c.Destination, Topic: c.Topic})
 }
 
-// resume looks again at everything that was paused.
+// resume looks again at what was paused.
 func (d *driver) resume() {
 	d.relay.resumed = false
 	for i := range d.relay.lanes {
-		d.relay.lanes[i].hidden = nil
+		maps.DeleteFunc(d.relay.lanes[i].hidden, func(topic string, _ time.Time) bool {
+			t := d.relay.health.Topic(topic)
+			return !t.Slow() && t.Wait(d.now, true) == 0
+		})
 	}
 	for _, h := range d.holds {
 		h.ready.next, h.due.next, h.filtered = time.Time{}, time.Time{}, nil

@@ -30,7 +30,7 @@ func (d *driver) read() {
 		room := d.makeRoom(h, share)
 		switch free = free.Plus(before.Minus(h.window.Load)); {
 		case !room:
-			h.ready.more = h.ready.more || h.ready.wanted
+			h.ready.more, h.due.more = h.ready.more || h.ready.wanted, h.due.more || h.due.wanted
 		case h.trickle && !d.wantsDue(h):
 			round = append(round, h)
 		default:
@@ -66,8 +66,7 @@ func (d *driver) read() {
 
 func (d *driver) wants(s *source) bool { return s.wanted && d.reached(s.next) }
 
-// wantsDue reports whether to read due messages. Those that wait for a call come first, unless
-// that may take long.
+// wantsDue reports whether to read due messages. Those that wait for a call come first.
 func (d *driver) wantsDue(h *hold) bool {
 	return d.wants(&h.due) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
 		return q.Kind == window.Retry && q.Len() > 0 && !d.relay.health.Topic(q.Topic).Slow()
@@ -266,11 +265,6 @@ func (d *driver) hiddenTopics(h *hold) []string {
 	maps.DeleteFunc(h.lane.hidden, func(_ string, until time.Time) bool { return !d.now.Before(until) })
 	h.filtered = maps.Clone(h.lane.hidden)
 	topics := slices.Sorted(maps.Keys(h.filtered))
-	for _, q := range h.window.Queues() {
-		if q.Kind == window.Retry && q.Len() > 0 {
-			topics = append(topics, q.Topic)
-		}
-	}
 	return topics[:min(len(topics), dialect.MaxPaused)]
 }
 

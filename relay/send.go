@@ -13,7 +13,7 @@ type call struct {
 	queue    *window.Queue
 	items    []*window.Item
 	began    time.Time
-	doubtful bool // it has retries, or messages of a paused topic
+	doubtful bool // it may well hang: it has a suspect, or a slow topic's paused or parked messages
 	health   *health.Call
 }
 
@@ -55,7 +55,7 @@ func (d *driver) sendOne(h *hold) bool {
 		}
 		t, parked := r.health.Topic(q.Topic), q.Kind != window.Ready
 		paused, probe := t.Paused(d.now, parked), d.probes(h, q, t)
-		c := &call{queue: q, began: d.now, doubtful: paused || parked}
+		c := &call{queue: q, began: d.now, doubtful: q.Kind == window.Suspect || t.Slow() && (paused || parked)}
 		switch {
 		case !d.fits(h, q, t, c.doubtful, probe && !parked):
 		case probe:
@@ -90,7 +90,12 @@ func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first
 		part = 8
 	}
 	most := func(n int) int { return max(1, n-1-(n-1)/part) }
-	if doubtful && (h.doubtful >= most(r.concurrency) || d.doubtful >= most(r.slots) || (t.Slow() || q.Kind == window.Suspect) && !d.reached(r.cool)) {
+	own := most(min(r.concurrency, r.batch.Rows/2))
+	if doubtful && (h.doubtful >= own || d.doubtful >= most(r.slots)) {
+		return false
+	}
+	// A small lane has no calls to leave to others, so one that may hang leaves them the time.
+	if doubtful && own == 1 && (h.ready.more || h.ready.wanted || h.reading || !d.reached(r.cool)) {
 		return false
 	}
 	return r.ordered || !r.health.Shared(d.now) || q.Calls < 3*(r.concurrency-len(h.calls)) && t.Calls() < 3*(r.slots-d.calls)
@@ -139,7 +144,7 @@ func (d *driver) takePaused(h *hold, q *window.Queue, t *health.Topic) (items []
 	for len(items) < n && d.sift(h, q, false) {
 		items = append(items, q.Take(1, false)...)
 	}
-	if len(items) > 0 && q.Kind != window.Ready {
+	if len(items) > 0 && q.Kind != window.Ready && !t.Slow() {
 		h.lane.hide(q.Topic, d.now) // more may follow
 	}
 	return items
@@ -158,7 +163,7 @@ func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 			h.window.Finish(q.Take(1, false)[0], window.Left)
 		case q.Kind == window.Corrupt:
 			d.spend(h, q.Take(1, false)[0], it.Err)
-		case q.Len() == 1 && d.probes(h, q, t) && !(busy && h.ready.more):
+		case q.Len() == 1 && d.probes(h, q, t) && !(busy && h.source(it).more):
 			return true
 		default:
 			verdict := d.judge(h, t, it, busy)
@@ -171,24 +176,27 @@ func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 	return false
 }
 
-// judge decides about the message at the front of a queue.
+// judge decides about the message at the front of a queue. One that gets no call must not keep
+// the lane from reading on.
 func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) health.Verdict {
-	state, blocks := d.relay.health, busy && h.ready.more && !it.Parked()
-	if !t.Paused(d.now, it.Parked()) {
-		if blocks && state.Crowds(d.now, t) {
-			return health.Park
+	state, blocks, verdict := d.relay.health, busy && h.source(it).more, health.Try
+	if t.Paused(d.now, it.Parked()) {
+		h.suspect(d.now, d.cfg.BreakerMax)
+		verdict = state.Admit(d.now, t, judged(it), h.ready.more)
+		if verdict == health.Try && d.yields(h) && (d.stalled || it.Parked()) {
+			return health.Wait
 		}
-		return health.Try
+		blocks = d.yields(h) || blocks && (t.Slow() || d.reached(it.Read.Add(patienceMost)))
+	} else {
+		blocks = blocks && (state.Crowds(d.now, t) || it.Kind == window.Suspect && d.reached(it.Read.Add(patienceMost)))
 	}
-	h.suspect(d.now, d.cfg.BreakerMax)
-	switch verdict := state.Admit(d.now, t, judged(it), h.ready.more); {
-	case verdict == health.Wait, d.yields(h) && (d.stalled && verdict == health.Try || it.Parked()):
-		return health.Wait
-	case d.yields(h), blocks && d.reached(it.Read.Add(patienceMost)):
-		return health.Park
-	default:
+	switch {
+	case verdict != health.Try || !blocks:
 		return verdict
+	case it.Kind == window.Retry:
+		return health.Wait
 	}
+	return health.Park
 }
 
 // publishCall makes a call.
@@ -207,8 +215,7 @@ func (d *driver) publishCall(h *hold, c *call) {
 		return func() {
 			h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
 			d.count(h, c, -1)
-			if c.doubtful && r.concurrency == 1 && errs[0] != nil && !interrupted(errs[0]) {
-				// With one call there is none to leave to others, so leave them the time.
+			if c.doubtful && errs[0] != nil {
 				r.cool = d.now.Add(min(3*d.now.Sub(c.began), d.cfg.BreakerMax))
 			}
 			d.answered(h, c, errs)

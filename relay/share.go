@@ -41,7 +41,7 @@ func (d *driver) leave() {
 			h.lane.offers, h.lane.offered = h.lane.offers+1, d.now
 			h.lane.rest = d.now.Add(d.cfg.keep() * 3 / 2) // long enough for another relay's next poll
 		case d.stalled:
-			h.lane.peekAt = d.now.Add(d.cfg.BreakerMin) // other lanes go first
+			h.lane.peekAt = d.now.Add(2 * d.cfg.glance()) // other lanes go first
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
 			// waits for an open transaction.
@@ -135,7 +135,7 @@ func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 		rows, err = r.store.Ready(ctx, r.db, c.Lane, 0, dialect.Limit{Rows: most.Rows, Bytes: most.Bytes})
 		return err
 	}, func(error) {
-		l.peekAt = d.now.Add(max(r.dice.Jitter(d.cfg.BreakerMin/2), searchShare*d.now.Sub(began)))
+		l.peekAt = d.now.Add(max(r.dice.Jitter(d.cfg.glance()), searchShare*d.now.Sub(began)))
 		if p := d.purposeOf(rows, !window.Of(rows...).Below(most)); p != anything && d.mayClaim(p) && !d.ending {
 			d.claim(h, p)
 			return

@@ -49,7 +49,7 @@ func (w *world) bound(m *message) time.Duration {
 		waits += 2 + 4*w.Poisons/w.calls()
 	}
 	if w.TopicAilment == hangs {
-		waits += 2 + w.Lanes + 2*w.SickTopics/w.calls()
+		waits += 2 + w.Lanes + (1+w.Relays+len(w.Storm))*w.SickTopics/w.calls() // each relay tries each topic
 	}
 	if w.TopicAilment == slow {
 		waits += 2 + 2*(w.Burst+min(w.SickTopics, 10))/w.calls()
@@ -60,7 +60,7 @@ func (w *world) bound(m *message) time.Duration {
 	}
 	bound += time.Duration(waits) * (c.PublishTimeout + time.Second)
 	if !m.failedAt.IsZero() || w.followsFailed(m) {
-		bound += 4 * c.BreakerMax
+		bound += 4*c.BreakerMax + time.Duration(w.sick)*200*ms/time.Duration(c.Batch) // retries take turns
 		if w.Poison != sound {
 			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something
 		}

@@ -42,6 +42,7 @@ type world struct {
 	keys      map[string][]*message
 	until     map[string]time.Time // the end of each fault that passes
 	tokens    time.Time            // when an overloaded broker next accepts a message
+	sick      int                  // messages
 	crashes   int                  // faults that excuse duplicates
 	history   []entry
 	failure   string
@@ -239,6 +240,9 @@ func (w *world) send(topic, key string, own ailment, delay time.Duration, late b
 	binary.BigEndian.PutUint64(m.ID[8:], uint64(m.n))
 	if w.messages = append(w.messages, m); key != "" {
 		w.keys[key] = append(w.keys[key], m)
+	}
+	if !w.healthy(m) {
+		w.sick++
 	}
 	if !late {
 		m.committed = time.Now().Add(delay)

@@ -65,7 +65,8 @@ func (h *Health) answered(now time.Time, t *Topic) {
 }
 
 func (h *Health) resume(t *Topic) {
-	if t.ready.pauses, t.parked.pauses = 0, 0; t.reported {
+	t.ready, t.parked = gate{probing: t.ready.probing}, gate{probing: t.parked.probing}
+	if t.reported {
 		t.reported = false
 		h.cfg.Report(Change{Topic: t.name})
 	}
@@ -86,7 +87,7 @@ type Answer struct {
 func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (blame bool, delay time.Duration) {
 	f, known := h.failures[m.ID]
 	strike := known && t.score > f.score
-	if c.mixed = c.mixed || t != c.topic; !known {
+	if c.timedOut, c.mixed = a.Timeout, c.mixed || t != c.topic; !known {
 		f = failure{topic: t, first: now}
 	} else if t.accepted > f.accepted {
 		f.passed++

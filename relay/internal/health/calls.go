@@ -17,11 +17,12 @@ const (
 
 // Call is a call of the publisher.
 type Call struct {
-	topic   *Topic
-	probe   *gate
-	began   time.Time
-	answers int64 // Health.answers at its start
-	mixed   bool  // other topics failed in it, so its duration proves nothing
+	topic    *Topic
+	probe    *gate
+	began    time.Time
+	answers  int64 // Health.answers at its start
+	timedOut bool
+	mixed    bool // other topics failed in it, so its duration proves nothing
 }
 
 // Begin notes the start of a call. Report the answers, those of accepted messages first, and
@@ -44,7 +45,7 @@ func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
 func (h *Health) End(now time.Time, c *Call) {
 	t, took := c.topic, now.Sub(c.began)
 	t.calls--
-	if t.slow = took >= slowCall && !c.mixed; took < quickCall && t.succeeded.Equal(now) {
+	if t.slow = (took >= slowCall || c.timedOut) && !c.mixed; took < quickCall && t.succeeded.Equal(now) {
 		h.quick, h.quickTime = t, now
 	}
 	if c.probe != nil {

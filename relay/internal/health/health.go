@@ -140,7 +140,7 @@ func (t *Topic) ProbeDue(now time.Time, parked bool) bool {
 // Stalls returns when the relay counts as unable to publish. ok is false if the last thing that
 // happened is not a new pause. The delay lets the first probe end a short outage.
 func (h *Health) Stalls() (at time.Time, ok bool) {
-	return h.failing.Add(2 * h.cfg.Least), !h.failing.IsZero()
+	return h.failing.Add(min(2*h.cfg.Least, time.Second)), !h.failing.IsZero()
 }
 
 // Message is what Health needs to know about a message.
