@@ -6,7 +6,7 @@ package dialect
 //
 // Use As instead of a type assertion to find an optional interface such as
 // [Waker]. A wrapper then needs only Unwrap to keep every optional interface of
-// the store it wraps.
+// the store it wraps, except [Rounder].
 func As[T any](s Store) (T, bool) {
 	for {
 		t, ok := s.(T)

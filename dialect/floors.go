@@ -39,7 +39,7 @@ type Horizon struct {
 	// Server distinguishes this server from a replacement. It is 0 if the engine cannot.
 	Server int64
 	// Sure reports whether the engine tracks every transaction, so that Running and Begun
-	// are conclusive. Otherwise it estimates by time, and a slower transaction shows only
-	// in Oldest, which then includes uncommitted rows.
+	// are conclusive. Otherwise they are estimates. Reads use floors only if Sure is set and
+	// Server is not 0. Polls always do, because a wrong floor only delays them.
 	Sure bool
 }

@@ -21,9 +21,9 @@ type Candidate struct {
 	// Due reports whether a parked message is due. A relay skips [Turn.Surface] and
 	// [Turn.Due] until a poll sets it.
 	Due bool
-	// Newest is the lane's highest ready seq, or 0 if the engine does not say. It is a hint.
-	// With it, a relay can tell new messages from those it has published, so it lets a
-	// trickle of messages share one settle. Set it if commits are expensive.
+	// Newest is the lane's highest ready seq, or 0.
+	//
+	// Deprecated: The relay ignores it. Implement [Rounder] to make a trickle cheap.
 	Newest int64
 }
 
@@ -31,8 +31,8 @@ type Candidate struct {
 type Lanes interface {
 	// Poll returns at most limit lanes that are free and have a ready message or
 	// a parked one that is due, least recently served first, without locking
-	// anything. Free means that the lease has ended or is owner's own. The cost
-	// depends on the number of lanes only.
+	// anything. Free means that the lane has no owner, or that its lease has
+	// ended or is owner's own. The cost depends on the number of lanes only.
 	Poll(ctx context.Context, db DB, owner string, limit int) ([]Candidate, error)
 	// Pending reports whether any message is ready or due, and whether another owner holds
 	// any lane.
@@ -44,6 +44,6 @@ type Lanes interface {
 	Claim(ctx context.Context, db DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error)
 	// Extend renews the lease to ttl from now. ok is false when it is lost.
 	Extend(ctx context.Context, db DB, lease Lease, ttl time.Duration) (ok bool, err error)
-	// Release ends the lease now. A lost lease is not an error.
+	// Release clears the owner and stores a time long past. A lost lease is not an error.
 	Release(ctx context.Context, db DB, lease Lease) error
 }

@@ -5,13 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -264,14 +264,7 @@ func (in *Inbox) explain(at stage, unknown bool, err error) error {
 // pause waits a short random time before the next try, and reports whether the
 // context is still alive.
 func pause(ctx context.Context, try int) bool {
-	timer := time.NewTimer(rand.N(5 * time.Millisecond << min(try, 6)))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
+	return backoff.Sleep(ctx, backoff.Shared(5*time.Millisecond<<min(try, 6)))
 }
 
 // Record stores the message's id in the caller's transaction. If fresh is false, the

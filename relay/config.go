@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // OnDead says what becomes of a key whose message is dead.
@@ -32,8 +32,8 @@ type Config struct {
 	// Owner names the relay in the lane table. It must be unique among running
 	// relays. Default: host name, process id and a random suffix.
 	Owner string
-	// Workers is how many lanes the relay serves at a time. A lane that only waits for slow
-	// calls, or for its last settle, does not occupy a worker. Default: 4.
+	// Workers is how many lanes with a backlog the relay serves at a time. It holds any number
+	// of lanes without one. Default: 4.
 	Workers int
 	// Batch is the most messages read and settled at a time. The relay holds at most one
 	// batch per worker. Default: 500.
@@ -45,12 +45,13 @@ type Config struct {
 	// it had just emptied, which it keeps for PollMax, or a third of the lease if that is
 	// shorter. At least 1s. Default: 15s.
 	Lease time.Duration
-	// Turn is how long a worker stays in a busy lane. The relay then releases the lane, unless
+	// Turn is how long the relay stays in a lane with a backlog. It then releases the lane, unless
 	// it has slow calls there and capacity to spare. Default: 2s.
 	Turn time.Duration
 	// PollMin and PollMax bound the pause between empty polls. The pause doubles from
 	// PollMin to PollMax, with jitter. After a poll of 5ms or more, the relay pauses at
-	// least ten times that long, up to 250ms. Defaults: 25ms, 1s.
+	// least ten times that long, up to 250ms. Lanes without a backlog are settled every
+	// 4 times PollMin, or 100ms if that is shorter. Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
 	// on a connection of its own. Default: false.
@@ -70,9 +71,9 @@ type Config struct {
 	// below a ceiling that doubles from RetryMin to RetryMax. See also [RetryAfter] and
 	// [Retrier]. Defaults: 1s, 5m.
 	RetryMin, RetryMax time.Duration
-	// BreakerMin and BreakerMax bound the pause before an unavailable
-	// destination is tried again: it doubles from one to the other, jittered.
-	// Defaults: 500ms, 30s.
+	// BreakerMin and BreakerMax bound the pause before an unavailable topic is probed: it
+	// doubles from one to the other, jittered. No pause holds a ready message for longer than
+	// BreakerMax, unless the broker asks for it. Defaults: 500ms, 30s.
 	BreakerMin, BreakerMax time.Duration
 	// OnDead says what becomes of a key whose message is dead. Default: HoldKey.
 	OnDead OnDead
@@ -94,7 +95,7 @@ type Config struct {
 	// them. Default: 10s.
 	Grace time.Duration
 	// UntilEmpty ends Run when nothing is ready or due in any lane. Run waits for messages
-	// that another relay is publishing, and for those it parked for [Backpressure]. It does
+	// that another relay is publishing, and for those it parked as [Unavailable]. It does
 	// not wait for other parked messages. Default: false.
 	UntilEmpty bool
 	// Observer receives the relay's events. Default: none.

@@ -114,13 +114,9 @@ func (d *driver) reached(t time.Time) bool {
 
 // heed acts on a sign of a failover. The new server may have other seqs and other leases.
 func (d *driver) heed() {
-	if !d.relay.failover.Swap(false) {
-		return
-	}
-	d.relay.floors.Reset()
-	d.polls.last = time.Time{}
-	for _, h := range d.holds {
-		h.active = time.Time{}
+	if d.relay.failover.Swap(false) {
+		d.relay.floors.Reset()
+		d.polls.last = time.Time{} // the next round polls, and so checks the epochs
 	}
 }
 

@@ -6,92 +6,66 @@ import (
 	"time"
 )
 
-type permanentError struct{ err error }
+// marked is an error with a mark of type M.
+type marked[M any] struct {
+	error
+	mark M
+}
 
-func (e *permanentError) Error() string { return e.err.Error() }
-func (e *permanentError) Unwrap() error { return e.err }
+type (
+	permanent    struct{}
+	unavailable  struct{}
+	backpressure struct{}
+)
+
+func (e *marked[M]) Unwrap() error { return e.error }
+
+func mark[M any](err error, m M) error {
+	if err == nil {
+		return nil
+	}
+	return &marked[M]{err, m}
+}
+
+func is[M any](err error) bool {
+	_, ok := errors.AsType[*marked[M]](err)
+	return ok
+}
 
 // Permanent marks err as one that no further attempt will cure: the message is
 // dead at once. A nil err stays nil.
-func Permanent(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &permanentError{err}
-}
+func Permanent(err error) error { return mark(err, permanent{}) }
 
 // IsPermanent reports whether err was marked by [Permanent].
-func IsPermanent(err error) bool {
-	_, ok := errors.AsType[*permanentError](err)
-	return ok
-}
+func IsPermanent(err error) bool { return is[permanent](err) }
 
-type unavailableError struct{ err error }
-
-func (e *unavailableError) Error() string { return e.err.Error() }
-func (e *unavailableError) Unwrap() error { return e.err }
-
-// Unavailable marks err as an outage of the broker. The relay counts no attempt and waits
-// with growing pauses. If the broker accepts other topics meanwhile, only this topic
-// pauses. A nil err stays nil.
-func Unavailable(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &unavailableError{err}
-}
+// Unavailable marks err as an outage of the broker. The relay counts no attempt and pauses the
+// topic. If the message keeps failing while others of its topic get through, its failures start
+// to count. A nil err stays nil.
+func Unavailable(err error) error { return mark(err, unavailable{}) }
 
 // IsUnavailable reports whether err was marked by [Unavailable].
-func IsUnavailable(err error) bool {
-	_, ok := errors.AsType[*unavailableError](err)
-	return ok
-}
-
-type backpressureError struct{ err error }
-
-func (e *backpressureError) Error() string { return e.err.Error() }
-func (e *backpressureError) Unwrap() error { return e.err }
+func IsUnavailable(err error) bool { return is[unavailable](err) }
 
 // Backpressure marks err as the answer of a broker that works but takes nothing for this
 // topic now: its queue is full, or missing for a moment. The relay pauses the topic and
 // counts no attempt, however long that lasts. Other topics go on. The result is also
 // [Unavailable]. A nil err stays nil.
-func Backpressure(err error) error {
-	if err == nil {
-		return nil
-	}
-	return Unavailable(&backpressureError{err})
-}
+func Backpressure(err error) error { return Unavailable(mark(err, backpressure{})) }
 
 // IsBackpressure reports whether err was marked by [Backpressure].
-func IsBackpressure(err error) bool {
-	_, ok := errors.AsType[*backpressureError](err)
-	return ok
-}
-
-type retryAfterError struct {
-	err   error
-	after time.Duration
-}
-
-func (e *retryAfterError) Error() string { return e.err.Error() }
-func (e *retryAfterError) Unwrap() error { return e.err }
+func IsBackpressure(err error) bool { return is[backpressure](err) }
 
 // RetryAfter marks err as the answer of a broker that asks for a pause. If err is also
 // [Unavailable] the destination pauses, and with [Backpressure] the topic, for the whole
 // time. Otherwise only this message waits, for at most Config.RetryMax. It has no effect
 // on a [Permanent] error. A nil err stays nil.
-func RetryAfter(err error, after time.Duration) error {
-	if err == nil {
-		return nil
-	}
-	return &retryAfterError{err, after}
-}
+func RetryAfter(err error, after time.Duration) error { return mark(err, after) }
 
 // AskedDelay returns the delay given to [RetryAfter], or 0 if err has none.
 func AskedDelay(err error) time.Duration {
-	if e, ok := errors.AsType[*retryAfterError](err); ok {
-		return max(0, e.after)
+	if e, ok := errors.AsType[*marked[time.Duration]](err); ok {
+		return max(0, e.mark)
 	}
 	return 0
 }

@@ -113,7 +113,7 @@ type (
 		Err error
 	}
 	// LeaseLost reports that another relay took, or may have taken, one of this relay's
-	// lanes. The new owner publishes accepted but unsettled messages again.
+	// lanes. Accepted counts the unsettled messages that the next owner publishes again.
 	LeaseLost struct {
 		Lane     int
 		Epoch    int64

@@ -26,8 +26,6 @@ type lane struct {
 
 	rest     time.Time // no claim begins before it
 	failures int       // claims and reads in a row that failed or led to nothing
-	offers   int       // times in a row that it was left to other relays
-	offered  time.Time
 	peekAt   time.Time
 
 	// hidden holds the topics that reads of due messages leave out, and until when.
@@ -45,12 +43,11 @@ func (l *lane) hide(topic string, until time.Time) {
 
 // hold is a relay's stay in a lane, from before the claim until the release.
 type hold struct {
-	lane    *lane
-	lease   dialect.Lease
-	purpose purpose
-	// publishing ends with the lease or the grace period. fence ends when the lease is lost.
-	publishing, fence context.Context //nolint:containedctx // they live as long as the hold
-	cancel, breach    context.CancelCauseFunc
+	lane       *lane
+	lease      dialect.Lease
+	purpose    purpose
+	publishing context.Context //nolint:containedctx // ends with the lease or the grace period
+	cancel     context.CancelCauseFunc
 
 	leased bool // the claim has succeeded
 	closed bool // nothing more is read or sent
@@ -111,11 +108,6 @@ func (h *hold) want(c dialect.Candidate) {
 
 // busy reports whether anything is under way in the lane.
 func (h *hold) busy() bool { return h.leasing || h.unread || h.reading || h.window.Load.Rows > 0 }
-
-// slow reports whether a call has been under way for so long that the lane must not wait for it.
-func (h *hold) slow(now time.Time) bool {
-	return len(h.calls) > 0 && now.Sub(h.calls[0].began) >= patienceMost
-}
 
 // prune removes the items that stay in the table, and reports whether there were any.
 func (h *hold) prune() bool {

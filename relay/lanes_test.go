@@ -109,34 +109,6 @@ func TestLaneIsKept(t *testing.T) {
 	})
 }
 
-// keptUntilFails checks that a failed operation releases a kept lane.
-func keptUntilFails(t *testing.T, m *memory, o *outbox.Outbox, op string, after time.Duration) {
-	t.Helper()
-	broken := false
-	m.Fail = func(is string) error {
-		if broken && is == op {
-			broken = false
-			return classError(dialect.OutcomeUnknown)
-		}
-		return nil
-	}
-	defer run(t, o, &broker{}, relay.Config{Owner: "me", PollMin: 400 * time.Millisecond, PollMax: 2 * time.Second})()
-	m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
-	o.Wake()
-	time.Sleep(after)
-	if n := m.owners()["me"]; n != 1 {
-		t.Errorf("%d lanes are kept", n)
-	}
-	m.Mu.Lock()
-	broken = true
-	m.Mu.Unlock()
-	o.Wake()
-	time.Sleep(10 * time.Millisecond)
-	if n := m.owners()["me"]; n != 0 {
-		t.Errorf("%d lanes are kept by a relay whose %s has failed", n, op)
-	}
-}
-
 // A stop gives kept lanes back at once, and a drain keeps none.
 func TestKeptLaneIsReleased(t *testing.T) {
 	for name, end := range map[string]func(t *testing.T, m *memory, o *outbox.Outbox){
@@ -157,12 +129,6 @@ func TestKeptLaneIsReleased(t *testing.T) {
 			}
 			m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
 			drain(t, o, &broker{}, relay.Config{Owner: "me"})
-		},
-		"after a poll that failed": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			keptUntilFails(t, m, o, "poll", 50*time.Millisecond)
-		},
-		"after a horizon that failed": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			keptUntilFails(t, m, o, "horizon", 300*time.Millisecond) // until another one is due
 		},
 		"when little of its lease is left": func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.After = func(op string) {
@@ -285,7 +251,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 				lose(&m.Lanes[3])
 				m.Mu.Unlock()
 				put(3)
-				if got := m.owners()["me"]; floor == 0 || got != 1 || m.Floors[len(m.Floors)-1] != 0 {
+				if got := m.owners()["me"]; floor == 0 || got != 2 || m.Floors[len(m.Floors)-1] != 0 {
 					t.Errorf("%d lanes are held, and polls are above %d after %d: the server may be another one", got, m.Floors[len(m.Floors)-1], floor)
 				}
 				stop()
@@ -495,25 +461,34 @@ func TestDueIsAsked(t *testing.T) {
 	})
 }
 
-// A trickle is published at once and settled in groups. A stop settles the rest.
-func TestTrickleSharesSettles(t *testing.T) {
+// A trickle in all lanes shares its reads and settles, and a lost lane costs the others nothing.
+func TestTrickleSharesRounds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(8)
+		m, e := newMemory(8), &events{}
 		m.Full = true
 		o, b, ops := m.open(t), &broker{}, countOps(m)
-		stop := run(t, o, b, relay.Config{})
-		for n := range 400 {
-			m.enqueue(t, o, outbox.Message{Key: keyIn(n%8, 8, 0)})
-			o.Wake()
-			time.Sleep(2 * time.Millisecond)
-			if got := len(b.got()); got != n+1 {
-				t.Errorf("%d publishes after %d messages", got, n+1)
-				break
+		stop := run(t, o, b, relay.Config{Observer: e})
+		send := func(count int) {
+			for n := range count {
+				m.enqueue(t, o, outbox.Message{Key: keyIn(n%8, 8, 0)})
+				time.Sleep(2 * time.Millisecond)
 			}
 		}
+		send(500)
+		ops.take()
+		send(5000)
+		if got := ops.take(); got["settle and archive"] > 101 || got["round"] > 450 || got["poll"] > 45 || got["ready"]+got["claim"]+got["extend"] > 0 {
+			t.Errorf("operations in ten seconds: %v", got)
+		}
+		m.Mu.Lock()
+		m.Lanes[3] = engine.Lane{Epoch: 9}
+		m.Mu.Unlock()
+		send(500)
+		time.Sleep(time.Second)
 		stop()
-		if got := ops.take(); got["settle and archive"] > 80 || got["ready"] > 400 || got["claim"] != 8 || len(m.DoneRows) != 400 {
-			t.Errorf("%d messages are done, after %v", len(m.DoneRows), got)
+		lost := list[relay.LeaseLost](e)
+		if len(lost) != 1 || len(b.got()) != 6000+lost[0].Accepted || len(m.DoneRows) != 6000 || count[relay.Claimed](e) != 9 {
+			t.Errorf("%d publishes and %d claims for %d messages, after %+v", len(b.got()), count[relay.Claimed](e), len(m.DoneRows), lost)
 		}
 	})
 }

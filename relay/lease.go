@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // take claims the lanes that the last poll offered, while fewer than Config.Workers have a backlog.
@@ -39,7 +39,6 @@ func (d *driver) take() {
 func (d *driver) open(c dialect.Candidate) *hold {
 	h := &hold{lane: &d.relay.lanes[c.Lane], lease: dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}, behind: d.now, unread: true}
 	h.publishing, h.cancel = context.WithCancelCause(d.publish)
-	h.fence, h.breach = context.WithCancelCause(d.work)
 	h.want(c)
 	h.lane.pins.expire(d.now)
 	h.lane.hold, d.holds = h, append(d.holds, h)
@@ -119,7 +118,6 @@ func (d *driver) guard(h *hold) {
 func (d *driver) lose(h *hold) {
 	h.lost = true
 	h.cancel(errLeaseLost)
-	h.breach(errLeaseLost)
 	h.close()
 	d.relay.failover.Store(true)
 }
@@ -150,7 +148,6 @@ func (d *driver) release(h *hold) {
 
 func (d *driver) drop(h *hold) {
 	h.cancel(nil)
-	h.breach(nil)
 	h.lane.hold, d.holds = nil, slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
 }
 

@@ -64,8 +64,8 @@ type Serial interface {
 }
 
 // Destinations is an optional interface of a [Publisher] that serves several brokers.
-// Destination names a topic's broker. While one is down, the relay parks its messages and
-// serves the others. Without this interface, the whole relay waits during an outage.
+// Destination names a topic's broker. Events name it, and a pause that one broker asks for
+// with [RetryAfter] leaves the others alone.
 type Destinations interface {
 	Destination(topic string) string
 }

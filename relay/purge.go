@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // purge purges once per period until ctx ends.
 func (r *Relay) purge(ctx context.Context) {
-	for started := time.Now(); sleep(ctx, backoff.Shared.Jitter(r.cfg.PurgeEvery)); {
+	for started := time.Now(); backoff.Sleep(ctx, backoff.Shared.Jitter(r.cfg.PurgeEvery)); {
 		r.purgeOnce(ctx, started)
 	}
 }

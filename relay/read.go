@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -217,6 +217,9 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 			h.trickle = err == nil && !slices.Contains(more, h.lease.Lane)
 			d.add(r, &h.ready, false, nil)
 			h.ready.wanted = h.ready.wanted || !h.trickle
+			if d.now.Sub(began) >= patience { // even wake-ups must spare a server that reads so slowly
+				h.ready.next = d.polls.calm
+			}
 		}
 	})
 }

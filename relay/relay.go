@@ -13,8 +13,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/caller"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/health"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -153,11 +153,11 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 			return // there was nothing left to do
 		}
 		r.observe(Stopping{})
-		if !sleep(work, r.cfg.Grace) {
+		if !backoff.Sleep(work, r.cfg.Grace) {
 			return
 		}
 		cancelPublish(errStopped)
-		if sleep(work, abandonAfter+r.cfg.Grace) {
+		if backoff.Sleep(work, abandonAfter+r.cfg.Grace) {
 			cancelWork(errStopped) // the database does not answer either
 		}
 	})
@@ -202,17 +202,5 @@ func (r *Relay) suspectFailover(ctx context.Context, err error) {
 		}
 		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
 		_ = conn.Close()
-	}
-}
-
-// sleep waits and reports whether the context is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
 	}
 }

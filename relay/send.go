@@ -42,7 +42,7 @@ func (d *driver) send() {
 // sendOne starts a call in the lane, and reports whether it did.
 func (d *driver) sendOne(h *hold) bool {
 	r := d.relay
-	if h.closed || len(h.calls) == r.concurrency || h.window.Waiting == 0 {
+	if h.closed || len(h.calls) == r.concurrency || h.window.Waiting == 0 || d.quits(h) {
 		return false
 	}
 	// A publisher that keeps order gets a second call only to pass a slow one.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -47,43 +47,36 @@ func (h *hold) collect() []*window.Item {
 // others, and those that the transaction leaves, settle alone.
 func (d *driver) settleRound(holds []*hold) {
 	r, began := d.relay, d.now
-	var shared []*hold
-	var items [][]*window.Item
-	for _, h := range holds {
-		own := h.collect()
-		if r.rounder == nil || len(holds) == 1 || accepted(own) < len(own) || slices.ContainsFunc(own, (*window.Item).Parked) {
-			d.settleLane(h, own)
-		} else {
-			shared, items = append(shared, h), append(items, own)
+	var lanes []dialect.Delivered
+	shared := make(map[*hold][]*window.Item)
+	holds = slices.DeleteFunc(holds, func(h *hold) bool {
+		items := h.collect()
+		rows := settlement(items, false).Published
+		if r.rounder == nil || len(rows) < len(items) {
+			d.settleLane(h, items)
+			return true
 		}
-	}
-	if len(shared) == 0 {
+		lanes, shared[h] = append(lanes, dialect.Delivered{Lease: h.lease, Rows: rows}), items
+		return false
+	})
+	if len(lanes) == 0 {
 		return
 	}
 	d.start(func() func() {
-		lanes := make([]dialect.Delivered, len(shared))
-		for i, h := range shared {
-			lanes[i] = dialect.Delivered{Lease: h.lease, Rows: settlement(items[i], false).Published}
-		}
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
 		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
 		if err != nil {
-			settled = nil
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
-		for i, h := range shared {
-			if slices.Contains(settled, h.lease.Lane) {
-				r.announceSettled(h.lease, items[i], time.Since(began))
-			}
-		}
 		return func() {
-			for i, h := range shared {
-				if slices.Contains(settled, h.lease.Lane) {
-					d.settled(h, items[i], &settler{stored: items[i], renewed: began})
-				} else {
-					d.settleLane(h, items[i])
+			for _, h := range holds {
+				if err != nil || !slices.Contains(settled, h.lease.Lane) {
+					d.settleLane(h, shared[h])
+					continue
 				}
+				r.announceSettled(h.lease, shared[h], d.now.Sub(began))
+				d.settled(h, shared[h], &settler{stored: shared[h], renewed: began})
 			}
 		}
 	})
@@ -92,7 +85,7 @@ func (d *driver) settleRound(holds []*hold) {
 func (d *driver) settleLane(h *hold, items []*window.Item) {
 	d.start(func() func() {
 		s, began := &settler{relay: d.relay, lease: h.lease}, time.Now()
-		if s.err = s.store(h.fence, items); !s.renewed.IsZero() {
+		if s.err = s.store(d.work, items); !s.renewed.IsZero() {
 			d.relay.announceSettled(h.lease, s.stored, time.Since(began))
 		}
 		return func() { d.settled(h, items, s) }
@@ -215,7 +208,7 @@ func (s *settler) record(ctx context.Context, what dialect.Settlement) error {
 		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) {
 			return err
 		}
-		sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, restMost))
+		backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, restMost))
 	}
 	return context.Cause(ctx)
 }

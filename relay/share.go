@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
 	"github.com/outbox-suite/outbox/relay/internal/health"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -29,7 +28,7 @@ func (d *driver) leave() {
 		if d.stalled || d.ending || d.cfg.UntilEmpty {
 			keep = 0
 		}
-		if !h.closed && d.leaving(h) && !h.reading && (h.window.Waiting == 0 || d.reached(h.lastRead.Add(patienceMost))) {
+		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.saturated()) {
 			h.close()
 			d.wake = d.now
 		}
@@ -38,7 +37,6 @@ func (d *driver) leave() {
 		}
 		switch {
 		case !h.trouble.IsZero() && (d.stalled && !d.alone() || !d.stalled && d.yields(h)):
-			h.lane.offers, h.lane.offered = h.lane.offers+1, d.now
 			h.lane.rest = d.now.Add(d.cfg.keep() * 3 / 2) // long enough for another relay's next poll
 		case d.stalled:
 			h.lane.peekAt = d.now.Add(2 * d.cfg.glance()) // other lanes go first
@@ -54,27 +52,25 @@ func (d *driver) leave() {
 // leaving reports whether a lane should take no new messages. Its other keys would wait for a slow
 // call, so a lane with one stays, unless the relay has no calls to spare.
 func (d *driver) leaving(h *hold) bool {
-	if h.lastRead.IsZero() && !d.yields(h) || h.slow(d.now) && !d.saturated() {
+	if h.lastRead.IsZero() && !d.yields(h) || len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.saturated() {
 		return false
 	}
 	return !h.behind.IsZero() && d.reached(h.behind.Add(d.cfg.Turn)) || d.yields(h)
 }
 
-// yields reports whether another relay should get the chance to publish what fails here. Each
-// time that no relay does better, the lane stays for longer.
+// quits reports whether a lane that is leaving should start no more calls.
+func (d *driver) quits(h *hold) bool {
+	return d.leaving(h) && (h.window.Waiting == 0 || d.reached(h.lastRead.Add(patienceMost)))
+}
+
+// yields reports whether another relay should get the chance to publish what fails here.
 func (d *driver) yields(h *hold) bool {
+	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3)
+	if !h.trouble.IsZero() && d.alone() {
+		stay = 20 * d.cfg.BreakerMax // a relay need not be on the list
+	}
 	if d.stalled {
 		return h.purpose == anything || d.reached(h.since.Add(d.cfg.Turn))
-	}
-	if h.trouble.IsZero() {
-		return false
-	}
-	if h.trouble.Sub(h.lane.offered) > 2*d.cfg.BreakerMax {
-		h.lane.offers = 0
-	}
-	stay := backoff.Ceiling(h.lane.offers+1, d.cfg.Turn, max(d.cfg.Turn, d.cfg.BreakerMax))
-	if d.alone() {
-		stay = 20 * d.cfg.BreakerMax // a relay need not be on the list
 	}
 	return h.troubled.Sub(h.trouble) >= stay
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // upkeep runs the jobs that go on beside delivery, until ctx ends.
@@ -65,7 +65,7 @@ func (r *Relay) listen(ctx context.Context) {
 		if time.Since(began) > r.cfg.PollMax {
 			n = 1
 		}
-		sleep(ctx, backoff.Shared.Pause(n, r.cfg.PollMin, 30*time.Second))
+		backoff.Sleep(ctx, backoff.Shared.Pause(n, r.cfg.PollMin, 30*time.Second))
 	}
 }
 
@@ -89,7 +89,7 @@ func (r *Relay) announce(ctx context.Context) {
 				r.observe(Unlisted{Err: err})
 			}
 		}
-		if !sleep(ctx, backoff.Shared.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))) {
+		if !backoff.Sleep(ctx, backoff.Shared.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))) {
 			break
 		}
 	}
@@ -105,7 +105,7 @@ const recheckEvery = 30 * time.Second
 // errors: polls just find nothing.
 func (r *Relay) recheck(ctx context.Context) {
 	var last error
-	for sleep(ctx, backoff.Shared.Jitter(min(r.cfg.PurgeEvery, recheckEvery))) {
+	for backoff.Sleep(ctx, backoff.Shared.Jitter(min(r.cfg.PurgeEvery, recheckEvery))) {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 		err := r.outbox.Check(call)
 		cancel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -213,7 +214,7 @@ func (m *Member) setErr(err error) {
 		if errors.Is(err, outbox.ErrNotReady) {
 			most = 30 * time.Second // it needs a person
 		}
-		m.retryAt = time.Now().Add(backoff(m.failures, most))
+		m.retryAt = time.Now().Add(backoff.Ceiling(m.failures, time.Second, most))
 		if before != nil {
 			m.nudge()
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // server serves the outboxes of one pool.
@@ -231,7 +232,7 @@ func (s *server) listen(ctx context.Context) {
 				if failures++; failures == 1 {
 					s.log().Warn("wake-ups are not heard, polling goes on", "error", err)
 				}
-				pause(call, backoff(failures, 30*time.Second), nil)
+				pause(call, backoff.Ceiling(failures, time.Second, 30*time.Second), nil)
 			})
 		}
 		pause(call, forever, s.relisten)

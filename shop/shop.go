@@ -243,8 +243,3 @@ func pause(ctx context.Context, d time.Duration, b bell) bool {
 	}
 	return ctx.Err() == nil
 }
-
-// backoff doubles from a second to most with the number of failures.
-func backoff(failures int, most time.Duration) time.Duration {
-	return min(time.Second<<min(max(failures-1, 0), 10), most)
-}

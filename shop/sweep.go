@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -215,7 +216,7 @@ func (w *sweeper) look(ctx context.Context, group []*Member) error {
 // strike keeps a member out of the groups for a while.
 func (m *Member) strike(err error) {
 	m.strikes++
-	m.grouped, m.rejoinAt = false, time.Now().Add(backoff(m.strikes, time.Minute))
+	m.grouped, m.rejoinAt = false, time.Now().Add(backoff.Ceiling(m.strikes, time.Second, time.Minute))
 	m.log.Debug("outbox is watched alone", "error", err)
 }
 

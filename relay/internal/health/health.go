@@ -12,7 +12,7 @@ package health
 import (
 	"time"
 
-	"github.com/outbox-suite/outbox/relay/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // Config configures a [Health].

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/bubble"
+	engine "github.com/outbox-suite/outbox/internal/sim/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -303,6 +305,182 @@ func TestDrainAfterOutageOfParked(t *testing.T) {
 		}
 		if n := len(b.got()); n != 1 {
 			t.Errorf("the first drain after the outage published %d messages, want 1", n)
+		}
+	})
+}
+
+// Healthy messages pass any number of sick ones, wherever they lie.
+func TestBurstOfSickMessages(t *testing.T) {
+	for _, topic := range []string{"sick", "well"} {
+		eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
+			m := newMemory(2)
+			o := m.open(t)
+			b.answer = func(_ context.Context, msg relay.Message) error {
+				if msg.Key != "needle" {
+					return relay.Unavailable(errors.New("bad gateway"))
+				}
+				return nil
+			}
+			sick := keyed(topic, 2000)
+			needle := m.enqueue(t, o, slices.Insert(sick, 1900, outbox.Message{Topic: "well", Key: "needle"})...)[1900]
+			defer run(t, o, p, relay.Config{Batch: 100})()
+			time.Sleep(35 * time.Second)
+			b.wantAccepted(t, needle)
+		})
+	}
+}
+
+// A backlog of a slow topic does not hold up a quick one.
+func TestSlowBacklogIsPassed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(2)
+		o := m.open(t)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if msg.Topic == "slow" {
+				time.Sleep(4 * time.Second)
+			}
+			return nil
+		}}
+		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
+		trickle(t, m, o, b, 1, time.Second, 2*time.Second)
+		m.enqueue(t, o, keyed("slow", 2000)...)
+		time.Sleep(5 * time.Second)
+		trickle(t, m, o, b, 50, time.Second, 2*time.Second)
+		time.Sleep(4 * time.Minute)
+		if n := len(b.got()); n != 2051 {
+			t.Errorf("%d of 2051 messages are published", n)
+		}
+	})
+}
+
+// An outage of a topic writes each message about once, and delays no other.
+func TestTopicOutageWritesLittle(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(8)
+		m.Full = true
+		o := m.open(t)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if msg.Topic == "sick" {
+				return relay.Unavailable(errors.New("bad gateway"))
+			}
+			return nil
+		}}
+		m.enqueue(t, o, keyed("sick", 1000)...)
+		stop := run(t, o, b, relay.Config{})
+		trickle(t, m, o, b, 500, time.Second, 1500*time.Millisecond)
+		if stop(); m.Parkings > 1000+50 {
+			t.Errorf("%d failures were stored for 1000 messages", m.Parkings)
+		}
+	})
+}
+
+// A relay that cannot publish holds one lane to try ready messages, and one for parked ones.
+func TestStalledRelayGivesUpItsLanes(t *testing.T) {
+	for name, b := range map[string]*broker{
+		"hangs":   hanging(func(string) bool { return true }),
+		"refused": {answer: func(context.Context, relay.Message) error { return relay.Unavailable(errors.New("refused")) }},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			m := newMemory(8)
+			o := m.open(t)
+			defer run(t, o, b, relay.Config{Owner: "me", Grace: time.Millisecond})()
+			held := make(map[int]int)
+			for i := range 3000 {
+				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
+				if time.Sleep(100 * time.Millisecond); i > 250 {
+					held[m.owners()["me"]]++
+				}
+			}
+			if len(held) > 3 || name == "refused" && held[0] < 2500 {
+				t.Errorf("%s: how often it held how many lanes: %v", name, held)
+			}
+		})
+	}
+}
+
+// A destination that takes 20 messages a second gets all of them in the end.
+func TestOverloadedBroker(t *testing.T) {
+	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
+		m := newMemory(8)
+		o := m.open(t)
+		var taken [600]atomic.Int64 // by second
+		began := time.Now()
+		b.answer = func(context.Context, relay.Message) error {
+			if time.Sleep(time.Millisecond); taken[time.Since(began)/time.Second].Add(1) > 20 {
+				return relay.Unavailable(errors.New("too busy"))
+			}
+			return nil
+		}
+		m.enqueue(t, o, keyed("a", 1000)...)
+		stop := run(t, o, p, relay.Config{MaxAttempts: 5})
+		time.Sleep(5 * time.Minute)
+		stop()
+		tries := int64(0)
+		for i := range taken {
+			tries += taken[i].Load()
+		}
+		if n := len(b.got()); n != 1000 || tries > 10_000 {
+			t.Errorf("%d of 1000 messages are published after %d tries", n, tries)
+		}
+	})
+}
+
+// Calls that never return pile up only to a limit. A few such messages stop nothing.
+func TestAbandonedCallsAreBounded(t *testing.T) {
+	for _, stuck := range []int{3, 500} {
+		bubble.Test(t, func(t *testing.T) {
+			m := newMemory(1)
+			o := m.open(t)
+			var calls atomic.Int64
+			free := make(chan struct{})
+			b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+				if strings.HasPrefix(msg.Key, "stuck") {
+					calls.Add(1)
+					<-free
+				}
+				return nil
+			}}
+			for i := range stuck {
+				m.enqueue(t, o, outbox.Message{Topic: "well", Key: fmt.Sprint("stuck", i)})
+			}
+			defer run(t, o, serial{b}, relay.Config{Workers: 1, PublishTimeout: time.Second, Grace: time.Millisecond})()
+			defer close(free)
+			if stuck == 3 {
+				trickle(t, m, o, b, 300, time.Second, 5*time.Second)
+			}
+			time.Sleep(time.Hour)
+			if n := calls.Load(); n > int64(min(3*stuck, 5*32)) {
+				t.Errorf("%d calls for %d messages have not returned", n, stuck)
+			}
+		})
+	}
+}
+
+// LeaseLost counts every accepted message that is not settled, also those of later calls.
+func TestLeaseLostCountsAllAccepted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m, e := newMemory(1), &events{}
+		o := m.open(t)
+		for range 25 {
+			m.enqueue(t, o, keyed("a", 4)...)
+		}
+		b := &broker{answer: func(context.Context, relay.Message) error { time.Sleep(200 * time.Millisecond); return nil }}
+		locked := time.Now().Add(3 * time.Second)
+		m.Fail = func(op string) error {
+			if strings.HasPrefix(op, "settle") && time.Now().Before(locked) {
+				return classError(dialect.Conflict)
+			}
+			return nil
+		}
+		stop := run(t, o, b, relay.Config{Turn: time.Hour, Observer: e})
+		time.Sleep(time.Until(locked))
+		m.Mu.Lock()
+		m.Lanes[0] = engine.Lane{Owner: "thief", Epoch: 9, Until: time.Now().Add(time.Hour)}
+		m.Mu.Unlock()
+		time.Sleep(time.Minute)
+		stop()
+		if lost := list[relay.LeaseLost](e); len(lost) != 1 || lost[0].Accepted != len(b.got()) || lost[0].Accepted < 50 {
+			t.Errorf("%d messages are accepted, and the events are %+v", len(b.got()), lost)
 		}
 	})
 }

@@ -1,10 +1,21 @@
-// Package backoff computes growing, randomized pauses.
+// Package backoff computes growing, randomized pauses, and waits for them.
 package backoff
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 )
+
+// Sleep waits and reports whether the context is still alive.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
 
 // Ceiling doubles least n-1 times, up to most.
 func Ceiling(n int, least, most time.Duration) time.Duration {

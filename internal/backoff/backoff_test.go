@@ -1,0 +1,24 @@
+package backoff
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPauses(t *testing.T) {
+	lowest, highest := Dice(func(time.Duration) time.Duration { return 0 }), Dice(func(n time.Duration) time.Duration { return n - 1 })
+	for _, c := range []struct {
+		n                 int
+		ceiling, from, to time.Duration
+	}{
+		{0, 40, 30, 50},
+		{1, 40, 30, 50},
+		{2, 80, 60, 100},
+		{3, 100, 75, 100},
+		{1 << 30, 100, 75, 100},
+	} {
+		if got, from, to := Ceiling(c.n, 40, 100), lowest.Pause(c.n, 40, 100), highest.Pause(c.n, 40, 100); got != c.ceiling || from != c.from || to != c.to {
+			t.Errorf("pause %d has the ceiling %d and lasts %d to %d, want %+v", c.n, got, from, to, c)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package window
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// filled returns a window with one message per letter, which is its key. A dash has no key.
+func filled(keys string) *Window {
+	w, items := new(Window), make([]Item, len(keys))
+	for i, key := range []byte(keys) {
+		items[i].Row = dialect.Row{Seq: int64(i), Message: dialect.Message{KeyHash: sql.Null[int64]{V: int64(key), Valid: key != '-'}}}
+	}
+	w.Add(items)
+	return w
+}
+
+// show returns a character for each item: its outcome, or ^ for a head, ! for a taken one and . otherwise.
+func show(w *Window) string {
+	var b strings.Builder
+	for _, it := range w.items {
+		switch {
+		case it.Outcome != Waiting:
+			b.WriteByte(" LAHFDP"[it.Outcome])
+		case it.taken:
+			b.WriteByte('!')
+		case it.head:
+			b.WriteByte('^')
+		default:
+			b.WriteByte('.')
+		}
+	}
+	return b.String()
+}
+
+func first(w *Window) *Item { return w.Queues()[0].Take(1, false)[0] }
+
+func TestFinish(t *testing.T) {
+	for outcome, want := range map[Outcome]struct {
+		shown             string
+		waiting, outcomes int
+	}{
+		Accepted: {"A^^^^.", 5, 1},
+		Passed:   {"P^^^^.", 5, 1},
+		Failed:   {"F^H^^H", 3, 3},
+		Died:     {"D^H^^H", 3, 3},
+		Left:     {"^^^", 3, 0},
+	} {
+		w := filled("aba--a")
+		w.Finish(first(w), outcome)
+		if w.Prune(); show(w) != want.shown || w.Waiting != want.waiting || w.Outcomes != want.outcomes || w.Queues()[0].Len() != strings.Count(want.shown, "^") {
+			t.Errorf("outcome %d: %s with %d waiting and %d outcomes, want %+v", outcome, show(w), w.Waiting, w.Outcomes, want)
+		}
+	}
+}
+
+func TestTrim(t *testing.T) {
+	for _, c := range []struct {
+		below int
+		kinds []Kind
+		want  string
+	}{
+		{8, nil, "!.^.^.."},
+		{6, nil, "!.^^."},
+		{1, nil, "!^^"},
+		{3, []Kind{Ready}, "!^"},
+		{1, []Kind{Ready}, "!"},
+	} {
+		w := filled("aabacba")
+		taken := first(w)
+		w.Trim(Load{c.below, 1}, c.kinds...)
+		if w.Prune(); show(w) != c.want || w.Load.Rows != len(c.want) {
+			t.Errorf("below %d of kinds %v: %s, want %s", c.below, c.kinds, show(w), c.want)
+		}
+		if w.Finish(taken, Accepted); w.heads != strings.Count(show(w), "^") || w.Waiting != len(c.want)-1 {
+			t.Errorf("below %d: the key goes on with a message that was left: %s", c.below, show(w))
+		}
+	}
+}
+
+func TestFollowAndReturn(t *testing.T) {
+	w := filled("abaab")
+	run := Follow(w.Queues()[0].Take(2, false), 4, func(*Item) bool { return true })
+	if show(w) != "!!!!." || run[2].Row.Seq != 2 {
+		t.Fatalf("a run of four is %s", show(w))
+	}
+	w.Finish(run[0], Passed)
+	w.Finish(run[1], Accepted)
+	for _, it := range run {
+		w.Return(it)
+	}
+	if show(w) != "PA^.^" || w.Queues()[0].Len() != 2 {
+		t.Errorf("after the call: %s with %d queued", show(w), w.Queues()[0].Len())
+	}
+}
+
+// Only an accepted ready message lets its key be read before its settle.
+func TestKnown(t *testing.T) {
+	w := filled("abc-")
+	w.Finish(first(w), Accepted)
+	w.Finish(first(w), Failed)
+	if items := w.Collect(); len(items) != 2 || len(w.Collect()) != 0 {
+		t.Fatalf("collected %d items, or some twice", len(items))
+	}
+	if k := w.Known(); k.Keys['a'] || !k.Keys['b'] || !k.Keys['c'] || k.Load.Rows != 2 {
+		t.Errorf("during the settle: %+v", k)
+	}
+	w.Finish(first(w), Accepted)
+	if w.Settled(); show(w) != "A^" || len(w.Known().Keys) != 0 {
+		t.Errorf("after the settle: %s", show(w))
+	}
+}
