@@ -86,7 +86,7 @@ func (d *driver) query(ctx context.Context, op string, do func(context.Context) 
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(ctx, d.cfg.Lease)
 		defer cancel()
-		err := do(ctx)
+		err := d.relay.connected(ctx, do)
 		if err != nil {
 			d.relay.erred(ctx, op, err)
 		}

@@ -67,6 +67,7 @@ type hold struct {
 	scheduled  bool                 // a scheduled message may be due
 	misses     int                  // reads of due messages in a row that found nothing
 	filtered   map[string]time.Time // lane.hidden at the last of those
+	urgent     bool                 // the last read was for a backlog or for due messages, so its settle does not wait
 	trickle    bool                 // its ready messages can be read with those of other lanes
 	passing    bool                 // rows of keys in the window may have stayed in the table
 	lastRead   time.Time            // when rows last arrived

@@ -11,15 +11,15 @@ import (
 
 // take claims the lanes that the last poll offered, while fewer than Config.Workers have a backlog.
 func (d *driver) take() {
-	if len(d.polls.offers) == 0 {
-		return
-	}
 	workers := 0
 	for _, h := range d.holds {
 		// A lane that outstays its turn waits for a slow call.
 		if !h.behind.IsZero() && (d.saturated() || !d.reached(h.behind.Add(d.cfg.Turn))) {
 			workers++
 		}
+	}
+	if workers >= d.cfg.Workers { // a poll would find little to add
+		d.polls.calm = d.polls.last.Add(min(d.cfg.PollMax, patienceMost))
 	}
 	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
 		l := &d.relay.lanes[c.Lane]

@@ -54,7 +54,7 @@ func (p *pins) skip(now time.Time, items []window.Item, known window.Known) (res
 		ref, key := it.Row.Ref(), it.Row.KeyHash
 		skips := known.Rows[ref] || now.Before(p.rows[ref].until) || key.Valid && (known.Keys[key.V] || now.Before(p.keys[key.V]))
 		if skips {
-			skipped = skipped.Plus(window.Of(it.Row))
+			skipped = skipped.Plus(it.Load())
 		}
 		return skips
 	})

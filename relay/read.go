@@ -142,7 +142,7 @@ type reading struct {
 
 // begin notes the state before a read.
 func (d *driver) begin(h *hold, s *source, mark floors.Mark) *reading {
-	s.wanted, h.unread = false, false
+	s.wanted, h.unread, h.urgent = false, false, h.ready.more || s == &h.due
 	r := &reading{hold: h, began: d.now, known: h.window.Known(), mark: mark}
 	if r.known.Empty() {
 		r.items = h.items[:0]
@@ -159,7 +159,7 @@ func (r *reading) limit() dialect.Limit {
 // fetched takes the rows of a read with the limit, and reports whether they reached it.
 func (r *reading) fetched(rows []dialect.Row, limit dialect.Limit) (full bool) {
 	r.items = appendItems(r.items, rows)
-	full = !window.Of(rows...).Below(window.Load{Rows: limit.Rows, Bytes: limit.Bytes})
+	full = !window.Of(rows).Below(window.Load{Rows: limit.Rows, Bytes: limit.Bytes})
 	clear(rows)
 	r.hold.rows = rows
 	return full
@@ -309,7 +309,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 			items, full, further = items[:i], true, true
 			break
 		}
-		switch sum = sum.Plus(window.Of(it.Row)); {
+		switch sum = sum.Plus(it.Load()); {
 		case h.lane.pins.published(&it.Row):
 			it.Outcome = window.Accepted
 		case it.Kind == window.Retry && d.relay.health.Suspect(it.Row.ID):

@@ -43,6 +43,7 @@ type Relay struct {
 	ran       atomic.Bool
 	news      news
 	abandoned abandoned
+	sessions  chan struct{}
 	failover  atomic.Bool  // an error suggests that the server has changed
 	expected  atomic.Int64 // when the last message that waits for a pause is due, counted from created
 
@@ -105,7 +106,7 @@ func (r *Relay) setLimits() {
 	r.budget = window.Load{Rows: r.batch.Rows * workers, Bytes: r.batch.Bytes * int64(workers)}
 	r.concurrency = min(r.cfg.PublishConcurrency, r.batch.Rows)
 	r.slots = workers * r.concurrency
-	r.abandoned.most = max(4*r.slots, 64)
+	r.abandoned.most, r.sessions = max(4*r.slots, 64), make(chan struct{}, 2*workers+8)
 	if r.ordered {
 		// The publisher may queue a lane's calls, so leave some to other lanes.
 		r.slots, r.concurrency = workers, min(r.concurrency, workers, max(2, workers/2))
@@ -171,6 +172,17 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	beside.Go(func() { upkeep(side) })
 	d := &driver{relay: r, cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64)}
 	d.run()
+}
+
+// connected runs do once few enough operations are under way, so that many lanes do not take
+// all of a pool's connections. If ctx ends first, do fails by itself.
+func (r *Relay) connected(ctx context.Context, do func(context.Context) error) error {
+	select {
+	case r.sessions <- struct{}{}:
+		defer func() { <-r.sessions }()
+	case <-ctx.Done():
+	}
+	return do(ctx)
 }
 
 // erred observes a failed operation.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,7 +26,7 @@ func (d *driver) settle() {
 		}
 		finished, backlog := h.window.Waiting == 0, h.ready.more || h.due.more
 		switch {
-		case h.lost, finished && (backlog || h.closed || d.ending || d.short || h.lane.dueLast),
+		case h.lost, finished && (backlog || h.closed || d.ending || d.short || h.urgent),
 			d.short && d.reached(h.outcome.Add(patience)), backlog && d.reached(h.outcome.Add(every)):
 			d.settleLane(h, h.collect())
 		case !backlog:
@@ -216,14 +217,13 @@ func (s *settler) record(ctx context.Context, what dialect.Settlement) error {
 func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	began := time.Now()
-	ok, err := s.relay.store.Settle(ctx, s.relay.db, s.lease, s.relay.cfg.Lease, what)
-	switch {
-	case err != nil:
-		return err
-	case !ok:
-		return errLeaseLost
-	}
-	s.renewed = began
-	return nil
+	return s.relay.connected(ctx, func(ctx context.Context) error {
+		began := time.Now()
+		ok, err := s.relay.store.Settle(ctx, s.relay.db, s.lease, s.relay.cfg.Lease, what)
+		if err != nil || !ok {
+			return cmp.Or(err, errLeaseLost)
+		}
+		s.renewed = began
+		return nil
+	})
 }

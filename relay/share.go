@@ -132,7 +132,7 @@ func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 		return err
 	}, func(error) {
 		l.peekAt = d.now.Add(max(r.dice.Jitter(d.cfg.glance()), searchShare*d.now.Sub(began)))
-		if p := d.purposeOf(rows, !window.Of(rows...).Below(most)); p != anything && d.mayClaim(p) && !d.ending {
+		if p := d.purposeOf(rows, !window.Of(rows).Below(most)); p != anything && d.mayClaim(p) && !d.ending {
 			d.claim(h, p)
 			return
 		}

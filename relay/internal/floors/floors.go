@@ -143,8 +143,9 @@ func (f *Floors) Done(now time.Time, l Look, h *dialect.Horizon) {
 	if l.resets == f.resets {
 		f.take(l, h)
 	}
-	f.follow = now.Add(max(f.pause, spare))
-	if !l.follow {
+	if l.follow {
+		f.follow = now.Add(max(f.pause, spare))
+	} else {
 		f.look = now.Add(max(lookEvery, spare))
 	}
 	if l.sweep {

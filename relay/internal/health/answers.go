@@ -54,7 +54,9 @@ func (h *Health) answered(now time.Time, t *Topic) {
 	}
 	h.answers++
 	h.failing, t.answered, d.answered = time.Time{}, h.answers, h.answers
-	h.resume(t)
+	if t.parked.pauses > 0 {
+		h.resume(t)
+	}
 	for _, other := range d.paused { // the outage may be over for them too
 		other.ready.until, other.parked.until = now, now
 	}

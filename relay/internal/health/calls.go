@@ -91,7 +91,7 @@ func (h *Health) prune(now time.Time) {
 	}
 	used := make(map[*destination]bool)
 	maps.DeleteFunc(h.topics, func(_ string, t *Topic) bool {
-		idle := t.calls == 0 && t.Asked(now) == 0 && now.Sub(t.used) > 2*h.cfg.Most && now.Sub(t.failed) > 100*h.cfg.Most
+		idle := t != h.last && t.calls == 0 && t.Asked(now) == 0 && now.Sub(t.used) > 2*h.cfg.Most && now.Sub(t.failed) > 100*h.cfg.Most
 		if used[t.destination] = used[t.destination] || !idle || t.destination.reported; idle {
 			h.resume(t)
 		}

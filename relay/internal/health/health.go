@@ -94,6 +94,9 @@ func New(cfg Config) *Health {
 
 // Topic returns a topic's state. It is valid until the next [Health.End].
 func (h *Health) Topic(name string) *Topic {
+	if h.last != nil && h.last.name == name {
+		return h.last
+	}
 	t := h.topics[name]
 	if t == nil {
 		var to string

@@ -9,7 +9,7 @@ type Load struct {
 }
 
 // Of returns the load of rows.
-func Of(rows ...dialect.Row) (sum Load) {
+func Of(rows []dialect.Row) (sum Load) {
 	for i := range rows {
 		sum = sum.Plus(of(&rows[i]))
 	}

@@ -59,6 +59,9 @@ type Item struct {
 // Parked reports whether the row is in the parked table.
 func (it *Item) Parked() bool { return it.Row.Pos != 0 }
 
+// Load returns the item's load.
+func (it *Item) Load() Load { return of(&it.Row) }
+
 // Head reports whether the item is its key's first waiting one.
 func (it *Item) Head() bool { return it.head && it.Outcome == Waiting }
 
@@ -91,7 +94,7 @@ func (w *Window) Add(items []Item) {
 	}
 	for i := range items {
 		it := &items[i]
-		w.items, w.Load, w.added = append(w.items, it), w.Load.Plus(of(&it.Row)), w.added+1
+		w.items, w.Load, w.added = append(w.items, it), w.Load.Plus(it.Load()), w.added+1
 		if it.order = w.added; it.Outcome != Waiting {
 			w.Outcomes++
 			continue
@@ -171,7 +174,7 @@ func (w *Window) remove(match func(*Item) bool) {
 		if !match(it) {
 			return false
 		}
-		w.Load = w.Load.Minus(of(&it.Row))
+		w.Load = w.Load.Minus(it.Load())
 		*it = Item{} // free its payload
 		return true
 	})
@@ -216,7 +219,7 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if load.Below(most) {
 			break
 		}
-		load = load.Minus(of(&it.Row))
+		load = load.Minus(it.Load())
 		w.set(it, Left)
 	}
 	for _, it := range w.items {
@@ -258,7 +261,7 @@ func (w *Window) Known() (k Known) {
 		if it.HoldsKey() {
 			k.Keys[it.Row.KeyHash.V] = true
 		} else {
-			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(of(&it.Row))
+			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(it.Load())
 		}
 	}
 	return k
