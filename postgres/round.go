@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -94,29 +93,49 @@ const settleRoundArchiveSQL = settleRoundWith + `
 // ReadRound implements [dialect.Rounder]. A lane's rows end before one that exceeds an even
 // share of the bytes.
 func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
+	read, limit := s.readLanes, min(r.Rows, roundRows)
+	if len(r.Lanes) == 1 && len(r.Skip) <= fewSkipped {
+		read = s.readLane
+	}
+	found, err := read(ctx, db, r, limit)
+	if err != nil {
+		return nil, nil, err
+	}
+	rows = found[:0]
+	for len(found) > 0 {
+		lane := found[0].Lane
+		all := leading(found, func(r *dialect.Row) bool { return r.Lane == lane })
+		small := leading(found[:min(all, limit)], func(r *dialect.Row) bool { return r.Seq != 0 })
+		if small < all || all == limit {
+			more = append(more, lane)
+		}
+		rows, found = append(rows, found[:small]...), found[all:]
+	}
+	return rows, more, nil
+}
+
+func (s *store) readLanes(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
 	lanes := make([]int32, len(r.Lanes))
 	for i, lane := range r.Lanes {
 		lanes[i] = int32(lane) //nolint:gosec // below MaxLanes
 	}
-	skip := slices.Clone(r.Skip)
-	slices.SortFunc(skip, func(a, b dialect.Ref) int { return cmp.Compare(a.Place, b.Place) })
-	skipped, limit := refs(skip), min(r.Rows, roundRows)
-	read, err := messages(ctx, s.on(db), batchOf{0, dialect.Limit{Rows: limit * len(lanes)}, roundColumns, decodeRound}, s.sql.readRound,
+	skipped := refs(sqlstore.ByPlace(r.Skip))
+	return messages(ctx, s.on(db), batchOf{0, dialect.Limit{Rows: limit * len(lanes)}, roundColumns, decodeRound}, s.sql.readRound,
 		lanes, r.Floors.Lanes, r.Floors.Server, skipped[0], skipped[1], limit, r.Bytes/int64(limit))
-	if err != nil {
-		return nil, nil, err
+}
+
+// fewSkipped is the most rows that cost less to read again than to leave out.
+const fewSkipped = 8
+
+// readLane serves a wake-up. Its statement costs a fifth less to start than that of readLanes.
+func (s *store) readLane(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
+	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
+	if lane < len(r.Floors.Lanes) {
+		floor = r.Floors.Lanes[lane]
 	}
-	rows = read[:0]
-	for len(read) > 0 {
-		lane := read[0].Lane
-		all := leading(read, func(r *dialect.Row) bool { return r.Lane == lane })
-		small := leading(read[:all], func(r *dialect.Row) bool { return r.Seq != 0 })
-		if small < all || all == limit {
-			more = append(more, lane)
-		}
-		rows, read = append(rows, read[:small]...), read[all:]
-	}
-	return rows, more, nil
+	rows, err := messages(ctx, s.on(db), batchOf{lane, dialect.Limit{Rows: most}, readyColumns, decodeReady}, s.sql.readySmall,
+		lane, floor, most, r.Bytes/int64(limit), r.Floors.Server)
+	return slices.DeleteFunc(rows, func(row dialect.Row) bool { return slices.Contains(r.Skip, row.Ref()) }), err
 }
 
 // leading counts the rows before the first that does not match.

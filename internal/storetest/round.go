@@ -40,6 +40,7 @@ func testReadRound(f *Fixture) {
 	both := []int{2, 1}
 	f.Is("two lanes", f.readRound(dialect.Round{Lanes: both}), all)
 	f.Is("one lane", f.readRound(dialect.Round{Lanes: []int{2}}), "p q | more []")
+	f.Is("one lane, skipped", f.readRound(dialect.Round{Lanes: []int{1}, Rows: 2, Skip: f.Refs("a1", "c1", "p")}), "b1* x | more [1]")
 	f.Is("outer lanes", f.readRound(dialect.Round{Lanes: []int{0, 3}}), "low | high | more []")
 	f.Is("no lanes", f.readRound(dialect.Round{}), "| more []")
 	f.Is("row limit", f.readRound(dialect.Round{Lanes: both, Rows: 3}), "a1 b1* c1 | p q | more [1]")
@@ -57,6 +58,7 @@ func testReadRound(f *Fixture) {
 		floors := []int64{0, c1.Place, f.Seq("p"), y.Place}
 		for server, want := range map[int64]string{0: "x y | q | more []", h.Server: "x y | q | more []", -1: all} {
 			f.Is(fmt.Sprint("floors of server ", server), f.readRound(dialect.Round{Lanes: both, Floors: dialect.Floors{Lanes: floors, Server: server}}), want)
+			f.readRound(dialect.Round{Lanes: []int{1}, Floors: dialect.Floors{Lanes: floors, Server: server}})
 		}
 	}
 	f.readRoundBytes()
@@ -73,6 +75,7 @@ func (f *Fixture) readRoundBytes() {
 	for _, limit := range []int{1, 2, 5} {
 		for _, bytes := range []int64{1, 8, 9, 17, 18, 1000, 5019, 5020} {
 			f.readRound(dialect.Round{Lanes: lanes, Rows: limit, Bytes: bytes})
+			f.readRound(dialect.Round{Lanes: lanes[:1], Rows: limit, Bytes: bytes, Skip: f.Refs("1")})
 		}
 	}
 	r := dialect.Round{Lanes: lanes, Rows: 5, Bytes: 1000}
