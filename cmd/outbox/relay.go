@@ -121,7 +121,7 @@ func (c *relayRun) flags(fs *flag.FlagSet) {
 	fs.BoolVar(&c.cfg.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
 	fs.StringVar(&c.cfg.Owner, "owner", "", "the `name` of this relay, unique among running ones; default: host, process and a random suffix")
-	number(&c.cfg.Workers, "workers", "the `number` of lanes worked on at a time (default 4)")
+	number(&c.cfg.Workers, "workers", "the `number` of lanes with a backlog served at a time (default 4)")
 	number(&c.cfg.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
 	fs.Func("batch-bytes", "the maximum `bytes` of payload and headers per batch (default 16777216)", func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
