@@ -13,7 +13,7 @@ import (
 func (f *fixture) round(lease dialect.Lease, r dialect.Round) {
 	f.Helper()
 	rounder := f.Store.(dialect.Rounder)
-	r.Lanes, r.Rows, r.Bytes = []int{1}, 1, 1<<20
+	r.Lanes, r.Rows, r.Bytes = []int{0, 1}, 1, 1<<20
 	rows, _, err := rounder.ReadRound(f.Context(), f.DB, r)
 	f.OK(err)
 	f.Is("rows", len(rows), 1)

@@ -28,7 +28,7 @@ func (d *driver) leave() {
 		if d.stalled || d.ending || d.cfg.UntilEmpty {
 			keep = 0
 		}
-		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.saturated()) {
+		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.saturated() || d.ending) {
 			h.close()
 			d.wake = d.now
 		}
@@ -52,7 +52,7 @@ func (d *driver) leave() {
 // leaving reports whether a lane should take no new messages. Its other keys would wait for a slow
 // call, so a lane with one stays, unless the relay has no calls to spare.
 func (d *driver) leaving(h *hold) bool {
-	if h.lastRead.IsZero() && !d.yields(h) || len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.saturated() {
+	if h.lastRead.IsZero() && !d.yields(h) || len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.saturated() && !d.ending {
 		return false
 	}
 	return !h.behind.IsZero() && d.reached(h.behind.Add(d.cfg.Turn)) || d.yields(h)
@@ -120,7 +120,7 @@ func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 		d.claim(d.open(c), parked)
 		return true
 	}
-	if d.now.Before(l.peekAt) {
+	if !d.reached(l.peekAt) {
 		return false
 	}
 	*workers++
@@ -137,9 +137,6 @@ func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 			return
 		}
 		d.drop(h)
-		if c.Due && l.unhidden(d.now) {
-			d.polls.offers = append(d.polls.offers, c) // for when no lane is held
-		}
 	})
 	return true
 }
