@@ -23,12 +23,13 @@ type driver struct {
 	results chan func()
 	running int // operations
 
-	holds           []*hold // the next to get a call comes first
-	calls, doubtful int     // under way; see driver.fits
-	short           bool    // a read waits for the budget
-	settleAt        time.Time
-	stalled         bool // nothing gets through, so lanes are for other relays
-	ending          bool // no more lanes are taken
+	holds           []*hold   // the next to get a call comes first
+	calls, doubtful int       // under way; see driver.fits
+	short           bool      // a read waits for the budget
+	roundAt         time.Time // of the next read that lanes share
+	settleAt        time.Time // of the next settle that they share
+	stalled         bool      // nothing gets through, so lanes are for other relays
+	ending          bool      // no more lanes are taken
 	polls           poller
 }
 

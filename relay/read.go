@@ -31,10 +31,10 @@ func (d *driver) read() {
 		switch free = free.Plus(before.Minus(h.window.Load)); {
 		case !room:
 			h.ready.more, h.due.more = h.ready.more || h.ready.wanted, h.due.more || h.due.wanted
-		case h.trickle && !d.wantsDue(h):
-			round = append(round, h)
-		default:
+		case !h.trickle || d.wantsDue(h):
 			alone = append(alone, h)
+		case d.reached(d.roundAt):
+			round = append(round, h)
 		}
 	}
 	n := int(max(0, min(int64(len(round)), int64(free.Rows), free.Bytes)))
@@ -198,6 +198,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		round.Lanes, round.Skip = append(round.Lanes, h.lease.Lane), h.window.AppendReady(round.Skip)
 	}
 	var more []int
+	d.roundAt = began.Add(patienceMost) // wake-ups share the next round, unless this one hangs
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
 		var rows []dialect.Row
 		rows, more, err = relay.rounder.ReadRound(ctx, relay.db, round)
@@ -208,6 +209,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		return err
 	}, func(err error) {
 		d.searched(d.now.Sub(began))
+		d.roundAt = d.now
 		for _, h := range holds {
 			r := readings[h.lease.Lane]
 			if err != nil {
@@ -217,9 +219,6 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 			h.trickle = err == nil && !slices.Contains(more, h.lease.Lane)
 			d.add(r, &h.ready, false, nil)
 			h.ready.wanted = h.ready.wanted || !h.trickle
-			if d.now.Sub(began) >= patience { // even wake-ups must spare a server that reads so slowly
-				h.ready.next = d.polls.calm
-			}
 		}
 	})
 }
