@@ -34,6 +34,19 @@ func (w *world) blocked(m *message) bool {
 	return slices.ContainsFunc(all[:max(0, slices.Index(all, m))], func(before *message) bool { return !w.healthy(before) || before.dead })
 }
 
+// free returns for how long a message has been its key's next one.
+func (w *world) free(m *message) time.Duration {
+	all := w.keys[m.Key]
+	switch i := slices.Index(all, m); {
+	case i <= 0:
+		return time.Since(w.began)
+	case len(all[i-1].accepted) == 0:
+		return 0
+	default:
+		return time.Since(all[i-1].accepted[0])
+	}
+}
+
 // bound is the longest that a healthy message may wait once the faults that pass are over.
 func (w *world) bound(m *message) time.Duration {
 	c := &w.Config
@@ -64,6 +77,9 @@ func (w *world) bound(m *message) time.Duration {
 		if w.Poison != sound {
 			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something
 		}
+		if w.WholeCall {
+			bound *= time.Duration(1 + w.Relays) // and until a relay sends it alone
+		}
 	}
 	return bound
 }
@@ -84,7 +100,7 @@ func (w *world) checkProgress(calm, before time.Time) (waits bool) {
 			continue
 		}
 		waits = waits || m.committed.Before(before)
-		if waited := min(time.Since(m.committed), time.Since(calm)); waited > w.bound(m) {
+		if waited := min(time.Since(m.committed), time.Since(calm), w.free(m)); waited > w.bound(m) {
 			w.fail(m, "message %d has waited for %v, and the bound is %v", m.n, waited, w.bound(m))
 		}
 	}

@@ -117,7 +117,7 @@ func (p *plan) calls() int {
 	if p.Ordered {
 		return 1
 	}
-	return min(p.Config.PublishConcurrency, p.Config.Batch)
+	return min(p.Config.PublishConcurrency, p.Config.Batch/4)
 }
 
 func (p *plan) String() string {

@@ -25,7 +25,7 @@ type failure struct {
 
 // Suspect reports whether a message may be the cause of its failures. It must go alone, so that
 // it takes no others with it.
-func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].strikes > 0 }
+func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].passed > 0 }
 
 // Accepted notes that the destination has accepted a message.
 func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
@@ -125,7 +125,7 @@ func (h *Health) pause(now time.Time, c *Call, t *Topic, parked bool, a Answer) 
 	var wait time.Duration
 	for _, g := range []*gate{&t.parked, &t.ready} {
 		begins := g.pauses == 0 && (g == &t.parked || !parked)
-		if begins && h.failing.IsZero() && (h.answers == c.answers || a.Asked > 0) {
+		if begins && h.failing.IsZero() && (!parked && h.answers == c.answers || a.Asked > 0) {
 			h.failing = now
 		}
 		if begins || g == c.probe && g.pauses > 0 {

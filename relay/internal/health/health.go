@@ -43,7 +43,7 @@ type Health struct {
 	pruned       time.Time
 
 	answers int64     // counts the answers that show a working destination
-	failing time.Time // when a pause began that no such answer has followed, or zero
+	failing time.Time // when a pause of ready messages began that no such answer has followed, or zero
 
 	last      *Topic    // of the last call
 	switched  time.Time // when a call last had another topic than the one before

@@ -72,7 +72,7 @@ func TestPauses(t *testing.T) {
 		{"full a 1", "a:1s", true, true, true},
 		{"late a 1", "a:1s", true, true, true},
 		{"down a 1, ok a 2, down a 1", ":1s :0s", false, false, false},
-		{"down a 1, ok a 2, down a 1, down a 1", ":1s :0s :1s", false, true, true},
+		{"down a 1, ok a 2, down a 1, down a 1", ":1s :0s :1s", false, true, false},
 		{"ask b 1, 1s, ok a 2", ":1h0m0s", true, true, true},
 	} {
 		s := play(c.steps)
