@@ -47,7 +47,7 @@ func (m *memory) enqueue(t *testing.T, o *outbox.Outbox, messages ...outbox.Mess
 
 // before calls f before each horizon and each read of ready rows, outside the lock.
 func (m *memory) before(f func(ctx context.Context, op string)) {
-	m.Around = func(ctx context.Context, op string, do func() error) error {
+	m.Around = func(ctx context.Context, op string, _ int, do func() error) error {
 		if op == "horizon" || op == "ready" || op == "round" {
 			f(ctx, op)
 		}

@@ -75,9 +75,14 @@ func (d *driver) sendOne(h *hold) bool {
 	return false
 }
 
-// probes reports whether the queue's next call is the probe of a paused topic.
+// probes reports whether the queue's next call is the probe of a paused topic. A lane that should
+// leave makes none, unless it only waits for parked messages and this one is ready.
 func (d *driver) probes(h *hold, q *window.Queue, t *health.Topic) bool {
-	return !h.closed && t.ProbeDue(d.now, q.Kind != window.Ready) && !d.yields(h)
+	if h.closed || !t.ProbeDue(d.now, q.Kind != window.Ready) {
+		return false
+	}
+	return !d.yields(h) || q.Kind == window.Ready && len(h.calls) > 0 &&
+		!slices.ContainsFunc(h.calls, func(c *call) bool { return c.queue.Kind == window.Ready })
 }
 
 // fits reports whether a queue may have another call. Doubtful calls leave a quarter of the

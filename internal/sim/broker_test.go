@@ -120,6 +120,9 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 		time.Sleep(p.Config.PublishTimeout * 3 / 4)
 	default:
 	}
+	if worst != sound { // calls that began together must not end together
+		time.Sleep(p.noise(string(messages[0].Payload), ms))
+	}
 	if p.leave(messages); worst == stuck {
 		<-p.cured
 	}

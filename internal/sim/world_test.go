@@ -8,8 +8,10 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -157,7 +159,8 @@ func (w *world) thaw(p *process) bool {
 }
 
 // around is the network between a relay and the database.
-func (w *world) around(ctx context.Context, op string, do func() error) error {
+func (w *world) around(ctx context.Context, op string, lane int, do func() error) error {
+	op += strconv.Itoa(lane)
 	p, _ := ctx.Value(processKey{}).(*process)
 	time.Sleep(w.noise(p.name+op, 2*ms))
 	alive := w.thaw(p)
@@ -177,6 +180,7 @@ func (w *world) around(ctx context.Context, op string, do func() error) error {
 
 // start runs a relay in the ith place.
 func (w *world) start(i int) {
+	defer synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.started++
@@ -260,6 +264,7 @@ func (w *world) send(topic, key string, own ailment, delay time.Duration, late b
 	case w.Wakes > 0:
 		w.box.Wake()
 	}
+	synctest.Wait()
 }
 
 // commit ends the key's open transaction, if it has one.

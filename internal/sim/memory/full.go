@@ -12,7 +12,7 @@ import (
 type full struct{ *Store }
 
 func (m full) ReadRound(ctx context.Context, _ dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
-	err = m.run(ctx, "round", func() error {
+	err = m.run(ctx, "round", -1, func() error {
 		for _, lane := range r.Lanes {
 			own, err := m.read(lane, m.floor(r.Floors, lane), dialect.Limit{Rows: r.Rows}, func(row *Row) bool { return slices.Contains(r.Skip, row.Ref()) })
 			if err != nil {
@@ -33,7 +33,7 @@ func (m full) ReadRound(ctx context.Context, _ dialect.DB, r dialect.Round) (row
 }
 
 func (m full) SettleRound(ctx context.Context, _ dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) (settled []int, err error) {
-	err = m.run(ctx, settleOp(archive), func() error {
+	err = m.run(ctx, settleOp(archive), -1, func() error {
 		if slices.ContainsFunc(lanes, func(l dialect.Delivered) bool { return m.referenced(l.Rows) }) {
 			return dialect.ErrConstraint
 		}
@@ -49,21 +49,21 @@ func (m full) SettleRound(ctx context.Context, _ dialect.DB, ttl time.Duration, 
 }
 
 func (m full) Announce(ctx context.Context, _ dialect.DB, owner string, ttl time.Duration) error {
-	return m.run(ctx, "announce", func() error {
+	return m.run(ctx, "announce", -1, func() error {
 		m.relays[owner] = m.Now().Add(ttl)
 		return nil
 	})
 }
 
 func (m full) Withdraw(ctx context.Context, _ dialect.DB, owner string) error {
-	return m.run(ctx, "withdraw", func() error {
+	return m.run(ctx, "withdraw", -1, func() error {
 		delete(m.relays, owner)
 		return nil
 	})
 }
 
 func (m full) Relays(ctx context.Context, _ dialect.DB) (list []dialect.RelayState, err error) {
-	err = m.run(ctx, "relays", func() error {
+	err = m.run(ctx, "relays", -1, func() error {
 		for owner, until := range m.relays {
 			if until.After(m.Now()) {
 				list = append(list, dialect.RelayState{Owner: owner})

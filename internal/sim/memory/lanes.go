@@ -50,7 +50,7 @@ func (m *Store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 
 // PollAbove implements [dialect.Sweeper].
 func (m *Store) PollAbove(ctx context.Context, _ dialect.DB, owner string, floors dialect.Floors, limit int) (lanes []dialect.Candidate, err error) {
-	err = m.run(ctx, "poll", func() error {
+	err = m.run(ctx, "poll", -1, func() error {
 		m.Floors = append(m.Floors, slices.Max(append([]int64{0}, floors.Lanes...)))
 		lanes = slices.DeleteFunc(m.work(floors), func(c dialect.Candidate) bool { return !m.Free(c.Lane, owner) })
 		slices.SortStableFunc(lanes, func(a, b dialect.Candidate) int { return m.Lanes[a.Lane].Served.Compare(m.Lanes[b.Lane].Served) })
@@ -64,7 +64,7 @@ func (m *Store) PollAbove(ctx context.Context, _ dialect.DB, owner string, floor
 
 // Horizon implements [dialect.Sweeper]. It raises no floor without OnHorizon.
 func (m *Store) Horizon(ctx context.Context, _ dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
-	err = m.run(ctx, "horizon", func() error {
+	err = m.run(ctx, "horizon", -1, func() error {
 		if h.Begun = 1; m.OnHorizon == nil {
 			return nil
 		}
@@ -83,7 +83,7 @@ func (m *Store) Horizon(ctx context.Context, _ dialect.DB, floors dialect.Floors
 
 // Pending implements [dialect.Lanes].
 func (m *Store) Pending(ctx context.Context, _ dialect.DB, owner string) (work, held bool, err error) {
-	err = m.run(ctx, "pending", func() error {
+	err = m.run(ctx, "pending", -1, func() error {
 		work = len(m.work(dialect.Floors{})) > 0
 		for lane := range m.Lanes {
 			held = held || !m.Free(lane, owner)
@@ -95,7 +95,7 @@ func (m *Store) Pending(ctx context.Context, _ dialect.DB, owner string) (work, 
 
 // Claim implements [dialect.Lanes].
 func (m *Store) Claim(ctx context.Context, _ dialect.DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error) {
-	err = m.run(ctx, "claim", func() error {
+	err = m.run(ctx, "claim", lane, func() error {
 		if ok = m.Free(lane, owner); ok {
 			epoch = m.Lanes[lane].Epoch + 1
 			m.Lanes[lane] = Lane{owner, epoch, m.Now().Add(ttl), m.Now()}
@@ -112,7 +112,7 @@ func (m *Store) owns(lease dialect.Lease) bool {
 
 // fenced runs body only under the lease.
 func (m *Store) fenced(ctx context.Context, op string, lease dialect.Lease, body func(l *Lane) error) (ok bool, err error) {
-	err = m.run(ctx, op, func() error {
+	err = m.run(ctx, op, lease.Lane, func() error {
 		if ok = m.owns(lease); !ok {
 			return nil
 		}

@@ -29,8 +29,8 @@ type Store struct {
 	// Limit.Paused.
 	Full, Lax bool
 
-	// Around runs an operation, outside the lock.
-	Around func(ctx context.Context, op string, do func() error) error
+	// Around runs an operation, outside the lock. lane is -1 unless it concerns just one.
+	Around func(ctx context.Context, op string, lane int, do func() error) error
 	// Fail runs before an operation, inside the lock, and may return its error.
 	Fail func(op string) error
 	// After runs after an operation, outside the lock.
@@ -126,7 +126,7 @@ func (m *Store) Inspect(context.Context, dialect.DB) (found dialect.Inspection, 
 func (m *Store) Now() time.Time { return time.Now().Add(m.Skew) }
 
 // run runs an operation between the hooks.
-func (m *Store) run(ctx context.Context, op string, body func() error) error {
+func (m *Store) run(ctx context.Context, op string, lane int, body func() error) error {
 	do := func() (err error) {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -144,7 +144,7 @@ func (m *Store) run(ctx context.Context, op string, body func() error) error {
 		return err
 	}
 	if m.Around != nil {
-		return m.Around(ctx, op, do)
+		return m.Around(ctx, op, lane, do)
 	}
 	return do()
 }

@@ -81,7 +81,7 @@ func (m *Store) keys(lane int) (blocked map[int64]bool, held map[int64][]*Row) {
 // Due implements [dialect.Turn].
 func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
 	b := batch{Limit: limit}
-	err := m.run(ctx, "due", func() error {
+	err := m.run(ctx, "due", lane, func() error {
 		var heads []*Row
 		now := m.Now()
 		for i := range m.ParkedRows {
@@ -111,7 +111,7 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 
 // Ready implements [dialect.Turn].
 func (m *Store) Ready(ctx context.Context, _ dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
-	err = m.run(ctx, "ready", func() (err error) {
+	err = m.run(ctx, "ready", lane, func() (err error) {
 		if limit.Server != 0 && limit.Server != m.Server {
 			after = 0
 		}
