@@ -49,7 +49,7 @@ func (r *Relay) call(ctx context.Context, messages []Message) []error {
 	}
 	for i, err := range errs {
 		// Add the cause, so that a timeout can be told from a lost lease or a stop.
-		if err != nil && ctx.Err() != nil && !IsPermanent(err) {
+		if err != nil && ctx.Err() != nil && !IsPermanent(err) && !errors.Is(err, context.Cause(ctx)) {
 			errs[i] = fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}

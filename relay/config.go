@@ -95,7 +95,7 @@ type Config struct {
 	// them. Default: 10s.
 	Grace time.Duration
 	// UntilEmpty ends Run when nothing is ready or due in any lane. Run waits for messages
-	// that another relay is publishing, and for those it parked as [Unavailable]. It does
+	// that another relay is publishing, and for those it parked without counting an attempt. It does
 	// not wait for other parked messages. Default: false.
 	UntilEmpty bool
 	// Observer receives the relay's events. Default: none.
@@ -140,6 +140,8 @@ func (c Config) withDefaults() (Config, error) {
 	duration("retry max", &c.RetryMax, 5*time.Minute, c.RetryMin)
 	duration("breaker min", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
 	duration("breaker max", &c.BreakerMax, 30*time.Second, c.BreakerMin)
+	const longest = 30 * 24 * time.Hour // so that multiples do not overflow
+	c.BreakerMin, c.BreakerMax = min(c.BreakerMin, longest), min(c.BreakerMax, longest)
 	duration("purge every", &c.PurgeEvery, time.Minute, time.Second)
 	duration("grace", &c.Grace, 10*time.Second, time.Millisecond)
 	if c.Heartbeat != NoHeartbeat {

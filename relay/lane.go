@@ -22,7 +22,7 @@ const (
 // lane is what a relay knows about a lane, whether or not it holds it.
 type lane struct {
 	hold    *hold
-	changed int // poller.count at the last claim or release; that poll's result is stale
+	changed bool // it was claimed or released since the last poll began, so that poll's result is stale
 
 	rest     time.Time // no claim begins before it
 	failures int       // claims and reads in a row that failed or led to nothing

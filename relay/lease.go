@@ -62,7 +62,7 @@ func (d *driver) claim(h *hold, p purpose) {
 			h.lane.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
 			return
 		}
-		h.leasing, h.leased, h.lease, h.lane.changed = false, true, lease, d.polls.count
+		h.leasing, h.leased, h.lease, h.lane.changed = false, true, lease, true
 		h.since, h.behind = began, d.now
 		d.extended(h, began)
 	})
@@ -140,7 +140,7 @@ func (d *driver) release(h *hold) {
 		return err
 	}, func(error) {
 		d.drop(h)
-		if h.lane.changed = d.polls.count; h.missed && !d.now.Before(h.lane.rest) {
+		if h.lane.changed = true; h.missed && !d.now.Before(h.lane.rest) {
 			d.hurry()
 		}
 	})

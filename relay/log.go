@@ -118,7 +118,7 @@ func (l *Log) Observe(e Event) {
 	case BreakerClosed:
 		what, args := named(e.Destination, e.Topic)
 		message := map[string]string{"topic": "topic is tried again", "destination": "destination is back"}[what]
-		l.repeats.add(lineKind{slog.LevelInfo, message, ""}, args...)
+		l.repeats.add(lineKind{slog.LevelInfo, message, recovery}, args...)
 	case Purged:
 		level := slog.LevelInfo
 		if e.Messages+e.Partitions+e.Inbox == 0 {

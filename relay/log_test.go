@@ -189,7 +189,7 @@ func TestLogOrdersRepeats(t *testing.T) {
 			logLine{"ERROR", dead, "a", 0}, logLine{"DEBUG", dead, "b", 0}, logLine{"ERROR", dead, "c", 0})
 		// The last line tells the current state.
 		want([]relay.Event{opened, closed, opened, closed, opened, relay.Stopping{}},
-			logLine{"ERROR", dead, "b", 1}, logLine{"INFO", resumed, "a", 1}, logLine{"WARN", paused, "a", 2})
+			logLine{"INFO", resumed, "a", 1}, logLine{"WARN", paused, "a", 2})
 		// What fails during the stop is counted too.
 		want([]relay.Event{died("d", no), died("e", no), relay.Released{}}, logLine{"ERROR", dead, "e", 2})
 		// After a quiet minute a failure is the first again.
@@ -234,3 +234,17 @@ func TestLogsPanicsOnce(t *testing.T) {
 
 //go:noinline
 func panicsHere() { panic("oh") }
+
+// The log does not end with failures that are over.
+func TestLogEndsWithTheRecovery(t *testing.T) {
+	var text strings.Builder
+	log := relay.NewLog(newMemory(1).open(t), relay.LogConfig{Logger: slog.New(slog.NewTextHandler(&text, nil))})
+	for range 3 {
+		log.Observe(relay.BreakerOpened{Err: errors.New("refused")})
+	}
+	log.Observe(relay.BreakerClosed{})
+	log.Flush()
+	if !strings.Contains(text.String(), "repeats=2") || !strings.HasSuffix(text.String(), "destination is back\"\n") {
+		t.Error(text.String())
+	}
+}

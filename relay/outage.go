@@ -14,7 +14,8 @@ type lineKind struct {
 	message, detail string
 }
 
-const inOutage = "outage" // the detail of the failures of a database outage
+// The details of the failures of a database outage, and of the end of a pause.
+const inOutage, recovery = "outage", "recovery"
 
 // repeats condenses the lines of each kind to one a minute.
 type repeats struct {
@@ -41,6 +42,8 @@ func (r *repeats) add(k lineKind, args ...any) (first bool) {
 		r.lines = slices.Delete(r.lines, i, i+1)
 	} else if len(r.lines) == 0 {
 		r.began = time.Now()
+	} else if k.detail == recovery {
+		r.flush() // or the log would end with failures that are over
 	}
 	r.lines = append(r.lines, line)
 	r.log.Log(context.Background(), level, k.message, args...)
@@ -62,8 +65,14 @@ func (r *repeats) report(e Event) {
 		r.lines = slices.DeleteFunc(r.lines, func(l repeated) bool { return l.count == 0 })
 		r.began, due = time.Now(), true
 	}
+	if due {
+		r.flush()
+	}
+}
+
+func (r *repeats) flush() {
 	for i, l := range r.lines {
-		if due && l.count > 0 {
+		if l.count > 0 {
 			if r.lines[i].count = 0; l.detail == inOutage {
 				l.message = "database is still failing"
 			}

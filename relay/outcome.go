@@ -56,7 +56,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	t, away := state.Topic(it.Row.Topic), IsUnavailable(err)
 	switch {
 	case IsPermanent(err):
-		state.Refused(d.now, t)
+		state.Refused(d.now, t, judged(it))
 	case interrupted(err):
 		h.window.Finish(it, window.Left)
 		return
@@ -76,7 +76,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		if away {
 			err = fmt.Errorf("others of the topic get through: %s", reason(err))
 		}
-	case state.Refused(d.now, t):
+	case state.Refused(d.now, t, judged(it)), state.Refuses():
 		h.suspect(d.now, d.cfg.BreakerMax)
 	}
 	d.spend(h, it, err)
@@ -102,7 +102,7 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 	it.Err, it.Delay, it.Due = err, delay, d.now.Add(delay)
 	h.window.Finish(it, window.Failed)
 	d.stir()
-	if due := int64(it.Due.Sub(d.relay.created)); IsUnavailable(err) && due > d.relay.expected.Load() {
+	if due := int64(it.Due.Sub(d.relay.created)); !it.Counted && due > d.relay.expected.Load() {
 		d.relay.expected.Store(due)
 	}
 }

@@ -167,3 +167,14 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 		m.wantState(t, "done", ids...)
 	})
 }
+
+func TestUntilEmptyWaitsForTimeouts(t *testing.T) {
+	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
+		m, began := newMemory(1), time.Now()
+		o := m.open(t)
+		b.answer = hanging(func(string) bool { return time.Since(began) < time.Minute }).answer
+		ids := m.enqueue(t, o, outbox.Message{})
+		drain(t, o, p, relay.Config{})
+		m.wantState(t, "done", ids...)
+	})
+}

@@ -15,8 +15,7 @@ type poller struct {
 	pause   time.Duration // after the next round
 	hurried bool
 	running bool
-	count   int       // of polls begun
-	last    time.Time // when the last one began
+	last    time.Time // when the last poll began
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
 	// clean reports that the relay was idle before the last poll, and has been since. checked
@@ -66,7 +65,7 @@ func (d *driver) poll() {
 	wait := d.relay.dice.Jitter(p.pause)
 	p.hurried, p.pause = false, min(2*p.pause, d.cfg.PollMax)
 	if d.stalled {
-		wait = min(wait, max(d.cfg.BreakerMax, d.cfg.PollMin))
+		wait, p.calm = min(wait, max(d.cfg.BreakerMax, d.cfg.PollMin)), d.now.Add(d.cfg.glance())
 	}
 	if d.enough != nil {
 		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
@@ -91,7 +90,9 @@ func (d *driver) holdsAll() bool {
 func (d *driver) startPoll() {
 	r, p, began := d.relay, &d.polls, d.now
 	p.running, p.last, p.clean, p.checked = true, began, d.idle(), false
-	p.count++
+	for i := range r.lanes {
+		r.lanes[i].changed = false
+	}
 	floors := r.floors.ForPoll()
 	var found []dialect.Candidate
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
@@ -121,7 +122,7 @@ func (d *driver) offered(c dialect.Candidate) bool {
 		return false // the schema has changed, which the next check reports
 	}
 	l := &d.relay.lanes[c.Lane]
-	h, stale := l.hold, l.changed == d.polls.count
+	h, stale := l.hold, l.changed
 	switch {
 	case h == nil && stale:
 		d.hurry()

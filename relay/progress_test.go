@@ -484,3 +484,120 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 		}
 	})
 }
+
+// A key's new messages keep arriving while its first one waits for a retry.
+func TestBusyKeyIsRetried(t *testing.T) {
+	for _, failure := range []error{errors.New("no"), relay.Unavailable(errors.New("away"))} {
+		for _, rounds := range []bool{false, true} {
+			bubble.Test(t, func(t *testing.T) {
+				m, began := newMemory(2), time.Now()
+				m.Full = rounds
+				m.After = func(string) { time.Sleep(time.Millisecond) }
+				o := m.open(t)
+				b := &broker{answer: func(context.Context, relay.Message) error {
+					if time.Since(began) < 2*time.Second {
+						return failure
+					}
+					return nil
+				}}
+				defer run(t, o, b, relay.Config{})()
+				var ids []uuid.UUID
+				for range 1500 {
+					ids = append(ids, m.send(t, o, "busy"))
+					time.Sleep(10 * time.Millisecond)
+				}
+				b.wantAccepted(t, ids[:1400]...)
+			})
+		}
+	}
+}
+
+// A slow call now and then is no reason to park a topic's backlog.
+func TestTailLatencyParksNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(2)
+		o := m.open(t)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if time.Sleep(50 * time.Millisecond); msg.Seq%100 == 0 {
+				time.Sleep(1200 * time.Millisecond)
+			}
+			return nil
+		}}
+		for i := range 4000 {
+			m.enqueue(t, o, outbox.Message{Topic: fmt.Sprint("topic", i%2), Key: fmt.Sprint(i)})
+		}
+		if drain(t, o, serial{b}, relay.Config{}); m.Parkings > 0 {
+			t.Errorf("%d healthy messages were parked", m.Parkings)
+		}
+	})
+}
+
+// A second relay helps with a slow topic, although a quick one flows too.
+func TestSlowTopicIsShared(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(8)
+		o := m.open(t)
+		answer := func(_ context.Context, msg relay.Message) error {
+			if msg.Topic == "slow" {
+				time.Sleep(900 * time.Millisecond)
+			}
+			return nil
+		}
+		first, second := &broker{answer: answer}, &broker{answer: answer}
+		defer run(t, o, serial{first}, relay.Config{})()
+		trickle(t, m, o, first, 1, time.Second, 2*time.Second)
+		m.enqueue(t, o, keyed("slow", 4000)...)
+		time.Sleep(5 * time.Second)
+		defer run(t, o, serial{second}, relay.Config{})()
+		time.Sleep(15 * time.Second)
+		if n := len(second.got()); n < 500 {
+			t.Errorf("the second relay published %d messages, and the first %d", n, len(first.got()))
+		}
+	})
+}
+
+// A relay that is refused everything leaves the messages to one that is not.
+func TestRefusedRelayStepsBack(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(8)
+		o := m.open(t)
+		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
+		defer run(t, o, sick, relay.Config{})()
+		defer run(t, o, well, relay.Config{})()
+		trickle(t, m, o, well, 2000, 50*time.Millisecond, 30*time.Second)
+		sick.mu.Lock()
+		defer sick.mu.Unlock()
+		if len(sick.tries) > 300 {
+			t.Errorf("%d of 2000 messages lost attempts", len(sick.tries))
+		}
+	})
+}
+
+// Drain ends soon after enough, and still gets out of a stall.
+func TestDrainHasEnough(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		o := m.open(t)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if time.Sleep(300 * time.Millisecond); msg.Topic == "sick" {
+				return relay.Unavailable(errors.New("bad gateway"))
+			}
+			return nil
+		}}
+		r, err := relay.New(o, b, relay.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, messages := range [][]outbox.Message{keyed("sick", 1), slices.Repeat([]outbox.Message{{Key: "slow"}}, 100)} {
+			m.enqueue(t, o, messages...)
+			began := time.Now()
+			if err := r.Drain(t.Context(), func() bool { return true }); err != nil || time.Since(began) > 3*time.Second {
+				t.Errorf("Drain took %v: %v", time.Since(began), err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		if len(b.got()) == 0 {
+			t.Error("nothing is published")
+		}
+	})
+}

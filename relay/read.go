@@ -143,7 +143,7 @@ type reading struct {
 // begin notes the state before a read.
 func (d *driver) begin(h *hold, s *source, mark floors.Mark) *reading {
 	s.wanted, h.unread, h.urgent = false, false, h.ready.more || s == &h.due
-	r := &reading{hold: h, began: d.now, known: h.window.Known(), mark: mark}
+	r := &reading{hold: h, began: d.now, known: h.window.Known(s == &h.due), mark: mark}
 	if r.known.Empty() {
 		r.items = h.items[:0]
 	}

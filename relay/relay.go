@@ -171,7 +171,7 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	defer stopSide()
 	beside.Go(func() { upkeep(side) })
 	d := &driver{relay: r, cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64)}
-	d.run()
+	d.run() //nolint:contextcheck // it holds its contexts
 }
 
 // connected runs do once few enough operations are under way, so that many lanes do not take

@@ -13,7 +13,7 @@ type call struct {
 	queue    *window.Queue
 	items    []*window.Item
 	began    time.Time
-	doubtful bool // it may well hang: it has a suspect, or a slow topic's paused or parked messages
+	doubtful bool // it may well hang: it has a suspect, or a message of a slow topic that is paused
 	health   *health.Call
 }
 
@@ -55,7 +55,7 @@ func (d *driver) sendOne(h *hold) bool {
 		}
 		t, parked := r.health.Topic(q.Topic), q.Kind != window.Ready
 		paused, probe := t.Paused(d.now, parked), d.probes(h, q, t)
-		c := &call{queue: q, began: d.now, doubtful: q.Kind == window.Suspect || t.Slow() && (paused || parked)}
+		c := &call{queue: q, began: d.now, doubtful: q.Kind == window.Suspect || t.Slow() && paused}
 		switch {
 		case !d.fits(h, q, t, c.doubtful, probe && !parked):
 		case probe:
@@ -95,12 +95,11 @@ func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first
 		part = 8
 	}
 	most := func(n int) int { return max(1, n-1-(n-1)/part) }
-	own := most(min(r.concurrency, r.batch.Rows/2))
-	if doubtful && (h.doubtful >= own || d.doubtful >= most(r.slots)) {
+	if doubtful && (h.doubtful >= most(min(r.concurrency, r.batch.Rows/2)) || d.doubtful >= most(r.slots)) {
 		return false
 	}
 	// A small lane has no calls to leave to others, so one that may hang leaves them the time.
-	if doubtful && own == 1 && (h.ready.more || h.ready.wanted || h.reading || !d.reached(r.cool)) {
+	if doubtful && min(r.concurrency, r.batch.Rows/4) <= 1 && (h.ready.more || h.ready.wanted || h.reading || !d.reached(r.cool)) {
 		return false
 	}
 	return r.ordered || !r.health.Shared(d.now) || q.Calls < 3*(r.concurrency-len(h.calls)) && t.Calls() < 3*(r.slots-d.calls)
@@ -168,7 +167,7 @@ func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 			h.window.Finish(q.Take(1, false)[0], window.Left)
 		case q.Kind == window.Corrupt:
 			d.spend(h, q.Take(1, false)[0], it.Err)
-		case q.Len() == 1 && d.probes(h, q, t) && !(busy && h.source(it).more):
+		case q.Len() == 1 && d.probes(h, q, t) && (!busy || !h.source(it).more):
 			return true
 		default:
 			verdict := d.judge(h, t, it, busy)

@@ -2,12 +2,9 @@ package relay
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/health"
-	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // This file decides when a lane is better off with another relay.
@@ -18,8 +15,9 @@ func (d *driver) leave() {
 		if !h.leased {
 			continue
 		}
-		switch {
-		case !h.ready.more && !h.due.more && (h.window.Waiting == 0 || !d.saturated()) && !h.unread && (!h.reading || !h.lastRead.IsZero()):
+		unknown := h.unread || h.reading && h.lastRead.IsZero()
+		switch backlog := h.ready.more || h.due.more || h.window.Waiting > 0 && d.pressed(); {
+		case !backlog && !unknown:
 			h.behind = time.Time{}
 		case h.behind.IsZero():
 			h.behind = d.now
@@ -28,7 +26,7 @@ func (d *driver) leave() {
 		if d.stalled || d.ending || d.cfg.UntilEmpty {
 			keep = 0
 		}
-		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.saturated() || d.ending) {
+		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.pressed()) {
 			h.close()
 			d.wake = d.now
 		}
@@ -37,7 +35,11 @@ func (d *driver) leave() {
 		}
 		switch {
 		case !h.trouble.IsZero() && (d.stalled && !d.alone() || !d.stalled && d.yields(h)):
-			h.lane.rest = d.now.Add(d.cfg.keep() * 3 / 2) // long enough for another relay's next poll
+			rest := d.cfg.keep() * 3 / 2 // long enough for another relay's next poll
+			if d.relay.health.Refuses() {
+				rest = max(rest, d.cfg.BreakerMax/3) // each visit costs attempts
+			}
+			h.lane.rest = d.now.Add(rest)
 		case d.stalled:
 			h.lane.peekAt = d.now.Add(2 * d.cfg.glance()) // other lanes go first
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
@@ -50,13 +52,15 @@ func (d *driver) leave() {
 }
 
 // leaving reports whether a lane should take no new messages. Its other keys would wait for a slow
-// call, so a lane with one stays, unless the relay has no calls to spare.
+// call, so a lane with one stays, unless the relay is pressed.
 func (d *driver) leaving(h *hold) bool {
-	if h.lastRead.IsZero() && !d.yields(h) || len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.saturated() && !d.ending {
+	if len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.pressed() {
 		return false
 	}
-	return !h.behind.IsZero() && d.reached(h.behind.Add(d.cfg.Turn)) || d.yields(h)
+	return d.yields(h) || !h.behind.IsZero() && !h.lastRead.IsZero() && d.reached(h.behind.Add(d.cfg.Turn))
 }
+
+func (d *driver) pressed() bool { return d.ending || d.saturated() }
 
 // quits reports whether a lane that is leaving should start no more calls.
 func (d *driver) quits(h *hold) bool {
@@ -66,8 +70,12 @@ func (d *driver) quits(h *hold) bool {
 // yields reports whether another relay should get the chance to publish what fails here.
 func (d *driver) yields(h *hold) bool {
 	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3)
-	if !h.trouble.IsZero() && d.alone() {
+	switch {
+	case h.trouble.IsZero():
+	case d.alone():
 		stay = 20 * d.cfg.BreakerMax // a relay need not be on the list
+	case d.relay.health.Refuses():
+		stay = 0
 	}
 	if d.stalled {
 		return h.purpose == anything || d.reached(h.since.Add(d.cfg.Turn))
@@ -91,82 +99,17 @@ func (d *driver) alone() bool {
 }
 
 // saturated reports whether calls are the relay's bottleneck. Several topics never get all calls.
+// Quick messages would wait while their lane moves, so then it takes more lanes than workers, and
+// another relay.
 func (d *driver) saturated() bool {
-	most := d.relay.slots
-	return d.calls == most || 4*(d.calls-d.doubtful) >= 3*most && !d.relay.health.Brisk(d.now)
-}
-
-// purpose is why a stalled relay claims a lane. It holds one lane. Since a try may hang, it takes
-// another for a more promising purpose.
-type purpose int
-
-const (
-	anything  purpose = iota // the relay was not stalled
-	parked                   // retry or surface parked messages
-	paused                   // try ready messages of a paused topic
-	untouched                // publish a topic that has not failed
-)
-
-func (d *driver) mayClaim(p purpose) bool {
-	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.purpose >= p })
-}
-
-// scout looks into a lane without a lease, and claims it only if a message may be tried. It
-// reports whether it has dealt with the offer.
-func (d *driver) scout(c dialect.Candidate, workers *int) bool {
-	r, l, began := d.relay, &d.relay.lanes[c.Lane], d.now
-	if c.Due && l.unhidden(d.now) && d.mayClaim(parked) {
-		*workers++
-		d.claim(d.open(c), parked)
-		return true
+	if most := d.relay.slots; d.calls == most || 4*(d.calls-d.doubtful) < 3*most {
+		return d.calls == most
 	}
-	if !d.reached(l.peekAt) {
-		return false
-	}
-	*workers++
-	h, most := d.open(c), d.share()
-	h.leasing = true
-	var rows []dialect.Row
-	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
-		rows, err = r.store.Ready(ctx, r.db, c.Lane, 0, dialect.Limit{Rows: most.Rows, Bytes: most.Bytes})
-		return err
-	}, func(error) {
-		l.peekAt = d.now.Add(max(r.dice.Jitter(d.cfg.glance()), searchShare*d.now.Sub(began)))
-		if p := d.purposeOf(rows, !window.Of(rows).Below(most)); p != anything && d.mayClaim(p) && !d.ending {
-			d.claim(h, p)
-			return
-		}
-		d.drop(h)
-	})
-	return true
-}
-
-// purposeOf returns the best reason to claim a lane with these ready rows, if there is any.
-func (d *driver) purposeOf(rows []dialect.Row, full bool) (best purpose) {
-	state, seen := d.relay.health, make(map[int64]bool)
-	for i := range rows {
-		row := &rows[i]
-		if row.KeyHash.Valid && seen[row.KeyHash.V] {
-			continue
-		}
-		seen[row.KeyHash.V] = true
-		switch t := state.Topic(row.Topic); {
-		case !row.Blocked && !t.Paused(d.now, false):
-			return untouched
-		case row.Blocked && (full || row.Age >= d.cfg.BreakerMax),
-			!row.Blocked && (t.ProbeDue(d.now, false) || state.Admit(d.now, t, health.Message{Age: row.Age}, full) != health.Wait):
-			best = paused
+	queued := 0
+	for _, h := range d.holds {
+		if h.window.Waiting > len(h.calls) {
+			queued++
 		}
 	}
-	return best
-}
-
-// unhidden reports whether a read of due messages may show anything new.
-func (l *lane) unhidden(now time.Time) bool {
-	for _, until := range l.hidden {
-		if !now.Before(until) {
-			return true
-		}
-	}
-	return len(l.hidden) == 0
+	return !d.relay.health.Brisk(d.now) || queued > d.cfg.Workers && !d.alone()
 }

@@ -148,7 +148,7 @@ func (m *Member) live(ctx context.Context) {
 	}
 	m.cfg = b.relay.Config()
 	log := relay.NewLog(b.Outbox, relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys})
-	defer log.Flush()
+	defer log.Flush() //nolint:contextcheck // it only logs
 	observers := []relay.Observer{log}
 	if o := m.source.Relay.Observer; o != nil {
 		observers = append(observers, o)

@@ -33,6 +33,7 @@ type plan struct {
 	// The publisher. If WholeCall is set, one bad message fails its whole call.
 	Ordered, Serial, Routed, WholeCall bool
 	Wakes                              int           // none, plain, with keys
+	Keys                               int           // of sound messages
 	Gap                                time.Duration // between sound messages
 
 	// Faults that stay.
@@ -69,7 +70,7 @@ func newPlan(r *rand.Rand) *plan {
 		Full: !odds(3), Lax: odds(6), Sure: !odds(3),
 		Ordered: odds(3), Routed: odds(2), WholeCall: odds(5), Wakes: r.IntN(3), Gap: pick(r, 100*ms, 400*ms, 5000*ms),
 	}
-	p.Serial = !p.Ordered && odds(2)
+	p.Serial, p.Keys = !p.Ordered && odds(2), 30
 	switch r.IntN(12) {
 	case 0: // nothing but a few messages that hang, with calls to spare
 		p.Poison, p.Poisons, p.Ordered, p.Relays = hangs, 1+r.IntN(10), false, 1
@@ -106,7 +107,7 @@ func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
 	if p.Relays > 1 && odds(3) {
 		p.SickRelay, p.PartlySick = pick(r, hangs, unavailable), odds(2)
 	}
-	p.HotKey = odds(5)
+	p.HotKey, p.Keys = odds(5), pick(r, 30, 30, 30, 2)
 	for range r.IntN(4) {
 		p.Storm = append(p.Storm, pick(r, passing...))
 	}

@@ -90,7 +90,11 @@ func (w *world) live() {
 			w.strike(fault)
 		}
 		w.produce(at, at == burstAt)
-		time.Sleep(tick)
+		for range 4 {
+			if time.Sleep(tick / 4); w.Keys == 2 && w.Gap == tick && at < 30*time.Second { // busy keys are never out of the window
+				w.send("well0", "key0", sound, 0, false)
+			}
+		}
 		if at%time.Second == 0 || w.onlyHangs() {
 			w.mu.Lock()
 			waits, lives := w.checkProgress(calm, w.began.Add(least)), mortal && w.poisonLives()
@@ -126,7 +130,7 @@ func (w *world) produce(at time.Duration, burst bool) {
 }
 
 func (w *world) sendSound() {
-	topic, key := "well0", fmt.Sprint("key", w.rand.IntN(30))
+	topic, key := "well0", fmt.Sprint("key", w.rand.IntN(w.Keys))
 	if w.SickTopics > 0 || w.PartlySick || w.LastingOutage {
 		topic = pick(w.rand, "well0", "well1")
 	}
@@ -145,7 +149,7 @@ func (w *world) sendSick() {
 	key := fmt.Sprint("own", len(w.messages))
 	switch w.rand.IntN(40) {
 	case 0:
-		key = fmt.Sprint("key", w.rand.IntN(3))
+		key = fmt.Sprint("key", 1+w.rand.IntN(3))
 	case 1, 2, 3:
 		key = ""
 	case 4, 5, 6:
@@ -160,7 +164,7 @@ func (w *world) sendSick() {
 }
 
 func (w *world) commitAll() {
-	for i := range 30 {
+	for i := range w.Keys {
 		w.commit(fmt.Sprint("key", i))
 	}
 }

@@ -36,9 +36,6 @@ func testPoll(f *Fixture) {
 	f.OK(f.Store.Release(f.Context(), f.DB, lease))
 	list, err := f.Store.Poll(f.Context(), f.DB, "me", 9)
 	f.OK(err)
-	for i := range list {
-		list[i].Newest = 0 // an optional hint
-	}
 	f.Is("ready, scheduled and retry", list, []dialect.Candidate{{Lane: 0}, {Lane: 1, Due: true}, {Lane: 3, Epoch: 1, Due: true}})
 	f.Is("limit", poll("me", 2), []int{0, 1})
 	lease = f.Claim(0, "me")

@@ -29,7 +29,7 @@ func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].passed > 0 }
 
 // Accepted notes that the destination has accepted a message.
 func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
-	t.accepted, t.succeeded = t.accepted+1, now
+	t.accepted, t.succeeded, h.refusals = t.accepted+1, now, 0
 	if !m.Parked {
 		t.score++
 	} else if _, failed := h.failures[m.ID]; failed {
@@ -41,10 +41,16 @@ func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
 
 // Refused notes an error that costs an attempt by itself. It reports whether the fault may
 // still be the relay's, because the topic has accepted nothing lately.
-func (h *Health) Refused(now time.Time, t *Topic) bool {
+func (h *Health) Refused(now time.Time, t *Topic, m Message) bool {
+	if !m.Parked {
+		h.refusals++
+	}
 	h.answered(now, t)
 	return now.Sub(t.succeeded) >= h.cfg.Most
 }
+
+// Refuses reports whether many new messages in a row were refused, as with wrong credentials.
+func (h *Health) Refuses() bool { return h.refusals >= 32 }
 
 // answered ends a topic's pause. A call that was under way ends none that the broker asked for.
 func (h *Health) answered(now time.Time, t *Topic) {
@@ -97,7 +103,8 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	if f.count++; strike {
 		f.strikes++
 	}
-	f.last, f.accepted, f.score, t.failed = now, t.accepted, t.score, now
+	f.last, f.accepted, f.score = now, t.accepted, t.score
+	t.failed, t.asks = now, a.Asked > 0
 	if known || len(h.failures) < mostFailures {
 		h.failures[m.ID] = f
 	}

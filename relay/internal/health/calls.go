@@ -45,8 +45,9 @@ func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
 func (h *Health) End(now time.Time, c *Call) {
 	t, took := c.topic, now.Sub(c.began)
 	t.calls--
-	if t.slow = (took >= slowCall || c.timedOut) && !c.mixed; took < quickCall && t.succeeded.Equal(now) {
-		h.quick, h.quickTime = t, now
+	t.slow = (took >= slowCall || c.timedOut) && !c.mixed && t.quick.Before(c.began)
+	if took < quickCall && t.succeeded.Equal(now) {
+		h.quick, h.quickTime, t.quick = t, now, now
 	}
 	if c.probe != nil {
 		c.probe.probing = false
@@ -62,7 +63,10 @@ func (h *Health) Shared(now time.Time) bool { return now.Sub(h.switched) < memor
 // Calls returns the number of the topic's calls under way.
 func (t *Topic) Calls() int { return t.calls }
 
-// Slow reports whether the topic's last call took long.
+// Proven reports whether the topic has ever accepted a message.
+func (t *Topic) Proven() bool { return t.accepted > 0 }
+
+// Slow reports whether the topic's last call took long, with no quick one beside it.
 func (t *Topic) Slow() bool { return t.slow }
 
 // Brisk reports whether a call has lately succeeded quickly.

@@ -42,8 +42,9 @@ type Health struct {
 	failures     map[[16]byte]failure // by message
 	pruned       time.Time
 
-	answers int64     // counts the answers that show a working destination
-	failing time.Time // when a pause of ready messages began that no such answer has followed, or zero
+	refusals int       // of ready messages since the last success
+	answers  int64     // counts the answers that show a working destination
+	failing  time.Time // when a pause of ready messages began that no such answer has followed, or zero
 
 	last      *Topic    // of the last call
 	switched  time.Time // when a call last had another topic than the one before
@@ -58,6 +59,7 @@ type Topic struct {
 	ready, parked gate
 	asked         time.Time // the end of the pause that the broker asked for
 	began         int64     // Health.answers when the pause began
+	asks          bool      // its last failure asked for a pause, so only probes are tried
 	reported      bool
 	// Cause is the last failure that paused the topic.
 	Cause error
@@ -66,10 +68,10 @@ type Topic struct {
 	accepted int64
 	// score rises with each message accepted at its first try. It falls with each one accepted
 	// after a failure, which shows that the failures are not the messages' fault.
-	score                   int64
-	used, succeeded, failed time.Time
-	calls                   int
-	slow                    bool // its last call was
+	score                          int64
+	used, succeeded, quick, failed time.Time
+	calls                          int
+	slow                           bool
 }
 
 // gate pauses one kind of a topic's messages.
@@ -168,7 +170,7 @@ const (
 func (h *Health) Admit(now time.Time, t *Topic, m Message, full bool) Verdict {
 	// A ready message is in the way if other topics work, or if it may hide some that do.
 	stalls, failing := h.Stalls()
-	asked, inWay := t.Asked(now) > 0, !m.Parked && (!failing || full && !now.Before(stalls))
+	asked, inWay := t.Asked(now) > 0 || t.asks, !m.Parked && (!failing || full && !now.Before(stalls))
 	switch {
 	case h.cfg.Destination == nil && now.Before(t.destination.asked):
 		return Wait
@@ -184,6 +186,8 @@ func (h *Health) Admit(now time.Time, t *Topic, m Message, full bool) Verdict {
 func (h *Health) overdue(now time.Time, t *Topic, m Message) bool {
 	f, failed := h.failures[m.ID]
 	switch waited := now.Sub(f.last); {
+	case !failed && m.Parked && len(h.failures) >= mostFailures:
+		return false // it may have failed just now
 	case !failed || !m.Parked:
 		return m.Age >= h.cfg.Most
 	case t.accepted > f.accepted:

@@ -114,6 +114,7 @@ func TestAdmit(t *testing.T) {
 		{"down a 1, ok b 2", '9', 0, false, Try},
 		{"late a 1, ok b 2", '9', 0, false, Park},
 		{"ask a 1, 1m", '9', time.Minute, true, Wait},
+		{"ask a 1, 2h", '9', time.Hour, false, Wait},
 		{"down a 1, 9m", '1', time.Hour, true, Wait},
 		{"down a 1, 10m", '1', time.Hour, false, Try},
 		{"down a 1, 10m, down a 1, 29m", '1', time.Hour, false, Wait},
@@ -138,6 +139,9 @@ func TestMemoryIsBounded(t *testing.T) {
 		s.Failed(s.now, c, topic, Message{ID: [16]byte{byte(i), byte(i >> 8), byte(i >> 16)}}, Answer{Err: errors.ErrUnsupported})
 		s.End(s.now, c)
 		s.now, s.changes = s.now.Add(time.Millisecond), nil
+	}
+	if s.Admit(s.now, s.Topic("0"), Message{ID: [16]byte{15: 1}, Parked: true, Age: time.Hour}, false) != Wait {
+		t.Error("a message that cannot be remembered is tried again and again")
 	}
 	s.now = s.now.Add(24 * time.Hour)
 	if len(s.failures) > mostFailures {

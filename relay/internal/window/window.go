@@ -251,14 +251,15 @@ type Known struct {
 // Empty reports whether the window was empty.
 func (k Known) Empty() bool { return k.Rows == nil }
 
-// Known returns the window's content.
-func (w *Window) Known() (k Known) {
+// Known returns the window's content. For a read of due messages, a blocked row holds no key:
+// it waits for exactly those.
+func (w *Window) Known(due bool) (k Known) {
 	if len(w.items) == 0 {
 		return k
 	}
 	k = Known{Keys: make(map[int64]bool), Rows: make(map[dialect.Ref]bool)}
 	for _, it := range w.items {
-		if it.HoldsKey() {
+		if it.HoldsKey() && (!due || !it.Row.Blocked) {
 			k.Keys[it.Row.KeyHash.V] = true
 		} else {
 			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(it.Load())

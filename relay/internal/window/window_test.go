@@ -105,11 +105,11 @@ func TestKnown(t *testing.T) {
 	if items := w.Collect(); len(items) != 2 || len(w.Collect()) != 0 {
 		t.Fatalf("collected %d items, or some twice", len(items))
 	}
-	if k := w.Known(); k.Keys['a'] || !k.Keys['b'] || !k.Keys['c'] || k.Load.Rows != 2 {
+	if k := w.Known(false); k.Keys['a'] || !k.Keys['b'] || !k.Keys['c'] || k.Load.Rows != 2 {
 		t.Errorf("during the settle: %+v", k)
 	}
 	w.Finish(first(w), Accepted)
-	if w.Settled(); show(w) != "A^" || len(w.Known().Keys) != 0 {
+	if w.Settled(); show(w) != "A^" || len(w.Known(false).Keys) != 0 {
 		t.Errorf("after the settle: %s", show(w))
 	}
 }
