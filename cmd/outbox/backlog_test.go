@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"database/sql"
 	"log/slog"
 	"strings"
@@ -42,6 +43,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 		"parked for the broker":   {takeOne, []relay.Event{away, relay.BreakerClosed{Topic: "t"}}, "for an unavailable broker"},
 		"no broker, and no work":  {takeAll, []relay.Event{away}, "ok"},
 		"the broker is back":      {takeOne, []relay.Event{away, relay.BreakerClosed{}}, "ok"},
+		"calls time out":          {takeOne, []relay.Event{timedOut(t)}, "for an unavailable broker"},
 		"parked for just a topic": {takeOne, []relay.Event{relay.BreakerOpened{Topic: "t"}}, "ok"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -154,4 +156,32 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 			s.says(test.code, "health --max-age 1h", test.want)
 		})
 	}
+}
+
+// timedOut returns a relay's event for a call that timed out.
+func timedOut(t *testing.T) (event relay.Event) {
+	t.Helper()
+	ob := outboxtest.New(t, outbox.Config{})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	hangs := relay.PublisherFunc(func(ctx context.Context, _ []relay.Message) []error {
+		<-ctx.Done()
+		return []error{ctx.Err()}
+	})
+	r, err := relay.New(ob, hangs, relay.Config{PublishTimeout: time.Millisecond, Observer: relay.ObserverFunc(func(e relay.Event) {
+		if _, ok := e.(relay.BreakerOpened); ok {
+			event = e
+			stop()
+		}
+	})})
+	if err == nil {
+		err = ob.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+			_, err := ob.Enqueue(ctx, tx, outbox.Message{Topic: "t", Type: "x"})
+			return err
+		})
+	}
+	if err != nil || r.Run(ctx) != nil {
+		t.Fatal("the relay does not run:", err)
+	}
+	return event
 }

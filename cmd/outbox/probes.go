@@ -33,7 +33,7 @@ type pulse struct {
 	last     time.Time         // of a poll, failed or not
 	lanes    int               // that the relay holds
 	failing  map[string]streak // the steps that have failed since their last success
-	away     bool              // the broker is unavailable
+	away     bool              // the broker is unavailable, or does not answer
 	since    time.Time         // when the backlog was first seen to stand; zero if it moves
 }
 
@@ -90,7 +90,7 @@ func (p *pulse) Observe(e relay.Event) {
 	case relay.SettleRetried:
 		p.failed("settle")
 	case relay.BreakerOpened:
-		p.away = p.away || e.Topic == ""
+		p.away = p.away || e.Topic == "" || relay.ErrorKind(e.Err) == relay.KindTimeout
 	case relay.BreakerClosed:
 		p.away = p.away && e.Topic != ""
 	case relay.Stopping:
