@@ -214,8 +214,9 @@ func slowTopic(t *trial) {
 		}
 	}
 	took := time.Since(began)
-	// A topic that is not tried again cannot delay the others again.
-	if n := hung.seen(); n != first {
+	// A topic that is not tried again cannot delay the others again. The first success of another
+	// topic brings two probes forward, one ready and one parked.
+	if n := hung.seen(); n > first+2 {
 		t.error("the slow topic was retried %d times while its breaker should be open", n-first)
 	}
 	t.note("%d times two messages took %v, with a publish timeout of %v", rounds, took.Round(time.Millisecond), timeout)

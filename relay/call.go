@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -96,13 +97,7 @@ var (
 	errStopped        = errors.New("relay stopped")
 )
 
-func all(n int, err error) []error {
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = err
-	}
-	return errs
-}
+func all(n int, err error) []error { return slices.Repeat([]error{err}, n) }
 
 // abandoned counts the calls that the publisher has not returned from. Each costs a goroutine and
 // its messages, so there is a limit.

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -105,18 +106,12 @@ type Config struct {
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
 	number := func(name string, v *int, def int) {
-		if *v == 0 {
-			*v = def
-		}
-		if *v < 0 {
+		if *v = cmp.Or(*v, def); *v < 0 {
 			errs = append(errs, fmt.Errorf("%s is %d: give a number above 0", name, *v))
 		}
 	}
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
-		if *v == 0 {
-			*v = def
-		}
-		if *v < least {
+		if *v = cmp.Or(*v, def); *v < least {
 			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
 		}
 	}
@@ -125,10 +120,7 @@ func (c Config) withDefaults() (Config, error) {
 	number("publish concurrency", &c.PublishConcurrency, 32)
 	number("publish size", &c.PublishSize, 500)
 	number("max attempts", &c.MaxAttempts, 20)
-	if c.BatchBytes == 0 {
-		c.BatchBytes = 16 << 20
-	}
-	if c.BatchBytes < 0 {
+	if c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20); c.BatchBytes < 0 {
 		errs = append(errs, fmt.Errorf("batch bytes is %d: give a number above 0", c.BatchBytes))
 	}
 	duration("lease", &c.Lease, 15*time.Second, time.Second)
@@ -150,9 +142,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.InboxRetention != 0 {
 		duration("inbox retention", &c.InboxRetention, 0, minInboxRetention)
 	}
-	if c.Retention == 0 {
-		c.Retention = 24 * time.Hour
-	}
+	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	if c.Retention < 0 && c.Retention != NoRetention {
 		errs = append(errs, fmt.Errorf("retention is %v: give a duration above 0, or NoRetention to keep nothing", c.Retention))
 	}

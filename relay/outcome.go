@@ -102,9 +102,6 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 	it.Err, it.Delay, it.Due = err, delay, d.now.Add(delay)
 	h.window.Finish(it, window.Failed)
 	d.stir()
-	if due := int64(it.Due.Sub(d.relay.created)); !it.Counted && due > d.relay.expected.Load() {
-		d.relay.expected.Store(due)
-	}
 }
 
 // pass gives an outcome to a message that is not tried.

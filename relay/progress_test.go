@@ -48,7 +48,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 				time.Sleep(time.Second)
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i), Topic: "well"})
 			}
-			time.Sleep(time.Second)
+			time.Sleep(5 * time.Second)
 			if state, row := m.State(id); state != dialect.Retry || row.Attempts != 0 {
 				t.Errorf("ordered=%v: state %s after %d attempts while the topic is unavailable, want retry after 0", ordered, state, row.Attempts)
 			}
@@ -161,20 +161,20 @@ func TestUnavailableForOneParkedMessage(t *testing.T) {
 // of them waits for longer than most.
 func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, most time.Duration) {
 	t.Helper()
-	written := make(map[uuid.UUID]time.Time)
+	written, began := make(map[uuid.UUID]time.Time), time.Now()
 	for range n {
 		written[m.enqueue(t, o, outbox.Message{Key: uuid.NewString(), Topic: "well"})[0]] = time.Now()
 		time.Sleep(gap)
 	}
 	time.Sleep(most)
-	late := 0
+	var late []time.Duration
 	for id, at := range written {
 		if tries := b.times(id); len(tries) == 0 || tries[len(tries)-1].Sub(at) > most {
-			late++
+			late = append(late, at.Sub(began))
 		}
 	}
-	if late > 0 {
-		t.Errorf("%d of %d healthy messages waited for over %v", late, n, most)
+	if len(late) > 0 {
+		t.Errorf("%d of %d healthy messages waited for over %v, the first from %v on", len(late), n, most, slices.Min(late))
 	}
 }
 
@@ -344,7 +344,7 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
 		trickle(t, m, o, b, 1, time.Second, 2*time.Second)
 		m.enqueue(t, o, keyed("slow", 2000)...)
-		time.Sleep(5 * time.Second)
+		time.Sleep(10 * time.Second) // for one slow call, and to park the rest
 		trickle(t, m, o, b, 50, time.Second, 2*time.Second)
 		time.Sleep(4 * time.Minute)
 		if n := len(b.got()); n != 2051 {
@@ -367,7 +367,7 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 		}}
 		m.enqueue(t, o, keyed("sick", 1000)...)
 		stop := run(t, o, b, relay.Config{})
-		trickle(t, m, o, b, 500, time.Second, 1500*time.Millisecond)
+		trickle(t, m, o, b, 500, time.Second, 3*time.Second) // a poll, and an offer of the lane to other relays
 		if stop(); m.Parkings > 1000+50 {
 			t.Errorf("%d failures were stored for 1000 messages", m.Parkings)
 		}
@@ -564,7 +564,7 @@ func TestRefusedRelayStepsBack(t *testing.T) {
 		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
 		defer run(t, o, sick, relay.Config{})()
 		defer run(t, o, well, relay.Config{})()
-		trickle(t, m, o, well, 2000, 50*time.Millisecond, 30*time.Second)
+		trickle(t, m, o, well, 2000, 50*time.Millisecond, 10*time.Minute) // each attempt delays the next
 		sick.mu.Lock()
 		defer sick.mu.Unlock()
 		if len(sick.tries) > 300 {

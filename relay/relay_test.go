@@ -135,6 +135,7 @@ func run(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) (s
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Logf("owner, which seeds the relay: %s", r.Config().Owner)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -377,10 +378,13 @@ func TestUnavailable(t *testing.T) {
 		b.mu.Lock()
 		calls := b.calls
 		b.mu.Unlock()
+		m.Mu.Lock()
+		parkings := m.Parkings
+		m.Mu.Unlock()
 		// One try for each message. Pauses double from 500ms to 30s, less a quarter: up to 32
 		// probes in ten minutes.
-		if most := 300 + 32; calls > most || m.Parkings > most {
-			t.Errorf("%d calls to an unavailable broker in 10 minutes, want at most %d", calls, most)
+		if most := 300 + 32; calls > most || parkings > most {
+			t.Errorf("%d calls and %d stored failures in an outage of 10 minutes, want at most %d each", calls, parkings, most)
 		}
 		mu.Lock()
 		away = false

@@ -102,20 +102,23 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 	} else if !s.renewed.IsZero() {
 		d.extended(h, s.renewed)
 	}
-	pins := &h.lane.pins
+	r, pins := d.relay, &h.lane.pins
 	for _, it := range s.stored {
 		pins.remove(&it.Row)
+		if it.Outcome == window.Failed && !it.Counted { // the database counts its delay from the settle
+			r.expected.Store(max(r.expected.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
+		}
 		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // its key's next one may be due
 	}
 	for _, unit := range s.refused {
 		if h.trickle = false; pins.add(d.now, unit) {
-			d.relay.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
+			r.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
 	h.window.Settled()
 	h.ready.wanted = h.ready.wanted || h.passing
 	if h.window.Load.Rows == 0 && !h.lost && pins.none() {
-		d.relay.floors.Rise(h.mark, h.lease.Lane, h.last)
+		r.floors.Rise(h.mark, h.lease.Lane, h.last)
 	}
 }
 

@@ -197,8 +197,11 @@ func TestReaderGoesAway(t *testing.T) {
 	if code := p.exit(); code != 1 || !strings.Contains(p.err.String(), "standard output was closed") {
 		t.Errorf("exit code %d:\n%s", code, p.err.String())
 	}
-	if ready, held := s.status("ready"), s.status("lanes_held"); ready != 1 || held != 0 {
-		t.Errorf("%d ready and %d lanes held, want 1 and 0", ready, held)
+	if held := s.status("lanes_held"); held != 0 {
+		t.Errorf("%d lanes held, want 0", held)
+	}
+	if got := s.deliver(); len(got) != 1 {
+		t.Errorf("the next run delivers %d messages, want 1", len(got))
 	}
 }
 

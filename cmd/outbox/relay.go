@@ -280,7 +280,7 @@ func (c *relayRun) run(ctx context.Context, p *process) error {
 	if err := r.Run(ctx); err != nil {
 		return err
 	}
-	events.Flush()
+	events.Flush() //nolint:contextcheck // it only logs
 	return c.stopped(ctx, log, tally, began)
 }
 

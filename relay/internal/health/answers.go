@@ -91,7 +91,7 @@ type Answer struct {
 }
 
 // Failed notes a failure. It reports whether the message is to blame, and if not, how long to
-// park it. The delay is short, because another relay may be able to publish it.
+// park it. A pause adds no delay, because another relay or the next run may be able to publish it.
 func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (blame bool, delay time.Duration) {
 	f, known := h.failures[m.ID]
 	strike := known && t.score > f.score
@@ -112,7 +112,10 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	if a.Asked > 0 || c.probe != nil || !strike && t.answered <= c.answers {
 		h.pause(now, c, t, m.Parked, a)
 	}
-	return blame, t.Asked(now) + h.cfg.Dice.Pause(f.count, h.cfg.Least, h.cfg.Most)
+	if f.passed > 0 || t.parked.pauses == 0 {
+		delay = h.cfg.Dice.Pause(f.count, h.cfg.Least, h.cfg.Most)
+	}
+	return blame, t.Asked(now) + delay
 }
 
 // pause begins a topic's pause, or lengthens it after a probe. A parked message has failed
