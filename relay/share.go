@@ -36,7 +36,7 @@ func (d *driver) leave() {
 		switch {
 		case !h.trouble.IsZero() && (d.stalled && !d.alone() || !d.stalled && d.yields(h)):
 			rest := d.cfg.keep() * 3 / 2 // long enough for another relay's next poll
-			if d.relay.health.Refuses() {
+			if d.refuses(h) {
 				rest = max(rest, d.cfg.BreakerMax/3) // each visit costs attempts
 			}
 			h.lane.rest = d.now.Add(rest)
@@ -74,13 +74,19 @@ func (d *driver) yields(h *hold) bool {
 	case h.trouble.IsZero():
 	case d.alone():
 		stay = 20 * d.cfg.BreakerMax // a relay need not be on the list
-	case d.relay.health.Refuses():
+	case d.refuses(h):
 		stay = 0
 	}
 	if d.stalled {
 		return h.purpose == anything || d.reached(h.since.Add(d.cfg.Turn))
 	}
 	return h.troubled.Sub(h.trouble) >= stay
+}
+
+// refuses reports whether the lane's messages only lose attempts here. A backlog may be a run of
+// bad messages with good ones behind it, so the relay works it off.
+func (d *driver) refuses(h *hold) bool {
+	return d.relay.health.Refuses() && !h.ready.more && !h.ready.wanted
 }
 
 // alone reports whether the list of running relays has lately shown no other.
