@@ -13,7 +13,7 @@ type call struct {
 	queue    *window.Queue
 	items    []*window.Item
 	began    time.Time
-	doubtful bool // it may well hang: it has a suspect, or a message of a slow topic that is paused
+	doubtful bool // it may well hang: it has a suspect that hung before, or a message of a slow topic that is paused
 	health   *health.Call
 }
 
@@ -55,7 +55,7 @@ func (d *driver) sendOne(h *hold) bool {
 		}
 		t, parked := r.health.Topic(q.Topic), q.Kind != window.Ready
 		paused, probe := t.Paused(d.now, parked), d.probes(h, q, t)
-		c := &call{queue: q, began: d.now, doubtful: q.Kind == window.Suspect || t.Slow() && paused}
+		c := &call{queue: q, began: d.now, doubtful: q.Kind == window.Suspect && r.health.Hangs(q.Front().Row.ID) || t.Slow() && paused}
 		switch {
 		case !d.fits(h, q, t, c.doubtful, probe && !parked):
 		case probe:

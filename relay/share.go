@@ -69,7 +69,7 @@ func (d *driver) quits(h *hold) bool {
 
 // yields reports whether another relay should get the chance to publish what fails here.
 func (d *driver) yields(h *hold) bool {
-	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3)
+	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // longer than the rest that follows
 	switch {
 	case h.trouble.IsZero():
 	case d.alone():

@@ -165,7 +165,7 @@ func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailmen
 		}
 		m.tries, m.attempt = m.tries+1, got.Attempt
 		if errs[i] != nil {
-			failed[got.Key], m.failedAt = true, time.Now()
+			failed[got.Key], m.failed = true, true
 			p.note(got.Lane, m, p.process.name, "fails")
 			continue
 		}

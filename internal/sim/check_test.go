@@ -72,7 +72,7 @@ func (w *world) bound(m *message) time.Duration {
 		waits += 6
 	}
 	bound += time.Duration(waits) * (c.PublishTimeout + time.Second)
-	if !m.failedAt.IsZero() || w.followsFailed(m) {
+	if m.failed || w.followsFailed(m) {
 		bound += 4*c.BreakerMax + time.Duration(w.sick)*200*ms/time.Duration(c.Batch) // retries take turns
 		if w.Poison != sound {
 			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something
@@ -85,7 +85,7 @@ func (w *world) bound(m *message) time.Duration {
 }
 
 func (w *world) followsFailed(m *message) bool {
-	return slices.ContainsFunc(w.keys[m.Key], func(other *message) bool { return other.n < m.n && !other.failedAt.IsZero() })
+	return slices.ContainsFunc(w.keys[m.Key], func(other *message) bool { return other.n < m.n && other.failed })
 }
 
 func (w *world) onlyHangs() bool {
@@ -94,13 +94,13 @@ func (w *world) onlyHangs() bool {
 
 // checkProgress runs while the faults that stay are there. It reports whether a healthy message
 // from before the given time still waits.
-func (w *world) checkProgress(calm, before time.Time) (waits bool) {
+func (w *world) checkProgress(before time.Time) (waits bool) {
 	for _, m := range w.messages {
 		if len(m.accepted) > 0 || m.committed.IsZero() || m.dead || !w.healthy(m) || w.blocked(m) {
 			continue
 		}
 		waits = waits || m.committed.Before(before)
-		if waited := min(time.Since(m.committed), time.Since(calm), w.free(m)); waited > w.bound(m) {
+		if waited := min(time.Since(m.committed), time.Since(w.calm()), w.free(m)); waited > w.bound(m) {
 			w.fail(m, "message %d has waited for %v, and the bound is %v", m.n, waited, w.bound(m))
 		}
 	}

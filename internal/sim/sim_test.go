@@ -58,6 +58,14 @@ const (
 	tick     = 100 * ms
 )
 
+// calm returns when the faults that pass are over.
+func (w *world) calm() time.Time {
+	if len(w.Storm) == 0 {
+		return w.began
+	}
+	return w.began.Add(stormFor + w.Config.Lease*5/2)
+}
+
 // live runs a storm, then traffic beside the faults that stay, and then a recovery.
 func (w *world) live() {
 	for i := range w.Poisons {
@@ -74,14 +82,11 @@ func (w *world) live() {
 		at := tick * time.Duration(w.rand.IntN(int(stormFor/tick)))
 		strikes[at] = append(strikes[at], fault)
 	}
-	burstAt, calm := tick*time.Duration(w.rand.IntN(100)), w.began
-	if len(w.Storm) > 0 {
-		calm = calm.Add(stormFor + w.Config.Lease*5/2)
-	}
+	burstAt := tick * time.Duration(w.rand.IntN(100))
 	// Poison must die if its topic is busy, and if trying it does not take long.
 	mortal := w.Poison != sound && w.Gap < time.Second && w.Poisons <= 10 && w.Poison != stuck && !w.WholeCall && w.SickRelay == sound &&
 		(w.Poison != hangs || w.Poisons <= w.calls()/2) && w.TopicAilment != slow && w.TopicAilment != hangs
-	least := max(20*time.Second, calm.Sub(w.began)+5*time.Second)
+	least := max(20*time.Second, w.calm().Sub(w.began)+5*time.Second)
 	if w.Config.PublishTimeout > 2*time.Second || w.LastingOutage {
 		least = 40 * time.Second
 	}
@@ -91,13 +96,14 @@ func (w *world) live() {
 		}
 		w.produce(at, at == burstAt)
 		for range 4 {
-			if time.Sleep(tick / 4); w.Keys == 2 && w.Gap == tick && at < 30*time.Second { // busy keys are never out of the window
+			// A busy key is never out of the window. The smallest batch cannot keep up with one.
+			if time.Sleep(tick / 4); w.Keys == 2 && w.Gap == tick && w.Config.Batch > 4 && at < 30*time.Second {
 				w.send("well0", "key0", sound, 0, false)
 			}
 		}
 		if at%time.Second == 0 || w.onlyHangs() {
 			w.mu.Lock()
-			waits, lives := w.checkProgress(calm, w.began.Add(least)), mortal && w.poisonLives()
+			waits, lives := w.checkProgress(w.began.Add(least)), mortal && w.poisonLives()
 			if lives && at > 5*time.Minute {
 				w.fail(w.messages[0], "poison does not die")
 			}

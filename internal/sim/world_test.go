@@ -59,8 +59,8 @@ type message struct {
 	committed time.Time
 	accepted  []time.Time
 	tries     int
-	failedAt  time.Time // of its last try
-	attempt   int       // of its last try
+	failed    bool // a try has failed, or a storm or a sick relay has parked it
+	attempt   int  // of its last try
 	dead      bool
 }
 
@@ -218,6 +218,14 @@ func (w *world) observe(p *process, e relay.Event) {
 	case relay.LeaseLost:
 		lane = e.Lane
 	case relay.BreakerOpened, relay.BreakerClosed, relay.Started, relay.Stopping:
+	case relay.Failed:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if m := w.find(e.ID); !m.failed && (p.sick != sound || time.Now().Before(w.calm())) {
+			m.failed = true
+			w.note(e.Lane, m, p.name, "parked")
+		}
+		return
 	case relay.Died:
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -21,11 +21,15 @@ type failure struct {
 	accepted, score int64 // the topic's, at the last failure
 	// passed counts the failures that followed a success in the topic.
 	count, passed, strikes int
+	slow                   bool // the last one took long
 }
 
 // Suspect reports whether a message may be the cause of its failures. It must go alone, so that
 // it takes no others with it.
 func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].passed > 0 }
+
+// Hangs reports whether a message's last failure took long.
+func (h *Health) Hangs(id [16]byte) bool { return h.failures[id].slow }
 
 // Accepted notes that the destination has accepted a message.
 func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
@@ -103,7 +107,7 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	if f.count++; strike {
 		f.strikes++
 	}
-	f.last, f.accepted, f.score = now, t.accepted, t.score
+	f.last, f.accepted, f.score, f.slow = now, t.accepted, t.score, a.Timeout || now.Sub(c.began) >= slowCall
 	t.failed, t.asks = now, a.Asked > 0
 	if known || len(h.failures) < mostFailures {
 		h.failures[m.ID] = f
