@@ -187,10 +187,10 @@ func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) hea
 	if t.Paused(d.now, it.Parked()) {
 		h.suspect(d.now, d.cfg.BreakerMax)
 		verdict = state.Admit(d.now, t, judged(it), h.ready.more)
-		if verdict == health.Try && d.yields(h) && (d.stalled || it.Parked()) {
+		if verdict == health.Try && d.yields(h) {
 			return health.Wait
 		}
-		blocks = d.yields(h) || blocks && (t.Slow() || d.reached(it.Read.Add(patienceMost)))
+		blocks = blocks && (t.Slow() || d.reached(it.Read.Add(patienceMost)))
 	} else {
 		blocks = blocks && (state.Crowds(d.now, t) || it.Kind == window.Suspect && d.reached(it.Read.Add(patienceMost)))
 	}

@@ -50,7 +50,7 @@ func (w *world) free(m *message) time.Duration {
 // bound is the longest that a healthy message may wait once the faults that pass are over.
 func (w *world) bound(m *message) time.Duration {
 	c := &w.Config
-	if w.onlyHangs() {
+	if w.onlyHangs() && m.Delay == 0 {
 		return 2*c.PollMax + 2*c.BreakerMin
 	}
 	// One pause, and a turn in each lane.
@@ -74,6 +74,9 @@ func (w *world) bound(m *message) time.Duration {
 	bound += time.Duration(waits) * (c.PublishTimeout + time.Second)
 	if m.failed || w.followsFailed(m) {
 		bound += 4*c.BreakerMax + time.Duration(w.sick)*200*ms/time.Duration(c.Batch) // retries take turns
+		if w.TopicAilment == hangs && w.calls() == 1 {
+			bound += time.Duration(w.sick/c.Batch) * 2 * c.PublishTimeout // with probes that take the only call
+		}
 		if w.Poison != sound {
 			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something
 		}
