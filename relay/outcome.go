@@ -74,7 +74,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 			return
 		}
 		if away {
-			err = fmt.Errorf("others of the topic get through: %s", reason(err))
+			err = fmt.Errorf("counted, since other messages of the topic get through: %s", reason(err))
 		}
 	case state.Refused(d.now, t, judged(it)), state.Refuses():
 		h.suspect(d.now, d.cfg.BreakerMax)

@@ -130,7 +130,7 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 		want string
 	}{
 		"fresh":                   {oldLane, exitOK, "healthy"},
-		"drains":                  {old, exitFinding, "messages are being published"},
+		"drains":                  {old, exitFinding, "a message was published in the last minute"},
 		"no relay":                {old + oldDone + oldLane, exitFinding, "stands still, and no relay works"},
 		"no broker":               {old + oldDone, exitFinding, "stands still, though a relay takes lanes"},
 		"no retention":            {old + "DELETE FROM outbox_done", exitFinding, "no publish is on record"},

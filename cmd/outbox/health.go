@@ -137,7 +137,7 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 	case len(done) == 0: // relays may keep nothing
 		return "no publish is on record: see the relay's log, and check that it reaches the broker", nil
 	case within(done[0].Ago, survey.TooOld):
-		return "messages are being published: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
+		return "a message was published in the last minute: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
 	}
 	return "the backlog stands still, though a relay takes lanes: see its log, and check that it reaches the broker", nil
 }
