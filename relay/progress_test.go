@@ -345,7 +345,7 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 		trickle(t, m, o, b, 1, time.Second, 2*time.Second)
 		m.enqueue(t, o, keyed("slow", 2000)...)
 		time.Sleep(10 * time.Second) // for one slow call, and to park the rest
-		trickle(t, m, o, b, 50, time.Second, 2*time.Second)
+		trickle(t, m, o, b, 50, time.Second, 3*time.Second)
 		time.Sleep(4 * time.Minute)
 		if n := len(b.got()); n != 2051 {
 			t.Errorf("%d of 2051 messages are published", n)
