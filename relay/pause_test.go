@@ -168,6 +168,28 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 	})
 }
 
+// What an outage has parked is due for the next run, which may reach the broker.
+func TestNextRunFollowsOutage(t *testing.T) {
+	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
+		m, began := newMemory(1), time.Now()
+		o := m.open(t)
+		b.answer = func(_ context.Context, msg relay.Message) error {
+			if msg.Key == "sick" && time.Since(began) < 5*time.Minute {
+				return relay.Unavailable(errors.New("bad gateway"))
+			}
+			return nil
+		}
+		ids := m.enqueue(t, o, outbox.Message{Key: "sick"})
+		stop := run(t, o, p, relay.Config{})
+		time.Sleep(time.Minute)
+		ids = append(ids, m.enqueue(t, o, outbox.Message{Key: "well"})...)
+		time.Sleep(4 * time.Minute)
+		stop()
+		drain(t, o, p, relay.Config{})
+		m.wantState(t, "done", ids...)
+	})
+}
+
 func TestUntilEmptyWaitsForTimeouts(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m, began := newMemory(1), time.Now()

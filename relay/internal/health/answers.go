@@ -98,10 +98,10 @@ type Answer struct {
 // park it. A pause adds no delay, because another relay or the next run may be able to publish it.
 func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (blame bool, delay time.Duration) {
 	f, known := h.failures[m.ID]
-	strike := known && t.score > f.score
+	strike, passed := known && t.score > f.score, known && t.accepted > f.accepted
 	if c.timedOut, c.mixed = a.Timeout, c.mixed || t != c.topic; !known {
 		f = failure{topic: t, first: now}
-	} else if t.accepted > f.accepted {
+	} else if passed {
 		f.passed++
 	}
 	if f.count++; strike {
@@ -116,7 +116,7 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	if a.Asked > 0 || c.probe != nil || !strike && t.answered <= c.answers {
 		h.pause(now, c, t, m.Parked, a)
 	}
-	if f.passed > 0 || t.parked.pauses == 0 {
+	if passed || t.parked.pauses == 0 {
 		delay = h.cfg.Dice.Pause(f.count, h.cfg.Least, h.cfg.Most)
 	}
 	return blame, t.Asked(now) + delay
