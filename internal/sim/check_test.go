@@ -75,7 +75,7 @@ func (w *world) bound(m *message) time.Duration {
 	if m.failed || w.followsFailed(m) {
 		bound += 4*c.BreakerMax + time.Duration(w.sick)*200*ms/time.Duration(c.Batch) // retries take turns
 		if w.TopicAilment == hangs && w.calls() == 1 {
-			bound += time.Duration(w.sick/c.Batch) * 2 * c.PublishTimeout // with probes that take the only call
+			bound += time.Duration(w.sick) * 2 * c.PublishTimeout // each retry ahead may take the only call
 		}
 		if w.Poison != sound {
 			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something

@@ -24,6 +24,16 @@ func TestFixedSeeds(t *testing.T) {
 	for seed := range n {
 		run(t, seed)
 	}
+	// Few seeds meet these cases.
+	for _, seed := range []uint64{
+		745999189055, // a good message behind a run of refused ones
+		909151964190, // a message that failed quickly, beside a topic that hangs
+		719661615288, // a read of due messages that stalls
+		891152702827, // new messages behind ones that hang, with one call
+		471119262017, // a new message while a parked one hangs as the probe
+	} {
+		run(t, seed)
+	}
 }
 
 func TestFreshSeeds(t *testing.T) {
