@@ -168,6 +168,26 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 	})
 }
 
+// The first success after an outage ends it for every topic and lane.
+func TestOutageEndsAtOnce(t *testing.T) {
+	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
+		m, began := newMemory(8), time.Now()
+		o := m.open(t)
+		b.answer = func(context.Context, relay.Message) error {
+			if time.Since(began) < 2*time.Minute {
+				return relay.Unavailable(errors.New("bad gateway"))
+			}
+			return nil
+		}
+		ids := m.enqueue(t, o, keyed("a", 100)...)
+		defer run(t, o, p, relay.Config{})()
+		time.Sleep(2 * time.Minute)
+		m.enqueue(t, o, outbox.Message{Topic: "new"})
+		time.Sleep(6 * time.Second)
+		m.wantState(t, "done", ids...)
+	})
+}
+
 // What an outage has parked is due for the next run, which may reach the broker.
 func TestNextRunFollowsOutage(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {

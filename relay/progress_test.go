@@ -567,7 +567,7 @@ func TestRefusedRelayStepsBack(t *testing.T) {
 		trickle(t, m, o, well, 2000, 50*time.Millisecond, 10*time.Minute) // each attempt delays the next
 		sick.mu.Lock()
 		defer sick.mu.Unlock()
-		if len(sick.tries) > 300 {
+		if len(sick.tries) > 200 {
 			t.Errorf("%d of 2000 messages lost attempts", len(sick.tries))
 		}
 	})

@@ -131,6 +131,53 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
+func TestRefuses(t *testing.T) {
+	s := play("1s")
+	for i := range 32 {
+		if s.Refuses() {
+			t.Fatalf("the relay counts as refused after %d errors", i)
+		}
+		s.Refused(s.now, s.Topic("a"), Message{})
+		s.Refused(s.now, s.Topic("a"), Message{Parked: true})
+	}
+	if !s.Refuses() {
+		t.Error("32 errors in a row go unnoticed")
+	}
+	if s.call("ok", s.Topic("a"), 0); s.Refuses() {
+		t.Error("a success changes nothing")
+	}
+}
+
+// A call that fails for several topics does not show which one is slow.
+func TestMixedCallBlamesNoTopic(t *testing.T) {
+	for _, topics := range []string{"a", "a b"} {
+		s := play("1s")
+		c := s.Begin(s.now, s.Topic("a"), false, false)
+		for topic := range strings.FieldsSeq(topics) {
+			s.Failed(s.now, c, s.Topic(topic), s.message(topic[0]), Answer{Err: errors.ErrUnsupported, Timeout: true})
+		}
+		if s.End(s.now, c); s.Topic("a").Slow() != (topics == "a") {
+			t.Errorf("after a timeout with topics %s, slow is %v", topics, s.Topic("a").Slow())
+		}
+	}
+}
+
+func TestWideOutagePausesLonger(t *testing.T) {
+	for topics, want := range map[int]time.Duration{1: 30 * time.Second, 2 * wideOutage: 90 * time.Second} {
+		s := play("1s")
+		for i := range topics {
+			s.call("down", s.Topic(fmt.Sprint(i)), byte(i))
+		}
+		for range 10 {
+			s.now = s.now.Add(time.Hour)
+			s.call("down", s.Topic("0"), 0)
+		}
+		if got := s.Topic("0").Wait(s.now, true); got != want {
+			t.Errorf("with %d paused topics, the pause is %v, want %v", topics, got, want)
+		}
+	}
+}
+
 func TestMemoryIsBounded(t *testing.T) {
 	s := play("1s")
 	for i := range mostFailures + 100 {

@@ -1,0 +1,50 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// A relay that sees no other keeps its partly failing lanes, so healthy messages never wait for an offer.
+func TestLoneRelayKeepsItsLanes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		m.Full = true
+		o := m.open(t)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			if msg.Topic == "sick" {
+				return relay.Unavailable(errors.New("bad gateway"))
+			}
+			return nil
+		}}
+		defer run(t, o, b, relay.Config{PollMax: 3 * time.Second})()
+		m.enqueue(t, o, keyed("sick", 10)...)
+		trickle(t, m, o, b, 60, time.Second, 10*time.Second) // its first look at the list may precede its heartbeat
+		trickle(t, m, o, b, 300, 200*time.Millisecond, 4*time.Second)
+	})
+}
+
+// A stalled relay takes a lane for a topic that has worked, although its tries of others hang.
+func TestQuietTopicBesideManyThatHang(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(8)
+		o := m.open(t)
+		b := hanging(func(key string) bool { return key == "" })
+		defer run(t, o, serial{b}, relay.Config{})()
+		trickle(t, m, o, b, 1, time.Second, 2*time.Second)
+		for minute := range 4 {
+			for i := range 60 {
+				m.enqueue(t, o, outbox.Message{Topic: fmt.Sprint("sick", minute, "-", i)})
+				time.Sleep(time.Second)
+			}
+			trickle(t, m, o, b, 1, 0, 4*time.Second)
+		}
+	})
+}
