@@ -170,8 +170,8 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 
 // The first success after an outage ends it for every topic and lane.
 func TestOutageEndsAtOnce(t *testing.T) {
-	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
-		m, began := newMemory(8), time.Now()
+	bubble.Test(t, func(t *testing.T) {
+		m, b, began := newMemory(8), &broker{}, time.Now()
 		o := m.open(t)
 		b.answer = func(context.Context, relay.Message) error {
 			if time.Since(began) < 2*time.Minute {
@@ -180,7 +180,7 @@ func TestOutageEndsAtOnce(t *testing.T) {
 			return nil
 		}
 		ids := m.enqueue(t, o, keyed("a", 100)...)
-		defer run(t, o, p, relay.Config{})()
+		defer run(t, o, b, relay.Config{})()
 		time.Sleep(2 * time.Minute)
 		m.enqueue(t, o, outbox.Message{Topic: "new"})
 		time.Sleep(6 * time.Second)

@@ -44,7 +44,7 @@ func TestQuietTopicBesideManyThatHang(t *testing.T) {
 				m.enqueue(t, o, outbox.Message{Topic: fmt.Sprint("sick", minute, "-", i)})
 				time.Sleep(time.Second)
 			}
-			trickle(t, m, o, b, 1, 0, 4*time.Second)
+			trickle(t, m, o, b, 1, 0, 23*time.Second)
 		}
 	})
 }

@@ -168,9 +168,11 @@ func (m *Store) Insert(_ context.Context, _ dialect.Tx, messages []dialect.Messa
 	return nil
 }
 
+// park gives a row that was ready its seq as its position. That can happen on a real engine, and
+// then both rows have the same [dialect.Ref].
 func (m *Store) park(row *Row) {
 	m.pos++
-	row.Pos = m.pos
+	row.Pos = cmp.Or(row.Seq, 1<<40+m.pos)
 	m.ParkedRows = append(m.ParkedRows, *row)
 }
 

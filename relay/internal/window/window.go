@@ -244,7 +244,7 @@ func (w *Window) Flowing() bool {
 // runs, so take it before the read.
 type Known struct {
 	Keys map[int64]bool
-	Rows map[dialect.Ref]bool // the items of other keys
+	Rows map[dialect.Ref]bool // the items of other keys, from the table that is read
 	Load Load                 // of Rows
 }
 
@@ -261,7 +261,7 @@ func (w *Window) Known(due bool) (k Known) {
 	for _, it := range w.items {
 		if it.HoldsKey() && (!due || !it.Row.Blocked) {
 			k.Keys[it.Row.KeyHash.V] = true
-		} else {
+		} else if it.Parked() == due { // a Ref is unique only within its table
 			k.Rows[it.Row.Ref()], k.Load = true, k.Load.Plus(it.Load())
 		}
 	}

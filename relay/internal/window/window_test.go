@@ -97,6 +97,17 @@ func TestFollowAndReturn(t *testing.T) {
 	}
 }
 
+// A blocked row may be parked during a read of due messages, at a position equal to its seq. If
+// the read skipped it, the next one of its key would go first.
+func TestKnownKeepsTablesApart(t *testing.T) {
+	var w Window
+	key := dialect.Message{KeyHash: sql.Null[int64]{Valid: true}}
+	w.Add([]Item{{Row: dialect.Row{Seq: 7, Blocked: true, Message: key}, Outcome: Held}})
+	if k := w.Known(true); len(k.Keys)+len(k.Rows) > 0 {
+		t.Errorf("a read of due messages must skip %+v", k)
+	}
+}
+
 // Only an accepted ready message lets its key be read before its settle.
 func TestKnown(t *testing.T) {
 	w := filled("abc-")
