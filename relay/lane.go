@@ -125,10 +125,3 @@ func (h *hold) close() {
 	h.closed, h.unread = true, false
 }
 
-// suspect notes a failure that may be this relay's own. A gap ends the series.
-func (h *hold) suspect(now time.Time, gap time.Duration) {
-	if now.Sub(h.troubled) > gap {
-		h.trouble = now
-	}
-	h.troubled = now
-}

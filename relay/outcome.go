@@ -68,7 +68,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		blame, delay := state.Failed(d.now, c.health, t, judged(it), answer)
 		if !blame {
 			if t.Paused(d.now, true) {
-				h.suspect(d.now, d.cfg.BreakerMax)
+				d.suspect(h)
 			}
 			d.park(h, it, err, delay)
 			return
@@ -77,7 +77,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 			err = fmt.Errorf("counted, since other messages of the topic get through: %s", reason(err))
 		}
 	case state.Refused(d.now, t, judged(it)), state.Refuses():
-		h.suspect(d.now, d.cfg.BreakerMax)
+		d.suspect(h)
 	}
 	d.spend(h, it, err)
 }

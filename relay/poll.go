@@ -136,7 +136,7 @@ func (d *driver) offered(c dialect.Candidate) bool {
 	default:
 		h.want(c)
 		if len(l.hidden) > 0 && c.Due {
-			h.suspect(d.now, d.cfg.BreakerMax)
+			d.suspect(h)
 			h.active = d.now // every poll will offer the lane, so a release would be in vain
 		}
 	}

@@ -185,7 +185,7 @@ func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) health.Verdict {
 	state, blocks, verdict := d.relay.health, busy && h.source(it).more, health.Try
 	if t.Paused(d.now, it.Parked()) {
-		h.suspect(d.now, d.cfg.BreakerMax)
+		d.suspect(h)
 		verdict = state.Admit(d.now, t, judged(it), h.ready.more)
 		if verdict == health.Try && d.yields(h) {
 			return health.Wait

@@ -67,6 +67,15 @@ func (d *driver) quits(h *hold) bool {
 	return d.leaving(h) && (h.window.Waiting == 0 || d.reached(h.lastRead.Add(patienceMost)))
 }
 
+// suspect notes a failure that may be this relay's own. A gap longer than the one between two
+// probes ends the series.
+func (d *driver) suspect(h *hold) {
+	if d.now.Sub(h.troubled) > d.cfg.BreakerMax+d.cfg.PublishTimeout+2*d.cfg.PollMax {
+		h.trouble = d.now
+	}
+	h.troubled = d.now
+}
+
 // yields reports whether another relay should get the chance to publish what fails here.
 func (d *driver) yields(h *hold) bool {
 	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // longer than the rest that follows

@@ -56,13 +56,14 @@ func (w *world) bound(m *message) time.Duration {
 	// One pause, and a turn in each lane.
 	bound := c.BreakerMax + 4*c.PollMax + time.Duration(w.Lanes)*min(c.Turn, time.Second)
 	// The time to try the sick messages ahead.
-	bound += time.Duration(w.Burst+w.Poisons) * 15 * ms
+	bound += time.Duration(w.Burst+w.Poisons) * 30 * ms
 	waits := 0 // for calls that take a timeout
 	if w.Poison == hangs || w.Poison == stuck {
 		waits += 2 + 4*w.Poisons/w.calls()
 	}
 	if w.TopicAilment == hangs {
-		waits += 2 + w.Lanes + (1+w.Relays+len(w.Storm))*w.SickTopics/w.calls() // each relay tries each topic
+		// Each relay tries each topic, with the quarter of its calls that probes leave.
+		waits += 2 + w.Lanes + (1+w.Relays+len(w.Storm))*w.SickTopics/max(1, w.calls()/4)
 	}
 	if w.TopicAilment == slow {
 		waits += 2 + 2*(w.Burst+min(w.SickTopics, 10))/w.calls()

@@ -30,6 +30,7 @@ func TestFixedSeeds(t *testing.T) {
 		909151964190, // a message that failed quickly, beside a topic that hangs
 		719661615288, // a read of due messages that stalls
 		891152702827, // new messages behind ones that hang, with one call
+		804729662176, // a sick relay whose probes take longer than a pause
 		471119262017, // a new message while a parked one hangs as the probe
 	} {
 		run(t, seed)
