@@ -124,4 +124,3 @@ func (h *hold) close() {
 	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted
 	h.closed, h.unread = true, false
 }
-
