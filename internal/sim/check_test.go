@@ -28,27 +28,24 @@ func (w *world) checkOrder(m *message) {
 // healthy reports whether some relay could publish the message, despite the faults that stay.
 func (w *world) healthy(m *message) bool { return w.lasting(m) == sound }
 
-// blocked reports whether a message waits for a sick or dead one of its key.
-func (w *world) blocked(m *message) bool {
-	all := w.keys[m.Key]
-	return slices.ContainsFunc(all[:max(0, slices.Index(all, m))], func(before *message) bool { return !w.healthy(before) || before.dead })
+// ahead sums up the earlier messages of a key.
+type ahead struct {
+	blocked bool      // one is sick or dead
+	failed  bool      // one has failed
+	free    time.Time // when the last one was accepted, or now if it still waits
 }
 
-// free returns for how long a message has been its key's next one.
-func (w *world) free(m *message) time.Duration {
-	all := w.keys[m.Key]
-	switch i := slices.Index(all, m); {
-	case i <= 0:
-		return time.Since(w.began)
-	case len(all[i-1].accepted) == 0:
-		return 0
-	default:
-		return time.Since(all[i-1].accepted[0])
+func (w *world) behind(a ahead, m *message) ahead {
+	a = ahead{blocked: a.blocked || m.dead || !w.healthy(m), failed: a.failed || m.failed, free: time.Now()}
+	if len(m.accepted) > 0 {
+		a.free = m.accepted[0]
 	}
+	return a
 }
 
 // bound is the longest that a healthy message may wait once the faults that pass are over.
-func (w *world) bound(m *message) time.Duration {
+// failed reports whether it has failed, or an earlier one of its key has.
+func (w *world) bound(m *message, failed bool) time.Duration {
 	c := &w.Config
 	if w.onlyHangs() && m.Delay == 0 {
 		return 2*c.PollMax + 2*c.BreakerMin
@@ -73,7 +70,7 @@ func (w *world) bound(m *message) time.Duration {
 		waits += 6
 	}
 	bound += time.Duration(waits) * (c.PublishTimeout + time.Second)
-	if m.failed || w.followsFailed(m) {
+	if failed {
 		bound += 4*c.BreakerMax + time.Duration(w.sick)*200*ms/time.Duration(c.Batch) // retries take turns
 		if w.TopicAilment == hangs && w.calls() == 1 {
 			bound += time.Duration(w.sick) * 2 * c.PublishTimeout // each retry ahead may take the only call
@@ -88,10 +85,6 @@ func (w *world) bound(m *message) time.Duration {
 	return bound
 }
 
-func (w *world) followsFailed(m *message) bool {
-	return slices.ContainsFunc(w.keys[m.Key], func(other *message) bool { return other.n < m.n && other.failed })
-}
-
 func (w *world) onlyHangs() bool {
 	return w.Poison == hangs && w.Config.PublishTimeout == 5*time.Second
 }
@@ -99,13 +92,20 @@ func (w *world) onlyHangs() bool {
 // checkProgress runs while the faults that stay are there. It reports whether a healthy message
 // from before the given time still waits.
 func (w *world) checkProgress(before time.Time) (waits bool) {
+	keys := make(map[string]ahead)
 	for _, m := range w.messages {
-		if len(m.accepted) > 0 || m.committed.IsZero() || m.dead || !w.healthy(m) || w.blocked(m) {
+		a := keys[m.Key]
+		next := w.behind(a, m)
+		if m.Key != "" {
+			keys[m.Key] = next
+		}
+		if len(m.accepted) > 0 || m.committed.IsZero() || next.blocked {
 			continue
 		}
 		waits = waits || m.committed.Before(before)
-		if waited := min(time.Since(m.committed), time.Since(w.calm()), w.free(m)); waited > w.bound(m) {
-			w.fail(m, "message %d has waited for %v, and the bound is %v", m.n, waited, w.bound(m))
+		waited, bound := min(time.Since(m.committed), time.Since(w.calm()), time.Since(a.free)), w.bound(m, next.failed)
+		if waited > bound {
+			w.fail(m, "message %d has waited for %v, and the bound is %v", m.n, waited, bound)
 		}
 	}
 	return waits

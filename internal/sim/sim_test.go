@@ -67,6 +67,8 @@ func run(t *testing.T, seed uint64) {
 const (
 	stormFor = 6 * time.Second
 	tick     = 100 * ms
+	// longest ends a run in which a key moves within its bound, but too slowly to catch up.
+	longest = 10 * time.Minute
 )
 
 // calm returns when the faults that pass are over.
@@ -118,7 +120,7 @@ func (w *world) live() {
 			if lives && at > 5*time.Minute {
 				w.fail(w.messages[0], "poison does not die")
 			}
-			more = w.failure == "" && (at < least || waits || lives)
+			more = w.failure == "" && at < longest && (at < least || waits || lives)
 			w.mu.Unlock()
 		}
 	}
