@@ -119,12 +119,12 @@ linters:
       - path: _test\.go$
         linters: [containedctx, contextcheck, bodyclose, unparam]
       # In tests and the suite a deferred Close has nobody to report to.
-      - path: (_test\.go$|^conformance/|^internal/storetest/)
+      - path: (_test\.go$|^conformance/|^internal/testing/storetest/)
         linters: [errcheck]
         text: "Error return value of .*(Close|Rollback).* is not checked"
       # The suite and the containers are test code that lives outside of _test.go files:
       # they run commands and open files that the caller names.
-      - path: ^(conformance|internal/storetest)/
+      - path: ^(conformance|internal/testing/storetest)/
         linters: [gosec]
       # The name of a parameter that an interface prescribes says what it would be.
       - linters: [revive]

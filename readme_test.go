@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // The programs in the README and for consumers compile. Among the slow tests they also pass

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/bench"
-	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 func TestStatistics(t *testing.T) {

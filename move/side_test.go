@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 func TestSilentDatabaseEndsTheMove(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	driverpkg "github.com/go-sql-driver/mysql"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestLargeBatch inserts more than a packet holds.

@@ -3,7 +3,7 @@ package oracle_test
 import (
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestKeyStatements(t *testing.T) {

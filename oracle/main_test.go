@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // fixture adds this engine's helpers to the shared fixture.

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/long"
-	"github.com/outbox-suite/outbox/internal/storetest"
-	"github.com/outbox-suite/outbox/internal/storetest/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/oracle/internal/standin"
 )

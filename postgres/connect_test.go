@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/storetest"
-	"github.com/outbox-suite/outbox/postgres/internal/cluster"
+	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestOpenTrimsAndBounds(t *testing.T) {
@@ -20,7 +20,7 @@ func TestOpenTrimsAndBounds(t *testing.T) {
 // TestConnectNamesTheCause connects to a server without TLS.
 func TestConnectNamesTheCause(t *testing.T) {
 	f := &fixture{storetest.Fixture{TB: t, Engine: engine}}
-	u, err := url.Parse(cluster.Primary(t))
+	u, err := url.Parse(pgcluster.Primary(t))
 	f.OK(err)
 	u.User = url.UserPassword("postgres", "wrong")
 	err = f.Open(with(u.String(), "sslmode", "prefer")).PingContext(t.Context())

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // begin is like Begin but also returns the session's pid.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
-	"github.com/outbox-suite/outbox/postgres/internal/cluster"
 )
 
 const toVersion3 = `DROP TABLE {relay}; ALTER TABLE {meta} DROP step`
@@ -80,7 +80,7 @@ func TestMigrateWithoutRights(t *testing.T) {
 func TestMigrateOnStandby(t *testing.T) {
 	f := &fixture{storetest.Fixture{TB: t, Engine: engine, Tables: dialect.Tables{Prefix: "outbox", Lanes: 1}}}
 	f.Bind()
-	_, err := f.Store.Migrate(t.Context(), f.Open(cluster.Standby(t)))
+	_, err := f.Store.Migrate(t.Context(), f.Open(pgcluster.Standby(t)))
 	f.Says(err, `role "postgres"`, "standby", "primary")
 	f.Is("class", postgres.New().Classify(err), dialect.ReadOnly)
 }

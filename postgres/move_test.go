@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/long"
-	"github.com/outbox-suite/outbox/internal/storetest/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
 )
 
 // TestMove adds this engine's other versions, roles and odd names to the tests of package move.

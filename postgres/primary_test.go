@@ -6,17 +6,17 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
-	"github.com/outbox-suite/outbox/postgres/internal/cluster"
 )
 
 // TestReadsFailOnAStandby runs a relay's reads where a proxy might send them, with and
 // without messages to find.
 func TestReadsFailOnAStandby(t *testing.T) {
-	f := unmigrated(t, cluster.Primary(t))
+	f := unmigrated(t, pgcluster.Primary(t))
 	f.Migrate()
-	lease, standby := f.Claim(1, "me"), cluster.Follower(t, f.DSN)
+	lease, standby := f.Claim(1, "me"), pgcluster.Follower(t, f.DSN)
 	ctx, limit := t.Context(), dialect.Limit{Rows: 9}
 	for messages := range 2 {
 		f.Await("the standby to catch up", func() bool {

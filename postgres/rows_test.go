@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestBatchBothWays reads batches from the driver's buffer and through database/sql. They must

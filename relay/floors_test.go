@@ -13,8 +13,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/bubble"
-	engine "github.com/outbox-suite/outbox/internal/sim/memory"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 

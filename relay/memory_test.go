@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	engine "github.com/outbox-suite/outbox/internal/sim/memory"
+	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 )
 
 // memory is an in-memory engine on the synctest clock, so that tests can check timing to

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // TestRandomHistories runs a relay and an operator at random. After each step, every message

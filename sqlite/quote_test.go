@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/skeleton"
+	"github.com/outbox-suite/outbox/internal/testing/skeleton"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/long"
-	"github.com/outbox-suite/outbox/internal/storetest"
-	"github.com/outbox-suite/outbox/internal/storetest/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestMove(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/storetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestRequeueEachKind(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.requeues() }) }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox/bench"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/internal/bubble"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // The Markdown and JSON reports of a run agree.

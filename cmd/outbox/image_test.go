@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // TestImage builds the Dockerfile and runs the image with a numeric user and a read-only root.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/redis"
 	"github.com/outbox-suite/outbox/relay"
 )

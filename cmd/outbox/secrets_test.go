@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // marker is in every secret of these tests.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/demo"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 func TestShop(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 var errFull = errors.New("too many connections")

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 // slow is a driver that takes its time to connect, on the test's clock, and ignores contexts.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/postgres/internal/cluster"
+	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
 	"github.com/outbox-suite/outbox/postgres/tail"
 )
 
@@ -21,7 +21,7 @@ func (f *fixture) standbys(names string) {
 }
 
 func TestNeverASynchronousStandby(t *testing.T) {
-	f := made(t, &containers.Server{DSN: cluster.Primary(t)})
+	f := made(t, &containers.Server{DSN: pgcluster.Primary(t)})
 	defer f.standbys("")
 	checked, err := tail.New(f.db, f.tables, func() {}, tail.Config{})
 	f.ok(err)

@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/publish/internal/proctest"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 )

@@ -17,7 +17,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/publish/internal/proctest"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/redis"
 )

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/long"
 	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )

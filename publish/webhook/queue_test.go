@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/caller"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/webhook"
 )
 

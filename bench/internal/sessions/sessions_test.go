@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/bench/internal/sessions"
-	"github.com/outbox-suite/outbox/internal/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 // machine has a PostgreSQL backend 10, two containers whose threads 21 and 31 both call

@@ -1,6 +1,6 @@
-// Package cluster starts a PostgreSQL server for one test, from the installed programs.
+// Package pgcluster starts a PostgreSQL server for one test, from the installed programs.
 // It serves tests whose settings would disturb a shared server.
-package cluster
+package pgcluster
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/internal/long"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // Primary starts a server with wal_level = logical and without TLS, and returns its DSN.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/mutant"
+	"github.com/outbox-suite/outbox/internal/testing/mutant"
 )
 
 func TestOf(t *testing.T) {

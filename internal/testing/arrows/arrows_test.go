@@ -33,13 +33,10 @@ type rule struct {
 // architecture when it is made.
 var rules = []rule{
 	{folder: "dialect"},
-	{folder: "internal/demo", own: []string{".", "dialect", "inbox"}, others: []string{"github.com/google/uuid"}},
-	{folder: "internal/cost/costtest", own: []string{"conformance", "dialect"}},
-	{folder: "internal/storetest/movetest", own: []string{"conformance", "sqlite"}},
-	{folder: "internal/storetest", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
-	{folder: "internal/rabbittest", own: []string{"internal"}, others: []string{"*"}},
+	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/survey", own: []string{".", "dialect"}},
-	{folder: "internal", own: []string{"dialect"}},
+	{folder: "internal", own: []string{"dialect", "internal"}},
 
 	{folder: "postgres/tail", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5", "github.com/jackc/pglogrepl"}},
 	{folder: "postgres", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5"}},
@@ -61,7 +58,7 @@ var rules = []rule{
 
 	{folder: "ui", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 
-	{folder: "conformance/containers", own: []string{"internal/freeport"}, others: []string{"*"}},
+	{folder: "conformance/containers", own: []string{"internal"}, others: []string{"*"}},
 	{
 		folder: "conformance",
 		own:    []string{".", "dialect", "relay", "inbox", "move", "outboxtest", "publish/publishtest", "internal"},
@@ -85,12 +82,12 @@ var linkBans = []linkBan{
 	{
 		"testcontainers",
 		[]string{"github.com/testcontainers", "github.com/moby", "github.com/docker"},
-		[]string{"conformance/containers", "internal/rabbittest"},
+		[]string{"conformance/containers", "internal/testing"},
 	},
 	{
 		"a telemetry SDK",
 		[]string{"go.opentelemetry.io", "github.com/prometheus"},
-		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/rabbittest", "publish"},
+		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/testing", "publish"},
 	},
 	{"the AWS SDK", []string{"github.com/aws"}, []string{"cmd"}},
 	{
@@ -99,7 +96,7 @@ var linkBans = []linkBan{
 			"github.com/nats-io", "github.com/twmb/franz-go", "github.com/segmentio/kafka-go", "github.com/IBM/sarama",
 			"github.com/confluentinc", "github.com/rabbitmq", "github.com/redis", "github.com/gomodule/redigo",
 		},
-		[]string{"publish", "cmd", "examples", "telemetry", "internal/rabbittest"},
+		[]string{"publish", "cmd", "examples", "telemetry", "internal/testing"},
 	},
 }
 
@@ -144,7 +141,7 @@ func violations(all []pkg) []string {
 		}
 		i := slices.IndexFunc(rules, func(r rule) bool { return within(at, []string{r.folder}) })
 		if i < 0 {
-			report("%s has no rule in internal/arrows: say there what it may import", at)
+			report("%s has no rule in internal/testing/arrows: say there what it may import", at)
 			continue
 		}
 		r := rules[i]
@@ -256,7 +253,7 @@ func TestLinkedModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("packages link other modules than %s says. If that is meant: go test ./internal/arrows -update\ngot:\n%s", golden, got)
+		t.Errorf("packages link other modules than %s says. If that is meant: go test ./internal/testing/arrows -update\ngot:\n%s", golden, got)
 	}
 }
 
@@ -296,7 +293,7 @@ func TestViolations(t *testing.T) {
 		{"conformance/containers", "github.com/testcontainers/testcontainers-go", ""},
 		{"cmd/outbox", module + "/postgres", ""},
 		{"cmd/outbox", "github.com/testcontainers/testcontainers-go", "cmd/outbox links github.com/testcontainers/testcontainers-go, which is testcontainers"},
-		{"util", "context", "util has no rule in internal/arrows: say there what it may import"},
+		{"util", "context", "util has no rule in internal/testing/arrows: say there what it may import"},
 	} {
 		p := pkg{ImportPath: path.Join(module, c.from), Imports: []string{c.to}, Deps: []string{c.to}}
 		if c.to == module+"/conformance/containers" {

@@ -226,7 +226,7 @@ func TestFixtures(t *testing.T) {
 				continue
 			}
 			if err != nil && i+1 < len(steps) {
-				t.Errorf("%s: version %d has no DDL in testdata: go test ./internal/upgrade -run TestFixtures -update", e.name, i+1)
+				t.Errorf("%s: version %d has no DDL in testdata: go test ./internal/testing/upgrade -run TestFixtures -update", e.name, i+1)
 			}
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/bubble"
 	"github.com/outbox-suite/outbox/internal/race"
-	"github.com/outbox-suite/outbox/internal/sim/memory"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/memory"
 )
 
 func TestFixedSeeds(t *testing.T) {

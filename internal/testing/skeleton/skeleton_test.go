@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/skeleton"
+	"github.com/outbox-suite/outbox/internal/testing/skeleton"
 )
 
 func TestOf(t *testing.T) {

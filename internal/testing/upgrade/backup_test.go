@@ -85,7 +85,7 @@ func TestBackup(t *testing.T) {
 
 // TestBackupOfSchema4 follows the manual's way to restore a dump with generated values.
 func TestBackupOfSchema4(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/backups.md")
+	manual, err := os.ReadFile("../../../docs/backups.md")
 	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(manual)
 	if command == nil {
 		t.Fatal("the manual has no such command:", err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/mutant"
+	"github.com/outbox-suite/outbox/internal/testing/mutant"
 )
 
 // groups pairs the statements to change, by their names in any engine, with the tests that

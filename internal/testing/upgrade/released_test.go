@@ -35,7 +35,7 @@ func buildReleased(t *testing.T, commit string) string {
 	dir := sourceDir(t, commit)
 	archive, path := filepath.Join(dir, "source.tar"), filepath.Join(dir, "outbox")
 	for _, args := range [][]string{
-		{"git", "-C", "../..", "archive", "--output", archive, commit},
+		{"git", "-C", "../../..", "archive", "--output", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
 		{"go", "-C", dir, "build", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/outbox"},
 	} {

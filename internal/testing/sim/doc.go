@@ -2,9 +2,9 @@
 // the publisher, the traffic and the faults. Some faults pass, and others stay while the
 // guarantees are checked, progress included.
 //
-//	go test ./internal/sim                              # fixed seeds
-//	OUTBOX_SIM=10000 go test ./internal/sim -run Fresh  # new ones
-//	OUTBOX_SIM_SEED=42 go test ./internal/sim -run Fresh -v
+//	go test ./internal/testing/sim                              # fixed seeds
+//	OUTBOX_SIM=10000 go test ./internal/testing/sim -run Fresh  # new ones
+//	OUTBOX_SIM_SEED=42 go test ./internal/testing/sim -run Fresh -v
 //
 // A seed repeats the same world. Goroutines that are ready at the same instant may still run in
 // another order, so repeat a rare failure with -count.

@@ -6,5 +6,5 @@
 //	export OUTBOX_IMAGE_MARIADB_11_8=$(sudo .ci/images/build mariadb-11.8)
 //	export OUTBOX_IMAGE_MYSQL_9_7=$(sudo .ci/images/build mysql-9.7)
 //	export OUTBOX_IMAGE_POSTGRES_18=$(sudo .ci/images/build postgres-18)
-//	OUTBOX_LONG=1 OUTBOX_REQUIRE=clusters go test ./internal/clusters
+//	OUTBOX_LONG=1 OUTBOX_REQUIRE=clusters go test ./internal/testing/clusters
 package clusters
