@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/bench/internal/sessions"
+	"github.com/outbox-suite/outbox/internal/bench/sessions"
 )
 
 // steadyTuning is the relay's default batch and shortest pause.

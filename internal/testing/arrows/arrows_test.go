@@ -36,6 +36,7 @@ var rules = []rule{
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/survey", own: []string{".", "dialect"}},
+	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 
 	{folder: "postgres/tail", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5", "github.com/jackc/pglogrepl"}},
@@ -67,7 +68,7 @@ var rules = []rule{
 	{folder: "cmd", own: []string{"*"}, others: []string{"*"}},
 	{folder: "docs"}, // tests alone
 	{folder: "examples", own: []string{"*"}, others: []string{"*"}},
-	{folder: "bench", own: []string{"*"}, others: []string{"*"}},
+	{folder: "bench", own: []string{"internal/bench"}},
 }
 
 // A linkBan names modules that the packages of some folders must not link, not even

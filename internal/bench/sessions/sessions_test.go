@@ -7,7 +7,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/outbox-suite/outbox/bench/internal/sessions"
+	"github.com/outbox-suite/outbox/internal/bench/sessions"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 

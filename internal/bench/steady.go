@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/outbox-suite/outbox/bench/internal/sessions"
+	"github.com/outbox-suite/outbox/internal/bench/sessions"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/bench"
+	"github.com/outbox-suite/outbox/internal/bench"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
