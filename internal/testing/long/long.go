@@ -1,4 +1,5 @@
-// Package long keeps slow tests out of an everyday go test run.
+// Package long decides which tests run. It keeps slow ones out of an everyday go test run, and
+// skips those that lack a server or a program.
 package long
 
 import (
