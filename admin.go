@@ -1,14 +1,8 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
@@ -19,9 +13,6 @@ type Stats = dialect.Stats
 
 // Parked is a parked message as an operator sees it.
 type Parked = dialect.Parked
-
-// Standing describes the state of a message, without its content.
-type Standing = dialect.Standing
 
 // The states of a message. Scheduled, Retry, Held and Dead messages are parked; Published and
 // Discarded messages are done.
@@ -73,21 +64,6 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 	return list, o.wrap("parked", err)
 }
 
-// Find returns the states of a message, latest first. A replayed message has an entry for each
-// time it was published, and one for its current state. The result is empty if the message was
-// never committed here, was published without retention, or was purged. Find reads by index and
-// takes no locks. If the Store is not a [dialect.Viewer], the error matches
-// [errors.ErrUnsupported].
-func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
-	viewer, ok := dialect.As[dialect.Viewer](o.store)
-	if !ok {
-		return nil, fmt.Errorf("find (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	list, err := viewer.ViewMessage(ctx, o.db, id)
-	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
-	return list, o.wrap("find", err)
-}
-
 // Requeue makes parked messages due now and resets the attempts of dead ones. They keep their
 // ids, content and order, ahead of newer messages of their key. Without States or IDs, f
 // selects only dead messages. Requeue changes at most limit messages (0 means all), a few
@@ -119,33 +95,56 @@ func (o *Outbox) Discard(ctx context.Context, f Filter, limit int) (int, error) 
 	return n, o.wrap("discard", err)
 }
 
-// Purge deletes up to limit done messages (0 means all) that were settled at least olderThan
-// ago, and returns their number. It uses small transactions and never touches ready or parked
-// messages.
-func (o *Outbox) Purge(ctx context.Context, olderThan time.Duration, limit int) (int, error) {
-	if olderThan < 0 {
-		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
-	}
-	n, err := o.inSteps(ctx, limit, func(n int) (int, error) { return o.store.Purge(ctx, o.db, olderThan, n) })
-	return n, o.wrap("purge", err)
-}
-
-// Purgeable counts what [Outbox.Purge] would delete now, and changes nothing. The
-// count stops as those of [Outbox.Stats] do.
-func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, error) {
-	if olderThan < 0 {
-		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
-	}
-	var n int
-	err := new(step.Size).Do(ctx, o.store, DefaultCount, func(limit int) (err error) {
-		n, err = o.store.Purgeable(ctx, o.db, olderThan, limit)
-		return err
-	})
-	return n, o.wrap("purge", err)
-}
-
 // inSteps calls do until a step comes up short or limit is reached. Zero means no limit. The
 // steps stay within the server's limits on statements and lock waits.
 func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, error)) (int, error) {
 	return step.Run(ctx, o.dialect, o.store, adminBatch, limit, do)
 }
+
+// Requeueable counts the messages that [Outbox.Requeue] would change, up to limit (0
+// means all). It reads them in small batches.
+func (o *Outbox) Requeueable(ctx context.Context, f Filter, limit int) (int, error) {
+	return o.countParked(ctx, ActionRequeue, f, limit, func(m *Parked) bool {
+		switch m.State {
+		case Dead:
+			return !IsErased(m.Headers)
+		case Retry, Scheduled:
+			return m.DueIn.Valid && m.DueIn.V > 0
+		}
+		return false
+	})
+}
+
+// Discardable counts the messages that [Outbox.Discard] would change now, as
+// [Outbox.Requeueable] does.
+func (o *Outbox) Discardable(ctx context.Context, f Filter, limit int) (int, error) {
+	return o.countParked(ctx, ActionDiscard, f, limit, func(*Parked) bool { return true })
+}
+
+func (o *Outbox) countParked(ctx context.Context, action string, f Filter, limit int, affects func(*Parked) bool) (int, error) {
+	if _, err := f.forChange(); err != nil {
+		return 0, fmt.Errorf("%s: %w", action, err)
+	}
+	f = f.ForParked()
+	n, after := 0, int64(0)
+	for {
+		list, err := o.Parked(ctx, f, after, countBatch)
+		if err != nil {
+			return n, err
+		}
+		for i := range list {
+			if affects(&list[i]) {
+				if n++; n == limit {
+					return n, nil
+				}
+			}
+			after = list[i].Pos
+		}
+		if len(list) < countBatch {
+			return n, nil
+		}
+	}
+}
+
+// countBatch is small because counting reads the payloads too.
+const countBatch = 20

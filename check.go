@@ -42,13 +42,6 @@ func (o *Outbox) warn(ctx context.Context, warning string) {
 	}
 }
 
-// lacksOnlyOptionalSteps reports whether the schema is out of date but works.
-func (o *Outbox) lacksOnlyOptionalSteps(ctx context.Context) bool {
-	in, err := o.store.Inspect(ctx, o.db)
-	_, newest := o.versions()
-	return err == nil && in.Version < newest && len(o.Problems(in)) == 0
-}
-
 // Problems returns what keeps the outbox from working on an inspected database, each
 // with its remedy.
 func (o *Outbox) Problems(in dialect.Inspection) []string {

@@ -4,11 +4,13 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Filter selects messages for an operator. All fields that are set must match. Methods that
@@ -99,4 +101,42 @@ func (f Filter) ForParked() Filter {
 		f.States = []string{Dead}
 	}
 	return f
+}
+
+// String formats the filter as command-line flags.
+func (f Filter) String() string {
+	var b strings.Builder
+	add := func(flag, value string) {
+		if b.Len() > 0 {
+			b.WriteByte(' ')
+		}
+		b.WriteString("--" + flag)
+		if value != "" {
+			b.WriteString(" " + value)
+		}
+	}
+	if f.All {
+		add("all", "")
+	}
+	for _, id := range f.IDs {
+		add("id", id.String())
+	}
+	if f.Key != "" || f.EmptyKey {
+		add("key", shell.Quote(f.Key))
+	}
+	for _, o := range []struct{ flag, value string }{{"topic", f.Topic}, {"type", f.Type}} {
+		if o.value != "" {
+			add(o.flag, shell.Quote(o.value))
+		}
+	}
+	for _, s := range f.States {
+		add("state", shell.Quote(s))
+	}
+	if f.Since > 0 {
+		add("since", f.Since.String())
+	}
+	if f.Until > 0 {
+		add("until", f.Until.String())
+	}
+	return b.String()
 }

@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/google/uuid"
 
@@ -72,46 +68,6 @@ func (o *Outbox) Erase(ctx context.Context, key string) (Erasure, error) {
 func (o *Outbox) Erasable(ctx context.Context, key string) (Erasure, error) {
 	return o.erase(ctx, key, (*sqlkey.Search).Erasable)
 }
-
-// Erase calls [Outbox.Erase] and records the action, without the key.
-func (p *Operator) Erase(ctx context.Context, key string) (n Erasure, err error) {
-	if _, err := p.o.search(ActionErase, key); err != nil {
-		return n, err
-	}
-	_, err = p.hiding(key).record(ctx, ActionErase, "--key "+hiddenKey, func() (int, error) {
-		n, err = p.o.Erase(ctx, key)
-		return n.Erased, err
-	})
-	return n, err
-}
-
-// hiddenKey stands for an erased key in the audit log.
-const hiddenKey = "(not recorded)"
-
-// hiding returns an Operator whose reason does not repeat the key.
-func (p *Operator) hiding(key string) *Operator {
-	if key == "" {
-		return p
-	}
-	// A short key is also a part of unrelated words, which stay.
-	var b strings.Builder
-	rest := 0
-	for _, at := range regexp.MustCompile("(?i)"+regexp.QuoteMeta(strings.ToValidUTF8(key, "\uFFFD"))).FindAllStringIndex(p.why, -1) {
-		left, _ := utf8.DecodeLastRuneInString(p.why[:at[0]])
-		right, _ := utf8.DecodeRuneInString(p.why[at[1]:])
-		if len(key) >= shortKey || !inWord(left) && !inWord(right) {
-			b.WriteString(p.why[rest:at[0]] + "(key)")
-			rest = at[1]
-		}
-	}
-	b.WriteString(p.why[rest:])
-	return &Operator{o: p.o, who: p.who, why: truncate(b.String(), dialect.MaxWhy)}
-}
-
-// shortKey is the length in bytes from which a key is unlikely to occur by chance.
-const shortKey = 5
-
-func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // IsErased reports whether headers, as stored in [Content] or [Parked], are those of an erased
 // message.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -181,62 +180,6 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	o.wakeups.wake(o.written.end(tx)) //nolint:contextcheck // the signal outlives the call
 	return nil
 }
-
-// Migrate creates or upgrades the tables and returns the versions it applied. On
-// engines with schemas, it also creates Config.Schema if that is missing. Several
-// processes may call it at once.
-//
-// If the database refuses an upgrade that the outbox can run without, for example because
-// the user may not create tables, Migrate logs a warning and returns no error.
-func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
-	applied, err := o.store.Migrate(ctx, o.db)
-	if err != nil && len(applied) == 0 && o.dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {
-		o.warn(ctx, "an optional schema upgrade failed: run `outbox migrate` as the tables' owner: "+err.Error())
-		return nil, nil
-	}
-	return applied, o.wrap("migrate", err)
-}
-
-// PartitionDone partitions the done table by day (UTC), keeping its rows. It returns
-// false if the table was already partitioned. Relays detect the change and then drop
-// whole expired days, which frees their space.
-//
-// The database user must own the tables; see docs/retention.md for the cost. If the
-// engine has no partitions, the error matches [errors.ErrUnsupported].
-func (o *Outbox) PartitionDone(ctx context.Context) (bool, error) {
-	p, ok := dialect.As[dialect.Partitioner](o.store)
-	if !ok {
-		return false, fmt.Errorf("partition done: %s keeps done in one table: %w", o.dialect.Name(), errors.ErrUnsupported)
-	}
-	did, err := p.PartitionDone(ctx, o.db)
-	if err != nil {
-		return did, o.wrap("partition done", err)
-	}
-	_, err = p.KeepPartitions(ctx, o.db, forever)
-	return did, o.wrap("partition done", err)
-}
-
-// KeepPartitions creates the done table's partitions for the coming days, and drops
-// those whose rows were all settled at least olderThan ago. It does nothing if the
-// table is not partitioned or the user lacks the privilege. Relays do this
-// automatically, using their retention.
-func (o *Outbox) KeepPartitions(ctx context.Context, olderThan time.Duration) (dialect.Partitions, error) {
-	if olderThan < 0 {
-		return dialect.Partitions{}, fmt.Errorf("keep partitions: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
-	}
-	p, ok := dialect.As[dialect.Partitioner](o.store)
-	if !ok {
-		return dialect.Partitions{}, nil
-	}
-	kept, err := p.KeepPartitions(ctx, o.db, olderThan)
-	return kept, o.wrap("keep partitions", err)
-}
-
-// forever exceeds the age of any row.
-const forever = 100 * 365 * 24 * time.Hour
-
-// Schema returns the DDL that Migrate runs, for people to read or run.
-func (o *Outbox) Schema() []dialect.Step { return o.store.Steps() }
 
 // DB returns the database of the outbox.
 func (o *Outbox) DB() *sql.DB { return o.db }

@@ -228,3 +228,9 @@ func (o *Outbox) checksum(f dialect.Filter) []byte {
 		o.tables.Schema, o.tables.Prefix, fmt.Sprint(f.Key), f.IDs, f.Topic, f.Type, fmt.Sprint(f.All), f.Outcome))
 	return sum[:4]
 }
+
+// Replayable counts the messages that [Outbox.Replay] would replay, up to limit (0
+// means all).
+func (o *Outbox) Replayable(ctx context.Context, f Filter, limit int) (int, error) {
+	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit, DryRun: true})
+}

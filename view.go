@@ -89,3 +89,21 @@ func (o *Outbox) Recent(ctx context.Context) (Recent, error) {
 	}
 	return r, nil
 }
+
+// Standing describes the state of a message, without its content.
+type Standing = dialect.Standing
+
+// Find returns the states of a message, latest first. A replayed message has an entry for each
+// time it was published, and one for its current state. The result is empty if the message was
+// never committed here, was published without retention, or was purged. Find reads by index and
+// takes no locks. If the Store is not a [dialect.Viewer], the error matches
+// [errors.ErrUnsupported].
+func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
+	viewer, ok := dialect.As[dialect.Viewer](o.store)
+	if !ok {
+		return nil, fmt.Errorf("find (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
+	list, err := viewer.ViewMessage(ctx, o.db, id)
+	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
+	return list, o.wrap("find", err)
+}

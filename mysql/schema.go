@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"embed"
+	"encoding/hex"
 	"errors"
 	"strings"
 
@@ -164,4 +165,26 @@ func (s *store) missing(st standing) (names []string) {
 		}
 	}
 	return names
+}
+
+var _ sqlstore.Identifier = (*store)(nil)
+
+// identified is the version that brings the id.
+const identified = 5
+
+// identity returns the value of [dialect.Inspection.Identity].
+func (s *store) identity(st standing) string {
+	schema, prefix := st.schema, s.tables.Prefix
+	if st.folds {
+		schema, prefix = strings.ToLower(schema), strings.ToLower(prefix)
+	}
+	return sqlstore.Identity(hex.EncodeToString(st.id), schema, prefix)
+}
+
+// SetID implements [sqlstore.Identifier].
+func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
+	_, err := sqlstore.InTx(ctx, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {
+		return true, sqlstore.Exec(ctx, tx, s.sql.setID, id[:])
+	})
+	return err
 }

@@ -3,7 +3,6 @@ package mysql
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -31,41 +30,6 @@ var (
 	_ dialect.Store   = (*store)(nil)
 	_ dialect.Sweeper = (*store)(nil)
 )
-
-// read runs do on one snapshot, whatever the session's default. The transaction is not
-// declared READ ONLY, because proxies route those to replicas, which may show deleted rows.
-func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
-	return readAt(ctx, db, sql.LevelRepeatableRead, do)
-}
-
-// readAt is read at another isolation level.
-func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
-	if err != nil {
-		return err
-	}
-	err = do(tx)
-	undone := tx.Rollback()
-	if err == nil {
-		err = undone
-	}
-	return explain(ctx, err)
-}
-
-// inTx runs do in a READ COMMITTED transaction, whatever the session's default, and
-// commits it if do returns true.
-func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
-	return sqlstore.InTx(ctx, db, explain, do)
-}
-
-// explain adds the remedy for a missing privilege, or ctx's error if ctx ended the
-// transaction.
-func explain(ctx context.Context, err error) error {
-	if isDenied(err) {
-		return fmt.Errorf("%w: `outbox schema --grants` prints what each role needs", err)
-	}
-	return sqlstore.ContextError(ctx, err)
-}
 
 // listBytes bounds a list in one statement. It is far below any max_allowed_packet in
 // practical use, so the server need not be asked.

@@ -8,10 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var (
-	_ dialect.Auditor = (*store)(nil)
-	_ dialect.Viewer  = (*store)(nil)
-)
+var _ dialect.Auditor = (*store)(nil)
 
 func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
 	return s.write(ctx, db, s.sql.writeAudit, e.ID[:], bit(e.Ended), raw(e.Who), raw(e.Action), raw(e.Selection), raw(e.Why),
@@ -33,37 +30,4 @@ func (s *store) Audit(ctx context.Context, db dialect.DB, before int64, limit in
 			textColumn{&a.Failure},
 		}
 	}, s.sql.audit, before, limit)
-}
-
-func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
-	return sqlstore.List(ctx, db, read, func(l *dialect.LaneState) []any {
-		return []any{&l.Lane, textColumn{&l.Owner}, &l.Epoch, sqlstore.Duration(&l.Left), sqlstore.NullDuration(&l.Served)}
-	}, s.sql.viewLanes)
-}
-
-func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {
-	return sqlstore.List(ctx, db, read, sqlstore.SettledColumns, s.sql.viewDone, limit)
-}
-
-func (s *store) ViewReasons(ctx context.Context, db dialect.DB, limit int) ([]dialect.ParkedReason, error) {
-	return sqlstore.List(ctx, db, read, func(r *dialect.ParkedReason) []any {
-		return []any{stateColumn{&r.State}, textColumn{&r.Topic}, textColumn{&r.Reason}}
-	}, s.sql.viewReasons, limit)
-}
-
-func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]dialect.Standing, error) {
-	return sqlstore.List(ctx, db, read, func(m *dialect.Standing) []any {
-		return []any{
-			&m.State, &m.Lane, &m.Seq,
-			textColumn{&m.Topic},
-			textColumn{&m.Key.V},
-			&m.Key.Valid,
-			textColumn{&m.Type},
-			&m.Attempts, &m.Replay,
-			textColumn{&m.Reason},
-			sqlstore.Duration(&m.Age),
-			sqlstore.Duration(&m.Since),
-			sqlstore.NullDuration(&m.DueIn),
-		}
-	}, s.sql.viewMessage, id[:], id[:], id[:])
 }

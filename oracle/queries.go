@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // All statements follow these rules:
@@ -976,34 +975,6 @@ var (
 	// writes finds a write's keyword and its hints. A statement has only one comment with hints.
 	writes = regexp.MustCompile(`^\s*(INSERT|UPDATE|DELETE) (?:/\*\+ ([^*]*)\*/ )?`)
 )
-
-// filtered is a statement with a slot for a filter's conditions. It is split before names
-// are filled in, so a name cannot be mistaken for the slot.
-type filtered struct {
-	head  string
-	binds int      // of head
-	tail  []string // between its binds
-}
-
-// with renders the statement with f's conditions.
-func (q filtered) with(f *sqlstore.Where) string {
-	var b strings.Builder
-	b.WriteString(q.head)
-	n := q.binds
-	for _, c := range f.List {
-		var text string
-		text, n = number(c.Text, n)
-		b.WriteString("\n    AND " + text)
-	}
-	for i, part := range q.tail {
-		if i > 0 {
-			n++
-			b.WriteString(":" + strconv.Itoa(n))
-		}
-		b.WriteString(part)
-	}
-	return b.String()
-}
 
 // listed is a statement around a list of binds, or of tuples of binds.
 type listed struct {

@@ -1,10 +1,8 @@
 package oracle
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
-	"fmt"
 	"reflect"
 	"time"
 
@@ -96,97 +94,3 @@ func raw(text string) []byte { return []byte(text) }
 
 // bit passes a bool as a number. Oracle SQL has no booleans before version 23.
 func bit(b bool) int64 { return int64(sqlstore.Bit(b)) }
-
-// textColumn scans text from bytes. NULL is the empty text.
-type textColumn struct{ text *string }
-
-// Scan implements [sql.Scanner].
-func (c textColumn) Scan(value any) error {
-	switch v := value.(type) {
-	case nil:
-		*c.text = ""
-	case []byte:
-		*c.text = string(v)
-	default:
-		return fmt.Errorf("text is a %T, not bytes", value)
-	}
-	return nil
-}
-
-// headersColumn scans headers. NULL means none.
-type headersColumn struct{ text *string }
-
-// Scan implements [sql.Scanner].
-func (c headersColumn) Scan(value any) error {
-	err := textColumn(c).Scan(value)
-	if *c.text == "" {
-		*c.text = noHeaders
-	}
-	return err
-}
-
-// noHeaders is stored as NULL.
-const noHeaders = "{}"
-
-// hashColumn scans a key's hash, which also shows whether there is a key.
-type hashColumn struct{ m *dialect.Message }
-
-// Scan implements [sql.Scanner].
-func (c hashColumn) Scan(value any) error {
-	if err := c.m.KeyHash.Scan(value); err != nil {
-		return err
-	}
-	c.m.Key.Valid = c.m.KeyHash.Valid
-	return nil
-}
-
-// emptyColumn scans the mark of an empty payload, and comes before payloadColumn.
-type emptyColumn struct{ payload *[]byte }
-
-// Scan implements [sql.Scanner].
-func (c emptyColumn) Scan(value any) error {
-	var empty sql.Null[bool]
-	if err := empty.Scan(value); err != nil {
-		return err
-	}
-	*c.payload = nil
-	if empty.V {
-		*c.payload = []byte{}
-	}
-	return nil
-}
-
-// payloadColumn scans a payload that is neither absent nor empty.
-type payloadColumn struct{ payload *[]byte }
-
-// Scan implements [sql.Scanner].
-func (c payloadColumn) Scan(value any) error {
-	switch v := value.(type) {
-	case nil:
-	case []byte:
-		if len(v) > 0 {
-			*c.payload = bytes.Clone(v)
-		}
-	default:
-		return fmt.Errorf("payload is a %T, not bytes", value)
-	}
-	return nil
-}
-
-// rowColumns scans the columns that ready and parked rows share. Numbers arrive as text,
-// which [sql.Rows.Scan] converts.
-func rowColumns(r *dialect.Row) []any {
-	return []any{
-		&r.Seq, &r.Pos, &r.Attempts, &r.Lane,
-		sqlstore.ID(&r.ID),
-		textColumn{&r.Topic},
-		textColumn{&r.Key.V},
-		hashColumn{&r.Message},
-		textColumn{&r.Type},
-		textColumn{&r.ContentType},
-		sqlstore.Time(&r.CreatedAt),
-		&r.Revision, &r.Replay,
-		sqlstore.Duration(&r.Age),
-		headersColumn{&r.Headers},
-	}
-}

@@ -126,11 +126,6 @@ func (s *store) restore(ctx context.Context, tx *sql.Tx) error {
 	return run(ctx, tx, s.sql.restoreLanes, found.lanes)
 }
 
-// SetID implements [sqlstore.Identifier].
-func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
-	return s.migrateError(ctx, db, run(ctx, s.on(db), s.sql.setID, uuidText(id)))
-}
-
 // insertMeta returns the statement that restores the row of the meta table.
 func (s *store) insertMeta(found schema) string {
 	if found.version == found.serves {

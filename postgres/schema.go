@@ -150,3 +150,8 @@ func (s *store) infer(ctx context.Context, on querier, found *schema) error {
 	_, err := query1(ctx, on, sqlstore.One(&found.lanes), s.sql.checkedLanes, s.name("{ready}"), s.tables.Prefix+"_lane_fits")
 	return err
 }
+
+// SetID implements [sqlstore.Identifier].
+func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
+	return s.migrateError(ctx, db, run(ctx, s.on(db), s.sql.setID, uuidText(id)))
+}

@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"os"
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -104,40 +102,6 @@ func query[T any](ctx context.Context, on querier, into func(*T) []any, text str
 		list = append(list, row)
 	}
 	return list, ended(ctx, hint(rows.Err()))
-}
-
-// inTx runs do in a READ COMMITTED transaction, whatever the session's default,
-// and commits it if do returns true.
-func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return false, hint(err)
-	}
-	ok, err := do(tx)
-	if err != nil || !ok {
-		undone := tx.Rollback()
-		if err == nil && undone != nil {
-			err = undone
-		}
-		return false, ended(ctx, err)
-	}
-	if err := tx.Commit(); err != nil {
-		return false, ended(ctx, hint(err))
-	}
-	return true, nil
-}
-
-// ended adds the context's error where err only shows its effect: database/sql says that
-// the transaction is over, lib/pq that the statement was canceled, pgdriver that a read
-// timed out.
-func ended(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() == nil || errors.Is(err, ctx.Err()) {
-		return err
-	}
-	if errors.Is(err, sql.ErrTxDone) || errors.Is(err, os.ErrDeadlineExceeded) || serverError(err).Code == "57014" {
-		return fmt.Errorf("%w: %w", ctx.Err(), err)
-	}
-	return err
 }
 
 // uuidText formats an id as an argument. Not every pgx mode infers that 16 bytes are a

@@ -8,10 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var (
-	_ dialect.Auditor = (*store)(nil)
-	_ dialect.Viewer  = (*store)(nil)
-)
+var _ dialect.Auditor = (*store)(nil)
 
 // WriteAudit implements [dialect.Auditor].
 func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
@@ -23,24 +20,4 @@ func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEn
 // Audit implements [dialect.Auditor].
 func (s *store) Audit(ctx context.Context, db dialect.DB, before int64, limit int) ([]dialect.Audited, error) {
 	return sqlstore.Query(ctx, db, sqlstore.AuditColumns, s.sql.audit, before, limit)
-}
-
-// ViewLanes implements [dialect.Viewer].
-func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
-	return sqlstore.Query(ctx, db, sqlstore.LaneColumns, s.sql.viewLanes)
-}
-
-// ViewDone implements [dialect.Viewer].
-func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {
-	return sqlstore.Query(ctx, db, sqlstore.SettledColumns, s.sql.viewDone, limit)
-}
-
-// ViewReasons implements [dialect.Viewer].
-func (s *store) ViewReasons(ctx context.Context, db dialect.DB, limit int) ([]dialect.ParkedReason, error) {
-	return sqlstore.Query(ctx, db, sqlstore.ReasonColumns, s.sql.viewReasons, limit)
-}
-
-// ViewMessage implements [dialect.Viewer].
-func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]dialect.Standing, error) {
-	return sqlstore.Query(ctx, db, sqlstore.StandingColumns, s.sql.viewMessage, id[:])
 }

@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -14,62 +13,6 @@ import (
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
 	err = db.QueryRowContext(ctx, s.sql.stats, limit).Scan(sqlstore.StatsColumns(&stats)...)
 	return stats, err
-}
-
-// condition is a filter as SQL, to be appended to a WHERE clause.
-type condition struct {
-	text string
-	args []any
-}
-
-func (c *condition) and(text string, args ...any) {
-	c.text += text
-	c.args = append(c.args, args...)
-}
-
-// content returns the conditions on content columns and reports whether the filter selects
-// anything so far.
-func (s *store) content(filter dialect.Filter) (c condition, set bool) {
-	if len(filter.IDs) > 0 {
-		ids := make([]string, len(filter.IDs))
-		for i, id := range filter.IDs {
-			ids[i] = hex.EncodeToString(id[:])
-		}
-		c.and(hasIDSQL, sqlstore.JSON(ids))
-	}
-	if filter.Key.Valid {
-		hash := dialect.KeyHash(filter.Key.V)
-		c.and(hasKeySQL, dialect.LaneOfKey(hash, s.tables.Lanes), hash, filter.Key.V)
-	}
-	if filter.Topic != "" {
-		c.and(hasTopicSQL, filter.Topic)
-	}
-	if filter.Type != "" {
-		c.and(hasTypeSQL, filter.Type)
-	}
-	return c, filter.All || c.text != ""
-}
-
-// ofParked returns the conditions on parked messages. ok is false if the filter is empty or
-// sets a field that only done messages have.
-func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
-	c, ok = s.content(filter)
-	if len(filter.States) > 0 {
-		c.and(hasStateSQL, sqlstore.JSON(filter.States))
-		ok = true
-	}
-	return c, ok && filter.DoneWithin == 0 && filter.DoneBefore == 0
-}
-
-// ofDone returns the conditions on done messages, without the time bounds. ok is false if
-// the filter is empty or sets a field that only parked messages have.
-func (s *store) ofDone(filter dialect.Filter) (c condition, ok bool) {
-	c, ok = s.content(filter)
-	if filter.Outcome != "" {
-		c.and(hasOutcomeSQL, filter.Outcome)
-	}
-	c.and(" AND " + notErased)
-	return c, (ok || filter.DoneWithin > 0 || filter.DoneBefore > 0) && len(filter.States) == 0
 }
 
 // Parked implements [dialect.Operator].
@@ -247,44 +190,4 @@ func (s *store) firstCursor(ctx context.Context, db dialect.DB, filter dialect.F
 		return dialect.Cursor{}, err
 	}
 	return dialect.FirstCursor(filter, now, time.Duration.Microseconds), nil
-}
-
-// Purge implements [dialect.Operator].
-func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
-	return s.purge(ctx, db, s.sql.purgeNeeded, s.sql.purgeDone, olderThan, limit)
-}
-
-// Purgeable implements [dialect.Operator].
-func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	err = db.QueryRowContext(ctx, s.sql.purgeable, olderThan.Microseconds(), limit).Scan(&n)
-	return n, err
-}
-
-// purge deletes in batches, one transaction each, so that producers can write in between.
-// If a batch fails, earlier ones remain deleted and are counted.
-func (s *store) purge(ctx context.Context, db dialect.DB, needed, statement string, olderThan time.Duration, limit int) (int, error) {
-	const most = 500 // rows per batch, which take a few milliseconds
-	total := 0
-	for total < limit {
-		var some bool
-		if err := db.QueryRowContext(ctx, needed, olderThan.Microseconds()).Scan(&some); err != nil || !some {
-			return total, err
-		}
-		n, err := s.exec(ctx, db, statement, olderThan.Microseconds(), min(most, limit-total))
-		if err != nil {
-			return total, err
-		}
-		total += n
-	}
-	return total, nil
-}
-
-// ClaimPurge implements [dialect.Operator].
-func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
-	var due bool
-	if err := db.QueryRowContext(ctx, s.sql.claimPurgeNeeded, every.Microseconds()).Scan(&due); err != nil || !due {
-		return false, err
-	}
-	n, err := s.exec(ctx, db, s.sql.claimPurge, every.Microseconds())
-	return n == 1, err
 }

@@ -1,5 +1,7 @@
 package sqlite
 
+import "github.com/outbox-suite/outbox/dialect"
+
 // The statements use the placeholders of dialect.Expand. A list is one JSON array, which
 // json_each turns into rows, so the text never varies and the limit on variables does not
 // matter.
@@ -638,3 +640,153 @@ const expireRelaysSQL = `DELETE FROM {relay} WHERE expires_at <= ` + now
 const withdrawSQL = `DELETE FROM {relay} WHERE owner = ?1`
 
 const relaysSQL = `SELECT owner, max(0, ` + now + ` - seen_at) FROM {relay} WHERE expires_at > ` + now
+
+// statements are the rendered statements, named as in queries.go.
+type statements struct {
+	lockSchema, unlockSchema, findObjects, meta, countLanes, probeWrite string
+	definition, foreignKeys                                             string
+
+	restoreMeta, restoreStep, restoreLanes, counter, renumber, dropCounter, setCounter string
+	columns, setID, restoreID, recordID                                                string
+
+	insertReady, insertScheduled string
+
+	poll, pending, claim, extend, release string
+
+	surfaceNeeded, fence, dueScheduled, surface, scheduledIsReady string
+	dueHeads, dueHeld, packed, ready                              string
+	settle, takenReady, takenParked                               string
+	archiveReady, archiveParked, deleteReady, deleteParked        string
+	intact, archiveRange, deleteRange                             string
+	parkFailed, failParked, hold, demote, promote                 string
+
+	stats, parked, lanesOfIDs, lanesOf, lockLane, selectParkedOfIDs, selectParked string
+	requeueUnplaced, requeueKeyless, requeueKeyed, discard                        string
+	now, selectDoneOfIDs, selectDone, replay, purgeNeeded, purgeDone, purgeable   string
+	claimPurgeNeeded, claimPurge                                                  string
+
+	record, recorded, purgeInboxNeeded, purgeInbox string
+
+	take, giveBack, lastRevision, revisedValues string
+	advance, progress, setProgress              string
+
+	writeAudit, audit, viewLanes, viewDone, viewReasons string
+	viewMessage, viewContent                            string
+
+	announce, expireRelays, withdraw, relays string
+}
+
+func newStore(tables dialect.Tables) *store {
+	render := func(text string) string { return dialect.Expand(text, tables, quote) }
+	// SQLite looks for a table that an older schema lacks in attached files too.
+	inMain := func(text string) string {
+		return dialect.Expand(text, dialect.Tables{Schema: "main", Prefix: tables.Prefix, Lanes: tables.Lanes}, quote)
+	}
+	return &store{
+		tables:  tables,
+		writing: make(chan struct{}, 1),
+		sql: statements{
+			lockSchema:   render(lockSchemaSQL),
+			unlockSchema: render(unlockSchemaSQL),
+			findObjects:  render(findObjectsSQL),
+			meta:         inMain(metaSQL),
+			countLanes:   render(countLanesSQL),
+			probeWrite:   render(probeWriteSQL),
+			definition:   render(definitionSQL),
+			foreignKeys:  render(foreignKeysSQL),
+
+			restoreMeta:  render(restoreMetaSQL),
+			restoreStep:  render(restoreStepSQL),
+			columns:      render(columnsSQL),
+			setID:        render(setIDSQL),
+			restoreID:    render(restoreIDSQL),
+			recordID:     render(recordIDSQL),
+			restoreLanes: render(restoreLanesSQL),
+			counter:      render(counterSQL),
+			renumber:     render(renumberSQL),
+			dropCounter:  render(dropCounterSQL),
+			setCounter:   render(setCounterSQL),
+
+			insertReady:     render(insertReadySQL),
+			insertScheduled: render(insertScheduledSQL),
+
+			poll:    render(pollSQL),
+			pending: render(pendingSQL),
+			claim:   render(claimSQL),
+			extend:  render(extendSQL),
+			release: render(releaseSQL),
+
+			surfaceNeeded:    render(surfaceNeededSQL),
+			fence:            render(fenceSQL),
+			dueScheduled:     render(dueScheduledSQL),
+			surface:          render(surfaceSQL),
+			scheduledIsReady: render(scheduledIsReadySQL),
+			dueHeads:         render(dueHeadsSQL),
+			dueHeld:          render(dueHeldSQL),
+			packed:           render(packedSQL),
+			ready:            render(readySQL),
+			settle:           render(settleSQL),
+			intact:           render(intactSQL),
+			archiveRange:     render(archiveRangeSQL),
+			deleteRange:      render(deleteRangeSQL),
+			archiveReady:     render(archiveReadySQL),
+			archiveParked:    render(archiveParkedSQL),
+			takenReady:       render(takenReadySQL),
+			takenParked:      render(takenParkedSQL),
+			deleteReady:      render(deleteReadySQL),
+			deleteParked:     render(deleteParkedSQL),
+			parkFailed:       render(parkFailedSQL),
+			failParked:       render(failParkedSQL),
+			hold:             render(holdSQL),
+			demote:           render(demoteSQL),
+			promote:          render(promoteSQL),
+
+			stats:             render(statsSQL),
+			parked:            render(parkedSQL),
+			lanesOfIDs:        render(lanesOfIDsSQL),
+			lanesOf:           render(lanesOfSQL),
+			lockLane:          render(lockLaneSQL),
+			selectParkedOfIDs: render(selectParkedOfIDsSQL),
+			selectParked:      render(selectParkedSQL),
+			requeueUnplaced:   render(requeueUnplacedSQL),
+			requeueKeyless:    render(requeueKeylessSQL),
+			requeueKeyed:      render(requeueKeyedSQL),
+			discard:           render(discardSQL),
+			now:               render(nowSQL),
+			selectDoneOfIDs:   render(selectDoneOfIDsSQL),
+			selectDone:        render(selectDoneSQL),
+			replay:            render(replaySQL),
+			purgeNeeded:       render(purgeNeededSQL),
+			purgeable:         render(purgeableSQL),
+			purgeDone:         render(purgeDoneSQL),
+			claimPurgeNeeded:  render(claimPurgeNeededSQL),
+			claimPurge:        render(claimPurgeSQL),
+
+			record:           render(recordSQL),
+			recorded:         render(recordedSQL),
+			purgeInboxNeeded: render(purgeInboxNeededSQL),
+			purgeInbox:       render(purgeInboxSQL),
+
+			take:          render(takeSQL),
+			giveBack:      render(giveBackSQL),
+			lastRevision:  render(lastRevisionSQL),
+			revisedValues: render(revisedValuesSQL),
+			advance:       render(advanceSQL),
+			progress:      render(progressSQL),
+			setProgress:   render(setProgressSQL),
+
+			writeAudit:  inMain(writeAuditSQL),
+			audit:       inMain(auditSQL),
+			viewLanes:   render(viewLanesSQL),
+			viewDone:    render(viewDoneSQL),
+			viewReasons: render(viewReasonsSQL),
+			viewMessage: render(viewMessageSQL),
+			viewContent: render(viewContentSQL),
+
+			announce:     inMain(announceSQL),
+			expireRelays: inMain(expireRelaysSQL),
+			withdraw:     inMain(withdrawSQL),
+			relays:       inMain(relaysSQL),
+		},
+	}
+}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"embed"
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -190,97 +188,10 @@ func fold(name string) string {
 	}, name)
 }
 
-// check returns an error if the schema cannot be used or migrated.
-func (s *store) check(st standing) error {
-	newest := len(versions)
-	switch {
-	case st.serves > newest:
-		return fmt.Errorf("the schema of %q has version %d and this library knows %d: use a newer library",
-			s.tables.Prefix, st.version, newest)
-	case st.version > 0 && st.lanes != s.tables.Lanes:
-		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
-	case len(st.hidden) > 0:
-		return fmt.Errorf("temporary table %s hides the outbox's own, and loses its rows with the connection: drop it", quote(st.hidden[0]))
-	case len(st.taken) > 0:
-		return errors.New(sqlstore.NotOurs(st.taken...))
-	case st.version == 0 && !st.none:
-		return fmt.Errorf("some of the tables and indexes of %q exist without the schema's version in %s_meta: "+
-			"choose another prefix, or remove what a broken set-up left; missing are %s",
-			s.tables.Prefix, s.tables.Prefix, strings.Join(st.missing, ", "))
-	case st.version > 0 && len(st.missing) > 0:
-		return fmt.Errorf("the schema of %q has version %d and lacks %s: restore them from a backup or from the "+
-			"text of the schema", s.tables.Prefix, st.version, strings.Join(st.missing, ", "))
-	}
-	return nil
-}
-
-// plan returns what Migrate has to do.
-func (s *store) plan(ctx context.Context, tx *sql.Tx) (repairs []repair, steps []dialect.Step, err error) {
-	st, err := s.standing(ctx, tx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := s.check(st); err != nil {
-		return nil, nil, err
-	}
-	if len(st.takenLater) > 0 {
-		return nil, nil, errors.New(sqlstore.NotOurs(st.takenLater...))
-	}
-	if st.version > 0 {
-		repairs, err = s.repairs(ctx, tx, st, allRows)
-	}
-	steps = s.Steps()
-	if st.hasID { // an older program restored the row of meta, and SQLite cannot add a column twice
-		steps[identified-1].SQL = s.sql.restoreID + "; " + s.sql.recordID
-	}
-	return repairs, steps[min(st.version, len(versions)):], err
-}
-
 // SetID implements [sqlstore.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, s.sql.setID, id[:])
 		return err
 	})
-}
-
-// Migrate implements [dialect.Schema]. It runs all repairs and missing steps in one
-// transaction, which holds the write lock throughout. If there are none, it only reads.
-func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
-	var needed bool
-	err := s.read(ctx, db, func(tx *sql.Tx) error {
-		repairs, steps, err := s.plan(ctx, tx)
-		needed = len(repairs)+len(steps) > 0
-		return err
-	})
-	if err != nil || !needed {
-		return nil, hint(err)
-	}
-	var applied []int
-	err = s.write(ctx, db, func(tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, s.sql.lockSchema); err != nil {
-			return err
-		}
-		repairs, steps, err := s.plan(ctx, tx) // another process may have been faster
-		if err != nil {
-			return err
-		}
-		for _, r := range repairs {
-			if err := r.run(ctx, tx); err != nil {
-				return err
-			}
-		}
-		for _, step := range steps {
-			if _, err := tx.ExecContext(ctx, step.SQL); err != nil {
-				return fmt.Errorf("schema version %d: %w", step.Version, err)
-			}
-			applied = append(applied, step.Version)
-		}
-		_, err = tx.ExecContext(ctx, s.sql.unlockSchema)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return applied, nil
 }

@@ -3,11 +3,14 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // settlement is one call of Settle.
@@ -159,4 +162,174 @@ func (s *store) settleOne(ctx context.Context, tx *sql.Tx, one *settlement) (ok 
 		return false, err
 	}
 	return true, s.move(ctx, tx, one.lease.Lane, one.outcome)
+}
+
+// failure is a [dialect.Failure] as the statements read it. Delay is NULL for dead.
+type failure struct {
+	Row      int64  `json:"row"`
+	State    string `json:"state"`
+	Blocking int    `json:"blocking"`
+	Attempts int    `json:"attempts"`
+	Delay    *int64 `json:"delay"`
+	Reason   string `json:"reason"`
+}
+
+// failures returns the JSON array for parkFailedSQL and failParkedSQL, omitting taken
+// places.
+func failures(all []dialect.Failure, taken places) (string, error) {
+	rows := make([]failure, 0, len(all))
+	for _, f := range all {
+		if taken[f.Place] {
+			continue
+		}
+		row := failure{Row: f.Place, State: dialect.Dead, Attempts: f.Attempts, Reason: f.Reason}
+		if !f.Dead {
+			delay := f.Delay.Microseconds()
+			row.State, row.Delay = dialect.Retry, &delay
+		}
+		if f.Blocking {
+			row.Blocking = 1
+		}
+		rows = append(rows, row)
+	}
+	text, err := json.Marshal(rows)
+	return string(text), err
+}
+
+// ids concatenates the rows' ids.
+func ids(rows []dialect.Ref) []byte {
+	all := make([]byte, 0, len(rows)*len(dialect.Ref{}.ID))
+	for i := range rows {
+		all = append(all, rows[i].ID[:]...)
+	}
+	return all
+}
+
+// move applies a settlement to one lane.
+func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.Settlement) error {
+	if done, err := s.moveRange(ctx, tx, lane, outcome); done || err != nil {
+		return err
+	}
+	// Published, failed and held rows all leave the ready table.
+	left := append(slices.Concat(outcome.Published, outcome.Hold), sqlstore.Refs(outcome.Failed)...)
+	ready, err := taken(ctx, tx, s.sql.takenReady, left)
+	if err != nil {
+		return err
+	}
+	parked, err := taken(ctx, tx, s.sql.takenParked, append(slices.Clone(outcome.PublishedParked), sqlstore.Refs(outcome.FailedParked)...))
+	if err != nil {
+		return err
+	}
+	if len(outcome.Published) > 0 && outcome.Archive {
+		if _, err := tx.ExecContext(ctx, s.sql.archiveReady, lane, ready.without(outcome.Published)); err != nil {
+			return err
+		}
+	}
+	var keys keys
+	if len(outcome.PublishedParked) > 0 {
+		gone := parked.without(outcome.PublishedParked)
+		if outcome.Archive {
+			if _, err := tx.ExecContext(ctx, s.sql.archiveParked, lane, gone); err != nil {
+				return err
+			}
+		}
+		if _, err := keys.of(ctx, tx, s.sql.deleteParked, lane, gone); err != nil {
+			return err
+		}
+	}
+	for _, failed := range []struct {
+		rows      []dialect.Failure
+		taken     places
+		statement string
+	}{
+		{outcome.Failed, ready, s.sql.parkFailed},
+		{outcome.FailedParked, parked, s.sql.failParked},
+	} {
+		if len(failed.rows) == 0 {
+			continue
+		}
+		rows, err := failures(failed.rows, failed.taken)
+		if err != nil {
+			return err
+		}
+		if _, err := keys.of(ctx, tx, failed.statement, lane, rows); err != nil {
+			return err
+		}
+	}
+	if len(outcome.Hold) > 0 {
+		if _, err := keys.of(ctx, tx, s.sql.hold, lane, ready.without(outcome.Hold)); err != nil {
+			return err
+		}
+	}
+	if len(left) > 0 {
+		if _, err := tx.ExecContext(ctx, s.sql.deleteReady, lane, ready.without(left)); err != nil {
+			return err
+		}
+	}
+	return s.promote(ctx, tx, lane, keys)
+}
+
+// places is a set of row places.
+type places map[int64]bool
+
+// taken returns the places that now hold a different message. The write lock keeps the
+// answer valid.
+func taken(ctx context.Context, tx *sql.Tx, statement string, rows []dialect.Ref) (places, error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	found, err := values[int64](ctx, tx, statement, places(nil).without(rows), ids(rows))
+	if err != nil || len(found) == 0 {
+		return nil, err
+	}
+	p := make(places, len(found))
+	for _, place := range found {
+		p[place] = true
+	}
+	return p, nil
+}
+
+// without returns a JSON list of the rows' places that are not in p.
+func (p places) without(rows []dialect.Ref) string {
+	others := make([]int64, 0, len(rows))
+	for i := range rows {
+		if place := rows[i].Place; !p[place] {
+			others = append(others, place)
+		}
+	}
+	return list(others)
+}
+
+// keys holds the key hashes of inserted, updated or deleted parked rows.
+type keys map[int64]struct{}
+
+// of runs a statement that returns the key hash of each changed row. It adds the hashes to
+// k and returns the number of rows.
+func (k *keys) of(ctx context.Context, tx *sql.Tx, statement string, args ...any) (int, error) {
+	hashes, err := values[sql.Null[int64]](ctx, tx, statement, args...)
+	if err != nil {
+		return 0, err
+	}
+	if *k == nil {
+		*k = make(keys)
+	}
+	for _, hash := range hashes {
+		if hash.Valid {
+			(*k)[hash.V] = struct{}{}
+		}
+	}
+	return len(hashes), nil
+}
+
+// promote gives each of the keys one head, the first of its rows.
+func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys keys) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	hashes := list(slices.Sorted(maps.Keys(keys)))
+	if _, err := tx.ExecContext(ctx, s.sql.demote, lane, hashes); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, s.sql.promote, lane, hashes)
+	return err
 }

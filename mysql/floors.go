@@ -18,11 +18,6 @@ import (
 // readyAboveRows is how many ready rows above a floor a query examines.
 const readyAboveRows = 250
 
-// Poll returns lanes to claim. It locks nothing.
-func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
-	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
-}
-
 // PollAbove implements [dialect.Sweeper]. A poll outside a transaction costs one round trip
 // instead of five, but a proxy may route it to a replica that lags indefinitely. So
 // PollAbove skips the transaction only shortly after a poll that had one, which bounds the

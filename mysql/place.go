@@ -4,34 +4,10 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"strings"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
-
-var _ sqlstore.Identifier = (*store)(nil)
-
-// identified is the version that brings the id.
-const identified = 5
-
-// identity returns the value of [dialect.Inspection.Identity].
-func (s *store) identity(st standing) string {
-	schema, prefix := st.schema, s.tables.Prefix
-	if st.folds {
-		schema, prefix = strings.ToLower(schema), strings.ToLower(prefix)
-	}
-	return sqlstore.Identity(hex.EncodeToString(st.id), schema, prefix)
-}
-
-// SetID implements [sqlstore.Identifier].
-func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
-	_, err := sqlstore.InTx(ctx, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {
-		return true, sqlstore.Exec(ctx, tx, s.sql.setID, id[:])
-	})
-	return err
-}
 
 // strangers returns the tables and views that have the outbox's names and another's
 // columns. It trusts those that the recorded version has made, and those that the user may

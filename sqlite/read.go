@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,3 +152,106 @@ func (p *packed) rows(lane int, limit dialect.Limit) ([]dialect.Row, error) {
 	}
 	return all, nil
 }
+
+// readRows reads rows until the budget is spent.
+func readRows(ctx context.Context, q sqlstore.Querier, b *sqlstore.Budget, into *scanner, statement string, args ...any) ([]dialect.Row, error) {
+	var all []dialect.Row
+	err := query(ctx, q, func(rows *sql.Rows) (bool, error) {
+		if err := into.scan(rows); err != nil {
+			return false, err
+		}
+		b.Spend(sqlstore.Size(&into.row))
+		all = append(all, into.row)
+		return b.Left(), nil
+	}, statement, args...)
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
+// could promote the next row, and the result would miss it.
+func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
+	paused, err := json.Marshal(limit.Paused)
+	if err != nil {
+		return nil, err
+	}
+	var due []dialect.Row
+	err = s.read(ctx, db, func(tx *sql.Tx) error {
+		b := sqlstore.NewBudget(limit)
+		heads, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeads, lane, b.Rows, list(limit.Except), string(paused))
+		if err != nil {
+			return err
+		}
+		runs, keys := sqlstore.Runs(heads, func(r dialect.Row) (sql.Null[int64], int64) { return r.KeyHash, r.Seq })
+		for _, run := range runs {
+			due = append(due, run...)
+			head := run[len(run)-1]
+			if !head.KeyHash.Valid {
+				continue
+			}
+			// Each key gets an even share. What it leaves goes to the keys after it.
+			share := max(1, b.Rows/keys)
+			keys--
+			if !b.Left() {
+				continue
+			}
+			held, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeld, lane, head.KeyHash, head.Seq, share)
+			if err != nil {
+				return err
+			}
+			due = append(due, held...)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return due, nil
+}
+
+// scanner scans ready or parked rows into one reused row. Append to into for more columns.
+type scanner struct {
+	row                 dialect.Row
+	created, age, flags int64
+	into                []any
+}
+
+func newScanner() *scanner {
+	s := &scanner{}
+	r := &s.row
+	s.into = []any{
+		&r.Seq, sqlstore.ID(&r.ID), &r.Topic, &r.Key, &r.KeyHash, &r.Type, &r.ContentType, &r.Headers,
+		&s.created, &r.Revision, &s.age, &s.flags, &r.Payload,
+	}
+	return s
+}
+
+// parkedScanner reads parkedColumns.
+func parkedScanner() *scanner {
+	s := newScanner()
+	s.into = append(s.into, &s.row.Lane, &s.row.Pos, &s.row.Attempts)
+	return s
+}
+
+func (s *scanner) scan(rows *sql.Rows) error {
+	r := &s.row
+	if err := rows.Scan(s.into...); err != nil {
+		return err
+	}
+	r.CreatedAt = time.UnixMicro(s.created).UTC()
+	r.Age = micros(s.age)
+	r.Replay = int(s.flags >> 2)
+	r.Blocked = s.flags&2 != 0
+	switch {
+	case r.Blocked:
+		r.Payload = nil // it was not read
+	case r.Payload == nil && s.flags&1 == 0:
+		r.Payload = []byte{} // the driver reads an empty blob as nil
+	}
+	return nil
+}
+
+// micros converts microseconds to a duration.
+func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }

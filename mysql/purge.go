@@ -1,0 +1,48 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		old, err := query(ctx, tx, func(r *[2]int64) []any { return []any{&r[0], &r[1]} }, s.sql.choosePurge, sqlstore.Micros(olderThan), limit)
+		if err != nil || len(old) == 0 {
+			return false, err
+		}
+		n = len(old)
+		return true, execList(ctx, tx, s.sql.purge, old)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
+	err = read(ctx, db, func(tx *sql.Tx) error {
+		_, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.purgeable, sqlstore.Micros(olderThan), limit)
+		return err
+	})
+	return n, err
+}
+
+// ClaimPurge marks the time of the purge under the lock of meta's row.
+func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
+	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		// The first query may wait for another claim, whose time then looks like the future.
+		// The second has the lock, and so a fresh clock.
+		for range 2 {
+			due, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.purgeDue, sqlstore.Micros(every))
+			if err != nil || !due {
+				return false, err
+			}
+		}
+		return true, sqlstore.Exec(ctx, tx, s.sql.claimPurge)
+	})
+}

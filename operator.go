@@ -1,0 +1,238 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
+)
+
+// Operator changes messages on behalf of a person or program, and records each action
+// in the audit log. It is safe for concurrent use.
+//
+// An action has two entries. The first is written before any change; if that fails,
+// nothing changes. The second records the result, even after the context has ended. If
+// that fails, the error says so and the log shows an unfinished action, as it does
+// after a crash.
+//
+// Nothing is recorded unless the engine's Store is a [dialect.Auditor]; see
+// [Outbox.Audits].
+type Operator struct {
+	o        *Outbox
+	who, why string
+}
+
+// As returns an Operator that records who, such as a user name, and why in the audit
+// log. The reason may be empty.
+func (o *Outbox) As(who, why string) (*Operator, error) {
+	if who == "" {
+		return nil, fmt.Errorf("operator: %w", &InvalidError{Field: "who", Reason: "is empty: say who acts"})
+	}
+	for _, f := range []struct {
+		name, value string
+		most        int
+	}{{"who", who, dialect.MaxWho}, {"reason", why, dialect.MaxWhy}} {
+		if err := checkText(f.name, f.value, f.most); err != nil {
+			return nil, fmt.Errorf("operator: %w", err)
+		}
+	}
+	return &Operator{o: o, who: who, why: why}, nil
+}
+
+// Requeue calls [Outbox.Requeue] and records the action.
+func (p *Operator) Requeue(ctx context.Context, f Filter, limit int) (int, error) {
+	return p.parked(ctx, ActionRequeue, f, limit, p.o.Requeue)
+}
+
+// Discard calls [Outbox.Discard] and records the action.
+func (p *Operator) Discard(ctx context.Context, f Filter, limit int) (int, error) {
+	return p.parked(ctx, ActionDiscard, f, limit, p.o.Discard)
+}
+
+func (p *Operator) parked(ctx context.Context, action string, f Filter, limit int, change func(context.Context, Filter, int) (int, error)) (int, error) {
+	if _, err := f.forChange(); err != nil {
+		return 0, fmt.Errorf("%s: %w", action, err)
+	}
+	f = f.ForParked()
+	return p.record(ctx, action, limited(f.String(), limit), func() (int, error) { return change(ctx, f, limit) })
+}
+
+// Replay calls [Outbox.Replay] and records the action.
+func (p *Operator) Replay(ctx context.Context, f Filter, limit int) (int, error) {
+	return p.ReplayWith(ctx, f, ReplayOptions{Limit: limit})
+}
+
+// ReplayWith calls [Outbox.ReplayWith] and records the action, unless it is a dry run.
+func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (int, error) {
+	if _, _, err := p.o.replayOf(f, opts); err != nil {
+		return 0, err
+	}
+	if opts.DryRun {
+		return p.o.ReplayWith(ctx, f, opts)
+	}
+	selection := limited(f.String(), opts.Limit)
+	if opts.Resume != "" {
+		selection += " --resume " + shell.Quote(opts.Resume)
+	}
+	return p.record(ctx, ActionReplay, selection, func() (int, error) { return p.o.ReplayWith(ctx, f, opts) })
+}
+
+// KeepPartitions calls [Outbox.KeepPartitions] and records how many partitions it
+// dropped.
+func (p *Operator) KeepPartitions(ctx context.Context, olderThan time.Duration) (kept dialect.Partitions, err error) {
+	if _, ok := dialect.As[dialect.Partitioner](p.o.store); !ok || olderThan < 0 {
+		return p.o.KeepPartitions(ctx, olderThan) // does nothing, or rejects the age
+	}
+	_, err = p.record(ctx, ActionDrop, "--older-than "+olderThan.String(), func() (int, error) {
+		kept, err = p.o.KeepPartitions(ctx, olderThan)
+		return kept.Dropped, err
+	})
+	return kept, err
+}
+
+// Purge calls [Outbox.Purge] and records the action.
+func (p *Operator) Purge(ctx context.Context, olderThan time.Duration, limit int) (int, error) {
+	if olderThan < 0 {
+		return p.o.Purge(ctx, olderThan, limit) // rejects the arguments
+	}
+	return p.record(ctx, ActionPurge, limited("--older-than "+olderThan.String(), limit),
+		func() (int, error) { return p.o.Purge(ctx, olderThan, limit) })
+}
+
+// PurgeInbox deletes up to limit inbox entries (0 means all) that are at least
+// olderThan old, across all consumers, and records the action. A message redelivered
+// afterwards is handled again, so olderThan must be at least 7 days.
+func (p *Operator) PurgeInbox(ctx context.Context, olderThan time.Duration, limit int) (int, error) {
+	if olderThan < 7*24*time.Hour {
+		return 0, fmt.Errorf("%s: %w", ActionPurgeInbox, &InvalidError{Field: "older than", Reason: fmt.Sprintf("is %v, so a late redelivery would be handled twice: give 168h (7 days) or more", olderThan)})
+	}
+	return p.record(ctx, ActionPurgeInbox, limited("--older-than "+olderThan.String(), limit), func() (int, error) {
+		n, err := p.o.inSteps(ctx, limit, func(n int) (int, error) { return p.o.store.PurgeInbox(ctx, p.o.db, olderThan, n) })
+		return n, p.o.wrap(ActionPurgeInbox, err)
+	})
+}
+
+// Erase calls [Outbox.Erase] and records the action, without the key.
+func (p *Operator) Erase(ctx context.Context, key string) (n Erasure, err error) {
+	if _, err := p.o.search(ActionErase, key); err != nil {
+		return n, err
+	}
+	_, err = p.hiding(key).record(ctx, ActionErase, "--key "+hiddenKey, func() (int, error) {
+		n, err = p.o.Erase(ctx, key)
+		return n.Erased, err
+	})
+	return n, err
+}
+
+// hiddenKey stands for an erased key in the audit log.
+const hiddenKey = "(not recorded)"
+
+// hiding returns an Operator whose reason does not repeat the key.
+func (p *Operator) hiding(key string) *Operator {
+	if key == "" {
+		return p
+	}
+	// A short key is also a part of unrelated words, which stay.
+	var b strings.Builder
+	rest := 0
+	for _, at := range regexp.MustCompile("(?i)"+regexp.QuoteMeta(strings.ToValidUTF8(key, "\uFFFD"))).FindAllStringIndex(p.why, -1) {
+		left, _ := utf8.DecodeLastRuneInString(p.why[:at[0]])
+		right, _ := utf8.DecodeRuneInString(p.why[at[1]:])
+		if len(key) >= shortKey || !inWord(left) && !inWord(right) {
+			b.WriteString(p.why[rest:at[0]] + "(key)")
+			rest = at[1]
+		}
+	}
+	b.WriteString(p.why[rest:])
+	return &Operator{o: p.o, who: p.who, why: truncate(b.String(), dialect.MaxWhy)}
+}
+
+// shortKey is the length in bytes from which a key is unlikely to occur by chance.
+const shortKey = 5
+
+func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
+
+// record calls do and records the action in the audit log.
+func (p *Operator) record(ctx context.Context, action, selection string, do func() (int, error)) (int, error) {
+	auditor, ok := dialect.As[dialect.Auditor](p.o.store)
+	if !ok {
+		return do()
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", action, err)
+	}
+	entry := dialect.AuditEntry{ID: id, Who: p.who, Action: action, Selection: truncate(selection, dialect.MaxSelection), Why: p.why}
+	if err := auditor.WriteAudit(ctx, p.o.db, entry); err != nil {
+		return 0, fmt.Errorf("%s: nothing is changed, because the audit cannot be written: %w", action, p.o.wrap("audit", err))
+	}
+	n, err := do()
+	entry.Ended, entry.Changed = true, int64(n)
+	if err != nil {
+		entry.Failure = truncate(strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", ""), "�"), dialect.MaxReason)
+	}
+	if ending := p.end(ctx, auditor, entry); ending != nil {
+		ending = fmt.Errorf("the audit does not say how the %s ended: %w", action, ending)
+		if err == nil {
+			return n, ending
+		}
+		return n, fmt.Errorf("%w; %w", err, ending)
+	}
+	return n, err
+}
+
+// Limits on retrying an action's final audit entry.
+const (
+	auditTries = 5
+	auditPause = 200 * time.Millisecond
+	auditTime  = 10 * time.Second
+)
+
+// end writes the second entry, even if ctx has ended.
+func (p *Operator) end(ctx context.Context, auditor dialect.Auditor, entry dialect.AuditEntry) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTime)
+	defer cancel()
+	for try := 1; ; try++ {
+		err := auditor.WriteAudit(ctx, p.o.db, entry)
+		switch class := p.o.dialect.Classify(err); {
+		case err == nil, class == dialect.Duplicate && try > 1: // an earlier try succeeded
+			return nil
+		case try == auditTries || class != dialect.Conflict && class != dialect.Transient && class != dialect.OutcomeUnknown:
+			return p.o.wrap("audit", err)
+		}
+		select {
+		case <-time.After(auditPause):
+		case <-ctx.Done():
+			return p.o.wrap("audit", ctx.Err())
+		}
+	}
+}
+
+func limited(selection string, limit int) string {
+	if limit > 0 {
+		selection += " --limit " + strconv.Itoa(limit)
+	}
+	return selection
+}
+
+// truncate truncates s to the given number of bytes.
+func truncate(s string, most int) string {
+	const mark = "…"
+	if len(s) <= most {
+		return s
+	}
+	s = s[:most-len(mark)]
+	for !utf8.ValidString(s) {
+		s = s[:len(s)-1]
+	}
+	return s + mark
+}

@@ -1,0 +1,137 @@
+package oracle
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Ready finds the last seq that fits limit and reads up to it. Rows committed between the
+// two queries are included, so it applies the limit again.
+func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) (rows []dialect.Row, err error) {
+	except := exceptKeys(limit.Except)
+	choose, args := s.sql.chooseReady, []any{lane, after, limit.Rows}
+	if len(limit.Except) > 0 {
+		choose = s.sql.chooseExcept.with(&except)
+		args = except.Between([]any{lane, after, limit.Rows + dialect.MaxExcepted, lane, after}, limit.Rows)
+	}
+	err = s.readCurrent(ctx, db, func(tx *sql.Tx) error {
+		type choice struct{ seq, size int64 }
+		choices, err := sqlstore.Query(ctx, tx, func(c *choice) []any { return []any{&c.seq, &c.size} }, choose, args...)
+		if err != nil || len(choices) == 0 {
+			return err
+		}
+		b := sqlstore.NewBudget(limit)
+		last := after
+		for i := 0; i < len(choices) && b.Left(); i++ {
+			last = choices[i].seq
+			b.Spend(choices[i].size)
+		}
+		rows, err = sqlstore.Query(ctx, tx, readyOf, s.sql.ready.with(&except), except.Between([]any{lane, after, last})...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	b := sqlstore.NewBudget(limit)
+	for i := range rows {
+		if !b.Left() {
+			return rows[:i], nil
+		}
+		b.Spend(sqlstore.Size(&rows[i]))
+	}
+	return rows, nil
+}
+
+// exceptKeys returns the conditions that leave out the ready rows of these keys.
+func exceptKeys(hashes []int64) sqlstore.Where {
+	return notIn("(r.key_hash IS NULL OR r.key_hash NOT IN (%s))", hashes)
+}
+
+// exceptTopics returns the conditions that leave out the parked rows of these topics.
+func exceptTopics(topics []string) sqlstore.Where {
+	var list [][]byte
+	for _, topic := range topics {
+		if topic != "" { // it would be NULL, and no row would pass
+			list = append(list, raw(topic))
+		}
+	}
+	return notIn("p.topic NOT IN (%s)", list)
+}
+
+// notIn returns one condition for each list that values fill. In format, %s is the list.
+func notIn[T any](format string, values []T) (w sqlstore.Where) {
+	for part := range slices.Chunk(values, mostInList) {
+		args := make([]any, padded(len(part)))
+		for i := range args {
+			args[i] = part[min(i, len(part)-1)]
+		}
+		w.Add(fmt.Sprintf(format, "?"+strings.Repeat(", ?", len(args)-1)), args...)
+	}
+	return w
+}
+
+func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, &p.Size, &p.Blocking} }
+
+// Due chooses heads and their held rows, then reads them in one statement. It leaves a key
+// for a later call if its head changed meanwhile: after an operator's discard or requeue,
+// the chosen rows may lack the new head.
+func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
+	err = s.readCurrent(ctx, db, func(tx *sql.Tx) error {
+		chosen, err := s.chooseDue(ctx, tx, lane, limit)
+		if err != nil {
+			return err
+		}
+		var list []int64
+		for _, run := range chosen {
+			for _, p := range run {
+				list = append(list, p.Place)
+			}
+		}
+		found, err := queryList(ctx, tx, parkedOf, s.sql.readParked, nil, list, numberTuple)
+		if err != nil {
+			return err
+		}
+		byPos := make(map[int64]*dialect.Parked, len(found))
+		for i := range found {
+			byPos[found[i].Pos] = &found[i]
+		}
+		for _, run := range chosen {
+			if head := byPos[run[0].Place]; head == nil || head.State != dialect.Retry {
+				continue
+			}
+			for _, p := range run {
+				if parked := byPos[p.Place]; parked != nil {
+					rows = append(rows, parked.Row)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+// chooseDue chooses the rows for Due, grouped by key.
+func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit dialect.Limit) (chosen [][]sqlstore.Due, err error) {
+	paused := exceptTopics(limit.Paused)
+	heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {
+		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads.with(&paused), paused.Between([]any{lane}, n)...)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return sqlstore.ChooseDue(heads, limit, func(head sqlstore.Due, n int) ([]sqlstore.Due, error) {
+		if !head.Blocking {
+			return nil, nil
+		}
+		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, lane, head.Key.V, lane, head.Key.V, head.Seq, n)
+	})
+}

@@ -1,0 +1,83 @@
+package oracle
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
+const surfacedTwice = "a message with this id is ready already"
+
+// An insert waits without limit for an open transaction that has inserted the same id, and
+// Surface holds the lane's lock meanwhile. So it inserts surfaceRows at a time and sends a
+// break when they take surfaceWait. The server may not notice the break, or a closed
+// socket, while it waits. The lane then stays locked until the other transaction ends.
+const (
+	surfaceRows = 20
+	surfaceWait = 2 * time.Second
+)
+
+// errSurfaceWaits is a [dialect.Conflict].
+var errSurfaceWaits = errors.New("a message that is due waits for an open transaction that has inserted its id, and may hold up its lane: " +
+	"end that transaction, or set MAX_IDLE_BLOCKER_TIME so that the server does")
+
+// Surface moves due messages after the fence. A concurrent insert of the same id causes a
+// [dialect.Duplicate] error, or a [dialect.Conflict] if its transaction stays open. The
+// next call finds the id taken or waits again. Uncommitted ids are invisible, so the other
+// due messages wait too.
+func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
+	// Canceling ends the statement and the transaction. It also closes the connection,
+	// where go-ora might report the interruption again.
+	limited, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	ok, err = s.fenced(limited, db, lease, func(tx *sql.Tx) error {
+		type row struct {
+			pos   int64
+			id    [16]byte
+			taken bool
+		}
+		due, err := sqlstore.Query(limited, tx, func(r *row) []any { return []any{&r.pos, sqlstore.ID(&r.id), &r.taken} },
+			s.sql.dueScheduled, lease.Lane, limit)
+		if err != nil {
+			return err
+		}
+		var fresh, twice []int64
+		var ids [][]byte
+		for i := range due {
+			if due[i].taken {
+				twice = append(twice, due[i].pos)
+			} else {
+				fresh = append(fresh, due[i].pos)
+				ids = append(ids, due[i].id[:])
+			}
+		}
+		if err := array(limited, tx, s.sql.surfacedTwice, repeat(raw(surfacedTwice), len(twice)), twice); err != nil {
+			return err
+		}
+		giveUp := time.AfterFunc(surfaceWait, func() { cancel(errSurfaceWaits) })
+		defer giveUp.Stop()
+		for some := range slices.Chunk(fresh, surfaceRows) {
+			giveUp.Reset(surfaceWait)
+			if err := array(limited, tx, s.sql.surface, some); err != nil {
+				return s.otherKey(err)
+			}
+		}
+		giveUp.Stop()
+		moved = len(fresh)
+		return array(limited, tx, s.sql.deleteParked, repeat(int64(lease.Lane), len(fresh)), fresh, ids)
+	})
+	switch waits := context.Cause(limited); {
+	case err != nil && errors.Is(waits, errSurfaceWaits):
+		return 0, false, fmt.Errorf("%w: %w", waits, err)
+	case !ok:
+		return 0, false, err
+	}
+	return moved, true, nil
+}

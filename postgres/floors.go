@@ -1,0 +1,28 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// PollAbove implements [dialect.Sweeper].
+func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floors dialect.Floors, limit int) ([]dialect.Candidate, error) {
+	return query(ctx, s.on(db), sqlstore.CandidateColumns, s.sql.poll, owner, limit, floors.Lanes, floors.Server)
+}
+
+// Horizon implements [dialect.Sweeper]. It reads the sequence first. Any transaction with a
+// seq by then already has a transaction id, so the second statement sees it.
+func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
+	h.Sure = true
+	var first int64
+	if _, err := query1(ctx, s.on(db), []any{&h.Newest, &first}, s.sql.lastSeq, s.name("{ready}")); err != nil {
+		return h, err
+	}
+	_, err = query1(ctx, s.on(db), []any{&h.Begun, &h.Running, &h.Server, &h.Oldest}, s.sql.horizon, floors.Lanes, floors.Server)
+	if first != h.Server {
+		h.Newest = 0 // the two statements reached different servers
+	}
+	return h, err
+}

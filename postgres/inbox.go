@@ -1,0 +1,24 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
+	n, err := exec(ctx, tx, s.sql.record, consumer, messageID)
+	return n == 1, err
+}
+
+func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
+	_, err = query1(ctx, s.on(db), []any{&recorded}, s.sql.recorded, consumer, messageID)
+	return recorded, err
+}
+
+func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	n, err := exec(ctx, s.on(db), s.sql.purgeInbox, sqlstore.Micros(olderThan), limit)
+	return int(n), err
+}

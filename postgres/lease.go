@@ -1,0 +1,36 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Poll returns lanes to claim. It locks nothing.
+func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
+	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
+}
+
+// Pending reports whether there is work, and whether other relays hold some.
+func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
+	_, err = query1(ctx, s.on(db), []any{&work, &held}, s.sql.pending, owner)
+	return work, held, err
+}
+
+// Claim takes a lane in one statement, skipping it if it is locked.
+func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error) {
+	ok, err = query1(ctx, s.on(db), []any{&epoch}, s.sql.claim, lane, owner, sqlstore.Micros(ttl))
+	return epoch, ok, err
+}
+
+func (s *store) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration) (bool, error) {
+	n, err := exec(ctx, s.on(db), s.sql.extend, lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl))
+	return n == 1, err
+}
+
+func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease) error {
+	_, err := exec(ctx, s.on(db), s.sql.release, lease.Lane, lease.Owner, lease.Epoch)
+	return err
+}

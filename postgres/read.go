@@ -1,0 +1,30 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Ready first assumes that no row exceeds an even share of the bytes, which is cheaper to check
+// than their sum.
+func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
+	batch, bytes := batchOf{lane, limit, readyColumns, decodeReady}, sqlstore.MaxBytes(limit)
+	if len(limit.Except) == 0 && s.summing.Add(-1) < 0 {
+		share := (bytes - 1) / int64(max(1, limit.Rows))
+		rows, err := messages(ctx, s.on(db), batch, s.sql.readySmall, lane, after, limit.Rows, share, limit.Server)
+		if err != nil || !slices.ContainsFunc(rows, func(r dialect.Row) bool { return r.Seq == 0 }) {
+			return rows, err
+		}
+		s.summing.Store(64) // the next batches are likely to be similar
+	}
+	return messages(ctx, s.on(db), batch, s.sql.ready,
+		lane, after, limit.Rows, bytes, limit.Server, limit.Except, sqlstore.Reach(limit))
+}
+
+// Due reads the due heads and the rows held after them in one statement.
+func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
+	return messages(ctx, s.on(db), batchOf{lane, limit, parkedColumns, decodeParked}, s.sql.due, lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused)
+}

@@ -1,0 +1,117 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Settle takes one statement in the usual case, when it only has published ready rows.
+// Otherwise it takes a transaction.
+func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (_ bool, err error) {
+	defer func() { err = settleError(err) }()
+	if len(t.PublishedParked)+len(t.Hold)+len(t.Failed)+len(t.FailedParked) == 0 {
+		return s.settlePublished(ctx, s.on(db), lease, ttl, t)
+	}
+	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		ok, err := s.settlePublished(ctx, tx, lease, ttl, t)
+		if err != nil || !ok {
+			return false, err
+		}
+		return true, s.settleParked(ctx, tx, lease.Lane, t)
+	})
+}
+
+// settlePublished runs the fence and settles the published ready rows.
+func (s *store) settlePublished(ctx context.Context, on querier, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (ok bool, err error) {
+	text := s.sql.settle
+	if t.Archive {
+		text = s.sql.settleArchive
+	}
+	named := refs(t.Published)
+	var least, greatest any // NULL if there are no rows
+	if place := named[0].([]int64); len(place) > 0 {
+		least, greatest = slices.Min(place), slices.Max(place)
+	}
+	var idle string
+	_, err = query1(ctx, on, []any{&ok, &idle}, text,
+		lease.Lane, lease.Owner, lease.Epoch, sqlstore.Micros(ttl), named[0], named[1], least, greatest)
+	return ok && err == nil, err
+}
+
+// settleParked changes the parked rows and then updates their keys' heads.
+func (s *store) settleParked(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) error {
+	publishParked := s.sql.publishParked
+	if t.Archive {
+		publishParked = s.sql.publishParkedArchive
+	}
+	steps := []struct {
+		rows int
+		text string
+		args []any
+	}{
+		{len(t.PublishedParked), publishParked, refs(t.PublishedParked)},
+		{len(t.Failed), s.sql.fail, failures(t.Failed)},
+		{len(t.FailedParked), s.sql.failParked, failures(t.FailedParked)},
+		{len(t.Hold), s.sql.hold, refs(t.Hold)},
+	}
+	var keys []int64
+	for _, step := range steps {
+		if step.rows == 0 {
+			continue
+		}
+		changed, err := query(ctx, tx, sqlstore.One[int64], step.text, append([]any{lane}, step.args...)...)
+		if err != nil {
+			return err
+		}
+		keys = append(keys, changed...)
+	}
+	return s.promote(ctx, tx, lane, keys)
+}
+
+// promote makes the first row of each key its head. The caller holds the lane row's lock.
+func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	slices.Sort(keys)
+	_, err := exec(ctx, tx, s.sql.promote, lane, slices.Compact(keys))
+	return err
+}
+
+// refs returns an array of places and an array of ids.
+func refs(list []dialect.Ref) []any {
+	place, id := make([]int64, len(list)), make([]pgtype.UUID, len(list))
+	for i := range list {
+		place[i], id[i] = list[i].Place, pgtype.UUID{Bytes: list[i].ID, Valid: true}
+	}
+	return []any{place, id}
+}
+
+// failures returns one array per column.
+func failures(list []dialect.Failure) []any {
+	var (
+		row, delay     []int64
+		id             []pgtype.UUID
+		attempts       []int32
+		dead, blocking []bool
+		reason         []string
+	)
+	for _, f := range list {
+		row = append(row, f.Place)
+		id = append(id, pgtype.UUID{Bytes: f.ID, Valid: true})
+		attempts = append(attempts, int32(min(f.Attempts, math.MaxInt32))) //nolint:gosec // bounded
+		dead = append(dead, f.Dead)
+		delay = append(delay, sqlstore.Micros(f.Delay))
+		blocking = append(blocking, f.Blocking)
+		reason = append(reason, f.Reason)
+	}
+	return []any{row, id, attempts, dead, delay, blocking, reason}
+}

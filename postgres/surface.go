@@ -1,0 +1,33 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
+const surfacedTwice = "a message with this id is ready already"
+
+// Surface locks nothing unless a message is due. It then moves the due messages in one
+// fenced statement. A long lock wait fails with a [dialect.Conflict].
+func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
+	var due bool
+	if _, err := query1(ctx, s.on(db), []any{&ok, &due}, s.sql.surfaceDue, lease.Lane, lease.Owner, lease.Epoch); err != nil || !ok || !due {
+		return 0, ok && err == nil, err
+	}
+	ok, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		if _, err := exec(ctx, tx, surfaceTimeoutSQL); err != nil {
+			return false, err
+		}
+		var held bool
+		_, err := query1(ctx, tx, []any{&moved, &held}, s.sql.surface,
+			lease.Lane, lease.Owner, lease.Epoch, limit, s.name("{ready}"), surfacedTwice)
+		return held, err
+	})
+	if err != nil || !ok {
+		return 0, false, err
+	}
+	return moved, true, nil
+}

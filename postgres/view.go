@@ -1,0 +1,34 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var (
+	_ dialect.Viewer        = (*store)(nil)
+	_ dialect.ContentViewer = (*store)(nil)
+)
+
+func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
+	return query(ctx, s.on(db), sqlstore.LaneColumns, s.sql.viewLanes)
+}
+
+func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {
+	return query(ctx, s.on(db), sqlstore.SettledColumns, s.sql.viewDone, limit)
+}
+
+func (s *store) ViewReasons(ctx context.Context, db dialect.DB, limit int) ([]dialect.ParkedReason, error) {
+	return query(ctx, s.on(db), sqlstore.ReasonColumns, s.sql.viewReasons, limit)
+}
+
+func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]dialect.Standing, error) {
+	return query(ctx, s.on(db), sqlstore.StandingColumns, s.sql.viewMessage, uuidText(id))
+}
+
+func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
+	found, err = query1(ctx, s.on(db), sqlstore.ContentColumns(&c), s.sql.viewContent, uuidText(id), payload)
+	return c, found, err
+}

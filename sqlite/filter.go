@@ -1,0 +1,64 @@
+package sqlite
+
+import (
+	"encoding/hex"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// condition is a filter as SQL, to be appended to a WHERE clause.
+type condition struct {
+	text string
+	args []any
+}
+
+func (c *condition) and(text string, args ...any) {
+	c.text += text
+	c.args = append(c.args, args...)
+}
+
+// content returns the conditions on content columns and reports whether the filter selects
+// anything so far.
+func (s *store) content(filter dialect.Filter) (c condition, set bool) {
+	if len(filter.IDs) > 0 {
+		ids := make([]string, len(filter.IDs))
+		for i, id := range filter.IDs {
+			ids[i] = hex.EncodeToString(id[:])
+		}
+		c.and(hasIDSQL, sqlstore.JSON(ids))
+	}
+	if filter.Key.Valid {
+		hash := dialect.KeyHash(filter.Key.V)
+		c.and(hasKeySQL, dialect.LaneOfKey(hash, s.tables.Lanes), hash, filter.Key.V)
+	}
+	if filter.Topic != "" {
+		c.and(hasTopicSQL, filter.Topic)
+	}
+	if filter.Type != "" {
+		c.and(hasTypeSQL, filter.Type)
+	}
+	return c, filter.All || c.text != ""
+}
+
+// ofParked returns the conditions on parked messages. ok is false if the filter is empty or
+// sets a field that only done messages have.
+func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
+	c, ok = s.content(filter)
+	if len(filter.States) > 0 {
+		c.and(hasStateSQL, sqlstore.JSON(filter.States))
+		ok = true
+	}
+	return c, ok && filter.DoneWithin == 0 && filter.DoneBefore == 0
+}
+
+// ofDone returns the conditions on done messages, without the time bounds. ok is false if
+// the filter is empty or sets a field that only parked messages have.
+func (s *store) ofDone(filter dialect.Filter) (c condition, ok bool) {
+	c, ok = s.content(filter)
+	if filter.Outcome != "" {
+		c.and(hasOutcomeSQL, filter.Outcome)
+	}
+	c.and(" AND " + notErased)
+	return c, (ok || filter.DoneWithin > 0 || filter.DoneBefore > 0) && len(filter.States) == 0
+}

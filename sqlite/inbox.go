@@ -1,0 +1,30 @@
+package sqlite
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It
+// waits for any open transaction that has written. If tx has already read, it fails with a
+// [dialect.Conflict] instead; BEGIN IMMEDIATE avoids that.
+func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.record, consumer, messageID))
+	return n == 1, err
+}
+
+// Recorded implements [dialect.Inbox].
+func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
+	err = db.QueryRowContext(ctx, s.sql.recorded, consumer, messageID).Scan(&recorded)
+	return recorded, err
+}
+
+// PurgeInbox implements [dialect.Inbox].
+func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return s.purge(ctx, db, s.sql.purgeInboxNeeded, s.sql.purgeInbox, olderThan, limit)
+}

@@ -1,0 +1,53 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// Surface implements [dialect.Turn]. It takes the write lock only if a message is due.
+func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
+	var owned, due bool
+	err = db.QueryRowContext(ctx, s.sql.surfaceNeeded, lease.Lane, lease.Owner, lease.Epoch).Scan(&owned, &due)
+	if err != nil || !owned || !due {
+		return 0, owned && err == nil, err
+	}
+	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
+		var fresh, twins []int64
+		err := query(ctx, tx, func(rows *sql.Rows) (bool, error) {
+			var pos int64
+			var isReady bool
+			if err := rows.Scan(&pos, &isReady); err != nil {
+				return false, err
+			}
+			if isReady {
+				twins = append(twins, pos)
+			} else {
+				fresh = append(fresh, pos)
+			}
+			return true, nil
+		}, s.sql.dueScheduled, lease.Lane, limit)
+		if err != nil {
+			return err
+		}
+		if len(twins) > 0 {
+			if _, err := tx.ExecContext(ctx, s.sql.scheduledIsReady, list(twins)); err != nil {
+				return err
+			}
+		}
+		if len(fresh) == 0 {
+			return nil
+		}
+		if moved, err = affected(tx.ExecContext(ctx, s.sql.surface, list(fresh))); err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, s.sql.deleteParked, lease.Lane, list(fresh))
+		return err
+	})
+	if err != nil || !ok {
+		return 0, false, err
+	}
+	return moved, true, nil
+}

@@ -1,0 +1,48 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var (
+	_ dialect.Viewer        = (*store)(nil)
+	_ dialect.ContentViewer = (*store)(nil)
+)
+
+// ViewLanes implements [dialect.Viewer].
+func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
+	return sqlstore.Query(ctx, db, sqlstore.LaneColumns, s.sql.viewLanes)
+}
+
+// ViewDone implements [dialect.Viewer].
+func (s *store) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {
+	return sqlstore.Query(ctx, db, sqlstore.SettledColumns, s.sql.viewDone, limit)
+}
+
+// ViewReasons implements [dialect.Viewer].
+func (s *store) ViewReasons(ctx context.Context, db dialect.DB, limit int) ([]dialect.ParkedReason, error) {
+	return sqlstore.Query(ctx, db, sqlstore.ReasonColumns, s.sql.viewReasons, limit)
+}
+
+// ViewMessage implements [dialect.Viewer].
+func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]dialect.Standing, error) {
+	return sqlstore.Query(ctx, db, sqlstore.StandingColumns, s.sql.viewMessage, id[:])
+}
+
+// ViewContent implements [dialect.ContentViewer].
+func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
+	var size sql.Null[int64]
+	err = db.QueryRowContext(ctx, s.sql.viewContent, id[:], payload).Scan(new(int), &c.ContentType, &c.Headers, &size, &c.Payload)
+	if errors.Is(err, sql.ErrNoRows) {
+		return c, false, nil
+	}
+	if c.Size = size.V; payload && size.Valid && size.V == 0 {
+		c.Payload = []byte{} // the driver may read an empty blob as nil
+	}
+	return c, err == nil, err
+}

@@ -1,0 +1,66 @@
+package sqlserver
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Record inserts the message id for the consumer. A duplicate fails only the statement and
+// leaves the transaction usable.
+func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
+	_, err = tx.ExecContext(ctx, s.sql.record, hash(consumer), hash(messageID), []byte(consumer), []byte(messageID))
+	if isDuplicate(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
+	err = read(ctx, db, func(tx *sql.Tx) error {
+		_, err := query1(ctx, tx, []any{&recorded}, s.sql.recorded, hash(consumer), hash(messageID))
+		return err
+	})
+	return recorded, err
+}
+
+// PurgeInbox deletes a batch in one transaction, purgeRows at a time.
+func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	type inboxEntry struct {
+		Consumer string `json:"c"`
+		Message  string `json:"m"`
+	}
+	return purge(ctx, db, limit, func(tx *sql.Tx, n int) (int, error) {
+		old, err := sqlstore.Query(ctx, tx, func(e *inboxEntry) []any { return []any{hexColumn{&e.Consumer}, hexColumn{&e.Message}} },
+			s.sql.choosePurgeInbox, -sqlstore.Micros(olderThan), int64(n))
+		if err != nil || len(old) == 0 {
+			return 0, err
+		}
+		return len(old), sqlstore.Exec(ctx, tx, s.sql.purgeInbox, asJSON(old))
+	})
+}
+
+// hash returns the inbox's key for text.
+func hash(text string) []byte {
+	sum := sha256.Sum256([]byte(text))
+	return sum[:]
+}
+
+// hexColumn scans bytes as hexadecimal.
+type hexColumn struct{ text *string }
+
+// Scan implements [sql.Scanner].
+func (c hexColumn) Scan(value any) error {
+	b, ok := value.([]byte)
+	if !ok {
+		return fmt.Errorf("hash is a %T, not bytes", value)
+	}
+	*c.text = hex.EncodeToString(b)
+	return nil
+}

@@ -1,0 +1,69 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Purge deletes a batch in one transaction, purgeRows at a time.
+func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return purge(ctx, db, limit, func(tx *sql.Tx, n int) (int, error) {
+		old, err := sqlstore.Query(ctx, tx, func(e *doneEntry) []any { return []any{&e.DoneAt, &e.Pos} },
+			s.sql.choosePurge, -sqlstore.Micros(olderThan), int64(n))
+		if err != nil || len(old) == 0 {
+			return 0, err
+		}
+		return len(old), sqlstore.Exec(ctx, tx, s.sql.purge, asJSON(old))
+	})
+}
+
+func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
+	err = read(ctx, db, func(tx *sql.Tx) error {
+		_, err := query1(ctx, tx, []any{&n}, s.sql.purgeable, -sqlstore.Micros(olderThan), int64(limit))
+		return err
+	})
+	return n, err
+}
+
+// ClaimPurge marks the time of the purge under the lock of meta's row.
+func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
+	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		var one int
+		due, err := query1(ctx, tx, []any{&one}, s.sql.purgeDue, -sqlstore.Micros(every), sqlstore.Micros(every))
+		if err != nil || !due {
+			return false, err
+		}
+		return true, sqlstore.Exec(ctx, tx, s.sql.claimPurge)
+	})
+}
+
+// purgeRows bounds the rows that one statement deletes. Each row takes two index locks, and
+// 5,000 locks escalate to a table lock unless LOCK_ESCALATION is DISABLE.
+const purgeRows = 1000
+
+// purge calls some until limit is reached or no rows remain. Each call deletes up to n rows
+// and returns their number.
+func purge(ctx context.Context, db dialect.DB, limit int, some func(tx *sql.Tx, n int) (int, error)) (total int, err error) {
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		for total < limit {
+			most := min(limit-total, purgeRows)
+			n, err := some(tx, most)
+			if err != nil {
+				return false, err
+			}
+			total += n
+			if n < most {
+				break
+			}
+		}
+		return total > 0, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return total, nil
+}

@@ -1,0 +1,58 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
+const surfacedTwice = "a message with this id is ready already"
+
+// Surface moves due messages after the fence.
+//
+// If an open transaction has inserted the same id, the insert would wait for it with the
+// lane row locked. So an id that matches a locked row is left for a later call. A producer
+// that inserts just after the check makes Surface wait up to LOCK_TIMEOUT and fail with a
+// [dialect.Conflict] or [dialect.Duplicate] error.
+func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease, limit int) (moved int, ok bool, err error) {
+	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
+		type scheduled struct {
+			dialect.Ref
+			taken, there bool // a ready row has its id: a committed one, or any
+		}
+		due, err := sqlstore.Query(ctx, tx, func(r *scheduled) []any { return []any{&r.Place, sqlstore.ID(&r.ID), &r.taken, &r.there} },
+			s.sql.dueScheduled, number(lease.Lane), int64(limit))
+		if err != nil {
+			return err
+		}
+		var fresh, twice []dialect.Ref
+		for _, r := range due {
+			switch {
+			case r.taken:
+				twice = append(twice, r.Ref)
+			case !r.there:
+				fresh = append(fresh, r.Ref)
+			}
+		}
+		if len(twice) > 0 {
+			if err := sqlstore.Exec(ctx, tx, s.sql.surfacedTwice, entries(twice), number(lease.Lane), []byte(surfacedTwice)); err != nil {
+				return err
+			}
+		}
+		if len(fresh) == 0 {
+			return nil
+		}
+		if err := sqlstore.Exec(ctx, tx, s.sql.surface, entries(fresh), number(lease.Lane)); err != nil {
+			return err
+		}
+		moved = len(fresh)
+		return sqlstore.Exec(ctx, tx, s.sql.deleteParked, entries(fresh), number(lease.Lane))
+	})
+	if !ok {
+		return 0, false, err
+	}
+	return moved, true, nil
+}
