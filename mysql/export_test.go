@@ -101,9 +101,9 @@ func ProlongPoll(s dialect.Store) {
 // BeforeSwap runs do in place of the pause before meta is swapped, until the test ends.
 func BeforeSwap(tb testing.TB, do func()) {
 	tb.Helper()
-	was := beforeSwap
-	tb.Cleanup(func() { beforeSwap = was })
-	beforeSwap = func(ctx context.Context) error {
+	was := awaitChecks
+	tb.Cleanup(func() { awaitChecks = was })
+	awaitChecks = func(ctx context.Context) error {
 		do()
 		return ctx.Err()
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -22,8 +23,11 @@ const (
 	tablePause = 200 * time.Millisecond
 )
 
-// beforeSwap outlasts the Check of a program that has just started. Tests replace it.
-var beforeSwap = func(ctx context.Context) error { return pause(ctx, time.Second) }
+// awaitChecks waits long enough for a program that has just started to finish its Check.
+var awaitChecks = func(ctx context.Context) error {
+	backoff.Sleep(ctx, time.Second)
+	return ctx.Err()
+}
 
 // apply runs one statement of a step on a schema that was found in the given state.
 func (s *store) apply(ctx context.Context, tx *sql.Tx, statement string, found standing) error {
@@ -51,9 +55,10 @@ func execPatiently(ctx context.Context, tx *sql.Tx, statements ...string) error 
 	for _, statement := range statements {
 		err := sqlstore.Exec(ctx, tx, statement)
 		for attempt := 1; attempt < tableWait && hasNumber(err, 1205, 1213); attempt++ { // ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK
-			if err = pause(ctx, tablePause); err == nil {
-				err = sqlstore.Exec(ctx, tx, statement)
+			if !backoff.Sleep(ctx, tablePause) {
+				return ctx.Err()
 			}
+			err = sqlstore.Exec(ctx, tx, statement)
 		}
 		// MySQL has no IF EXISTS for columns.
 		if err != nil && !hasNumber(err, 1060, 1091) { // ER_DUP_FIELDNAME, ER_CANT_DROP_FIELD_OR_KEY
@@ -61,15 +66,6 @@ func execPatiently(ctx context.Context, tx *sql.Tx, statements ...string) error 
 		}
 	}
 	return nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // inRanges runs an update of parked in small transactions, over the rows that exist now.
@@ -120,7 +116,7 @@ func (s *store) swapMeta(ctx context.Context, tx *sql.Tx, alter, schema string) 
 		"INSERT INTO "+next+" (version, lanes, purge_at, step) SELECT version, lanes, purge_at, 4 FROM "+meta, "COMMIT"); err != nil {
 		return err
 	}
-	if err := beforeSwap(ctx); err != nil {
+	if err := s.beforeSwap(ctx); err != nil {
 		return err
 	}
 	return run("RENAME TABLE "+meta+" TO "+old+", "+next+" TO "+meta, "DROP TABLE "+old)

@@ -13,6 +13,8 @@ import (
 type store struct {
 	tables dialect.Tables
 	sql    statements
+	// beforeSwap runs before Migrate swaps the meta table. Tests replace it.
+	beforeSwap func(context.Context) error
 	// polled holds after a poll in a transaction, if its session could do without one.
 	polled hint
 	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // Rendered returns every statement of a store, for the golden files.
@@ -123,7 +124,7 @@ func Complete(dsn string) (string, error) {
 func OpenThrough(dsn string, connect func(context.Context, string) (driver.Conn, error)) (*sql.DB, error) {
 	c, err := newConnector(dsn)
 	c.connect = connect
-	return newPool(c), err
+	return guard.Pool(c), err
 }
 
 // MostInList is the most elements of a list.
@@ -135,9 +136,9 @@ var Micros = micros
 // The parts of Open, for pools over other connectors.
 var (
 	NewConnector = newConnector
-	NewPool      = newPool
-	Dial         = dialer{}.DialContext
+	NewPool      = guard.Pool
+	Dial         = guard.Dialer{}.DialContext
 )
 
 // DriverConn is what a pool needs of a connection.
-type DriverConn = driverConn
+type DriverConn = guard.Conn

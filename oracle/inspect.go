@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // Inspect reads the server's version and role and the schema's state in a few cheap
@@ -86,7 +87,7 @@ func inspectPool(ctx context.Context, db dialect.DB, warn func(string, ...any)) 
 		return err
 	}
 	defer release()
-	if conn != nil && !guarded(conn) {
+	if conn != nil && !guard.Guards(conn) {
 		warn("the pool was not opened by oracle.Open, so go-ora may commit a transaction whose context has ended: " +
 			"use oracle.Open, or run every transaction through Outbox.InTx")
 	}

@@ -5,19 +5,17 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"fmt"
-	"io"
 	"net"
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	goora "github.com/sijms/go-ora/v2"
 	"github.com/sijms/go-ora/v2/configurations"
 
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // Open returns a pool for a DSN in the driver's form,
@@ -40,10 +38,10 @@ func Open(dsn string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newPool(c), nil
+	return guard.Pool(c), nil
 }
 
-// newConnector returns a connector that calls go-ora with a dialer.
+// newConnector returns a connector that calls go-ora with the guard's dialer.
 func newConnector(dsn string) (connector, error) {
 	account, config, err := complete(dsn)
 	if err != nil {
@@ -54,63 +52,11 @@ func newConnector(dsn string) (connector, error) {
 		opened, _ := shared.OpenConnector(dsn)
 		inner, ok := opened.(*goora.OracleConnector)
 		if !ok {
-			return nil, errDriver
+			return nil, guard.ErrDriver
 		}
-		inner.Dialer(dialer{timeout: config.ConnectTimeout, bare: config.EnableOOB})
+		inner.Dialer(guard.Dialer{Timeout: config.ConnectTimeout, Bare: config.EnableOOB})
 		return inner.Connect(ctx)
 	}}, nil
-}
-
-const poolSize = 20
-
-func newPool(c driver.Connector) *sql.DB {
-	db := sql.OpenDB(guard{c})
-	db.SetMaxOpenConns(poolSize)
-	db.SetMaxIdleConns(poolSize)
-	db.SetConnMaxIdleTime(5 * time.Minute)
-	return db
-}
-
-// A dialer makes sockets for go-ora and hands them to the guard too.
-type dialer struct {
-	timeout time.Duration
-	bare    bool // go-ora interrupts out of band only on a *net.TCPConn
-}
-
-// socketKey is the context key of a *net.Conn that receives the socket. After a redirect
-// it holds the last one.
-type socketKey struct{}
-
-// DialContext implements go-ora's dialer.
-func (d dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := (&net.Dialer{Timeout: d.timeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	if socket, ok := ctx.Value(socketKey{}).(*net.Conn); ok {
-		*socket = c
-	}
-	if d.bare {
-		return c, nil
-	}
-	return connection{c}, nil
-}
-
-// A connection closes itself when a read fails and reports that it has ended. After a
-// TIMEOUT go-ora would keep it in the pool, and the next statement would read the late
-// reply.
-type connection struct{ net.Conn }
-
-// Read implements [net.Conn].
-func (c connection) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if err != nil {
-		_ = c.Close()
-		if !errors.Is(err, io.EOF) {
-			err = fmt.Errorf("%w: %w", io.EOF, err)
-		}
-	}
-	return n, err
 }
 
 // errDSN replaces driver errors that might quote the DSN.

@@ -9,12 +9,13 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 var _ dialect.Beginner = engine{}
 
 // Begin implements [dialect.Beginner]. In a pool that does not come from [Open], the end
-// of ctx interrupts statements but leaves the rollback to the caller; conn.go says why.
+// of ctx interrupts statements but leaves the rollback to the caller; package guard says why.
 func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*sql.Tx, driver.Tx, error) {
 	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
@@ -22,7 +23,7 @@ func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*s
 	}
 	t := &transaction{ctx: ctx, conn: conn, release: release}
 	if conn != nil {
-		db, t.guarded = conn, guarded(conn)
+		db, t.guarded = conn, guard.Guards(conn)
 	}
 	if !t.guarded {
 		ctx = context.WithoutCancel(ctx)
@@ -98,7 +99,7 @@ func transact(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, err
 	for try := 0; ; try++ {
 		// No options: go-ora refuses any isolation level and ReadOnly.
 		ok, err := sqlstore.Transact(ctx, engine{}, db, nil, do)
-		if !hasCode(err, 2396) || !pooled || try == poolSize {
+		if !hasCode(err, 2396) || !pooled || try == guard.PoolSize {
 			return ok, err
 		}
 	}

@@ -1,4 +1,9 @@
-package oracle
+// Package guard keeps go-ora from committing a transaction whose context has ended.
+//
+// When a context ends, go-ora sends the server a break. A break that arrives between two
+// calls fails the next one with ORA-01013, even a rollback. The transaction then stays
+// open, and the next statement or an orderly logoff commits it.
+package guard
 
 import (
 	"context"
@@ -6,17 +11,24 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"time"
 )
 
-// When a context ends, go-ora sends the server a break. A break that arrives between two
-// calls fails the next one with ORA-01013, even a rollback. The transaction then stays
-// open, and the next statement or an orderly logoff commits it.
-//
-// This file guards the connections of [Open] against that. tx.go protects the package's
-// own transactions in other pools.
+// PoolSize is the most connections that a pool holds by default.
+const PoolSize = 20
 
-// A guard is a connector that guards its connections. The inner one must use a dialer.
+// Pool returns a pool of guarded connections. The connector must use a [Dialer].
+func Pool(c driver.Connector) *sql.DB {
+	db := sql.OpenDB(guard{c})
+	db.SetMaxOpenConns(PoolSize)
+	db.SetMaxIdleConns(PoolSize)
+	db.SetConnMaxIdleTime(5 * time.Minute)
+	return db
+}
+
+// A guard is a connector that guards its connections.
 type guard struct{ driver.Connector }
 
 // Connect implements [driver.Connector].
@@ -27,17 +39,18 @@ func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	var ok bool
-	if c.driverConn, ok = inner.(driverConn); !ok || c.socket == nil {
-		return nil, errors.Join(errDriver, inner.Close())
+	if c.Conn, ok = inner.(Conn); !ok || c.socket == nil {
+		return nil, errors.Join(ErrDriver, inner.Close())
 	}
 	c.watch(ctx)
 	return c, nil
 }
 
-var errDriver = errors.New("this version of go-ora is not supported: build with v2.9")
+// ErrDriver means that go-ora lacks something that the guard needs.
+var ErrDriver = errors.New("this version of go-ora is not supported: build with v2.9")
 
-// driverConn is what go-ora's connections offer to database/sql.
-type driverConn interface {
+// Conn is what go-ora's connections offer to database/sql.
+type Conn interface {
 	driver.Conn
 	driver.ConnBeginTx
 	driver.ConnPrepareContext
@@ -51,7 +64,7 @@ type driverConn interface {
 // A guardedConn never logs off inside a transaction, and never returns to its pool with a
 // break under way.
 type guardedConn struct {
-	driverConn
+	Conn
 	socket      net.Conn
 	inTx        bool // the server may have a transaction open
 	interrupted bool // a break may be under way
@@ -65,7 +78,7 @@ func (c *guardedConn) watch(ctx context.Context) {
 }
 
 // Raw returns go-ora's connection, for users of [sql.Conn.Raw].
-func (c *guardedConn) Raw() driver.Conn { return c.driverConn }
+func (c *guardedConn) Raw() driver.Conn { return c.Conn }
 
 // IsValid implements [driver.Validator].
 func (c *guardedConn) IsValid() bool { return !c.interrupted && !c.inTx }
@@ -75,23 +88,23 @@ func (c *guardedConn) ResetSession(ctx context.Context) error {
 	if !c.IsValid() {
 		return driver.ErrBadConn
 	}
-	return c.driverConn.ResetSession(ctx)
+	return c.Conn.ResetSession(ctx)
 }
 
 // Close implements [driver.Conn]. A server that loses the socket rolls back.
 func (c *guardedConn) Close() error {
 	if c.IsValid() {
-		return c.driverConn.Close()
+		return c.Conn.Close()
 	}
 	_ = c.socket.Close()
-	_ = c.driverConn.Close() // frees the driver's state; its logoff fails
+	_ = c.Conn.Close() // frees the driver's state; its logoff fails
 	return nil
 }
 
 // BeginTx implements [driver.ConnBeginTx]. go-ora would use ctx to interrupt the commit
 // or the rollback.
 func (c *guardedConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
-	tx, err := c.driverConn.BeginTx(context.WithoutCancel(ctx), opts)
+	tx, err := c.Conn.BeginTx(context.WithoutCancel(ctx), opts)
 	if err != nil {
 		return nil, err
 	}
@@ -102,31 +115,31 @@ func (c *guardedConn) BeginTx(ctx context.Context, opts driver.TxOptions) (drive
 // Ping implements [driver.Pinger].
 func (c *guardedConn) Ping(ctx context.Context) error {
 	defer c.watch(ctx)
-	return c.driverConn.Ping(ctx)
+	return c.Conn.Ping(ctx)
 }
 
 // ExecContext implements [driver.ExecerContext].
 func (c *guardedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	defer c.watch(ctx)
-	return c.driverConn.ExecContext(ctx, query, args)
+	return c.Conn.ExecContext(ctx, query, args)
 }
 
 // QueryContext implements [driver.QueryerContext].
 func (c *guardedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	defer c.watch(ctx)
-	return c.driverConn.QueryContext(ctx, query, args)
+	return c.Conn.QueryContext(ctx, query, args)
 }
 
 // PrepareContext implements [driver.ConnPrepareContext].
 func (c *guardedConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	defer c.watch(ctx)
-	inner, err := c.driverConn.PrepareContext(ctx, query)
+	inner, err := c.Conn.PrepareContext(ctx, query)
 	if err != nil {
 		return nil, err
 	}
 	stmt, ok := inner.(driverStmt)
 	if !ok {
-		return nil, errors.Join(errDriver, inner.Close())
+		return nil, errors.Join(ErrDriver, inner.Close())
 	}
 	return guardedStmt{stmt, c}, nil
 }
@@ -176,9 +189,9 @@ func (t guardedTx) end(err error) error {
 	return fmt.Errorf("%w: %w", driver.ErrBadConn, err)
 }
 
-// guarded reports whether conn comes from [Open]. It looks through wrappers that have a
+// Guards reports whether conn comes from [Pool]. It looks through wrappers that have a
 // Raw method.
-func guarded(conn *sql.Conn) (ok bool) {
+func Guards(conn *sql.Conn) (ok bool) {
 	_ = conn.Raw(func(c any) error {
 		for {
 			_, ok = c.(*guardedConn)
@@ -191,3 +204,46 @@ func guarded(conn *sql.Conn) (ok bool) {
 	})
 	return ok
 }
+
+// A Dialer makes sockets for go-ora and hands them to the guard too.
+type Dialer struct {
+	Timeout time.Duration
+	Bare    bool // returns the *net.TCPConn itself, which go-ora needs to interrupt out of band
+}
+
+// socketKey is the context key of a *net.Conn that receives the socket. After a redirect
+// it holds the last one.
+type socketKey struct{}
+
+// DialContext implements go-ora's dialer.
+func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	c, err := (&net.Dialer{Timeout: d.Timeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	if socket, ok := ctx.Value(socketKey{}).(*net.Conn); ok {
+		*socket = c
+	}
+	if d.Bare {
+		return c, nil
+	}
+	return connection{c}, nil
+}
+
+// A connection closes itself when a read fails and reports that it has ended. After a
+// TIMEOUT go-ora would keep it in the pool, and the next statement would read the late
+// reply.
+type connection struct{ net.Conn }
+
+// Read implements [net.Conn].
+func (c connection) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		_ = c.Close()
+		if !errors.Is(err, io.EOF) {
+			err = fmt.Errorf("%w: %w", io.EOF, err)
+		}
+	}
+	return n, err
+}
+
