@@ -62,97 +62,6 @@ func newBroker() *broker {
 	}
 }
 
-// call is one message on its way to the broker.
-type call struct {
-	ctx     context.Context //nolint:containedctx // of this call
-	relay   string
-	message *relay.Message
-	// accept takes the message: from now on the broker has it.
-	accept func()
-}
-
-// reaction handles one message. It may call accept, and its result goes to the relay.
-type reaction func(c *call) error
-
-// acceptIt is a healthy broker's reaction.
-func acceptIt(c *call) error {
-	c.accept()
-	return nil
-}
-
-// loseAnswer accepts the message but returns an error.
-func loseAnswer(c *call) error {
-	c.accept()
-	return errors.New("broker: the answer was lost")
-}
-
-// refuse returns err, which may be marked relay.Permanent or relay.Unavailable.
-func refuse(err error) reaction { return func(*call) error { return err } }
-
-// hang does nothing until the relay gives up.
-func hang(c *call) error {
-	<-c.ctx.Done()
-	return context.Cause(c.ctx)
-}
-
-// after waits until the gate is open or the relay gives up, then reacts.
-func after(g *gate, then reaction) reaction {
-	return func(c *call) error {
-		g.pass(c.ctx)
-		return then(c)
-	}
-}
-
-// match selects messages.
-type match func(m *relay.Message) bool
-
-func anyMessage(*relay.Message) bool { return true }
-
-func ofTopic(topic string) match { return func(m *relay.Message) bool { return m.Topic == topic } }
-
-func ofKey(key string) match { return func(m *relay.Message) bool { return m.Key == key } }
-
-func ofID(ids ...uuid.UUID) match {
-	return func(m *relay.Message) bool { return slices.Contains(ids, m.ID) }
-}
-
-// rule is a reaction for some messages.
-type rule struct {
-	b     *broker
-	match match
-	react reaction
-	left  int // uses left; negative means unlimited
-	hits  int
-}
-
-// when adds a rule that applies until it is removed. The newest matching rule wins.
-func (b *broker) when(m match, r reaction) *rule { return b.rule(m, r, -1) }
-
-// first adds a rule for the first n matching messages.
-func (b *broker) first(n int, m match, r reaction) *rule { return b.rule(m, r, n) }
-
-func (b *broker) rule(m match, r reaction, n int) *rule {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	ru := &rule{b: b, match: m, react: r, left: n}
-	b.rules = append(b.rules, ru)
-	return ru
-}
-
-// remove ends the rule for messages that come from now on.
-func (r *rule) remove() {
-	r.b.mu.Lock()
-	defer r.b.mu.Unlock()
-	r.left = 0
-}
-
-// seen returns how many messages the rule matched.
-func (r *rule) seen() int {
-	r.b.mu.Lock()
-	defer r.b.mu.Unlock()
-	return r.hits
-}
-
 // publish takes what a relay hands over.
 func (b *broker) publish(ctx context.Context, name string, messages []relay.Message) []error {
 	errs := make([]error, len(messages))
@@ -351,40 +260,20 @@ type byTopic struct{ publisher }
 // Destination implements [relay.Destinations].
 func (byTopic) Destination(topic string) string { return topic }
 
-// gate blocks callers until it is opened.
-type gate struct {
-	opened chan struct{}
-	once   sync.Once
-	mu     sync.Mutex
-	came   int
+// distinct is how many different messages were accepted.
+func (b *broker) distinct() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.times)
 }
 
-func newGate() *gate { return &gate{opened: make(chan struct{})} }
-
-// gate returns a gate that opens when the scenario ends, if not before.
-func (t *trial) gate() *gate {
-	g := newGate()
-	t.onStop(g.open)
-	return g
-}
-
-// open lets everybody pass, now and later.
-func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
-
-// pass waits until the gate is open, or the context ends.
-func (g *gate) pass(ctx context.Context) {
-	g.mu.Lock()
-	g.came++
-	g.mu.Unlock()
-	select {
-	case <-g.opened:
-	case <-ctx.Done():
+// replays are the highest replay counts that were accepted, by id.
+func (b *broker) replays() map[uuid.UUID]int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	most := make(map[uuid.UUID]int)
+	for i := range b.log {
+		most[b.log[i].id] = max(most[b.log[i].id], b.log[i].replay)
 	}
-}
-
-// waiting returns how many callers have reached the gate.
-func (g *gate) waiting() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.came
+	return most
 }

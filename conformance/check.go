@@ -141,7 +141,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		return report, fmt.Errorf("conformance: %w", err)
 	}
 	var chosen []Scenario
-	for _, s := range scenarios() {
+	for _, s := range Scenarios() {
 		if opts.Match == nil || opts.Match.MatchString(s.Name) {
 			chosen = append(chosen, s)
 		}

@@ -94,18 +94,6 @@ func when(stage move.Stage, table dialect.Table, f func()) func(move.Progress) {
 	}
 }
 
-// offer tries to commit messages, and puts them into the history if that works.
-func (t *trial) offer(box *outbox.Outbox, messages ...outbox.Message) error {
-	err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := box.Enqueue(ctx, tx, messages...)
-		return err
-	})
-	if err == nil {
-		t.record(committed, messages...)
-	}
-	return err
-}
-
 // refused checks that err matches want, if that is set, and contains text.
 func (t *trial) refused(what string, err, want error, text string) {
 	if err == nil || want != nil && !errors.Is(err, want) || !strings.Contains(err.Error(), text) {

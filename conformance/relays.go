@@ -351,3 +351,23 @@ func eventsOf[E relay.Event](p *process) []E {
 
 // eventName is the type's name without its package.
 func eventName(e relay.Event) string { return reflect.TypeOf(e).Name() }
+
+// distantRetry is a ceiling for retries that must not come due during a scenario. A delay
+// is random between zero and its ceiling, so an hour is not enough.
+const distantRetry = 10_000 * time.Hour
+
+// takeOver runs a new relay until the tables are empty.
+func (t *trial) takeOver() {
+	next := t.start()
+	t.awaitPublished()
+	t.awaitEmpty()
+	next.stop()
+}
+
+// drainOnce has a relay publish what is there.
+func (t *trial) drainOnce(db *sql.DB) {
+	r := t.startWith(relayWith{db: db, config: func(c *relay.Config) {
+		c.UntilEmpty, c.Batch = true, 500
+	}})
+	t.await("a relay to drain the outbox", r.ended)
+}

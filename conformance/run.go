@@ -40,7 +40,7 @@ func Run(t *testing.T, target Target) {
 
 	var areas []string
 	byArea := make(map[string][]Scenario)
-	for _, s := range scenarios() {
+	for _, s := range Scenarios() {
 		area, _, _ := strings.Cut(s.Name, "/")
 		if byArea[area] == nil {
 			areas = append(areas, area)

@@ -1,7 +1,5 @@
 package conformance
 
-import "slices"
-
 // Scenario is one promise and how it is tried.
 type Scenario struct {
 	// Name is Area/WhatHolds.
@@ -27,35 +25,41 @@ func (s *Scenario) alone(target *Target) bool {
 }
 
 // Scenarios returns all scenarios, in the order in which they are listed.
-func Scenarios() []Scenario { return slices.Clone(scenarios()) }
-
-// scenarios is the one table. Each area has a file of its own.
-func scenarios() []Scenario {
-	return slices.Concat(
-		schemaScenarios,
-		enqueueScenarios,
-		contentScenarios,
-		deliveryScenarios,
-		retryScenarios,
-		outageScenarios,
-		progressScenarios,
-		turnScenarios,
-		slowScenarios,
-		fenceScenarios,
-		operatorScenarios,
-		auditScenarios,
-		viewScenarios,
-		fitScenarios,
-		faultScenarios,
-		cutScenarios,
-		serverScenarios,
-		clockScenarios,
-		storeScenarios,
-		consumerScenarios,
-		revisionScenarios,
-		keepScenarios,
-		moveScenarios,
-		pollScenarios,
-		soakScenarios,
-	)
+func Scenarios() []Scenario {
+	// Each stands in the file promise_PROMISE_AREA.go. The promises are those of
+	// docs/guarantees.md, and the area is the first part of the scenario's name.
+	return []Scenario{
+		wrongLanesAreRefused,
+		rollbackLeavesNothing, lateCommitIsDelivered,
+		commitIsFound, duplicateID, bytesAreExact, largePayload, refusedIsNotWritten,
+		publishedOnce, orderPerKey, staleOwner,
+		unknownOutcome, markNeverPrecedesAck, killedInMidPublish, poisonIsolated, deadLetsItsKeyPass,
+		poisonAhead, badRoute, corruptHeaders, backoffGrows, backoffSurvivesRestart,
+		retriesFollowOneSchedule, backoffCountsFromFailure,
+		outageConsumesNoAttempts, outageOfOneDestination, outageInMidBatch, slowTopic,
+		sickMessages, hangingMessages, sickRelay,
+		gracefulStop, backToWork, laneMoves, claimableAtOnce, readsIntoRoom, delayed, delayedTwin,
+		slowPublish, killedBesideSlow,
+		fenceHoldsTheLane,
+		requeueKeepsOrder, replaySameID, replayResumes, discardIsRecorded, invariantUnderRaces,
+		auditKeeps, viewsShow, findsEvery,
+		idleRelaysAreListed, showsContent,
+		manyLongReasons, relaysFailNoCommit,
+		killedRelayIsTakenOver, pausedRelayIsFenced, connectionLost, conflictIsRetried,
+		settleCut, leaseCut, operatorCut, enqueueCut, inboxCut,
+		silentConnection, halfOpenConnection, slowConnection, readOnlySessionsAreReplaced, serverRestart,
+		serverCrash, dumpedAndRestored,
+		clockSkew, sessionsAnywhere,
+		noTransactionWhilePublishing, lostWakeUps, twoDatabases, exactlyTheRowsNamed,
+		onlyTheMessageThatWasRead, archiveFails,
+		effectOnce, rollbackForgets, perConsumer, forgetsNothingTooSoon, duplicateEndsNothing,
+		deadlockIsRunAgain, tooLongIsRefused, duplicatesCostNoNumbers,
+		gapFree, producersTakeTurns, rollbackLeavesNoGap, callersIsChecked, lastIsTold, revisionsInTurn,
+		revisionsAtOnce,
+		purgeOnlyDone, purgeOneOfMany, purgeUnderLoad, partitionsLoseNothing,
+		moveCarriesEverything, moveFencesBothSides, moveForwards, moveRefusesWrongTargets, moveTakenOver,
+		moveCanceled, moveResumesAfterCuts, moveResumesAfterKills,
+		idleCostFlat, oldSnapshotOpen, holdIsCheap,
+		everythingAtOnce,
+	}
 }

@@ -126,3 +126,12 @@ func (t *trial) leave() {
 	defer t.mu.Unlock()
 	t.left = true
 }
+
+// second makes a second set of tables beside the scenario's own, dropped after it.
+func (t *trial) second() *outbox.Outbox {
+	tables := t.tables
+	tables.Prefix += "_b"
+	box := t.boxOf(&tables, t.db, t.target.Dialect)
+	t.migrate(box)
+	return box
+}

@@ -252,7 +252,7 @@ func (t Target) withDefaults() (Target, error) {
 		t.Timeout = 10 * max(t.Patience, defaultPatience)
 	}
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(t.Known)), maps.Keys(t.Skip)) {
-		if !slices.ContainsFunc(scenarios(), func(s Scenario) bool { return s.Name == name }) {
+		if !slices.ContainsFunc(Scenarios(), func(s Scenario) bool { return s.Name == name }) {
 			return t, fmt.Errorf("conformance: target: Skip or Known names %q, which is no scenario", name)
 		}
 	}

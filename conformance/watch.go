@@ -199,3 +199,18 @@ func (t *trial) dropControlTable() {
 	defer db.Close()
 	t.dropTable(db, t.controlTable, new(dropRetries))
 }
+
+// returns reports whether done is closed within some pauses, each followed by a round trip
+// to the server. A stall thus uses up one pause at most. It tells a call that waits for a
+// lock from one that does not; a wrong "no" must fail nothing.
+func (t *trial) returns(done <-chan struct{}, pauses int, pause time.Duration) bool {
+	for range pauses {
+		select {
+		case <-done:
+			return true
+		case <-time.After(pause):
+			_ = t.db.PingContext(t.ctx) // only its duration matters
+		}
+	}
+	return false
+}

@@ -1,0 +1,70 @@
+package conformance
+
+import (
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// point is a place where a child process stops and waits for its parent.
+type point string
+
+const (
+	nowhere point = ""
+	// atClaimed is after a successful claim.
+	atClaimed point = "claimed"
+	// atReadPast is after a read that left out keys in flight.
+	atReadPast point = "read past"
+	// atPublished is after the broker accepted and before the settle.
+	atPublished point = "published"
+	// inSettle is after the settle's statements and before its commit. For a single
+	// statement, it is before the relay sees the result.
+	inSettle point = "in settle"
+	// atSettled is after a settle.
+	atSettled point = "settled"
+)
+
+// childSpec is the first line sent to a child process.
+type childSpec struct {
+	Source string
+	Tables dialect.Tables
+	Config relay.Config
+	StopAt point
+	// Skip is how many times the child passes the point before it stops.
+	Skip int
+	// Produce makes the child a producer instead of a relay.
+	Produce *production `json:",omitempty"`
+	// Move makes it a mover.
+	Move *moveAttempt `json:",omitempty"`
+}
+
+// production is a transaction that a child writes before it kills itself, just before
+// or after the commit.
+type production struct {
+	Messages []outbox.Message
+	Commit   bool
+}
+
+// Lines from the child to its parent, and back.
+type (
+	fromChild struct {
+		Call     int                 `json:",omitempty"` // of a publish, from 1
+		Messages []relay.Message     `json:",omitempty"`
+		GaveUp   bool                `json:",omitempty"` // the relay stopped waiting for this publish
+		Stopped  point               `json:",omitempty"`
+		Event    string              `json:",omitempty"`
+		Trouble  string              `json:",omitempty"` // the event's error, if it disturbs
+		Lane     int                 `json:",omitempty"`
+		Settled  *dialect.Settlement `json:",omitempty"`
+		Up       bool                `json:",omitempty"`
+	}
+	toChild struct {
+		Call   int
+		Errors []childError `json:",omitempty"`
+		Resume bool         `json:",omitempty"`
+	}
+	childError struct {
+		Text                   string `json:",omitempty"`
+		Permanent, Unavailable bool   `json:",omitempty"`
+	}
+)

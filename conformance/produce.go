@@ -1,0 +1,317 @@
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// message makes the next message of a key, with the key's next revision and a
+// payload from the seed. An empty key is none.
+func (t *trial) message(key string) outbox.Message { return t.messageFrom(t.rand, key) }
+
+// messageFrom is message for another goroutine, with a source of its own.
+func (t *trial) messageFrom(from *rand.Rand, key string) outbox.Message {
+	payload := make([]byte, 16)
+	for i := range payload {
+		payload[i] = byte(from.Uint32())
+	}
+	m := outbox.Message{ID: t.newID(from), Topic: "conformance", Key: key, Type: "tried", ContentType: "application/octet-stream", Payload: payload}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if key != "" {
+		t.revision[key]++
+		m.Revision = t.revision[key]
+	}
+	return m
+}
+
+// newID is a message id from the seed and the tables' name, so that ids of
+// different runs differ.
+func (t *trial) newID(from *rand.Rand) uuid.UUID {
+	var id uuid.UUID
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(t.tables.Prefix + t.tables.Schema))
+	a, b := from.Uint64(), from.Uint64()^h.Sum64()
+	for i := range 8 {
+		id[i], id[8+i] = byte(a>>(8*i)), byte(b>>(8*i))
+	}
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return id
+}
+
+// messages makes n messages of a key.
+func (t *trial) messages(key string, n int) []outbox.Message {
+	all := make([]outbox.Message, n)
+	for i := range all {
+		all[i] = t.message(key)
+	}
+	return all
+}
+
+// write is a producer's open transaction whose messages are in the history.
+type write struct {
+	t        *trial
+	tx       *sql.Tx
+	box      *outbox.Outbox
+	messages []outbox.Message
+	over     bool
+}
+
+// begin opens a producer's transaction.
+func (t *trial) begin() *write { return t.beginOn(t.producer) }
+
+// beginOn is begin on another pool.
+func (t *trial) beginOn(box *outbox.Outbox) *write {
+	tx, err := box.DB().BeginTx(t.ctx, nil)
+	t.must(err, "begin a producer's transaction")
+	w := &write{t: t, tx: tx, box: box}
+	t.onCleanup(func() { _ = tx.Rollback() })
+	return w
+}
+
+// enqueue writes messages and must succeed.
+func (w *write) enqueue(messages ...outbox.Message) {
+	w.messages = append(w.messages, messages...)
+	_, err := w.box.Enqueue(w.t.ctx, w.tx, messages...)
+	w.t.must(err, "enqueue %d messages", len(messages))
+}
+
+// commit commits and must succeed.
+func (w *write) commit() {
+	err := w.tryCommit()
+	w.t.must(err, "commit a producer's transaction")
+}
+
+// tryCommit commits; after an error the messages are in doubt.
+func (w *write) tryCommit() error {
+	err := w.tx.Commit()
+	if err != nil {
+		w.end(inDoubt)
+		return err
+	}
+	w.end(committed)
+	var keys []string
+	for i := range w.messages {
+		keys = append(keys, w.messages[i].Key)
+	}
+	w.box.WakeKeys(keys...)
+	return nil
+}
+
+// rollBack rolls back and must succeed.
+func (w *write) rollBack() {
+	err := w.tx.Rollback()
+	w.end(rolledBack)
+	w.t.must(err, "roll back a producer's transaction")
+}
+
+func (w *write) end(f fate) {
+	if w.over {
+		return
+	}
+	w.over = true
+	w.t.record(f, w.messages...)
+}
+
+// record puts messages into the history that were written by other means.
+func (t *trial) record(f fate, messages ...outbox.Message) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range messages {
+		m := &messages[i]
+		t.wrote = append(t.wrote, written{
+			id: m.ID, key: m.Key, keyed: m.HasKey(), revision: m.Revision, sum: sumOf(m), fate: f,
+		})
+	}
+}
+
+// enqueue commits n messages of one key in one transaction and returns them.
+func (t *trial) enqueue(key string, n int) []outbox.Message {
+	messages := make([]outbox.Message, n)
+	for i := range messages {
+		messages[i] = t.message(key)
+	}
+	t.enqueueAll(messages...)
+	return messages
+}
+
+// enqueueAll commits the messages in one transaction.
+func (t *trial) enqueueAll(messages ...outbox.Message) {
+	w := t.begin()
+	w.enqueue(messages...)
+	w.commit()
+}
+
+// enqueueUnseen commits messages without adding them to the history yet.
+func (t *trial) enqueueUnseen(messages ...outbox.Message) {
+	err := t.box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := t.box.Enqueue(ctx, tx, messages...)
+		return err
+	})
+	t.must(err, "enqueue %d messages", len(messages))
+}
+
+// offer tries to commit messages, and puts them into the history if that works.
+func (t *trial) offer(box *outbox.Outbox, messages ...outbox.Message) error {
+	err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := box.Enqueue(ctx, tx, messages...)
+		return err
+	})
+	if err == nil {
+		t.record(committed, messages...)
+	}
+	return err
+}
+
+// load describes what produce writes. Zero fields have small defaults.
+type load struct {
+	// messages is the total, spread over keys keys ("key-0" …), with perTx per
+	// transaction. If unkeyed is n > 0, every nth message has no key.
+	messages, keys, perTx, unkeyed int
+	// rollBack is the share of transactions that are rolled back.
+	rollBack float64
+	// topics are used in turn by key. Default: conformance.
+	topics []string
+}
+
+// produce writes a load, one transaction after the other, in an order from the
+// seed: the messages of a key are in the order of their revisions.
+func (t *trial) produce(l load) {
+	l.messages, l.keys, l.perTx = cmp.Or(l.messages, 100), cmp.Or(l.keys, 10), cmp.Or(l.perTx, 20)
+	t.do("enqueued %d messages over %d keys", l.messages, l.keys)
+	for done := 0; done < l.messages; {
+		if t.ctx.Err() != nil {
+			runtime.Goexit()
+		}
+		undone := make(map[string]int64)
+		batch := make([]outbox.Message, 0, l.perTx)
+		for len(batch) < min(l.perTx, l.messages-done) {
+			key, n := "", t.rand.IntN(l.keys)
+			if l.unkeyed == 0 || t.rand.IntN(l.unkeyed) > 0 {
+				key = fmt.Sprintf("key-%d", n)
+			}
+			m := t.message(key)
+			if len(l.topics) > 0 {
+				m.Topic = l.topics[n%len(l.topics)]
+			}
+			if _, ok := undone[key]; !ok && key != "" {
+				undone[key] = m.Revision - 1
+			}
+			batch = append(batch, m)
+		}
+		w := t.begin()
+		w.enqueue(batch...)
+		if t.rand.Float64() < l.rollBack {
+			w.rollBack()
+			t.mu.Lock()
+			maps.Copy(t.revision, undone) // the next ones take their place
+			t.mu.Unlock()
+			continue
+		}
+		w.commit()
+		done += len(batch)
+	}
+}
+
+// keepProducing writes small transactions in the background, through any outage, until
+// stop is called. stop returns how many were committed, refused and in doubt.
+func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused, doubtful int)) {
+	// Let a running commit finish: an interrupted one may take effect later.
+	ctx, cancel := context.WithCancel(t.ctx)
+	done := make(chan struct{})
+	dice := source(t.target.Seed, "producer")
+	db := t.as(&t.tables, Producer)
+	var counts [3]int
+	var producer sync.WaitGroup
+	one := func() (fate, error) {
+		messages := make([]outbox.Message, perTx)
+		for i := range messages {
+			messages[i] = t.messageFrom(dice, fmt.Sprintf("key-%d", dice.IntN(keys)))
+		}
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return rolledBack, err
+		}
+		defer tx.Rollback() // after a commit it does nothing
+		became := committed
+		if _, err = t.box.Enqueue(ctx, tx, messages...); err != nil {
+			became = rolledBack
+		} else if err = tx.Commit(); err != nil {
+			became = inDoubt
+		}
+		t.record(became, messages...)
+		return became, err
+	}
+	producer.Go(func() {
+		for ctx.Err() == nil {
+			became, err := one()
+			counts[became]++
+			if disturbs(t.target.Dialect, err) {
+				t.disturb(err.Error())
+			}
+			pause := time.Millisecond
+			if err != nil {
+				pause = 20 * time.Millisecond // the server is away
+			}
+			select {
+			case <-ctx.Done():
+			case <-done:
+				return
+			case <-time.After(pause):
+			}
+		}
+	})
+	var once sync.Once
+	end := func() {
+		once.Do(func() {
+			defer cancel()
+			close(done)
+			defer time.AfterFunc(t.target.Patience, cancel).Stop() // the server may be away
+			producer.Wait()
+		})
+	}
+	t.onStop(end)
+	return func() (int, int, int) {
+		end()
+		return counts[committed], counts[rolledBack], counts[inDoubt]
+	}
+}
+
+// othersMayWrite reports whether a second transaction can write while one that has
+// written is open.
+func (t *trial) othersMayWrite() bool {
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	var err error
+	m, done := t.message(""), make(chan struct{})
+	go func() {
+		defer close(done)
+		tx, end, failed := dialect.Begin(ctx, t.target.Dialect, t.db, nil)
+		if err = failed; err == nil {
+			_, err = t.box.Enqueue(ctx, tx, m)
+			_ = end.Rollback()
+		}
+	}()
+	if !t.returns(done, 100, 10*time.Millisecond) {
+		cancel()
+		<-done
+	}
+	if err != nil {
+		t.note("the engine lets one transaction write at a time: %v", err)
+	}
+	return err == nil
+}

@@ -1,0 +1,31 @@
+package conformance
+
+var lateCommitIsDelivered = Scenario{
+	Name:    "Enqueue/LateCommitIsDelivered",
+	Promise: "a transaction that commits after later ones were published is published too, at once",
+	lanes:   1,
+	run: func(t *trial) {
+		t.start()
+		late := t.begin()
+		first := t.message("late")
+		late.enqueue(first)
+
+		if !t.othersMayWrite() {
+			// On an engine with one writer nobody can commit in between, so the late
+			// one is simply the next.
+			late.commit()
+			t.enqueue("late", 1)
+			t.settleDown()
+			return
+		}
+		// With one lane, the reader has certainly moved past the late seq.
+		for range 3 {
+			t.enqueue("other", 20)
+		}
+		t.awaitPublished()
+		t.awaitEmpty()
+		late.commit()
+		t.await("the late transaction's message to be published", func() bool { return t.broker.count(first.ID) == 1 })
+		t.settleDown()
+	},
+}

@@ -1,0 +1,99 @@
+package conformance
+
+import (
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var purgeOnlyDone = Scenario{
+	Name:    "Purge/OnlyDone",
+	Promise: "a purge removes only done messages that are old enough, within its limit, while producers and relays run",
+	lanes:   1,
+	run: func(t *trial) {
+		old := time.Now()
+		n := t.size(20_000, 3000)
+		t.fill(t.box, n, true)
+		second := t.second() // its done messages must survive
+		t.fill(second, 10, true)
+		// One of each state.
+		lease := t.hold()
+		t.enqueueAll(t.message("retry"), t.message("retry"), t.message("dead"), t.message("dead"), t.message(""))
+		rows := t.ready()
+		t.settle(lease, dialect.Settlement{
+			Hold: []dialect.Ref{rows[1].Ref(), rows[3].Ref()},
+			Failed: []dialect.Failure{
+				{Ref: rows[0].Ref(), Attempts: 1, Delay: time.Hour, Blocking: true, Reason: "not yet"},
+				{Ref: rows[2].Ref(), Attempts: 1, Dead: true, Blocking: true, Reason: "never"},
+			},
+		})
+		delayed := t.message("delayed")
+		delayed.Delay = time.Hour
+		t.enqueueAll(delayed)
+		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+
+		if n, err := t.operator.Purge(t.ctx, time.Since(old)+time.Hour, 0); err != nil || n != 0 {
+			t.error("a purge of what is older than anything took %d messages: %v", n, err)
+		}
+		// Bounded purges, while producers and a relay run.
+		const most = 200
+		r := t.start(func(c *relay.Config) { c.MaxAttempts = 1000 })
+		stop := t.keepProducing(10, 5)
+		t.await("producers and a relay to be at work", func() bool { return t.broker.count() > 50 })
+		purged := 0
+		for range n / most / 2 {
+			got, err := t.store().Purge(t.ctx, t.db, 0, most)
+			t.must(err, "purge")
+			if got > most {
+				t.fail("a purge of at most %d messages took %d", most, got)
+			}
+			purged += got
+		}
+		if purged < n/2-most {
+			t.error("purges of at most %d messages took %d, though %d are there", most, purged, n)
+		}
+		committed, _, _ := stop()
+		t.note("%d transactions committed during the purges", committed)
+		t.awaitAllBut(5)
+		r.stop()
+		// The rest, at once: only done messages go.
+		before := t.snapshot()
+		if _, err := t.operator.Purge(t.ctx, 0, 0); err != nil {
+			t.error("purge: %v", err)
+		}
+		if after := t.snapshot(); after != before {
+			t.error("a purge changed what waits:\nbefore %s\n after %s", before, after)
+		}
+		if n, err := t.operator.Replay(t.ctx, everything, 0); err != nil || n != 0 {
+			t.error("after everything was purged a replay found %d messages: %v", n, err)
+		}
+		if n, err := second.Replay(t.ctx, everything, 0); err != nil || n != 10 {
+			t.error("a purge of one outbox left %d of the other's 10 done messages: %v", n, err)
+		}
+		// The pending messages are still delivered.
+		for _, state := range []string{dialect.Dead, dialect.Retry, dialect.Scheduled} {
+			_, err := t.operator.Requeue(t.ctx, outbox.Filter{States: []string{state}}, 0)
+			t.must(err, "requeue what is %s", state)
+		}
+		t.start()
+		t.settleDown()
+	},
+}
+
+// awaitAllBut waits until all but n of the committed messages are published and
+// nothing is ready.
+func (t *trial) awaitAllBut(n int) {
+	t.await("all but the parked messages to be published", func() bool {
+		t.mu.Lock()
+		wrote := 0
+		for i := range t.wrote {
+			if t.wrote[i].fate == committed {
+				wrote++
+			}
+		}
+		t.mu.Unlock()
+		return t.broker.count() >= wrote-n && t.stats().Ready == 0
+	})
+}

@@ -1,0 +1,277 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var markNeverPrecedesAck = Scenario{
+	Name:    "Relay/MarkNeverPrecedesAck",
+	Promise: "no message is settled as published before the broker acknowledges it",
+	run: func(t *trial) {
+		// Acknowledged messages by seq, which is how a settle names them.
+		var mu sync.Mutex
+		told := make(map[int64]bool)
+		dice := t.dice("answers")
+		t.broker.when(anyMessage, func(c *call) error {
+			switch n := dice(10); {
+			case n == 0:
+				return loseAnswer(c)
+			case n == 1:
+				return errRefused
+			case n == 2 && c.message.HasKey():
+				return relay.Permanent(errRefused)
+			default:
+				c.accept()
+				mu.Lock()
+				defer mu.Unlock()
+				told[c.message.Seq] = true
+				return nil
+			}
+		})
+		var marked atomic.Int64
+		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, row := range o.settlement.Published {
+				marked.Add(1)
+				if !told[row.Place] {
+					t.error("a settle names seq %d as published, which the broker has not taken", row.Place)
+				}
+			}
+			return nil
+		}})
+		for range 2 {
+			t.startWith(relayWith{dialect: d})
+		}
+		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 5})
+		t.awaitRevived()
+		t.settleDown()
+		if marked.Load() == 0 {
+			t.fail("no settle was seen")
+		}
+	},
+}
+
+var killedInMidPublish = Scenario{
+	Name:    "Relay/KilledInMidPublish",
+	Promise: "another relay delivers the messages of one killed while publishing, or while settling a partly failed batch",
+	Needs:   []Need{Children},
+	run: func(t *trial) {
+		// The broker takes some, refuses some and does not answer for others until
+		// the relay is gone.
+		total := 0
+		for _, at := range []point{nowhere, atPublished, inSettle, atSettled} {
+			t.produce(load{messages: 60, keys: 20, perTx: 20, unkeyed: 5})
+			total += 60
+			stuck := t.gate()
+			bad := t.broker.when(anyMessage, func(c *call) error {
+				switch {
+				case c.message.Payload[0]%4 == 0:
+					return errRefused
+				case at == nowhere && c.message.Payload[0]%4 == 1:
+					stuck.pass(c.ctx)
+					return loseAnswer(c)
+				case at == nowhere && c.message.Payload[0]%4 == 2:
+					c.accept()
+					stuck.pass(c.ctx)
+					return c.ctx.Err()
+				}
+				return acceptIt(c)
+			})
+			victim := t.spawn(childWith{stopAt: at, config: func(c *relay.Config) {
+				c.PublishSize, c.RetryMin, c.RetryMax = 1, distantRetry, distantRetry
+			}})
+			if at == nowhere {
+				t.await("the relay to wait for the broker", func() bool { return stuck.waiting() > 0 })
+			} else {
+				victim.awaitStop()
+			}
+			victim.kill()
+			before := t.broker.distinct()
+			s := t.stats()
+			if left := s.Ready + s.Scheduled + s.Retry + s.Held + s.Dead; left < int64(total-before) {
+				t.error("killed (%s): %d messages are left in the tables, though %d of %d were not accepted", at, left, total-before, total)
+			}
+			bad.remove()
+			stuck.open()
+			next := t.start()
+			t.await("the messages to be published", func() bool {
+				_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true, States: []string{outbox.Retry}}, 0)
+				t.must(err, "make retries due")
+				return t.allPublished()
+			})
+			t.awaitEmpty()
+			next.stop()
+		}
+		t.verify()
+	},
+}
+
+var killedRelayIsTakenOver = Scenario{
+	Name: "Relay/KilledRelayIsTakenOver",
+	Promise: "after a relay is killed with SIGKILL, another delivers its messages within the lease plus one poll; only " +
+		"messages in flight may repeat",
+	Needs: []Need{Children},
+	run: func(t *trial) {
+		t.leaseEndsByItself()
+		for _, at := range []point{atClaimed, atPublished, inSettle, atSettled} {
+			t.produce(load{messages: 200, keys: 40, perTx: 20})
+			victim := t.spawn(childWith{stopAt: at})
+			victim.awaitStop()
+			if at != inSettle { // where it may lock the lanes
+				t.leasesEndWithin(victim.name, longTime)
+			}
+			victim.kill()
+			t.takeOver()
+		}
+		t.verify()
+	},
+}
+
+// leaseEndsByItself kills a relay with a short lease. The first poll after that lease must
+// offer its lane.
+func (t *trial) leaseEndsByItself() {
+	t.produce(load{messages: 20, keys: 5})
+	victim := t.spawn(childWith{stopAt: atClaimed, config: shortLease})
+	victim.awaitStop()
+	victim.kill()
+	killed := time.Now()
+	t.await("the lease to be over", func() bool { return time.Since(killed) > leaseTime+pollTime+t.step() })
+	held, err := leasesOf(t.ctx, t.box, victim.name)
+	t.must(err, "poll")
+	// A claim that timed out may take effect at any later moment.
+	if len(held) > 0 && victim.saw("Erred") == 0 {
+		t.fail("lane %d is still held %v after its relay was killed, and the lease is %v", held[0].Lane, time.Since(killed), leaseTime)
+	}
+	t.takeOver()
+	t.note("with a lease of %v, the messages were delivered %v after the kill", leaseTime, time.Since(killed).Round(time.Millisecond))
+}
+
+var discardIsRecorded = Scenario{
+	Name:    "Relay/DiscardIsRecorded",
+	Promise: "a discarded message is not published, unblocks its key, and is kept for replay even if published messages are not",
+	run: func(t *trial) {
+		discard := func(what string, want int, f outbox.Filter) {
+			n, err := t.operator.Discard(t.ctx, f, 0)
+			t.must(err, "discard %s", what)
+			if n != want {
+				t.error("discard %s changed %d messages instead of %d", what, n, want)
+			}
+		}
+		// Keep no published messages, so a replay finds only discarded ones.
+		config := func(c *relay.Config) { c.Retention = relay.NoRetention }
+		behind := t.messages("k", 3)
+		heldOne, later, bad := t.message("k"), t.message("k"), t.message("k") // as they are discarded
+		later.Delay = time.Hour
+		no := t.broker.when(ofID(bad.ID, heldOne.ID), refuse(relay.Permanent(errRefused)))
+		t.enqueueAll(bad, heldOne, behind[0], behind[1], behind[2], later)
+		r := t.start(config)
+		t.await("the key to be blocked", func() bool { s := t.stats(); return s.Dead == 1 && s.Held == 4 && s.Scheduled == 1 })
+		discard("a held message", 1, outbox.Filter{IDs: []uuid.UUID{heldOne.ID}})
+		discard("a delayed message", 1, outbox.Filter{IDs: []uuid.UUID{later.ID}})
+		if n := t.broker.count(); n != 0 {
+			t.error("%d messages of a blocked key were published", n)
+		}
+		discard("dead messages of another key", 0, outbox.Filter{Key: "K"})
+		discard("the dead message", 1, outbox.Filter{Key: "k"})
+		t.await("what waited behind it to be published", func() bool { return t.broker.count() == len(behind) })
+		t.awaitEmpty()
+		if n := t.broker.count(bad.ID, later.ID, heldOne.ID); n != 0 {
+			t.error("%d discarded messages were published", n)
+		}
+		r.stop()
+		no.remove()
+		replay := func(want int, f outbox.Filter) {
+			n, err := t.operator.Replay(t.ctx, f, 0)
+			t.must(err, "replay")
+			if n != want {
+				t.error("a replay of %+v found %d messages instead of %d, of the 3 that were discarded", f, n, want)
+			}
+		}
+		replay(0, everything) // discarded messages are replayed only on request
+		replay(1, outbox.Filter{IDs: []uuid.UUID{heldOne.ID}})
+		replay(2, outbox.Filter{Key: "k", States: []string{outbox.Discarded}})
+		t.start(config)
+		t.settleDown()
+		for _, m := range []outbox.Message{bad, later, heldOne} {
+			if n := t.broker.replays()[m.ID]; n != 1 {
+				t.error("a discarded message came back with the replay count %d", n)
+			}
+		}
+	},
+}
+
+var lostWakeUps = Scenario{
+	Name:    "Relay/LostWakeUps",
+	Promise: "when every wake-up is lost, the next poll finds a new message, and it leaves",
+	run: func(t *trial) {
+		const interval = 100 * time.Millisecond
+		d := t.target.Dialect
+		_, listens := dialect.As[dialect.Waker](t.store())
+		if listens {
+			d = deaf{d}
+		}
+		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
+			c.PollMin, c.PollMax, c.Listen = interval, interval, listens
+		}})
+		// Producers wake only their own Outbox's relays, so use another one.
+		deafened := t.newBox(t.db, t.target.Dialect)
+		var emptyAtPublish atomic.Int64
+		t.broker.when(anyMessage, func(c *call) error {
+			emptyAtPublish.Store(int64(len(r.idlePolls())))
+			return acceptIt(c)
+		})
+		var longest time.Duration
+		for range t.size(20, 6) {
+			w := t.beginOn(deafened)
+			w.enqueue(t.message("a"), t.message("b"), t.message(""))
+			w.commit()
+			began, empty := time.Now(), int64(len(r.idlePolls()))
+			t.awaitPublished()
+			longest = max(longest, time.Since(began))
+			// One poll may have been under way at the commit.
+			if n := emptyAtPublish.Load() - empty; n > 1 {
+				t.error("with all wake-ups lost, %d polls found nothing while a message waited", n)
+			}
+			t.awaitEmpty()
+		}
+		t.note("the longest wait was %v with a poll interval of %v", longest.Round(time.Millisecond), interval)
+		if r.ended() {
+			t.fail("the relay has ended")
+		}
+		t.settleDown()
+	},
+}
+
+// deaf is a dialect whose listeners hear nothing.
+type deaf struct{ dialect.Dialect }
+
+// Bind implements [dialect.Dialect].
+func (d deaf) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return deafStore{s}, err
+}
+
+type deafStore struct{ dialect.Store }
+
+// Unwrap keeps the optional interfaces; see [dialect.As].
+func (s deafStore) Unwrap() dialect.Store { return s.Store }
+
+// Wake implements [dialect.Waker].
+func (deafStore) Wake(context.Context, dialect.DB) error { return nil }
+
+// Listen implements [dialect.Waker].
+func (deafStore) Listen(ctx context.Context, _ *sql.DB, _ func()) error {
+	<-ctx.Done()
+	return context.Cause(ctx)
+}

@@ -1,0 +1,272 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var connectionLost = Scenario{
+	Name:    "Relay/ConnectionLost",
+	Promise: "wherever the connection to the database is cut, nothing is lost, and no message repeats unless its lease ran out",
+	Needs:   []Need{Networked},
+	run: func(t *trial) {
+		p, db := t.proxied()
+		// Each statement is a few protocol messages. Counting them from the claim, or from the
+		// read in a kept lane, reaches every step of a turn. Cuts alternate between the
+		// statement and its answer.
+		var armed atomic.Int64
+		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
+			if o.name == "claim" || o.name == "ready" {
+				if n := int(armed.Swap(0)); n > 0 {
+					p.CutAt((n+1)/2, n%2 == 0)
+				}
+			}
+			return nil
+		}})
+		t.startWith(relayWith{db: db, dialect: d, config: func(c *relay.Config) { c.Workers, c.Batch = 1, 20 }})
+		for n := 1; n <= t.size(60, 32); n++ {
+			armed.Store(int64(n))
+			t.produce(load{messages: 30, keys: 10, perTx: 30})
+			t.await("the connection to be cut", func() bool { return armed.Load() == 0 && !p.Armed() })
+			t.awaitPublished()
+			t.awaitEmpty()
+		}
+		t.note("%d connections were cut", p.Cuts())
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+// sessionTime stands for how long a server keeps a silent session, by its idle timeout or TCP
+// keepalive.
+const sessionTime = 3 * leaseTime
+
+var silentConnection = Scenario{
+	Name: "Relay/SilentConnection",
+	Promise: "a relay whose connections go silent mid-publish loses its lanes when its lease ends, or its session if " +
+		"a transaction was open, and resumes when the network returns",
+	Needs: []Need{Networked},
+	run: func(t *trial) {
+		p, db := t.proxied()
+		t.onStop(func() { p.Silence(false) })
+		cut := t.startWith(relayWith{db: db, config: shortLease})
+		middle := t.gate()
+		stalled := t.broker.first(1, anyMessage, after(middle, acceptIt))
+		t.produce(load{messages: 200, keys: 20})
+		t.await("a publish to be under way", func() bool { return stalled.seen() == 1 && middle.waiting() == 1 })
+		p.Silence(true)
+		// The proxy's host still answers TCP keepalives, so end the connections as those would.
+		defer time.AfterFunc(sessionTime, func() { p.Cut() }).Stop()
+		began := time.Now()
+		t.leasesEndWithin(cut.name, leaseTime)
+		next := t.start()
+		t.awaitPublished()
+		t.awaitEmpty()
+		t.note("with a lease of %v, the messages were delivered %v after the silence began", leaseTime, time.Since(began).Round(time.Millisecond))
+		middle.open()
+		t.produce(load{messages: 100, keys: 20})
+		t.awaitPublished()
+		t.awaitEmpty()
+		next.stop()
+		p.Silence(false)
+		t.produce(load{messages: 100, keys: 20})
+		t.awaitPublished() // by the one that was silent
+		if cut.ended() {
+			t.fail("the relay that went silent has ended")
+		}
+		t.settleDown()
+	},
+}
+
+var halfOpenConnection = Scenario{
+	Name:    "Relay/HalfOpenConnection",
+	Promise: "half-closed connections lose nothing and repeat nothing",
+	Needs:   []Need{Networked},
+	run: func(t *trial) {
+		p, db := t.proxied()
+		t.startWith(relayWith{db: db})
+		for range t.size(30, 12) {
+			seen := t.broker.count()
+			messages := 40 + t.rand.IntN(40)
+			t.produce(load{messages: messages, keys: 20, perTx: 20})
+			some := t.rand.IntN(messages)
+			t.await("some of the messages to be published", func() bool { return t.broker.count() > seen+some/2 })
+			p.HalfClose()
+			t.awaitPublished()
+		}
+		t.note("%d connections were half closed", p.Cuts())
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+var slowConnection = Scenario{
+	Name:    "Relay/SlowConnection",
+	Promise: "on a slow network relays keep their lanes and publish every message once",
+	Needs:   []Need{Networked},
+	run: func(t *trial) {
+		p, db := t.proxied()
+		p.Delay(40 * time.Millisecond)
+		slow, fast := t.startWith(relayWith{db: db}), t.start()
+		for range 4 {
+			p.Delay(time.Duration(20+t.rand.IntN(40)) * time.Millisecond)
+			t.produce(load{messages: t.size(1000, 200), keys: 50, perTx: 50})
+			t.awaitPublished()
+		}
+		t.settleDown()
+		t.noDuplicates()
+		if lost := len(eventsOf[relay.LeaseLost](slow)) + len(eventsOf[relay.LeaseLost](fast)); lost > 0 {
+			t.fail("the relays lost a lease %d times", lost)
+		}
+		p.Delay(20 * time.Millisecond)
+		for lease := 3 * leaseTime; !t.outlastsLease(db, lease); lease *= 2 {
+			if lease > 20*leaseTime {
+				t.inconclusive("a relay's statements failed or timed out even with a lease of %v", lease)
+			}
+		}
+		t.settleDown()
+	},
+}
+
+// outlastsLease checks that a relay renews its lease during a longer publish, and lets the
+// publish finish. It reports false if a statement failed: the relay may then give the publish up.
+func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
+	var renewals atomic.Int64 // of the message's lane
+	m := t.message("long")
+	lane := dialect.LaneOfKey(dialect.KeyHash(m.Key), t.tables.Lanes)
+	d := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, ok bool, err error) error {
+		if o.name == "extend" && o.lane == lane && ok && err == nil && renewals.Add(1) <= 3 {
+			t.advance()
+		}
+		return err
+	}})
+	middle := t.gate()
+	t.broker.when(ofID(m.ID), func(c *call) error {
+		if middle.pass(c.ctx); c.ctx.Err() != nil {
+			return context.Cause(c.ctx)
+		}
+		return acceptIt(c)
+	})
+	t.enqueueAll(m)
+	r := t.startWith(relayWith{db: db, dialect: d, config: func(c *relay.Config) { c.Lease = lease }})
+	defer r.stop()
+	defer middle.open()
+	erred := func() bool { return len(eventsOf[relay.Erred](r)) > 0 }
+	t.await("the publish to begin", func() bool { return erred() || middle.waiting() > 0 })
+	began := time.Now()
+	t.await("the lease to be renewed while the publish outlasts it", func() bool {
+		return erred() || renewals.Load() >= 3 && time.Since(began) > lease
+	})
+	middle.open()
+	t.await("the long publish to end", func() bool { return erred() || t.broker.count(m.ID) > 0 })
+	if erred() {
+		return false
+	}
+	if n := t.broker.tried(m.ID); n != 1 {
+		t.fail("a message whose publish outlasts the lease was tried %d times", n)
+	}
+	if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
+		t.fail("the relay behind the slow network lost its lease %d times", len(lost))
+	}
+	return true
+}
+
+var readOnlySessionsAreReplaced = Scenario{
+	Name:    "Relay/ReadOnlySessionsAreReplaced",
+	Promise: "a relay replaces sessions that become read-only, as after a failover, and continues",
+	Needs:   []Need{Restrict},
+	run: func(t *trial) {
+		db := t.open()
+		r := t.startWith(relayWith{db: db})
+		for range t.size(3, 2) {
+			t.produce(load{messages: 50, keys: 10})
+			t.awaitPublished()
+			t.awaitEmpty()
+			// Take all of the pool's sessions, waiting for those the relay is using.
+			demoted := make([]*sql.Conn, db.Stats().MaxOpenConnections)
+			for i := range demoted {
+				conn, err := db.Conn(t.ctx)
+				t.must(err, "take a connection of the relay")
+				demoted[i] = conn
+				t.must(t.target.Demote(t.ctx, conn), "make a session read-only")
+			}
+			for _, conn := range demoted {
+				t.must(conn.Close(), "give a connection back")
+			}
+			began := time.Now()
+			t.produce(load{messages: 50, keys: 10})
+			t.awaitPublished()
+			t.awaitEmpty()
+			t.note("back to work %v after all %d sessions had become read-only", time.Since(began).Round(time.Millisecond), len(demoted))
+		}
+		refused := 0
+		for _, e := range eventsOf[relay.Erred](r) {
+			if t.target.Dialect.Classify(e.Err) == dialect.ReadOnly {
+				refused++
+			}
+		}
+		for _, e := range eventsOf[relay.SettleRetried](r) {
+			if t.target.Dialect.Classify(e.Err) == dialect.ReadOnly {
+				refused++
+			}
+		}
+		if refused == 0 {
+			t.fail("no operation was refused by a read-only session: the target demotes none, or the engine does not tell")
+		}
+		t.settleDown()
+	},
+}
+
+var serverRestart = Scenario{
+	Name:      "Relay/ServerRestart",
+	Promise:   "restarting the server under load loses no message; relays and producers recover on their own",
+	Needs:     []Need{Restart},
+	exclusive: true,
+	run:       func(t *trial) { serverGoes(t, t.target.Stop) },
+}
+
+var serverCrash = Scenario{
+	Name:      "Relay/ServerCrash",
+	Promise:   "killing and restarting the server under load loses no committed message; relays and producers recover on their own",
+	Needs:     []Need{Crash},
+	exclusive: true,
+	run:       func(t *trial) { serverGoes(t, t.target.Kill) },
+}
+
+func serverGoes(t *trial, down func(context.Context) error) {
+	// Whatever happens, the server must be there afterwards.
+	isDown := false
+	t.onStop(func() {
+		if isDown {
+			_ = t.target.Start(context.WithoutCancel(t.ctx))
+		}
+	})
+	t.startMany(2)
+	stop := t.keepProducing(20, 5)
+	progress := func(when string) {
+		before := t.broker.count()
+		t.await("messages to flow "+when, func() bool { return t.broker.count() > before+200 })
+	}
+	for n := range t.size(4, 2) {
+		progress(fmt.Sprintf("before outage %d", n+1))
+		isDown = true
+		t.must(down(t.ctx), "take the server down")
+		t.must(t.target.Start(t.ctx), "start the server")
+		isDown = false
+		began := time.Now()
+		progress("after the server is back")
+		t.note("work went on %v after the server answered", time.Since(began).Round(time.Millisecond))
+	}
+	committed, refused, doubtful := stop()
+	t.note("%d transactions committed, %d refused, %d in doubt", committed, refused, doubtful)
+	if refused+doubtful == 0 {
+		t.fail("no producer noticed that the server was down")
+	}
+	t.settleDown()
+}

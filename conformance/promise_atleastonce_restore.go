@@ -1,0 +1,85 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var dumpedAndRestored = Scenario{
+	Name:    "Restore/DumpedAndRestored",
+	Promise: "a dump taken during delivery works when restored elsewhere: no unpublished message is lost, and order per key holds",
+	Needs:   []Need{Restorable},
+	run: func(t *trial) {
+		// What the dump finds: published messages, dead ones with what they hold back,
+		// retries, delayed messages, ready ones, and a relay in the middle of a batch.
+		t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
+		t.broker.when(ofKey("retry"), refuse(errors.New("not yet")))
+		middle := t.gate()
+		first := t.start(func(c *relay.Config) {
+			c.RetryMin, c.RetryMax, c.MaxAttempts = longTime, longTime, 1000
+		})
+		t.produce(load{messages: 300, keys: 30, unkeyed: 10})
+		t.enqueue("dead", 3)
+		t.enqueue("retry", 3)
+		t.await("a dead message, a retry and what they hold back", func() bool {
+			s := t.stats()
+			return s.Dead == 1 && s.Retry == 1 && s.Held == 4 && s.Ready == 0
+		})
+		stalled := t.broker.when(anyMessage, after(middle, acceptIt))
+		t.produce(load{messages: 200, keys: 30, perTx: 50})
+		delayed := t.message("delayed")
+		delayed.Delay = time.Hour
+		t.enqueueAll(delayed)
+		t.await("a batch to be under way", func() bool { return stalled.seen() > 0 })
+		// Some of the batch is accepted; the relay dies before it settles.
+		some := stalled.seen()
+		middle.open()
+		t.await("some of the batch to be accepted", func() bool { return stalled.seen() >= some && t.broker.count() > 300 })
+		first.kill()
+		stalled.remove()
+
+		before := t.stats()
+		copied, err := t.target.Restore(t.ctx, t.tables)
+		t.must(err, "dump and restore")
+		t.onCleanup(func() {
+			if err := copied.Remove(context.WithoutCancel(t.ctx)); err != nil {
+				t.error("remove the restored copy: %v", err)
+			}
+		})
+		own := *t.target // from here on everything goes to the copy
+		own.Open, own.As = copied.Open, nil
+		t.target = &own
+		t.use(t.open())
+		t.must(t.box.Check(t.ctx), "check the restored copy")
+		s := t.stats()
+		if s.Ready != before.Ready || s.Scheduled != before.Scheduled || s.Retry != before.Retry || s.Held != before.Held || s.Dead != before.Dead {
+			t.fail("the copy has other counts than the original:\n    copy %+v\noriginal %+v", s, before)
+		}
+
+		t.expire(t.box, first.name)
+
+		// In the copy producers go on, also with keys that wait.
+		t.broker.mu.Lock()
+		t.broker.rules = nil // the broker takes everything now
+		t.broker.mu.Unlock()
+		t.produce(load{messages: 100, keys: 30})
+		t.enqueue("dead", 2)
+		t.enqueue("retry", 2)
+		t.startMany(2)
+		for _, state := range []string{dialect.Dead, dialect.Retry, dialect.Scheduled} {
+			_, err := t.operator.Requeue(t.ctx, outbox.Filter{States: []string{state}}, 0)
+			t.must(err, "requeue what is %s", state)
+		}
+		t.settleDown()
+		replayed, err := t.operator.Replay(t.ctx, everything, 0)
+		t.must(err, "replay")
+		if replayed < t.broker.count()/2 {
+			t.fail("of what was published before the dump and after only %d messages are done", replayed)
+		}
+	},
+}

@@ -1,0 +1,260 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var purgeOneOfMany = Scenario{
+	Name:    "Purge/OneRelayOfMany",
+	Promise: "one relay purges in each period",
+	run: func(t *trial) {
+		// All ask at the same moment.
+		for range t.size(10, 3) {
+			var mine atomic.Int64
+			var all sync.WaitGroup
+			start := make(chan struct{})
+			const every = 300 * time.Millisecond
+			for range 5 {
+				all.Go(func() {
+					<-start
+					ok, err := t.store().ClaimPurge(t.ctx, t.db, every)
+					if err != nil {
+						t.error("claim the purge: %v", err)
+					}
+					if ok {
+						mine.Add(1)
+					}
+				})
+			}
+			began := time.Now()
+			close(start)
+			all.Wait()
+			took := time.Since(began)
+			if n := mine.Load(); n < 1 || n > 1+int64(took/every) {
+				t.error("%d of five concurrent callers were told to purge", n)
+			}
+			t.pass(every)
+		}
+		// Each relay asks about once per period, and one purges.
+		began := time.Now()
+		relays := t.startMany(3, func(c *relay.Config) { c.PurgeEvery, c.Retention = time.Second, time.Millisecond })
+		t.produce(load{messages: 200, keys: 20})
+		purges := func() (times, messages int) {
+			for _, r := range relays {
+				for _, e := range eventsOf[relay.Purged](r) {
+					times++
+					messages += e.Messages
+				}
+			}
+			return times, messages
+		}
+		t.awaitPublished()
+		t.await("the relays to have purged everything", func() bool { _, n := purges(); return n == 200 })
+		t.await("three periods to be over", func() bool { return time.Since(began) > 3*time.Second })
+		times, messages := purges()
+		// At least half a period lies between two purges.
+		if most := 1 + int(time.Since(began)/(time.Second/2)); times > most {
+			t.error("three relays purged %d times in %v, want once a second", times, time.Since(began).Round(time.Millisecond))
+		}
+		if messages != 200 {
+			t.error("the relays purged %d of 200 messages", messages)
+		}
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+var purgeUnderLoad = Scenario{
+	Name:    "Purge/ProgressesUnderLoad",
+	Promise: "while producers write and relays publish, the purge keeps up, and producers do not wait for it",
+	run: func(t *trial) {
+		gone := t.produceBesideOpenPurge()
+		r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
+		purged := func() (n int) {
+			for _, e := range eventsOf[relay.Purged](r) {
+				n += e.Messages
+			}
+			return n
+		}
+		// The load goes on until a purge takes some of it. Its pauses alone make the most
+		// transactions last fifteen periods, and a slow server makes them last longer.
+		const perTx, pause, most = 20, 5 * time.Millisecond, 3000
+		waiting := len(t.wrote) - gone
+		var took []time.Duration
+		for len(eventsOf[relay.Purged](r)) < 2 || purged() <= waiting {
+			if len(took) == most {
+				t.fail("while %d transactions committed, %d purges took %d messages", most, len(eventsOf[relay.Purged](r)), purged())
+			}
+			messages := make([]outbox.Message, perTx)
+			for i := range messages {
+				messages[i] = t.message(fmt.Sprint("key-", t.rand.IntN(20)))
+			}
+			began := time.Now()
+			t.enqueueAll(messages...)
+			took = append(took, time.Since(began))
+			t.pass(pause)
+		}
+		during, enqueued := purged(), len(t.wrote)-gone
+		t.awaitPublished()
+		t.await("the purge to come to its end", func() bool { return purged() == enqueued })
+		t.note("%d of %d messages were purged under load; producers' median was %v and their p99 %v",
+			during, enqueued, quantile(took, 0.5).Round(time.Microsecond), quantile(took, 0.99).Round(time.Microsecond))
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+// produceBesideOpenPurge checks that a producer commits while a purge holds all its locks. An
+// engine with one writer at a time cannot do that, and relies on the limit of each purge.
+func (t *trial) produceBesideOpenPurge() (purged int) {
+	w := t.begin()
+	w.enqueue(t.message(""))
+	manyWriters := t.othersMayWrite()
+	w.commit()
+	if !manyWriters {
+		return 0
+	}
+	r := t.start()
+	t.produce(load{messages: 200, keys: 20, perTx: 100})
+	t.awaitPublished()
+	t.awaitEmpty()
+	r.stop()
+
+	commit := t.gate()
+	db := t.adopt(tap(t.open(), wire{before: func(s statement) error {
+		if s.kind == "commit" {
+			commit.pass(t.ctx)
+		}
+		return nil
+	}}))
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		purged, err = t.store().Purge(t.ctx, explicitCommits{db}, 0, 1000)
+		ended <- err
+	}()
+	t.await("a purge to reach its commit", func() bool { return commit.waiting()+len(ended) > 0 })
+	t.awaitCall("a producer to commit while a purge's transaction is open", func() { t.enqueue("key-0", 20) })
+	commit.open()
+	t.must(<-ended, "purge")
+	if purged == 0 {
+		t.fail("a purge took none of the published messages")
+	}
+	return purged
+}
+
+// explicitCommits runs each single write in a transaction, so that a wire sees its commit.
+type explicitCommits struct{ *sql.DB }
+
+// ExecContext implements [dialect.DB].
+func (db explicitCommits) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Rollback() // after a commit it does nothing
+	result, err := tx.ExecContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	return result, tx.Commit()
+}
+
+// quantile is the q-quantile of durations.
+func quantile(list []time.Duration, q float64) time.Duration {
+	sorted := slices.Sorted(slices.Values(list))
+	if len(sorted) == 0 {
+		return 0
+	}
+	return sorted[min(len(sorted)-1, int(q*float64(len(sorted))))]
+}
+
+var partitionsLoseNothing = Scenario{
+	Name: "Purge/PartitionsLoseNothing",
+	Promise: "concurrent callers partition the done table and create and drop partitions while producers and relays " +
+		"run: nothing is lost or published twice, and retained messages can still be found",
+	Needs: []Need{Partitions},
+	run: func(t *trial) {
+		kept := func() int {
+			n, err := t.operator.ReplayWith(t.ctx, everything, outbox.ReplayOptions{DryRun: true})
+			t.must(err, "count what is kept")
+			return n
+		}
+		keep := func() {
+			if _, err := t.box.KeepPartitions(t.ctx, time.Hour); err != nil && t.target.Dialect.Classify(err) != dialect.Conflict {
+				t.error("keep partitions: %v", err)
+			}
+		}
+		keep() // of a plain table
+		relays := t.startMany(2)
+		t.produce(load{messages: 200, keys: 10})
+		t.awaitPublished()
+		stop := t.keepProducing(10, 5)
+		t.await("producers and relays to be at work", func() bool { return t.broker.count() > 250 })
+		// A lock timeout is a conflict, and asks for another try.
+		partition := func() (did bool, err error) {
+			t.await("the locks that partitioning needs", func() bool {
+				did, err = t.box.PartitionDone(t.ctx)
+				return err == nil || t.target.Dialect.Classify(err) != dialect.Conflict
+			})
+			return did, err
+		}
+		if did, err := partition(); err != nil || !did {
+			t.fail("put done into partitions: %v, %v", did, err)
+		}
+		if did, err := partition(); err != nil || did {
+			t.error("put done into partitions again: %v, %v", did, err)
+		}
+		var all sync.WaitGroup
+		for range 3 {
+			all.Go(func() {
+				for range t.size(10, 3) {
+					keep()
+				}
+			})
+		}
+		all.Wait()
+		stop()
+		t.awaitPublished()
+		t.awaitEmpty()
+		wrote := t.broker.count()
+		for _, r := range relays {
+			for _, e := range eventsOf[relay.ArchiveFailed](r) {
+				t.error("%d messages were not kept: %v", e.Messages, e.Err)
+			}
+		}
+		if n := kept(); n != wrote {
+			t.error("%d of %d messages are kept", n, wrote)
+		}
+		// Messages from before and after partitioning are found by id.
+		took, _ := t.broker.history()
+		ids := []uuid.UUID{took[0].id, took[len(took)-1].id}
+		if n, err := t.operator.Replay(t.ctx, outbox.Filter{IDs: ids}, 0); err != nil || n != 2 {
+			t.error("a replay of two messages found %d: %v", n, err)
+		}
+		t.settleDown()
+		t.noDuplicates()
+		// A purge is exact.
+		if n, err := t.operator.Purgeable(t.ctx, 0); err != nil || n != wrote+2 {
+			t.error("%d rows would be purged of %d: %v", n, wrote+2, err)
+		}
+		if n, err := t.operator.Purgeable(t.ctx, time.Hour); err != nil || n != 0 {
+			t.error("%d rows of the last hour: %v", n, err)
+		}
+		if n, err := t.operator.Purge(t.ctx, 0, 0); err != nil || n != wrote+2 {
+			t.error("%d rows were purged of %d: %v", n, wrote+2, err)
+		}
+	},
+}

@@ -1,0 +1,419 @@
+package conformance
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/inbox"
+)
+
+var effectOnce = Scenario{
+	Name:    "Inbox/EffectOnce",
+	Promise: "a message delivered twice, in sequence or concurrently, takes effect once",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{})
+		// One after the other.
+		for n := range 3 {
+			handled, err := in.Handle(t.ctx, t.consumer, "consumer", "sequence", t.effect)
+			t.must(err, "handle for time %d", n+1)
+			if handled != (n == 0) {
+				t.error("delivery %d: handled is %v", n+1, handled)
+			}
+		}
+		if n := t.effects(); n != 1 {
+			t.error("a message that came three times had %d effects", n)
+		}
+		// At the same moment.
+		rounds := t.size(30, 8)
+		for round := range rounds {
+			var handled atomic.Int64
+			var all sync.WaitGroup
+			start := make(chan struct{})
+			for range 4 {
+				all.Go(func() {
+					<-start
+					did, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("moment-", round), t.effect)
+					if err != nil {
+						t.error("handle at the same moment: %v", err)
+					}
+					if did {
+						handled.Add(1)
+					}
+				})
+			}
+			close(start)
+			all.Wait()
+			if n := handled.Load(); n != 1 {
+				t.error("%d of four concurrent handlers took effect", n)
+			}
+		}
+		if n, want := t.effects(), int64(1+rounds); n != want {
+			t.error("%d messages had %d effects", want, n)
+		}
+		// The second handler starts while the first one's transaction is open, and must wait
+		// for its outcome.
+		for _, commits := range []bool{true, false} {
+			before := t.effects()
+			id := fmt.Sprint("open-", commits)
+			inside, second := make(chan struct{}), make(chan struct{})
+			errGiveUp := errors.New("the handler gives up")
+			var both sync.WaitGroup
+			both.Go(func() {
+				handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, func(ctx context.Context, tx *sql.Tx) error {
+					err := t.effect(ctx, tx)
+					close(inside)
+					<-second
+					if err == nil && !commits {
+						return errGiveUp
+					}
+					return err
+				})
+				if handled != commits || (!commits && !errors.Is(err, errGiveUp)) {
+					t.error("first of two concurrent handlers (commits: %v): %v, %v", commits, handled, err)
+				}
+			})
+			<-inside
+			both.Go(func() {
+				handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
+				if handled == commits || err != nil {
+					t.error("second of two concurrent handlers (first commits: %v): %v, %v", commits, handled, err)
+				}
+			})
+			// We cannot observe the second one waiting, so give it a moment. Too short a pause
+			// cannot cause a failure.
+			t.pass(20 * time.Millisecond)
+			close(second)
+			both.Wait()
+			if n := t.effects() - before; n != 1 {
+				t.error("two concurrent handlers (first commits: %v) had %d effects", commits, n)
+			}
+		}
+	},
+}
+
+var rollbackForgets = Scenario{
+	Name:    "Inbox/RollbackForgets",
+	Promise: "when a handler fails, neither its effect nor the message's id remains, and the message is handled when it comes again",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{})
+		errNo := errors.New("the handler's own")
+		fails := func(what string, f func(ctx context.Context, tx *sql.Tx) error) {
+			id := "message " + what
+			before := t.effects()
+			func() {
+				defer func() { _ = recover() }()
+				handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, f)
+				if handled || !errors.Is(err, errNo) {
+					t.error("%s: handled %v, error %v", what, handled, err)
+				}
+			}()
+			if n := t.effects() - before; n != 0 {
+				t.error("%s: %d effects remain", what, n)
+			}
+			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || found {
+				t.error("%s: the id remains: %v, %v", what, found, err)
+			}
+			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
+			if !handled || err != nil {
+				t.error("%s, and the message comes again: handled %v, error %v", what, handled, err)
+			}
+			if n := t.effects() - before; n != 1 {
+				t.error("%s, and the message comes again: %d effects", what, n)
+			}
+			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || !found {
+				t.error("%s, and the message comes again: the id is not kept: %v", what, err)
+			}
+		}
+		fails("a handler that fails at once", func(context.Context, *sql.Tx) error { return errNo })
+		fails("a handler fails after its effect", func(ctx context.Context, tx *sql.Tx) error {
+			if err := t.effect(ctx, tx); err != nil {
+				return err
+			}
+			return errNo
+		})
+		fails("a handler panics after its effect", func(ctx context.Context, tx *sql.Tx) error {
+			if err := t.effect(ctx, tx); err != nil {
+				return err
+			}
+			panic("the handler's own")
+		})
+		// In a transaction of the consumer's own.
+		before := t.effects()
+		tx, err := t.consumer.BeginTx(t.ctx, nil)
+		t.must(err, "begin")
+		fresh, err := in.Record(t.ctx, tx, "consumer", "own")
+		t.must(err, "record")
+		again, err := in.Record(t.ctx, tx, "consumer", "own")
+		t.must(err, "record again in the same transaction")
+		if !fresh || again {
+			t.error("recorded for the first time: fresh is %v; for the second: %v", fresh, again)
+		}
+		t.must(t.effect(t.ctx, tx), "write the effect behind a duplicate")
+		t.must(tx.Rollback(), "roll back")
+		if found, err := in.Recorded(t.ctx, t.consumer, "consumer", "own"); err != nil || found || t.effects() != before {
+			t.error("after the rollback the id remains (%v), and %d effects: %v", found, t.effects()-before, err)
+		}
+	},
+}
+
+var perConsumer = Scenario{
+	Name:    "Inbox/PerConsumer",
+	Promise: "two consumers each handle the same message once; ids and consumer names are compared byte for byte",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{})
+		// Names that collation, padding or normalization would treat as equal.
+		consumers := []string{"mail", "Mail", "mail ", "maíl", "mai\u0301l", "billing"}
+		ids := []string{"id", "ID", "id ", "i\u0307d", "0", "00"}
+		want := int64(0)
+		for _, consumer := range consumers {
+			for _, id := range ids {
+				for n := range 2 {
+					handled, err := in.Handle(t.ctx, t.consumer, consumer, id, t.effect)
+					if err != nil || handled != (n == 0) {
+						t.error("consumer %q, message %q, delivery %d: handled %v, error %v", consumer, id, n+1, handled, err)
+					}
+				}
+				want++
+			}
+		}
+		if n := t.effects(); n != want {
+			t.error("%d consumers of %d messages had %d effects, not %d", len(consumers), len(ids), n, want)
+		}
+	},
+}
+
+var forgetsNothingTooSoon = Scenario{
+	Name:    "Inbox/ForgetsNothingTooSoon",
+	Promise: "inbox entries are kept for the minimum retention, and while a restarted consumer may still get redeliveries",
+	run: func(t *trial) {
+		record := func(in *inbox.Inbox, id string) {
+			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
+			t.must(err, "handle")
+			if !handled {
+				t.error("message %s is new and was taken for a duplicate", id)
+			}
+		}
+		old := t.inbox(inbox.Config{})
+		record(old, "old")
+		known := func(when string, ids ...string) {
+			for _, id := range ids {
+				if handled, err := old.Handle(t.ctx, t.consumer, "consumer", id, t.effect); handled || err != nil {
+					t.error("%s message %s is handled for a second time (%v): %v", when, id, handled, err)
+				}
+			}
+		}
+		// Too short a retention is refused, however long ago the start.
+		const least = time.Hour
+		ready := t.inbox(inbox.Config{MinRetention: least, ResumeGrace: inbox.NoGrace})
+		if _, err := ready.Purge(t.ctx, t.consumer, least-time.Nanosecond, 0); !errors.Is(err, outbox.ErrInvalid) {
+			t.error("a purge below the minimum retention returned %v", err)
+		}
+		if _, err := old.Purge(t.ctx, t.consumer, time.Hour, 0); !errors.Is(err, outbox.ErrInvalid) {
+			t.error("a purge below the default minimum retention returned %v", err)
+		}
+		known("after a purge that was refused", "old")
+		// What is old enough is kept while the consumer resumes.
+		const short = 50 * time.Millisecond
+		t.pass(2 * short)
+		resumed := t.inbox(inbox.Config{MinRetention: short})
+		if n, err := resumed.Purge(t.ctx, t.consumer, short, 0); !errors.Is(err, inbox.ErrResuming) || n != 0 {
+			t.error("a purge just after the start forgot %d ids: %v", n, err)
+		}
+		known("after a purge just after the start", "old")
+		// After that only what is old goes, and no more than asked for.
+		purging := t.inbox(inbox.Config{MinRetention: short, ResumeGrace: inbox.NoGrace})
+		for apart := 300 * time.Millisecond; ; apart *= 4 {
+			record(old, "older")
+			t.pass(apart)
+			end := time.Now() // old ids are older than this by more than apart, new ones are younger
+			for n := range 3 {
+				record(old, fmt.Sprint("new-", n))
+			}
+			var forgot []int
+			var slowest time.Duration
+			for _, limit := range []int{1, 1, 0} {
+				asked := time.Now()
+				n, err := purging.Purge(t.ctx, t.consumer, asked.Sub(end)+apart, limit)
+				t.must(err, "purge")
+				forgot, slowest = append(forgot, n), max(slowest, t.since(asked))
+			}
+			if slices.Equal(forgot, []int{1, 1, 0}) {
+				break
+			}
+			if slowest < apart {
+				t.fail("two purges of at most 1 id and one without a limit took %v of 2 old and 3 new ids", forgot)
+			}
+			// A purge read the clock so late that it may have found the new ids old. Start over.
+			_, err := t.store().PurgeInbox(t.ctx, t.consumer, 0, 100)
+			t.must(err, "empty the inbox")
+			record(old, "old")
+		}
+		known("after a purge of older ones", "new-0", "new-1", "new-2")
+		record(old, "old")
+		record(old, "older")
+	},
+}
+
+var duplicateEndsNothing = Scenario{
+	Name:    "Inbox/DuplicateEndsNothing",
+	Promise: "a consumer's own transaction stays usable after a duplicate, and its writes commit",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{})
+		if handled, err := in.Handle(t.ctx, t.consumer, "consumer", "old", t.effect); !handled || err != nil {
+			t.fail("handle: %v, %v", handled, err)
+		}
+		before := t.effects()
+		tx, err := t.consumer.BeginTx(t.ctx, nil)
+		t.must(err, "begin")
+		t.onCleanup(func() { _ = tx.Rollback() })
+		for _, id := range []string{"old", "new", "old", "new", "newer"} {
+			fresh, err := in.Record(t.ctx, tx, "consumer", id)
+			t.must(err, "record %s", id)
+			t.must(t.effect(t.ctx, tx), "write after recording %s (fresh: %v)", id, fresh)
+		}
+		t.must(tx.Commit(), "commit behind duplicates")
+		if n := t.effects() - before; n != 5 {
+			t.error("a transaction that wrote after each of five records left %d effects", n)
+		}
+		for _, id := range []string{"new", "newer"} {
+			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || !found {
+				t.error("%s was recorded after a duplicate and not kept: %v", id, err)
+			}
+		}
+	},
+}
+
+var deadlockIsRunAgain = Scenario{
+	Name:    "Inbox/DeadlockIsRunAgain",
+	Promise: "when handlers deadlock, the losing transaction is retried and each message takes effect once",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{Tries: 20})
+		rounds, runs := t.size(5, 2), atomic.Int64{}
+		for round := range rounds {
+			// Each handler locks a row, waits for the other, then asks for the other's row. On a
+			// single-writer engine, the second never gets that far.
+			var both, arrived sync.WaitGroup
+			arrived.Add(2)
+			met := make(chan struct{})
+			go func() { arrived.Wait(); close(met) }()
+			rows := [2]string{fmt.Sprint("left-", round), fmt.Sprint("right-", round)}
+			for n := range 2 {
+				first := true
+				both.Go(func() {
+					handled, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("message-", round, n), func(ctx context.Context, tx *sql.Tx) error {
+						runs.Add(1)
+						if err := t.effect(ctx, tx); err != nil {
+							return err
+						}
+						if _, err := t.store().Record(ctx, tx, "row", rows[n]); err != nil {
+							return err
+						}
+						if first {
+							first = false
+							arrived.Done()
+							select {
+							case <-met:
+							case <-time.After(300 * time.Millisecond):
+							}
+						}
+						_, err := t.store().Record(ctx, tx, "row", rows[1-n])
+						return err
+					})
+					if err != nil || !handled {
+						t.error("one of two deadlocked messages was not handled: %v, %v", handled, err)
+					}
+				})
+			}
+			both.Wait()
+		}
+		if n, want := t.effects(), int64(2*rounds); n != want {
+			t.error("%d messages whose handlers waited for each other had %d effects", want, n)
+		}
+		t.note("%d handlers were run %d times", 2*rounds, runs.Load())
+	},
+}
+
+var tooLongIsRefused = Scenario{
+	Name:    "Inbox/TooLongIsRefused",
+	Promise: "an overlong consumer name or id is rejected before any write, never truncated; the longest valid ones are stored whole",
+	run: func(t *trial) {
+		in := t.inbox(inbox.Config{})
+		longest := strings.Repeat("ü", inbox.MaxMessageID/2) + "x" // in bytes
+		other := strings.TrimSuffix(longest, "x") + "y"            // differs in the last byte
+		for _, names := range [][2]string{{longest, "id"}, {"consumer", longest}, {longest, longest}, {other, "id"}, {"consumer", other}, {other, other}} {
+			for n := range 2 {
+				if handled, err := in.Handle(t.ctx, t.consumer, names[0], names[1], t.effect); err != nil || handled != (n == 0) {
+					t.error("maximum-length names, delivery %d: %v, %v", n+1, handled, err)
+				}
+			}
+		}
+		// Names that differ only beyond the limit.
+		before := t.effects()
+		for _, names := range [][2]string{{longest + "a", "id"}, {"consumer", longest + "a"}, {"consumer", longest + "b"}, {longest + longest, longest}} {
+			handled, err := in.Handle(t.ctx, t.consumer, names[0], names[1], t.effect)
+			if handled || !errors.Is(err, outbox.ErrInvalid) {
+				t.error("a name that is too long: handled %v, error %v", handled, err)
+			}
+			tx, err := t.consumer.BeginTx(t.ctx, nil)
+			t.must(err, "begin")
+			if fresh, err := in.Record(t.ctx, tx, names[0], names[1]); fresh || !errors.Is(err, outbox.ErrInvalid) {
+				t.error("a name that is too long is recorded: fresh %v, error %v", fresh, err)
+			}
+			t.must(t.effect(t.ctx, tx), "write behind the refusal")
+			t.must(tx.Rollback(), "roll back")
+		}
+		if n := t.effects() - before; n != 0 {
+			t.error("names that are too long left %d effects", n)
+		}
+	},
+}
+
+var inboxCut = Scenario{
+	Name:    "Inbox/CutAtEveryStep",
+	Promise: "a consumer that loses its connection at any step learns its transaction's outcome: the effect happens once",
+	lanes:   1,
+	run: func(t *trial) {
+		id := 0
+		t.cutting(operation{
+			name:    "a message's handling",
+			prepare: func() { id++ },
+			do: func(ctx context.Context, box *outbox.Outbox) error {
+				in, err := inbox.New(box.Dialect(), inbox.Config{Schema: t.tables.Schema, Prefix: t.tables.Prefix})
+				if err != nil {
+					return err
+				}
+				_, err = in.Handle(ctx, box.DB(), "consumer", fmt.Sprint("message-", id), func(ctx context.Context, tx *sql.Tx) error {
+					_, err := box.Enqueue(ctx, tx, t.message("effect"))
+					return err
+				})
+				return err
+			},
+		})
+	},
+}
+
+// inbox returns an inbox over the scenario's tables that may be purged at once.
+func (t *trial) inbox(cfg inbox.Config) *inbox.Inbox {
+	cfg.Schema, cfg.Prefix = t.tables.Schema, t.tables.Prefix
+	in, err := inbox.New(t.target.Dialect, cfg)
+	t.must(err, "new inbox")
+	t.must(in.Check(t.ctx, t.consumer), "check the inbox")
+	return in
+}
+
+// effect enqueues a message, as a handler's countable effect.
+func (t *trial) effect(ctx context.Context, tx *sql.Tx) error {
+	_, err := t.box.Enqueue(ctx, tx, outbox.Message{Topic: "effect", Type: "effect"})
+	return err
+}
+
+// effects returns the number of committed effects.
+func (t *trial) effects() int64 { return t.stats().Ready }

@@ -1,0 +1,273 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// clockSkew simulates a program whose clock is an hour off, by shifting every instant it
+// reads from the database. It also checks that no statement's arguments carry the
+// program's time. Replays are left out, because they pass the database's own instants
+// back.
+var clockSkew = Scenario{
+	Name:    "Relay/ClockSkew",
+	Promise: "leases, delays, retries and ages follow the database's clock, whatever the clock of the program says",
+	lanes:   1,
+	run: func(t *trial) {
+		for _, skew := range []time.Duration{time.Hour, -time.Hour} {
+			t.do("had a program's clock wrong by %v", skew)
+			leaks := &leaks{}
+			own := tap(t.open(), wire{before: leaks.look})
+			d := shifted{t.target.Dialect, skew}
+			box := t.newBox(own, d)
+
+			// Another owner's lease is respected to its end, and not beyond.
+			began := time.Now()
+			other := dialect.Lease{Lane: 0, Owner: "other"}
+			t.await("the lane to be free", func() (ok bool) {
+				var err error
+				other.Epoch, ok, err = t.store().Claim(t.ctx, t.db, 0, other.Owner, belowSkew)
+				t.must(err, "claim")
+				return ok
+			})
+			first, delayed := t.message("first"), t.message("delayed")
+			w := t.beginOn(box)
+			w.enqueue(first)
+			w.commit()
+			var tt timetable
+			rule := t.broker.when(anyMessage, tt.of(func(c *call) error {
+				if c.message.Age > t.since(began) || c.message.Age < 0 {
+					t.error("with the clock wrong by %v a message is published as %v old, and it is new", skew, c.message.Age)
+				}
+				return acceptIt(c)
+			}))
+			var polls, renewals atomic.Int64
+			counted := hooked(d, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
+				switch o.name {
+				case "poll":
+					polls.Add(1)
+				case "extend":
+					renewals.Add(1)
+				}
+				return err
+			}})
+			r := t.startWith(relayWith{db: own, dialect: counted, config: func(c *relay.Config) {
+				shortLease(c) // so that it is renewed
+				c.Workers, c.PurgeEvery, c.Retention = 1, time.Second, time.Millisecond
+			}})
+			t.await("the relay to poll a few times", func() bool { return polls.Load() >= 3 })
+			const rest = 200 * time.Millisecond
+			shortened := time.Now()
+			ok, err := t.store().Extend(t.ctx, t.db, other, rest)
+			t.must(err, "shorten the lease")
+			if !ok {
+				t.fail("with the clock wrong by %v a relay took a lane that is leased", skew)
+			}
+			delayed.Delay = 2 * rest
+			w = t.beginOn(box)
+			w.enqueue(delayed)
+			w.commit()
+			// A relay that goes by its own clock is early, or so late that this wait fails.
+			t.await("both messages to be published", func() bool { _, n := tt.failures(); return n == 2 })
+			for _, m := range []*outbox.Message{&first, &delayed} {
+				if after, least := tt.first(m.ID).Sub(shortened), max(rest, m.Delay); after < least-t.step() {
+					t.error("with the clock wrong by %v a message that may go after %v went after %v", skew, least, after)
+				}
+			}
+
+			// Everything else that is written with a time: a retry, a hold, a long
+			// publish whose lease is extended, a death.
+			rule.remove()
+			renewals.Store(0)
+			slow := t.gate()
+			t.broker.first(1, ofKey("retried"), refuse(errors.New("not now")))
+			t.broker.when(ofKey("slow"), after(slow, acceptIt))
+			// A relay that loses its lease before the settle asks again.
+			never := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
+			w = t.beginOn(box)
+			for _, key := range []string{"retried", "slow", "dead"} {
+				w.enqueue(t.message(key), t.message(key))
+			}
+			w.commit()
+			t.await("the long publish to begin", func() bool { return slow.waiting() > 0 })
+			t.await("the lease to be renewed", func() bool { return renewals.Load() > 0 })
+			slow.open()
+			t.await("the dead message", func() bool { return t.stats().Dead == 1 })
+			never.remove()
+			if _, err := box.Stats(t.ctx); err != nil {
+				t.error("stats: %v", err)
+			}
+			for _, p := range t.parkedOf(box) {
+				if p.State == dialect.Retry && (p.DueIn.V > time.Minute || p.DueIn.V < -t.since(began)) {
+					t.error("with the clock wrong by %v a retry is due in %v", skew, p.DueIn.V)
+				}
+			}
+			if n, err := box.Requeue(t.ctx, outbox.Filter{All: true}, 0); err != nil || n != 1 {
+				t.error("requeue: %d, %v", n, err)
+			}
+			consume, err := inbox.New(d, inbox.Config{Schema: t.tables.Schema, Prefix: t.tables.Prefix, MinRetention: time.Nanosecond, ResumeGrace: inbox.NoGrace})
+			t.must(err, "new inbox")
+			w = t.beginOn(box)
+			if _, err := consume.Record(t.ctx, w.tx, "consumer", "id"); err != nil {
+				t.error("record: %v", err)
+			}
+			w.commit()
+			if n, err := consume.Purge(t.ctx, own, 30*time.Minute, 0); err != nil || n != 0 {
+				t.error("with the clock wrong by %v the inbox forgot %d ids that are new: %v", skew, n, err)
+			}
+			if n, err := box.Purge(t.ctx, 30*time.Minute, 0); err != nil || n != 0 {
+				t.error("with the clock wrong by %v a purge of what is half an hour old took %d messages that are new: %v", skew, n, err)
+			}
+			t.awaitPublished()
+			t.awaitEmpty()
+			t.await("the relay to purge", func() bool { return len(eventsOf[relay.Purged](r)) > 0 })
+			r.stop()
+			for _, leak := range leaks.found() {
+				t.error("%s", leak)
+			}
+			if leaks.looked() < 50 {
+				t.fail("only %d arguments were looked at: the statements do not pass through the suite", leaks.looked())
+			}
+		}
+		t.verify()
+	},
+}
+
+// shifted is a dialect that shifts every instant it reads from the database.
+type shifted struct {
+	dialect.Dialect
+	by time.Duration
+}
+
+// Bind implements [dialect.Dialect].
+func (d shifted) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return shiftedStore{s, d.by}, err
+}
+
+type shiftedStore struct {
+	dialect.Store
+	by time.Duration
+}
+
+// purgeKey is the context key of a *bool that reports whether a purge has read anything.
+// From then on it may name rows by the instants it read.
+type purgeKey struct{}
+
+func (s shiftedStore) shift(rows []dialect.Row, err error) ([]dialect.Row, error) {
+	for i := range rows {
+		rows[i].CreatedAt = rows[i].CreatedAt.Add(s.by)
+	}
+	return rows, err
+}
+
+// Ready implements [dialect.Turn].
+func (s shiftedStore) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
+	return s.shift(s.Store.Ready(ctx, db, lane, after, limit))
+}
+
+// Due implements [dialect.Turn].
+func (s shiftedStore) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
+	return s.shift(s.Store.Due(ctx, db, lane, limit))
+}
+
+// Parked implements [dialect.Operator].
+func (s shiftedStore) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
+	list, err := s.Store.Parked(ctx, db, filter, after, limit)
+	for i := range list {
+		list[i].CreatedAt, list[i].ParkedAt = list[i].CreatedAt.Add(s.by), list[i].ParkedAt.Add(s.by)
+	}
+	return list, err
+}
+
+// Purge implements [dialect.Operator].
+func (s shiftedStore) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return s.Store.Purge(context.WithValue(ctx, purgeKey{}, new(bool)), db, olderThan, limit)
+}
+
+// leaks collects instants among the arguments of statements.
+type leaks struct {
+	mu   sync.Mutex
+	args int
+	list []string
+}
+
+// look is a wire.before.
+func (l *leaks) look(s statement) error {
+	if read, ok := s.ctx.Value(purgeKey{}).(*bool); ok {
+		if *read && s.kind == "exec" {
+			return nil
+		}
+		*read = *read || s.kind == "query"
+	}
+	for _, arg := range s.args {
+		l.mu.Lock()
+		l.args++
+		if isInstant(arg.Value, time.Now()) {
+			leak := fmt.Sprintf("argument %d of a statement is an instant by the program's clock: durations may cross, instants may not", arg.Ordinal)
+			if !slices.Contains(l.list, leak) {
+				l.list = append(l.list, leak)
+			}
+		}
+		l.mu.Unlock()
+	}
+	return nil
+}
+
+func (l *leaks) looked() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.args
+}
+
+func (l *leaks) found() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.list)
+}
+
+var (
+	date    = regexp.MustCompile(`\d{4}-\d{2}-\d{2}[T ]\d{2}:\d{2}`)
+	numbers = regexp.MustCompile(`\d{10,19}`)
+)
+
+// isInstant reports whether v holds a time: as a time.Time, as text, or as a Unix time
+// near now.
+func isInstant(v any, now time.Time) bool {
+	if _, ok := v.(time.Time); ok {
+		return true
+	}
+	if b, ok := v.([]byte); ok {
+		v = string(b)
+	}
+	text := strings.ToValidUTF8(fmt.Sprint(v), "?") // lists too
+	if date.MatchString(text) {
+		return true
+	}
+	for _, digits := range numbers.FindAllString(text, -1) {
+		n, err := strconv.ParseInt(digits, 10, 64)
+		if err != nil {
+			continue
+		}
+		for _, unit := range []int64{1e9, 1e6, 1e3, 1} { // seconds to nanoseconds
+			const near = 3 * time.Hour // skews, leases and delays included
+			if n > now.Add(-near).UnixNano()/unit && n < now.Add(near).UnixNano()/unit {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,265 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var poisonIsolated = Scenario{
+	Name: "Relay/PoisonIsolated",
+	Promise: "an undeliverable message blocks only its key, is dead with a reason after MaxAttempts, and can be " +
+		"requeued under the same id",
+	run: func(t *trial) {
+		poison := t.enqueue("poison", 4)
+		lone, permanent := t.message(""), t.message("permanent")
+		t.enqueueAll(lone, permanent)
+		never := t.broker.when(ofID(poison[0].ID, lone.ID), refuse(errRefused))
+		no := t.broker.when(ofID(permanent.ID), refuse(relay.Permanent(errRefused)))
+		const attempts = 3
+		t.startMany(2, func(c *relay.Config) { c.MaxAttempts = attempts })
+		const others = 300
+		t.produce(load{messages: others, keys: 30, unkeyed: 5})
+		t.await("the others to be published", func() bool { return t.broker.count() == others })
+		t.await("what cannot be delivered to be dead", func() bool { return t.stats().Dead == 3 })
+		t.await("everything else to be settled", func() bool { s := t.stats(); return s.Ready == 0 && s.Held == 3 })
+
+		for _, want := range []struct {
+			m        outbox.Message
+			attempts int
+			blocking bool
+		}{{poison[0], attempts, true}, {lone, attempts, false}, {permanent, 1, true}} {
+			list := t.parked(outbox.Filter{IDs: []uuid.UUID{want.m.ID}})
+			if len(list) != 1 {
+				t.fail("%d parked messages have the id of the one that cannot be delivered", len(list))
+			}
+			p := &list[0]
+			if p.State != outbox.Dead || p.Attempts != want.attempts || p.Blocking != want.blocking || p.Reason != errRefused.Error() {
+				t.error("the dead message is %s after %d attempts, blocking %v, reason %q; not dead after %d, blocking %v, reason %q",
+					p.State, p.Attempts, p.Blocking, p.Reason, want.attempts, want.blocking, errRefused)
+			}
+			if n := t.broker.tried(want.m.ID); n != want.attempts {
+				t.error("the message that cannot be delivered was tried %d times instead of %d", n, want.attempts)
+			}
+		}
+		if n := t.stats().BlockedKeys; n != 2 {
+			t.error("%d keys are blocked instead of 2", n)
+		}
+		// A message that fails again after a requeue shows the new time.
+		again := outbox.Filter{IDs: []uuid.UUID{lone.ID}}
+		before := t.parked(again)[0].ParkedAt
+		_, err := t.operator.Requeue(t.ctx, again, 0)
+		t.must(err, "requeue")
+		t.await("the requeued message to be dead again, with a new time", func() bool {
+			list := t.parked(again)
+			return len(list) == 1 && list[0].State == outbox.Dead && list[0].ParkedAt.After(before)
+		})
+		never.remove()
+		no.remove()
+		n, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
+		t.must(err, "requeue")
+		if n != 3 {
+			t.error("requeue changed %d of 3 dead messages", n)
+		}
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+var poisonAhead = Scenario{
+	Name:    "Relay/PoisonAheadIsPassed",
+	Promise: "a hundred undeliverable messages at the head of the only lane neither block the rest nor make the relay spin",
+	lanes:   1,
+	run: func(t *trial) {
+		const poison, healthy = 100, 100
+		bad := make([]outbox.Message, poison)
+		for i := range bad {
+			bad[i] = t.message([]string{"", fmt.Sprintf("poison-%d", i)}[i%2])
+			bad[i].Topic = "poison"
+		}
+		t.enqueueAll(bad...)
+		t.produce(load{messages: healthy, keys: 10, perTx: healthy, unkeyed: 5})
+		no := t.broker.when(ofTopic("poison"), refuse(errRefused))
+		const pause = 20 * time.Millisecond
+		var polls atomic.Int64
+		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
+			if o.name == "poll" {
+				polls.Add(1)
+			}
+			return nil
+		}})
+		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
+			// The batch is smaller than the run of poison messages, and the delays outlast the
+			// test.
+			c.Batch, c.RetryMin, c.RetryMax = 20, distantRetry, distantRetry
+			c.PollMin, c.PollMax = pause, pause
+		}})
+		t.await("the messages behind the poison to be published", func() bool { return t.broker.count() == healthy })
+		t.await("the poison to be parked", func() bool { s := t.stats(); return s.Ready == 0 && s.Retry == poison })
+
+		// From now on there is nothing to do: polls are a pause apart, and nothing is
+		// tried.
+		began, before := time.Now(), polls.Load()
+		const more = 12
+		t.await("some more polls", func() bool { return polls.Load() >= before+more })
+		if took, least := time.Since(began), (more-2)*pause*3/4; took < least {
+			t.error("with nothing to do %d polls took %v, less than %v", more, took, least)
+		}
+		if n := no.seen(); n != poison {
+			t.error("%d messages were tried %d times before their delays had passed", poison, n)
+		}
+		no.remove()
+		n, err := t.operator.Requeue(t.ctx, outbox.Filter{Topic: "poison", States: []string{outbox.Retry}}, 0)
+		t.must(err, "requeue")
+		if n != poison {
+			t.error("requeue made %d of %d messages due", n, poison)
+		}
+		t.settleDown()
+		if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
+			t.error("the lease was lost %d times", len(lost))
+		}
+	},
+}
+
+var badRoute = Scenario{
+	Name:    "Relay/BadRouteParksAlone",
+	Promise: "a topic without a route, or one whose publisher panics, parks its own messages; all others of the batch are sent",
+	lanes:   1,
+	run: func(t *trial) {
+		for _, keepsOrder := range []bool{false, true} {
+			var bad []outbox.Message
+			var others int
+			for i := range 40 {
+				m := t.message([]string{"", "a", "b", "c"}[i%4])
+				if i%8 == 4 { // no key
+					m.Topic = []string{"nowhere", "broken"}[i/8%2]
+					bad = append(bad, m)
+				} else {
+					others++
+				}
+				t.enqueueAll(m)
+			}
+			before := t.broker.count()
+			r := t.startWith(relayWith{
+				around: func(p publisher) relay.Publisher {
+					routes := relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
+						errs := make([]error, len(messages))
+						for i := range messages {
+							switch messages[i].Topic {
+							case "nowhere":
+								errs[i] = relay.Permanent(errors.New("there is no route for the topic"))
+							case "broken":
+								panic("the route is broken")
+							default:
+								errs[i] = p.Publish(ctx, messages[i:i+1])[0]
+							}
+						}
+						return errs
+					})
+					if keepsOrder {
+						return struct {
+							relay.Publisher
+							orderKeeper
+						}{routes, orderKeeper{}}
+					}
+					return routes
+				},
+				config: func(c *relay.Config) {
+					c.MaxAttempts = 3
+					if keepsOrder {
+						c.PublishSize = 1 // a panic is the failure of the whole call
+					}
+				},
+			})
+			t.await("the others to be published", func() bool { return t.broker.count() == before+others })
+			t.await("the bad ones to be dead", func() bool { s := t.stats(); return s.Dead == int64(len(bad)) && s.Ready+s.Retry == 0 })
+			dead := t.parked(outbox.Filter{All: true})
+			for i := range dead {
+				if dead[i].Topic == "conformance" || dead[i].Reason == "" {
+					t.error("a message of topic %q is %s with the reason %q", dead[i].Topic, dead[i].State, dead[i].Reason)
+				}
+			}
+			r.stop()
+			_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
+			t.must(err, "requeue")
+			repaired := t.start()
+			t.await("the bad ones to be published", func() bool { return t.broker.count() == before+others+len(bad) })
+			t.awaitEmpty()
+			repaired.stop()
+		}
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+// orderKeeper marks a single-message publisher as keeping order, which it trivially
+// does.
+type orderKeeper struct{}
+
+// KeepsOrder implements [relay.Orderer].
+func (orderKeeper) KeepsOrder() bool { return true }
+
+var corruptHeaders = Scenario{
+	Name:    "Relay/CorruptHeadersParkAlone",
+	Promise: "a row with undecodable headers becomes dead; the rest of its batch is sent",
+	lanes:   1,
+	run: func(t *trial) {
+		texts := []string{`not JSON`, `{"a":1}`, `["a"]`, `{"a":"b"`, `"a"`, ``}
+		t.enqueue("healthy", 3)
+		healthy, corrupt, refused := 3, 0, 0
+		for i, text := range texts {
+			key := fmt.Sprintf("corrupt-%d", i)
+			m := t.message(key)
+			hash := dialect.KeyHash(key)
+			row := dialect.Message{
+				ID: m.ID, Lane: dialect.LaneOfKey(hash, t.tables.Lanes), Topic: m.Topic, Type: m.Type, ContentType: m.ContentType,
+				Payload: m.Payload, Headers: text, Revision: m.Revision,
+			}
+			row.Key.V, row.Key.Valid = key, true
+			row.KeyHash.V, row.KeyHash.Valid = hash, true
+			w := t.begin()
+			if err := t.store().Insert(t.ctx, w.tx, []dialect.Message{row}); err != nil {
+				refused++ // the engine may reject it
+				w.rollBack()
+				continue
+			}
+			w.enqueue(t.message(key))
+			w.commit()
+			rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: 100})
+			t.must(err, "read ready")
+			if text == "" && rows[len(rows)-2].Headers == "{}" {
+				// The engine stores empty text as NULL, which means no headers.
+				t.record(committed, m)
+				healthy += 2
+			} else {
+				corrupt++
+			}
+			t.enqueue("healthy", 3)
+			healthy += 3
+		}
+		t.note("the engine itself refused %d of %d texts", refused, len(texts))
+		t.start()
+		t.await("the healthy messages to be published", func() bool { return t.broker.count() == healthy })
+		t.await("the corrupt rows to be dead", func() bool { s := t.stats(); return s.Ready+s.Retry == 0 && s.Dead == int64(corrupt) })
+		for _, p := range t.parked(outbox.Filter{All: true, States: []string{outbox.Dead}}) {
+			if p.Attempts != 1 || p.Reason == "" {
+				t.error("a corrupt row is dead after %d attempts with the reason %q", p.Attempts, p.Reason)
+			}
+		}
+		n, err := t.operator.Discard(t.ctx, outbox.Filter{All: true}, 0)
+		t.must(err, "discard")
+		if n != corrupt {
+			t.error("%d of %d corrupt rows were discarded", n, corrupt)
+		}
+		t.settleDown()
+		t.noDuplicates()
+	},
+}

@@ -1,0 +1,344 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var replayResumes = Scenario{
+	Name: "Operator/ReplayResumes",
+	Promise: "a replay keeps to its rate, can be counted in advance, and resumes from any checkpoint: each message is " +
+		"replayed once, even if it was published or parked meanwhile",
+	run: func(t *trial) {
+		const messages, rate, cut = 80, 100, 30
+		t.produce(load{messages: messages, keys: 4, unkeyed: 8})
+		r := t.start()
+		t.awaitPublished()
+		t.awaitEmpty()
+		r.stop()
+		count := func(f outbox.Filter) int {
+			n, err := t.operator.ReplayWith(t.ctx, f, outbox.ReplayOptions{DryRun: true})
+			t.must(err, "count")
+			return n
+		}
+		if n, again := count(everything), count(everything); n != messages || again != n {
+			t.fail("of %d messages %d would be replayed, and then %d", messages, n, again)
+		}
+		if n, limited := count(outbox.Filter{Until: time.Hour}), count(outbox.Filter{Type: "none"}); n+limited != 0 {
+			t.error("%d messages of a time long past and %d of another type would be replayed", n, limited)
+		}
+
+		// Interrupted after three steps.
+		var places []string
+		ctx, interrupt := context.WithCancel(t.ctx)
+		defer interrupt()
+		began := time.Now()
+		n, err := t.operator.ReplayWith(ctx, everything, outbox.ReplayOptions{Rate: rate, Progress: func(n int, resume string) {
+			places = append(places, resume)
+			if n >= cut {
+				interrupt()
+			}
+		}})
+		took := time.Since(began)
+		broken := (*outbox.ReplayError)(nil)
+		if !errors.As(err, &broken) || !errors.Is(err, context.Canceled) || n != cut || broken.Replayed != cut {
+			t.fail("a replay that was interrupted after %d messages says %d and %v", cut, n, err)
+		}
+		if least := time.Second * (cut - rate/10) / rate; took < least {
+			t.error("%d messages were replayed in %v, which at %d a second take %v", cut, took, rate, least)
+		}
+		if broken.Resume != places[len(places)-1] {
+			t.error("the resume point is not the last one reported")
+		}
+
+		// What was replayed is published, or parked, or waits.
+		waiting := t.broker.first(1, anyMessage, refuse(relay.Permanent(errRefused)))
+		r = t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
+		t.await("the replayed messages to be published or dead", func() bool { s := t.stats(); return s.Ready == 0 && s.Dead == 1 })
+		r.stop()
+		waiting.remove()
+
+		other := outbox.Filter{Topic: "another"}
+		if _, err := t.operator.ReplayWith(t.ctx, other, outbox.ReplayOptions{Resume: broken.Resume}); !errors.Is(err, outbox.ErrInvalid) {
+			t.error("a replay with another filter accepted the resume point: %v", err)
+		}
+		// Resume from the first checkpoint, as if progress was lost, then twice from the last.
+		left := messages - cut
+		for _, place := range []string{places[0], broken.Resume, places[0]} {
+			n, err := t.operator.ReplayWith(t.ctx, everything, outbox.ReplayOptions{Resume: place})
+			if err != nil || n != left {
+				t.error("a resumed replay replayed %d messages, want %d: %v", n, left, err)
+			}
+			left = 0
+			if _, err := t.operator.Requeue(t.ctx, everything, 0); err != nil {
+				t.error("requeue: %v", err)
+			}
+			r := t.start()
+			t.await("the replayed messages to be published", func() bool { s := t.stats(); return s.Ready+s.Retry+s.Dead+s.Held == 0 })
+			r.stop()
+		}
+		replays := t.broker.replays()
+		if len(replays) != messages {
+			t.error("%d of %d messages were published", len(replays), messages)
+		}
+		for id, n := range replays {
+			if n != 1 {
+				t.error("%v was marked as a replay %d times", id, n)
+			}
+		}
+		t.settleDown()
+		t.noDuplicates()
+	},
+}
+
+var invariantUnderRaces = Scenario{
+	Name: "Operator/InvariantHoldsUnderRaces",
+	Promise: "when operators requeue, discard and replay while publishes fail, every held message has a blocking head, " +
+		"nothing is lost, and order per key holds",
+	run: func(t *trial) {
+		const operators = 3
+		discarded, replayed := make(map[uuid.UUID]bool), make(map[uuid.UUID]int)
+		dice := t.dice("answers")
+		for range t.size(6, 3) {
+			bad := t.broker.when(anyMessage, func(c *call) error {
+				switch n := dice(8); {
+				case n == 0:
+					return loseAnswer(c)
+				case n < 3:
+					return errRefused
+				case n == 3:
+					return relay.Permanent(errRefused)
+				default:
+					return acceptIt(c)
+				}
+			})
+			relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.Batch = 3, 20 })
+			t.produce(load{messages: 60, keys: 6, perTx: 10, unkeyed: 8})
+			var ids []uuid.UUID
+			t.mu.Lock()
+			for i := range t.wrote {
+				if t.wrote[i].fate == committed {
+					ids = append(ids, t.wrote[i].id)
+				}
+			}
+			t.mu.Unlock()
+			team := make([]*operator, operators)
+			var working sync.WaitGroup
+			for i := range team {
+				o := &operator{
+					t: t, rand: source(t.rand.Uint64(), "operator"), ids: ids,
+					discarded: make(map[uuid.UUID]bool), replayed: make(map[uuid.UUID]int),
+				}
+				team[i] = o
+				working.Go(func() {
+					for range t.size(60, 30) {
+						if o.err = o.act(); o.err != nil {
+							return
+						}
+					}
+				})
+			}
+			t.produce(load{messages: 60, keys: 6, perTx: 5, unkeyed: 8})
+			working.Wait()
+			for _, o := range team {
+				t.must(o.err, "an operator's command beside running relays")
+				for id := range o.discarded {
+					discarded[id] = true
+				}
+				for id, n := range o.replayed {
+					replayed[id] += n
+				}
+			}
+			for _, r := range relays {
+				r.stop()
+			}
+			bad.remove()
+			t.headsAreThere()
+		}
+
+		// Back to normal: what is dead comes back, and everything leaves.
+		t.startMany(2)
+		t.awaitRevived()
+		t.note("%d messages were discarded, %d replayed", len(discarded), len(replayed))
+		t.raceHistory(discarded, replayed)
+
+		// What was discarded is there, too.
+		_, err := t.operator.Replay(t.ctx, outbox.Filter{States: []string{outbox.Discarded}}, 0)
+		t.must(err, "replay")
+		t.awaitPublished()
+		t.awaitEmpty()
+		t.stopRelays()
+		f := t.judge()
+		for _, list := range [][]string{f.lost, f.unexpected, f.altered} {
+			for _, text := range list[:min(3, len(list))] {
+				t.error("%s", text)
+			}
+		}
+		if overlaps := t.broker.overlapping(); len(overlaps) > 0 {
+			t.error("%s", overlaps[0])
+		}
+	},
+}
+
+// operator acts at random. Only its own goroutine may use its records.
+type operator struct {
+	t         *trial
+	rand      *rand.Rand
+	ids       []uuid.UUID
+	discarded map[uuid.UUID]bool
+	replayed  map[uuid.UUID]int
+	err       error
+}
+
+// act does something to a few messages, mostly of those that are parked.
+func (o *operator) act() error {
+	t := o.t
+	f := outbox.Filter{IDs: []uuid.UUID{o.ids[o.rand.IntN(len(o.ids))]}}
+	if o.rand.IntN(4) > 0 {
+		list, err := t.operator.Parked(t.ctx, outbox.Filter{All: true}, 0, 200)
+		if err != nil {
+			return err
+		}
+		if len(list) > 0 {
+			f.IDs[0] = list[o.rand.IntN(len(list))].ID
+		}
+	}
+	switch o.rand.IntN(7) {
+	case 0, 1:
+		_, err := t.operator.Requeue(t.ctx, f, 0)
+		return err
+	case 2:
+		_, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: fmt.Sprintf("key-%d", o.rand.IntN(6))}, o.rand.IntN(3))
+		return err
+	case 3:
+		_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 10)
+		return err
+	case 4, 5:
+		n, err := t.operator.Discard(t.ctx, f, 0)
+		if n > 0 {
+			o.discarded[f.IDs[0]] = true
+		}
+		return err
+	default:
+		n, err := t.operator.Replay(t.ctx, f, 0)
+		o.replayed[f.IDs[0]] += n
+		return err
+	}
+}
+
+// headsAreThere checks that every held message has an earlier one that blocks its key.
+func (t *trial) headsAreThere() {
+	heads := make(map[int64]int64) // the first blocking seq, by key hash
+	list := t.parked(outbox.Filter{All: true})
+	for i := range list {
+		if p := &list[i]; p.Blocking {
+			if seq, ok := heads[p.KeyHash.V]; !ok || p.Seq < seq {
+				heads[p.KeyHash.V] = p.Seq
+			}
+		}
+	}
+	for i := range list {
+		p := &list[i]
+		if p.State != outbox.Held {
+			continue
+		}
+		switch head, ok := heads[p.KeyHash.V]; {
+		case !ok:
+			t.error("seq %d of key %q is held and nothing blocks its key", p.Seq, p.Key.V)
+		case p.Seq < head:
+			t.error("seq %d of key %q is held behind seq %d", p.Seq, p.Key.V, head)
+		}
+	}
+}
+
+// raceHistory checks what was published while operators worked. Only discarded messages
+// may be missing, only replays and lost answers may cause repeats, and all messages
+// that were neither discarded nor replayed must be in order.
+func (t *trial) raceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int) {
+	took, may := t.broker.history()
+	times := make(map[uuid.UUID]int)
+	newest := make(map[string]int64)
+	for i := range took {
+		a := &took[i]
+		times[a.id]++
+		if times[a.id] > 1 || a.replay > 0 || !a.keyed {
+			continue
+		}
+		if a.revision < newest[a.key] {
+			t.error("revision %d of key %q was published for the first time after revision %d", a.revision, a.key, newest[a.key])
+		}
+		newest[a.key] = max(newest[a.key], a.revision)
+	}
+	t.mu.Lock()
+	wrote := slices.Clone(t.wrote)
+	t.mu.Unlock()
+	for i := range wrote {
+		w := &wrote[i]
+		if w.fate != committed {
+			continue
+		}
+		switch n := times[w.id]; {
+		case n == 0 && !discarded[w.id]:
+			t.error("%s is lost: it was neither published nor discarded", w)
+		case n > 1+replayed[w.id]+may[w.id]:
+			t.error("%s was published %d times, though it was replayed %d times and %d answers were lost", w, n, replayed[w.id], may[w.id])
+		}
+	}
+}
+
+var operatorCut = Scenario{
+	Name:    "Operator/CutAtEveryStep",
+	Promise: "an operator's command can be repeated after losing the connection at any step: no message is lost, duplicated or skipped",
+	lanes:   1,
+	run: func(t *trial) {
+		dead := func() {
+			lease := t.hold()
+			t.enqueueAll(t.message("a"), t.message("a"), t.message("b"), t.message(""))
+			rows := t.ready()
+			t.settle(lease, dialect.Settlement{Hold: []dialect.Ref{rows[1].Ref()}, Failed: []dialect.Failure{
+				{Ref: rows[0].Ref(), Attempts: 3, Dead: true, Blocking: true, Reason: "never"},
+				{Ref: rows[2].Ref(), Attempts: 2, Dead: true, Blocking: true, Reason: "never"},
+				{Ref: rows[3].Ref(), Attempts: 1, Dead: true, Reason: "never"},
+			}})
+		}
+		t.cutting(operation{
+			name: "a requeue", prepare: dead,
+			do: func(ctx context.Context, box *outbox.Outbox) error {
+				_, err := box.Requeue(ctx, everything, 0)
+				return err
+			},
+		})
+		t.cutting(operation{
+			name: "a discard", prepare: dead,
+			do: func(ctx context.Context, box *outbox.Outbox) error {
+				_, err := box.Discard(ctx, everything, 0)
+				return err
+			},
+		})
+		t.cutting(operation{
+			name: "a replay",
+			prepare: func() {
+				_, err := t.operator.Purge(t.ctx, 0, 0)
+				t.must(err, "purge")
+				lease := t.hold()
+				t.enqueueAll(t.message("a"), t.message("a"), t.message(""))
+				t.settle(lease, dialect.Settlement{Archive: true, Published: refs(t.ready())})
+			},
+			do: func(ctx context.Context, box *outbox.Outbox) error {
+				_, err := box.Replay(ctx, everything, 0)
+				return err
+			},
+		})
+	},
+}

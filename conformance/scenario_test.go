@@ -1,0 +1,41 @@
+package conformance
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A scenario stands in promise_PROMISE_AREA.go, and no other file has such a name. PROMISE is
+// part of a row's title in the table of guarantees.md, without spaces. A topic may follow AREA.
+func TestFilesAreNamedAfterPromises(t *testing.T) {
+	page, err := os.ReadFile("../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	unused, _ := filepath.Glob("promise_*.go")
+	for _, s := range Scenarios() {
+		code := reflect.ValueOf(s.run).Pointer()
+		path, _ := runtime.FuncForPC(code).FileLine(code)
+		file := filepath.Base(path)
+		unused = slices.DeleteFunc(unused, func(name string) bool { return name == file })
+
+		var titles []string
+		for _, row := range regexp.MustCompile(`(?m)^\|(.+?)\|.*\b`+s.Name+`\b`).FindAllSubmatch(page, -1) {
+			titles = append(titles, strings.ToLower(strings.ReplaceAll(string(row[1]), " ", "")))
+		}
+		area, _, _ := strings.Cut(strings.ToLower(s.Name), "/")
+		parts := regexp.MustCompile(`^promise_([a-z]+)`).FindStringSubmatch(file)
+		if parts == nil || !strings.Contains(strings.Join(titles, " "), parts[1]) || !strings.Contains(file, "_"+area) {
+			t.Errorf("%s is in %s, want promise_PROMISE_%s.go with PROMISE from %q", s.Name, file, area, titles)
+		}
+	}
+	if len(unused) > 0 {
+		t.Errorf("%q hold no scenario that Scenarios lists", unused)
+	}
+}

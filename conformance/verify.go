@@ -1,0 +1,127 @@
+package conformance
+
+import (
+	"runtime"
+
+	"github.com/outbox-suite/outbox"
+)
+
+// awaitPublished waits until the broker has accepted every committed message.
+func (t *trial) awaitPublished() {
+	t.await("every committed message to be published", t.allPublished)
+}
+
+// allPublished reports whether the broker has accepted every committed message.
+func (t *trial) allPublished() bool {
+	t.broker.mu.Lock()
+	defer t.broker.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for ; t.firstMissing < len(t.wrote); t.firstMissing++ {
+		if w := &t.wrote[t.firstMissing]; w.fate == committed && t.broker.times[w.id] == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitEmpty waits until nothing is ready and nothing is parked but dead
+// messages and what they hold.
+func (t *trial) awaitEmpty() {
+	t.await("the tables to be empty", func() bool {
+		s := t.stats()
+		return s.Ready+s.Scheduled+s.Retry == 0 && (s.Dead > 0 || s.Held == 0)
+	})
+}
+
+// awaitRevived requeues what is dead whenever nothing else is under way, until
+// the tables are empty.
+func (t *trial) awaitRevived() {
+	var s outbox.Stats
+	t.onCleanup(func() {
+		if s.Ready+s.Scheduled+s.Retry+s.Held+s.Dead > 0 {
+			t.note("left in the tables: %+v", s)
+		}
+	})
+	t.await("everything to leave the tables, dead messages by requeues", func() bool {
+		s = t.stats()
+		if s.Ready+s.Scheduled+s.Retry > 0 {
+			return false
+		}
+		if s.Dead+s.Held == 0 {
+			return true
+		}
+		_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
+		t.must(err, "requeue")
+		return false
+	})
+}
+
+// settleDown waits until everything is published and settled, stops the relays
+// and compares the history: nothing lost, unexpected, altered or out of order,
+// and no duplicate that the declared faults do not explain.
+func (t *trial) settleDown() {
+	t.awaitPublished()
+	t.awaitEmpty()
+	t.verify()
+}
+
+// verify stops the relays and compares the history.
+func (t *trial) verify() {
+	t.stopRelays()
+	f := t.judge()
+	for _, b := range f.broken() {
+		t.breach("%s", b)
+	}
+	if overlaps := t.broker.overlapping(); len(overlaps) > 0 {
+		t.breach("%d times: %s", len(overlaps), overlaps[0])
+	}
+	if f.explained+f.recovered > 0 {
+		t.note("%d duplicates explained by faults, %d messages recovered", f.explained, f.recovered)
+	}
+	t.mu.Lock()
+	bad := len(t.got) > 0
+	t.mu.Unlock()
+	if bad || t.ctx.Err() != nil {
+		runtime.Goexit()
+	}
+}
+
+// judge compares the history as it stands.
+func (t *trial) judge() findings {
+	took, may := t.broker.history()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return judge(t.wrote, took, may)
+}
+
+// noDuplicates checks that no message was published twice, whatever happened.
+func (t *trial) noDuplicates() {
+	if f := t.judge(); f.explained > 0 {
+		t.fail("%d messages were published twice, though no relay died and no answer was lost", f.explained)
+	}
+}
+
+// noneWentBack checks that no message was accepted after a newer one of its key. This
+// is stricter than first-publish order, and holds only if no relay dies.
+func (t *trial) noneWentBack() {
+	took, _ := t.broker.history()
+	newest := make(map[string]int64)
+	for i := range took {
+		a := &took[i]
+		if a.keyed && a.revision < newest[a.key] {
+			t.error("revision %d of key %.40q was published after revision %d", a.revision, a.key, newest[a.key])
+		}
+		newest[a.key] = max(newest[a.key], a.revision)
+	}
+}
+
+// noAttemptLost checks that each message was accepted at its first attempt.
+func (t *trial) noAttemptLost() {
+	took, _ := t.broker.history()
+	for i := range took {
+		if took[i].attempt != 1 {
+			t.error("a message was accepted at attempt %d, though only an outage stood in its way", took[i].attempt)
+		}
+	}
+}
