@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/stall"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/publish/internal/stall"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
 )

@@ -19,7 +19,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/proxy"
-	"github.com/outbox-suite/outbox/publish/internal/stall"
+	"github.com/outbox-suite/outbox/internal/stall"
 	"github.com/outbox-suite/outbox/relay"
 )
 

@@ -16,8 +16,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/stall"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
-	"github.com/outbox-suite/outbox/publish/internal/stall"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 	"github.com/outbox-suite/outbox/relay"

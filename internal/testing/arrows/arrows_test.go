@@ -36,6 +36,7 @@ var rules = []rule{
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/survey", own: []string{".", "dialect"}},
+	{folder: "internal/stall", own: []string{"relay"}},
 	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 
