@@ -20,6 +20,7 @@ type action struct {
 	// Word is the verb. Effect describes what happens to the messages.
 	Word, Effect string
 	Danger       bool
+	past         string // the verb in the past tense
 	// done is set if the action applies to done messages.
 	done  bool
 	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error)
@@ -28,18 +29,18 @@ type action struct {
 
 var actions = map[string]action{
 	outbox.ActionRequeue: {
-		Word:   "Requeue",
+		Word: "Requeue", past: "requeued",
 		Effect: "The messages become due now, and dead ones start over with no failed attempts. They keep their order, ahead of newer messages of their key.",
 		count:  (*outbox.Outbox).Requeueable, do: (*outbox.Operator).Requeue,
 	},
 	outbox.ActionDiscard: {
-		Word:   "Discard",
+		Word: "Discard", past: "discarded",
 		Effect: "The messages will not be published, and those they held back are released. You can replay them until the retention ends.",
 		Danger: true,
 		count:  (*outbox.Outbox).Discardable, do: (*outbox.Operator).Discard,
 	},
 	outbox.ActionReplay: {
-		Word:   "Replay",
+		Word: "Replay", past: "replayed",
 		Effect: "The messages are published again with the same ids, oldest first, marked as a replay. Consumers skip those they have already handled.",
 		done:   true,
 		count:  (*outbox.Outbox).Replayable, do: (*outbox.Operator).Replay,
@@ -233,7 +234,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 		if errors.Is(err, outbox.ErrInvalid) {
 			return err
 		}
-		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + verb(name) + " before: " + err.Error()}
+		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + a.past + " before: " + err.Error()}
 	}
 	http.Redirect(w, r, p.path+"audit?done", http.StatusSeeOther)
 	return nil

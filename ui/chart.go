@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // The dimensions of a chart, in SVG units.
@@ -68,7 +70,7 @@ func draw(title, empty string, format func(float64) string, all ...series) chart
 	c.Empty = ""
 	end := last[len(last)-1].at
 	span := max(end.Sub(last[0].at), shortest)
-	top := ceiling(highest)
+	top := text.RoundUp(highest, 1e-9)
 	c.Top, c.From = format(top), age(span.Round(time.Minute))+" ago"
 	var words []string
 	for i, s := range all {
@@ -114,20 +116,6 @@ func draw(title, empty string, format func(float64) string, all ...series) chart
 	}
 	c.Label = fmt.Sprintf("%s over the last %s: %s, highest %s", title, age(span.Round(time.Minute)), strings.Join(words, ", "), format(highest))
 	return c
-}
-
-// ceiling rounds v up to a round number.
-func ceiling(v float64) float64 {
-	if v <= 0 {
-		return 1
-	}
-	power := math.Pow(10, math.Floor(math.Log10(v)))
-	for _, m := range []float64{1, 2, 2.5, 5, 10} {
-		if v <= m*power*(1+1e-9) {
-			return m * power
-		}
-	}
-	return 10 * power
 }
 
 func wholes(v float64) string { return grouped(int64(math.Round(v))) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"html/template"
 	"maps"
 	"net/http"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // Limits for the list of parked messages.
@@ -353,7 +353,7 @@ func (p *Page) message(w http.ResponseWriter, r *http.Request) error {
 	if data.Erased = outbox.IsErased(m.Headers); data.Erased {
 		data.Requeueable = false
 	} else if err := json.Unmarshal([]byte(m.Headers), &headers); err != nil {
-		data.Odd = clip(4096, m.Headers)
+		data.Odd = text.Clip(m.Headers, 4096)
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		data.Headers = append(data.Headers, [2]string{name, headers[name]})
@@ -396,17 +396,4 @@ func (p *Page) audit(w http.ResponseWriter, r *http.Request) error {
 	}
 	p.render(w, r, http.StatusOK, "audit", "Audit", data)
 	return nil
-}
-
-// verb returns the past tense of an action.
-func verb(action string) string {
-	switch action {
-	case outbox.ActionRequeue:
-		return "requeued"
-	case outbox.ActionDiscard:
-		return "discarded"
-	case outbox.ActionReplay:
-		return "replayed"
-	}
-	return fmt.Sprintf("%sd", action)
 }

@@ -15,12 +15,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // functions holds the template functions.
 var functions = template.FuncMap{
 	"visible": visible,
-	"clip":    clip,
+	"clip":    func(n int, s string) string { return text.Clip(s, n) },
 	"age":     age,
 	"count":   count,
 	"grouped": grouped,
@@ -50,14 +51,6 @@ func visible(s string) string {
 }
 
 func hidden(r rune) bool { return !unicode.IsPrint(r) }
-
-// clip shortens text to n characters.
-func clip(n int, s string) string {
-	if r := []rune(s); len(r) > n {
-		return string(r[:n-1]) + "…"
-	}
-	return s
-}
 
 // age formats a duration in at most two units.
 func age(d time.Duration) string {
@@ -92,25 +85,18 @@ func two(d, large time.Duration, name string, small time.Duration, smallName str
 
 // count formats n with thousands separators, and marks it if counting stopped there.
 func count(n, limit int64) string {
-	text := grouped(n)
 	if n >= limit {
-		text += "+"
+		return grouped(n) + "+"
 	}
-	return text
+	return grouped(n)
 }
 
-func grouped(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+func grouped(n int64) string { return text.Group(strconv.FormatInt(n, 10)) }
 
 // short abbreviates an id to its timestamp and last digits.
 func short(id [16]byte) string {
-	text := uuid.UUID(id).String()
-	return text[:8] + "…" + text[len(text)-6:]
+	s := uuid.UUID(id).String()
+	return s[:8] + "…" + s[len(s)-6:]
 }
 
 // plural returns, for example, "1 message" or "2 messages".

@@ -19,15 +19,13 @@ func Benchmark(b *testing.B, target Target, scale Scale) {
 	n := scale.drain
 	for _, keep := range []string{"0", "24h"} {
 		b.Run("drain/retention="+keep, func(b *testing.B) {
-			cfg := retention(keep)
-			cfg.Batch = 1000
 			repeat(b, n, func(ctx context.Context) (func() (time.Duration, error), []string, error) {
 				o, err := r.filled(ctx, n, small)
 				if err != nil {
 					return nil, nil, err
 				}
 				return func() (time.Duration, error) {
-					return r.drain(ctx, n, fleet{outbox: o, relays: 1, config: cfg})
+					return r.drain(ctx, n, fleet{outbox: o, relays: 1, config: retention(keep, 1000)})
 				}, tablesOf(o), nil
 			}, r)
 		})
@@ -35,12 +33,8 @@ func Benchmark(b *testing.B, target Target, scale Scale) {
 	b.Run("drain/loop", func(b *testing.B) {
 		repeat(b, n, func(ctx context.Context) (func() (time.Duration, error), []string, error) {
 			t, err := r.filledLoop(ctx, n, small)
-			if err != nil {
-				return nil, nil, err
-			}
-			db, err := r.pool(ctx, 1)
 			return func() (time.Duration, error) {
-				return r.loop(db, t, 1000, r.base.Update).drain(ctx, n, 1)
+				return r.loop(t.db, t, 1000, r.base.Update).drain(ctx, n, 1)
 			}, []string{t.loop, t.business}, err
 		}, r)
 	})
@@ -72,10 +66,6 @@ func repeat(b *testing.B, n int, prepare func(ctx context.Context) (timed func()
 func benchmarkEnqueue(b *testing.B, r *run) {
 	b.Helper()
 	ctx := b.Context()
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		b.Fatal(err)
-	}
 	o, err := r.outbox(ctx)
 	if err != nil {
 		b.Fatal(err)
@@ -93,7 +83,7 @@ func benchmarkEnqueue(b *testing.B, r *run) {
 			for i := 0; b.Loop(); i++ {
 				messages, err := src.next(1)
 				if err == nil {
-					err = r.business(b.Context(), db, t, i, way.insert, messages)
+					err = r.business(b.Context(), r.db, t, i, way.insert, messages)
 				}
 				if err != nil {
 					b.Fatal(err)
@@ -107,7 +97,7 @@ func benchmarkEnqueue(b *testing.B, r *run) {
 			b.Fatal(err)
 		}
 		for b.Loop() {
-			if lanes, err := empty.Store().Poll(b.Context(), db, "bench", 8); err != nil || len(lanes) > 0 {
+			if lanes, err := empty.Store().Poll(b.Context(), r.db, "bench", 8); err != nil || len(lanes) > 0 {
 				b.Fatalf("poll: %v, %v", lanes, err)
 			}
 		}

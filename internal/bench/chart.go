@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // Chart plots a figure against a parameter.
@@ -190,7 +192,7 @@ func (c Chart) axes() (x, y axis) {
 			return x, y
 		}
 	}
-	step := nice(slices.Max(ys) / 4)
+	step := text.RoundUp(slices.Max(ys)/4, 0.001)
 	y = axis{high: step}
 	for y.high < slices.Max(ys) {
 		y.high += step
@@ -212,20 +214,6 @@ func apart(a axis, ticks []float64) []float64 {
 	return kept
 }
 
-// nice is the smallest of 1, 2, 5, 10, … that is not below v.
-func nice(v float64) float64 {
-	if v <= 0 {
-		return 1
-	}
-	power := math.Pow(10, math.Floor(math.Log10(v)))
-	for _, f := range []float64{1, 2, 2.5, 5} {
-		if f*power >= v*0.999 {
-			return f * power
-		}
-	}
-	return 10 * power
-}
-
 // short formats an axis label.
 func short(v float64) string {
 	switch {
@@ -238,8 +226,8 @@ func short(v float64) string {
 	}
 }
 
-func escape(text string) string {
+func escape(s string) string {
 	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(text)) // writing to a builder cannot fail
+	_ = xml.EscapeText(&b, []byte(s)) // writing to a builder cannot fail
 	return b.String()
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -85,12 +87,10 @@ func (r *run) heapGrowth(ctx context.Context, cfg relay.Config) error {
 func roundTrips(ctx context.Context, r *run) error {
 	for _, batch := range []int{100, 1000} {
 		n := r.scale.batch(batch, small)
-		ours := func(keep string) func(context.Context) ([]float64, error) {
+		ours := func(keep string) sampler {
 			return func(ctx context.Context) ([]float64, error) {
 				var c counter
-				cfg := retention(keep)
-				cfg.Batch = batch
-				f := fleet{relays: 1, config: cfg, wrap: func(db *sql.DB) *sql.DB { return tap(db, &c) }}
+				f := fleet{relays: 1, config: retention(keep, batch), wrap: func(db *sql.DB) *sql.DB { return c.tap(db) }}
 				_, err := r.drainRate(n, small, f)(ctx)
 				return []float64{float64(c.asked.Load()) / float64(n) * 1000}, err
 			}
@@ -100,12 +100,8 @@ func roundTrips(ctx context.Context, r *run) error {
 			if err != nil {
 				return nil, err
 			}
-			db, err := r.pool(ctx, 1)
-			if err != nil {
-				return nil, err
-			}
 			var c counter
-			through := tap(db, &c)
+			through := c.tap(t.db)
 			defer through.Close() //nolint:errcheck // its connections only
 			if _, err := r.loop(through, t, batch, r.base.Update).drain(ctx, n, 1); err != nil {
 				return nil, err
@@ -133,22 +129,18 @@ func logBytes(ctx context.Context, r *run) error {
 		return nil
 	}
 	n := r.scale.drain
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return err
-	}
 	// Both parts count, and the tidying between them does not.
 	parts := func(fill, between, drain func() error) ([]float64, error) {
 		var figures []float64
 		for _, part := range []func() error{fill, drain} {
-			before, err := r.base.LogBytes(ctx, db)
+			before, err := r.base.LogBytes(ctx, r.db)
 			if err != nil {
 				return nil, err
 			}
 			if err := part(); err != nil {
 				return nil, err
 			}
-			after, err := r.base.LogBytes(ctx, db)
+			after, err := r.base.LogBytes(ctx, r.db)
 			if err != nil {
 				return nil, err
 			}
@@ -159,22 +151,20 @@ func logBytes(ctx context.Context, r *run) error {
 		}
 		return figures, nil
 	}
-	ours := func(keep string) func(context.Context) ([]float64, error) {
+	ours := func(keep string) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			o, err := r.outbox(ctx)
 			if err != nil {
 				return nil, err
 			}
-			cfg := retention(keep)
-			cfg.Batch = 1000
 			figures, err := parts(
 				func() error { return r.fill(ctx, enqueueIn(o), n, small) },
 				func() error { return r.tidy(ctx, tablesOf(o)...) },
 				func() error {
-					_, err := r.drain(ctx, n, fleet{outbox: o, relays: 1, config: cfg})
+					_, err := r.drain(ctx, n, fleet{outbox: o, relays: 1, config: retention(keep, 1000)})
 					return err
 				})
-			return figures, firstOf(err, r.drop(ctx, tablesOf(o)...))
+			return figures, cmp.Or(err, r.drop(ctx, tablesOf(o)...))
 		}
 	}
 	sides := []side{{"retention 0", ours("0")}, {"retention 24h", ours("24h")}}
@@ -185,18 +175,14 @@ func logBytes(ctx context.Context, r *run) error {
 			if err != nil {
 				return nil, err
 			}
-			own, err := r.pool(ctx, 1)
-			if err != nil {
-				return nil, err
-			}
 			figures, err := parts(
 				func() error { return r.fill(ctx, r.insertIn(t), n, small) },
 				func() error { return r.tidy(ctx, t.loop) },
 				func() error {
-					_, err := r.loop(own, t, 1000, form.mark).drain(ctx, n, 1)
+					_, err := r.loop(t.db, t, 1000, form.mark).drain(ctx, n, 1)
 					return err
 				})
-			return figures, firstOf(err, r.drop(ctx, t.loop, t.business))
+			return figures, cmp.Or(err, r.drop(ctx, t.loop, t.business))
 		}})
 	}
 	got, err := r.rounds(ctx, min(r.opts.Rounds, fewRounds), "batch 1000, 200 B", sides...)
@@ -228,11 +214,11 @@ func idleCPU(ctx context.Context, r *run) error {
 	}
 	// used returns the steady-state CPU time in milliseconds per minute.
 	used := func(ctx context.Context) ([]float64, error) {
-		wait(ctx, r.scale.idle/10)
+		backoff.Sleep(ctx, r.scale.idle/10)
 		debug.FreeOSMemory() // otherwise the scavenger runs during the measurement
 		before, _ := processTime()
 		began := time.Now()
-		wait(ctx, r.scale.idle)
+		backoff.Sleep(ctx, r.scale.idle)
 		after, ok := processTime()
 		if !ok {
 			return nil, errors.New("this system does not report CPU time")
@@ -245,20 +231,12 @@ func idleCPU(ctx context.Context, r *run) error {
 			return nil, err
 		}
 		figures, err := used(ctx)
-		return figures, firstOf(err, stop())
+		return figures, cmp.Or(err, stop())
 	}
 	loop := func(ctx context.Context) ([]float64, error) {
-		db, err := r.pool(ctx, 1)
-		if err != nil {
-			return nil, err
-		}
-		following, cancel := context.WithCancel(ctx)
-		defer cancel()
-		ended := make(chan error, 1)
-		go func() { ended <- r.loop(db, t, 1000, r.base.Update).follow(following, 1000) }()
+		stop := r.loop(t.db, t, 1000, r.base.Update).start(ctx)
 		figures, err := used(ctx)
-		cancel()
-		return figures, firstOf(err, <-ended)
+		return figures, cmp.Or(err, stop())
 	}
 	got, err := r.rounds(ctx, 1, fmt.Sprintf("over %v", r.scale.idle), side{"relay", ours}, side{"loop", loop})
 	if err != nil {

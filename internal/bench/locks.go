@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/tap"
 )
 
 // rowsLocked counts the rows locked just before a commit, for a settle and for a turn
@@ -23,7 +25,7 @@ func rowsLocked(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	ours := func(archive bool) func(ctx context.Context) ([]float64, error) {
+	ours := func(archive bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			o, err := r.outbox(ctx)
 			if err != nil {
@@ -34,7 +36,7 @@ func rowsLocked(ctx context.Context, r *run) error {
 				return nil, err
 			}
 			n, err := r.lockedBy(ctx, watcher, o.DB(), tablesOf(o), settle)
-			return []float64{n}, firstOf(err, r.drop(ctx, tablesOf(o)...))
+			return []float64{n}, cmp.Or(err, r.drop(ctx, tablesOf(o)...))
 		}
 	}
 	sides := []side{{"retention 0", ours(false)}, {"retention 24h", ours(true)}}
@@ -45,15 +47,11 @@ func rowsLocked(ctx context.Context, r *run) error {
 			if err != nil {
 				return nil, err
 			}
-			db, err := r.pool(ctx, 1)
-			if err != nil {
-				return nil, err
-			}
-			n, err := r.lockedBy(ctx, watcher, db, []string{t.loop}, func(db *sql.DB) error {
+			n, err := r.lockedBy(ctx, watcher, t.db, []string{t.loop}, func(db *sql.DB) error {
 				_, err := r.loop(db, t, batch, form.mark).turn(ctx)
 				return err
 			})
-			return []float64{n}, firstOf(err, r.drop(ctx, t.loop, t.business))
+			return []float64{n}, cmp.Or(err, r.drop(ctx, t.loop, t.business))
 		}})
 	}
 	got, err := r.rounds(ctx, 1, "a batch of 1,000", sides...)
@@ -74,29 +72,23 @@ func rowsLocked(ctx context.Context, r *run) error {
 // oneSettle enqueues a batch, claims its lane and returns a settle in which only the
 // last message failed.
 func (r *run) oneSettle(ctx context.Context, o *outbox.Outbox, batch int, archive bool) (func(db *sql.DB) error, error) {
-	oneLane := func(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error {
-		for i := range messages {
-			messages[i].Key = "order"
-		}
-		return enqueueIn(o)(ctx, tx, messages)
-	}
-	if err := r.fill(ctx, oneLane, batch, small); err != nil {
+	if err := r.fill(ctx, enqueueKeyed(o, "order"), batch, small); err != nil {
 		return nil, err
 	}
 	store, lease := o.Store(), dialect.Lease{Owner: "bench"}
 	lanes, err := store.Poll(ctx, o.DB(), lease.Owner, 2)
 	if err != nil || len(lanes) != 1 {
-		return nil, firstOf(err, fmt.Errorf("the messages are in %d lanes", len(lanes)))
+		return nil, cmp.Or(err, fmt.Errorf("the messages are in %d lanes", len(lanes)))
 	}
 	lease.Lane = lanes[0].Lane
 	epoch, ok, err := store.Claim(ctx, o.DB(), lease.Lane, lease.Owner, time.Minute)
 	if err != nil || !ok {
-		return nil, firstOf(err, errors.New("the lane could not be claimed"))
+		return nil, cmp.Or(err, errors.New("the lane could not be claimed"))
 	}
 	lease.Epoch = epoch
 	read, err := store.Ready(ctx, o.DB(), lease.Lane, 0, dialect.Limit{Rows: batch})
 	if err != nil || len(read) != batch {
-		return nil, firstOf(err, fmt.Errorf("the lane has %d messages", len(read)))
+		return nil, cmp.Or(err, fmt.Errorf("the lane has %d messages", len(read)))
 	}
 	what := dialect.Settlement{Archive: archive}
 	for _, m := range read {
@@ -120,12 +112,15 @@ func (r *run) lockedBy(ctx context.Context, watcher, db *sql.DB, tables []string
 	var rows int64
 	var watched error
 	commits := 0
-	through := tap(db, &counter{committing: func() {
-		commits++
-		rows, watched = r.base.Locked(ctx, watcher, tables)
+	through := tap.Open(db, tap.Hooks{Before: func(s tap.Statement) error {
+		if s.Kind == "commit" {
+			commits++
+			rows, watched = r.base.Locked(ctx, watcher, tables)
+		}
+		return nil
 	}})
 	defer through.Close() //nolint:errcheck // its connections only
-	if err := firstOf(do(through), watched); err != nil {
+	if err := cmp.Or(do(through), watched); err != nil {
 		return 0, err
 	}
 	if commits != 1 {

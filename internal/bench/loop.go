@@ -4,11 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // loop is the hand-written relay: lock, publish, mark, in one transaction.
@@ -16,10 +16,11 @@ type loop struct {
 	r       *run
 	db      *sql.DB
 	query   string
+	batch   int
 	mark    func(ids []int64) (string, []any)
 	tables  tables
 	publish func(payload []byte) // nil discards
-	pause   time.Duration        // of follow, when it has caught up
+	pause   time.Duration        // how long follow sleeps when it has caught up
 	marked  func(total int64)    // if set, receives the number of messages that follow has marked
 }
 
@@ -27,7 +28,7 @@ type loop struct {
 const loopPause = 100 * time.Millisecond
 
 func (r *run) loop(db *sql.DB, t tables, batch int, mark func([]int64) (string, []any)) *loop {
-	return &loop{r: r, db: db, query: t.expand(r.base.Select(batch)), mark: mark, tables: t, pause: loopPause}
+	return &loop{r: r, db: db, query: t.expand(r.base.Select(batch)), batch: batch, mark: mark, tables: t, pause: loopPause}
 }
 
 // turn is one transaction. It returns how many messages there were.
@@ -74,32 +75,34 @@ func (l *loop) read(ctx context.Context, tx *sql.Tx) (ids []int64, payloads [][]
 
 // drain removes n messages with concurrent loops and returns the time taken.
 func (l *loop) drain(ctx context.Context, n, loops int) (time.Duration, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var moved atomic.Int64
-	var group sync.WaitGroup
 	began := time.Now()
-	for range loops {
-		group.Go(func() {
-			for moved.Load() < int64(n) && ctx.Err() == nil {
-				k, err := l.turn(ctx)
-				switch {
-				case err != nil:
-					cancel(err)
-					return
-				case k == 0:
-					time.Sleep(time.Millisecond) // others have the rest
-				}
-				moved.Add(int64(k))
+	err := together(ctx, loops, func(ctx context.Context, _ int) error {
+		for moved.Load() < int64(n) && ctx.Err() == nil {
+			k, err := l.turn(ctx)
+			if err != nil {
+				return err
 			}
-		})
-	}
-	group.Wait()
-	return time.Since(began), context.Cause(ctx)
+			if k == 0 {
+				time.Sleep(time.Millisecond) // others have the rest
+			}
+			moved.Add(int64(k))
+		}
+		return nil
+	})
+	return time.Since(began), err
 }
 
-// follow publishes what comes until ctx ends.
-func (l *loop) follow(ctx context.Context, batch int) error {
+// start runs follow until stop is called.
+func (l *loop) start(ctx context.Context) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- l.follow(ctx) }()
+	return func() error { cancel(); return <-ended }
+}
+
+// follow publishes new messages until ctx ends.
+func (l *loop) follow(ctx context.Context) error {
 	var total int64
 	for {
 		n, err := l.turn(ctx)
@@ -113,13 +116,8 @@ func (l *loop) follow(ctx context.Context, batch int) error {
 			total += int64(n)
 			l.marked(total)
 		}
-		if n == batch {
-			continue
-		}
-		select {
-		case <-ctx.Done():
+		if n != l.batch && !backoff.Sleep(ctx, l.pause) {
 			return nil
-		case <-time.After(l.pause):
 		}
 	}
 }

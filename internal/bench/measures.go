@@ -40,14 +40,12 @@ func Measures() []Measure {
 			Name: "cpu",
 			About: "CPU time per 1,000 drained messages for the machine, this process and the rest (server and kernel), with " +
 				"CPU utilization and disk flushes where available, against both loops",
-			Target: "",
-			run:    processorTime,
+			run: processorTime,
 		},
 		{
-			Name:   "workers",
-			About:  "the drain rate of one relay with 1, 2, 4 and 8 workers, against as many concurrent hand-written loops, which keep no order",
-			Target: "",
-			run:    workerRates,
+			Name:  "workers",
+			About: "the drain rate of one relay with 1, 2, 4 and 8 workers, against as many concurrent hand-written loops, which keep no order",
+			run:   workerRates,
 		},
 		{
 			Name: "relays",
@@ -97,8 +95,7 @@ func Measures() []Measure {
 			Name: "steady",
 			About: "what a message costs the server at 500 and 2,000 a second with default settings, polling and woken: CPU time in the " +
 				"relay's sessions, and writing commits and log bytes beyond the producers', against the loop with a pause of 25 ms",
-			Target: "",
-			run:    steady,
+			run: steady,
 		},
 		{
 			Name:   "blocked-key",
@@ -113,10 +110,9 @@ func Measures() []Measure {
 			run:    oldSnapshot,
 		},
 		{
-			Name:   "busy",
-			About:  "the drain rate while 8 writers enqueue, and the writers' 99th percentile with and without a relay, against the loop",
-			Target: "",
-			run:    busy,
+			Name:  "busy",
+			About: "the drain rate while 8 writers enqueue, and the writers' 99th percentile with and without a relay, against the loop",
+			run:   busy,
 		},
 		{
 			Name:   "memory",
@@ -125,48 +121,44 @@ func Measures() []Measure {
 			run:    memory,
 		},
 		{
-			Name:   "round-trips",
-			About:  "statements, begins and commits per drained message",
-			Target: "",
-			run:    roundTrips,
+			Name:  "round-trips",
+			About: "statements, begins and commits per drained message",
+			run:   roundTrips,
 		},
 		{
-			Name:   "rows-locked",
-			About:  "rows locked just before the commit of a batch with one failure, against a turn of the loop",
-			Target: "",
-			run:    rowsLocked,
+			Name:  "rows-locked",
+			About: "rows locked just before the commit of a batch with one failure, against a turn of the loop",
+			run:   rowsLocked,
 		},
 		{
-			Name:   "log-bytes",
-			About:  "bytes that the server writes to its log for each message, when it is enqueued and when it is drained",
-			Target: "",
-			run:    logBytes,
+			Name:  "log-bytes",
+			About: "bytes that the server writes to its log for each message, when it is enqueued and when it is drained",
+			run:   logBytes,
 		},
 		{
-			Name:   "idle-cpu",
-			About:  "CPU time per minute of an idle relay, against the loop with a pause of 100 ms",
-			Target: "",
-			run:    idleCPU,
+			Name:  "idle-cpu",
+			About: "CPU time per minute of an idle relay, against the loop with a pause of 100 ms",
+			run:   idleCPU,
 		},
 	}
 }
 
-// forms are the hand-written loop's ways to mark what is published.
-func (r *run) forms() []struct {
+// A form is a way in which the hand-written loop marks what is published.
+type form struct {
 	name string
 	mark func([]int64) (string, []any)
-} {
-	return []struct {
-		name string
-		mark func([]int64) (string, []any)
-	}{{"loop with UPDATE", r.base.Update}, {"loop with DELETE", r.base.Delete}}
 }
 
-func retention(name string) relay.Config {
+func (r *run) forms() []form {
+	return []form{{"loop with UPDATE", r.base.Update}, {"loop with DELETE", r.base.Delete}}
+}
+
+// retention returns the settings for a retention of "0" or "24h".
+func retention(name string, batch int) relay.Config {
 	if name == "0" {
-		return relay.Config{Retention: relay.NoRetention}
+		return relay.Config{Batch: batch, Retention: relay.NoRetention}
 	}
-	return relay.Config{}
+	return relay.Config{Batch: batch}
 }
 
 func bytesOf(size int) string {
@@ -183,9 +175,7 @@ func drainRates(ctx context.Context, r *run) error {
 			var sides []side
 			kept := []string{"0", "24h"}
 			for _, k := range kept {
-				cfg := retention(k)
-				cfg.Batch = batch
-				sides = append(sides, side{"retention " + k, r.drainRate(n, size, fleet{relays: 1, config: cfg})})
+				sides = append(sides, side{"retention " + k, r.drainRate(n, size, fleet{relays: 1, config: retention(k, batch)})})
 			}
 			forms := r.forms()
 			for _, f := range forms {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 const (
@@ -68,6 +69,16 @@ func enqueueIn(o *outbox.Outbox) inserter {
 	}
 }
 
+// enqueueKeyed is enqueueIn with one key for all messages.
+func enqueueKeyed(o *outbox.Outbox, key string) inserter {
+	return func(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error {
+		for i := range messages {
+			messages[i].Key = key
+		}
+		return enqueueIn(o)(ctx, tx, messages)
+	}
+}
+
 // insertIn inserts the same columns with hand-written SQL.
 func (r *run) insertIn(t tables) inserter {
 	statements := make(map[int]string)
@@ -119,39 +130,28 @@ func (r *run) fillAtOnce(ctx context.Context, o *outbox.Outbox, n int) (committi
 
 // fill writes n messages with payloads of size.
 func (r *run) fill(ctx context.Context, insert inserter, n, size int) error {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return err
-	}
 	writers := fillWriters
 	if r.base.OneWriter {
 		writers = 1
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var group sync.WaitGroup
-	for w := range writers {
+	return together(ctx, writers, func(ctx context.Context, w int) error {
 		share := n / writers
 		if w == 0 {
 			share += n % writers
 		}
-		group.Go(func() {
-			src := r.source(uint64(w), size) //nolint:gosec // a small number
-			for share > 0 && ctx.Err() == nil {
-				messages, err := src.next(min(share, fillBatch))
-				if err == nil {
-					err = r.inTx(ctx, db, func(tx *sql.Tx) error { return insert(ctx, tx, messages) })
-				}
-				if err != nil {
-					cancel(fmt.Errorf("fill: %w", err))
-					return
-				}
-				share -= len(messages)
+		src := r.source(uint64(w), size) //nolint:gosec // a small number
+		for share > 0 && ctx.Err() == nil {
+			messages, err := src.next(min(share, fillBatch))
+			if err == nil {
+				err = r.inTx(ctx, r.db, func(tx *sql.Tx) error { return insert(ctx, tx, messages) })
 			}
-		})
-	}
-	group.Wait()
-	return context.Cause(ctx)
+			if err != nil {
+				return fmt.Errorf("fill: %w", err)
+			}
+			share -= len(messages)
+		}
+		return nil
+	})
 }
 
 // inTx runs f in a transaction. It retries conflicts after a random pause, so the same
@@ -162,7 +162,7 @@ func (r *run) inTx(ctx context.Context, db *sql.DB, f func(tx *sql.Tx) error) er
 		if err == nil || try == maxTries || ctx.Err() != nil || r.target.Dialect.Classify(err) != dialect.Conflict {
 			return err
 		}
-		wait(ctx, rand.N(time.Duration(try)*time.Millisecond))
+		backoff.Sleep(ctx, rand.N(time.Duration(try)*time.Millisecond))
 	}
 }
 

@@ -1,12 +1,15 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // usage is what the machine and this process have used so far.
@@ -77,7 +80,7 @@ func disks(diskstats string) map[string]flushes {
 		}
 		n, err := strconv.ParseInt(fields[count], 10, 64)
 		ms, errMS := strconv.ParseInt(fields[took], 10, 64)
-		if firstOf(err, errMS) == nil {
+		if cmp.Or(err, errMS) == nil {
 			all[fields[name]] = flushes{n, time.Duration(ms) * time.Millisecond}
 		}
 	}
@@ -138,9 +141,7 @@ func processorTime(ctx context.Context, r *run) error {
 	kept := []string{"0", "24h"}
 	var sides []side
 	for _, k := range kept {
-		cfg := retention(k)
-		cfg.Batch = 1000
-		sides = append(sides, side{"retention " + k, r.drained(n, small, fleet{relays: 1, config: cfg}, cost(n))})
+		sides = append(sides, side{"retention " + k, r.drained(n, small, fleet{relays: 1, config: retention(k, 1000)}, cost(n))})
 	}
 	forms := r.forms()
 	for _, f := range forms {
@@ -187,7 +188,7 @@ func processorTime(ctx context.Context, r *run) error {
 func (r *run) noteOtherLoad(ctx context.Context) error {
 	const most = 5 // percent
 	before, _ := used()
-	wait(ctx, r.scale.polls)
+	backoff.Sleep(ctx, r.scale.polls)
 	after, _ := used()
 	if s := spentBetween(before, after); s.share > most {
 		r.note(fmt.Sprintf("cpu: before the drains began, the machine was busy with other things: %s%% of its processors", number(s.share)))

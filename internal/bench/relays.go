@@ -11,17 +11,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
-
-// accept is a publisher that throws everything away, as discard: does.
-type accept struct{}
-
-// Publish accepts all messages.
-func (accept) Publish(context.Context, []relay.Message) []error { return nil }
-
-// KeepsOrder returns true: nothing ever fails.
-func (accept) KeepsOrder() bool { return true }
 
 // fleet is a set of in-process relays, each with its own pool.
 type fleet struct {
@@ -43,7 +35,7 @@ type fleet struct {
 // that they met.
 func (r *run) start(ctx context.Context, f fleet) (stop func() error, err error) {
 	if f.publisher == nil {
-		f.publisher = accept{}
+		f.publisher = ordered(func([]relay.Message) {})
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var (
@@ -203,7 +195,7 @@ type starter func(ctx context.Context, o *outbox.Outbox, fail context.CancelCaus
 // every relay has polled. An untimed drain follows, because a session's first
 // statements are much slower. It then holds the lanes again, refills the tables, and
 // times from the first release until nothing is ready.
-func (r *run) warmDrainRate(n int, start starter) func(ctx context.Context) ([]float64, error) {
+func (r *run) warmDrainRate(n int, start starter) sampler {
 	return func(ctx context.Context) (_ []float64, err error) {
 		ctx, fail := context.WithCancelCause(ctx)
 		defer fail(nil)
@@ -266,7 +258,7 @@ func (r *run) emptied(ctx context.Context, o *outbox.Outbox, n int) error {
 		case time.Since(began) > stalled+time.Duration(n)*time.Millisecond:
 			return fmt.Errorf("%d messages were not drained in %v", n, time.Since(began))
 		}
-		wait(ctx, 5*time.Millisecond)
+		backoff.Sleep(ctx, 5*time.Millisecond)
 	}
 }
 
@@ -338,21 +330,10 @@ func (r *run) hold(ctx context.Context, o *outbox.Outbox) (letGo func() error, e
 			}
 			return nil
 		}
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		var group sync.WaitGroup
-		for lane := range epochs {
-			group.Go(func() {
-				if err := do(ctx, lane); err != nil {
-					cancel(err)
-				}
-			})
-		}
-		group.Wait()
-		return context.Cause(ctx)
+		return together(ctx, len(epochs), do)
 	}
 	err = each(func(ctx context.Context, lane int) (err error) {
-		for ok := false; !ok; wait(ctx, time.Millisecond) {
+		for ok := false; !ok; backoff.Sleep(ctx, time.Millisecond) {
 			epochs[lane], ok, err = o.Store().Claim(ctx, o.DB(), lane, benchOwner, long)
 			switch {
 			case err != nil || ok:
@@ -425,7 +406,7 @@ func rate(n int) gauge {
 }
 
 // drained fills fresh tables, drains them and removes them. The drain is what is gauged.
-func (r *run) drained(n, size int, f fleet, g gauge) func(ctx context.Context) ([]float64, error) {
+func (r *run) drained(n, size int, f fleet, g gauge) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		o, err := r.filled(ctx, n, size)
 		if err != nil {
@@ -451,17 +432,13 @@ func (r *run) loopRate(n, size, batch, loops int, mark func([]int64) (string, []
 	return r.loopDrained(n, size, batch, loops, mark, rate(n))
 }
 
-func (r *run) loopDrained(n, size, batch, loops int, mark func([]int64) (string, []any), g gauge) func(ctx context.Context) ([]float64, error) {
+func (r *run) loopDrained(n, size, batch, loops int, mark func([]int64) (string, []any), g gauge) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		t, err := r.filledLoop(ctx, n, size)
 		if err != nil {
 			return nil, err
 		}
-		db, err := r.pool(ctx, 1)
-		if err != nil {
-			return nil, err
-		}
-		figures, err := g(func() (time.Duration, error) { return r.loop(db, t, batch, mark).drain(ctx, n, loops) })
+		figures, err := g(func() (time.Duration, error) { return r.loop(t.db, t, batch, mark).drain(ctx, n, loops) })
 		if err != nil {
 			return nil, err
 		}

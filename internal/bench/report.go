@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // Row is one comparison.
@@ -146,8 +148,8 @@ func Splice(document, name, section string) (string, error) {
 }
 
 // cell makes text fit in one table cell or line.
-func cell(text string) string {
-	return strings.NewReplacer("|", `\|`, "\r", " ", "\n", " ", "<", "&lt;").Replace(text)
+func cell(s string) string {
+	return strings.NewReplacer("|", `\|`, "\r", " ", "\n", " ", "<", "&lt;").Replace(s)
 }
 
 // number formats v with three significant digits and thousands separators.
@@ -171,13 +173,10 @@ func number(v float64) string {
 		step := math.Pow10(n - 3)
 		digits = strconv.FormatFloat(math.Round(abs/step)*step, 'f', 0, 64)
 	}
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
 	if v < 0 {
-		return "-" + digits
+		digits = "-" + digits
 	}
-	return digits
+	return text.Group(digits)
 }
 
 // String is the median as the report writes it.

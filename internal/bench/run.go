@@ -47,7 +47,8 @@ type run struct {
 	opts    Options
 	scale   Scale
 	report  *Report
-	measure string // the current one
+	measure string  // the current one
+	db      *sql.DB // pool 0
 
 	mu     sync.Mutex
 	pools  []*sql.DB
@@ -127,13 +128,12 @@ func start(ctx context.Context, target Target, opts Options) (_ *run, err error)
 			r.close()
 		}
 	}()
-	db, err := r.pool(ctx, 0)
-	if err != nil {
+	if r.db, err = r.pool(ctx, 0); err != nil {
 		return nil, err
 	}
 	for _, s := range r.base.Settings {
 		var value string
-		if err := db.QueryRowContext(ctx, s.Query).Scan(&value); err != nil {
+		if err := r.db.QueryRowContext(ctx, s.Query).Scan(&value); err != nil {
 			if ctx.Err() != nil {
 				return nil, err
 			}
@@ -195,11 +195,7 @@ var created = regexp.MustCompile(`(?im)^CREATE TABLE (?:IF NOT EXISTS )?(\S+) \(
 
 // outbox makes an outbox with tables of its own.
 func (r *run) outbox(ctx context.Context) (*outbox.Outbox, error) {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	o, err := outbox.New(db, r.target.Dialect, outbox.Config{Prefix: r.name()})
+	o, err := outbox.New(r.db, r.target.Dialect, outbox.Config{Prefix: r.name()})
 	if err != nil {
 		return nil, err
 	}
@@ -230,15 +226,15 @@ func (r *run) again(ctx context.Context, o *outbox.Outbox, pool int) (*outbox.Ou
 
 // loopTables makes the baseline's tables.
 func (r *run) loopTables(ctx context.Context) (tables, error) {
-	db, err := r.pool(ctx, 0)
+	db, err := r.pool(ctx, 1)
 	if err != nil {
 		return tables{}, err
 	}
 	name := r.name()
-	t := tables{loop: name + "_loop", business: name + "_business"}
+	t := tables{loop: name + "_loop", business: name + "_business", db: db}
 	r.made(t.loop, t.business)
 	for _, statement := range r.base.Create {
-		if _, err := db.ExecContext(ctx, t.expand(statement)); err != nil {
+		if _, err := r.db.ExecContext(ctx, t.expand(statement)); err != nil {
 			return t, fmt.Errorf("baseline: %w", err)
 		}
 	}
@@ -253,12 +249,8 @@ func (r *run) made(names ...string) {
 
 // drop removes tables that were made.
 func (r *run) drop(ctx context.Context, names ...string) error {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return err
-	}
 	for _, name := range names {
-		if _, err := db.ExecContext(ctx, "DROP TABLE IF EXISTS "+name); err != nil {
+		if _, err := r.db.ExecContext(ctx, "DROP TABLE IF EXISTS "+name); err != nil {
 			return fmt.Errorf("drop table %s: %w", name, err)
 		}
 		r.mu.Lock()
@@ -277,11 +269,7 @@ func (r *run) dropAll(ctx context.Context) error {
 
 // tidy does the housekeeping before a timed part.
 func (r *run) tidy(ctx context.Context, names ...string) error {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return err
-	}
-	if err := r.base.Tidy(ctx, db, names); err != nil {
+	if err := r.base.Tidy(ctx, r.db, names); err != nil {
 		if ctx.Err() != nil {
 			return err
 		}
@@ -306,11 +294,13 @@ func (r *run) progress(format string, args ...any) {
 	}
 }
 
-// side is one side of a comparison. run returns what it measured, always the same
-// number of figures.
+// A sampler measures once. It always returns the same number of figures.
+type sampler func(ctx context.Context) ([]float64, error)
+
+// side is one side of a comparison.
 type side struct {
 	name string
-	run  func(ctx context.Context) ([]float64, error)
+	run  sampler
 }
 
 // rounds takes the sides in turns, n times, and returns the samples by side and
@@ -397,4 +387,20 @@ func (r *run) plot(chart Chart, series string, x float64, samples []float64) {
 	}
 	f := figure(samples)
 	c.Series[j].Points = append(c.Series[j].Points, Point{X: x, Y: f.Median, Low: f.Low, High: f.High})
+}
+
+// together calls do n times concurrently, and waits. The first error ends the other calls.
+func together(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var group sync.WaitGroup
+	for i := range n {
+		group.Go(func() {
+			if err := do(ctx, i); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	group.Wait()
+	return context.Cause(ctx)
 }

@@ -122,10 +122,7 @@ func (r *run) streams(ctx context.Context) ([]*stream, error) {
 	s.start = func(ctx context.Context, settled func(int64)) (func() error, error) {
 		l := r.loop(db, t, steadyBatch, r.base.Update)
 		l.pause, l.marked = steadyPause, settled
-		ctx, cancel := context.WithCancel(ctx)
-		ended := make(chan error, 1)
-		go func() { ended <- l.follow(ctx, steadyBatch) }()
-		return func() error { cancel(); return <-ended }, nil
+		return l.start(ctx), nil
 	}
 	return append(all, s), nil
 }
@@ -196,13 +193,9 @@ func (m *steadyRun) prepare(ctx context.Context, s *stream) error {
 
 // send commits messages at the rate. It returns their number, and how far each dial moved.
 func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.Duration) (sent float64, moved []float64, err error) {
-	db, err := m.pool(ctx, 0)
-	if err != nil {
-		return 0, nil, err
-	}
 	before := make([]int64, len(m.dials))
 	for i, d := range m.dials {
-		if before[i], err = d.read(ctx, db); err != nil {
+		if before[i], err = d.read(ctx, m.db); err != nil {
 			return 0, nil, err
 		}
 	}
@@ -212,7 +205,7 @@ func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.D
 	}
 	s.waiting += int64(len(committed))
 	for i, d := range m.dials {
-		after, err := d.read(ctx, db)
+		after, err := d.read(ctx, m.db)
 		if err != nil {
 			return 0, nil, err
 		}

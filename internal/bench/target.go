@@ -153,8 +153,11 @@ func (g Goal) met(ours float64, ratio *Figure) string {
 	return "no"
 }
 
-// tables are the baseline's own.
-type tables struct{ loop, business string }
+// tables are the baseline's tables, and the pool that its loop uses.
+type tables struct {
+	loop, business string
+	db             *sql.DB
+}
 
 func (t tables) expand(query string) string {
 	return strings.NewReplacer("{loop}", t.loop, "{business}", t.business).Replace(query)

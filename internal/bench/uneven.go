@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -20,7 +22,7 @@ const stalledTopic = "stalled"
 func besideSlow(ctx context.Context, r *run) error {
 	const rate = 100
 	n := max(int(rate*r.scale.paced.Seconds()), 1)
-	with := func(stall bool) func(context.Context) ([]float64, error) {
+	with := func(stall bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			return r.relayLatency(ctx, rate, n, true, stall)
 		}
@@ -51,7 +53,7 @@ func (r *run) stall(ctx context.Context, o *outbox.Outbox, p relay.Publisher) (r
 	err := r.inTx(ctx, o.DB(), func(tx *sql.Tx) error { return enqueueIn(o)(ctx, tx, messages) })
 	return relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
 		if messages[0].Topic == stalledTopic {
-			wait(ctx, r.scale.stall)
+			backoff.Sleep(ctx, r.scale.stall)
 		}
 		return p.Publish(ctx, messages)
 	}), err
@@ -108,7 +110,7 @@ func unevenPublisher(ctx context.Context, r *run) error {
 
 // unevenRate drains n messages of 10,000 keys, and returns the rates for the first 90% and
 // for all. The last messages wait for their own keys, so no relay could hasten them.
-func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.Config) func(context.Context) ([]float64, error) {
+func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.Config) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		o, err := r.outbox(ctx)
 		if err != nil {
@@ -120,7 +122,7 @@ func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.C
 			}
 			return enqueueIn(o)(ctx, tx, messages)
 		}, n, small)
-		if err := firstOf(err, r.tidy(ctx, tablesOf(o)...)); err != nil {
+		if err := cmp.Or(err, r.tidy(ctx, tablesOf(o)...)); err != nil {
 			return nil, err
 		}
 		p, began := newSlow(r.opts.Seed, each), time.Now()
@@ -131,7 +133,7 @@ func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.C
 				most()
 			}
 		}})
-		if err := firstOf(err, p.disorder()); err != nil {
+		if err := cmp.Or(err, p.disorder()); err != nil {
 			return nil, err
 		}
 		return []float64{most(), perSecond(n, took)}, r.drop(ctx, tablesOf(o)...)

@@ -1,8 +1,8 @@
 package bench
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/tap"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -57,12 +59,12 @@ func (s *slow) disorder() error {
 
 // slowRate measures the drain rate and CPU utilization with a slow publisher. It fails
 // if order is broken.
-func (r *run) slowRate(n, relays int, each time.Duration, cfg relay.Config) func(context.Context) ([]float64, error) {
+func (r *run) slowRate(n, relays int, each time.Duration, cfg relay.Config) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		p := newSlow(r.opts.Seed, constant(each))
 		cfg.Retention, cfg.PublishSize = relay.NoRetention, 1
 		figures, err := r.drained(n, small, fleet{relays: relays, publisher: p, config: cfg}, busyRate(n))(ctx)
-		return figures, firstOf(err, p.disorder())
+		return figures, cmp.Or(err, p.disorder())
 	}
 }
 
@@ -74,11 +76,7 @@ func slowPublisher(ctx context.Context, r *run) error {
 		if err != nil {
 			return nil, err
 		}
-		db, err := r.pool(ctx, 1)
-		if err != nil {
-			return nil, err
-		}
-		l := r.loop(db, t, 1000, r.base.Update)
+		l := r.loop(t.db, t, 1000, r.base.Update)
 		l.publish = func([]byte) { time.Sleep(time.Millisecond) }
 		took, err := l.drain(ctx, serial, 1)
 		if err != nil {
@@ -154,7 +152,7 @@ func (r *run) pollTimes(ctx context.Context, o *outbox.Outbox) ([]float64, error
 		return nil, err
 	}
 	<-first.Done() // however slow the machine is
-	wait(ctx, r.scale.polls)
+	backoff.Sleep(ctx, r.scale.polls)
 	if err := stop(); err != nil {
 		return nil, err
 	}
@@ -168,11 +166,7 @@ func (r *run) pollTimes(ctx context.Context, o *outbox.Outbox) ([]float64, error
 
 // loopPolls is pollTimes for the hand-written loop.
 func (r *run) loopPolls(ctx context.Context, t tables) ([]float64, error) {
-	db, err := r.pool(ctx, 1)
-	if err != nil {
-		return nil, err
-	}
-	l := r.loop(db, t, 1000, r.base.Update)
+	l := r.loop(t.db, t, 1000, r.base.Update)
 	var took []float64
 	for began := time.Now(); len(took) == 0 || time.Since(began) < r.scale.polls; time.Sleep(time.Millisecond) {
 		began := time.Now()
@@ -188,14 +182,6 @@ func (r *run) loopPolls(ctx context.Context, t tables) ([]float64, error) {
 	return []float64{percentile(took, 50)}, nil
 }
 
-// wait sleeps for d or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 func idlePoll(ctx context.Context, r *run) error {
 	empty, err := r.outbox(ctx)
 	if err != nil {
@@ -207,10 +193,6 @@ func idlePoll(ctx context.Context, r *run) error {
 		return err
 	}
 	t, err := r.loopTables(ctx)
-	if err != nil {
-		return err
-	}
-	db, err := r.pool(ctx, 1)
 	if err != nil {
 		return err
 	}
@@ -229,7 +211,7 @@ func idlePoll(ctx context.Context, r *run) error {
 			if err := r.fill(ctx, r.insertIn(t), n, small); err != nil {
 				return err
 			}
-			if _, err := r.loop(db, t, 1000, r.base.Update).drain(ctx, n, 1); err != nil {
+			if _, err := r.loop(t.db, t, 1000, r.base.Update).drain(ctx, n, 1); err != nil {
 				return err
 			}
 			have += n
@@ -267,16 +249,24 @@ func (r *run) serverTime(ctx context.Context, what string, o *outbox.Outbox) err
 	if r.base.ServerTime == nil {
 		return nil
 	}
-	var c counter
-	through := tap(o.DB(), &c)
+	var poll tap.Statement
+	through := tap.Open(o.DB(), tap.Hooks{Before: func(s tap.Statement) error {
+		if s.Kind == "query" && !s.Prepared {
+			poll = s
+		}
+		return nil
+	}})
 	defer through.Close() //nolint:errcheck // its connections only
 	if _, err := o.Store().Poll(ctx, through, "bench", 8); err != nil {
 		return err
 	}
-	query, args := c.last()
+	var args []any
+	for _, a := range poll.Args {
+		args = append(args, a.Value)
+	}
 	var took []float64
 	for range 20 * r.opts.Rounds {
-		d, err := r.base.ServerTime(ctx, o.DB(), query, args)
+		d, err := r.base.ServerTime(ctx, o.DB(), poll.SQL, args)
 		if err != nil {
 			return fmt.Errorf("server time: %w", err)
 		}
@@ -318,14 +308,7 @@ func blockedKey(ctx context.Context, r *run) error {
 	}
 	// One message dies, and all others of its key are held behind it.
 	r.progress("%d messages of a key that is held back", held)
-	of := func(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error {
-		for i := range messages {
-			messages[i].Key = poison
-		}
-		_, err := blocked.Enqueue(ctx, tx, messages...)
-		return err
-	}
-	if err := r.fill(ctx, of, held, small); err != nil {
+	if err := r.fill(ctx, enqueueKeyed(blocked, poison), held, small); err != nil {
 		return err
 	}
 	var parked atomic.Int64
@@ -341,15 +324,15 @@ func blockedKey(ctx context.Context, r *run) error {
 		return err
 	}
 	for began := time.Now(); parked.Load() < int64(held) && ctx.Err() == nil && time.Since(began) < 10*stalled; {
-		wait(ctx, 5*time.Millisecond)
+		backoff.Sleep(ctx, 5*time.Millisecond)
 	}
-	if err := firstOf(stop(), context.Cause(ctx)); err != nil {
+	if err := cmp.Or(stop(), context.Cause(ctx)); err != nil {
 		return err
 	}
 	if parked.Load() < int64(held) {
 		return fmt.Errorf("%d of %d messages were held", parked.Load(), held)
 	}
-	refill := func(o *outbox.Outbox) func(context.Context) ([]float64, error) {
+	refill := func(o *outbox.Outbox) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			if err := r.fill(ctx, enqueueIn(o), n, small); err != nil {
 				return nil, err
@@ -375,17 +358,13 @@ func blockedKey(ctx context.Context, r *run) error {
 
 // snapshot opens an old snapshot. end closes it.
 func (r *run) snapshot(ctx context.Context, t tables) (end func() error, err error) {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := db.Conn(ctx)
+	conn, err := r.db.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
 	end = func() error {
 		_, err := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-		return firstOf(err, conn.Close())
+		return cmp.Or(err, conn.Close())
 	}
 	for _, statement := range r.base.Snapshot {
 		if _, err := conn.ExecContext(ctx, t.expand(statement)); err != nil {
@@ -424,7 +403,7 @@ func oldSnapshot(ctx context.Context, r *run) error {
 	}
 	// The relay runs all the time, as relays do; a cycle counts from the commit of all
 	// its messages.
-	ours := func(open bool) func(context.Context) ([]float64, error) {
+	ours := func(open bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			o, err := r.outbox(ctx)
 			if err != nil {
@@ -454,13 +433,9 @@ func oldSnapshot(ctx context.Context, r *run) error {
 			return []float64{rate}, r.drop(ctx, tablesOf(o)...)
 		}
 	}
-	loop := func(open bool) func(context.Context) ([]float64, error) {
+	loop := func(open bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			own, err := r.loopTables(ctx)
-			if err != nil {
-				return nil, err
-			}
-			db, err := r.pool(ctx, 1)
 			if err != nil {
 				return nil, err
 			}
@@ -468,7 +443,7 @@ func oldSnapshot(ctx context.Context, r *run) error {
 				if err := r.fill(ctx, r.insertIn(own), n, small); err != nil {
 					return 0, err
 				}
-				return r.loop(db, own, 1000, r.base.Update).drain(ctx, n, 1)
+				return r.loop(own.db, own, 1000, r.base.Update).drain(ctx, n, 1)
 			})
 			if err != nil {
 				return nil, err

@@ -1,16 +1,19 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -141,10 +144,6 @@ func (r *run) sliced(ctx context.Context, what string, writers, messages int, wa
 }
 
 func enqueueCost(ctx context.Context, r *run) error {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return err
-	}
 	o, err := r.outbox(ctx)
 	if err != nil {
 		return err
@@ -153,7 +152,7 @@ func enqueueCost(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	if err := r.statements(ctx, db, o, t); err != nil {
+	if err := r.statements(ctx, r.db, o, t); err != nil {
 		return err
 	}
 	for _, writers := range []int{1, 8} {
@@ -163,9 +162,9 @@ func enqueueCost(ctx context.Context, r *run) error {
 				return err
 			}
 			got, err := r.sliced(ctx, what, writers, messages,
-				r.businessWay("Enqueue", db, t, enqueueIn(o), messages),
-				r.businessWay("INSERT", db, t, r.insertIn(t), messages),
-				r.businessWay("bare transaction", db, t, nil, messages))
+				r.businessWay("Enqueue", r.db, t, enqueueIn(o), messages),
+				r.businessWay("INSERT", r.db, t, r.insertIn(t), messages),
+				r.businessWay("bare transaction", r.db, t, nil, messages))
 			if err != nil {
 				return err
 			}
@@ -182,7 +181,7 @@ func enqueueCost(ctx context.Context, r *run) error {
 	if r.base.WithCommit == nil {
 		return nil
 	}
-	return r.enqueueWithCommit(ctx, db, o, t)
+	return r.enqueueWithCommit(ctx, r.db, o, t)
 }
 
 // enqueueWithCommit compares a message that travels with the commit with the bare
@@ -219,7 +218,7 @@ func (r *run) statements(ctx context.Context, db *sql.DB, o *outbox.Outbox, t ta
 	for _, messages := range []int{1, 100} {
 		asked := func(insert inserter) (float64, error) {
 			var c counter
-			through := tap(db, &c)
+			through := c.tap(db)
 			defer through.Close() //nolint:errcheck // its connections only
 			const each = 3
 			w := r.businessWay("", through, t, insert, messages)
@@ -250,10 +249,6 @@ func (r *run) statements(ctx context.Context, db *sql.DB, o *outbox.Outbox, t ta
 // pace commits single-message transactions at a steady rate and returns their commit
 // times. Writers that fall behind stop after limit, unless it is 0.
 func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(keys ...string), rate int, during, limit time.Duration) (committed []time.Time, err error) {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
 	n := max(int(float64(rate)*during.Seconds()), 1)
 	writers := 16
 	if r.base.OneWriter {
@@ -268,34 +263,28 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(key
 		messages[i].Payload = append(messages[i].Payload, make([]byte, small-8)...)
 	}
 	committed = make([]time.Time, n)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var next atomic.Int64
-	var group sync.WaitGroup
 	began := time.Now()
-	for range writers {
-		group.Go(func() {
-			for ctx.Err() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(rate))))
-				if err := r.business(ctx, db, t, i, insert, messages[i:i+1]); err != nil {
-					cancel(err)
-					return
-				}
-				committed[i] = time.Now()
-				if wake != nil {
-					wake(messages[i].Key)
-				}
-				if limit > 0 && time.Since(began) > limit {
-					return
-				}
+	err = together(ctx, writers, func(ctx context.Context, _ int) error {
+		for ctx.Err() == nil {
+			i := int(next.Add(1)) - 1
+			if i >= n {
+				break
 			}
-		})
-	}
-	group.Wait()
+			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(rate))))
+			if err := r.business(ctx, r.db, t, i, insert, messages[i:i+1]); err != nil {
+				return err
+			}
+			committed[i] = time.Now()
+			if wake != nil {
+				wake(messages[i].Key)
+			}
+			if limit > 0 && time.Since(began) > limit {
+				break
+			}
+		}
+		return nil
+	})
 	n = min(n, int(next.Load()))
 	if took := time.Since(began); took > during*11/10 {
 		r.mu.Lock()
@@ -304,7 +293,7 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(key
 			r.reached[rate] = perSecond(n, took)
 		}
 	}
-	return committed[:n], context.Cause(ctx)
+	return committed[:n], err
 }
 
 // arrivals notes when each of n messages was published.
@@ -353,7 +342,7 @@ func (a *arrivals) wait(ctx context.Context, committed []time.Time) ([]float64, 
 func latency(ctx context.Context, r *run) error {
 	for _, rate := range r.scale.rates {
 		n := max(int(float64(rate)*r.scale.paced.Seconds()), 1)
-		ours := func(woken bool) func(context.Context) ([]float64, error) {
+		ours := func(woken bool) sampler {
 			return func(ctx context.Context) ([]float64, error) { return r.relayLatency(ctx, rate, n, woken, false) }
 		}
 		loop := func(ctx context.Context) ([]float64, error) { return r.loopLatency(ctx, rate, n) }
@@ -435,37 +424,20 @@ func (r *run) loopLatency(ctx context.Context, rate, n int) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	db, err := r.pool(ctx, 1)
-	if err != nil {
-		return nil, err
-	}
 	a := newArrivals(n)
 	const batch = 500
-	l := r.loop(db, t, batch, r.base.Update)
+	l := r.loop(t.db, t, batch, r.base.Update)
 	l.publish = a.note
-	following, cancel := context.WithCancel(ctx)
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() { ended <- l.follow(following, batch) }()
+	stop := l.start(ctx)
 	committed, err := r.pace(ctx, t, r.insertIn(t), nil, rate, r.scale.paced, 0)
 	var figures []float64
 	if err == nil {
 		figures, err = a.wait(ctx, committed)
 	}
-	cancel()
-	if err := firstOf(err, <-ended); err != nil {
+	if err := cmp.Or(err, stop()); err != nil {
 		return nil, err
 	}
 	return figures, r.drop(ctx, t.loop, t.business)
-}
-
-func firstOf(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // ordered is a publisher that accepts everything and keeps order.
@@ -485,10 +457,6 @@ const busyWriters = 8
 // enqueueing commits single-message transactions at full speed until stop is called.
 // stop returns the latencies in milliseconds.
 func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop func() ([]float64, error), err error) {
-	db, err := r.pool(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var ended atomic.Bool
 	var group sync.WaitGroup
@@ -501,7 +469,7 @@ func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop f
 				messages, err := src.next(1)
 				began := time.Now()
 				if err == nil {
-					err = r.business(ctx, db, t, i, insert, messages)
+					err = r.business(ctx, r.db, t, i, insert, messages)
 				}
 				if err != nil {
 					cancel(err)
@@ -516,18 +484,14 @@ func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop f
 		group.Wait()
 		err := context.Cause(ctx)
 		cancel(nil)
-		var all []float64
-		for _, t := range took {
-			all = append(all, t...)
-		}
-		return all, err
+		return slices.Concat(took...), err
 	}, nil
 }
 
 func busy(ctx context.Context, r *run) error {
 	n := r.scale.drain
 	// Each side returns the writers' p99 and the drain rate.
-	ours := func(drained bool) func(context.Context) ([]float64, error) {
+	ours := func(drained bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			o, err := r.filled(ctx, n, small)
 			if err != nil {
@@ -546,18 +510,14 @@ func busy(ctx context.Context, r *run) error {
 			return []float64{ms, rate}, r.drop(ctx, append(tablesOf(o), t.loop, t.business)...)
 		}
 	}
-	loop := func(drained bool) func(context.Context) ([]float64, error) {
+	loop := func(drained bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			t, err := r.filledLoop(ctx, n, small)
 			if err != nil {
 				return nil, err
 			}
-			db, err := r.pool(ctx, 1)
-			if err != nil {
-				return nil, err
-			}
 			rate, ms, err := r.beside(ctx, t, r.insertIn(t), n, drained, func() (time.Duration, error) {
-				return r.loop(db, t, 1000, r.base.Update).drain(ctx, n, 1)
+				return r.loop(t.db, t, 1000, r.base.Update).drain(ctx, n, 1)
 			})
 			if err != nil {
 				return nil, err
@@ -589,11 +549,8 @@ func (r *run) beside(ctx context.Context, t tables, insert inserter, n int, drai
 		took, err = drain()
 		rate = perSecond(n, took)
 	} else {
-		select {
-		case <-time.After(r.scale.polls):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, r.scale.polls)
 	}
 	ms, stopErr := stop()
-	return rate, percentile(ms, 99), firstOf(err, stopErr)
+	return rate, percentile(ms, 99), cmp.Or(err, stopErr)
 }
