@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -79,27 +80,19 @@ func New(d dialect.Dialect, cfg Config) (*Inbox, error) {
 		return nil, fmt.Errorf("new inbox: %w: dialect is required", outbox.ErrInvalid)
 	}
 	var errs []error
-	if cfg.Prefix == "" {
-		cfg.Prefix = defaultPrefix
-	}
-	if cfg.Tries == 0 {
-		cfg.Tries = defaultTries
-	}
+	cfg.Prefix = cmp.Or(cfg.Prefix, defaultPrefix)
+	cfg.Tries = cmp.Or(cfg.Tries, defaultTries)
 	if cfg.Tries < 0 {
 		errs = append(errs, fmt.Errorf("tries is %d: give a number above 0", cfg.Tries))
 	}
 	if cfg.TxOptions != nil && cfg.TxOptions.ReadOnly {
 		errs = append(errs, errors.New("tx options are read-only: the inbox writes, leave ReadOnly out"))
 	}
-	if cfg.MinRetention == 0 {
-		cfg.MinRetention = DefaultMinRetention
-	}
+	cfg.MinRetention = cmp.Or(cfg.MinRetention, DefaultMinRetention)
 	if cfg.MinRetention < 0 {
 		errs = append(errs, fmt.Errorf("min retention is %v: give a duration above 0, longer than the broker redelivers", cfg.MinRetention))
 	}
-	if cfg.ResumeGrace == 0 {
-		cfg.ResumeGrace = defaultResumeGrace
-	}
+	cfg.ResumeGrace = cmp.Or(cfg.ResumeGrace, defaultResumeGrace)
 	if cfg.ResumeGrace < 0 && cfg.ResumeGrace != NoGrace {
 		errs = append(errs, fmt.Errorf("resume grace is %v: give a duration above 0, or NoGrace", cfg.ResumeGrace))
 	}
@@ -268,7 +261,7 @@ func (in *Inbox) explain(at stage, unknown bool, err error) error {
 // pause waits a short random time before the next try, and reports whether the
 // context is still alive.
 func pause(ctx context.Context, try int) bool {
-	return backoff.Sleep(ctx, backoff.Shared(5*time.Millisecond<<min(try, 6)))
+	return backoff.Sleep(ctx, backoff.Shared(backoff.Ceiling(try, 10*time.Millisecond, 320*time.Millisecond)))
 }
 
 // Record stores the message's id in the caller's transaction. If fresh is false, the

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // fenceTarget closes the target. If somebody wrote to it first, it opens it again.
@@ -59,7 +60,7 @@ func (m *mover) cut(ctx context.Context) error {
 // gatherLanes takes the source's lanes as relays release them, which causes no duplicates.
 func (m *mover) gatherLanes(ctx context.Context) error {
 	owner := dialect.MovingTo + m.from.Name
-	for began := time.Now(); time.Since(began) < m.cfg.Grace; sleep(ctx, 10*time.Millisecond) {
+	for began := time.Now(); time.Since(began) < m.cfg.Grace; backoff.Sleep(ctx, 10*time.Millisecond) {
 		if err := m.from.do(ctx, func(ctx context.Context) error { return m.from.db.HoldLanes(ctx, owner, false) }); err != nil {
 			return err
 		}
@@ -79,7 +80,7 @@ func (m *mover) awaitLeases(ctx context.Context) error {
 	for _, lane := range lanes {
 		longest = max(longest, -lane.Served.V)
 	}
-	sleep(ctx, longest)
+	backoff.Sleep(ctx, longest)
 	return cmp.Or(err, ctx.Err())
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // produced lists the tables that producers insert into.
@@ -21,7 +22,7 @@ const (
 
 // forward carries new messages over until the time is up.
 func (m *mover) forward(ctx context.Context) error {
-	for began := time.Now(); m.from.Forward && time.Since(began) < m.cfg.Forward; sleep(ctx, forwardEvery) {
+	for began := time.Now(); m.from.Forward && time.Since(began) < m.cfg.Forward; backoff.Sleep(ctx, forwardEvery) {
 		m.stage = Forwarding
 		m.progress("", m.to.Report.Forwarded)
 		if err := m.catchUp(ctx); err != nil {

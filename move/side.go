@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	limit "github.com/outbox-suite/outbox/internal/step"
 )
 
@@ -125,7 +126,7 @@ func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 		case time.Since(began) >= s.cfg.Wait:
 			return fmt.Errorf("%s: a transaction or a backup has held a table for %v: end it, or wait longer: %w", s.role, s.cfg.Wait, err)
 		}
-		sleep(ctx, pause)
+		backoff.Sleep(ctx, pause)
 	}
 	return ctx.Err()
 }
@@ -153,13 +154,6 @@ func get[T any](ctx context.Context, s *side, op func(context.Context) (T, error
 		return err
 	})
 	return v, err
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // load reads the state. An outbox without tables has none.

@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // LogConfig configures a [Log]. The zero value works.
@@ -180,7 +181,7 @@ func (l *Log) message(m Message) []any {
 	for _, name := range correlations {
 		for header, value := range m.Headers {
 			if strings.EqualFold(header, name) {
-				args = append(args, name, clip(value))
+				args = append(args, name, text.Clip(value, 128))
 			}
 		}
 	}
@@ -199,13 +200,4 @@ func named(destination, topic string) (what string, args []any) {
 		args = []any{"destination", destination}
 	}
 	return "destination", args
-}
-
-// clip shortens a user's text.
-func clip(s string) string {
-	const most = 128
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
-	}
-	return s
 }

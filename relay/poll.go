@@ -52,6 +52,12 @@ func (d *driver) searched(took time.Duration) {
 	}
 }
 
+// searchTime returns how long a search of one lane took, for the pause that follows. It has a
+// cap, so that one stall stops reads for at most Config.BreakerMax.
+func (d *driver) searchTime(began time.Time) time.Duration {
+	return min(d.now.Sub(began), d.cfg.BreakerMax/searchShare)
+}
+
 // poll begins a round when one is due, and takes the lanes that polls have offered.
 func (d *driver) poll() {
 	p := &d.polls

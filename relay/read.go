@@ -244,7 +244,7 @@ func (d *driver) readDue(h *hold) {
 		if !held {
 			d.lose(h)
 		}
-		took := min(d.now.Sub(r.began), d.cfg.BreakerMax/searchShare) // one stall must not stop reads for long
+		took := d.searchTime(r.began)
 		switch added := d.add(r, &h.due, full, err); {
 		case added+moved == 0:
 			h.misses++

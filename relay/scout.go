@@ -50,7 +50,7 @@ func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 		if len(rows) > 0 {
 			gap = min(d.cfg.PollMax, 4*gap)
 		}
-		l.peekAt = d.now.Add(max(r.dice.Jitter(gap), min(searchShare*d.now.Sub(began), d.cfg.BreakerMax)))
+		l.peekAt = d.now.Add(max(r.dice.Jitter(gap), searchShare*d.searchTime(began)))
 		if p := d.purposeOf(rows, !window.Of(rows).Below(most)); p != anything && d.mayClaim(p) && d.stop.Err() == nil {
 			d.claim(h, p)
 			return

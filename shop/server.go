@@ -280,7 +280,7 @@ func (s *server) listen(ctx context.Context) {
 				if failures++; failures == 1 {
 					s.log().Warn("wake-ups are not heard, polling goes on", "error", err)
 				}
-				pause(call, backoff.Ceiling(failures, time.Second, 30*time.Second), nil)
+				backoff.Sleep(call, backoff.Ceiling(failures, time.Second, 30*time.Second))
 			})
 		}
 		pause(call, forever, s.relisten)

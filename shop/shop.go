@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // Config configures a [Shop]. The zero value works.
@@ -205,7 +206,7 @@ func (s *Shop) Status() (list []Status) {
 // relay.Config.UntilEmpty defines it. It returns the errors of the others, or that of ctx.
 func (s *Shop) AwaitEmpty(ctx context.Context) error {
 	emptied := make(map[string]bool)
-	for pause(ctx, 50*time.Millisecond, nil) {
+	for backoff.Sleep(ctx, 50*time.Millisecond) {
 		var errs []error
 		done := len(s.all()) > 0
 		for _, status := range s.Status() {

@@ -55,7 +55,7 @@ func (w *sweeper) run(ctx context.Context) night {
 			wait = 0
 		}
 		wait = min(max(2*wait, least, 10*took), most)
-		pause(ctx, min(took, most/10), nil) // even under a flood of wake-ups
+		backoff.Sleep(ctx, min(took, most/10)) // even under a flood of wake-ups
 		if pause(ctx, time.Until(began.Add(wait)), w.woken) && err == nil {
 			if n, ok := w.mayRest(ctx); ok {
 				return n

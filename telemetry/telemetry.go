@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -77,25 +78,19 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Propagator == nil {
 		c.Propagator = propagation.TraceContext{}
 	}
-	if c.System == "" {
-		c.System = defaultSystem
-	}
+	c.System = cmp.Or(c.System, defaultSystem)
 	if c.Destination == nil {
 		c.Destination = func(topic string) string { return topic }
 	}
 	duration := func(name string, v *time.Duration, def time.Duration) {
-		if *v == 0 {
-			*v = def
-		}
+		*v = cmp.Or(*v, def)
 		if *v < 0 {
 			errs = append(errs, fmt.Errorf("%s is %v: give a duration above 0", name, *v))
 		}
 	}
 	duration("stats every", &c.StatsEvery, defaultStatsEvery)
 	duration("stats timeout", &c.StatsTimeout, defaultStatsTimeout)
-	if c.StatsLimit == 0 {
-		c.StatsLimit = defaultStatsLimit
-	}
+	c.StatsLimit = cmp.Or(c.StatsLimit, defaultStatsLimit)
 	if c.StatsLimit < 0 {
 		errs = append(errs, fmt.Errorf("stats limit is %d: give a number above 0", c.StatsLimit))
 	}

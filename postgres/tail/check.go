@@ -172,17 +172,10 @@ func code(err error) string {
 	return ""
 }
 
-// hint adds the remedy.
+// hint adds a remedy to the errors that have one.
 func hint(err error) error {
-	if err == nil {
-		return nil
-	}
-	pg := new(pgconn.PgError)
-	if !errors.As(err, &pg) {
-		return err
-	}
 	remedy := ""
-	switch pg.Code {
+	switch code(err) {
 	case "42501", "28000": // insufficient_privilege, or no match in pg_hba.conf
 		remedy = "give the user the right to replicate: ALTER ROLE ... REPLICATION, or your hosting provider's equivalent"
 	case "08P01": // protocol_violation: PgBouncer refuses the startup parameter

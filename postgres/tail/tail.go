@@ -1,6 +1,7 @@
 package tail
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -17,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // Config configures a [Tail]. The zero value works.
@@ -35,10 +37,7 @@ type Config struct {
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
 	duration := func(name string, v *time.Duration, def, least time.Duration) {
-		if *v == 0 {
-			*v = def
-		}
-		if *v < least {
+		if *v = cmp.Or(*v, def); *v < least {
 			errs = append(errs, fmt.Errorf("%s is %v: give at least %v", name, *v, least))
 		}
 	}
@@ -124,17 +123,10 @@ func (t *Tail) Run(ctx context.Context) {
 		if time.Since(began) > t.cfg.RetryMax {
 			n = 1
 		}
-		pause := t.cfg.RetryMin
-		for i := 1; i < n && pause < t.cfg.RetryMax; i++ {
-			pause *= 2
-		}
-		pause = min(pause, t.cfg.RetryMax)
-		pause = pause*3/4 + rand.N(pause/2+1)
+		pause := backoff.Shared.Jitter(backoff.Ceiling(n, t.cfg.RetryMin, t.cfg.RetryMax))
 		t.cfg.Observe(Lost{Err: err, Wait: pause})
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	if f.count++; strike {
 		f.strikes++
 	}
-	f.last, f.accepted, f.score, f.slow = now, t.accepted, t.score, a.Timeout || now.Sub(c.began) >= slowCall
+	f.last, f.accepted, f.score, f.slow = now, t.accepted, t.score, c.long(now)
 	t.failed, t.asks = now, a.Asked > 0
 	if known || len(h.failures) < mostFailures {
 		h.failures[m.ID] = f

@@ -25,6 +25,9 @@ type Call struct {
 	mixed    bool // other topics failed in it, so its duration proves nothing
 }
 
+// long reports whether the call has timed out or is slow.
+func (c *Call) long(now time.Time) bool { return c.timedOut || now.Sub(c.began) >= slowCall }
+
 // Begin notes the start of a call. Report the answers, those of accepted messages first, and
 // then call End.
 func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
@@ -43,10 +46,10 @@ func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
 
 // End notes the end of a call.
 func (h *Health) End(now time.Time, c *Call) {
-	t, took := c.topic, now.Sub(c.began)
+	t := c.topic
 	t.calls--
-	t.slow = (took >= slowCall || c.timedOut) && !c.mixed && t.quick.Before(c.began)
-	if took < quickCall && t.succeeded.Equal(now) {
+	t.slow = c.long(now) && !c.mixed && t.quick.Before(c.began)
+	if now.Sub(c.began) < quickCall && t.succeeded.Equal(now) {
 		h.quick, h.quickTime, t.quick = t, now, now
 	}
 	if c.probe != nil {
