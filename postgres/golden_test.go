@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -17,40 +16,6 @@ func TestStatements(t *testing.T) {
 		t.Fatal(err)
 	}
 	storetest.Golden(t, "statements.sql", postgres.Rendered(store))
-}
-
-// TestNames runs everything with names that need quoting, look like placeholders, or have the
-// maximum length.
-func TestNames(t *testing.T) {
-	for _, server := range containers.Servers(t, "postgres") {
-		for name, tables := range map[string]dialect.Tables{
-			"Quoted":       {Schema: `Odd "x" `, Prefix: "order"},
-			"Placeholders": {Schema: "{ready} $1 ?", Prefix: "{filter} %d :a @b --"},
-			"Apostrophe":   {Schema: `o'ne \`, Prefix: `'"; DROP`},
-			"Longest":      {Schema: strings.Repeat("ß", 31), Prefix: strings.Repeat("ü", 21) + "x"},
-		} {
-			t.Run(server.Version+"/"+name, func(t *testing.T) {
-				f := unmigrated(t, server.DSN)
-				tables.Lanes = lanes
-				tables.Schema += storetest.Random()[:max(0, min(12, 63-len(tables.Schema)))]
-				f.Tables = tables
-				f.Bind()
-				f.Migrate()
-				f.everything()
-			})
-		}
-	}
-}
-
-// TestSearchPath runs everything in the session's schema.
-func TestSearchPath(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		g := &fixture{storetest.Fixture{TB: t, Engine: engine, DSN: with(f.DSN, "search_path", f.Tables.Schema), Tables: dialect.Tables{Prefix: "other", Lanes: lanes}}}
-		g.DB = g.Open(g.DSN)
-		g.Bind()
-		g.Migrate()
-		g.everything()
-	})
 }
 
 // TestBindRefuses tries names that the server would truncate or reject.

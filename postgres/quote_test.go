@@ -1,7 +1,6 @@
 package postgres_test
 
 import (
-	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -36,24 +35,5 @@ func unescape(text string) string {
 			return escapes.Replace(name)
 		}
 		return token
-	})
-}
-
-// TestNamesComeBack checks that the server reads quoted names back unchanged.
-func TestNamesComeBack(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		source := rand.New(rand.NewPCG(1, 2))
-		for range 300 {
-			name := skeleton.Name(source, 20)
-			if _, err := postgres.New().Bind(dialect.Tables{Prefix: name, Lanes: 1}); err != nil {
-				continue // it is refused
-			}
-			rows, err := f.DB.QueryContext(t.Context(), "SELECT 1 AS "+postgres.Quote(name)) //nolint:rowserrcheck // no row is read
-			f.OK(err)
-			columns, err := rows.Columns()
-			f.OK(err)
-			f.OK(rows.Close()) //nolint:sqlclosecheck // in a loop
-			f.Is("the column", columns[0], name)
-		}
 	})
 }

@@ -1,0 +1,80 @@
+// Package enginetest holds what the engines' integration tests share. It links containers and
+// SQLite, so tests beside importable code must not import it.
+package enginetest
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// Main runs the tests of an engine, or a child process of the conformance suite. It returns the
+// exit status.
+func Main(m *testing.M, e *storetest.Engine) int {
+	conformance.Child(func(dsn string) (dialect.Dialect, *sql.DB, error) {
+		db, err := e.Open(dsn)
+		return e.Dialect, db, err
+	})
+	return containers.Main(m)
+}
+
+// EachServer runs test on every server of an engine, in subtests named after the versions.
+func EachServer(t *testing.T, engine string, test func(*testing.T, *containers.Server)) {
+	t.Helper()
+	for _, server := range containers.Servers(t, engine) {
+		t.Run(server.Version, func(t *testing.T) { test(t, server) })
+	}
+}
+
+// Exec runs one statement on a connection of its own.
+func Exec(ctx context.Context, e *storetest.Engine, dsn, statement string) error {
+	db, err := e.Open(dsn)
+	if err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, statement)
+	return errors.Join(err, db.Close())
+}
+
+// Target returns a conformance target that reaches a server at dsn. port applies if the DSN has none.
+func Target(e *storetest.Engine, server *containers.Server, dsn, port string) conformance.Target {
+	u := dsns.Parse(dsn)
+	through := func(address string) string { return dsns.WithHost(dsn, address) }
+	target := conformance.Target{
+		Dialect: e.Dialect,
+		Open:    Opener(e, dsn),
+		Source:  dsn,
+		Network: &conformance.Network{
+			Address: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)),
+			Open:    func(_ context.Context, address string) (*sql.DB, error) { return e.Open(through(address)) },
+			Source:  through,
+		},
+	}
+	if server != nil && server.CanRestart() {
+		target.Stop, target.Start, target.Kill = server.Stop, server.Start, server.Kill
+	}
+	return target
+}
+
+// Opener returns a function that opens a pool, in the form that a conformance target takes.
+func Opener(e *storetest.Engine, dsn string) func(context.Context) (*sql.DB, error) {
+	return func(context.Context) (*sql.DB, error) { return e.Open(dsn) }
+}
+
+// TwinReason is why a scheduled message dies when its id is already ready.
+const TwinReason = "a message with this id is ready already"
+
+// Floors returns the same floor for all lanes of a fixture.
+func Floors(floor int64) dialect.Floors {
+	return dialect.Floors{Lanes: slices.Repeat([]int64{floor}, storetest.Lanes)}
+}

@@ -1,0 +1,38 @@
+package integration_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// TestCompression checks that every payload column has lz4 if the server does.
+func TestCompression(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		if f.Count(`SELECT count(*) FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`) == 0 {
+			t.Skip("the server has no lz4")
+		}
+		partitioner := f.Store.(dialect.Partitioner)
+		_, err := partitioner.PartitionDone(t.Context(), f.DB)
+		f.OK(err)
+		kept, err := partitioner.KeepPartitions(t.Context(), f.DB, time.Hour)
+		f.OK(err)
+		f.Is("has days", kept.Made > 0, true)
+		f.Is("methods", f.List(`SELECT DISTINCT a.attcompression::text FROM pg_attribute AS a JOIN pg_class AS c ON c.oid = a.attrelid
+			WHERE a.attname = 'payload' AND c.relnamespace = $1::text::regnamespace`, f.Tables.Schema), "[l]")
+	})
+}
+
+// TestCompressionIsOptional spoils the clause, so that any server fails like an old one.
+func TestCompressionIsOptional(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Tables.Prefix = "plain"
+		f.Bind()
+		_, err := f.DB.ExecContext(t.Context(), strings.ReplaceAll(f.Store.Steps()[0].SQL, "SET COMPRESSION", "SET UNKNOWN"))
+		f.OK(err)
+		f.Migrate()
+		f.everything()
+	})
+}

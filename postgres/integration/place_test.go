@@ -1,0 +1,231 @@
+package integration_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/postgres"
+)
+
+// byPath returns a fixture that names no schema, and finds its tables by a search path.
+func (f *fixture) byPath(path string) *fixture {
+	g := *f
+	g.Tables.Schema, g.DB = "", f.Open(with(f.DSN, "search_path", path))
+	g.Bind()
+	return &g
+}
+
+// contents lists the relations and functions of the fixture's schema.
+func (f *fixture) contents() []string {
+	return f.List(`SELECT relname::text FROM pg_class WHERE relnamespace = $1::text::regnamespace
+		UNION ALL SELECT proname::text FROM pg_proc WHERE pronamespace = $1::text::regnamespace ORDER BY 1`, f.Tables.Schema)
+}
+
+// TestOtherOutboxInThePath locks every table of the second outbox, so any use of one fails.
+func TestOtherOutboxInThePath(t *testing.T) {
+	onEach(t, func(t *testing.T, other *fixture) {
+		ctx := t.Context()
+		theirs := other.Store.(dialect.Mover).Move(other.DB)
+		other.OK(theirs.Claim(ctx))
+		other.OK(theirs.Write(ctx, dialect.Change{State: []byte("theirs")}))
+		before := other.contents()
+		_, err := other.Begin().ExecContext(ctx, other.SQL(
+			`LOCK {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}, {schema}.outbox_move`))
+		other.OK(err)
+
+		own := unmigrated(t, with(other.DSN, "lock_timeout", "10s"))
+		own.Exec(`CREATE SCHEMA {schema}`)
+		own.Exec(own.Store.Steps()[0].SQL)
+		f := own.byPath(own.Tables.Schema + "," + other.Tables.Schema)
+		for range 2 { // before and after an inspection
+			_, err = f.Store.(dialect.Auditor).Audit(ctx, f.DB, 9, 9)
+			f.Is("the audit", postgres.New().Classify(err), dialect.Missing)
+			err = f.Store.(dialect.Roster).Announce(ctx, f.DB, "me", time.Hour)
+			f.Is("the roster", postgres.New().Classify(err), dialect.Missing)
+			found := f.Inspect()
+			f.Is("found", fmt.Sprint(found.Version, found.Problems, found.Schema), fmt.Sprint(1, []string{}, own.Tables.Schema))
+		}
+		f.Migrate()
+		f.Is("identity", f.Inspect().Identity, own.Inspect().Identity)
+		ours := f.Store.(dialect.Mover).Move(f.DB)
+		state, err := ours.State(ctx)
+		f.OK(err)
+		f.Is("state", string(state), "")
+		f.OK(ours.Claim(ctx))
+		f.OK(ours.Rehearse(ctx, dialect.ReadyTable))
+		f.OK(ours.Drop(ctx))
+		f.everything()
+
+		own.Exec(`DROP TABLE {audit}`)
+		f.Says(f.Inspect().Problems, `_audit" is missing`)
+		own.Exec(`DROP TABLE {meta}`)
+		f.Says(f.Inspect().Problems, `_meta" is missing`)
+		f.Is("the other schema", other.contents(), before)
+	})
+}
+
+// TestOutboxLaterInThePath checks that new tables join the outbox, and that those which older
+// programs created in the first schema still count.
+func TestOutboxLaterInThePath(t *testing.T) {
+	onEach(t, func(t *testing.T, own *fixture) {
+		ctx, first := t.Context(), unmigrated(t, own.DSN)
+		first.Exec(`CREATE SCHEMA {schema}`)
+		own.Exec(toVersion3)
+		f := own.byPath(first.Tables.Schema + "," + own.Tables.Schema)
+		f.Migrate()
+		partitioner := f.Store.(dialect.Partitioner)
+		_, err := partitioner.PartitionDone(ctx, f.DB)
+		f.OK(err)
+		_, err = partitioner.KeepPartitions(ctx, f.DB, time.Hour)
+		f.OK(err)
+		m := f.Store.(dialect.Mover).Move(f.DB)
+		f.OK(m.Claim(ctx))
+		f.Is("the first schema", first.contents(), "[]")
+
+		own.Exec(`ALTER TABLE {relay} SET SCHEMA ` + first.Tables.Schema + `; ALTER TABLE {schema}.outbox_move SET SCHEMA ` + first.Tables.Schema)
+		f.OK(f.Store.(dialect.Roster).Announce(ctx, f.DB, "me", time.Hour))
+		f.OK(m.Write(ctx, dialect.Change{}))
+		f.Is("problems", f.Inspect().Problems, "[]")
+
+		first.Exec(`CREATE TABLE {meta} (note text)`)
+		f.Says(f.Inspect().Problems, "hides the outbox's table", "--schema")
+	})
+}
+
+func TestTableMovedDownThePath(t *testing.T) {
+	onEach(t, func(t *testing.T, own *fixture) {
+		later := unmigrated(t, own.DSN)
+		later.Exec(`CREATE SCHEMA {schema}`)
+		own.Exec(`ALTER TABLE {done} SET SCHEMA ` + later.Tables.Schema)
+		f := own.byPath(own.Tables.Schema + "," + later.Tables.Schema)
+		f.Is("problems", f.Inspect().Problems, "[]")
+	})
+}
+
+// TestWakeStaysInItsSchema counts signals up to one for a second outbox, since they come in order.
+func TestWakeStaysInItsSchema(t *testing.T) {
+	onEach(t, func(t *testing.T, own *fixture) {
+		other := unmigrated(t, own.DSN)
+		other.Tables.Prefix = "p" + storetest.Random()
+		other.Bind()
+		other.Migrate()
+		last := *own
+		own.Tables.Prefix = other.Tables.Prefix
+		own.Bind()
+		own.Migrate()
+		f, g := own.byPath(own.Tables.Schema+","+other.Tables.Schema), other.byPath(other.Tables.Schema)
+		ctx, stop := context.WithCancel(t.Context())
+		woken, ended := make(chan int, 9), make(chan error)
+		go func() {
+			ended <- postgres.New().(dialect.Listener).Listen(ctx, f.DB, []dialect.Tables{f.Tables, last.Tables}, func(i int) { woken <- i })
+		}()
+		defer func() { stop(); t.Log("listening ended:", <-ended) }()
+		f.Await("a listener", func() bool {
+			return f.Count(`SELECT count(*) FROM pg_stat_activity WHERE state = 'idle' AND query LIKE $1`, "LISTEN%"+f.Tables.Prefix+"%") == 1
+		})
+		f.Exec(`SELECT pg_notify($1, '')`, f.channel()) // as older programs do
+		for _, from := range []*fixture{g, f, &last} {
+			f.OK(from.Store.(dialect.Waker).Wake(ctx, from.DB))
+		}
+		f.Is("woken", []int{<-woken, <-woken, <-woken}, "[0 0 1]")
+	})
+}
+
+// TestMigrateHidesNoTable has a user's table later in the path.
+func TestMigrateHidesNoTable(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		first, later := unmigrated(t, f.DSN), unmigrated(t, f.DSN)
+		first.Exec(`CREATE SCHEMA {schema}`)
+		later.Exec(`CREATE SCHEMA {schema}; CREATE TABLE {ready} (id int)`)
+		g := first.byPath(first.Tables.Schema + "," + later.Tables.Schema)
+		_, err := g.Store.Migrate(t.Context(), g.DB)
+		later.Says(err, "{ready} exists but is not ours")
+		f.Is("created", first.contents(), "[]")
+	})
+}
+
+func TestNamesTaken(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		storetest.NamesTaken(t, func(t *testing.T) *storetest.Fixture {
+			g := unmigrated(t, f.DSN)
+			g.Exec(`CREATE SCHEMA {schema}`)
+			return &g.Fixture
+		}, func(f *storetest.Fixture) []string { return (&fixture{*f}).contents() })
+	})
+}
+
+func TestTemporaryTableHides(t *testing.T) {
+	onEach(t, func(_ *testing.T, own *fixture) {
+		f := own.byPath(own.Tables.Schema)
+		f.DB.SetMaxOpenConns(1)
+		f.Exec(`CREATE TEMP TABLE {ready} (LIKE {ready} INCLUDING ALL)`)
+		f.Says(f.Inspect().Problems, "temporary table {ready} hides")
+	})
+}
+
+// TestUnlogged also runs each remedy.
+func TestUnlogged(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		_, err := f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
+		f.OK(err)
+		f.OK(f.Store.(dialect.Mover).Move(f.DB).Claim(t.Context()))
+		kinds := "r"
+		if f.Count(`SELECT current_setting('server_version_num')::int`) >= 150000 {
+			kinds += "S"
+		}
+		for _, object := range f.List(`SELECT CASE relkind WHEN 'r' THEN 'TABLE' ELSE 'SEQUENCE' END, oid::regclass::text FROM pg_class
+			WHERE relnamespace = $1::text::regnamespace AND strpos($2::text, relkind::text) > 0`, f.Tables.Schema, kinds) {
+			f.Exec(`ALTER ` + object + ` SET UNLOGGED`)
+			found := f.Inspect()
+			problems := found.Problems
+			if strings.HasSuffix(object, "_relay") || strings.HasSuffix(object, "_move") {
+				f.Is("problems", problems, "[]")
+				problems = slices.DeleteFunc(found.Warnings, func(w string) bool { return !strings.Contains(w, "UNLOGGED") })
+			}
+			f.Says(problems, "is UNLOGGED", `ALTER `+object+` SET LOGGED`)
+			f.Is("problems", len(problems), 1)
+			f.Exec(`ALTER ` + object + ` SET LOGGED`)
+		}
+		f.Is("problems", f.Inspect().Problems, "[]")
+	})
+}
+
+// TestMigrateUnderTimeouts waits for another migration until the role's timeouts have passed.
+func TestMigrateUnderTimeouts(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		g := unmigrated(t, f.DSN)
+		g.DB = g.Open(with(with(f.DSN, "statement_timeout", "300"), "lock_timeout", "1"))
+		other := f.Begin()
+		var pid int64
+		f.OK(other.QueryRowContext(t.Context(), `SELECT pg_backend_pid() FROM pg_advisory_xact_lock(7238421590116455)`).Scan(&pid))
+		ended := make(chan error, 1)
+		go func() {
+			_, err := g.Store.Migrate(t.Context(), g.DB)
+			ended <- err
+		}()
+		f.Await("a long wait", func() bool {
+			return len(ended) > 0 || f.Count(`SELECT count(*) FROM pg_stat_activity
+				WHERE $1::int = ANY (pg_blocking_pids(pid)) AND query_start < now() - interval '400 ms'`, pid) > 0
+		})
+		f.OK(other.Rollback())
+		f.OK(<-ended)
+	})
+}
+
+// TestIDComesBack covers an id that was cleared, and a row that an older program restored.
+func TestIDComesBack(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		for _, step := range []string{"5", "4"} {
+			f.Exec(`UPDATE {meta} SET outbox_id = NULL, step = ` + step)
+			f.Migrate()
+			found := f.Inspect()
+			f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[5 true]")
+		}
+	})
+}

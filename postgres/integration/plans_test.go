@@ -1,0 +1,115 @@
+package integration_test
+
+import (
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/peek"
+)
+
+// TestPlans checks that no statement of a turn scans a large table, analyzed or not, with
+// custom or generic plans.
+func TestPlans(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		const rows = 20000
+		for _, table := range []string{"{ready}", "{parked}", "{done}", "{inbox}"} {
+			f.Exec(`ALTER TABLE ` + table + ` SET (autovacuum_enabled = false)`)
+		}
+		// All in lane 1: one key with many held rows, and many other blocked keys.
+		f.Exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
+			SELECT 1, {uuid}, 't', n::text, n / 8 * 4 + 1, 'y' FROM generate_series(1, $1::int) AS n`, rows)
+		f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
+			SELECT 1, n, {uuid}, 't', 'k', 1, 'y', 'held' FROM generate_series(1, $1::int) AS n`, rows)
+		f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state, blocking, available_at)
+			SELECT 1, 0, {uuid}, 't', n::text, n * 4 + 1, 'y', 'retry', true, clock_timestamp() + n * interval '1 second' FROM generate_series(0, $1::int) AS n`, rows/4)
+		f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
+			SELECT 1, n, {uuid}, 't', 'y', '', '', now(), 0, 1, 'published' FROM generate_series(1, $1::int) AS n`, rows)
+		f.Exec(`INSERT INTO {inbox} SELECT 'me', n::text FROM generate_series(1, $1::int) AS n`, rows)
+
+		statements := map[string]string{
+			"poll":                 `'me', 8, '{0, 0, 0, 0}', 1`,
+			"horizon":              `'{0, 0, 0, 0}', 1`,
+			"viewContent":          `'` + anID + `', true`,
+			"sampleSeq":            ``,
+			"pending":              `'me'`,
+			"surfaceDue":           `1, 'me', 1`,
+			"surface":              `1, 'me', 1, 100, '', ''`,
+			"ready":                `1, 0, 1000, 1000000000, 1, '{5}', 11000`,
+			"readySmall":           `1, 0, 1000, 16000, 1`,
+			"due":                  `1, 1000, 1000000000, '{5}', '{a}'`,
+			"settle":               `1, 'me', 1, 1000, ` + many("1") + `, ` + many(anID) + `, 1, 1000`,
+			"settleArchive":        `1, 'me', 1, 1000, ` + many("1") + `, ` + many(anID) + `, 1, 1000`,
+			"readRound":            `'{0, 1}', '{0, 0, 0, 0}', 1, ` + many("1") + `, ` + many(anID) + `, 125, 16000`,
+			"settleRound":          `'{1}', '{me}', '{1}', 1000, ` + many("1") + `, ` + many("1") + `, ` + many(anID),
+			"settleRoundArchive":   `'{1}', '{me}', '{1}', 1000, ` + many("1") + `, ` + many("1") + `, ` + many(anID),
+			"publishParked":        `1, ` + many("1") + `, ` + many(anID),
+			"publishParkedArchive": `1, ` + many("1") + `, ` + many(anID),
+			"fail":                 `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
+			"failParked":           `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
+			"hold":                 `1, ` + many("1") + `, ` + many(anID),
+			"promote":              `1, ` + many("1"),
+			"purge":                `0, 500`,
+			"recorded":             `'me', '7'`,
+			"purgeInbox":           `0, 500`,
+		}
+		for _, analyzed := range []bool{false, true} {
+			if analyzed {
+				f.Exec(`ANALYZE {ready}, {parked}, {done}, {inbox}`)
+			}
+			for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
+				db := f.Open(with(f.DSN, "plan_cache_mode", mode))
+				db.SetMaxOpenConns(1)
+				for _, name := range slices.Sorted(maps.Keys(statements)) {
+					if _, err := db.ExecContext(t.Context(), `PREPARE s AS `+f.statement(name)); err != nil {
+						t.Fatalf("%s: %v", name, err)
+					}
+					g := *f
+					g.DB = db
+					plan := strings.Join(g.List(`EXPLAIN (COSTS off) EXECUTE s`+arguments(statements[name])), "\n")
+					if _, err := db.ExecContext(t.Context(), `DEALLOCATE s`); err != nil {
+						t.Fatal(err)
+					}
+					if endToEnd.MatchString(plan) {
+						t.Errorf("%s, %s, analyzed %t:\n%s", name, mode, analyzed, plan)
+					}
+				}
+			}
+		}
+	})
+}
+
+// endToEnd matches a full scan of a message table or the inbox.
+var endToEnd = regexp.MustCompile(`Seq Scan on outbox(_parked|_done|_inbox)?( |\n|$)`)
+
+// arguments formats the arguments of EXECUTE, which takes no empty parentheses.
+func arguments(list string) string {
+	if list == "" {
+		return ""
+	}
+	return " (" + list + ")"
+}
+
+const anID = "00000000000000000000000000000000"
+
+// many is an array as long as the largest settle.
+func many(element string) string {
+	return "'{" + strings.Repeat(element+",", 999) + element + "}'"
+}
+
+// statement returns a statement by name. The store does not keep sampleSeq, which is part of a
+// larger statement, so that one comes from the source.
+func (f *fixture) statement(name string) string {
+	if name != "sampleSeq" {
+		return peek.Statement(f.Store, name)
+	}
+	source, err := os.ReadFile("../queries.go")
+	f.OK(err)
+	_, text, found := strings.Cut(string(source), "sampleSeqSQL = `")
+	f.Is("queries.go has sampleSeqSQL", found, true)
+	text, _, _ = strings.Cut(text, "`")
+	return f.SQL(text)
+}

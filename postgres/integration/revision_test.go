@@ -1,0 +1,240 @@
+package integration_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/postgres"
+)
+
+// TestUpgrade upgrades version 1. Its messages must not change.
+func TestUpgrade(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Exec(`CREATE SCHEMA {schema}`)
+		_, err := f.DB.ExecContext(t.Context(), f.Store.Steps()[0].SQL)
+		f.OK(err)
+		f.InsertRun(storetest.Key(0), 3)
+		f.InsertRun("", 1)
+		const all = `SELECT m::text FROM {ready} AS m ORDER BY seq`
+		before := f.List(all)
+		found, err := f.Store.Inspect(t.Context(), f.DB)
+		f.OK(err)
+		f.Is("before", fmt.Sprint(found.Version, found.Problems), "1 []")
+		applied, err := f.Store.Migrate(t.Context(), f.DB)
+		f.OK(err)
+		f.Is("applied", applied, []int{2, 3, 4, 5})
+		f.Is("messages", f.List(all), before)
+		f.OK(f.revise(storetest.Message("numbered", storetest.Key(0))))
+		f.Exec(`DROP TABLE {progress}`)
+		_, err = f.Store.Migrate(t.Context(), f.DB)
+		if err == nil {
+			t.Error("a schema without one of its tables was found to be complete")
+		}
+		found, err = f.Store.Inspect(t.Context(), f.DB)
+		f.OK(err)
+		f.Is("problems without a table", len(found.Problems), 1)
+	})
+}
+
+// revise enqueues messages of one key with revisions, in a transaction of its own.
+func (f *fixture) revise(messages ...dialect.Message) error {
+	tx, err := f.DB.BeginTx(f.Context(), nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	refusal, err := f.Store.(dialect.Reviser).Revise(f.Context(), tx, messages, runOf(0, messages...))
+	if err != nil || refusal != nil {
+		return fmt.Errorf("%v, %w", refusal, err)
+	}
+	return tx.Commit()
+}
+
+// runOf returns messages of one key.
+func runOf(first int64, messages ...dialect.Message) []dialect.Run {
+	run := dialect.Run{Key: messages[0].Key.V, KeyHash: messages[0].KeyHash.V, First: first}
+	for i := range messages {
+		run.Messages = append(run.Messages, i)
+	}
+	return []dialect.Run{run}
+}
+
+// TestReviseNative numbers messages in a native pgx transaction, and together with its commit.
+func TestReviseNative(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, mode := range every {
+			t.Run(mode, func(t *testing.T) {
+				ctx := t.Context()
+				f.Clear()
+				f.Exec(`DELETE FROM {revision}`)
+				f.Exec(`DELETE FROM {progress}`)
+				reviser := f.Store.(dialect.Reviser)
+				config, err := pgx.ParseConfig(with(f.DSN, "default_query_exec_mode", mode))
+				f.OK(err)
+				trips := &counter{}
+				config.Tracer = trips
+				conn, err := pgx.ConnectConfig(ctx, config)
+				f.OK(err)
+				defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+				key := storetest.Key(0)
+
+				tx, err := conn.Begin(ctx)
+				f.OK(err)
+				first, second := storetest.Message("first", key), storetest.Message("second", key)
+				refusal, err := reviser.Revise(ctx, postgres.Tx(tx), []dialect.Message{first}, runOf(3, first))
+				f.OK(err)
+				f.Is("refusal", *refusal, dialect.Refusal{Last: sql.Null[int64]{Valid: true}})
+				refusal, err = reviser.Revise(ctx, postgres.Tx(tx), []dialect.Message{first}, runOf(1, first))
+				f.OK(err)
+				f.Is("refusal", refusal == nil, true)
+				told, err := reviser.LastRevision(ctx, postgres.Tx(tx), dialect.Revision{Key: key, KeyHash: first.KeyHash.V})
+				f.OK(err)
+				f.Is("last revision", told, 1)
+				none, err := reviser.LastRevision(ctx, postgres.Tx(tx), dialect.Revision{Key: "none", KeyHash: 1})
+				f.OK(err)
+				f.Is("last revision of a key without", none, 0)
+				last, err := reviser.Advance(ctx, postgres.Tx(tx), "me", dialect.Revision{Key: key, KeyHash: 1, Number: 1})
+				f.OK(err)
+				f.Is("last", last, 0)
+				f.OK(tx.Commit(ctx))
+
+				trips.asked = 0
+				f.OK(postgres.InTx(ctx, conn, func(_ pgx.Tx, last dialect.Tx) error {
+					_, err := reviser.Revise(ctx, last, []dialect.Message{second}, runOf(0, second))
+					return err
+				}))
+				f.Is("calls: begin, message with commit", trips.asked, 2)
+				f.Is("revisions", f.List(`SELECT topic || revision FROM {ready} ORDER BY seq`), []string{"first1", "second2"})
+
+				// Here the result arrives too late to act on.
+				err = postgres.InTx(ctx, conn, func(_ pgx.Tx, last dialect.Tx) error {
+					_, err := reviser.Revise(ctx, last, []dialect.Message{storetest.Message("third", key)}, runOf(3, second))
+					if _, err := reviser.Advance(ctx, last, "me", dialect.Revision{Key: key, KeyHash: 1, Number: 2}); err == nil {
+						t.Error("the inbox took a statement that has not run for its answer")
+					}
+					if _, err := reviser.LastRevision(ctx, last, dialect.Revision{Key: key, KeyHash: 1}); !errors.Is(err, dialect.ErrCannotRead) {
+						t.Errorf("the last revision before the statements have run: %v", err)
+					}
+					return err
+				})
+				if err == nil {
+					t.Error("a given revision was taken before it was known to be the next")
+				}
+				f.Is("ready", len(f.ReadyTopics()), 2)
+			})
+		}
+	})
+}
+
+// TestReviseIsolated tells a producer whose snapshot is older than the key's last
+// revision to try again.
+func TestReviseIsolated(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		ctx := t.Context()
+		reviser := f.Store.(dialect.Reviser)
+		for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
+			for _, known := range []bool{false, true} {
+				for _, first := range []int64{0, 1, 2, 3} { // 2 and 3 follow b
+					key := storetest.Key(int(first) + 4*int(level) + map[bool]int{true: 100}[known])
+					if known {
+						f.OK(f.revise(storetest.Message("a", key)))
+					}
+					tx, err := f.DB.BeginTx(ctx, &sql.TxOptions{Isolation: level})
+					f.OK(err)
+					_, err = tx.ExecContext(ctx, `SELECT count(*) FROM pg_class`)
+					f.OK(err)
+					f.OK(f.revise(storetest.Message("b", key)))
+					m := storetest.Message("c", key)
+					refusal, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
+					if class := postgres.New().Classify(err); class != dialect.Conflict {
+						t.Errorf("%v, key known %v, first %d: %v, %v", level, known, first, refusal, err)
+					}
+					f.OK(tx.Rollback())
+				}
+			}
+		}
+	})
+}
+
+// TestReviseWaits checks that a key's next producer waits for the lock, and that its context
+// can end the wait.
+func TestReviseWaits(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		reviser := f.Store.(dialect.Reviser)
+		for _, first := range []int64{0, 2} {
+			key := storetest.Key(int(first))
+			f.OK(f.revise(storetest.Message("a", key)))
+			holder, pid := f.begin()
+			m := storetest.Message("b", key)
+			_, err := reviser.Revise(t.Context(), holder, []dialect.Message{m}, runOf(0, m))
+			f.OK(err)
+			tx, _ := f.begin()
+			ctx, expire := storetest.Deadline(t.Context())
+			m = storetest.Message("c", key)
+			done := make(chan error, 1)
+			go func() {
+				_, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
+				done <- err
+			}()
+			f.blocked(pid, 1)
+			expire()
+			if err := <-done; !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {
+				t.Errorf("first %d: a second producer went on: %v", first, err)
+			}
+			_ = tx.Rollback()
+			f.OK(holder.Commit())
+		}
+	})
+}
+
+// BenchmarkRevise commits one message per transaction over many keys: without a revision, with
+// the next one, and with a given one.
+func BenchmarkRevise(b *testing.B) {
+	benchEach(b, func(b *testing.B, f *fixture) { //nolint:thelper // the benchmark itself
+		reviser := f.Store.(dialect.Reviser)
+		const keys = 1000
+		for name, insert := range map[string]func(tx *sql.Tx, m dialect.Message, revision int64) error{
+			"Plain": func(tx *sql.Tx, m dialect.Message, _ int64) error {
+				return f.Store.Insert(b.Context(), tx, []dialect.Message{m})
+			},
+			"Next": func(tx *sql.Tx, m dialect.Message, _ int64) error {
+				_, err := reviser.Revise(b.Context(), tx, []dialect.Message{m}, runOf(0, m))
+				return err
+			},
+			"Given": func(tx *sql.Tx, m dialect.Message, revision int64) error {
+				refusal, err := reviser.Revise(b.Context(), tx, []dialect.Message{m}, runOf(revision, m))
+				if refusal != nil {
+					b.Fatal(refusal)
+				}
+				return err
+			},
+		} {
+			b.Run(name, func(b *testing.B) {
+				f.Exec(`TRUNCATE {ready}, {revision}`)
+				for n := range keys { // the state after their first message
+					key := fmt.Sprint("order-", n)
+					f.Exec(`INSERT INTO {revision} (key_hash, key, revision) VALUES ($1, $2, 0)`, dialect.KeyHash(key), key)
+				}
+				n := 0
+				for b.Loop() {
+					m := storetest.Message("orders", fmt.Sprint("order-", n%keys))
+					m.Lane = dialect.LaneOfKey(m.KeyHash.V, 16)
+					tx, err := f.DB.BeginTx(b.Context(), nil)
+					f.OK(err)
+					f.OK(insert(tx, m, int64(n/keys)+1))
+					f.OK(tx.Commit())
+					n++
+				}
+			})
+		}
+	})
+}

@@ -1,0 +1,60 @@
+package integration_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// session returns a fixture with one session, and with tables that nothing analyzes.
+func (f *fixture) session(dsn string) *fixture {
+	f.Helper()
+	f.Exec(`ALTER TABLE {ready} SET (autovacuum_enabled = false)`)
+	g := *f
+	g.DB = f.Open(dsn)
+	g.DB.SetMaxOpenConns(1)
+	return &g
+}
+
+// preparedRounds follows the columns that a test selects of its session's rounds.
+const preparedRounds = ` FROM pg_prepared_statements WHERE statement ~ 'width_[b]ucket|array_[p]osition' ORDER BY prepare_time`
+
+// TestRoundsKeepTheirPlans checks that the server stops planning rounds, whatever the backlog.
+func TestRoundsKeepTheirPlans(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		if f.Count(`SELECT current_setting('server_version_num')::int`) < 140000 {
+			t.Skip("the server does not count plans")
+		}
+		lease := f.Claim(1, "me")
+		for _, backlog := range []int{20, 20000} {
+			g := f.session(f.DSN)
+			f.Exec(`INSERT INTO {ready} (lane, id, topic, type) SELECT 1, {uuid}, 't', 'y' FROM generate_series(1, $1::int)`, backlog)
+			f.Exec(`ANALYZE {ready}`)
+			for range 10 {
+				pgtest.Round(&g.Fixture, lease, dialect.Round{})
+			}
+			f.Is("custom plans", g.List(`SELECT custom_plans`+preparedRounds), "[5 5]")
+		}
+	})
+}
+
+// TestRoundsOutgrowTheirPlans checks that the plans for empty tables would suit a backlog.
+func TestRoundsOutgrowTheirPlans(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		g := f.session(with(f.DSN, "plan_cache_mode", "force_generic_plan"))
+		f.Exec(`VACUUM {ready}, {parked}`)
+		f.Insert(storetest.Message("a", ""))
+		pgtest.Round(&g.Fixture, f.Claim(1, "me"), dialect.Round{})
+		names := g.List(`SELECT name` + preparedRounds)
+		f.Is("statements", len(names), 2)
+		for _, name := range names {
+			plan := strings.Join(g.List(`EXPLAIN EXECUTE `+quote(name)+` (NULL`+strings.Repeat(", NULL", 6)+`)`), "\n")
+			if endToEnd.MatchString(plan) || strings.Contains(plan, "JIT") {
+				t.Error(plan)
+			}
+		}
+	})
+}

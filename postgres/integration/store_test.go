@@ -1,0 +1,58 @@
+package integration_test
+
+import (
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+func TestStore(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, server.DSN).Fixture })
+	})
+}
+
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) { storetest.Mutate(t, &unmigrated(t, server.DSN).Fixture) })
+}
+
+// TestReplayBesideItsSettle replays a message while its previous replay is being settled. The
+// two must get different replay numbers.
+func TestReplayBesideItsSettle(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		leaving := map[string]string{
+			"published": `WITH gone AS (DELETE FROM {ready} RETURNING *)
+				INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, replay, attempts, outcome)
+				SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, replay, 1, 'published' FROM gone`,
+			"parked": `WITH gone AS (DELETE FROM {ready} RETURNING *)
+				INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, replay, state)
+				SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, replay, 'dead' FROM gone`,
+		}
+		for how, statement := range leaving {
+			f.Clear()
+			f.Insert(storetest.Message("a", ""))
+			f.Exec(leaving["published"])
+			n, _, err := f.Store.Replay(t.Context(), f.DB, dialect.Filter{All: true}, nil, 100)
+			f.OK(err)
+			f.Is("replayed", n, 1)
+			tx, pid := f.begin()
+			_, err = tx.ExecContext(t.Context(), f.SQL(statement))
+			f.OK(err)
+			second := make(chan error, 1)
+			go func() {
+				_, _, err := f.Store.Replay(t.Context(), f.DB, dialect.Filter{All: true}, nil, 100)
+				second <- err
+			}()
+			f.Await("a replay that waits or has ended", func() bool {
+				return len(second) > 0 || f.Count(`SELECT count(*) FROM pg_stat_activity WHERE $1::int = ANY (pg_blocking_pids(pid))`, pid) > 0
+			})
+			f.OK(tx.Commit())
+			f.OK(<-second)
+			f.Is(how+": first replays", f.Count(`SELECT count(*) FROM (
+				SELECT replay FROM {ready} UNION ALL SELECT replay FROM {parked} UNION ALL SELECT replay FROM {done}) AS x WHERE replay = 1`), 1)
+		}
+	})
+}

@@ -1,0 +1,244 @@
+package drivers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/postgres"
+)
+
+// pooled starts PgBouncer in transaction mode and returns a DSN through it. It has two server
+// sessions, so a client's statements move between them.
+func pooled(t *testing.T, dsn string) string {
+	t.Helper()
+	binary := "/usr/sbin/pgbouncer" // not in every user's PATH
+	if _, err := os.Stat(binary); err != nil {
+		binary = long.Program(t, "pgbouncer")
+	}
+	u, listen := dsns.Parse(dsn), freeport.For(t)
+
+	dir, err := os.MkdirTemp("", "pgbouncer") //nolint:usetesting // t.TempDir is closed to other users
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	password, _ := u.User.Password()
+	host, port, err := net.SplitHostPort(u.Host)
+	if err != nil {
+		host, port = u.Host, "5432"
+	}
+	ini := fmt.Sprintf(`
+[databases]
+* = host=%s port=%s user=%s password=%s
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = %d
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+default_pool_size = 2
+max_client_conn = 100
+ignore_startup_parameters = extra_float_digits
+`, host, port, u.User.Username(), password, listen)
+	config := filepath.Join(dir, "pgbouncer.ini")
+	if err := os.WriteFile(config, []byte(ini), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	cmd := exec.CommandContext(t.Context(), binary, "-q", config)
+	var log strings.Builder
+	cmd.Stderr = &log
+	if os.Getuid() == 0 { // pgbouncer refuses to run as root
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: nobody(t, dir, config)}
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	exited := make(chan struct{})
+	go func() {
+		_ = cmd.Wait()
+		close(exited)
+	}()
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		<-exited
+	})
+	await.NoError(t, "PgBouncer to listen", func(ctx context.Context) error {
+		select {
+		case <-exited:
+			t.Fatalf("PgBouncer has ended: %s", log.String())
+		default:
+		}
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", freeport.Address(listen))
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
+	u.Host = freeport.Address(listen)
+	return dsns.With(u.String(), "sslmode", "disable")
+}
+
+// nobody gives the files to an unprivileged user and returns its ids.
+func nobody(t *testing.T, files ...string) *syscall.Credential {
+	t.Helper()
+	for _, name := range []string{"postgres", "nobody"} {
+		u, err := user.Lookup(name)
+		if err != nil {
+			continue
+		}
+		uid, _ := strconv.Atoi(u.Uid)
+		gid, _ := strconv.Atoi(u.Gid)
+		for _, file := range files {
+			if err := os.Chown(file, uid, gid); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
+	}
+	t.Skip("not run behind a pooler: there is no user to run pgbouncer as")
+	return nil
+}
+
+// TestPooler runs everything through PgBouncer from several connections, in the modes that do
+// not cache prepared statements.
+func TestPooler(t *testing.T) {
+	onEach(t, func(t *testing.T, f *storetest.Fixture) {
+		dsn := pooled(t, f.DSN)
+		for mode, dsn := range map[string]string{
+			"exec":           dsns.With(dsn, "default_query_exec_mode", "exec"),
+			"cache_describe": dsns.With(dsn, "default_query_exec_mode", "cache_describe"),
+			"pq":             dsns.With(dsn, "binary_parameters", "yes") + "#pq",
+			"pgdriver":       dsn + "#pgdriver",
+		} {
+			t.Run(mode, func(t *testing.T) {
+				g := pgtest.New(t, dsn)
+				g.Migrate()
+				pgtest.Everything(g)
+				g.Clear()
+				var wg sync.WaitGroup
+				for lane := range storetest.Lanes {
+					wg.Go(func() {
+						ctx := g.Context()
+						for range 20 {
+							m := storetest.Message("x", "")
+							m.Lane = lane
+							if err := g.TryInsert(m, again(m)); err != nil {
+								t.Error(err)
+								return
+							}
+							epoch, ok, err := g.Store.Claim(ctx, g.DB, lane, "me", time.Hour)
+							if err != nil || !ok {
+								t.Error(ok, err)
+								return
+							}
+							rows, err := g.Store.Ready(ctx, g.DB, lane, 0, dialect.Limit{Rows: 10})
+							if err != nil || len(rows) != 2 {
+								t.Error(len(rows), err)
+								return
+							}
+							lease := dialect.Lease{Lane: lane, Owner: "me", Epoch: epoch}
+							ok, err = g.Store.Settle(ctx, g.DB, lease, time.Hour, dialect.Settlement{
+								Archive: true, Published: []dialect.Ref{rows[0].Ref()}, Failed: []dialect.Failure{{Ref: rows[1].Ref(), Attempts: 1, Dead: true}},
+							})
+							if err != nil || !ok {
+								t.Error(ok, err)
+								return
+							}
+						}
+					})
+				}
+				wg.Wait()
+				g.Is("done, dead", []int64{g.Count(`SELECT count(*) FROM {done}`), g.Count(`SELECT count(*) FROM {parked}`)}, []int64{80, 80})
+			})
+		}
+	})
+}
+
+// again is the same message under another id.
+func again(m dialect.Message) dialect.Message {
+	m.ID = storetest.Message("", "").ID
+	return m
+}
+
+// TestPoolerHint names the remedy where a pooler mixes up prepared statements.
+func TestPoolerHint(t *testing.T) {
+	onEach(t, func(t *testing.T, f *storetest.Fixture) {
+		db := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "cache_statement"))
+		// Sessions move between clients that prepare statements under the same names. Old versions of
+		// PgBouncer do not track them.
+		var mu sync.Mutex
+		var hinted error
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				for range 50 {
+					if _, err := f.Store.Poll(context.WithoutCancel(t.Context()), db, "me", 1); err != nil {
+						mu.Lock()
+						hinted = err
+						mu.Unlock()
+						return
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if hinted == nil {
+			t.Skip("this version of PgBouncer keeps prepared statements apart")
+		}
+		if pg := new(pgconn.PgError); !errors.As(hinted, &pg) || !strings.Contains(hinted.Error(), "default_query_exec_mode=exec") {
+			t.Errorf("the error names no remedy: %v", hinted)
+		}
+		if got := postgres.New().Classify(hinted); got != dialect.Transient {
+			t.Errorf("%v is %v", hinted, got)
+		}
+	})
+}
+
+// A pooler would hand a watch's short timeouts to the application.
+func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
+	onEach(t, func(t *testing.T, f *storetest.Fixture) {
+		ctx := f.Context()
+		session, err := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "exec")).Conn(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer session.Close()
+		w, err := postgres.New().(dialect.Watcher).Watch(ctx, session)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Await("a look within its time limit", func() bool {
+			if _, err = w.Look(ctx, []dialect.Tables{f.Tables}); err != nil {
+				t.Log(err)
+			}
+			return err == nil
+		})
+		var timeout string
+		err = session.QueryRowContext(ctx, "SHOW lock_timeout").Scan(&timeout)
+		if err != nil || timeout != "0" {
+			t.Errorf("lock_timeout = %q, %v; want 0", timeout, err)
+		}
+	})
+}
