@@ -109,7 +109,7 @@ linters:
         linters: [gocritic]
         text: "mapKey: suspicious whitespace"
       # The stand-ins for servers are test code too.
-      - path: /internal/standin/
+      - path: ^internal/testing/standin/
         linters: [forbidigo, gosec]
       # A test that compares whole rows means all their columns.
       - path: _test\.go$

@@ -1,13 +1,10 @@
 package mysql
 
 import (
-	"context"
 	"database/sql"
 	"fmt"
 	"reflect"
 	"strings"
-	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -65,46 +62,11 @@ func Rendered(s dialect.Store) string {
 // SurfacedTwice is the reason of a message that surfaced twice.
 const SurfacedTwice = surfacedTwice
 
-// Statement returns one statement of a store by its name in the golden files.
-func Statement(s dialect.Store, name string) string {
-	return reflect.ValueOf(s.(*store).sql).FieldByName(name).String()
-}
-
-// StatementsOf returns the statements of a version of the schema.
-func StatementsOf(s dialect.Store, version int) []string { return s.(*store).statementsOf(version) }
-
 // TooOld says what is wrong with a server's version.
 var TooOld = tooOld
 
 // NextSeq is the number of the next row by the statement that would create the table.
 var NextSeq = nextSeq
 
-// Quote quotes an identifier.
-var Quote = quote
-
 // Parse parses a DSN.
 var Parse = parse
-
-// TrustHints keeps a store's hints for an hour, as if a poll had just found few rows.
-func TrustHints(s dialect.Store) {
-	s.(*store).polled.until.Store(int64(monotonic() + time.Hour))
-	s.(*store).few.until.Store(int64(monotonic() + time.Hour))
-}
-
-// ProlongPoll keeps the hint of a store's last poll, if it left one, for another hour.
-func ProlongPoll(s dialect.Store) {
-	if until := &s.(*store).polled.until; until.Load() != 0 {
-		until.Add(int64(time.Hour))
-	}
-}
-
-// BeforeSwap runs do in place of the pause before meta is swapped, until the test ends.
-func BeforeSwap(tb testing.TB, do func()) {
-	tb.Helper()
-	was := awaitChecks
-	tb.Cleanup(func() { awaitChecks = was })
-	awaitChecks = func(ctx context.Context) error {
-		do()
-		return ctx.Err()
-	}
-}

@@ -1,7 +1,6 @@
 package mysql_test
 
 import (
-	"math/rand/v2"
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -18,23 +17,4 @@ func FuzzNames(f *testing.F) {
 		}
 		return mysql.Rendered(store), true
 	}, skeleton.Same)
-}
-
-// TestNamesComeBack checks that the server reads quoted names back unchanged.
-func TestNamesComeBack(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		source := rand.New(rand.NewPCG(1, 2))
-		for range 300 {
-			name := "x" + skeleton.Name(source, 20) // an alias loses its leading space
-			if _, err := mysql.New().Bind(dialect.Tables{Prefix: name, Lanes: 1}); err != nil {
-				continue // it is refused
-			}
-			rows, err := f.DB.QueryContext(t.Context(), "SELECT 1 AS "+mysql.Quote(name)) //nolint:rowserrcheck // no row is read
-			f.OK(err)
-			columns, err := rows.Columns()
-			f.OK(err)
-			f.OK(rows.Close()) //nolint:sqlclosecheck // in a loop
-			f.Is("the column", columns[0], name)
-		}
-	})
 }

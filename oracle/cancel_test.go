@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/oracle"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 const change = "UPDATE t SET a = 1"
@@ -87,7 +88,7 @@ func TestCancelledTransaction(t *testing.T) {
 			})
 		}},
 	} {
-		pools := map[string]func(driver.Connector) *sql.DB{"Open": oracle.NewPool}
+		pools := map[string]func(driver.Connector) *sql.DB{"Open": guard.Pool}
 		if c.anyPool {
 			pools["Plain"] = sql.OpenDB
 		}
@@ -131,6 +132,6 @@ func TestUnguardedPool(t *testing.T) {
 // connection after it has rolled back for an ended context, even with a break under way.
 func TestDriverIsNoValidator(t *testing.T) {
 	if _, ok := any(new(goora.Connection)).(driver.Validator); ok {
-		t.Error("go-ora's connection is a driver.Validator: review conn.go, tx.go and the advice for other pools")
+		t.Error("go-ora's connection is a driver.Validator: review package guard, tx.go and the advice for other pools")
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 	"github.com/sijms/go-ora/v2/trace"
 
-	"github.com/outbox-suite/outbox/oracle"
+	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // An emulation speaks enough of Oracle's protocol for the real go-ora to run statements and
@@ -187,7 +187,7 @@ type trigger struct {
 }
 
 func (t *trigger) DialContext(ctx context.Context, network, address string) (_ net.Conn, err error) {
-	t.Conn, err = oracle.Dial(ctx, network, address)
+	t.Conn, err = guard.Dialer{}.DialContext(ctx, network, address)
 	return t, err
 }
 

@@ -1,16 +1,13 @@
 package oracle
 
 import (
-	"context"
 	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
 // Rendered returns every statement of a store, for the golden files.
@@ -120,25 +117,8 @@ func Complete(dsn string) (string, error) {
 	return a.url.String(), nil
 }
 
-// OpenThrough is Open with connect in the place of go-ora.
-func OpenThrough(dsn string, connect func(context.Context, string) (driver.Conn, error)) (*sql.DB, error) {
-	c, err := newConnector(dsn)
-	c.connect = connect
-	return guard.Pool(c), err
-}
-
 // MostInList is the most elements of a list.
 const MostInList = mostInList
 
 // Micros is a duration as statements take it.
 var Micros = micros
-
-// The parts of Open, for pools over other connectors.
-var (
-	NewConnector = newConnector
-	NewPool      = guard.Pool
-	Dial         = guard.Dialer{}.DialContext
-)
-
-// DriverConn is what a pool needs of a connection.
-type DriverConn = guard.Conn

@@ -1,58 +1,15 @@
 package oracle_test
 
 import (
-	"context"
-	"database/sql/driver"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	goora "github.com/sijms/go-ora/v2"
-	"github.com/sijms/go-ora/v2/network"
-
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/oracle"
-	"github.com/outbox-suite/outbox/oracle/internal/standin"
 )
-
-// TestRotation changes a password while a pool opens a connection for each use. The stand-in
-// checks the DSN that go-ora would get.
-func TestRotation(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
-	file := filepath.Join(t.TempDir(), "a secret")
-	write := func(secret string) { f.OK(os.WriteFile(file, []byte(secret+"\n"), 0o600)) }
-	var password atomic.Value
-	write("first")
-	password.Store("first")
-	db, err := oracle.OpenThrough(with("oracle://me@host/service", "PASSWORD_FILE", file), func(ctx context.Context, dsn string) (driver.Conn, error) {
-		if config, err := goora.ParseConfig(dsn); err != nil || config.UserID != "me" || config.Password != password.Load() {
-			return nil, network.NewOracleError(1017)
-		}
-		return standin.Connector{DSN: f.DSN, Dial: oracle.Dial}.Connect(ctx)
-	})
-	f.OK(err)
-	defer db.Close()
-	db.SetMaxIdleConns(0)
-	held, err := db.Conn(t.Context())
-	f.OK(err)
-	defer held.Close()
-
-	const second = `s3c@r:e/t?#%ä`
-	password.Store(second)
-	f.Says(db.PingContext(t.Context()), "1017")
-	f.OK(held.PingContext(t.Context()))
-	write(second)
-	f.OK(db.PingContext(t.Context()))
-
-	f.OK(os.Remove(file))
-	err = db.PingContext(t.Context())
-	f.Says(err, "password_file")
-	f.Is("class", oracle.New().Classify(err), dialect.Transient)
-}
 
 // TestOpenOptions checks that no option is ignored in silence.
 func TestOpenOptions(t *testing.T) {

@@ -4,7 +4,7 @@
 // This package has never run on Oracle. Its tests execute every statement on a stand-in
 // that translates it for PostgreSQL. To run them on a real server:
 //
-//	OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test ./oracle
+//	OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test ./oracle/...
 //
 // Open pools with [Open]. In any other pool, go-ora may commit a transaction whose context
 // has ended.

@@ -52,16 +52,5 @@ const SurfacedTwice = surfacedTwice
 // Channel is the channel on which relays of the tables are woken.
 var Channel = channel
 
-// Statement returns one statement of a store by its name in the golden files.
-func Statement(s dialect.Store, name string) string {
-	if name == "sampleSeq" {
-		return statement(sampleSeqSQL, s.(*store).tables)
-	}
-	return reflect.ValueOf(s.(*store).sql).FieldByName(name).String()
-}
-
-// Quote quotes an identifier.
-var Quote = escape
-
 // Portable prepares arguments for any driver.
 var Portable = portable

@@ -81,20 +81,5 @@ var Adopt = adopt
 // Micros is a duration as statements take it.
 var Micros = sqlstore.Micros
 
-// Matchers returns a function for each statement that recognises its text, whatever the
-// filter.
-func Matchers(s dialect.Store) map[string]func(text string) bool {
-	all := make(map[string]func(string) bool)
-	for field, v := range reflect.ValueOf(s.(*store).sql).Fields() {
-		all[field.Name] = func(text string) bool {
-			if v.Kind() == reflect.String {
-				return text == v.String()
-			}
-			return strings.HasPrefix(text, v.Field(0).String()) && strings.HasSuffix(text, v.Field(1).String())
-		}
-	}
-	return all
-}
-
 // Write runs a function in one of the store's transactions.
 var Write = write

@@ -10,6 +10,7 @@ import (
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
@@ -97,7 +98,7 @@ func TestOpenCertificate(t *testing.T) {
 	}
 	for _, option := range []string{"certificate", "servercertificate"} {
 		for file, want := range map[string]string{"ca.crt": "*.pem", junk: "*.der", "missing.pem": "can read"} {
-			for _, dsn := range []string{with("sqlserver://host", option, file), "server=host;" + option + "=" + file} {
+			for _, dsn := range []string{dsns.With("sqlserver://host", option, file), "server=host;" + option + "=" + file} {
 				_, err := sqlserver.Open(dsn)
 				if got := fmt.Sprint(err); !strings.Contains(got, "option "+option) || !strings.Contains(got, want) {
 					t.Errorf("%s: %s, want the option and %q", dsn, got, want)

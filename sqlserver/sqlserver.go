@@ -5,7 +5,7 @@
 // The package has not run on a real SQL Server. Its tests execute every statement on a
 // stand-in that translates T-SQL for PostgreSQL. To test on a real server, run
 //
-//	OUTBOX_LONG=1 OUTBOX_TEST_SQLSERVER_DSN='sqlserver://…' go test -timeout 1h ./sqlserver
+//	OUTBOX_LONG=1 OUTBOX_TEST_SQLSERVER_DSN='sqlserver://…' go test -timeout 1h ./sqlserver/...
 //
 // The engine does not depend on READ_COMMITTED_SNAPSHOT, a pooled session's isolation
 // level, XACT_ABORT, NOCOUNT, triggers, collations or time zones. It runs even reads in its

@@ -43,8 +43,6 @@ var rules = []rule{
 	{folder: "postgres/tail", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5", "github.com/jackc/pglogrepl"}},
 	{folder: "postgres", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5"}},
 	{folder: "mysql", own: []string{"dialect", "internal"}, others: []string{"github.com/go-sql-driver/mysql"}},
-	{folder: "sqlserver/internal/standin", own: []string{"internal"}, others: []string{"github.com/microsoft/go-mssqldb", "github.com/jackc/pgx/v5"}},
-	{folder: "oracle/internal/standin", own: []string{"internal"}, others: []string{"github.com/sijms/go-ora/v2", "github.com/jackc/pgx/v5"}},
 	{folder: "sqlserver", own: []string{"dialect", "internal"}, others: []string{"github.com/microsoft/go-mssqldb"}},
 	{folder: "oracle", own: []string{"dialect", "internal"}, others: []string{"github.com/sijms/go-ora/v2"}},
 	{folder: "sqlite", own: []string{"dialect", "internal"}, others: []string{"modernc.org/sqlite"}},

@@ -1,0 +1,39 @@
+package ora
+
+import "strings"
+
+// A session holds the settings that PostgreSQL lacks.
+type session struct {
+	parallelDML, ignoresHints bool
+	frozen                    []string // the tables that this transaction has changed in parallel
+
+	// Only a session's first ORA-08177 may come from an index, so that a retry succeeds.
+	serializable, split bool
+}
+
+// admit applies the session's settings to a statement. It reports whether the statement only
+// changed one of them.
+func (c *conn) admit(text string, s statement) (own bool, err error) {
+	switch text {
+	case "ALTER SESSION ENABLE PARALLEL DML", "ALTER SESSION DISABLE PARALLEL DML":
+		if c.begun() {
+			return true, ora(12841, "cannot alter the session parallel DML state within a transaction")
+		}
+		c.parallelDML = strings.Contains(text, "ENABLE")
+		return true, nil
+	case "ALTER SESSION SET OPTIMIZER_IGNORE_HINTS = TRUE":
+		c.ignoresHints = true
+		return true, nil
+	case "ALTER SESSION SET ISOLATION_LEVEL = SERIALIZABLE":
+		c.serializable = true
+	}
+	for _, table := range c.frozen {
+		if strings.Contains(text, table) {
+			return false, ora(12838, "cannot read/modify an object after modifying it in parallel")
+		}
+	}
+	if c.inTx && c.parallelDML && s.parallel && (!s.serial || c.ignoresHints) {
+		c.frozen = append(c.frozen, s.target)
+	}
+	return false, nil
+}

@@ -1,0 +1,259 @@
+package tds
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// levels are the isolation levels by their number in TDS. 0 keeps the session's.
+var levels = []string{"", "READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE", "SNAPSHOT"}
+
+// settings are what SET changes.
+type settings struct {
+	level       string
+	xactAbort   bool
+	lockTimeout string
+}
+
+// A session is one client's state and its PostgreSQL connection.
+type session struct {
+	settings
+	server    *Server
+	pg        *pgconn.PgConn
+	pgTimeout string // the lock timeout that pg has
+	prepared  map[string]*pgconn.StatementDescription
+	out       reply
+}
+
+func (s *session) close(ctx context.Context) {
+	if s.pg != nil {
+		_ = s.pg.Close(ctx)
+	}
+}
+
+func (s *session) inTx() bool { return s.pg != nil && s.pg.TxStatus() != 'I' }
+
+func (s *session) answer(ctx context.Context, r *request) reply {
+	s.out = nil
+	if r.kind == packetAttention {
+		s.out.done(doneAttention)
+		return s.out
+	}
+	before := s.inTx()
+	err := s.handle(ctx, r)
+	if s.inTx() != before {
+		s.out.transaction(!before)
+	}
+	if err != nil {
+		s.out.failed(numbered(err))
+	} else {
+		s.out.done(0)
+	}
+	return s.out
+}
+
+func (s *session) handle(ctx context.Context, r *request) error {
+	if r.kind == packetLogin {
+		return s.login(ctx, r)
+	}
+	if s.pg == nil {
+		return errors.New("not logged in")
+	}
+	if r.reset {
+		s.settings = settings{level: s.level} // a pooled session keeps its level
+		if s.inTx() {
+			if err := s.control(ctx, "ROLLBACK"); err != nil {
+				return err
+			}
+		}
+	}
+	r.skipHeaders()
+	switch r.kind {
+	case packetBatch:
+		return s.batch(ctx, fromUTF16(r.data), map[string]value{})
+	case packetRPC:
+		text, args, err := r.call()
+		if err != nil {
+			return err
+		}
+		// A SET inside sp_executesql ends with the call.
+		defer func(outer settings) { s.settings = outer }(s.settings)
+		return s.batch(ctx, text, args)
+	case packetTransaction:
+		switch r.number(2) {
+		case requestBegin:
+			if level := levels[r.number(1)]; level != "" {
+				s.level = level
+			}
+			return s.begin(ctx)
+		case requestCommit:
+			return s.control(ctx, "COMMIT")
+		}
+		return s.control(ctx, "ROLLBACK")
+	}
+	return fmt.Errorf("unknown packet type %d", r.kind)
+}
+
+func (s *session) login(ctx context.Context, r *request) (err error) {
+	config := s.server.own.Copy()
+	user, secret, readOnly := r.login()
+	switch want, known := s.server.secrets.Load(user); {
+	case !known && user != "":
+		config.User, config.Password = user, secret
+	case want != secret:
+		return &serverError{18456, "login failed"}
+	}
+	config.RuntimeParams["default_transaction_read_only"] = strconv.FormatBool(readOnly)
+	if s.pg, err = pgconn.ConnectConfig(context.WithoutCancel(ctx), config); err == nil {
+		s.out.loggedIn()
+	}
+	return err
+}
+
+// control runs SQL that an attention must not interrupt.
+func (s *session) control(ctx context.Context, sql string) error {
+	return s.pg.Exec(context.WithoutCancel(ctx), sql).Close()
+}
+
+// begin starts a transaction. SQL Server's locking levels all read the newest committed
+// rows, which is PostgreSQL's READ COMMITTED.
+func (s *session) begin(ctx context.Context) error {
+	if err := s.syncTimeout(ctx); err != nil {
+		return err
+	}
+	if s.level == "SNAPSHOT" {
+		return s.control(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ")
+	}
+	return s.control(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED")
+}
+
+// syncTimeout passes the lock timeout on between transactions, where no rollback undoes it.
+func (s *session) syncTimeout(ctx context.Context) error {
+	if s.pgTimeout == s.lockTimeout || s.inTx() {
+		return nil
+	}
+	s.pgTimeout = s.lockTimeout
+	return s.control(ctx, "SET lock_timeout = 0"+s.lockTimeout)
+}
+
+func (s *session) batch(ctx context.Context, text string, args map[string]value) error {
+	statements, err := translate(text)
+	if err != nil {
+		return err
+	}
+	for _, st := range statements {
+		switch verb, rest, _ := strings.Cut(st.sql, " "); {
+		case verb == "SET":
+			err = s.set(rest)
+		case st.sql == "BEGIN TRANSACTION":
+			err = s.begin(ctx)
+		case st.sql == "COMMIT":
+			err = s.control(ctx, st.sql)
+		default:
+			err = s.atomically(ctx, st, args)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if watch := s.server.watcher.Load(); watch != nil {
+		(*watch)(text)
+	}
+	return nil
+}
+
+func (s *settings) set(option string) error {
+	switch name, to, _ := strings.Cut(option, " "); {
+	case name == "XACT_ABORT" && (to == "ON" || to == "OFF"):
+		s.xactAbort = to == "ON"
+	case name == "LOCK_TIMEOUT":
+		s.lockTimeout = to
+	default:
+		return fmt.Errorf("unknown setting %s", option)
+	}
+	return nil
+}
+
+// atomically runs a statement. An error undoes that statement alone, but a deadlock, an
+// update conflict and any error with XACT_ABORT ON undo the transaction.
+func (s *session) atomically(ctx context.Context, st *statement, args map[string]value) error {
+	if err := s.syncTimeout(ctx); err != nil {
+		return err
+	}
+	guarded := s.inTx() && !s.xactAbort
+	if guarded {
+		if err := s.control(ctx, "SAVEPOINT s"); err != nil {
+			return err
+		}
+	}
+	switch err := s.execute(ctx, st, args); {
+	case err == nil && guarded:
+		return s.control(ctx, "RELEASE s")
+	case err == nil:
+		return nil
+	case guarded && numbered(err).number != deadlock && numbered(err).number != updateConflict:
+		return errors.Join(err, s.control(ctx, "ROLLBACK TO s; RELEASE s"))
+	default:
+		return errors.Join(err, s.control(ctx, "ROLLBACK"))
+	}
+}
+
+func (s *session) execute(ctx context.Context, st *statement, args map[string]value) error {
+	if st.readPast && (s.level == "SNAPSHOT" || s.level == "SERIALIZABLE") {
+		return &serverError{650, "READPAST needs READ COMMITTED or REPEATABLE READ"}
+	}
+	var oids []uint32
+	var values [][]byte
+	for _, name := range st.variables {
+		v, ok := args[name]
+		if !ok {
+			return &serverError{137, "undeclared variable " + name}
+		}
+		oids, values = append(oids, v.oid), append(values, v.data)
+	}
+	prepared, err := s.prepare(ctx, st, oids)
+	if err == nil && st.first != "" {
+		err = s.pg.Exec(ctx, st.first).Close()
+	}
+	if err != nil {
+		return err
+	}
+	format := []int16{pgtype.BinaryFormatCode}
+	if st.into != "" {
+		result := s.pg.ExecPrepared(ctx, prepared.Name, values, format, format).Read()
+		if result.Err == nil {
+			args[st.into] = value{prepared.Fields[0].DataTypeOID, result.Rows[0][0]}
+		}
+		return result.Err
+	}
+	result := s.pg.ExecPrepared(ctx, prepared.Name, values, format, nil).Read()
+	if result.Err != nil || len(prepared.Fields) == 0 {
+		return result.Err
+	}
+	return s.out.result(prepared.Fields, result.Rows)
+}
+
+// prepare compiles a statement once a session, and checks the indexes that its hints name.
+func (s *session) prepare(ctx context.Context, st *statement, oids []uint32) (*pgconn.StatementDescription, error) {
+	key := fmt.Sprint(st.sql, st.checks, oids)
+	if prepared, ok := s.prepared[key]; ok {
+		return prepared, nil
+	}
+	if st.checks != "" {
+		if err := s.pg.Exec(ctx, st.checks).Close(); err != nil {
+			return nil, err
+		}
+	}
+	prepared, err := s.pg.Prepare(ctx, rand.Text(), st.sql, oids)
+	if err == nil {
+		s.prepared[key] = prepared
+	}
+	return prepared, err
+}

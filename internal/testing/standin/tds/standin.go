@@ -1,0 +1,146 @@
+// Package tds executes the dialect's T-SQL on PostgreSQL, for tests.
+//
+// It listens on a local port and speaks just enough TDS for go-mssqldb, so the real
+// driver encodes every argument and decodes every result. It translates the text of each
+// statement, and refuses functions, hints and settings that it does not know.
+//
+// It is not SQL Server. It behaves like a database with READ_COMMITTED_SNAPSHOT ON, but
+// plans, locks and comparisons are PostgreSQL's. It has no dirty reads, shared locks or
+// range locks, and its catalog and error numbers only follow Microsoft's reference.
+package tds
+
+import (
+	"context"
+	"crypto/rand"
+	_ "embed" // for the catalog
+	"errors"
+	"net"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
+)
+
+//go:embed catalog.sql
+var catalog string
+
+// Server is a stand-in with a PostgreSQL database of its own.
+type Server struct {
+	admin, own *pgconn.Config
+	listener   net.Listener
+	stop       context.CancelFunc
+	sessions   sync.WaitGroup
+	watcher    atomic.Pointer[func(string)]
+	secrets    sync.Map // by user
+}
+
+// Start creates a database on the PostgreSQL server of dsn and serves it until Close.
+func Start(ctx context.Context, dsn string) (*Server, error) {
+	admin, err := pgconn.ParseConfig(dsn)
+	if err != nil {
+		return nil, errors.New("standin: the PostgreSQL DSN cannot be parsed")
+	}
+	s := &Server{admin: admin, own: admin.Copy()}
+	s.own.Database = "tsql_" + strings.ToLower(rand.Text())
+	s.own.RuntimeParams = map[string]string{"enable_seqscan": "off", "jit": "off", "plan_cache_mode": "force_generic_plan"}
+	s.own.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: 5 * time.Second}
+	}
+	if s.listener, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"); err != nil {
+		return nil, err
+	}
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	if err = execOnce(ctx, admin, "CREATE DATABASE "+s.own.Database+" TEMPLATE template0"); err == nil {
+		err = s.Exec(ctx, catalog)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
+	}
+	s.sessions.Go(func() {
+		for {
+			conn, err := s.listener.Accept()
+			if err != nil {
+				return
+			}
+			s.sessions.Go(func() { s.serve(ctx, conn) })
+		}
+	})
+	return s, nil
+}
+
+// DSN returns the stand-in's address for go-mssqldb. PostgreSQL checks the password.
+// With ApplicationIntent=ReadOnly a session is read-only, as on a secondary replica.
+// With encrypt=true it shows a self-signed certificate whose serial number is negative.
+func (s *Server) DSN() string {
+	u := url.URL{
+		Scheme: "sqlserver", User: url.UserPassword(s.own.User, s.own.Password), Host: s.listener.Addr().String(),
+		RawQuery: "encrypt=disable&database=" + s.own.Database,
+	}
+	return u.String()
+}
+
+// Admit lets user log in as the owner, with secret and no other. The secret of the empty
+// user is an access token.
+func (s *Server) Admit(user, secret string) { s.secrets.Store(user, secret) }
+
+// Exec runs PostgreSQL's own SQL in the stand-in's database.
+func (s *Server) Exec(ctx context.Context, sql string) error { return execOnce(ctx, s.own, sql) }
+
+// Watch calls f with the text of every batch that succeeds, until stop is called.
+func (s *Server) Watch(f func(text string)) (stop func()) {
+	s.watcher.Store(&f)
+	return func() { s.watcher.Store(nil) }
+}
+
+// Close ends all sessions and drops the database.
+func (s *Server) Close(ctx context.Context) error {
+	err := s.listener.Close()
+	s.stop()
+	s.sessions.Wait()
+	return errors.Join(err, execOnce(ctx, s.admin, "DROP DATABASE IF EXISTS "+s.own.Database))
+}
+
+func execOnce(ctx context.Context, config *pgconn.Config, sql string) error {
+	conn, err := pgconn.ConnectConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	return errors.Join(conn.Exec(ctx, sql).Close(), conn.Close(ctx))
+}
+
+// serve answers one client. It keeps reading while a request runs, because an attention
+// or a closed connection cancels the request.
+func (s *Server) serve(ctx context.Context, socket net.Conn) {
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	context.AfterFunc(ctx, func() { _ = socket.Close() })
+	conn, err := greet(ctx, socket)
+	if err != nil {
+		return
+	}
+	session := &session{server: s, prepared: make(map[string]*pgconn.StatementDescription)}
+	defer session.close(context.WithoutCancel(ctx))
+
+	var running sync.WaitGroup
+	cancel := func() {}
+	for {
+		request, err := readRequest(conn)
+		cancel()
+		running.Wait()
+		if err != nil {
+			return
+		}
+		requestCtx, stop := context.WithCancel(ctx)
+		cancel = stop
+		running.Go(func() {
+			answer := session.answer(requestCtx, request)
+			if session.pg != nil && session.pg.IsClosed() || answer.send(conn) != nil {
+				hangUp()
+			}
+		})
+	}
+}

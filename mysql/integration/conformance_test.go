@@ -1,0 +1,111 @@
+package integration_test
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/costtest"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/mysql"
+)
+
+func TestConformance(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		conformance.Run(t, target(t, server.DSN, server))
+	})
+}
+
+// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+func TestWasteIsFound(t *testing.T) {
+	long.Skip(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		costtest.Run(t, target(t, server.DSN, server), quote)
+	})
+}
+
+// newest runs test on the newest server of an engine. The suite is slow, so one engine runs it
+// with odd names and the other with odd options. MariaDB 10.11 adds latin1.
+func newest(t *testing.T, engine string, test func(t *testing.T, server *containers.Server)) {
+	t.Helper()
+	t.Run(engine, func(t *testing.T) {
+		servers := containers.Servers(t, engine)
+		server := servers[len(servers)-1]
+		t.Run(server.Version, func(t *testing.T) { test(t, server) })
+	})
+}
+
+// TestConformanceOddNames runs the suite where every name must be quoted.
+func TestConformanceOddNames(t *testing.T) {
+	newest(t, "mariadb", func(t *testing.T, server *containers.Server) {
+		odd := target(t, server.DSN, server)
+		odd.Short, odd.Skip = true, storetest.SkipForNames()
+		odd.Soak = 5 * time.Second
+		odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
+			own.Schema, own.Prefix = `Odd "x" `+suffix, "order"
+			return func(ctx context.Context) error { return run(ctx, server.DSN, "DROP DATABASE "+quote(own.Schema)) },
+				run(ctx, server.DSN, "CREATE DATABASE "+quote(own.Schema))
+		}
+		conformance.Run(t, odd)
+	})
+}
+
+// TestConformanceOddOptions runs the suite with the least favourable session and driver
+// settings.
+func TestConformanceOddOptions(t *testing.T) {
+	newest(t, "mysql", func(t *testing.T, server *containers.Server) {
+		dsn := with(server.DSN,
+			"loc", "Asia/Tokyo", "clientFoundRows", "true", "parseTime", "true", "interpolateParams", "false",
+			"time_zone", "'+05:30'", "autocommit", "0", isolation(server), "'SERIALIZABLE'", "charset", "latin1")
+		odd := target(t, dsn, server)
+		odd.Short, odd.Skip = true, storetest.SkipForSessions()
+		odd.Soak = 5 * time.Second
+		// Without interpolation each statement takes two round trips. On the suite's slow network a
+		// renewal then exceeds its share of the lease.
+		odd.Network = target(t, with(dsn, "interpolateParams", "true"), server).Network
+		conformance.Run(t, odd)
+	})
+}
+
+func target(t *testing.T, dsn string, server *containers.Server) conformance.Target {
+	t.Helper()
+	target := enginetest.Target(engine, server, dsn, "3306")
+	target.As = as(t, server, func(own string) string {
+		_, options, _ := strings.Cut(dsn, "?")
+		return without(own) + "?" + options
+	})
+	target.Demote = func(ctx context.Context, conn *sql.Conn) error {
+		_, err := conn.ExecContext(ctx, "SET SESSION TRANSACTION READ ONLY")
+		return err
+	}
+	for _, zone := range zones(t, dsn) {
+		target.Zones = append(target.Zones, enginetest.Opener(engine, with(dsn, "time_zone", zone)))
+	}
+	return target
+}
+
+// zones returns session time zones. It uses names only if the server's time zone tables are
+// loaded.
+func zones(t *testing.T, dsn string) []string {
+	t.Helper()
+	db, err := mysql.Open(dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	var named bool
+	if err := db.QueryRowContext(t.Context(), `SELECT CONVERT_TZ('2020-01-01', '+00:00', 'Europe/Berlin') IS NOT NULL`).Scan(&named); err != nil {
+		t.Fatal(err)
+	}
+	if !named {
+		t.Log("the server has no time zone tables: sessions have fixed offsets, and no clock is set back")
+		return []string{"'+00:00'", "'+02:00'", "'-05:00'", "'+09:00'"}
+	}
+	return []string{"'+00:00'", "'Europe/Berlin'", "'America/New_York'", "'Asia/Tokyo'"}
+}

@@ -1,0 +1,78 @@
+package integration_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// TestClaim races claims at every isolation level.
+func TestClaim(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for _, level := range []string{"READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"} {
+			t.Run(level, func(t *testing.T) {
+				f := unmigrated(t, with(server.DSN, isolation(server), "'"+level+"'"))
+				f.Migrate()
+				f.RaceClaims()
+			})
+		}
+	})
+}
+
+// TestSettleLeavesALongerLease checks that Settle does not shorten a lease that a later
+// renewal has already extended.
+func TestSettleLeavesALongerLease(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		lease := f.Claim(1, "me")
+		for minutes, want := range map[int]int{30: 60, 90: 90, 150: 60} { // shorter, longer, and far too long
+			f.Exec(`UPDATE {lane} SET lease_until = UTC_TIMESTAMP(6) + INTERVAL ? MINUTE WHERE lane = 1`, minutes)
+			f.Settle(lease, dialect.Settlement{}) // by an hour
+			f.Is("minutes that are left", f.Count(`SELECT ROUND(TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(6), lease_until) / 60) FROM {lane} WHERE lane = 1`), int64(want))
+		}
+	})
+}
+
+// TestSettleInTheSameMicrosecond renews a lease to its current value, which the server does
+// not count as a change.
+func TestSettleInTheSameMicrosecond(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		lease := f.Claim(1, "me")
+		for _, found := range []string{"true", "false"} {
+			db := f.Open(with(f.DSN, "clientFoundRows", found))
+			db.SetMaxOpenConns(1)
+			_, err := db.ExecContext(t.Context(), `SET timestamp = 2000000000`) // stops the session's clock
+			f.OK(err)
+			for range 2 {
+				ok, err := f.Store.Settle(t.Context(), db, lease, time.Hour, dialect.Settlement{})
+				f.OK(err)
+				f.Is("settled, clientFoundRows="+found, ok, true)
+			}
+			stale := lease
+			stale.Epoch--
+			ok, err := f.Store.Settle(t.Context(), db, stale, time.Hour, dialect.Settlement{})
+			f.OK(err)
+			f.Is("settled with the old epoch, clientFoundRows="+found, ok, false)
+		}
+	})
+}
+
+// TestClaimPurgeAfterWaiting checks that a claim made during the wait is not taken for a clock
+// that was set back.
+func TestClaimPurgeAfterWaiting(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		first := f.Begin()
+		f.OK(first.QueryRowContext(t.Context(), f.SQL(`SELECT one FROM {meta} FOR UPDATE`)).Scan(new(int)))
+		second := make(chan []any, 1)
+		go func() {
+			ok, err := f.Store.ClaimPurge(t.Context(), f.DB, time.Hour)
+			second <- []any{ok, err}
+		}()
+		f.blocked(1)
+		_, err := first.ExecContext(t.Context(), f.SQL(`UPDATE {meta} SET purge_at = UTC_TIMESTAMP(6)`))
+		f.OK(err)
+		f.OK(first.Commit())
+		f.Is("claimed, error", <-second, []any{false, nil})
+	})
+}

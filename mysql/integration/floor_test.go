@@ -1,0 +1,211 @@
+package integration_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+func TestHorizon(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		sweeper := f.Store.(dialect.Sweeper)
+		horizon := func(floor int64) dialect.Horizon {
+			t.Helper()
+			h, err := sweeper.Horizon(t.Context(), f.DB, enginetest.Floors(floor))
+			f.OK(err)
+			if h.Running > h.Begun {
+				t.Errorf("horizon %+v: the oldest that runs is newer than all that began", h)
+			}
+			return h
+		}
+		above := func(floor int64) []int {
+			t.Helper()
+			lanes, err := sweeper.PollAbove(t.Context(), f.DB, "me", enginetest.Floors(floor), 10)
+			f.OK(err)
+			return storetest.LanesOf(lanes)
+		}
+		oldest := func(what string, floor, want int64) {
+			t.Helper()
+			f.Is("oldest "+what, horizon(floor).Oldest, want)
+		}
+		h := horizon(0)
+		f.Is("newest of nothing", h.Newest, int64(0))
+		f.Is("oldest of nothing", h.Oldest, int64(0))
+		key := storetest.Key(1)
+		f.InsertRun(key, 3)
+		first := f.Seq(key + ".1")
+		h = horizon(0)
+		f.Is("newest, oldest", []int64{h.Newest, h.Oldest}, []int64{first + 2, first})
+		oldest("above the first", first, first+1)
+		f.Is("lanes above nothing", above(0), []int{1})
+		f.Is("lanes above the first", above(first), []int{1})
+		f.Is("lanes above all", above(first+2), []int(nil))
+
+		// An uncommitted row counts. A rolled-back row does not, but its seq stays used.
+		late, lane2 := f.Begin(), storetest.Message("late", "")
+		lane2.Lane = 2
+		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{lane2}))
+		f.Insert(storetest.Message("newer", ""))
+		h = horizon(first + 2)
+		f.Is("newest, oldest with a late one", []int64{h.Newest, h.Oldest}, []int64{first + 4, first + 3})
+		f.Is("lanes with a late one", above(first+2), []int{1})
+		f.OK(late.Rollback())
+		oldest("without the late one", first+2, first+4)
+
+		// An insert that waits on a duplicate id is only in the primary index.
+		other, waits := f.Begin(), f.Begin()
+		twin, rest := storetest.Message("twin", ""), storetest.Message("rest", "")
+		twin.Lane, rest.Lane = 3, 3
+		f.OK(f.Store.Insert(t.Context(), other, []dialect.Message{twin}))
+		twin.Lane = 2
+		done := make(chan error, 1)
+		go func() {
+			done <- f.Store.Insert(context.WithoutCancel(t.Context()), waits, []dialect.Message{twin, rest})
+		}()
+		f.blocked(1)
+		before := horizon(first + 5).Oldest
+		f.Is("the one that waits", before, first+6)
+		f.OK(other.Rollback())
+		f.OK(<-done)
+		f.OK(waits.Commit())
+		f.Is("seq of the one that waited", f.Seq("twin"), before)
+
+		// An uncommitted delete may roll back.
+		deleting := f.Begin()
+		_, err := deleting.ExecContext(t.Context(), f.SQL(`DELETE FROM {ready}`))
+		f.OK(err)
+		oldest("with a deletion", 0, first)
+		f.OK(deleting.Rollback())
+		f.Exec(`DELETE FROM {ready}`)
+		oldest("of all deleted", 0, 0)
+		f.Is("newest of all deleted", horizon(0).Newest, first+7)
+
+		// An insert may wait for any time before it writes its row, so no read may use a floor.
+		h = horizon(0)
+		f.Is("sure", h.Sure, false)
+		f.Is("a seq is passed after a minute", h.Begun-h.Running >= time.Minute.Microseconds(), true)
+	})
+}
+
+// TestReadAboveManyRows checks that a read depends neither on other lanes nor on the previous
+// read.
+func TestReadAboveManyRows(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		read := func(lane int, after int64, rows int) []dialect.Row {
+			list, err := f.Store.Ready(t.Context(), f.DB, lane, after, dialect.Limit{Rows: rows})
+			f.OK(err)
+			return list
+		}
+		for _, n := range []int{0, 249, 250, 1500} {
+			f.Clear()
+			f.fill(2, n)
+			for i := range 3 {
+				m := storetest.Message(fmt.Sprint("x", i), "")
+				m.Lane = 3
+				f.Insert(m)
+			}
+			f.fill(1, n/2)
+			for range 3 {
+				f.Is(fmt.Sprint("some behind ", n), storetest.Topics(read(3, 0, 10)), []string{"x0", "x1", "x2"})
+			}
+			for range 3 {
+				f.Is(fmt.Sprint("all that is wanted behind ", n), storetest.Topics(read(3, 0, 2)), []string{"x0", "x1"})
+			}
+			first := read(3, 0, 1)[0].Seq
+			f.Is("above the first", storetest.Topics(read(3, first, 10)), []string{"x1", "x2"})
+			f.Is("another lane", len(read(2, 0, 5000)), n)
+			f.Is("an empty lane", len(read(0, 0, 10)), 0)
+			f.Exec(`DELETE FROM {ready}`)
+			for lane := range lanes {
+				f.Is("nothing", len(read(lane, 0, 10)), 0)
+			}
+		}
+	})
+}
+
+// TestPollAboveManyRows does not stop at the first rows above the floor.
+func TestPollAboveManyRows(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, n := range []int{248, 249, 250, 1500} {
+			f.Clear()
+			f.fill(2, n)
+			lane3 := storetest.Message("x", "")
+			lane3.Lane = 3
+			f.Insert(lane3)
+			lanes, err := f.Store.(dialect.Sweeper).PollAbove(t.Context(), f.DB, "me", enginetest.Floors(1), 10)
+			f.OK(err)
+			f.Is(fmt.Sprint("lanes with ", n), lanes, []dialect.Candidate{{Lane: 2}, {Lane: 3}})
+		}
+	})
+}
+
+// fill makes n ready messages in a lane.
+func (f *fixture) fill(lane, n int) {
+	f.Helper()
+	f.Exec(`INSERT INTO {ready} (lane, id, topic, type)
+		WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 63)
+		SELECT ?, UNHEX(LEFT(SHA2(CONCAT(RAND(), a.n, b.n), 256), 32)), 't', 'y' FROM digit AS a CROSS JOIN digit AS b LIMIT ?`, lane, n)
+}
+
+// BenchmarkOldSnapshot polls and reads an idle outbox, with and without a floor, while another
+// snapshot still sees 200,000 deleted messages.
+func BenchmarkOldSnapshot(b *testing.B) {
+	for _, engine := range []string{"mysql", "mariadb"} {
+		for _, server := range containers.Servers(b, engine) {
+			b.Run(engine+"="+server.Version, func(b *testing.B) {
+				f := unmigrated(b, server.DSN)
+				f.Tables.Lanes = 16
+				f.Bind()
+				f.Migrate()
+				snapshot, err := f.DB.BeginTx(b.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+				f.OK(err)
+				defer func() { _ = snapshot.Rollback() }()
+				f.OK(snapshot.QueryRowContext(b.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int)))
+				const lanes, rows = 16, 4000
+				for range 200_000 / lanes / rows {
+					for lane := range lanes {
+						f.fill(lane, rows)
+					}
+					f.Exec(`DELETE FROM {ready}`)
+				}
+				sweeper := f.Store.(dialect.Sweeper)
+				h, err := sweeper.Horizon(b.Context(), f.DB, dialect.Floors{})
+				f.OK(err)
+				for _, floor := range []int64{0, h.Newest - 10_000, h.Newest} {
+					name := fmt.Sprint("above=", max(0, h.Newest-floor))
+					b.Run("poll/"+name, func(b *testing.B) {
+						for b.Loop() {
+							lanes, err := sweeper.PollAbove(b.Context(), f.DB, "me", enginetest.Floors(floor), 8)
+							f.OK(err)
+							f.Is("lanes", len(lanes), 0)
+						}
+					})
+					b.Run("ready/"+name, func(b *testing.B) {
+						for b.Loop() {
+							_, err := f.Store.Ready(b.Context(), f.DB, 1, floor, dialect.Limit{Rows: 100})
+							f.OK(err)
+						}
+					})
+					b.Run("round/"+name, func(b *testing.B) {
+						for b.Loop() {
+							f.round(dialect.Round{Lanes: []int{0, 1, 2, 3}, Floors: enginetest.Floors(floor)})
+						}
+					})
+					b.Run("horizon/"+name, func(b *testing.B) {
+						for b.Loop() {
+							_, err := sweeper.Horizon(b.Context(), f.DB, enginetest.Floors(floor))
+							f.OK(err)
+						}
+					})
+				}
+			})
+		}
+	}
+}

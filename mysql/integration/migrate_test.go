@@ -1,0 +1,107 @@
+package integration_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/mysql"
+)
+
+// recreate replaces the schema with one of a version, and runs n statements of the next step.
+func (f *fixture) recreate(version, n int) {
+	f.Helper()
+	f.Exec(`DROP DATABASE IF EXISTS {schema}`)
+	f.Exec(`CREATE DATABASE {schema}`)
+	var all []string
+	for v := 1; v <= version; v++ {
+		all = append(all, peek.Step(f.Store, v)...)
+	}
+	session := f.single()
+	defer session.Close()
+	for _, statement := range append(all, peek.Step(f.Store, version+1)[:n]...) {
+		_, err := session.ExecContext(f.Context(), statement)
+		f.OK(err)
+	}
+}
+
+// TestOptionalStep runs without step 4, and completes it after each interruption.
+func TestOptionalStep(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Migrate()
+		producer, err := as(t, server, without)(t.Context(), f.Tables, conformance.Producer)
+		f.OK(err)
+		defer producer.Close()
+		for n := range 2 {
+			f.recreate(3, n)
+			if n == 0 {
+				for _, db := range []dialect.DB{f.DB, producer} {
+					err := f.Store.(dialect.Roster).Announce(t.Context(), db, "me", time.Hour)
+					f.Is("roster", mysql.New().Classify(err), dialect.Missing)
+				}
+			}
+			in := f.Inspect()
+			f.Is("before", []any{in.Version, in.Serves, in.Problems}, "[3 3 []]")
+			applied, err := f.Store.Migrate(t.Context(), f.DB)
+			f.OK(err)
+			in = f.Inspect()
+			f.Is("after", []any{applied, in.Version, in.Serves, in.Schema}, []any{"[4 5]", 5, 3, f.Tables.Schema})
+		}
+	})
+}
+
+// TestInspectDuringRebuild rebuilds each table while Inspect waits to read it.
+func TestInspectDuringRebuild(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		dba := *f
+		dba.Plain = f.Open(with(f.DSN, "sql_mode", "'STRICT_TRANS_TABLES'"))
+		dba.Plain.SetMaxOpenConns(1)
+		for _, table := range []string{"{meta}", "{lane}", "{parked}", "{done}"} {
+			dba.Exec("LOCK TABLES " + table + " WRITE")
+			inspected := make(chan error, 1)
+			go func() {
+				_, err := f.Store.Inspect(t.Context(), f.DB)
+				inspected <- err
+			}()
+			f.Await("Inspect to wait for "+table, func() bool {
+				return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock' AND INSTR(info, ?)`, f.Tables.Schema) > 0
+			})
+			dba.Exec("ALTER TABLE " + table + " FORCE, ALGORITHM = COPY")
+			dba.Exec("UNLOCK TABLES")
+			f.OK(<-inspected)
+		}
+	})
+}
+
+// TestMigrateRemedies also follows the remedy for missing privileges.
+func TestMigrateRemedies(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		user := "u" + storetest.Random()
+		f.Exec("CREATE USER " + user + " IDENTIFIED BY 'secret'")
+		t.Cleanup(func() { _, _ = f.Plain.ExecContext(context.WithoutCancel(t.Context()), "DROP USER "+user) })
+		f.Exec("GRANT SELECT ON {schema}.* TO " + user)
+		dsn := withUser(f.DSN, user, "secret", f.Tables.Schema)
+		f.Tables.Prefix = "fresh"
+		f.Bind()
+		const needed = "CREATE, ALTER, INDEX, SELECT, INSERT"
+		_, err := f.Store.Migrate(t.Context(), f.Open(dsn))
+		f.Says(err, "grant user "+user+"@% "+needed+" and UPDATE on "+quote(f.Tables.Schema))
+
+		f.Exec("GRANT " + needed + ", UPDATE ON {schema}.* TO " + user)
+		readOnly := "transaction_read_only"
+		if f.isMariaDB() {
+			readOnly = "tx_read_only"
+		}
+		_, err = f.Store.Migrate(t.Context(), f.Open(with(dsn, readOnly, "1")))
+		f.Says(err, user, "migrate on the primary")
+
+		_, err = f.Store.Migrate(t.Context(), f.Open(dsn))
+		f.OK(err)
+	})
+}

@@ -1,0 +1,295 @@
+package integration_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/mysql"
+)
+
+// park inserts a row with the given id and state, as a producer or an older relay would.
+func (f *fixture) park(db interface {
+	ExecContext(context.Context, string, ...any) (sql.Result, error)
+}, id int, state string,
+) error {
+	_, err := db.ExecContext(f.Context(), f.SQL(`INSERT INTO {parked} (lane, id, topic, type, state, available_at)
+		VALUES (0, LPAD(?, 16, '0'), 't', 'y', ?, IF(? = 'dead', NULL, UTC_TIMESTAMP(6)))`), id, state, state)
+	return err
+}
+
+func (f *fixture) refusesDuplicate(id int) {
+	f.Helper()
+	err := f.park(f.DB, id, "scheduled")
+	f.Is(fmt.Sprint("scheduling ", id, " again"), mysql.New().Classify(err), dialect.Duplicate)
+	f.Says(err, "_parked_scheduled_id'")
+}
+
+// migrating starts Migrate, and returns a function that awaits it.
+func (f *fixture) migrating() (wait func()) {
+	done := make(chan error, 1)
+	go func() {
+		_, err := f.Store.Migrate(f.Context(), f.DB)
+		done <- err
+	}()
+	return func() {
+		f.Helper()
+		f.OK(<-done)
+	}
+}
+
+// beforeSwap runs do in place of the pause before Migrate swaps the meta table.
+func (f *fixture) beforeSwap(do func()) {
+	*peek.Field[func(context.Context) error](f.Store, "beforeSwap") = func(ctx context.Context) error {
+		do()
+		return ctx.Err()
+	}
+}
+
+func (f *fixture) isPlain() {
+	f.Helper()
+	in := f.Inspect()
+	f.Is("version, findings, identity", []any{in.Version, in.Problems, in.Warnings, in.Identity != ""}, "[5 [] [] true]")
+	f.Is("generated columns", f.List(`SELECT column_name FROM information_schema.columns
+		WHERE table_schema = ? AND generation_expression <> ''`, f.Tables.Schema), "[]")
+	f.Is("tables", f.Count(`SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema), 10)
+}
+
+// TestIdentityStep stops step 5 after each change. The schema must work there, and Migrate
+// must complete it.
+func TestIdentityStep(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.beforeSwap(func() {})
+		step := peek.Step(f.Store, 5)
+		for n := 1; n < len(step); n++ {
+			if !strings.Contains(step[n-1], "ALTER TABLE") && !strings.Contains(step[n-1], "UPDATE") {
+				continue
+			}
+			f.recreate(4, 0)
+			f.OK(f.park(f.DB, 1, "scheduled"))
+			f.OK(f.park(f.DB, 1, "dead"))
+			f.OK(f.park(f.DB, 2, "dead"))
+			session := f.single()
+			for _, statement := range step[:n] {
+				_, err := session.ExecContext(t.Context(), statement)
+				f.OK(err)
+			}
+			f.OK(session.Close())
+			f.Is("problems", f.Inspect().Problems, "[]")
+			f.OK(f.park(f.DB, 2, "scheduled"))
+			f.refusesDuplicate(1)
+			f.refusesDuplicate(2)
+			f.Migrate()
+			f.isPlain()
+			f.refusesDuplicate(1)
+			f.refusesDuplicate(2)
+			f.OK(f.park(f.DB, 2, "dead"))
+		}
+	})
+}
+
+// TestIdentityStepBesideProducers keeps a snapshot open throughout step 5, which has to mark
+// more rows than one transaction takes, and to wait for a producer.
+func TestIdentityStepBesideProducers(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.recreate(4, 0)
+		f.Exec(`INSERT INTO {parked} (lane, id, topic, type, available_at)
+			WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 49)
+			SELECT 0, LPAD(a.n * 50 + b.n, 16, '0'), 't', 'y', UTC_TIMESTAMP(6) FROM digit AS a, digit AS b`)
+		old, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+		f.OK(err)
+		defer old.Rollback()
+		f.OK(old.QueryRowContext(t.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int)))
+
+		// This producer holds the table, so Migrate has to let others pass.
+		open := f.Begin()
+		f.OK(f.park(open, 5000, "scheduled"))
+		wait := f.migrating()
+		f.Await("Migrate to wait", func() bool {
+			return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock' AND INSTR(info, ?)`, f.Tables.Schema) > 0
+		})
+		f.OK(f.park(f.DB, 5001, "scheduled"))
+		f.OK(open.Commit())
+		wait()
+
+		f.OK(f.park(old, 5002, "scheduled"))
+		f.OK(f.Store.Insert(t.Context(), old, []dialect.Message{storetest.Message("ready", "")}))
+		f.OK(old.Commit())
+		f.isPlain()
+		f.Is("guarded rows", f.Count(`SELECT COUNT(scheduled) FROM {parked}`), 2503)
+	})
+}
+
+// TestIdentityStepKeepsSnapshots reads meta as a program of version 3 does when it starts:
+// from a snapshot that is a moment older than the new table. It also interrupts the swap.
+func TestIdentityStepKeepsSnapshots(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.recreate(3, 0)
+		old, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+		f.OK(err)
+		defer old.Rollback()
+		snapshot := func() { f.OK(old.QueryRowContext(t.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int))) }
+		if f.isMariaDB() { // which swaps nothing, and keeps snapshots of any age
+			f.beforeSwap(func() { t.Error("meta was swapped") })
+			snapshot()
+		} else {
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			f.beforeSwap(interrupt)
+			_, err = f.Store.Migrate(ctx, f.DB)
+			f.Says(err, "schema version 5")
+			f.Is("problems", f.Inspect().Problems, "[]")
+			f.beforeSwap(snapshot)
+		}
+		f.Migrate()
+		var version int
+		f.OK(old.QueryRowContext(t.Context(), f.SQL(`SELECT version FROM {meta}`)).Scan(&version))
+		f.OK(old.Rollback())
+		f.Is("version", version, 3)
+		f.isPlain()
+	})
+}
+
+// TestIdentityStepWithoutDrop upgrades with the documented privileges.
+func TestIdentityStepWithoutDrop(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.recreate(4, 0)
+		user := "u" + storetest.Random()
+		f.Exec("CREATE USER " + user + " IDENTIFIED BY 'secret'")
+		t.Cleanup(func() { _, _ = f.Plain.ExecContext(context.WithoutCancel(t.Context()), "DROP USER "+user) })
+		f.Exec("GRANT CREATE, ALTER, INDEX, SELECT, INSERT, UPDATE ON {schema}.* TO " + user)
+		_, err := f.Store.Migrate(t.Context(), f.Open(withUser(f.DSN, user, "secret", f.Tables.Schema)))
+		f.OK(err)
+		f.isPlain()
+	})
+}
+
+// TestIdentityStepKeepsAdditions upgrades a schema to which a user has added something.
+func TestIdentityStepKeepsAdditions(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for _, c := range []struct{ add, use string }{
+			{`CREATE TABLE {schema}.{name:meta_new} (n INT PRIMARY KEY)`, `DROP TABLE {schema}.{name:meta_new}`},
+			{`CREATE TABLE {schema}.{name:meta_before} (n INT PRIMARY KEY)`, `DROP TABLE {schema}.{name:meta_before}`},
+			{`ALTER TABLE {meta} ADD COLUMN mine INT`, `UPDATE {meta} SET mine = 1`},
+			{`CREATE INDEX mine ON {meta} (lanes)`, `DROP INDEX mine ON {meta}`},
+			{`ALTER TABLE {meta} ADD CONSTRAINT mine CHECK (lanes > 0)`, `ALTER TABLE {meta} DROP CONSTRAINT mine`},
+			{`CREATE TRIGGER {schema}.mine BEFORE UPDATE ON {meta} FOR EACH ROW SET @mine = 1`, `DROP TRIGGER {schema}.mine`},
+			{`CREATE TABLE {schema}.mine (one TINYINT PRIMARY KEY, FOREIGN KEY (one) REFERENCES {meta} (one))`, `INSERT INTO {schema}.mine VALUES (1)`},
+		} {
+			f := unmigrated(t, server.DSN)
+			f.recreate(4, 0)
+			f.Exec(c.add)
+			f.beforeSwap(func() {})
+			f.Migrate()
+			f.Exec(c.use)
+			in := f.Inspect()
+			f.Is("version and identity after "+c.add, []any{in.Version, in.Identity != ""}, "[5 true]")
+		}
+	})
+}
+
+// TestIdentityStepBehindFence upgrades an outbox that has moved, first in vain. The session must
+// not pass the fence afterwards.
+func TestIdentityStepBehindFence(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.recreate(4, 0)
+		f.OK(f.park(f.DB, 1, "scheduled"))
+		f.fenceParked()
+		session := f.single()
+		f.Exec(`CREATE TRIGGER {schema}.mine AFTER UPDATE ON {parked} FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'not now'`)
+		_, err := f.Store.Migrate(t.Context(), session)
+		f.Says(err, "not now")
+		f.Says(f.park(session, 2, "dead"), "outbox moved")
+
+		f.Exec(`DROP TRIGGER {schema}.mine`)
+		_, err = f.Store.Migrate(t.Context(), session)
+		f.OK(err)
+		f.Says(f.park(session, 2, "dead"), "outbox moved")
+		f.Is("version", f.Inspect().Version, 5)
+		f.Is("guarded rows", f.Count(`SELECT COUNT(scheduled) FROM {parked}`), 1)
+	})
+}
+
+// fenceParked starts a move and fences the parked table.
+func (f *fixture) fenceParked() dialect.Move {
+	f.Helper()
+	move := f.Store.(dialect.Mover).Move(f.DB)
+	f.OK(move.Claim(f.Context()))
+	f.OK(move.Fence(f.Context(), dialect.ParkedTable, "outbox moved", false))
+	return move
+}
+
+// TestParkingUnderTrigger lets a relay and a move park one id several times in a table that has
+// a BEFORE INSERT trigger. Only a scheduled row takes the id.
+func TestParkingUnderTrigger(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for version := 3; version <= 5; version++ {
+			f := unmigrated(t, server.DSN)
+			if version < 5 {
+				f.recreate(version, 0)
+			} else {
+				f.Migrate()
+			}
+			f.Exec(`CREATE TRIGGER {schema}.mine BEFORE INSERT ON {parked} FOR EACH ROW SET @mine = 1`)
+			id := [16]byte([]byte("0000000000000001"))
+			f.OK(f.park(f.DB, 1, "scheduled"))
+			lease := f.Claim(0, "me")
+			for _, settlement := range []dialect.Settlement{
+				{Failed: []dialect.Failure{{Ref: dialect.Ref{Place: 1, ID: id}, Attempts: 1, Dead: true, Blocking: true}}},
+				{Hold: []dialect.Ref{{Place: 2, ID: id}}},
+			} {
+				f.Exec(`INSERT INTO {ready} (lane, id, topic, {key}, key_hash, type) VALUES (0, ?, 't', 'k', 0, 'y')`, id[:])
+				_, err := f.Store.Settle(t.Context(), f.DB, lease, time.Minute, settlement)
+				f.OK(err)
+			}
+			f.Is("settled", f.List(`SELECT state FROM {parked} ORDER BY pos`), "[scheduled dead held]")
+			f.refusesDuplicate(1)
+
+			move := f.fenceParked()
+			f.OK(move.Write(t.Context(), dialect.Change{Table: dialect.ParkedTable, Clear: true, Insert: []dialect.Record{
+				{ID: id[:], State: dialect.Dead}, {ID: id[:], State: dialect.Scheduled}, {ID: id[:], State: dialect.Retry, Seq: 1},
+			}}))
+			f.OK(move.Unfence(t.Context(), dialect.ParkedTable))
+			f.Is("moved", f.List(`SELECT state FROM {parked} ORDER BY pos`), "[dead scheduled retry]")
+			f.refusesDuplicate(1)
+		}
+	})
+}
+
+// TestScheduledFollowsState makes a scheduled message dead and requeues it. Its id is taken only
+// while it is scheduled.
+func TestScheduledFollowsState(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for _, migrate := range []bool{false, true} {
+			f := unmigrated(t, server.DSN)
+			if migrate {
+				f.Migrate()
+			} else {
+				f.recreate(3, 0)
+			}
+			f.Exec(`INSERT INTO {ready} (lane, id, topic, type) VALUES (0, LPAD(1, 16, '0'), 't', 'y')`)
+			lease := f.Claim(0, "me")
+			for range 2 {
+				f.OK(f.park(f.DB, 1, "scheduled"))
+				_, _, err := f.Store.Surface(t.Context(), f.DB, lease, 9)
+				f.OK(err)
+			}
+			_, err := f.Store.Requeue(t.Context(), f.DB, dialect.Filter{All: true}, 9)
+			f.OK(err)
+			f.Is("states", f.List(`SELECT state FROM {parked} ORDER BY pos`), "[scheduled dead]")
+			f.refusesDuplicate(1)
+		}
+	})
+}

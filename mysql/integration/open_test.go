@@ -1,0 +1,73 @@
+package integration_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// TestOpenForms opens both DSN forms, with odd passwords and database names.
+func TestOpenForms(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		user, host, password := "u"+storetest.Random(), "%", `p@:/?#[]%'"\ ä(`
+		f.Exec("CREATE USER " + user + "@'" + host + `' IDENTIFIED BY '` + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(password) + "'")
+		t.Cleanup(func() {
+			_, _ = f.Plain.ExecContext(context.WithoutCancel(f.Context()), "DROP USER "+user+"@'"+host+"'")
+		})
+		f.Exec("GRANT ALL ON {schema}.* TO " + user + "@'" + host + "'")
+		address := address(f.DSN)
+		for name, dsn := range map[string]string{
+			"URL":    withUser(f.DSN, user, password, f.Tables.Schema),
+			"Native": user + ":" + password + "@tcp(" + address + ")/" + f.Tables.Schema + "?parseTime=true",
+			"Spaces": "\ufeff " + withUser(f.DSN, user, password, f.Tables.Schema) + "\r\n",
+			"Scheme": strings.Replace(withUser(f.DSN, user, password, f.Tables.Schema), "mysql://", "MariaDB://", 1),
+		} {
+			t.Run(name, func(t *testing.T) {
+				f := f.in(t)
+				var current, who string
+				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT DATABASE(), USER()`).Scan(&current, &who))
+				f.Is("database", current, f.Tables.Schema)
+				if !strings.HasPrefix(who, user+"@") {
+					t.Errorf("user is %s", who)
+				}
+			})
+		}
+	})
+}
+
+// TestOpenSettings checks that Open sets only options that the DSN omits.
+func TestOpenSettings(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		for option, preset := range map[string]int{"innodb_lock_wait_timeout": 10, "wait_timeout": 30} {
+			for dsn, want := range map[string]int{f.DSN: preset, with(f.DSN, option, "33"): 33} {
+				var seconds int
+				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT @@`+option).Scan(&seconds))
+				f.Is(option, seconds, want)
+			}
+		}
+	})
+}
+
+// TestSilentSessionIsEnded locks a row from a session that then goes silent.
+func TestSilentSessionIsEnded(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Migrate()
+		db := f.Open(with(f.DSN, "wait_timeout", "1"))
+		f.Await("a lock before the session is ended", func() bool {
+			tx, err := db.BeginTx(f.Context(), nil) // stays open until the test ends
+			if err == nil {
+				_, err = tx.ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = 7`))
+			}
+			return err == nil
+		})
+		patient := with(with(f.DSN, "innodb_lock_wait_timeout", "60"), "readTimeout", "2m")
+		_, err := f.Open(patient).ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET epoch = epoch + 1`))
+		f.OK(err)
+		f.Is("what the silent session wrote", f.Count(`SELECT COUNT(*) FROM {lane} WHERE epoch > 6`), int64(0))
+	})
+}

@@ -1,0 +1,87 @@
+package integration_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// TestCounterBehind resets the counter while its numbers are in use in another table.
+func TestCounterBehind(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, c := range []struct{ name, table, mode string }{
+			{"Parked", "{parked}", "'STRICT_TRANS_TABLES'"},
+			{"Done", "{done}", "'STRICT_TRANS_TABLES'"},
+			{"ANSI", "{parked}", "'STRICT_TRANS_TABLES,ANSI'"},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				f := f.in(t)
+				f.DB = f.Open(with(f.DSN, "sql_mode", c.mode))
+				f.Clear()
+				f.InsertRun(storetest.Key(0), 3)
+				refs := f.Refs(f.ReadyTopics()...)
+				s := dialect.Settlement{Archive: true, Published: refs}
+				if c.table == "{parked}" {
+					s = dialect.Settlement{Failed: []dialect.Failure{{Ref: refs[0], Blocking: true}}, Hold: refs[1:]}
+				}
+				f.Settle(f.Claim(1, "me"), s)
+				f.Is("problems before", f.Inspect().Problems, "[]")
+
+				f.Exec(`TRUNCATE {ready}`)
+				harmless := c.table == "{done}"
+				f.Insert(storetest.Message("4", storetest.Key(0)))
+				f.Says(f.Findings(harmless), "counter", "outbox migrate")
+				producer := f.Begin()
+				f.OK(f.Store.Insert(t.Context(), producer, []dialect.Message{storetest.Message("5", storetest.Key(0))}))
+				migrated := make(chan error, 1)
+				go func() {
+					_, err := f.Store.Migrate(t.Context(), f.DB)
+					migrated <- err
+				}()
+				first := "4"  // to follow the older messages
+				if harmless { // the repair neither waits nor renumbers
+					f.OK(errors.Join(<-migrated, producer.Commit()))
+					first = "6"
+				} else {
+					f.blocked(1)
+					f.OK(errors.Join(producer.Commit(), <-migrated))
+				}
+				f.Is("findings after", f.Findings(true), "[]")
+				f.Insert(storetest.Message("6", storetest.Key(0)))
+				f.Is("ready", f.ReadyTopics(), "[4 5 6]")
+				f.Is("overtaken", f.Count(`SELECT COUNT(*) FROM `+c.table+` WHERE seq >= ?`, f.Seq(first)), 0)
+			})
+		}
+	})
+}
+
+func TestTruncated(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, tables := range []string{"{lane}", "{meta}", "{ready} {parked} {done} {lane} {meta} {relay}"} {
+			stale := f.Claim(1, "me")
+			for table := range strings.FieldsSeq(tables) {
+				f.Exec("TRUNCATE " + table)
+			}
+			f.Says(f.Inspect().Problems, "outbox migrate")
+
+			other := *f
+			other.Tables.Lanes++
+			other.Bind()
+			if _, err := other.Store.Migrate(t.Context(), f.DB); !errors.As(err, new(*dialect.LanesError)) {
+				t.Fatalf("%s: another number of lanes: %v", tables, err)
+			}
+
+			applied, err := f.Store.Migrate(t.Context(), f.DB)
+			f.OK(err)
+			in := f.Inspect()
+			f.Is(tables, fmt.Sprint(applied, in.Version, in.Serves, in.Lanes, in.Problems), "[] 5 3 4 []")
+			f.Is("the epoch rose", f.Claim(1, "me").Epoch > stale.Epoch, true)
+		}
+		f.Clear()
+		f.everything()
+	})
+}

@@ -1,0 +1,27 @@
+package integration_test
+
+import (
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+func TestOperatorMayErase(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Migrate()
+		db, err := as(t, server)(t.Context(), f.Tables, conformance.Operator)
+		f.OK(err)
+		defer db.Close()
+		f.EraseAs(db)
+	})
+}
+
+func TestKeyStatements(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	t.Chdir("..") // the grammar check reads the engine's testdata
+	storetest.Golden(t, "key.sql", f.KeyStatements())
+}

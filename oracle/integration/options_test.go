@@ -1,0 +1,92 @@
+package integration_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// TestOptions runs every operation with driver and session options that it must withstand.
+func TestOptions(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for name, c := range map[string]struct{ options, settings []string }{
+			"Defaults":        {},
+			"OneRowAtATime":   {options: []string{"PREFETCH_ROWS", "1"}},
+			"DriversPrefetch": {options: []string{"PREFETCH_ROWS", "25"}},
+			"StreamedLobs":    {options: []string{"LOB FETCH", "POST"}},
+			"Serializable":    {settings: []string{"ISOLATION_LEVEL = SERIALIZABLE"}},
+			"ParallelDML":     {settings: []string{parallelDML}},
+			"Linguistic":      {settings: []string{"NLS_COMP = LINGUISTIC", "NLS_SORT = BINARY_CI"}},
+			"TimeZone":        {settings: []string{"TIME_ZONE = '-11:00'"}},
+			"Numbers":         {settings: []string{"NLS_NUMERIC_CHARACTERS = ',.'", "NLS_TERRITORY = GERMANY"}},
+			"All":             {settings: oddSession},
+		} {
+			t.Run(name, func(t *testing.T) {
+				if c.options != nil || strings.Contains(strings.Join(c.settings, " "), "NLS_") {
+					needsOracle(t, server.DSN, "it has neither go-ora's options nor NLS settings")
+				}
+				f := unmigrated(t, with(server.DSN, c.options...))
+				db, err := openRetrying(f.DSN, c.settings...)
+				f.OK(err)
+				defer db.Close()
+				f.DB = db
+				f.Migrate()
+				f.everything()
+			})
+		}
+	})
+}
+
+// TestEmptyAndAbsent checks that empty keys, texts and payloads differ from absent ones,
+// although the server treats empty as NULL.
+func TestEmptyAndAbsent(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		empty, none := storetest.Message("empty", ""), storetest.Message("none", "")
+		empty.Key.Valid, empty.KeyHash.Valid = true, true
+		empty.KeyHash.V = dialect.KeyHash("")
+		empty.Lane = dialect.LaneOfKey(empty.KeyHash.V, lanes)
+		none.Lane = empty.Lane
+		empty.Payload, none.Payload = []byte{}, nil
+		empty.Headers, none.Headers = `{"a":""}`, `{}`
+		check := func(what string, rows []dialect.Row) {
+			t.Helper()
+			f.Is(what, storetest.Topics(rows), []string{"empty", "none"})
+			for i, want := range []dialect.Message{empty, none} {
+				if !storetest.Same(rows[i].Message, want) {
+					t.Errorf("%s: %s came back as %+v", what, want.Topic, rows[i].Message)
+				}
+			}
+		}
+		f.Insert(empty, none)
+		rows, err := f.Store.Ready(t.Context(), f.DB, empty.Lane, 0, dialect.Limit{Rows: 9})
+		f.OK(err)
+		check("ready", rows)
+		lease := f.Claim(empty.Lane, "me")
+		var s dialect.Settlement
+		for _, r := range rows {
+			s.Failed = append(s.Failed, dialect.Failure{Ref: dialect.Ref{Place: r.Seq, ID: r.ID}, Attempts: 1, Blocking: true})
+		}
+		f.Settle(lease, s)
+		rows, err = f.Store.Due(t.Context(), f.DB, empty.Lane, dialect.Limit{Rows: 9})
+		f.OK(err)
+		check("due", rows)
+		listed, err := f.Store.Parked(t.Context(), f.DB, dialect.Filter{Key: empty.Key}, 0, 9)
+		f.OK(err)
+		f.Is("with the empty key", len(listed), 1)
+		s = dialect.Settlement{Archive: true}
+		for _, r := range rows {
+			s.PublishedParked = append(s.PublishedParked, dialect.Ref{Place: r.Pos, ID: r.ID})
+		}
+		f.Settle(lease, s)
+		n, _, err := f.Store.Replay(t.Context(), f.DB, dialect.Filter{All: true}, nil, 9)
+		f.OK(err)
+		f.Is("replayed", n, 2)
+		rows, err = f.Store.Ready(t.Context(), f.DB, empty.Lane, 0, dialect.Limit{Rows: 9})
+		f.OK(err)
+		empty.Replay, none.Replay = 1, 1
+		check("replayed", rows)
+	})
+}

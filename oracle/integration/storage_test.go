@@ -1,0 +1,209 @@
+package integration_test
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/oracle"
+)
+
+const (
+	serializable = "ISOLATION_LEVEL = SERIALIZABLE"
+	parallelDML  = "ENABLE PARALLEL DML"
+	ignoreHints  = "OPTIMIZER_IGNORE_HINTS = TRUE"
+)
+
+// migrateTo runs the first steps by hand. With deferred, they are as older programs ran them.
+func (f *fixture) migrateTo(version int, deferred bool) {
+	f.Helper()
+	for v := 1; v <= version; v++ {
+		for _, text := range f.step(v) {
+			if deferred {
+				text = strings.Replace(text, " SEGMENT CREATION IMMEDIATE", "", 1)
+			}
+			_, err := f.Plain.ExecContext(f.Context(), text)
+			f.OK(err)
+		}
+	}
+}
+
+func (f *fixture) withoutSegments() []string {
+	return f.List(`SELECT table_name FROM all_tables WHERE segment_created = 'NO' AND owner = '` + strings.ToUpper(f.Tables.Schema) + `'`)
+}
+
+func TestSegments(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.DB = f.open(f.DSN, serializable)
+		f.migrateTo(len(f.Store.Steps()), false)
+		f.Is("tables without segments", f.withoutSegments(), "[]")
+		f.Insert(storetest.Message("first", ""))
+
+		f = unmigrated(t, server.DSN)
+		f.DB = f.open(f.DSN, serializable)
+		f.deferredSegments()
+	})
+}
+
+// deferredSegments migrates the tables of an older program.
+func (f *fixture) deferredSegments() {
+	f.migrateTo(4, true)
+	f.Says(f.Inspect().Warnings, "{inbox}", "ORA-08177", "outbox migrate")
+	f.Migrate()
+	f.Is("tables without segments", f.withoutSegments(), "[]")
+	f.Is("warnings", f.Inspect().Warnings, "[]")
+	f.Insert(storetest.Message("first", ""))
+}
+
+// TestSerializableInserts shows what a producer at SERIALIZABLE must retry.
+func TestSerializableInserts(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.migrateTo(4, true)
+	for _, rows := range []int{1, 1000} { // a segment, a split
+		f.DB = f.open(f.DSN, serializable)
+		messages := make([]dialect.Message, rows)
+		for i := range messages {
+			messages[i] = storetest.Message("m", "")
+		}
+		err := f.TryInsert(messages...)
+		f.Says(err, "ORA-08177")
+		f.Is("class", oracle.New().Classify(err), dialect.Conflict)
+		f.Insert(messages...)
+	}
+
+	f = unmigrated(t, f.DSN)
+	f.migrateTo(4, true)
+	db, err := openRetrying(f.DSN, serializable)
+	f.OK(err)
+	defer db.Close()
+	f.DB = db
+	later := storetest.Message("later", "")
+	later.Delay = time.Hour
+	f.Insert(storetest.Message("now", ""), later)
+	f.Is("ready, parked", []any{f.ReadyTopics(), f.Parked()}, "[[now] [later:scheduled]]")
+}
+
+// TestParallelDML leaves sessions as they are, unless the server ignores hints.
+func TestParallelDML(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	enabled := func(db *sql.DB) bool {
+		tx, err := db.BeginTx(t.Context(), nil)
+		f.OK(err)
+		defer func() { _ = tx.Rollback() }()
+		for range 2 {
+			_, err = tx.ExecContext(t.Context(), f.SQL(`DELETE FROM {done}`))
+		}
+		return err != nil
+	}
+	f.DB = f.open(f.DSN, parallelDML)
+	f.DB.SetMaxOpenConns(1)
+	f.deadLetters()
+	f.Clear()
+	f.revisions()
+	f.Is("enabled", enabled(f.DB), true)
+	f.Clear()
+
+	// Each transaction gets a new session, like those of Autonomous Data Warehouse.
+	f.DB = f.open(f.DSN, parallelDML, ignoreHints)
+	f.DB.SetMaxIdleConns(0)
+	f.deadLetters()
+	f.CheckRoster()
+}
+
+func TestNologging(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, damage := range []string{
+			`ALTER TABLE {ready} NOLOGGING`,
+			`ALTER TABLE {inbox} NOLOGGING`,
+			`ALTER INDEX {schema}.{name:done_id} NOLOGGING`,
+			`ALTER TABLE {parked} MODIFY LOB (payload) (NOCACHE NOLOGGING)`,
+		} {
+			f.Exec(damage)
+			problems := f.Inspect().Problems
+			f.Says(problems, "NOLOGGING")
+			if isStandIn(f.DSN) {
+				forced := f.in(t)
+				forced.DB = f.open(f.DSN, "FORCE_LOGGING = 'YES'")
+				f.Is("with FORCE LOGGING", forced.Inspect().Problems, "[]")
+			}
+			_, remedy, _ := strings.Cut(problems[0], ": run ")
+			f.Exec(remedy)
+			f.Is("after the remedy", f.Inspect().Problems, "[]")
+		}
+		f.Exec(`ALTER TABLE {ready} NOLOGGING`)
+		f.Says(f.role(t, conformance.Producer).Inspect().Problems, "NOLOGGING")
+	})
+}
+
+func TestTemporaryTable(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.Exec(`DROP TABLE {progress}`)
+		f.Exec(`CREATE GLOBAL TEMPORARY TABLE {progress} (consumer RAW(255), key_hash NUMBER(19), revision NUMBER(19))`)
+		problems := f.Inspect().Problems
+		f.Says(problems, "{progress} is temporary", "outbox schema")
+		f.Is("says NOLOGGING", strings.Contains(strings.Join(problems, " "), "NOLOGGING"), false)
+	})
+}
+
+// TestNotOurs puts a user's table, view or synonym in the place of one of our tables.
+func TestNotOurs(t *testing.T) {
+	onEach(t, func(t *testing.T, other *fixture) {
+		for create, want := range map[string]string{
+			`CREATE TABLE {ready} (id NUMBER, payload BLOB)`:                               "{ready} exists but is not ours",
+			`CREATE TABLE {meta} (version NUMBER)`:                                         "{meta} exists but is not ours",
+			`CREATE TABLE {relay} (owner NUMBER)`:                                          "{relay} exists but is not ours",
+			`CREATE VIEW {audit} AS SELECT 1 AS ended, 1 AS who, 1 AS selection FROM DUAL`: "{audit} exists but is not ours",
+			`CREATE SYNONYM {meta} FOR ` + other.SQL("{meta}"):                             "--schema",
+		} {
+			f := unmigrated(t, other.DSN)
+			f.Exec(create)
+			tables := `SELECT COUNT(*) FROM all_tables WHERE owner = '` + strings.ToUpper(f.Tables.Schema) + `'`
+			before := f.Count(tables)
+			_, err := f.Store.Migrate(t.Context(), f.DB)
+			f.Says(err, want, "--prefix")
+			f.Is("tables", f.Count(tables), before)
+			found := f.Inspect()
+			f.Is("version, problems", []any{found.Version, found.Problems}, []any{0, []error{err}})
+		}
+
+		// The outbox works without an optional step.
+		f := unmigrated(t, other.DSN)
+		f.migrateTo(3, false)
+		f.Exec(`CREATE TABLE {relay} (owner NUMBER) SEGMENT CREATION IMMEDIATE`)
+		f.Is("problems", f.Inspect().Problems, "[]")
+		f.Says(f.Inspect().Warnings, "not ours")
+	})
+}
+
+// TestPublicSynonyms never takes another outbox's table for one that this outbox lacks.
+func TestPublicSynonyms(t *testing.T) {
+	other := unmigrated(t, standInDSN(t))
+	other.Tables.Prefix = "p" + storetest.Random()
+	other.Bind()
+	other.Migrate()
+	ctx, theirs := t.Context(), other.Store.(dialect.Mover).Move(other.DB)
+	other.OK(theirs.Claim(ctx))
+	other.Is("tables without segments", other.withoutSegments(), "[]")
+	for _, name := range []string{"{name:move}", "{name:relay}"} {
+		other.Exec(`CREATE PUBLIC SYNONYM ` + name + ` FOR {schema}.` + name)
+	}
+
+	f := other.as("s" + storetest.Random())
+	f.Tables.Schema = ""
+	f.Bind()
+	f.migrateTo(3, false)
+	roster := f.Store.(dialect.Roster)
+	_, err := roster.Relays(ctx, f.DB)
+	for _, err := range []error{err, roster.Announce(ctx, f.DB, "me", time.Hour), roster.Withdraw(ctx, f.DB, "me")} {
+		f.Is("roster", oracle.New().Classify(err), dialect.Missing)
+	}
+	f.OK(f.Store.(dialect.Mover).Move(f.DB).Claim(ctx))
+	f.OK(theirs.Write(ctx, dialect.Change{Table: dialect.ReadyTable})) // needs its claim
+}

@@ -1,0 +1,94 @@
+package integration_test
+
+import (
+	"bytes"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+// TestRotation changes a password and a token while a pool opens a connection for each use.
+func TestRotation(t *testing.T) {
+	d := standIn(t)
+	t.Setenv("GODEBUG", "x509negativeserial=1")
+	u, err := url.Parse(d.dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		user string
+		dsn  func(file string) string
+	}{
+		"URL": {"rotated", func(file string) string {
+			return with("sqlserver://rotated@"+u.Host, "encrypt", "disable", "password_file", file)
+		}},
+		"Pairs": {"rotated", func(file string) string {
+			return "server=" + u.Hostname() + "," + u.Port() + ";uid=rotated;encrypt=disable;Password_File=" + file
+		}},
+		"Token": {"", func(file string) string { return encrypted(with("sqlserver://"+u.Host, "token_file", file)) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := unmigrated(t, d)
+			file := filepath.Join(t.TempDir(), "secret")
+			write := func(secret string) { f.OK(os.WriteFile(file, []byte(secret+"\n"), 0o600)) }
+			write("first")
+			d.standIn.Admit(c.user, "first")
+			db := f.Open(c.dsn(file))
+			db.SetMaxIdleConns(0)
+			held, err := db.Conn(t.Context())
+			f.OK(err)
+			defer held.Close()
+
+			const second = `s3c;r"et=@ä`
+			d.standIn.Admit(c.user, second)
+			f.Says(db.PingContext(t.Context()), "login failed")
+			f.OK(held.PingContext(t.Context()))
+			write(second)
+			_, err = f.Store.Migrate(t.Context(), db)
+			f.OK(err)
+
+			f.OK(os.Remove(file))
+			err = db.PingContext(t.Context())
+			f.Says(err, "_file")
+			f.Is("class", sqlserver.New().Classify(err), dialect.Transient)
+		})
+	}
+}
+
+func encrypted(dsn string) string {
+	return with(dsn, "encrypt", "true", "trustservercertificate", "true")
+}
+
+// TestNegativeSerial expects the remedy in the error, and follows it.
+func TestNegativeSerial(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	t.Setenv("GODEBUG", "x509negativeserial=0")
+	db := f.Open(encrypted(f.DSN))
+	f.Says(db.PingContext(t.Context()), "GODEBUG=x509negativeserial=1", "//go:debug")
+	t.Setenv("GODEBUG", "x509negativeserial=1")
+	_, err := f.Store.Migrate(t.Context(), db)
+	f.OK(err)
+}
+
+func TestCommandTakesNegativeSerial(t *testing.T) {
+	long.Skip(t)
+	f := unmigrated(t, standIn(t))
+	program := filepath.Join(t.TempDir(), "outbox.exe")
+	t.Setenv("GODEBUG", "")
+	for _, args := range [][]string{
+		{"go", "build", "-buildvcs=false", "-ldflags=-s", "-o", program, "../../cmd/outbox"},
+		{program, "migrate", "--dsn", encrypted(f.DSN), "--schema", f.Tables.Schema, "--lanes", fmt.Sprint(lanes)},
+	} {
+		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", args[1], err, bytes.TrimSpace(out))
+		}
+	}
+	f.Is("version", f.Inspect().Version, len(f.Store.Steps()))
+}

@@ -1,0 +1,153 @@
+package integration_test
+
+import (
+	"context"
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/move"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+// owner returns the DSN of a new owner of the database, whose default schema is the fixture's.
+func (f *fixture) owner(kind string) string {
+	user, password := kind+"_"+storetest.Random(), "Aa1!"+storetest.Random()
+	f.Exec(`CREATE SCHEMA {schema}`)
+	f.Exec("CREATE LOGIN " + user + " WITH PASSWORD = '" + password + "'; CREATE USER " + user + " FOR LOGIN " + user + " WITH DEFAULT_SCHEMA = dbo")
+	f.Exec("ALTER USER " + user + " WITH DEFAULT_SCHEMA = {schema}; ALTER ROLE db_owner ADD MEMBER " + user)
+	f.Cleanup(func() { f.OK(run(context.Background(), f.DSN, "DROP USER "+user+"; DROP LOGIN "+user)) })
+	u, err := url.Parse(f.DSN)
+	f.OK(err)
+	u.User = url.UserPassword(user, password)
+	return u.String()
+}
+
+// twoSchemas returns three fixtures with one prefix: in a user's default schema, in dbo, and
+// as that user without a schema.
+func twoSchemas(t *testing.T, d database) (usual, dbo, unqualified *fixture) {
+	t.Helper()
+	usual = unmigrated(t, d)
+	usual.Tables.Prefix = "p" + storetest.Random()
+	usual.Bind()
+	dbo, unqualified = usual.in(t), usual.in(t)
+	unqualified.DB = usual.Open(usual.owner("owner"))
+	dbo.Tables.Schema, unqualified.Tables.Schema = "", ""
+	dbo.Bind()
+	unqualified.Bind()
+	return usual, dbo, unqualified
+}
+
+func (f *fixture) migrateTo(version int) {
+	for _, step := range f.Store.Steps()[:version] {
+		f.Exec(step.SQL)
+	}
+}
+
+// TestOutboxInDBO finds an outbox in dbo, and adds nothing to the user's default schema.
+func TestOutboxInDBO(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		usual, dbo, f := twoSchemas(t, d)
+		dbo.migrateTo(3)
+		f.Migrate()
+		f.OK(f.Store.(dialect.Mover).Move(f.DB).Claim(t.Context()))
+		f.Is("tables in the default schema", f.Count(`SELECT COUNT(*) FROM sys.tables WHERE schema_id = SCHEMA_ID(@p1)`, usual.Tables.Schema), 0)
+		f.Is("inspection", f.Inspect(), dbo.Inspect())
+
+		usual.Exec(`CREATE TABLE {parked} (mine int NULL)`)
+		f.Says(f.Inspect().Problems, "{parked} in the user's default schema hides", "--schema")
+	})
+}
+
+func TestMoveMustNotHideDBO(t *testing.T) {
+	usual, dbo, f := twoSchemas(t, standIn(t))
+	dbo.Migrate()
+	cfg := outbox.Config{Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes}
+	from, err := outbox.New(f.DB, sqlserver.New(), cfg)
+	f.OK(err)
+	cfg.Schema = usual.Tables.Schema
+	to, err := outbox.New(usual.DB, sqlserver.New(), cfg)
+	f.OK(err)
+	_, err = move.Run(t.Context(), from, to, move.Config{})
+	f.Says(err, "would hide the source")
+	f.Is("version of the target", usual.Inspect().Version, 0)
+}
+
+// TestOutboxBesideDBO never takes a table of dbo for one that the default schema lacks.
+func TestOutboxBesideDBO(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		usual, dbo, f := twoSchemas(t, d)
+		usual.migrateTo(3)
+		dbo.Migrate()
+		ctx, roster, theirs := t.Context(), f.Store.(dialect.Roster), dbo.Store.(dialect.Mover).Move(dbo.DB)
+		_, err := roster.Relays(ctx, f.DB)
+		for _, err := range []error{err, roster.Announce(ctx, f.DB, "me", time.Hour), roster.Withdraw(ctx, f.DB, "me")} {
+			f.Is("roster", sqlserver.New().Classify(err), dialect.Missing)
+		}
+
+		f.OK(theirs.Claim(ctx))
+		ours := f.Store.(dialect.Mover).Move(f.DB)
+		f.OK(ours.Claim(ctx))
+		f.OK(ours.Drop(ctx))
+		f.OK(ours.Drop(ctx))
+		f.OK(theirs.AllowSeq(ctx)) // needs its table and its claim
+
+		usual.Exec(`DROP TABLE {done}`)
+		f.Says(f.Inspect().Problems, usual.SQL("{done} is missing"))
+	})
+}
+
+// TestNotOurs puts a user's table or view in the place of one of ours.
+func TestNotOurs(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		for table, version := range map[string]int{"{ready}": 0, "{meta}": 0, "{audit}": 0, "{relay}": 3} {
+			f := unmigrated(t, d)
+			f.Exec(`CREATE SCHEMA {schema}`)
+			f.migrateTo(version)
+			f.Exec(`CREATE TABLE ` + table + ` (id int NOT NULL, version int NULL, payload varbinary(max) NULL)`)
+			const tables = `SELECT COUNT(*) FROM sys.tables WHERE schema_id = SCHEMA_ID(@p1)`
+			before := f.Count(tables, f.Tables.Schema)
+			_, err := f.Store.Migrate(t.Context(), f.DB)
+			f.Says(err, table+" exists but is not ours", "--prefix")
+			f.Is("tables", f.Count(tables, f.Tables.Schema), before)
+			if found := f.Inspect(); version == 0 {
+				f.Is("problems", found.Problems, []error{err})
+			} else { // the outbox works without an optional step
+				f.Is("problems, warnings", []any{found.Problems, found.Warnings}, []any{"[]", []error{err}})
+			}
+		}
+
+		f := unmigrated(t, d)
+		f.Exec(`CREATE SCHEMA {schema}`)
+		f.Exec(`CREATE VIEW {ready} AS SELECT 1 AS lane, 1 AS seq, 1 AS key_hash`)
+		f.Says(f.Inspect().Problems, "not ours")
+		f.Exec(`DROP VIEW {ready}`)
+
+		// A table in dbo leaves the name free in the default schema.
+		usual, dbo, f := twoSchemas(t, d)
+		dbo.Exec(`CREATE TABLE {ready} (id int NOT NULL)`)
+		f.Migrate()
+		f.Is("inspection", f.Inspect(), usual.Inspect())
+		f.everything()
+	})
+}
+
+// TestMemoryOptimized uses the stand-in, because a real database needs a filegroup for it.
+func TestMemoryOptimized(t *testing.T) {
+	for change, want := range map[string]string{"SET UNLOGGED": "SCHEMA_ONLY", "SET (fillfactor = 99)": "row locks"} {
+		f := unmigrated(t, standIn(t))
+		f.Migrate()
+		f.OK(f.standIn.Exec(t.Context(), `ALTER TABLE `+f.Tables.Schema+`.outbox_parked `+change))
+		f.Says(f.Inspect().Problems, "{parked} is memory-optimized", want, "outbox schema")
+	}
+}
+
+// TestDatabaseUnlisted expects an error, and no problem with settings that were never read.
+func TestDatabaseUnlisted(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	_, err := f.Store.Inspect(t.Context(), f.Open(f.owner("unlisted")))
+	f.Says(err, "sys.databases")
+}

@@ -1,0 +1,196 @@
+package integration_test
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+func (f *fixture) reseed(table string, to int64) {
+	f.Helper()
+	f.Exec(`DBCC CHECKIDENT (@p1, RESEED, @p2) WITH NO_INFOMSGS`, f.SQL(table), to)
+}
+
+// migrateBlocked starts Migrate and returns once it waits for a lock.
+func (f *fixture) migrateBlocked() <-chan error {
+	done := make(chan error, 1)
+	go func() {
+		_, err := f.Store.Migrate(f.Context(), f.DB)
+		done <- err
+	}()
+	f.blocked(1)
+	return done
+}
+
+func TestCounters(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.counters() }) }
+
+// counters sets each counter back just far enough to do harm.
+func (f *fixture) counters() {
+	f.Insert(storetest.Message("done", ""), storetest.Message("dead", ""), storetest.Message("ready", ""))
+	lease := f.Claim(1, "me")
+	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("done")})
+	f.Park(lease, true, "dead")
+	f.audit()
+	repair := func(table string) {
+		f.Says(f.Findings(table == "{done}"), "counter of "+table+" is behind")
+		// Migrate waits for whoever holds locks in the table.
+		writer := f.Begin()
+		_, err := writer.ExecContext(f.Context(), f.SQL(`SELECT TOP (1) 1 FROM `+table+` WITH (UPDLOCK, HOLDLOCK)`))
+		f.OK(err)
+		done := f.migrateBlocked()
+		f.OK(writer.Rollback())
+		f.OK(<-done)
+		f.Is("findings", f.Findings(true), "[]")
+	}
+	for table, column := range map[string]string{"{ready}": "seq", "{parked}": "pos", "{done}": "pos", "{audit}": "pos"} {
+		f.reseed(table, f.Count(`SELECT MAX(`+column+`) FROM `+table)-1)
+		repair(table)
+	}
+	// TRUNCATE resets the counter, while a parked row keeps its place in the order.
+	f.Exec(`TRUNCATE TABLE {ready}`)
+	repair("{ready}")
+	f.Insert(storetest.Message("new", ""))
+	f.Is("overtaken", f.Count(`SELECT COUNT(*) FROM {parked} WHERE seq >= @p1`, f.Seq("new")), 0)
+}
+
+// TestRaiseBesideProducer does not lower a counter that a producer advances meanwhile.
+func TestRaiseBesideProducer(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Fill(2, 3)
+		f.reseed("{ready}", 0)
+		tx := f.Begin()
+		produce := func() { f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{storetest.Message("m", "")})) }
+		produce()
+		done := f.migrateBlocked()
+		for range 9 {
+			produce()
+		}
+		f.OK(tx.Commit())
+		f.OK(<-done)
+		f.Is("problems", f.Inspect().Problems, "[]")
+	})
+}
+
+func TestEmptied(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.emptied() }) }
+
+// emptied truncates the tables as a test cleaner does.
+func (f *fixture) emptied() {
+	before := f.Inspect()
+	stale := f.Claim(1, "me")
+	f.Insert(storetest.Message("m", ""))
+	f.Exec(`TRUNCATE TABLE {meta}`)
+	_, err := f.Store.Migrate(f.Context(), f.DB)
+	f.Says(err, "the message tables are not")
+	f.Exec(`TRUNCATE TABLE {ready}; TRUNCATE TABLE {lane}`)
+	f.Says(f.Inspect().Problems, "run outbox migrate")
+
+	other := *f
+	other.Tables.Lanes++
+	other.Bind()
+	_, err = other.Store.Migrate(f.Context(), f.DB)
+	f.Says(err, "has 4 lanes")
+	f.Migrate()
+	after := f.Inspect()
+	after.Identity = before.Identity
+	f.Is("inspection", after, before)
+	f.Is("the epoch rose", f.Claim(1, "me").Epoch > stale.Epoch, true)
+	f.Claim(lanes-1, "me")
+}
+
+// TestOlderAndNewerSchema works on schema 3, with its grants, and on a later schema that
+// still serves this program.
+func TestOlderAndNewerSchema(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		f := unmigrated(t, d)
+		f.Exec(`CREATE SCHEMA {schema}`)
+		for _, step := range f.Store.Steps()[:3] {
+			f.Exec(step.SQL)
+		}
+		has := func(db *sql.DB, version int) {
+			t.Helper()
+			in, err := f.Store.Inspect(t.Context(), db)
+			f.OK(err)
+			f.Is("inspection", []any{in.Version, in.Serves, in.Schema, in.Problems, in.Warnings}, []any{version, 3, f.Tables.Schema, "[]", "[]"})
+		}
+		has(f.DB, 3)
+		f.views()
+		f.Is("class", sqlserver.New().Classify(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour)), dialect.Missing)
+
+		// The producer's grants are the same in both schemas.
+		producer, err := as(t, d)(t.Context(), f.Tables, conformance.Producer)
+		f.OK(err)
+		defer producer.Close()
+		has(producer, 3)
+		_, err = f.Store.Migrate(t.Context(), producer)
+		f.Says(err, "_producer] may not migrate schema {schema}")
+
+		f.Is("migrate", fmt.Sprint(f.Store.Migrate(t.Context(), f.DB)), "[4 5] <nil>")
+		has(producer, 5)
+		f.Exec(`UPDATE {meta} SET step = 9`)
+		has(producer, 9)
+		f.Is("migrate", fmt.Sprint(f.Store.Migrate(t.Context(), producer)), "[] <nil>")
+	})
+}
+
+// TestOtherUniqueKey checks that another unique key is not mistaken for a duplicate id.
+func TestOtherUniqueKey(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		refused := func(topic string) {
+			err := f.TryInsert(storetest.Message(topic, ""))
+			f.Says(err, "other than the id's")
+			f.Is("class", sqlserver.New().Classify(err), dialect.Other)
+		}
+		f.Insert(storetest.Message("first", ""))
+		f.reseed("{ready}", 0)
+		refused("second")
+		f.Exec(`CREATE UNIQUE INDEX {name:id_topic} ON {ready} (topic)`)
+		refused("first")
+	})
+}
+
+// TestForeignKey expects a warning, and a typed error for the referenced message.
+func TestForeignKey(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Insert(storetest.Message("held", ""))
+		f.Exec(`CREATE TABLE {schema}.[event] (id binary(16) NOT NULL CONSTRAINT [mine] REFERENCES {ready} (id))`)
+		defer f.Exec(`DROP TABLE {schema}.[event]`)
+		f.Exec(`INSERT INTO {schema}.[event] (id) SELECT id FROM {ready}`)
+		f.Says(f.Inspect().Warnings, "foreign key [mine] references {ready}")
+		f.Is("problems", f.Inspect().Problems, "[]")
+		_, err := f.Store.Settle(t.Context(), f.DB, f.Claim(1, "me"), time.Hour, dialect.Settlement{Published: f.Refs("held")})
+		f.Is("constraint", errors.Is(err, dialect.ErrConstraint), true)
+		f.Is("class", sqlserver.New().Classify(err), dialect.Other)
+	})
+}
+
+func TestRowSecurity(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		if f.standIn != nil {
+			f.OK(f.standIn.Exec(t.Context(), `CREATE POLICY tenants ON `+f.Tables.Schema+`.outbox USING (lane < 0)`))
+		} else {
+			f.Exec(`CREATE FUNCTION {schema}.[admit] (@lane int) RETURNS TABLE WITH SCHEMABINDING AS RETURN SELECT 1 AS ok WHERE @lane < 0`)
+			f.Exec(`CREATE SECURITY POLICY {schema}.[tenants] ADD FILTER PREDICATE {schema}.[admit](lane) ON {ready}`)
+			defer f.Exec(`DROP SECURITY POLICY {schema}.[tenants]; DROP FUNCTION {schema}.[admit]`)
+		}
+		f.Says(f.Inspect().Warnings, "policy [tenants] filters {ready}")
+	})
+}
+
+func TestLostID(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.lostID() }) }
+
+func (f *fixture) lostID() {
+	f.OK(f.Store.(sqlstore.Identifier).SetID(f.Context(), f.DB, [16]byte{15: 1}))
+	f.Says(f.Inspect().Identity, "00000000000000000000000000000001", f.Tables.Schema)
+	f.Exec(`UPDATE {meta} SET outbox_id = NULL`)
+	f.Says(f.Inspect().Warnings, "has no id")
+	f.Migrate()
+	f.Is("restored", f.Inspect().Identity != "", true)
+}

@@ -1,0 +1,137 @@
+package integration_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	mssql "github.com/microsoft/go-mssqldb"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+// startStandIn starts the stand-in on the first PostgreSQL server named, if there is one.
+var startStandIn = sync.OnceValues(func() (*tds.Server, error) {
+	dsns := strings.Fields(os.Getenv("OUTBOX_TEST_POSTGRES_DSN"))
+	if len(dsns) == 0 {
+		return nil, nil
+	}
+	s, err := tds.Start(context.Background(), dsns[0])
+	if err == nil {
+		madeMu.Lock()
+		defer madeMu.Unlock()
+		drops = append(drops, func() error { return s.Close(context.Background()) })
+	}
+	return s, err
+})
+
+// standIn returns the stand-in's database. Without one it skips the test, or fails it if
+// OUTBOX_REQUIRE names sqlserver-tds.
+func standIn(t *testing.T) database {
+	t.Helper()
+	s, err := startStandIn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s == nil {
+		long.Missing(t, "sqlserver-standin", "name a PostgreSQL server in OUTBOX_TEST_POSTGRES_DSN")
+	}
+	return database{dsn: s.DSN(), rcsi: "ON", standIn: s}
+}
+
+// needsServer skips a test on the stand-in, which lacks the feature.
+func (d database) needsServer(t *testing.T, feature string) {
+	t.Helper()
+	if d.standIn != nil {
+		t.Skip("the stand-in has no " + feature)
+	}
+}
+
+// TestEveryStatementRuns fails if a statement of the dialect is never executed. The
+// helpers it calls check what each statement does.
+func TestEveryStatementRuns(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	var mu sync.Mutex
+	var executed []string
+	defer f.standIn.Watch(func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		executed = append(executed, text)
+	})()
+	f.Migrate()
+	for _, part := range []func(){f.everything, f.CheckLongExcept, f.requeues, f.revisions, f.views, f.CheckRoster, f.counters, f.emptied, f.lostID} {
+		part()
+		f.Clear()
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	for field, statement := range reflect.ValueOf(f.Store).Elem().FieldByName("sql").Fields() {
+		if !slices.ContainsFunc(executed, func(text string) bool {
+			if statement.Kind() == reflect.String {
+				return text == statement.String()
+			}
+			// A filter stands between the two parts.
+			return strings.HasPrefix(text, statement.Field(0).String()) && strings.HasSuffix(text, statement.Field(1).String())
+		}) {
+			t.Errorf("statement %s was not executed", field.Name)
+		}
+	}
+}
+
+// TestStandInRefuses checks that the stand-in refuses what SQL Server refuses, even where
+// PostgreSQL would accept it.
+func TestStandInRefuses(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	for _, c := range []struct {
+		text string
+		arg  any
+		want int32
+	}{
+		{`SELECT @p1`, sql.NullInt64{}, 0},
+		{`SELECT @p1`, []byte(nil), 0},
+		{`SELECT @p1`, sql.Null[int64]{}, 8009},
+		{`SELECT @p1`, nil, 8009},
+		{`SELECT @p1`, time.Unix(0, 0), 8009},
+		{`SELECT @p2`, 1, 137},
+		{`SELECT @p1 LIMIT 1`, 1, 102},
+		{`SELECT @p1::int`, 1, 102},
+		{`SELECT @p1 = 1`, 1, 102},
+		{`SELECT LENGTH(@p1)`, "x", 102},
+		{`SELECT 1 FROM {ready} WHERE topic = @p1`, "text", 102},
+		{`SELECT @p1 FROM {ready} WITH (FORCESEK)`, 1, 102},
+		{`SELECT @p1 FROM {ready} WITH (READPAST)`, 1, 102},
+		{`SELECT @p1 FROM {ready} WITH (INDEX ({name:done_id}))`, 1, 308},
+		{`UPDATE {lane} SET served_at = DATEADD(microsecond, @p1, served_at)`, int64(1 << 31), 8115},
+		{`UPDATE {lane} SET owner = @p1`, make([]byte, 256), 2628},
+	} {
+		_, err := f.DB.ExecContext(t.Context(), f.SQL(c.text), c.arg)
+		if got, _ := errors.AsType[mssql.Error](err); got.Number != c.want || (err == nil) != (c.want == 0) {
+			t.Errorf("%s with a %T: %v, want error %d", c.text, c.arg, err, c.want)
+		}
+	}
+}
+
+func TestReadsRefuseSecondary(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	f.CheckReadsRefuse(f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")), "without ApplicationIntent=ReadOnly")
+}
+
+// TestMigrateOnSecondary uses the stand-in, because a real secondary needs a cluster.
+func TestMigrateOnSecondary(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	_, err := f.Store.Migrate(t.Context(), f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")))
+	f.Says(err, "migrate on the primary")
+	f.Is("class", sqlserver.New().Classify(err), dialect.ReadOnly)
+}

@@ -1,0 +1,61 @@
+package integration_test
+
+import (
+	"database/sql"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/sqlserver"
+)
+
+var engine = &storetest.Engine{
+	Dialect: sqlserver.New(),
+	Quote:   quote,
+	Open:    sqlserver.Open,
+	Words: []string{
+		"{now}", "SYSUTCDATETIME()", "{arg}", "@p1", "{key}", "[key]", "{nobody}", "0x",
+		"{skip locked}", "WITH (UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK)", "{no lock}", "WITH (NOLOCK)",
+		"{, extra}", ", twin", "{, value}", ", seq", "{, extra = value}", ", twin = 1",
+	},
+	AddSeconds: "DATEADD(second, %[2]d, %[1]s)",
+	TimeText:   "CONCAT(' ', %s)",
+	Arg: func(arg any) any {
+		if text, ok := arg.(storetest.Text); ok {
+			return []byte(text)
+		}
+		return arg
+	},
+	Isolation:   sql.LevelReadCommitted,
+	AwaitWaiter: func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
+	TwinReason:  enginetest.TwinReason,
+}
+
+func TestStore(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		storetest.Run(t, func(t *testing.T) *storetest.Fixture { return &unmigrated(t, d).Fixture })
+	})
+}
+
+func TestMutants(t *testing.T) {
+	storetest.NeedMutants(t)
+	onEachDatabase(t, func(t *testing.T, d database) { storetest.Mutate(t, &unmigrated(t, d).Fixture) })
+}
+
+// everything is Everything plus the checks for this engine.
+func (f *fixture) everything() {
+	f.Helper()
+	f.Everything()
+	found := f.Inspect()
+	if genuine := strings.Contains(found.Server, "SQL Server") || strings.Contains(found.Server, "Azure"); genuine != (f.standIn == nil) {
+		f.Fatalf("server: %q", found.Server)
+	}
+}
+
+func TestSurfaceOpenProducer(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.needsServer(t, "dirty reads")
+		storetest.SurfaceSkipsOpenProducer(&f.Fixture)
+	})
+}
