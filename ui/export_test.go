@@ -1,30 +1,10 @@
 package ui
 
 import (
-	"context"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 )
-
-// FillSamples adds n evenly spaced samples before the newest.
-func FillSamples(p *Page, n int, every time.Duration, stats func(i int) (s outbox.Stats, settled int64, median, slow time.Duration)) {
-	newest, err := p.take(context.Background())
-	if err != nil {
-		panic(err)
-	}
-	newest.at = newest.at.Add(time.Hour) // it stays the newest
-	p.sampler.ring = nil
-	for i := range n {
-		s, settled, median, slow := stats(i)
-		p.sampler.ring = append(p.sampler.ring, sample{newest.at.Add(-time.Duration(n-i) * every), s, CountLimit, settled, median, slow, true})
-	}
-	newest.stats.OldestReady = p.sampler.ring[n-1].stats.OldestReady
-	newest.settled = p.sampler.ring[n-1].settled + p.sampler.ring[n-1].settled - p.sampler.ring[n-2].settled
-	newest.median, newest.slow, newest.timed = p.sampler.ring[n-1].median, p.sampler.ring[n-1].slow, true
-	p.sampler.ring = append(p.sampler.ring, newest)
-}
 
 // Expire expires all pending orders.
 func Expire(p *Page) {

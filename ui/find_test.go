@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/ui"
 )
@@ -34,16 +35,16 @@ func TestFindKey(t *testing.T) {
 	m := message(key)
 	later := m
 	later.Delay = time.Hour
-	stuck, fine := newBox(t, 2), newBox(t, 2)
-	put(t, stuck, m, message(strings.TrimSpace(key)), outbox.Message{Topic: "t", Type: "t", EmptyKey: true})
-	drain(t, stuck, func(relay.Message) error { return nil })
-	put(t, stuck, m, m, later)
-	drain(t, stuck, refuse("no"))
-	put(t, fine, m)
+	stuck, fine := uitest.NewBox(t, 2), uitest.NewBox(t, 2)
+	uitest.Put(t, stuck, m, message(strings.TrimSpace(key)), outbox.Message{Topic: "t", Type: "t", EmptyKey: true})
+	uitest.Drain(t, stuck, func(relay.Message) error { return nil })
+	uitest.Put(t, stuck, m, m, later)
+	uitest.Drain(t, stuck, uitest.Refuse("no"))
+	uitest.Put(t, fine, m)
 	var log bytes.Buffer
 	cfg := ui.Config{Token: token, Log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
-	one := client{t, newPage(t, stuck, cfg), "jo"}
-	many := client{t, newShop(t, cfg, ui.Member{Name: "a", Outbox: fine}, ui.Member{Name: "b", Outbox: stuck}, ui.Member{Name: "c", Err: errors.New("refused")}), "jo"}
+	one := client{t, uitest.NewPage(t, stuck, cfg), "jo"}
+	many := client{t, uitest.NewShop(t, cfg, ui.Member{Name: "a", Outbox: fine}, ui.Member{Name: "b", Outbox: stuck}, ui.Member{Name: "c", Err: errors.New("refused")}), "jo"}
 	query := "?key=" + url.QueryEscape(key)
 	for _, c := range []struct {
 		client
@@ -74,9 +75,9 @@ func TestFindKey(t *testing.T) {
 }
 
 func TestFindLongKey(t *testing.T) {
-	box := newBox(t, 1)
-	put(t, box, slices.Repeat([]outbox.Message{message("k")}, 205)...)
-	c := client{t, newPage(t, box, ui.Config{}), ""}
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, slices.Repeat([]outbox.Message{message("k")}, 205)...)
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	c.sees(c.get("/find?key=k"), "has 205 messages", "the latest 200", `href="/parked?key=k"`)
 }
 
@@ -84,18 +85,18 @@ var nextPage = regexp.MustCompile(`<a rel="next" href="([^"]+)"`)
 
 // Dead messages come first, though they were parked last.
 func TestDeadComeFirst(t *testing.T) {
-	box := newBox(t, 1)
+	box := uitest.NewBox(t, 1)
 	later := message("later")
 	later.Delay = time.Hour
-	put(t, box, append(slices.Repeat([]outbox.Message{message("busy")}, 31), later)...)
-	drain(t, box, func(relay.Message) error { return errors.New("busy") })
+	uitest.Put(t, box, append(slices.Repeat([]outbox.Message{message("busy")}, 31), later)...)
+	uitest.Drain(t, box, func(relay.Message) error { return errors.New("busy") })
 	for i := range 30 {
-		put(t, box, message(fmt.Sprint("k", i)))
+		uitest.Put(t, box, message(fmt.Sprint("k", i)))
 	}
-	drain(t, box, func(m relay.Message) error {
+	uitest.Drain(t, box, func(m relay.Message) error {
 		return relay.Permanent(errors.New("refused " + strings.Repeat("x", int(m.Seq%2))))
 	})
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	dead, held := strings.Repeat("dead ", 30), strings.Repeat("held ", 30)
 	for query, want := range map[string]string{"": dead + "retry " + held + "scheduled ", "state=held&state=dead": dead + held, "state=held": held} {
 		var all string
@@ -116,19 +117,19 @@ func TestDeadComeFirst(t *testing.T) {
 	button := regexp.MustCompile(`act/discard\?(id=[^"]+)`).FindStringSubmatch(c.get("/parked"))
 	_, text := c.order("discard", html.UnescapeString(button[1]))
 	c.sees(text, "Discard 1 message?")
-	if text := (client{t, newPage(t, box, ui.Config{}), ""}).get("/parked"); strings.Contains(text, "act/") {
+	if text := (client{t, uitest.NewPage(t, box, ui.Config{}), ""}).get("/parked"); strings.Contains(text, "act/") {
 		t.Errorf("a read-only page has buttons:\n%s", text)
 	}
 }
 
 func TestErasedMessage(t *testing.T) {
-	box := newBox(t, 1)
-	put(t, box, message("k"))
-	drain(t, box, refuse("no"))
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, message("k"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
 	if _, err := box.Erase(t.Context(), "k"); err != nil {
 		t.Fatal(err)
 	}
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	for _, path := range []string{"/find?key=k", "/parked", "/parked/1"} {
 		text := c.get(path)
 		c.sees(text, "erased", "act/discard?id=")

@@ -11,12 +11,13 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
 )
 
 func TestOverviewShowsRelaysAndSchema(t *testing.T) {
-	box := newBox(t, 2)
-	c := client{T: t, page: newPage(t, box, ui.Config{})}
+	box := uitest.NewBox(t, 2)
+	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	shows := func(want ...string) string {
 		t.Helper()
 		text := c.get("/")
@@ -29,8 +30,8 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 	}
 	shows("No relay sends", "No published message", "schema version 5 in", "o.db", "Nothing needs a person")
 
-	put(t, box, outbox.Message{Topic: "t", Type: "x"})
-	drain(t, box, func(relayMessage) error { return nil })
+	uitest.Put(t, box, outbox.Message{Topic: "t", Type: "x"})
+	uitest.Drain(t, box, func(relayMessage) error { return nil })
 	if err := box.Store().(dialect.Roster).Announce(t.Context(), box.DB(), "<east>", time.Hour); err != nil {
 		t.Fatal(err)
 	}
@@ -56,13 +57,13 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 
 func TestOverviewBesideALongWriter(t *testing.T) {
 	long.Skip(t)
-	box := newBox(t, 2)
+	box := uitest.NewBox(t, 2)
 	tx, err := box.DB().BeginTx(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback() }()
-	if text := (client{T: t, page: newPage(t, box, ui.Config{})}).get("/"); !strings.Contains(text, "<h1>Overview</h1>") {
+	if text := (client{T: t, page: uitest.NewPage(t, box, ui.Config{})}).get("/"); !strings.Contains(text, "<h1>Overview</h1>") {
 		t.Errorf("the page is\n%s", text)
 	}
 }
@@ -90,14 +91,14 @@ func (s hurriedStore) Stats(ctx context.Context, db dialect.DB, limit int64) (di
 }
 
 func TestCountsFitStatementTimeout(t *testing.T) {
-	box := newBox(t, 2)
-	put(t, box, slices.Repeat([]outbox.Message{message("k")}, 20)...)
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, slices.Repeat([]outbox.Message{message("k")}, 20)...)
 	box, err := outbox.New(box.DB(), hurried{box.Dialect()}, outbox.Config{Lanes: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := client{T: t, page: newPage(t, box, ui.Config{})}
+	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	c.sees(c.get("/"), "<dd>6&#43;</dd>", "Counts stop at 6.")
-	c.page = newShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})
+	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})
 	c.sees(c.lists("/", `a \w+`), "<dd>6&#43;</dd>", ">6&#43;</td>")
 }

@@ -1,7 +1,6 @@
 package ui_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,27 +12,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
 )
-
-// newShop returns a page that sees later changes to the elements of members.
-func newShop(t *testing.T, cfg ui.Config, members ...ui.Member) *ui.Shop {
-	t.Helper()
-	page, err := ui.NewShop(func(context.Context) []ui.Member { return members }, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return page
-}
-
-// stuckBox returns an outbox with one dead message.
-func stuckBox(t *testing.T) (*outbox.Outbox, uuid.UUID) {
-	t.Helper()
-	box := newBox(t, 2)
-	ids := put(t, box, outbox.Message{Topic: "orders", Type: "placed"})
-	drain(t, box, refuse("no <b>such</b> queue"))
-	return box, ids[0]
-}
 
 // rebound returns another outbox on the pool of box.
 func rebound(t *testing.T, box *outbox.Outbox, cfg outbox.Config) *outbox.Outbox {
@@ -75,9 +56,9 @@ func (c client) sees(text string, want ...string) {
 }
 
 func TestShopListsAndFinds(t *testing.T) {
-	stuck, id := stuckBox(t)
-	c := client{t, newShop(t, ui.Config{Path: "/ops/"},
-		ui.Member{Name: "a", Outbox: rebound(t, newBox(t, 2), outbox.Config{})}, // not the stored number of lanes
+	stuck, id := uitest.StuckBox(t)
+	c := client{t, uitest.NewShop(t, ui.Config{Path: "/ops/"},
+		ui.Member{Name: "a", Outbox: rebound(t, uitest.NewBox(t, 2), outbox.Config{})}, // not the stored number of lanes
 		ui.Member{Name: "b", Outbox: stuck},
 		ui.Member{Name: "c", Outbox: rebound(t, stuck, outbox.Config{Prefix: "absent"})},
 		ui.Member{Name: "d", Engine: "mysql", Err: errors.New("connection refused")},
@@ -98,14 +79,14 @@ func TestShopListsAndFinds(t *testing.T) {
 
 func TestShopWithSilentOutbox(t *testing.T) {
 	t.Parallel()
-	silent := newBox(t, 2)
+	silent := uitest.NewBox(t, 2)
 	silent.DB().SetMaxOpenConns(1)
 	only, err := silent.DB().Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer only.Close()
-	c := client{t, newShop(t, ui.Config{}, ui.Member{Name: "silent", Outbox: silent}, ui.Member{Name: "fine", Outbox: newBox(t, 2)}), ""}
+	c := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "silent", Outbox: silent}, ui.Member{Name: "fine", Outbox: uitest.NewBox(t, 2)}), ""}
 	c.lists("/", "silent (pending|down), fine ok")
 	only.Close()
 	c.lists("/", "fine ok, silent ok")
@@ -116,7 +97,7 @@ func TestShopPages(t *testing.T) {
 	for i := range 1000 {
 		members = append(members, ui.Member{Name: fmt.Sprintf("t%03d", i)})
 	}
-	c := client{t, newShop(t, ui.Config{}, members...), ""}
+	c := client{t, uitest.NewShop(t, ui.Config{}, members...), ""}
 	c.sees(c.lists("/", "t000 .* t049 down"), "1,000 outboxes", "after=50")
 	c.lists("/?after=950", "t950 .* t999 down")
 	c.lists("/?after=5000", "")
@@ -124,10 +105,10 @@ func TestShopPages(t *testing.T) {
 
 // A confirmation holds only for the tables that were counted.
 func TestShopActsOnOneOutbox(t *testing.T) {
-	a, _ := stuckBox(t)
-	b, _ := stuckBox(t)
+	a, _ := uitest.StuckBox(t)
+	b, _ := uitest.StuckBox(t)
 	members := []ui.Member{{Name: "eu/a?", Outbox: a}, {Name: "b", Outbox: b}}
-	c := client{t, newShop(t, ui.Config{Token: token}, members...), "maria"}
+	c := client{t, uitest.NewShop(t, ui.Config{Token: token}, members...), "maria"}
 	const inA, inB = "/outboxes/eu:a%3F/act/discard", "/outboxes/b/act/discard"
 	for _, path := range []string{"/", "/find", inA} {
 		if got, _, _ := (client{t, c.page, ""}).ask(http.MethodGet, path, ""); got != http.StatusUnauthorized {

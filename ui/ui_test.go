@@ -20,6 +20,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 	"github.com/outbox-suite/outbox/ui"
@@ -30,16 +31,7 @@ type (
 	settled      = dialect.Settled
 )
 
-const token = "a-token-of-24-characters"
-
-func newPage(t *testing.T, box *outbox.Outbox, cfg ui.Config) *ui.Page {
-	t.Helper()
-	page, err := ui.New(box, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return page
-}
+const token = uitest.Token
 
 // client sends requests to a page as one user.
 type client struct {
@@ -114,7 +106,7 @@ func message(key string) outbox.Message {
 }
 
 func TestNewRefuses(t *testing.T) {
-	box := newBox(t, 2)
+	box := uitest.NewBox(t, 2)
 	for name, c := range map[string]struct {
 		cfg  ui.Config
 		want string
@@ -153,8 +145,8 @@ func TestLoopback(t *testing.T) {
 
 // Every response has the security headers.
 func TestHeaders(t *testing.T) {
-	box := newBox(t, 2)
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	box := uitest.NewBox(t, 2)
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	for _, path := range []string{"/", "/parked", "/parked/1", "/audit", "/replay", "/nothing", "/assets/style.css", "/act/requeue?all=1"} {
 		for _, who := range []string{"jo", ""} {
 			c.who = who
@@ -180,10 +172,10 @@ func TestHeaders(t *testing.T) {
 
 // Without credentials the page is read-only.
 func TestReadOnly(t *testing.T) {
-	box := newBox(t, 2)
-	put(t, box, message("a"))
-	drain(t, box, refuse("no"))
-	page := newPage(t, box, ui.Config{})
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, message("a"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	page := uitest.NewPage(t, box, ui.Config{})
 	c := client{t, page, ""}
 	if page.Acts() {
 		t.Error("it says that it acts")
@@ -210,8 +202,8 @@ func TestReadOnly(t *testing.T) {
 
 // Unknown host names are refused.
 func TestHost(t *testing.T) {
-	box := newBox(t, 2)
-	c := client{t, newPage(t, box, ui.Config{Hosts: []string{"Outbox.Example"}}), ""}
+	box := uitest.NewBox(t, 2)
+	c := client{t, uitest.NewPage(t, box, ui.Config{Hosts: []string{"Outbox.Example"}}), ""}
 	for host, want := range map[string]int{
 		"localhost": 200, "localhost:8464": 200, "127.0.0.1:8464": 200, "[::1]:8464": 200, "10.1.2.3": 200,
 		"outbox.example": 200, "OUTBOX.example.:8464": 200,
@@ -225,7 +217,7 @@ func TestHost(t *testing.T) {
 
 // Only the configured credentials grant access.
 func TestAccess(t *testing.T) {
-	box := newBox(t, 2)
+	box := uitest.NewBox(t, 2)
 	const password = "correct horse battery"
 	basic := func(user, secret string) func(*http.Request) {
 		return func(r *http.Request) { r.SetBasicAuth(user, secret) }
@@ -259,7 +251,7 @@ func TestAccess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var logged bytes.Buffer
 			c.cfg.Log = slog.New(slog.NewTextHandler(&logged, nil))
-			status, h, text := client{t, newPage(t, box, c.cfg), ""}.ask(http.MethodGet, "/", "", c.as)
+			status, h, text := client{t, uitest.NewPage(t, box, c.cfg), ""}.ask(http.MethodGet, "/", "", c.as)
 			switch {
 			case c.want == "" && (status != http.StatusUnauthorized || !strings.HasPrefix(h.Get("WWW-Authenticate"), "Basic ")):
 				t.Errorf("%d, %q, want to be refused", status, h.Get("WWW-Authenticate"))
@@ -275,10 +267,10 @@ func TestAccess(t *testing.T) {
 
 // Cross-site requests change nothing.
 func TestCrossSite(t *testing.T) {
-	box := newBox(t, 2)
-	put(t, box, message("a"))
-	drain(t, box, refuse("no"))
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, message("a"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	order, _ := c.order("discard", "all=1")
 	for name, edit := range map[string]func(*http.Request){
 		"CrossSite":   func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") },
@@ -309,7 +301,7 @@ func TestCrossSite(t *testing.T) {
 // TestCommandNamesTheOutbox: the command that is shown acts on the same tables, whatever
 // their names.
 func TestCommandNamesTheOutbox(t *testing.T) {
-	box := newBox(t, 1)
+	box := uitest.NewBox(t, 1)
 	other, err := outbox.New(box.DB(), sqlite.New(), outbox.Config{Prefix: "shop's b"})
 	if err != nil {
 		t.Fatal(err)
@@ -317,9 +309,9 @@ func TestCommandNamesTheOutbox(t *testing.T) {
 	if _, err := other.Migrate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	put(t, other, message("a"))
-	drain(t, other, refuse("no"))
-	_, text := client{t, newPage(t, other, ui.Config{Token: token}), "jo"}.order("discard", "topic=orders")
+	uitest.Put(t, other, message("a"))
+	uitest.Drain(t, other, uitest.Refuse("no"))
+	_, text := client{t, uitest.NewPage(t, other, ui.Config{Token: token}), "jo"}.order("discard", "topic=orders")
 	if want := `outbox discard --prefix 'shop'\''s b' --topic orders --state dead --limit 1`; !strings.Contains(html.UnescapeString(text), want) {
 		t.Errorf("the confirmation lacks %s:\n%s", want, text)
 	}
@@ -327,10 +319,10 @@ func TestCommandNamesTheOutbox(t *testing.T) {
 
 // An action runs as counted, once, for the same user, and with a reason.
 func TestConfirm(t *testing.T) {
-	box := newBox(t, 2)
-	put(t, box, message("a"), message("b"), message("c"))
-	drain(t, box, refuse("no"))
-	page := newPage(t, box, ui.Config{Token: token})
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, message("a"), message("b"), message("c"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	page := uitest.NewPage(t, box, ui.Config{Token: token})
 	c := client{t, page, "jo"}
 
 	order, text := c.order("requeue", "topic=orders")
@@ -360,8 +352,8 @@ func TestConfirm(t *testing.T) {
 	refused("a form without end", 400, status, text)
 
 	// A message that dies after the count is not included.
-	put(t, box, message("d"))
-	drain(t, box, refuse("no"))
+	uitest.Put(t, box, message("d"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
 	status, h, _ := c.confirm("requeue", order, "the queue is there <now>")
 	if status != http.StatusSeeOther || h.Get("Location") != "/audit?done" || dead(t, box) != 1 {
 		t.Errorf("confirmed: %d to %q, %d dead, want 1", status, h.Get("Location"), dead(t, box))
@@ -391,10 +383,10 @@ func TestConfirm(t *testing.T) {
 }
 
 func TestDiscardOne(t *testing.T) {
-	box := newBox(t, 2)
-	ids := put(t, box, message("a"), message("b"))
-	drain(t, box, refuse("no"))
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	box := uitest.NewBox(t, 2)
+	ids := uitest.Put(t, box, message("a"), message("b"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	order, _ := c.order("discard", "id="+ids[0].String())
 	if status, _, _ := c.confirm("discard", order, "a test order"); status != http.StatusSeeOther {
 		t.Errorf("%d", status)
@@ -407,8 +399,8 @@ func TestDiscardOne(t *testing.T) {
 
 // Invalid and accidentally empty selections are refused.
 func TestSelection(t *testing.T) {
-	box := newBox(t, 2)
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "jo"}
+	box := uitest.NewBox(t, 2)
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	for path, want := range map[string]int{
 		"/parked?id=x": 400, "/parked?state=odd": 400, "/parked?after=x": 400, "/parked?after=-1": 400, "/audit?before=x": 400,
 		"/parked?in=odd": 400, "/find?id=x": 400, "/find?key=%00": 400, "/find?key=a&id=" + uuid.NewString(): 400,
@@ -430,15 +422,15 @@ func TestSelection(t *testing.T) {
 
 // Message content is escaped on every page.
 func TestHostileText(t *testing.T) {
-	box := newBox(t, 1)
+	box := uitest.NewBox(t, 1)
 	const attack = `"><script>alert(1)</script><img src=x onerror=alert(2)>'</pre></textarea>{{.}}`
 	const turned = "\u202egnp.exe\x1b[31m"
-	put(t, box,
+	uitest.Put(t, box,
 		outbox.Message{Topic: attack + turned, Key: attack + turned, Type: attack, ContentType: attack, Payload: []byte(attack + turned), Headers: map[string]string{"<b>": attack + turned}},
 		outbox.Message{Topic: attack + turned, Key: attack + turned, Type: attack},
 	)
-	drain(t, box, refuse(attack+turned))
-	c := client{t, newPage(t, box, ui.Config{Token: token}), attack}
+	uitest.Drain(t, box, uitest.Refuse(attack+turned))
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), attack}
 	operator, err := box.As(attack+turned, attack+turned)
 	if err != nil {
 		t.Fatal(err)
@@ -475,10 +467,10 @@ func TestHostileText(t *testing.T) {
 
 // A payload is hidden until requested, and then shown in a suitable format and truncated.
 func TestPayload(t *testing.T) {
-	box := newBox(t, 1)
-	put(t, box, message("a"))
-	drain(t, box, refuse("no"))
-	c := client{t, newPage(t, box, ui.Config{}), ""}
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, message("a"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	if text := c.get("/parked/1"); strings.Contains(text, "visa") || !strings.Contains(text, "15 bytes, hidden") {
 		t.Errorf("the payload is shown unasked:\n%s", text)
 	}
@@ -543,14 +535,14 @@ func TestDeepPayload(t *testing.T) {
 
 // TestPages goes through all messages, each once, whatever the filter.
 func TestPages(t *testing.T) {
-	box := newBox(t, 4)
+	box := uitest.NewBox(t, 4)
 	var all []outbox.Message
 	for i := range 60 {
 		all = append(all, message(fmt.Sprint("k", i)))
 	}
-	put(t, box, all...)
-	drain(t, box, refuse("refused 17 times: id 0af3"))
-	c := client{t, newPage(t, box, ui.Config{Path: "/deep/down/"}), ""}
+	uitest.Put(t, box, all...)
+	uitest.Drain(t, box, uitest.Refuse("refused 17 times: id 0af3"))
+	c := client{t, uitest.NewPage(t, box, ui.Config{Path: "/deep/down/"}), ""}
 	link := regexp.MustCompile(`href="(/deep/down/parked/\d+)"`)
 	next := regexp.MustCompile(`<a rel="next" href="([^"]+)"`)
 	seen := make(map[string]bool)
@@ -589,11 +581,11 @@ func TestPages(t *testing.T) {
 
 // A search for an id that is not parked shows its state.
 func TestElsewhere(t *testing.T) {
-	box := newBox(t, 2)
-	done := put(t, box, message("a"))[0].String()
-	drain(t, box, func(relay.Message) error { return nil })
-	ready := put(t, box, message("b"))[0].String()
-	c := client{t, newPage(t, box, ui.Config{}), ""}
+	box := uitest.NewBox(t, 2)
+	done := uitest.Put(t, box, message("a"))[0].String()
+	uitest.Drain(t, box, func(relay.Message) error { return nil })
+	ready := uitest.Put(t, box, message("b"))[0].String()
+	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	text := c.get("/parked?id=" + done + "+" + ready)
 	for _, want := range []string{
 		"Nothing is parked that matches",
@@ -611,18 +603,18 @@ func TestElsewhere(t *testing.T) {
 
 // The overview shows the counts and findings.
 func TestOverview(t *testing.T) {
-	box := newBox(t, 3)
-	page := newPage(t, box, ui.Config{})
+	box := uitest.NewBox(t, 3)
+	page := uitest.NewPage(t, box, ui.Config{})
 	c := client{t, page, ""}
 	if text := c.get("/"); !strings.Contains(text, "Nothing needs a person") {
 		t.Errorf("an empty outbox is shown as\n%s", text)
 	}
-	put(t, box, message("a"), message("a"))
-	drain(t, box, refuse("no"))
+	uitest.Put(t, box, message("a"), message("a"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
 	if _, ok, err := box.Store().Claim(t.Context(), box.DB(), 1, "relay <1>", time.Hour); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	page = newPage(t, box, ui.Config{})
+	page = uitest.NewPage(t, box, ui.Config{})
 	c.page = page
 	text := c.get("/")
 	for _, want := range []string{"1 message is dead and needs a person", "relay &lt;1&gt;", "59 min", "behind 1 blocked keys", "All 3 lanes"} {
@@ -634,12 +626,12 @@ func TestOverview(t *testing.T) {
 
 // The page explains an unreachable database without showing secrets.
 func TestUnreachable(t *testing.T) {
-	box := newBox(t, 2)
+	box := uitest.NewBox(t, 2)
 	var logged bytes.Buffer
-	c := client{t, newPage(t, box, ui.Config{Token: token, Log: slog.New(slog.NewTextHandler(&logged, nil))}), "jo"}
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token, Log: slog.New(slog.NewTextHandler(&logged, nil))}), "jo"}
 	order := func() string {
-		put(t, box, message("a"))
-		drain(t, box, refuse("no"))
+		uitest.Put(t, box, message("a"))
+		uitest.Drain(t, box, uitest.Refuse("no"))
 		name, _ := c.order("requeue", "all=1")
 		return name
 	}()
@@ -663,8 +655,8 @@ func TestUnreachable(t *testing.T) {
 // The ring of samples is bounded, and page views do not shorten its span.
 func TestSamples(t *testing.T) {
 	t.Parallel()
-	box := newBox(t, 2)
-	page := newPage(t, box, ui.Config{Sample: time.Second})
+	box := uitest.NewBox(t, 2)
+	page := uitest.NewPage(t, box, ui.Config{Sample: time.Second})
 	begin := time.Now().Add(-2 * time.Hour)
 	for i := range 2 * ui.Samples {
 		for look := range 3 {
@@ -675,7 +667,7 @@ func TestSamples(t *testing.T) {
 		t.Errorf("%d samples are kept, want %d", n, ui.Samples)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	page = newPage(t, box, ui.Config{Sample: 10 * time.Millisecond})
+	page = uitest.NewPage(t, box, ui.Config{Sample: 10 * time.Millisecond})
 	done := make(chan struct{})
 	go func() { page.Run(ctx); close(done) }()
 	for deadline := time.Now().Add(time.Minute); ui.Kept(page) < 2 && time.Now().Before(deadline); {
@@ -731,21 +723,21 @@ func TestFigures(t *testing.T) {
 // Paths that cannot be routed are refused.
 func TestPaths(t *testing.T) {
 	for _, path := range []string{"//", "/a//b/", "/a/../b/", "/./", "a/", "/a"} {
-		if _, err := ui.New(newBox(t, 1), ui.Config{Path: path}); err == nil || !strings.Contains(err.Error(), "path is") {
+		if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: path}); err == nil || !strings.Contains(err.Error(), "path is") {
 			t.Errorf("%q: %v", path, err)
 		}
 	}
-	if _, err := ui.New(newBox(t, 1), ui.Config{Path: "/a/b/"}); err != nil {
+	if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: "/a/b/"}); err != nil {
 		t.Error(err)
 	}
 }
 
 // Other sites cannot trigger a count, which takes time and adds a pending order.
 func TestOthersCount(t *testing.T) {
-	box := newBox(t, 1)
-	put(t, box, message("k"))
-	drain(t, box, refuse("no"))
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "ann"}
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, message("k"))
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "ann"}
 	for site, want := range map[string]int{"cross-site": 403, "same-site": 403, "same-origin": 200, "none": 200} {
 		status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1", "", func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", site) })
 		if status != want {
@@ -768,8 +760,8 @@ func TestReplayAsCounted(t *testing.T) {
 // replayAsCounted reports false if a slow machine let both messages age before the count.
 func replayAsCounted(t *testing.T, age time.Duration) bool {
 	t.Helper()
-	box := newBox(t, 2)
-	accept := answers(func(relayMessage) error { return nil })
+	box := uitest.NewBox(t, 2)
+	accept := uitest.Answers(func(relayMessage) error { return nil })
 	aged := func(n int) {
 		t.Helper()
 		for {
@@ -783,13 +775,13 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
-	put(t, box, message("old"))
-	drain(t, box, accept)
+	uitest.Put(t, box, message("old"))
+	uitest.Drain(t, box, accept)
 	aged(1)
 	began := time.Now()
-	put(t, box, message("young"))
-	drain(t, box, accept)
-	c := client{t, newPage(t, box, ui.Config{Token: token}), "ann"}
+	uitest.Put(t, box, message("young"))
+	uitest.Drain(t, box, accept)
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "ann"}
 	order, text := c.order("replay", "until="+age.String())
 	if !strings.Contains(text, "1 message") {
 		if time.Since(began) > age {
@@ -802,7 +794,7 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 		t.Fatalf("%d %s", status, text)
 	}
 	var replayed []string
-	drain(t, box, answers(func(m relayMessage) error {
+	uitest.Drain(t, box, uitest.Answers(func(m relayMessage) error {
 		replayed = append(replayed, m.Key)
 		return nil
 	}))

@@ -15,12 +15,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 	"github.com/testcontainers/testcontainers-go/wait"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/docker"
 	"github.com/outbox-suite/outbox/internal/freeport"
 )
 
@@ -37,33 +37,14 @@ const (
 	pollInterval = 50 * time.Millisecond
 )
 
-// dockerClient connects to the Docker engine that testcontainers would use. It fails if
-// there is none.
-func dockerClient(ctx context.Context) (_ *client.Client, err error) {
-	// testcontainers panics when it finds no engine to ask.
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("no Docker engine answers: %v", r)
-		}
-	}()
-	c, err := testcontainers.NewDockerClientWithOpts(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("no Docker engine answers: %w", err)
-	}
-	if _, err := c.Ping(ctx, client.PingOptions{}); err != nil {
-		return nil, fmt.Errorf("no Docker engine answers: %w", err)
-	}
-	return c.Client, nil
-}
-
 // obtain makes sure that the engine has the image, pulling it if need be.
-func obtain(ctx context.Context, docker *client.Client, ref string) error {
-	if _, err := docker.ImageInspect(ctx, ref); err == nil {
+func obtain(ctx context.Context, daemon *client.Client, ref string) error {
+	if _, err := daemon.ImageInspect(ctx, ref); err == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
-	pull, err := docker.ImagePull(ctx, ref, client.ImagePullOptions{})
+	pull, err := daemon.ImagePull(ctx, ref, client.ImagePullOptions{})
 	if err != nil {
 		return err
 	}
@@ -72,10 +53,10 @@ func obtain(ctx context.Context, docker *client.Client, ref string) error {
 
 // startContainer starts a server from an image that the Docker engine has, and
 // returns when it answers a query.
-func startContainer(ctx context.Context, docker *client.Client, name, ref string) (*Server, error) {
+func startContainer(ctx context.Context, daemon *client.Client, name, ref string) (*Server, error) {
 	const attempts = 5
 	for attempt := 1; ; attempt++ {
-		s, err := startContainerOnce(ctx, docker, name, ref)
+		s, err := startContainerOnce(ctx, daemon, name, ref)
 		// Try another port if this one was taken in the meantime. On the host's network, the
 		// server then just exits.
 		if err == nil || attempt == attempts || errors.Is(err, context.DeadlineExceeded) || !portTaken(err) && !engines[name].onHost() {
@@ -92,20 +73,16 @@ func portTaken(err error) bool {
 		strings.Contains(err.Error(), "address already in use")
 }
 
-func startContainerOnce(ctx context.Context, docker *client.Client, name, ref string) (_ *Server, err error) {
+func startContainerOnce(ctx context.Context, daemon *client.Client, name, ref string) (_ *Server, err error) {
 	e := engines[name]
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
-	host, bind, err := addresses(ctx, docker)
+	host, bind, err := addresses(ctx, daemon)
 	if err != nil {
 		return nil, err
 	}
 	hostPort, err := freeport.Reserve(ctx)
-	if err != nil {
-		return nil, err
-	}
-	port, err := network.ParsePort(e.port)
 	if err != nil {
 		return nil, err
 	}
@@ -115,9 +92,9 @@ func startContainerOnce(ctx context.Context, docker *client.Client, name, ref st
 	}
 	password := rand.Text() + "-aA1" // which satisfies every engine's password rules
 
-	cmd, listens := e.cmd, strconv.Itoa(int(port.Num()))
+	cmd, listens, network := e.cmd, strings.TrimSuffix(e.port, "/tcp"), docker.Bind(e.port, bind, hostPort)
 	if e.onHost() {
-		listens = strconv.Itoa(hostPort)
+		listens, network = strconv.Itoa(hostPort), docker.HostNetwork()
 		cmd = slices.Concat(cmd, e.listen(listens))
 	}
 	ready := strings.ReplaceAll(e.ready, "{port}", listens)
@@ -131,17 +108,11 @@ func startContainerOnce(ctx context.Context, docker *client.Client, name, ref st
 			labelPID:  strconv.Itoa(os.Getpid()),
 		}),
 		testcontainers.WithExposedPorts(e.port),
-		testcontainers.WithHostConfigModifier(func(hc *container.HostConfig) {
-			if e.onHost() {
-				hc.NetworkMode = "host"
-				return
-			}
-			hc.PortBindings = network.PortMap{port: {{HostIP: bind, HostPort: strconv.Itoa(hostPort)}}}
-		}),
+		network,
 		testcontainers.WithWaitStrategyAndDeadline(startTimeout,
 			wait.ForLog(ready).WithOccurrence(e.readyAt).WithPollInterval(pollInterval)),
 	)
-	s := &Server{Engine: name, from: "container of " + ref, docker: docker, ctr: ctr}
+	s := &Server{Engine: name, from: "container of " + ref, docker: daemon, ctr: ctr}
 	defer func() {
 		if err != nil && ctr != nil {
 			err = errors.Join(err, testcontainers.TerminateContainer(ctr, testcontainers.StopTimeout(0)))
@@ -168,8 +139,8 @@ func startContainerOnce(ctx context.Context, docker *client.Client, name, ref st
 // testcontainers would guess from files such as /.dockerenv that the tests run in a
 // sibling container, and use a gateway address. If they really do, set
 // TESTCONTAINERS_HOST_OVERRIDE.
-func addresses(ctx context.Context, docker *client.Client) (host string, bind netip.Addr, err error) {
-	remote := strings.HasPrefix(docker.DaemonHost(), "tcp:") || os.Getenv("TESTCONTAINERS_HOST_OVERRIDE") != ""
+func addresses(ctx context.Context, daemon *client.Client) (host string, bind netip.Addr, err error) {
+	remote := strings.HasPrefix(daemon.DaemonHost(), "tcp:") || os.Getenv("TESTCONTAINERS_HOST_OVERRIDE") != ""
 	if !remote {
 		loopback := netip.AddrFrom4([4]byte{127, 0, 0, 1})
 		return loopback.String(), loopback, nil
@@ -196,8 +167,6 @@ func awaitAnswer(ctx context.Context, e engine, dsn string, exited func(context.
 	defer func() { err = errors.Join(err, db.Close()) }()
 
 	answer := cmp.Or(e.answer, "SELECT 1")
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	for {
 		var one int
 		queryErr := db.QueryRowContext(ctx, answer).Scan(&one)
@@ -207,10 +176,8 @@ func awaitAnswer(ctx context.Context, e engine, dsn string, exited func(context.
 		if err := exited(ctx); err != nil {
 			return fmt.Errorf("no answer: %w: %w", err, queryErr)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("no answer: %w: %w", ctx.Err(), queryErr)
-		case <-tick.C:
 		}
 	}
 }
@@ -231,12 +198,12 @@ type owned struct {
 }
 
 // list returns the containers of this host's test processes, running or not.
-func list(ctx context.Context, docker *client.Client) ([]owned, error) {
+func list(ctx context.Context, daemon *client.Client) ([]owned, error) {
 	self, err := os.Hostname()
 	if err != nil {
 		return nil, err
 	}
-	found, err := docker.ContainerList(ctx, client.ContainerListOptions{
+	found, err := daemon.ContainerList(ctx, client.ContainerListOptions{
 		All:     true,
 		Filters: make(client.Filters).Add("label", labelHost+"="+self),
 	})
@@ -256,14 +223,14 @@ func list(ctx context.Context, docker *client.Client) ([]owned, error) {
 
 // sweep removes containers left by dead processes. It leaves failures to the next
 // sweep, since another process may be removing the same container.
-func sweep(ctx context.Context, docker *client.Client) error {
-	all, err := list(ctx, docker)
+func sweep(ctx context.Context, daemon *client.Client) error {
+	all, err := list(ctx, daemon)
 	if err != nil {
 		return err
 	}
 	for _, c := range all {
 		if gone(c.pid) {
-			_, _ = docker.ContainerRemove(ctx, c.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+			_, _ = daemon.ContainerRemove(ctx, c.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 		}
 	}
 	return nil

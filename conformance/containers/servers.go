@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/docker"
 )
 
 // Environment variables; doc.go says what they mean.
@@ -150,12 +152,12 @@ func (f *fleet) gather(ctx context.Context, name string) {
 	if len(images) == 0 {
 		return
 	}
-	docker, err := dockerClient(ctx)
+	daemon, err := docker.Connect(ctx)
 	if err != nil {
 		f.notRun = append(f.notRun, err.Error())
 		return
 	}
-	if err := sweep(ctx, docker); err != nil {
+	if err := sweep(ctx, daemon); err != nil {
 		f.err = errors.Join(f.err, fmt.Errorf("remove containers left over: %w", err))
 	}
 	for _, image := range images {
@@ -163,11 +165,11 @@ func (f *fleet) gather(ctx context.Context, name string) {
 		if own := os.Getenv(envImage(name, image.version)); own != "" {
 			ref = own
 		}
-		if err := obtain(ctx, docker, ref); err != nil {
+		if err := obtain(ctx, daemon, ref); err != nil {
 			f.notRun = append(f.notRun, fmt.Sprintf("image %s is unavailable: %v", ref, err))
 			continue
 		}
-		s, err := startContainer(ctx, docker, name, ref)
+		s, err := startContainer(ctx, daemon, name, ref)
 		if err != nil {
 			f.err = errors.Join(f.err, fmt.Errorf("start %s: %w", ref, err))
 			continue

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/docker"
 )
 
 // envProbe makes this binary request servers like another package's test, and
@@ -151,13 +153,13 @@ func TestServersByDSN(t *testing.T) {
 // The next process removes a crashed one's container. A clean exit leaves none.
 func TestContainersDoNotStay(t *testing.T) {
 	restartable(t) // so there is an engine and an image
-	docker, err := dockerClient(t.Context())
+	daemon, err := docker.Connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	orphans := func() (ids []string) {
 		t.Helper()
-		all, err := list(t.Context(), docker)
+		all, err := list(t.Context(), daemon)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,10 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"log"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox"
@@ -18,16 +16,13 @@ import (
 )
 
 // This example follows a message from a transaction through a relay and a topic to a consumer.
-// kfake stands in for the brokers.
+// The topic shop.orders must exist.
+//
+//nolint:testableexamples // it needs a broker, so test/kafka runs it
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "shop.orders"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer cluster.Close()
-	brokers := strings.Join(cluster.ListenAddrs(), ",")
+	const brokers = "127.0.0.1:9092"
 
 	// The service.
 	db, err := sqlite.Open(":memory:")
@@ -86,6 +81,6 @@ func Example() {
 			log.Fatal(err)
 		}
 	}
-	// Output:
+	// It prints:
 	// shop.orders: order.placed of 42: {"total":7}
 }

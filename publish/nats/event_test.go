@@ -9,6 +9,7 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -35,7 +36,7 @@ func ExampleDecode() {
 }
 
 func TestPrefixOfMessage(t *testing.T) {
-	m := message("orders")
+	m := suite.Message("orders", "key")
 	m.Prefix = "acme."
 	if got, err := nats.Encode(&m); err != nil || got.Subject != "acme.orders" || got.Header.Get("ce-topic") != "orders" {
 		t.Errorf("got %+v, %v", got, err)
@@ -61,7 +62,7 @@ func FuzzEvent(f *testing.F) {
 	f.Add("a.b", "\r\nce-id: x", "%41\xff", "", []byte(nil), "X:\r\n", " \x00\u2028\" ", int64(-1), 3, true)
 	f.Add("a", " ", "\t", "a/b", []byte{0}, "headers", "\u0085", int64(1)<<62, -3, true)
 	f.Fuzz(func(t *testing.T, topic, key, typ, contentType string, payload []byte, name, value string, revision int64, replay int, none bool) {
-		m := message(topic)
+		m := suite.Message(topic, "key")
 		m.Key, m.Type, m.ContentType, m.Revision, m.Replay = key, typ, contentType, revision, replay
 		m.EmptyKey = key == ""
 		m.Payload = bytes.Clone(payload)
@@ -99,4 +100,12 @@ func FuzzEvent(f *testing.F) {
 			t.Errorf("sent %+v and got %+v", m, got)
 		}
 	})
+}
+
+func TestOutdated(t *testing.T) {
+	for version, want := range map[string]bool{"1.12.0": true, "2.9.25": true, "2.10.27": true, "2.11.0-RC.1": false, "2.100.0": false, "3.0.0": false, "": false} {
+		if nats.Outdated(version) != want {
+			t.Errorf("outdated(%q) = %t, want %t", version, !want, want)
+		}
+	}
 }

@@ -5,10 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"log"
-	"os"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -19,11 +17,12 @@ import (
 )
 
 // This example follows a message from a transaction through a relay and a stream to a consumer.
+//
+//nolint:testableexamples // it needs a broker, so test/nats runs it
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	address, stop := startServer()
-	defer stop()
+	const address = "nats://127.0.0.1:4222"
 
 	// An operator makes the stream.
 	conn, err := natsgo.Connect(address, natsgo.Timeout(time.Minute))
@@ -93,27 +92,6 @@ func Example() {
 	if err := got.Ack(); err != nil {
 		log.Fatal(err)
 	}
-	// Output:
+	// It prints:
 	// shop.orders: order.placed of 42: {"total":7}
-}
-
-// startServer starts a server for the example.
-func startServer() (address string, stop func()) {
-	folder, err := os.MkdirTemp("", "nats-")
-	if err != nil {
-		log.Fatal(err)
-	}
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: folder, NoLog: true, NoSigs: true})
-	if err != nil {
-		log.Fatal(err)
-	}
-	s.Start()
-	if !s.ReadyForConnections(time.Minute) {
-		log.Fatal("the server does not get ready")
-	}
-	return s.ClientURL(), func() {
-		s.Shutdown()
-		s.WaitForShutdown()
-		_ = os.RemoveAll(folder)
-	}
 }

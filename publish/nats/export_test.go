@@ -17,6 +17,3 @@ func Encode(m *relay.Message) (*nats.Msg, error) {
 
 // Outdated reports whether a version gets a warning.
 var Outdated = outdated
-
-// UnderWay returns the number of occupied slots in the window.
-func (p *Publisher) UnderWay() int { return len(p.window) }

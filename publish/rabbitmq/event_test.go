@@ -7,11 +7,12 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 )
 
 func TestEncode(t *testing.T) {
-	m := message("orders", "42")
+	m := suite.Message("orders", "42")
 	m.Headers = map[string]string{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "X-Tenant": "acme"}
 	m.Payload, m.Replay, m.Revision = nil, 2, 1<<40
 	exchange, key, p, err := rabbitmq.Encode(&m)
@@ -38,7 +39,7 @@ func TestEncode(t *testing.T) {
 }
 
 func TestPrefixOfMessage(t *testing.T) {
-	m := message("orders", "42")
+	m := suite.Message("orders", "42")
 	m.Prefix = "acme."
 	if _, key, p, err := rabbitmq.Encode(&m); err != nil || key != "acme.orders" || p.Headers["cloudEvents_topic"] != "orders" {
 		t.Errorf("got %q, %v, %v", key, p.Headers, err)

@@ -18,10 +18,3 @@ func Encode(m *relay.Message) (exchange, key string, p amqp.Publishing, err erro
 	}
 	return out.exchange, out.key, out.Publishing, nil
 }
-
-// Blocked reports whether the publisher has heard of an alarm.
-func (p *Publisher) Blocked() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.conn != nil && p.conn.blocked.Load() != nil
-}

@@ -10,7 +10,9 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/redis"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -28,7 +30,7 @@ func TestCluster(t *testing.T) {
 	high.must(t, "cluster", "addslotsrange", 8192, 16383)
 	high.must(t, "cluster", "meet", "127.0.0.1", low.port, bus)
 	replica.must(t, "cluster", "meet", "127.0.0.1", low.port, bus)
-	await(t, "a replica", func() bool { return replica.do(t.Context(), "cluster", "replicate", highID) == nil })
+	await.True(t, "a replica", func() bool { return replica.do(t.Context(), "cluster", "replicate", highID) == nil })
 	join := func(c redis.Config) *redis.Publisher {
 		p, err := redis.ConnectCluster(&goredis.ClusterOptions{Addrs: []string{low.address()}, Password: password}, c)
 		if err != nil {
@@ -45,13 +47,13 @@ func TestCluster(t *testing.T) {
 	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 1 {
 		t.Errorf("found %+v, %v, want a warning of the second master", found, err)
 	}
-	if err := publish(t, connect(t, low, redis.Config{}), message(onHigh))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "cluster=true") {
+	if err := suite.Publish(t, connect(t, low, redis.Config{}), message(onHigh))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "cluster=true") {
 		t.Errorf("without the cluster client: %v, want a pause and the remedy", err)
 	}
 
 	careful := join(redis.Config{Replicas: 1, ReplicaTimeout: 100 * time.Millisecond})
-	await(t, "only the master with a replica to accept", func() bool {
-		errs := publish(t, careful, message(onLow), message(onHigh))
+	await.True(t, "only the master with a replica to accept", func() bool {
+		errs := suite.Publish(t, careful, message(onLow), message(onHigh))
 		if errs[0] == nil {
 			t.Fatal("a master without a replica accepted")
 		}
@@ -61,14 +63,14 @@ func TestCluster(t *testing.T) {
 	slot := low.must(t, "cluster", "keyslot", moving)
 	low.must(t, "cluster", "setslot", slot, "importing", highID)
 	high.must(t, "cluster", "setslot", slot, "migrating", lowID)
-	if errs := publish(t, p, message(moving), message(onHigh)); !relay.IsBackpressure(errs[0]) || errs[1] != nil {
+	if errs := suite.Publish(t, p, message(moving), message(onHigh)); !relay.IsBackpressure(errs[0]) || errs[1] != nil {
 		t.Errorf("while a slot moves: %v, want backpressure for the first only", errs)
 	}
 	low.must(t, "cluster", "setslot", slot, "node", lowID)
 	high.must(t, "cluster", "setslot", slot, "node", lowID)
 	deliver(t, p, message(moving))
 
-	_ = high.kill(t.Context())
+	_ = high.Kill(t.Context())
 	replica.must(t, "cluster", "failover", "takeover")
 	deliver(t, p, message(onHigh))
 }
@@ -91,13 +93,13 @@ func TestSentinel(t *testing.T) {
 		t.Cleanup(func() { _ = p.Close() })
 		return p
 	}
-	if err := publish(t, watch("typo"), message(topic))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "master's name") {
+	if err := suite.Publish(t, watch("typo"), message(topic))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "master's name") {
 		t.Errorf("an unknown master: %v, want it unavailable", err)
 	}
 	p := watch("shop")
 	deliver(t, p, message(topic))
-	await(t, "a failover", func() bool { return sentinel.do(t.Context(), "sentinel", "failover", "shop") == nil })
-	_ = master.kill(t.Context())
+	await.True(t, "a failover", func() bool { return sentinel.do(t.Context(), "sentinel", "failover", "shop") == nil })
+	_ = master.Kill(t.Context())
 	m := message(topic)
 	deliver(t, p, m)
 	if got, err := replica.consume(t.Context(), topic); err != nil || got[len(got)-1].ID != m.ID {

@@ -14,8 +14,7 @@ import (
 	"github.com/google/uuid"
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/stall"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/publishtest"
@@ -42,8 +41,8 @@ func TestPublisher(t *testing.T) {
 			return topic, create(topic)(ctx)
 		},
 		Consume: b.consume,
-		Kill:    b.kill, Start: b.start,
-		Pause: b.pause, Resume: b.resume,
+		Kill:    b.Kill, Start: b.Start,
+		Pause: b.Pause, Resume: b.Resume,
 		Network: &publishtest.Network{
 			Address: b.address(),
 			New:     func(_ context.Context, addr string) (relay.Publisher, error) { return open(addr, cfg) },
@@ -72,23 +71,13 @@ func TestPublisher(t *testing.T) {
 	t.Run("ShortGrace", func(t *testing.T) { suite.Run(t, target, "^Refuse/Unknown") })
 }
 
-func message(topic string) relay.Message {
-	return relay.Message{
-		Message: outbox.Message{ID: uuid.New(), Topic: topic, Key: "key", Type: "tried", ContentType: "application/json", Payload: []byte("{}")},
-		Seq:     7, Lane: 3, Epoch: 5, Attempt: 1, CreatedAt: time.Date(2026, 1, 31, 15, 4, 5, 123_456_000, time.UTC),
-	}
-}
-
-func publish(t *testing.T, p relay.Publisher, ms ...relay.Message) []error {
-	t.Helper()
-	return stall.Publish(t.Context(), p, ms)
-}
+func message(topic string) relay.Message { return suite.Message(topic, "key") }
 
 // deliver publishes m until it is accepted. No try may cost an attempt.
 func deliver(t *testing.T, p relay.Publisher, m relay.Message) {
 	t.Helper()
-	await(t, "a message to be accepted", func() bool {
-		err := publish(t, p, m)[0]
+	await.True(t, "a message to be accepted", func() bool {
+		err := suite.Publish(t, p, m)[0]
 		if err != nil && !relay.IsUnavailable(err) {
 			t.Fatalf("%v, want it accepted or unavailable", err)
 		}
@@ -117,7 +106,7 @@ func TestRefusals(t *testing.T) {
 	}
 	p := connect(t, b, redis.Config{})
 	topic := newTopic()
-	errs := publish(t, p, message("text"), message(topic), message(""))
+	errs := suite.Publish(t, p, message("text"), message(topic), message(""))
 	if !relay.IsPermanent(errs[0]) || errs[1] != nil || !relay.IsPermanent(errs[2]) {
 		t.Errorf("%v, want the first and the last refused for good", errs)
 	}
@@ -127,7 +116,7 @@ func TestRefusals(t *testing.T) {
 	if err := c.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
 	}
-	if err := publish(t, p, message(topic))[0]; !relay.IsBackpressure(err) || !strings.Contains(err.Error(), "OOM") {
+	if err := suite.Publish(t, p, message(topic))[0]; !relay.IsBackpressure(err) || !strings.Contains(err.Error(), "OOM") {
 		t.Errorf("a server that is full: %v, want backpressure", err)
 	}
 	wrong, err := redis.Connect(&goredis.Options{Addr: b.address(), Password: "sesame"}, redis.Config{})
@@ -135,7 +124,7 @@ func TestRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer wrong.Close()
-	if err := publish(t, wrong, message(topic))[0]; !relay.IsUnavailable(err) || strings.Contains(err.Error(), "sesame") {
+	if err := suite.Publish(t, wrong, message(topic))[0]; !relay.IsUnavailable(err) || strings.Contains(err.Error(), "sesame") {
 		t.Errorf("a wrong password: %v, want it unavailable", err)
 	}
 }
@@ -154,7 +143,7 @@ func TestStreamAndMaxLen(t *testing.T) {
 		for i := range ms {
 			ms[i] = message("orders")
 		}
-		if err := errors.Join(publish(t, p, ms...)...); err != nil {
+		if err := errors.Join(suite.Publish(t, p, ms...)...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -177,28 +166,25 @@ func TestReplicas(t *testing.T) {
 	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))
 	p := connect(t, master, redis.Config{Replicas: 1, ReplicaTimeout: 300 * time.Millisecond})
 	topic := newTopic()
-	deadline := time.Now().Add(time.Minute)
-	for { // until the replica has caught up
-		err := errors.Join(publish(t, p, message(topic), message(topic))...)
-		if err == nil {
-			break
-		}
-		if !relay.IsUnavailable(err) || time.Now().After(deadline) {
+	await.NoError(t, "the replica to catch up", func(context.Context) error {
+		err := errors.Join(suite.Publish(t, p, message(topic), message(topic))...)
+		if err != nil && !relay.IsUnavailable(err) {
 			t.Fatal(err)
 		}
-	}
+		return err
+	})
 	if got, err := replica.consume(t.Context(), topic); err != nil || len(got) < 2 {
 		t.Errorf("2 messages were accepted and the replica has %d: %v", len(got), err)
 	}
-	if err := replica.kill(t.Context()); err != nil {
+	if err := replica.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range publish(t, p, message(topic), message(topic)) {
+	for _, err := range suite.Publish(t, p, message(topic), message(topic)) {
 		if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "0 of 1 replicas") {
 			t.Errorf("without a replica: %v, want it unavailable", err)
 		}
 	}
-	if err := publish(t, connect(t, master, redis.Config{}), message(topic))[0]; err != nil {
+	if err := suite.Publish(t, connect(t, master, redis.Config{}), message(topic))[0]; err != nil {
 		t.Errorf("without Replicas: %v", err)
 	}
 }
@@ -213,7 +199,7 @@ func TestDeduplicate(t *testing.T) {
 	}
 	check := func(what string, c redis.Config, want int) {
 		t.Helper()
-		err := errors.Join(publish(t, connect(t, b, c), ms...)...)
+		err := errors.Join(suite.Publish(t, connect(t, b, c), ms...)...)
 		got, _ := strconv.Atoi(b.must(t, "xlen", topic))
 		if c.NoDeduplicate {
 			got = min(got, want) // a call that a stall interrupted is repeated
@@ -224,7 +210,7 @@ func TestDeduplicate(t *testing.T) {
 	}
 	check("first try", redis.Config{}, 1000)
 	check("retry", redis.Config{NoCreate: true, MaxLen: 5000}, 1000)
-	if err := errors.Join(b.kill(t.Context()), b.start(t.Context())); err != nil {
+	if err := errors.Join(b.Kill(t.Context()), b.Start(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	check("retry after a crash", redis.Config{}, 1000)
@@ -242,12 +228,12 @@ func TestRetryWaitsForReplicas(t *testing.T) {
 	replica := launch(t, recent(t), fmt.Sprintf("replicaof 127.0.0.1 %d", master.port))
 	cfg := redis.Config{Replicas: 1, ReplicaTimeout: 100 * time.Millisecond}
 	deliver(t, connect(t, master, cfg), message(newTopic()))
-	if err := replica.pause(t.Context()); err != nil {
+	if err := replica.Pause(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	m := message(newTopic())
 	for try := range 2 {
-		if err := publish(t, connect(t, master, cfg), m)[0]; !relay.IsUnavailable(err) {
+		if err := suite.Publish(t, connect(t, master, cfg), m)[0]; !relay.IsUnavailable(err) {
 			t.Errorf("try %d while the replica is stopped: %v, want it unavailable", try+1, err)
 		}
 	}
@@ -268,7 +254,7 @@ func TestProbe(t *testing.T) {
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "INFO not allowed") {
 		t.Errorf("without INFO: %+v, %v", found, err)
 	}
-	_ = b.kill(t.Context())
+	_ = b.Kill(t.Context())
 	if _, err := p.Probe(t.Context()); err == nil {
 		t.Error("found a dead server")
 	}
@@ -278,7 +264,7 @@ func TestPermission(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	b.must(t, "acl", "setuser", "default", "resetkeys", "~mine")
-	if errs := publish(t, connect(t, b, redis.Config{}), message("other"), message("mine")); !relay.IsBackpressure(errs[0]) || errs[1] != nil {
+	if errs := suite.Publish(t, connect(t, b, redis.Config{}), message("other"), message("mine")); !relay.IsBackpressure(errs[0]) || errs[1] != nil {
 		t.Errorf("%v, want backpressure for the first only", errs)
 	}
 }
@@ -356,16 +342,5 @@ func BenchmarkPublish(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	ms := make([]relay.Message, 500)
-	topic := newTopic()
-	for b.Loop() {
-		for i := range ms {
-			ms[i] = message(topic)
-			ms[i].Payload = make([]byte, 200)
-		}
-		if err := errors.Join(p.Publish(b.Context(), ms)...); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(b.N*len(ms))/b.Elapsed().Seconds(), "messages/s")
+	suite.Benchmark(b, p, newTopic(), 1)
 }

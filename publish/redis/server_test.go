@@ -7,9 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/redis"
@@ -26,33 +25,22 @@ const password = "hunter2"
 
 // broker is a redis-server that can be killed and started.
 type broker struct {
-	binary string
-	port   int
-	args   []string
-	cmd    *exec.Cmd
-	log    strings.Builder
+	proctest.Process
+	port int
 }
 
 // installed returns the machine's redis-server.
 func installed(tb testing.TB) string {
 	tb.Helper()
-	return lookUp(tb, "redis-server", "redis-server", "redis-server is not installed")
+	return long.Program(tb, "redis-server")
 }
 
 // recent returns a redis-server that knows IDMP.
 func recent(tb testing.TB) string {
 	tb.Helper()
-	return lookUp(tb, "redis-8", os.Getenv("OUTBOX_TEST_REDIS_8"), "OUTBOX_TEST_REDIS_8 names no redis-server 8.6 or later")
-}
-
-func lookUp(tb testing.TB, requirement, program, absent string) string {
-	tb.Helper()
-	binary, err := exec.LookPath(program)
+	binary, err := exec.LookPath(os.Getenv("OUTBOX_TEST_REDIS_8"))
 	if err != nil {
-		if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), requirement) {
-			tb.Fatalf("OUTBOX_REQUIRE asks for %s, but %s", requirement, absent)
-		}
-		tb.Skipf("not run against Redis: %s", absent)
+		long.Missing(tb, "redis-8", "OUTBOX_TEST_REDIS_8 names no redis-server 8.6 or later")
 	}
 	return binary
 }
@@ -70,51 +58,14 @@ func launch(tb testing.TB, binary, config string, args ...string) *broker {
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	b := &broker{binary: binary, port: freeport.For(tb)}
-	b.args = append([]string{
-		file, "--bind", "127.0.0.1", "--port", strconv.Itoa(b.port), "--dir", tb.TempDir(), "--requirepass", password, "--masterauth", password,
+	b := &broker{port: freeport.For(tb)}
+	b.Args = append([]string{
+		binary, file, "--bind", "127.0.0.1", "--port", strconv.Itoa(b.port), "--dir", tb.TempDir(), "--requirepass", password, "--masterauth", password,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0",
 	}, args...)
-	if err := b.start(tb.Context()); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = b.kill(context.Background()) })
+	b.Ready = b.command("ping")
+	b.Launch(tb)
 	return b
-}
-
-// start returns when the server answers.
-func (b *broker) start(ctx context.Context) error {
-	b.cmd = exec.CommandContext(context.Background(), b.binary, b.args...) // the broker outlives a scenario
-	b.log.Reset()
-	b.cmd.Stdout, b.cmd.Stderr = &b.log, &b.log
-	if err := b.cmd.Start(); err != nil {
-		return err
-	}
-	c := b.client()
-	defer c.Close()
-	deadline := time.Now().Add(time.Minute)
-	for {
-		err := c.Ping(ctx).Err()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			_ = b.kill(ctx)
-			return fmt.Errorf("redis-server does not answer: %w: %s", err, b.log.String())
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
-// kill is kill -9.
-func (b *broker) kill(context.Context) error {
-	if b.cmd == nil {
-		return nil
-	}
-	_ = b.cmd.Process.Kill()
-	_ = b.cmd.Wait() // it was killed
-	b.cmd = nil
-	return nil
 }
 
 func (b *broker) address() string { return fmt.Sprintf("127.0.0.1:%d", b.port) }
@@ -145,15 +96,6 @@ func (b *broker) must(t *testing.T, args ...any) string {
 		t.Fatal(args, err)
 	}
 	return fmt.Sprint(answer)
-}
-
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 func newTopic() string { return "topic:" + uuid.NewString() }
@@ -189,6 +131,3 @@ func TestMain(m *testing.M) {
 	goredis.SetLogger(quiet{})
 	os.Exit(m.Run())
 }
-
-func (b *broker) pause(context.Context) error  { return proctest.Pause(b.cmd.Process) }
-func (b *broker) resume(context.Context) error { return proctest.Resume(b.cmd.Process) }

@@ -36,6 +36,7 @@ var rules = []rule{
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/survey", own: []string{".", "dialect"}},
+	{folder: "internal/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
 	{folder: "internal/stall", own: []string{"relay"}},
 	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
@@ -82,12 +83,12 @@ var linkBans = []linkBan{
 	{
 		"testcontainers",
 		[]string{"github.com/testcontainers", "github.com/moby", "github.com/docker"},
-		[]string{"conformance/containers", "internal/testing"},
+		[]string{"conformance/containers", "internal/docker", "internal/testing"},
 	},
 	{
 		"a telemetry SDK",
 		[]string{"go.opentelemetry.io", "github.com/prometheus"},
-		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/testing", "publish"},
+		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/docker", "internal/testing", "publish"},
 	},
 	{"the AWS SDK", []string{"github.com/aws"}, []string{"cmd"}},
 	{

@@ -3,12 +3,12 @@
 package proctest
 
 import (
+	"context"
 	"errors"
-	"os"
 )
 
 // Pause is not supported on this system.
-func Pause(*os.Process) error { return errors.ErrUnsupported }
+func (p *Process) Pause(context.Context) error { return errors.ErrUnsupported }
 
 // Resume is not supported on this system.
-func Resume(*os.Process) error { return errors.ErrUnsupported }
+func (p *Process) Resume(context.Context) error { return errors.ErrUnsupported }

@@ -3,18 +3,18 @@
 package proctest
 
 import (
+	"context"
 	"errors"
-	"os"
 	"syscall"
 )
 
-// Pause stops a child process and waits until the signal has taken effect.
-func Pause(p *os.Process) error {
-	if err := p.Signal(syscall.SIGSTOP); err != nil {
+// Pause stops the process and waits until the signal has taken effect.
+func (p *Process) Pause(context.Context) error {
+	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
 	for {
-		_, err := syscall.Wait4(p.Pid, new(syscall.WaitStatus), syscall.WUNTRACED, nil)
+		_, err := syscall.Wait4(p.cmd.Process.Pid, new(syscall.WaitStatus), syscall.WUNTRACED, nil)
 		if !errors.Is(err, syscall.EINTR) {
 			return err
 		}
@@ -22,4 +22,4 @@ func Pause(p *os.Process) error {
 }
 
 // Resume continues a paused process.
-func Resume(p *os.Process) error { return p.Signal(syscall.SIGCONT) }
+func (p *Process) Resume(context.Context) error { return p.cmd.Process.Signal(syscall.SIGCONT) }

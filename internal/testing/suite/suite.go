@@ -1,4 +1,4 @@
-// Package suite runs a part of the publishers' test suite.
+// Package suite holds what the publishers' tests share.
 package suite
 
 import (

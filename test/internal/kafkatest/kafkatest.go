@@ -1,0 +1,73 @@
+// Package kafkatest runs kfake, which speaks Kafka's protocol, as a child process of the test
+// binary.
+package kafkatest
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
+)
+
+// The server's only user.
+const (
+	User     = "app"
+	Password = "hunter2"
+)
+
+// Auth logs a client in.
+func Auth() kgo.Opt { return kgo.SASL(plain.Auth{User: User, Pass: Password}.AsMechanism()) }
+
+// A Server keeps topics and committed offsets in files.
+type Server struct {
+	proctest.Process
+	Address string // host:port
+}
+
+// New starts a server that is killed when the test ends.
+func New(tb testing.TB) *Server {
+	tb.Helper()
+	port := freeport.For(tb)
+	s := &Server{Address: freeport.Address(port)}
+	s.Args = []string{os.Args[0], "kfake", strconv.Itoa(port), tb.TempDir()}
+	s.Launch(tb)
+	return s
+}
+
+// Serve runs the server if [New] started this process. Call it first in TestMain.
+func Serve() {
+	proctest.Serve("kfake", func(args []string) error {
+		port, err := strconv.Atoi(args[0])
+		if err == nil {
+			_, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.DataDir(args[1]),
+				kfake.EnableSASL(), kfake.Superuser("PLAIN", User, Password))
+		}
+		return err
+	})
+}
+
+// CreateTopic creates a topic with one replica.
+func CreateTopic(ctx context.Context, k *kgo.Client, name string, partitions int32, config map[string]string) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.TimeoutMillis = 5000
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
+	for name, value := range config {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(value)})
+	}
+	req.Topics = append(req.Topics, t)
+	resp, err := req.RequestWith(ctx, k)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+}
