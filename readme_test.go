@@ -10,16 +10,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// The programs in the README and for consumers compile. Among the slow tests they also pass
-// vet, which first has to analyze every dependency.
+// The README's program compiles. Among the slow tests it also passes vet, which first has to
+// analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
-	for _, document := range []string{"README.md", "docs/consumers.md", "docs/writing-a-publisher.md"} {
-		t.Run(document, func(t *testing.T) { compiles(t, document) })
-	}
-}
-
-func compiles(t *testing.T, document string) {
-	t.Helper()
+	const document = "README.md"
 	text, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)

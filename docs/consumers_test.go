@@ -22,8 +22,8 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestConsumerTakesABacklog runs the table, the program and the relay of consumers.md. Only
-// the port and the time limits differ.
+// TestConsumerTakesABacklog runs examples/consumer with the table and the relay of consumers.md.
+// Only the port and the time limits differ.
 func TestConsumerTakesABacklog(t *testing.T) {
 	long.Skip(t)
 	const orders = 10_000
@@ -36,9 +36,9 @@ func TestConsumerTakesABacklog(t *testing.T) {
 	db, dsn := consumerSchema(t)
 	ctx, dir := t.Context(), t.TempDir()
 	address := freeport.Address(freeport.For(t))
-	page := strings.ReplaceAll(document(t, "consumers.md"), "127.0.0.1:8081", address)
-	source := filepath.Join(dir, "consumer.go")
-	check(os.WriteFile(source, []byte(blocks(page, "go")[0]), 0o600))
+	withPort := strings.NewReplacer("127.0.0.1:8081", address).Replace
+	page, source := withPort(document(t, "consumers.md")), filepath.Join(dir, "consumer.go")
+	check(os.WriteFile(source, []byte(withPort(document(t, "../examples/consumer/main.go"))), 0o600))
 	t.Setenv("GOFLAGS", "") // as a reader builds them: without the race detector
 	for _, target := range []string{source, "../cmd/outbox"} {
 		if out, err := exec.CommandContext(ctx, "go", "build", "-ldflags=-s", "-o", dir, target).CombinedOutput(); err != nil {
