@@ -1,13 +1,10 @@
-package inbox_test
+package integration_test
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +16,9 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -37,13 +37,13 @@ type target struct {
 	deadlocks bool
 	// sessions counts the server's other sessions that are in a statement on the table %s.
 	sessions string
-	// dsn is that of a server, for its driver's own transactions.
+	// dsn is set only on PostgreSQL, for pgx's own transactions.
 	dsn string
 }
 
 func (g target) effects() string { return g.prefix + "_effects" }
 
-// everywhere runs a test on every engine there is.
+// everywhere runs a test on every available engine.
 func everywhere(t *testing.T, test func(t *testing.T, g target)) {
 	t.Helper()
 	t.Run("sqlite", func(t *testing.T) {
@@ -61,64 +61,44 @@ func everywhere(t *testing.T, test func(t *testing.T, g target)) {
 		g.prepare(t)
 		test(t, g)
 	})
-	t.Run("postgres", func(t *testing.T) {
-		for _, server := range containers.Servers(t, "postgres") {
-			t.Run(server.Version, func(t *testing.T) {
-				db, err := postgres.Open(server.DSN)
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(func() { db.Close() })
-				g := target{db: db, dialect: postgres.New(), prefix: "t" + strings.ToLower(rand.Text()[:10]), deadlocks: true, dsn: server.DSN}
-				g.sessions = `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND strpos(query, '%s') > 0`
-				g.connect = func() (driver.Conn, error) { return stdlib.GetDefaultDriver().Open(server.DSN) }
-				t.Cleanup(func() {
-					var tables []string
-					for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_meta", "_effects"} {
-						tables = append(tables, g.prefix+suffix)
-					}
-					if _, err := db.ExecContext(context.Background(), "DROP TABLE "+strings.Join(tables, ", ")); err != nil {
-						t.Error(err)
-					}
-				})
-				g.prepare(t)
-				test(t, g)
-			})
-		}
-	})
-	for _, engine := range []string{"mysql", "mariadb"} {
+	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
-				t.Run(server.Version, func(t *testing.T) {
-					db, err := mysql.Open(server.DSN)
-					if err != nil {
-						t.Fatal(err)
-					}
-					t.Cleanup(func() { db.Close() })
-					g := target{db: db, dialect: mysql.New(), prefix: "t" + strings.ToLower(rand.Text()[:10]), deadlocks: true}
-					g.sessions = `SELECT count(*) FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND INSTR(info, '%s') > 0`
-					g.connect = func() (driver.Conn, error) { return connectMySQL(context.Background(), server.DSN) }
-					t.Cleanup(func() {
-						for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_meta", "_effects"} {
-							if _, err := db.ExecContext(context.Background(), "DROP TABLE "+g.prefix+suffix); err != nil {
-								t.Error(err)
-							}
-						}
-					})
-					g.prepare(t)
-					test(t, g)
-				})
-			}
+			enginetest.EachServer(t, engine, func(t *testing.T, server *containers.Server) { test(t, onServer(t, server)) })
 		})
 	}
 }
 
-func connectMySQL(ctx context.Context, dsn string) (driver.Conn, error) {
-	u, err := url.Parse(dsn)
-	if err != nil {
-		return nil, errors.New("the server's DSN is not a URL") // which may hold a password
+// onServer returns a target whose tables are dropped when the test ends.
+func onServer(t *testing.T, server *containers.Server) target {
+	t.Helper()
+	g, open := target{prefix: "t" + storetest.Random(), deadlocks: true}, mysql.Open
+	if server.Engine == "postgres" {
+		g.dialect, g.dsn, open = postgres.New(), server.DSN, postgres.Open
+		g.sessions = `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND strpos(query, '%s') > 0`
+		g.connect = func() (driver.Conn, error) { return stdlib.GetDefaultDriver().Open(server.DSN) }
+	} else {
+		g.dialect = mysql.New()
+		g.sessions = `SELECT count(*) FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND INSTR(info, '%s') > 0`
+		g.connect = func() (driver.Conn, error) { return connectMySQL(context.Background(), server.DSN) }
 	}
-	config := mysqldriver.NewConfig()
+	var err error
+	if g.db, err = open(server.DSN); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		defer g.db.Close()
+		for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_meta", "_effects"} {
+			if _, err := g.db.ExecContext(context.Background(), "DROP TABLE "+g.prefix+suffix); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	g.prepare(t)
+	return g
+}
+
+func connectMySQL(ctx context.Context, dsn string) (driver.Conn, error) {
+	u, config := dsns.Parse(dsn), mysqldriver.NewConfig()
 	config.Net, config.Addr, config.DBName = "tcp", u.Host, strings.TrimPrefix(u.Path, "/")
 	config.User = u.User.Username()
 	config.Passwd, _ = u.User.Password()
@@ -157,7 +137,7 @@ func (g target) effect(n int) func(context.Context, *sql.Tx) error {
 // waits reports whether a second delivery has reached the database while a handler runs.
 func (g target) waits(t *testing.T) bool {
 	t.Helper()
-	if g.sessions == "" { // a file: it holds a connection while it asks for the lock
+	if g.sessions == "" { // on SQLite, it holds a connection while it waits for the lock
 		return g.db.Stats().InUse > 1
 	}
 	var n int
@@ -176,4 +156,12 @@ func (g target) count(t *testing.T, n int) int {
 		t.Fatal(err)
 	}
 	return count
+}
+
+// wantEffects checks how many effects of n are committed.
+func (g target) wantEffects(t *testing.T, n, want int) {
+	t.Helper()
+	if got := g.count(t, n); got != want {
+		t.Errorf("effect %d happened %d times, want %d", n, got, want)
+	}
 }

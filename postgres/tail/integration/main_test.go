@@ -1,10 +1,8 @@
-package tail_test
+package integration_test
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
-	"encoding/hex"
 	"os"
 	"slices"
 	"strings"
@@ -13,23 +11,20 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
+	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/postgres/tail"
 )
 
-func TestMain(m *testing.M) {
-	conformance.Child(func(dsn string) (dialect.Dialect, *sql.DB, error) {
-		db, err := postgres.Open(dsn)
-		return postgres.New(), db, err
-	})
-	os.Exit(containers.Main(m))
-}
-
-// patience is how long a test waits for what must happen.
-const patience = time.Minute
+func TestMain(m *testing.M) { os.Exit(enginetest.Main(m, pgtest.Engine)) }
 
 // fixture is one test's outbox and publication.
 type fixture struct {
@@ -43,17 +38,15 @@ type fixture struct {
 // onEach runs test on every server with a new outbox whose names need quoting.
 func onEach(t *testing.T, test func(f *fixture)) {
 	t.Helper()
-	for _, server := range containers.Servers(t, "postgres") {
-		t.Run(server.Version, func(t *testing.T) { test(made(t, server)) })
-	}
+	enginetest.EachServer(t, "postgres", func(t *testing.T, server *containers.Server) { test(newFixture(t, server)) })
 }
 
-func made(t *testing.T, server *containers.Server) *fixture {
+func newFixture(t *testing.T, server *containers.Server) *fixture {
 	t.Helper()
 	f := &fixture{T: t, server: server}
 	f.db = f.open(server.DSN)
 	var err error
-	f.box, err = outbox.New(f.db, postgres.New(), outbox.Config{Schema: `Tail's "x" ` + random(), Prefix: `out'"box`, Lanes: 4})
+	f.box, err = outbox.New(f.db, postgres.New(), outbox.Config{Schema: `Tail's "x" ` + storetest.Random(), Prefix: `out'"box`, Lanes: 4})
 	f.ok(err)
 	f.tables = f.box.Tables()
 	_, err = f.box.Migrate(t.Context())
@@ -69,20 +62,14 @@ func made(t *testing.T, server *containers.Server) *fixture {
 	return f
 }
 
-func random() string {
-	b := make([]byte, 6)
-	_, _ = rand.Read(b)
-	return hex.EncodeToString(b)
-}
+var quote = pgtest.Engine.Quote
 
-func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-
-// publication is the quoted name of the publication.
+// publication returns the quoted name of the publication.
 func (f *fixture) publication() string {
 	return quote(f.tables.Schema + "." + f.tables.Prefix + "_tail")
 }
 
-// sql fills the names of the tables into a text.
+// sql fills the table names into text.
 func (f *fixture) sql(text string) string { return dialect.Expand(text, f.tables, quote) }
 
 func (f *fixture) open(dsn string) *sql.DB {
@@ -115,16 +102,6 @@ func (f *fixture) holds(text string, args ...any) bool {
 		f.Fatalf("%s: %v", text, err)
 	}
 	return is
-}
-
-// await waits until cond is true.
-func (f *fixture) await(what string, cond func() bool) {
-	f.Helper()
-	for deadline := time.Now().Add(patience); !cond(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			f.Fatalf("waited %v in vain for %s", patience, what)
-		}
-	}
 }
 
 // enqueue enqueues messages without waking a relay.
@@ -172,7 +149,7 @@ func (f *fixture) start(db *sql.DB, cfg tail.Config, wake func()) *running {
 	}, cfg)
 	f.ok(err)
 	if wake == nil {
-		t.Once() // so that they can be counted
+		*peek.Field[time.Duration](t, "again") = time.Hour // so that wake-ups can be counted
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -210,7 +187,7 @@ func seen[E tail.Event](r *running) (all []E) {
 // streaming waits for the nth stream and its first wake-up, and returns its slot.
 func (r *running) streaming(n int) string {
 	r.f.Helper()
-	r.f.await("a stream", func() bool { return len(seen[tail.Streaming](r)) >= n && r.woken() >= n })
+	await.True(r.f, "a stream", func() bool { return len(seen[tail.Streaming](r)) >= n && r.woken() >= n })
 	return seen[tail.Streaming](r)[n-1].Slot
 }
 
@@ -225,7 +202,7 @@ func (r *running) latest() (n int, slot string) {
 // gone waits until the server has no such slot.
 func (f *fixture) gone(slot string) {
 	f.Helper()
-	f.await("the end of slot "+slot, func() bool {
+	await.True(f, "the end of slot "+slot, func() bool {
 		return f.holds("SELECT NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)", slot)
 	})
 }
@@ -233,9 +210,36 @@ func (f *fixture) gone(slot string) {
 // lost waits until a stream fails with an error that contains the text.
 func (r *running) lost(why string) {
 	r.f.Helper()
-	r.f.await("a stream that is lost: "+why, func() bool { return r.hasLost(why) })
+	await.True(r.f, "the stream to fail with "+why, func() bool { return r.hasLost(why) })
 }
 
 func (r *running) hasLost(why string) bool {
 	return slices.ContainsFunc(seen[tail.Lost](r), func(l tail.Lost) bool { return strings.Contains(l.Err.Error(), why) })
+}
+
+// proxied returns a proxy to the server, and a pool that connects through it.
+func (f *fixture) proxied() (*proxy.Proxy, *sql.DB) {
+	f.Helper()
+	p, err := proxy.Listen(f.Context(), dsns.Parse(f.server.DSN).Host)
+	f.ok(err)
+	f.Cleanup(p.Close)
+	return p, f.open(dsns.WithHost(f.server.DSN, p.Addr()))
+}
+
+// openWriter starts a transaction that makes the creation of a slot wait.
+func (f *fixture) openWriter() *sql.Tx {
+	f.Helper()
+	tx, err := f.db.BeginTx(f.Context(), nil)
+	f.ok(err)
+	_, err = tx.ExecContext(f.Context(), `SELECT txid_current()`)
+	f.ok(err)
+	return tx
+}
+
+// wakesAgain enqueues a message and waits for its wake-up.
+func (r *running) wakesAgain() {
+	r.f.Helper()
+	before := r.woken()
+	r.f.enqueue(message("a"))
+	await.True(r.f, "a wake-up by the new stream", func() bool { return r.woken() > before })
 }

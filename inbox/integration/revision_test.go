@@ -1,4 +1,4 @@
-package inbox_test
+package integration_test
 
 import (
 	"database/sql"
@@ -45,7 +45,7 @@ func TestRevisionsAtAnyIsolation(t *testing.T) {
 				}
 				all.Wait()
 				if n := g.count(t, 1); n != most || handled.Load() != most {
-					t.Errorf("%d revisions were handled %d times with %d effects", most, handled.Load(), n)
+					t.Errorf("handled %d revisions with %d effects, want %d of each", handled.Load(), n, most)
 				}
 			})
 		})

@@ -1,4 +1,4 @@
-package tail_test
+package integration_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/postgres/tail"
 	"github.com/outbox-suite/outbox/relay"
@@ -49,7 +50,7 @@ func measure(b *testing.B, dsn string, rate int, mode string) { //nolint:thelper
 		return db
 	}
 	db := open()
-	schema := "bench_" + random()
+	schema := "bench_" + storetest.Random()
 	named := outbox.Config{Schema: schema, Notify: mode == "listening"}
 	producer, err := outbox.New(open(), postgres.New(), named)
 	ok(err)

@@ -1,4 +1,4 @@
-package inbox_test
+package integration_test
 
 import (
 	"context"
@@ -60,7 +60,7 @@ func (s faultyStore) Progress(ctx context.Context, db dialect.DB, consumer strin
 	return last, err
 }
 
-// commits assigns fates to commits in order. Their answers are lost.
+// commits is a connector whose commits follow a plan. Unless a commit is fine, its answer is lost.
 type commits struct {
 	connect func() (driver.Conn, error)
 	during  func() // called during a faulty commit
@@ -76,10 +76,10 @@ const (
 	fine    fate = iota
 	applied      // the server committed
 	undone       // the server rolled back
-	delayed      // the server has not got it yet
+	delayed      // the commit has not reached the server yet
 )
 
-// open returns a pool whose commits meet the fates and then succeed.
+// open returns a pool. Its commits succeed once the plan is used up.
 func (c *commits) open(t *testing.T) *sql.DB {
 	t.Helper()
 	db := sql.OpenDB(c)

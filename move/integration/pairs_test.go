@@ -1,50 +1,16 @@
-package move_test
+package integration_test
 
 import (
 	"context"
 	"database/sql"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/mysql"
-	"github.com/outbox-suite/outbox/postgres"
-	"github.com/outbox-suite/outbox/sqlite"
 )
-
-func TestMain(m *testing.M) {
-	conformance.Child(open)
-	os.Exit(containers.Main(m))
-}
-
-func open(dsn string) (dialect.Dialect, *sql.DB, error) {
-	switch {
-	case filepath.IsAbs(dsn):
-		db, err := sqlite.Open(dsn)
-		return sqlite.New(), db, err
-	case strings.HasPrefix(dsn, "postgres"):
-		db, err := postgres.Open(dsn)
-		return postgres.New(), db, err
-	}
-	db, err := mysql.Open(dsn)
-	return mysql.New(), db, err
-}
-
-var engines = []string{"sqlite", "postgres", "mysql", "mariadb"}
-
-func dsnOf(tb testing.TB, engine string) string {
-	tb.Helper()
-	if engine == "sqlite" {
-		return filepath.Join(tb.TempDir(), "outbox.db")
-	}
-	return containers.Servers(tb, engine)[0].DSN
-}
 
 func target(t *testing.T, engine string) conformance.Target {
 	dsn := dsnOf(t, engine)
@@ -85,12 +51,5 @@ func TestPairs(t *testing.T) {
 				})
 			}
 		}
-	}
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
 	}
 }

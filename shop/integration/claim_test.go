@@ -1,4 +1,4 @@
-package shop_test
+package integration_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -41,7 +42,7 @@ func (s *site) sendTo(o *outbox.Outbox, topic string) (arrival func()) {
 // refuses waits until the shop sets the outbox aside with an error that contains text.
 func (s *site) refuses(sh *shop.Shop, name, text string) {
 	s.tb.Helper()
-	s.await(name+" to say "+text, func() bool {
+	await.True(s.tb, name+" to say "+text, func() bool {
 		for _, status := range sh.Status() {
 			if strings.Replace(status.Name, s.stem, "", 1) == name && status.Err != nil && strings.Contains(status.Err.Error(), text) {
 				return true
@@ -54,12 +55,12 @@ func (s *site) refuses(sh *shop.Shop, name, text string) {
 func testNarrower(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 	arrival := s.sendTo(boxes[1], "b")
 	sh, _ := s.run(shop.Config{}, s.forbid(s.entry("all", "*"), "b"), s.entry("some", "[bc]"), s.entry("one", "c*"))
-	s.serves(sh, "all/a", "some/b", "some/c") // neither of the last two is narrower
+	s.serves(sh, "all/a", "some/b", "some/c") // neither [bc] nor c* is narrower than the other
 	arrival()
-	s.must(sh.AwaitEmpty(s.tb.Context())) // the last has no outbox, but a match
+	s.must(sh.AwaitEmpty(s.tb.Context())) // "one" serves no outbox, but its pattern matches
 }
 
-// The pattern comes first and reaches its server first.
+// A named entry keeps its outbox although a pattern comes first and reaches the server first.
 func testTwoPools(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 	for rival, schema := range map[string]string{"own": "b", "own/b": "b*"} {
 		all := s.forbid(s.entry("all", "*"), "b")
@@ -86,14 +87,14 @@ func testTwoPools(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 	}
 }
 
-// The entry has found no tables, and sleeps when they appear.
+// An entry keeps its outbox even if the tables appear while it sleeps.
 func testEntryBeforeTenant(_ *testing.T, s *site, _ []*outbox.Outbox) {
 	all, own := s.forbid(s.entry("all", "*"), "new"), s.entry("own", "new")
 	all.DB, own.Sleep = s.open(), time.Millisecond
 	sh, stop := s.run(shop.Config{FindEvery: 100 * time.Millisecond}, all, own)
 	defer s.drop("new")
 	defer stop()
-	s.await("the sleep", func() bool { list := sh.Status(); return len(list) > 0 && list[len(list)-1].Asleep })
+	await.True(s.tb, "the sleep", func() bool { list := sh.Status(); return len(list) > 0 && list[len(list)-1].Asleep })
 	s.sendTo(s.tenant("new"), "new")()
 	s.refuses(sh, "all/new", "the same outbox as own")
 }
@@ -120,11 +121,11 @@ func testTenants(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		id, schema := s.send(o, 0), o.Tables().Schema
 		s.arrival(id)
 		if text, _ := got.Load(id); text != "/t/"+schema+" "+schema+".orders" {
-			t.Errorf("schema %s: %s", schema, text)
+			t.Errorf("schema %s: got source and topic %q, want the schema in both", schema, text)
 		}
 	}
 	s.refuses(sh, "t/odd$", "cannot be in a prefix")
-	s.await("the schema without tables in the log", func() bool {
+	await.True(s.tb, "the schema without tables in the log", func() bool {
 		text, _ := logged.Load("finding")
 		return text != nil && strings.Contains(text.(string), `leaves out ["`+s.stem+`bare"]`)
 	})
@@ -182,7 +183,7 @@ func TestTwoSpellings(t *testing.T) {
 	})
 	sh, _ := s.run(shop.Config{}, second)
 	s.send(a, 0)
-	s.await("the publish", began.Load)
+	await.True(s.tb, "the publish", began.Load)
 
 	s.must(sh.Update(first, second))
 	s.refuses(sh, "second", "the same outbox as first")
@@ -192,14 +193,14 @@ func TestTwoSpellings(t *testing.T) {
 		t.Errorf("AwaitEmpty = %v, want the second entry with its remedy", err)
 	}
 
-	// A new id is the same for both, whichever notices it first.
+	// After a new identity the entries still share one outbox, whichever notices it first.
 	s.must(a.NewIdentity(t.Context()))
 	checks.Store(0)
 	s.must(sh.Update(first, second)) // ends the pause of second
-	s.await("a check of the first entry", func() bool { return checks.Load() > 0 })
+	await.True(s.tb, "a check of the first entry", func() bool { return checks.Load() > 0 })
 	s.refuses(sh, "second", "the same outbox as first")
 	if n := starts.Load(); n != 1 {
-		t.Errorf("the second entry has started %d times", n)
+		t.Errorf("the second entry has started %d times, want 1", n)
 	}
 
 	s.must(sh.Update(second))

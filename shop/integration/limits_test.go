@@ -1,18 +1,18 @@
-package shop_test
+package integration_test
 
 import (
 	"fmt"
 	"log/slog"
-	"net/url"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/shop"
 )
 
-// A role's limits are no outage: the shop works within them.
+// The shop works within a role's limits, and reports no outage.
 func testLimits(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	var version int
 	if !s.isPostgres() || s.admin.QueryRowContext(t.Context(), "SHOW server_version_num").Scan(&version) != nil || version < 140000 {
@@ -24,11 +24,8 @@ func testLimits(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		if connections > 1 {
 			s.exec(s.admin, "ALTER ROLE "+role+" SET idle_session_timeout = '200ms'")
 		}
-		u, err := url.Parse(s.dsn)
-		s.must(err)
-		u.User = url.UserPassword(role, "x")
 		e := s.entry("t", "*")
-		e.DB, e.Relay.PollMin, e.Relay.PollMax = s.keep(postgres.Open(u.String())), time.Second, time.Second
+		e.DB, e.Relay.PollMin, e.Relay.PollMax = s.keep(postgres.Open(dsns.WithUser(s.dsn, role, "x"))), time.Second, time.Second
 		sh, stop := s.run(shop.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{
 			ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 				if connections > 1 && a.Key == slog.MessageKey && a.Value.String() == "database does not answer, will be tried again" {

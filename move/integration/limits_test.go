@@ -1,4 +1,4 @@
-package move_test
+package integration_test
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 var errTimeout = errors.New("statement timeout")
 
-// limited is an engine that stops every step on more than two rows.
+// limited is an engine that times out when a step reads more than eight rows or writes more than two.
 type limited struct{ dialect.Dialect }
 
 func (l limited) Bind(tables dialect.Tables) (dialect.Store, error) {
@@ -81,10 +81,10 @@ func TestStepsShrink(t *testing.T) {
 				}
 			}})
 			if err != nil || report.Ready != 20 || report.Done != 5 || report.Forwarded != 9 {
-				t.Fatalf("%+v, %v", report, err)
+				t.Fatalf("got %+v, %v, want 20 ready, 5 done and 9 forwarded", report, err)
 			}
 			if !slices.IsSorted(done) || done[len(done)-1] != 35 {
-				t.Errorf("rows done: %v", done)
+				t.Errorf("progress was %v, want it to rise to 35", done)
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestTimeoutEndsAWait(t *testing.T) {
 	defer tx.Rollback()
 	_, err = tx.ExecContext(t.Context(), "LOCK TABLE "+source.Tables().Prefix+"_inbox")
 	must(t, err)
-	time.AfterFunc(1500*time.Millisecond, func() { _ = tx.Rollback() }) // on a slow machine, a weaker test
+	time.AfterFunc(1500*time.Millisecond, func() { _ = tx.Rollback() }) // a slow machine may miss the timeout, and then passes too
 	moves(t, source, to, plain)
 	exec(t, source, "RESET statement_timeout")
 }

@@ -1,4 +1,4 @@
-package shop_test
+package integration_test
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +21,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/relay"
@@ -31,15 +32,15 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
 
-// site is a database with tenants. The shop's pool goes through a wire; admin does not.
+// site is a database with tenants. The shop's pool goes through a proxy, the wire; admin does not.
 type site struct {
 	tb          testing.TB
 	dialect     dialect.Dialect
 	admin, pool *sql.DB
-	open        func() *sql.DB // another pool, past the wire
+	open        func() *sql.DB // opens a pool that bypasses the wire
 	dsn         string
 	wire        wire
-	stem        string // begins the names of the schemas; empty on SQLite
+	stem        string // the start of each schema name; empty on SQLite
 	broker      broker
 }
 
@@ -72,12 +73,9 @@ func onServers[T interface {
 					if engine == "postgres" {
 						s.dialect, open = postgres.New(), postgres.Open
 					}
-					u, err := url.Parse(server.DSN)
-					s.must(err)
-					u.Host = s.wire.start(s, u.Host)
 					s.dsn = server.DSN
 					s.open = func() *sql.DB { return s.keep(open(server.DSN)) }
-					s.admin, s.pool = s.open(), s.keep(open(u.String()))
+					s.admin, s.pool = s.open(), s.keep(open(dsns.WithHost(server.DSN, s.wire.start(s, dsns.Parse(server.DSN).Host))))
 					test(t, s)
 				})
 			}
@@ -190,27 +188,18 @@ func (s *site) send(o *outbox.Outbox, delay time.Duration) uuid.UUID {
 	return ids[0]
 }
 
-func (s *site) await(what string, ok func() bool) {
-	s.tb.Helper()
-	for end := time.Now().Add(3 * time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.tb.Fatalf("gave up waiting for %s", what)
-		}
-	}
-}
-
 // arrival waits for a message and returns when it was published.
 func (s *site) arrival(id uuid.UUID) time.Time {
 	s.tb.Helper()
 	var at any
-	s.await("a message", func() (ok bool) { at, ok = s.broker.Load(id); return ok })
+	await.True(s.tb, "a message", func() (ok bool) { at, ok = s.broker.Load(id); return ok })
 	return at.(time.Time)
 }
 
 // serves waits until the shop serves exactly these outboxes. It ignores the stem.
 func (s *site) serves(sh *shop.Shop, want ...string) {
 	s.tb.Helper()
-	s.await("the outboxes "+strings.Join(want, " "), func() bool {
+	await.True(s.tb, "the outboxes "+strings.Join(want, " "), func() bool {
 		var names []string
 		for _, status := range sh.Status() {
 			if status.Err == nil {

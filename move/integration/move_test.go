@@ -1,8 +1,7 @@
-package move_test
+package integration_test
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -15,87 +14,18 @@ import (
 	"github.com/outbox-suite/outbox/move"
 )
 
-// newBox returns an empty outbox that is dropped after the test.
-func newBox(tb testing.TB, engine string) *outbox.Outbox {
-	tb.Helper()
-	d, db, err := open(dsnOf(tb, engine))
-	must(tb, err)
-	prefix := "move_" + strings.ToLower(rand.Text()[:10])
-	box, err := outbox.New(db, d, outbox.Config{Prefix: prefix})
-	must(tb, err)
-	_, err = box.Migrate(tb.Context())
-	must(tb, err)
-	tb.Cleanup(func() {
-		defer db.Close()
-		if engine != "sqlite" {
-			exec(tb, box, "DROP TABLE {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}")
-			must(tb, handle(box).Drop(context.Background()))
-		}
-	})
-	return box
-}
-
-func handle(box *outbox.Outbox) dialect.Move { return box.Store().(dialect.Mover).Move(box.DB()) }
-
-func exec(tb testing.TB, box *outbox.Outbox, text string) {
-	tb.Helper()
-	_, err := box.DB().ExecContext(context.Background(), dialect.Expand(text, box.Tables(), func(name string) string { return name }))
-	must(tb, err)
-}
-
-func enqueue(ctx context.Context, box *outbox.Outbox, n, size int) error {
-	messages := make([]outbox.Message, n)
-	for i := range messages {
-		messages[i] = outbox.Message{Topic: "t", Type: "t", Key: fmt.Sprint(i), Payload: make([]byte, size)}
-	}
-	return box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := box.Enqueue(ctx, tx, messages...)
-		return err
-	})
-}
-
-// pair returns a source with three messages, and a target.
-func pair(t *testing.T, source, target string) (from, to *outbox.Outbox) {
-	from, to = newBox(t, source), newBox(t, target)
-	must(t, enqueue(t.Context(), from, 3, 1))
-	return from, to
-}
-
-// fails runs a move that must fail.
-func fails(t *testing.T, from, to *outbox.Outbox, cfg move.Config, want error, text string) {
-	t.Helper()
-	if _, err := move.Run(t.Context(), from, to, cfg); err == nil || want != nil && !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
-		t.Fatalf("got %v, want %v with %q", err, want, text)
-	}
-}
-
-// stopAt runs a move up to a stage.
-func stopAt(t *testing.T, from, to *outbox.Outbox, cfg move.Config, stage move.Stage) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	cfg.OnProgress = func(p move.Progress) {
-		if p.Stage == stage {
-			cancel()
-		}
-	}
-	if _, err := move.Run(ctx, from, to, cfg); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "run the move again") {
-		t.Fatal(err)
-	}
-}
-
 func TestDamagedCopyStaysClosed(t *testing.T) {
 	for _, damage := range []string{"UPDATE {ready} SET payload = NULL", "UPDATE {ready} SET seq = 9 WHERE seq = 1", "DELETE FROM {ready} WHERE seq = 2"} {
 		from, to := pair(t, "sqlite", "sqlite")
 		exec(t, to, "CREATE TRIGGER damage AFTER INSERT ON {ready} BEGIN "+damage+"; END")
 		fails(t, from, to, move.Config{}, move.ErrDiffers, "in ready")
 		if err := enqueue(t.Context(), to, 1, 1); !errors.Is(err, outbox.ErrNotReady) {
-			t.Errorf("enqueue on the target: %v", err)
+			t.Errorf("enqueue on the target: got %v, want ErrNotReady", err)
 		}
 	}
 }
 
-// A restored source has free lanes, and still the state of its move.
+// A restored source has free lanes, but still holds the state of its move.
 func TestRestoredSourceIsRefused(t *testing.T) {
 	from, to := pair(t, "sqlite", "sqlite")
 	_, err := move.Run(t.Context(), from, to, move.Config{})
@@ -173,7 +103,7 @@ func TestLateCommitIsForwarded(t *testing.T) {
 				}
 			}})
 			if err != nil || report.Ready != 3 || report.Forwarded != 3 {
-				t.Errorf("%+v, %v", report, err)
+				t.Errorf("got %+v, %v, want 3 ready and 3 forwarded", report, err)
 			}
 		})
 	}
@@ -220,7 +150,7 @@ func TestOtherMovesAreLeftAlone(t *testing.T) {
 	must(t, move.Cancel(t.Context(), c, b, none))
 	for _, boxes := range [][2]*outbox.Outbox{{a, b}, {a, b}, {b, c}} {
 		if report, err := move.Run(t.Context(), boxes[0], boxes[1], none); report.Ready != 3 {
-			t.Fatalf("%+v, %v", report, err)
+			t.Fatalf("got %+v, %v, want 3 ready messages", report, err)
 		}
 	}
 	fails(t, a, c, none, outbox.ErrMoved, "to sqlite")
@@ -233,7 +163,7 @@ func TestCancelWithoutTarget(t *testing.T) {
 	down := newBox(t, "sqlite")
 	must(t, down.DB().Close())
 	if err := move.Cancel(t.Context(), from, down, move.Config{}); err == nil || !strings.Contains(err.Error(), "the source is open") {
-		t.Fatal(err)
+		t.Fatalf("got %v, want an error that says the source is open", err)
 	}
 	must(t, enqueue(t.Context(), from, 1, 1))
 	fails(t, from, to, move.Config{}, move.ErrRefused, "canceled move")

@@ -1,4 +1,4 @@
-package shop_test
+package integration_test
 
 import (
 	"context"
@@ -25,7 +25,7 @@ var (
 	flood   = flag.Int("flood", 0, "messages a second of the noisy tenant; 0 is as many as it can write")
 )
 
-// crowd runs a shop with default settings, and returns when its start is over.
+// crowd runs a shop with default settings, and returns when it has counted every outbox.
 func crowd(b *testing.B, s *site) (sh *shop.Shop, boxes []*outbox.Outbox) {
 	b.Helper()
 	s.stem = "shopbench" + strconv.Itoa(*tenants) + "_"

@@ -1,4 +1,4 @@
-package tail_test
+package integration_test
 
 import (
 	"database/sql"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/pgcluster"
 	"github.com/outbox-suite/outbox/postgres/tail"
 )
@@ -17,11 +18,11 @@ func (f *fixture) standbys(names string) {
 	f.Helper()
 	f.exec("ALTER SYSTEM SET synchronous_standby_names = '" + names + "'")
 	f.exec("SELECT pg_reload_conf()")
-	f.await("the reload", func() bool { return f.holds("SELECT current_setting('synchronous_standby_names') = $1", names) })
+	await.True(f, "the reload", func() bool { return f.holds("SELECT current_setting('synchronous_standby_names') = $1", names) })
 }
 
 func TestNeverASynchronousStandby(t *testing.T) {
-	f := made(t, &containers.Server{DSN: pgcluster.Primary(t)})
+	f := newFixture(t, &containers.Server{DSN: pgcluster.Primary(t)})
 	defer f.standbys("")
 	checked, err := tail.New(f.db, f.tables, func() {}, tail.Config{})
 	f.ok(err)
@@ -47,8 +48,8 @@ func TestNeverASynchronousStandby(t *testing.T) {
 	r.stop()
 	f.gone(slot)
 
-	// A stall can end the stream before it reports.
-	f.await("a report by a tail that cannot notice", f.confirmsNothing)
+	// A stall can end the stream before it reports, so try until one does.
+	await.True(f, "a report from a tail that has not noticed the setting", f.confirmsNothing)
 }
 
 // confirmsNothing starts a tail that cannot notice the setting, because its pool is busy. It
@@ -70,7 +71,7 @@ func (f *fixture) confirmsNothing() (reported bool) {
 	f.ok(<-taken)
 	f.Cleanup(func() { _ = busy.Close() })
 	f.standbys("*")
-	f.await("a report", func() bool {
+	await.True(f, "a report", func() bool {
 		reported = f.holds("SELECT EXISTS (SELECT FROM pg_stat_replication WHERE write_lsn IS NOT NULL)")
 		return reported || len(seen[tail.Lost](r)) > 0
 	})
@@ -89,22 +90,4 @@ func TestUnwatchedStreamEnds(t *testing.T) {
 		f.ok(db.Close())
 		f.gone(slot)
 	})
-}
-
-func TestWALLevel(t *testing.T) {
-	for _, c := range []struct {
-		level, effective string
-		standby, ok      bool
-	}{
-		{"logical", "", false, true},
-		{"replica", "", false, false},
-		{"replica", "replica", false, true},
-		{"replica", "logical", true, true},
-		{"logical", "replica", true, false},
-		{"minimal", "minimal", false, false},
-	} {
-		if err := tail.Decodable(c.level, c.effective, c.standby); (err == nil) != c.ok {
-			t.Errorf("%+v: %v", c, err)
-		}
-	}
 }

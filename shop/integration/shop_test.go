@@ -1,4 +1,4 @@
-package shop_test
+package integration_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
@@ -53,7 +54,7 @@ func TestWithoutWatcher(t *testing.T) {
 	testSleep(t, s, boxes)
 }
 
-// The shop would hide a broken watch by polling each outbox.
+// testWatch calls the Watcher directly, because the shop would hide a broken one by polling.
 func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	ctx := t.Context()
 	session, err := s.pool.Conn(ctx)
@@ -71,7 +72,7 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		beats = append(beats, dialect.Heartbeat{Tables: tables[i], Owner: "o'ne", TTL: time.Hour})
 	}
 	var work []int
-	s.await("a look", func() bool { work, err = w.Look(ctx, tables); return err == nil })
+	await.True(s.tb, "a look", func() bool { work, err = w.Look(ctx, tables); return err == nil })
 	if !slices.Equal(work, []int{0, 2}) {
 		t.Errorf("outboxes %v have work, want the ready and the due one", work)
 	}
@@ -79,13 +80,13 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		s.must(o.Store().(dialect.Roster).Announce(ctx, s.admin, "o'ne", time.Hour))
 		defer func() { s.must(o.Store().(dialect.Roster).Withdraw(ctx, s.admin, "o'ne")) }()
 		var all bool
-		s.await("a renewal", func() bool { all, err = w.Renew(ctx, beats); return err == nil })
+		await.True(s.tb, "a renewal", func() bool { all, err = w.Renew(ctx, beats); return err == nil })
 		if all != (i == 2) {
-			t.Errorf("Renew with %d of 3 entries reports %t", i+1, all)
+			t.Errorf("Renew with %d of 3 relays announced reports %t, want %t", i+1, all, i == 2)
 		}
 	}
 	unlock := s.lock("b.outbox", true)
-	s.await("the lock to show", func() bool { return w.Locked(ctx, tables[1]) && !w.Locked(ctx, tables[0]) })
+	await.True(s.tb, "the lock to show", func() bool { return w.Locked(ctx, tables[1]) && !w.Locked(ctx, tables[0]) })
 	if _, err := w.Look(ctx, tables); err == nil {
 		t.Error("Look reads a locked table")
 	}
@@ -99,7 +100,7 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	// message that comes due without one.
 	many := slices.Repeat(tables[1:2], 70)
 	sees := func(n int) {
-		s.await("a long look", func() bool { work, err = w.Look(ctx, many); return err == nil && len(work) == n })
+		await.True(s.tb, "a long look", func() bool { work, err = w.Look(ctx, many); return err == nil && len(work) == n })
 	}
 	tx, err := s.admin.BeginTx(ctx, nil)
 	s.must(err)
@@ -130,13 +131,13 @@ func testUpkeep(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		s.must(err)
 		return slices.ContainsFunc(relays, func(r outbox.RelayState) bool { return r.Owner == "idle" })
 	}
-	s.await("the announcement", listed)
-	s.await("the counts", func() bool { stats := sh.Status()[0].Stats; return stats != nil && stats.LanesTotal == 3 })
-	s.await("the purge", func() bool { _, found, err := o.Content(t.Context(), id, false); return err == nil && !found })
+	await.True(s.tb, "the announcement", listed)
+	await.True(s.tb, "the counts", func() bool { stats := sh.Status()[0].Stats; return stats != nil && stats.LanesTotal == 3 })
+	await.True(s.tb, "the purge", func() bool { _, found, err := o.Content(t.Context(), id, false); return err == nil && !found })
 	time.Sleep(400 * time.Millisecond) // the announcement expires
-	s.await("a heartbeat", listed)
+	await.True(s.tb, "a heartbeat", listed)
 	stop()
-	s.await("the withdrawal", func() bool { return !listed() })
+	await.True(s.tb, "the withdrawal", func() bool { return !listed() })
 }
 
 func testSleep(t *testing.T, s *site, boxes []*outbox.Outbox) {
@@ -145,30 +146,30 @@ func testSleep(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	scheduled := s.send(o, time.Second)
 	sh, _ := s.run(shop.Config{Stats: true}, e)
 	s.arrival(scheduled)
-	s.await("a sleep without connections", func() bool {
+	await.True(s.tb, "a sleep without connections", func() bool {
 		return sh.Status()[0].Asleep && s.pool.Stats().OpenConnections == 0 && s.wire.open.Load() == 0
 	})
 	id := s.send(o, 0)
 	time.Sleep(400 * time.Millisecond)
 	if _, published := s.broker.Load(id); published || s.pool.Stats().OpenConnections > 0 {
-		t.Error("the shop does not let the database sleep")
+		t.Error("the shop published or kept a connection while it should sleep")
 	}
 	if relays, err := o.Relays(t.Context()); len(relays) == 0 {
 		t.Errorf("the sleeping relay is not listed: %v", err)
 	}
 	if sh.Wake("other") || !sh.Wake("a") {
-		t.Error("Wake confuses names")
+		t.Error("Wake must report true for the entry a, and false for an unknown name")
 	}
 	s.arrival(id)
 
 	timed := *e
 	timed.WakeEvery = 500 * time.Millisecond
 	s.must(sh.Update(&timed))
-	s.await("the next sleep", func() bool { status := sh.Status()[0]; return status.Err == nil && status.Asleep })
+	await.True(s.tb, "the next sleep", func() bool { status := sh.Status()[0]; return status.Err == nil && status.Asleep })
 	s.arrival(s.send(o, 0))
 }
 
-// A wake-up needs no sweep. PostgreSQL's comes through the server.
+// A wake-up starts delivery without a poll. On PostgreSQL it comes through the server.
 func testWake(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 	e := s.entry("t", "*")
 	e.Relay.PollMin, e.Relay.PollMax, e.Relay.Listen = time.Hour, time.Hour, s.isPostgres()
@@ -179,7 +180,7 @@ func testWake(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 			defer o.OnWake(func() { sh.Wake("t/" + o.Tables().Schema) })()
 		}
 		id := s.send(o, 0)
-		s.await("a wake-up", func() bool { o.Wake(); _, ok := s.broker.Load(id); return ok })
+		await.True(s.tb, "a wake-up", func() bool { o.Wake(); _, ok := s.broker.Load(id); return ok })
 	}
 }
 
@@ -239,10 +240,10 @@ func testPattern(_ *testing.T, s *site, _ []*outbox.Outbox) {
 	s.serves(sh, "own", "t/a")
 	s.arrival(s.send(s.tenant("d"), 0))
 	s.drop("a")
-	s.await("a to leave", func() bool { return len(sh.Status()) == 2 })
+	await.True(s.tb, "a to leave", func() bool { return len(sh.Status()) == 2 })
 	s.serves(sh, "own", "t/d")
 	s.must(sh.Update(s.entry("mistyped", "x*")))
-	s.await("the empty pattern to show", func() bool { return errors.Is(sh.AwaitEmpty(s.tb.Context()), shop.ErrNoMatch) })
+	await.True(s.tb, "the empty pattern to show", func() bool { return errors.Is(sh.AwaitEmpty(s.tb.Context()), shop.ErrNoMatch) })
 }
 
 // The new name has the same owner, so it could take a lane in mid-publish.
@@ -267,7 +268,7 @@ func TestRenamedOutboxRepeatsNothing(t *testing.T) {
 	}
 	sh, _ := s.run(shop.Config{}, before)
 	s.send(a, 0)
-	s.await("the publish", began.Load)
+	await.True(s.tb, "the publish", began.Load)
 	s.must(sh.Update(after))
 	s.arrival(s.send(a, 0))
 }
@@ -289,7 +290,7 @@ func TestUpdate(t *testing.T) {
 	})
 	sh, _ := s.run(shop.Config{Connections: 1}, kept, stuck)
 	waiting := s.send(b, 0)
-	s.await("the publish", hanging.Load)
+	await.True(s.tb, "the publish", hanging.Load)
 	s.arrival(s.send(a, 0))
 
 	for _, wrong := range []*shop.Entry{s.entry("a", "c"), s.entry("c", "a"), s.entry("c/d", "c"), {Name: "c"}} {
@@ -305,6 +306,6 @@ func TestUpdate(t *testing.T) {
 		t.Errorf("AwaitEmpty = %v, want the missing tables", err)
 	}
 	if n := attached.Load(); n != 1 {
-		t.Errorf("the unchanged entry started %d times", n)
+		t.Errorf("the unchanged entry started %d times, want 1", n)
 	}
 }

@@ -1,9 +1,8 @@
-package move_test
+package integration_test
 
 import (
 	"encoding/json"
 	"errors"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/move"
 )
 
@@ -23,7 +23,7 @@ func inspect(t *testing.T, box *outbox.Outbox) dialect.Inspection {
 	return in
 }
 
-// beside opens the file that create makes, with the tables of box.
+// beside returns an outbox with the prefix of box, in the file that create makes.
 func beside(t *testing.T, box *outbox.Outbox, create func(path string)) *outbox.Outbox {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "other.db")
@@ -54,7 +54,7 @@ func refused(t *testing.T, err error, text string) {
 func moves(t *testing.T, from, to *outbox.Outbox, cfg move.Config) {
 	t.Helper()
 	if report, err := move.Run(t.Context(), from, to, cfg); err != nil || report.Ready != 3 {
-		t.Fatalf("%+v, %v", report, err)
+		t.Fatalf("got %+v, %v, want 3 ready messages", report, err)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestOtherSpellings(t *testing.T) {
 	stopAt(t, from, to, plain, move.Copying)
 	for _, box := range []*outbox.Outbox{from, to} {
 		if err := box.NewIdentity(t.Context()); !errors.Is(err, outbox.ErrNotReady) {
-			t.Errorf("a new identity during a move: %v", err)
+			t.Errorf("NewIdentity during a move: got %v, want ErrNotReady", err)
 		}
 	}
 	moves(t, linked(t, from), linked(t, to), plain)
@@ -135,10 +135,10 @@ func TestCancelFreesAnEarlierTarget(t *testing.T) {
 		}
 		must(t, move.Cancel(t.Context(), from, earlier, plain))
 		if err := from.Check(t.Context()); !errors.Is(err, outbox.ErrMoved) {
-			t.Errorf("the source: %v", err)
+			t.Errorf("Check on the source: got %v, want ErrMoved", err)
 		}
 		moves(t, from, to, plain)
-		moves(t, to, earlier, plain) // so it is open and empty
+		moves(t, to, earlier, plain) // proves that earlier is open and empty
 	}
 }
 
@@ -173,10 +173,7 @@ func TestTargetMustNotHideTheSource(t *testing.T) {
 	box := newBox(t, "postgres")
 	prefix := box.Tables().Prefix
 	on := func(path, schema string) *outbox.Outbox {
-		u, err := url.Parse(dsnOf(t, "postgres"))
-		must(t, err)
-		u.RawQuery += "&search_path=" + path
-		d, db, err := open(u.String())
+		d, db, err := open(dsns.With(dsnOf(t, "postgres"), "search_path", path))
 		must(t, err)
 		t.Cleanup(func() { _ = db.Close() })
 		other, err := outbox.New(db, d, outbox.Config{Schema: schema, Prefix: prefix})
@@ -185,7 +182,7 @@ func TestTargetMustNotHideTheSource(t *testing.T) {
 	}
 	must(t, enqueue(t.Context(), box, 3, 1))
 	home := inspect(t, box).Schema
-	from, to := on("%22"+prefix+"%22,"+home, ""), on(home, prefix)
+	from, to := on(`"`+prefix+`",`+home, ""), on(home, prefix)
 	defer exec(t, box, "DROP SCHEMA IF EXISTS "+prefix+" CASCADE")
 	for _, to := range []*outbox.Outbox{to, on(prefix, "")} { // the schema is missing, then empty
 		_, err := move.Plan(t.Context(), from, to, plain)
