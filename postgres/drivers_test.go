@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgtype"
-	_ "github.com/lib/pq"
-	_ "github.com/uptrace/bun/driver/pgdriver"
 
 	"github.com/outbox-suite/outbox/postgres"
 )

@@ -19,8 +19,8 @@ import (
 // TestEveryStatementIsExecuted fails for each statement that the operations below have not
 // run with success. A new statement needs an operation here.
 func TestEveryStatementIsExecuted(t *testing.T) {
-	// Lists of any length are one statement.
-	repeats := regexp.MustCompile(`(, :|, \(:, :\))+`)
+	// Lists of any length are one statement. Migrate adds a hint that the steps' SQL lacks.
+	repeats := regexp.MustCompile(`(, :|, \(:, :\))+| /\*\+ DISABLE_PARALLEL_DML \*/`)
 	bind := regexp.MustCompile(`:\d+`)
 	shape := func(text string) string { return repeats.ReplaceAllString(bind.ReplaceAllString(text, ":"), "") }
 	executed := map[string]bool{"COMMIT": true} // Migrate commits through the driver
