@@ -2,27 +2,33 @@
 .DEFAULT_GOAL := help
 .PHONY: help test compile test-all examples grammar engine conformance lint vuln fuzz bench docs verify
 
-TOOL := go tool -modfile=.ci/tools/go.mod
+TOOL := go tool -modfile="$(CURDIR)/.ci/tools/go.mod"
 MODULES := examples/engine examples/embedding bench/peers
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 14
 
-test: ## the short tests, without a database server
-	OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_POSTGRES_DSN= go test ./...
+# Packages below ./test belong to a module of their own. $(call go,VERB,FLAGS) runs the go
+# command on both parts of PACKAGES.
+PACKAGES ?= ./... ./test/...
+PRODUCT = $(filter-out ./test/%,$(PACKAGES))
+TESTS = $(patsubst ./test/%,./%,$(filter ./test/%,$(PACKAGES)))
+go = status=0; $(if $(PRODUCT),go $1 $2 $(PRODUCT) || status=1;) $(if $(TESTS),go $1 -C test $2 $(TESTS) || status=1;) exit $$status
 
-PACKAGES ?= ./...
+test: ## the short tests, without a database server
+	export OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_POSTGRES_DSN=; $(call go,test)
+
 LONG ?= 1
 # SQLite's translated C is not instrumented: that makes it many times slower.
 RACE ?= -race -gcflags=modernc.org/sqlite/lib=-race=false -gcflags=modernc.org/libc/...=-race=false
 # Compiling first keeps the compiler from starving running tests.
 compile:
-	go list $(RACE) -export -deps -test $(PACKAGES) >/dev/null
+	exec >/dev/null; $(call go,list,$(RACE) -export -deps -test)
 
 # Servers are part of what is tested, so no result may come from Go's cache. By default, the
 # race detector delays the exit of every child process by a second.
 test-all: compile ## all tests with the race detector, on every available server
-	OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=3 $(TESTFLAGS)" go test $(PACKAGES)
+	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=3 $(TESTFLAGS)"; $(call go,test)
 
 examples: ## vet and test the other modules: examples and peers
 	for m in $(MODULES); do (cd $$m && go vet ./... && OUTBOX_LONG=1 go test -count=1 $(TESTFLAGS) ./...) || exit 1; done
@@ -31,15 +37,17 @@ grammar: ## parse the statements of SQL Server and Oracle
 	npm ci --prefix .ci/grammar --no-audit --no-fund --loglevel=error
 	node .ci/grammar/check.js
 
+engine: PACKAGES = ./$(E)/... $(if $(filter postgres,$(E)),./test/drivers)
 engine: ## the tests of one engine, which must be there: make engine E=postgres
 	@test -n "$(E)" || { echo 'usage: make engine E=postgres'; exit 2; }
-	OUTBOX_LONG=1 OUTBOX_REQUIRE=$(E) go test -timeout 60m -race -count=1 ./$(E)/...
+	export OUTBOX_LONG=1 OUTBOX_REQUIRE=$(E); $(call go,test,-timeout 60m -race -count=1)
 
 conformance: ## the conformance suite at full size on every engine that is there
-	OUTBOX_FULL=1 go test -count=1 -timeout 60m -run Conformance -v ./...
+	export OUTBOX_FULL=1; $(call go,test,-count=1 -timeout 60m -run Conformance -v)
 
 lint: ## all linters, go vet among them
 	$(TOOL) golangci-lint run --allow-serial-runners
+	cd test && $(TOOL) golangci-lint run --allow-serial-runners
 
 vuln: ## check dependencies for known vulnerabilities
 	$(TOOL) govulncheck ./...
@@ -57,18 +65,19 @@ fuzz: ## each fuzz target for FUZZTIME (20s)
 # SQL written by hand instead: docs/performance.md.
 BENCH ?= .
 BENCHCOUNT ?= 6
+benchmarks = $(call go,test,-run '^$$' -bench '$(BENCH)' -count $(BENCHCOUNT))
 bench: ## benchmarks compared with the main branch
 	@set -eu; tmp=$$(mktemp -d); \
 	trap 'git worktree remove --force "$$tmp/main"; rm -rf "$$tmp"' EXIT; \
 	git worktree add --quiet --detach "$$tmp/main" main; \
-	(cd "$$tmp/main" && go test -run '^$$' -bench '$(BENCH)' -count $(BENCHCOUNT) ./...) >"$$tmp/old.txt"; \
-	go test -run '^$$' -bench '$(BENCH)' -count $(BENCHCOUNT) ./... >"$$tmp/new.txt"; \
+	(cd "$$tmp/main"; $(benchmarks)) >"$$tmp/old.txt"; \
+	($(benchmarks)) >"$$tmp/new.txt"; \
 	$(TOOL) benchstat main="$$tmp/old.txt" here="$$tmp/new.txt"
 
 docs: ## the documentation as the package site shows it, on http://localhost:8080
 	go run golang.org/x/pkgsite/cmd/pkgsite@v0.6.0 -http localhost:8080 .
 
 verify: ## check go.mod files and formatting
-	for m in . $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
+	for m in . test $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
 	go mod verify
 	@files=$$($(TOOL) gofumpt -l .) && test -z "$$files" || { echo "not formatted: $$files"; exit 1; }

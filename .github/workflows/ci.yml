@@ -30,6 +30,7 @@ jobs:
           go-version: stable
           cache-dependency-path: |
             go.sum
+            test/go.sum
             .ci/tools/go.sum
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/in-docker .ci/run
@@ -53,6 +54,7 @@ jobs:
           go-version: stable
       - run: go build ./...
       - run: go vet ./...
+      - run: go vet -C test ./...
       - run: go test ./sqlite/... ./relay/... ./inbox/... .
       - run: go run ./cmd/outbox --help
       - name: a call that must fail

@@ -26,6 +26,7 @@ jobs:
           go-version: stable
           cache-dependency-path: |
             go.sum
+            test/go.sum
             .ci/tools/go.sum
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/in-docker .ci/long
@@ -62,7 +63,7 @@ jobs:
           - { go: oldstable, server: "postgres:18" }
     env:
       OUTBOX_TEST_CONTAINERS: ${{ matrix.server }}
-      # RabbitMQ also beside MySQL, for internal/endtoend.
+      # RabbitMQ also beside MySQL, for test/endtoend.
       OUTBOX_REQUIRE: sqlite,${{ matrix.server }}${{ startsWith(matrix.server, 'postgres') && ',docker,fish,mandoc,pgbouncer,promtool,rabbitmq,redis-server,systemd-analyze,zsh' || matrix.server == 'mysql:9.7' && ',rabbitmq' || '' }}
       OUTBOX_IMAGE_RABBITMQ_4: ${{ (startsWith(matrix.server, 'postgres') || matrix.server == 'mysql:9.7') && 'rabbitmq:4' || '' }}
     steps:

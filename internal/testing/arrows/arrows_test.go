@@ -3,11 +3,10 @@
 package arrows
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path"
@@ -25,12 +24,11 @@ var update = flag.Bool("update", false, "write testdata/modules.golden anew")
 type rule struct {
 	folder string   // from the root of the module; "." is the root alone
 	own    []string // folders of this module, each with what is below it
-	others []string // modules or packages of others, or "*" for any that linkBans allows
+	others []string // third-party modules or packages, or "*" for any that linkBans allows
 }
 
 // rules are in order: the first whose folder holds a package is the package's. A
-// package without a rule fails the test, so that a new folder gets its place in the
-// architecture when it is made.
+// package without a rule fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
 	{folder: "dialect"},
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
@@ -66,7 +64,7 @@ var rules = []rule{
 		others: []string{"github.com/google/uuid"},
 	},
 	{folder: "cmd", own: []string{"*"}, others: []string{"*"}},
-	{folder: "docs"}, // tests alone
+	{folder: "docs"}, // only tests
 	{folder: "examples", own: []string{"*"}, others: []string{"*"}},
 	{folder: "bench", own: []string{"internal/bench"}},
 }
@@ -101,11 +99,12 @@ var linkBans = []linkBan{
 	},
 }
 
-// A pkg is what go list tells of a package.
+// A pkg is what go list reports about a package.
 type pkg struct {
 	ImportPath string
 	Imports    []string
 	Deps       []string
+	GoFiles    []string
 	Standard   bool
 	Module     *struct{ Path string }
 }
@@ -128,10 +127,7 @@ func within(p string, roots []string) bool {
 
 // violations compares the packages of the module among all with rules and linkBans.
 func violations(all []pkg) []string {
-	byPath := map[string]pkg{}
-	for _, p := range all {
-		byPath[p.ImportPath] = p
-	}
+	byPath := index(all)
 	var found []string
 	report := func(format string, args ...any) { found = append(found, fmt.Sprintf(format, args...)) }
 
@@ -183,32 +179,39 @@ func modules(p pkg, byPath map[string]pkg) []string {
 
 // list asks the go command about all packages of the module and all they link, on one
 // platform, so that the answer is the same on every machine.
-func list(t *testing.T) []pkg {
+func list(t *testing.T, flags ...string) []pkg {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Imports,Deps,Standard,Module", module+"/...")
+	args := append([]string{"list", "-deps", "-json=ImportPath,Imports,Deps,GoFiles,Standard,Module"}, flags...)
+	cmd := exec.CommandContext(t.Context(), "go", append(args, module+"/...")...)
 	cmd.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0", "GOFLAGS=")
 	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
+	out, err := cmd.Output()
 	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+		t.Fatalf("go list: %v", err)
 	}
 	var all []pkg
-	for dec := json.NewDecoder(out); ; {
+	for dec := json.NewDecoder(bytes.NewReader(out)); dec.More(); {
 		var p pkg
-		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
+		if err := dec.Decode(&p); err != nil {
 			t.Fatal(err)
 		}
 		all = append(all, p)
 	}
-	if err := cmd.Wait(); err != nil {
-		t.Fatalf("go list: %v", err)
-	}
 	return all
+}
+
+func index(all []pkg) map[string]pkg {
+	byPath := map[string]pkg{}
+	for _, p := range all {
+		byPath[p.ImportPath] = p
+	}
+	return byPath
+}
+
+// public reports whether p is a package of this module that others can import or install.
+func public(p pkg) bool {
+	at, ours := folder(p.ImportPath)
+	return ours && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(at, "/"), "internal") && !within(at, []string{"examples", "bench"})
 }
 
 func TestArrowsPointDown(t *testing.T) {
@@ -222,17 +225,14 @@ func TestArrowsPointDown(t *testing.T) {
 func TestLinkedModules(t *testing.T) {
 	const golden = "testdata/modules.golden"
 	all := list(t)
-	byPath := map[string]pkg{}
-	for _, p := range all {
-		byPath[p.ImportPath] = p
-	}
+	byPath := index(all)
 	var b strings.Builder
 	b.WriteString("# The modules of others that each package links.\n")
 	for _, p := range all {
-		at, ours := folder(p.ImportPath)
-		if !ours || slices.Contains(strings.Split(at, "/"), "internal") || within(at, []string{"examples", "bench"}) {
+		if !public(p) {
 			continue
 		}
+		at, _ := folder(p.ImportPath)
 		fmt.Fprintf(&b, "\n%s\n", at)
 		for _, m := range modules(p, byPath) {
 			fmt.Fprintf(&b, "\t%s\n", m)
@@ -254,11 +254,11 @@ func TestLinkedModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("packages link other modules than %s says. If that is meant: go test ./internal/testing/arrows -update\ngot:\n%s", golden, got)
+		t.Errorf("the linked modules differ from %s. If that is intended: go test ./internal/testing/arrows -update\ngot:\n%s", golden, got)
 	}
 }
 
-// The rules reject what they are there to reject.
+// The rules accept and reject the right imports.
 func TestViolations(t *testing.T) {
 	third := func(importPath, mod string) pkg {
 		return pkg{ImportPath: importPath, Module: &struct{ Path string }{mod}}
