@@ -84,8 +84,8 @@ func Attributes(source string, m *relay.Message) ([]Attribute, error) {
 
 // FromAttributes is the inverse of [Attributes]. It restores every field except Age, Source and Prefix. The
 // payload aliases body; the attributes decide between nil and empty. Unknown attributes become
-// headers. It requires specversion, id, source and type, and never returns the zero id without
-// an error; see the package documentation.
+// headers. It requires specversion, id, source and type, and refuses the zero id in another
+// producer's event; see the package documentation.
 func FromAttributes(attributes []Attribute, body []byte) (relay.Message, error) {
 	id, err := identify(attributes)
 	if err != nil {

@@ -146,9 +146,8 @@ func Append(dst []byte, source string, m *relay.Message) []byte {
 	return append(dst, '}')
 }
 
-// AppendAttribute adds an attribute, a string, to the event that [Append] has
-// written at the end of dst. Its name must be an attribute name that the event does
-// not have.
+// AppendAttribute adds a string attribute to the event that [Append] has written at the end of
+// dst. The name must be a valid attribute name that the event does not have yet.
 func AppendAttribute(dst []byte, name, value string) []byte {
 	return append(appendText(dst[:len(dst)-1], name, value), '}')
 }

@@ -24,7 +24,7 @@ func identify(attributes []Attribute) (uuid.UUID, error) {
 		}
 		return ""
 	}
-	// A relay publishes the empty type or the zero id of a row that plain SQL has inserted.
+	// Plain SQL can insert a row with an empty type or the zero id, and a relay publishes it.
 	ours := has("type") && has("lane") && has("sequence")
 	for _, name := range required {
 		if value(name) == "" && (name != "type" || !ours) {

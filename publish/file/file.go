@@ -11,26 +11,17 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
-}
-
-func (c Config) withDefaults() (Config, error) {
-	if c.Source == "" {
-		c.Source = cloudevents.DefaultSource
-	}
-	if err := cloudevents.CheckSource(c.Source); err != nil {
-		return c, fmt.Errorf("file publisher: %w", err)
-	}
-	return c, nil
 }
 
 // Publisher appends to a local file, which any number of relays and processes may share. It is
@@ -46,11 +37,11 @@ type Publisher struct {
 // New returns a publisher that appends to the file at path. A new file is accessible only to
 // its owner; create it beforehand for other permissions.
 func New(path string, cfg Config) (*Publisher, error) {
-	cfg, err := cfg.withDefaults()
+	source, err := event.Source(cfg.Source)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("file publisher: %w", err)
 	}
-	p := &Publisher{path: path, source: cfg.Source, turn: make(chan struct{}, 1)}
+	p := &Publisher{path: path, source: source, turn: make(chan struct{}, 1)}
 	f, err := p.open()
 	if err != nil {
 		return nil, fmt.Errorf("file publisher: %w", err)
@@ -58,8 +49,7 @@ func New(path string, cfg Config) (*Publisher, error) {
 	return p, f.Close()
 }
 
-// KeepsOrder returns true: the messages of a call are written in order, and all
-// of them are accepted or none.
+// KeepsOrder returns true: a call writes its messages in order, and accepts all or none.
 func (p *Publisher) KeepsOrder() bool { return true }
 
 // Publish appends all messages or none, and accepts them once they are on disk. Under the
@@ -125,10 +115,10 @@ func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err er
 		var same bool
 		switch {
 		case err != nil:
-		case ctx.Err() != nil: // both were ready
+		case ctx.Err() != nil: // the context ended as the lock came
 			err = waited(ctx)
 		default:
-			same, err = p.is(f)
+			same, err = p.isCurrent(f)
 		}
 		switch {
 		case err != nil:
@@ -161,8 +151,8 @@ func (p *Publisher) open() (*os.File, error) {
 	return f, nil
 }
 
-// is reports whether f is still the file at the path.
-func (p *Publisher) is(f *os.File) (bool, error) {
+// isCurrent reports whether f is still the file at the path.
+func (p *Publisher) isCurrent(f *os.File) (bool, error) {
 	ours, err := f.Stat()
 	if err != nil {
 		return false, err
@@ -218,11 +208,11 @@ type Stream struct {
 
 // NewStream returns a publisher that writes to w. Nothing else may write to w concurrently.
 func NewStream(w io.Writer, cfg Config) (*Stream, error) {
-	cfg, err := cfg.withDefaults()
+	source, err := event.Source(cfg.Source)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("file publisher: %w", err)
 	}
-	s := &Stream{w: w, source: cfg.Source, turn: make(chan struct{}, 1), sync: func() error { return nil }}
+	s := &Stream{w: w, source: source, turn: make(chan struct{}, 1), sync: func() error { return nil }}
 	if f, ok := w.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			s.sync = f.Sync
@@ -244,7 +234,7 @@ func (s *Stream) Publish(ctx context.Context, messages []relay.Message) []error 
 	case <-ctx.Done():
 		return results(len(messages), fmt.Errorf("wait for the stream: %w", context.Cause(ctx)))
 	}
-	if ctx.Err() != nil { // both were ready
+	if ctx.Err() != nil { // the context ended as the turn came
 		return results(len(messages), fmt.Errorf("wait for the stream: %w", context.Cause(ctx)))
 	}
 	_, err := s.w.Write(lines)
@@ -271,9 +261,5 @@ func results(n int, err error) []error {
 	if err == nil {
 		return nil
 	}
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = relay.Unavailable(fmt.Errorf("file publisher: %w", err))
-	}
-	return errs
+	return slices.Repeat([]error{relay.Unavailable(fmt.Errorf("file publisher: %w", err))}, n)
 }

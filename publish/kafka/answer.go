@@ -64,7 +64,7 @@ func isRefusal(err error) bool {
 func isMissing(err error) bool { return is(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID) }
 
 // isStalled reports whether a partition takes no records for now. Other partitions of its
-// topic may, which must not count against the message.
+// topic may still work, and that must not cost the message an attempt.
 func isStalled(err error) bool {
 	return is(err, kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend, kerr.LeaderNotAvailable,
 		kerr.NotLeaderForPartition, kerr.KafkaStorageError, kerr.ThrottlingQuotaExceeded)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -81,9 +82,5 @@ func Decode(r *kgo.Record) (relay.Message, error) {
 			attributes = append(attributes, cloudevents.Attribute{Name: h.Key[len(prefix):], Value: string(h.Value)})
 		}
 	}
-	m, err := cloudevents.FromAttributes(attributes, r.Value)
-	if err != nil {
-		return m, fmt.Errorf("kafka: %w", err)
-	}
-	return m, nil
+	return event.Decode("kafka", attributes, r.Value)
 }

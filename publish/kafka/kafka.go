@@ -65,6 +65,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -73,14 +74,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Topic maps a message's topic to a Kafka topic. An invalid name fails the message
 	// permanently. Default: the topic itself.
@@ -123,19 +123,14 @@ const (
 	maxBytes = 64 << 20 // below the client's request size limit
 )
 
-func (c Config) withDefaults() (Config, error) {
-	if c.Source == "" {
-		c.Source = cloudevents.DefaultSource
-	}
-	if err := cloudevents.CheckSource(c.Source); err != nil {
+func (c Config) withDefaults() (_ Config, err error) {
+	if c.Source, err = event.Source(c.Source); err != nil {
 		return c, fmt.Errorf("kafka publisher: %w", err)
 	}
 	if c.Topic == nil {
 		c.Topic = func(topic string) string { return topic }
 	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = defaultMaxBytes
-	}
+	c.MaxBytes = cmp.Or(c.MaxBytes, defaultMaxBytes)
 	if c.MaxBytes < minBytes || c.MaxBytes > maxBytes {
 		return c, fmt.Errorf("kafka publisher: max bytes is %d: give a number from %d to %d", c.MaxBytes, minBytes, maxBytes)
 	}

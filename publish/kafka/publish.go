@@ -95,7 +95,7 @@ func (c *call) run(ctx context.Context, k *client) {
 			send = k.transact
 		}
 		results, why := send(ctx, c.p.closed, records)
-		if k.transactional && !c.apart && c.hides(ctx, wave, records, results) {
+		if k.transactional && !c.apart && c.blamesSeveral(ctx, wave, records, results) {
 			c.apart = true
 			continue
 		}
@@ -222,9 +222,9 @@ func (c *call) settle(ctx context.Context, k *client, wave []int, records []*kgo
 	}
 }
 
-// hides reports whether a transaction failed for several topics, though only one may be at
-// fault.
-func (c *call) hides(ctx context.Context, wave []int, records []*kgo.Record, results []result) bool {
+// blamesSeveral reports whether a transaction failed for several topics, though only one may
+// be at fault.
+func (c *call) blamesSeveral(ctx context.Context, wave []int, records []*kgo.Record, results []result) bool {
 	blamed := make(map[string]bool)
 	for n, i := range wave {
 		err := results[n].err

@@ -43,7 +43,7 @@ func (p *Publisher) transactionalID(lane int) string {
 
 var errLanes = errors.New("kafka publisher: a call with TransactionalID has messages of several lanes or leases: use a separate call for each")
 
-// errTransaction is a connection failure, unless it comes with a broker's error.
+// errTransaction counts as an outage, unless it comes with a broker's error.
 var errTransaction = errors.New("the transaction cannot be begun or committed")
 
 // acquire returns the client for a call and a function that releases it.
@@ -196,7 +196,8 @@ func commit(ctx context.Context, k *kgo.Client) error {
 	return k.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// do calls f, and abandons it if wait gives up.
+// do calls f and returns its error as err. If the call ends first or no broker answers, do
+// abandons f and says why.
 func (c *client) do(ctx context.Context, closed <-chan struct{}, f func(context.Context, *kgo.Client) error) (err, why error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -27,7 +27,7 @@ func (p *Publisher) ended(ctx context.Context, topic string) error {
 	return fmt.Errorf("nats publisher: topic %q: no acknowledgement: %w", topic, context.Cause(ctx))
 }
 
-// JetStream error codes that the client does not name.
+// JetStream error codes that the client has no constants for.
 const (
 	codeAccountLimit          = 10002
 	codeClusterNotAvailable   = 10008
@@ -71,7 +71,7 @@ func (p *Publisher) explain(err error, topic string, msg *nats.Msg) error {
 func (p *Publisher) disconnected() error {
 	last := p.conn.LastError()
 	if last == nil && p.conn.Stats().Reconnects == 0 && !errors.Is(p.first, nats.ErrNoServers) {
-		last = p.first // the client forgets it
+		last = p.first // the client does not keep the first error
 	}
 	if last != nil {
 		return relay.Unavailable(fmt.Errorf("nats publisher: %w to %s: %w", errDisconnected, p.hosts(), redact.URL(last)))

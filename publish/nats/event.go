@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,7 +35,7 @@ func (p *Publisher) encode(m *relay.Message) (*nats.Msg, error) {
 			h[a.Name] = []string{a.Value}
 		}
 	}
-	h[nats.MsgIdHdr] = []string{duplicateID(m)}
+	h[nats.MsgIdHdr] = []string{event.DuplicateID(m)}
 	if p.cfg.Stream != "" {
 		h[nats.ExpectedStreamHdr] = []string{p.cfg.Stream}
 	}
@@ -49,17 +49,9 @@ func reserved(h cloudevents.Attribute) bool {
 	return strings.Contains(name, "nats-") || strings.Contains(h.Value, "Nats-") || name == "status" || name == "description"
 }
 
-// isServers reports whether a subject belongs to the server.
-func isServers(subject string) bool {
+// isReserved reports whether a subject belongs to the server.
+func isReserved(subject string) bool {
 	return strings.HasPrefix(subject, "$") || strings.HasPrefix(subject, "_INBOX.")
-}
-
-// duplicateID returns the stream's deduplication id: the message's id, varied for each replay.
-func duplicateID(m *relay.Message) string {
-	if m.Replay == 0 {
-		return m.ID.String()
-	}
-	return m.ID.String() + "-replay-" + strconv.Itoa(m.Replay)
 }
 
 // checkSubject refuses invalid and reserved subjects.
@@ -67,7 +59,7 @@ func checkSubject(subject string) error {
 	switch {
 	case subject == "":
 		return errors.New("its subject is empty")
-	case isServers(subject):
+	case isReserved(subject):
 		return fmt.Errorf("subject %q belongs to the server: choose another topic", subject)
 	case strings.ContainsFunc(subject, func(r rune) bool { return r <= ' ' || r == 0x7f || r == '*' || r == '>' }), !utf8.ValidString(subject):
 		return fmt.Errorf("subject %q has a space, a control character or a wildcard: choose another topic, or map it", subject)
@@ -86,9 +78,5 @@ func Decode(header nats.Header, data []byte) (relay.Message, error) {
 			attributes = append(attributes, cloudevents.Attribute{Name: name, Value: cloudevents.Unescape(values[0])})
 		}
 	}
-	m, err := cloudevents.FromAttributes(attributes, data)
-	if err != nil {
-		return m, fmt.Errorf("nats: %w", err)
-	}
-	return m, nil
+	return event.Decode("nats", attributes, data)
 }

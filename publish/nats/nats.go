@@ -47,6 +47,7 @@
 package nats
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -60,14 +61,13 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/internal/secret"
-	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Subject maps a topic to a subject. An invalid or reserved subject fails the message
 	// permanently. Default: the topic itself.
@@ -92,20 +92,14 @@ type Config struct {
 	ProbeSubject string
 }
 
-func (c Config) withDefaults() (Config, error) {
-	if c.Source == "" {
-		c.Source = cloudevents.DefaultSource
-	}
-	if err := cloudevents.CheckSource(c.Source); err != nil {
+func (c Config) withDefaults() (_ Config, err error) {
+	if c.Source, err = event.Source(c.Source); err != nil {
 		return c, fmt.Errorf("nats publisher: %w", err)
 	}
 	if c.Subject == nil {
 		c.Subject = func(topic string) string { return topic }
 	}
-	switch {
-	case c.Window == 0:
-		c.Window = 1024
-	case c.Window < 0:
+	if c.Window = cmp.Or(c.Window, 1024); c.Window < 0 {
 		return c, fmt.Errorf("nats publisher: window is %d: give a number of messages above 0", c.Window)
 	}
 	return c, nil
@@ -180,7 +174,8 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	return p, nil
 }
 
-// tellFailures offers the errors of failed attempts to a channel. It keeps the caller's handler.
+// tellFailures sends the errors of failed connection attempts to a channel, if it has room. It keeps
+// the caller's handler.
 func tellFailures(failures chan<- error) nats.Option {
 	return func(o *nats.Options) error {
 		handler := o.ReconnectErrCB
@@ -197,8 +192,8 @@ func tellFailures(failures chan<- error) nats.Option {
 	}
 }
 
-// malformed reports whether a URL cannot be used. The client would look up or print a part
-// of its password.
+// malformed reports whether a URL cannot be used. Given such a URL, the client would look up
+// or print a part of its password.
 func malformed(servers string) bool {
 	for s := range strings.SplitSeq(servers, ",") {
 		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {

@@ -37,7 +37,7 @@ func (p *Publisher) noteDenial(err error) {
 
 var errDeaf = errors.New("nats publisher: the user may not subscribe to its inbox: grant that, or set an inbox prefix that it may use, then restart")
 
-// unanswered is the outcome of a message that was sent and got no answer in time.
+// unanswered returns the error for a message that was sent and got no answer in time.
 func (p *Publisher) unanswered(ctx context.Context, topic, subject string) error {
 	if p.deaf.Load() {
 		return relay.Unavailable(errDeaf)

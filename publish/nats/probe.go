@@ -67,7 +67,7 @@ func (p *Publisher) streams(ctx context.Context) ([]*jetstream.StreamInfo, error
 	list := p.js.ListStreams(ctx, jetstream.WithStreamListSubject(p.cfg.ProbeSubject))
 	for s := range list.Info() {
 		// Skip mirrors, key-value buckets and object stores.
-		if slices.ContainsFunc(s.Config.Subjects, func(subject string) bool { return !isServers(subject) }) {
+		if slices.ContainsFunc(s.Config.Subjects, func(subject string) bool { return !isReserved(subject) }) {
 			streams = append(streams, s)
 		}
 	}

@@ -72,7 +72,7 @@ func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubA
 	case <-p.closed:
 		return nil, false, errClosed
 	}
-	if ctx.Err() != nil { // both were ready
+	if ctx.Err() != nil { // the context ended as a slot came free
 		return nil, true, context.Cause(ctx)
 	}
 	if !p.conn.IsConnected() {

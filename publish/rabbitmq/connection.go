@@ -74,7 +74,7 @@ func (p *Publisher) connected(ctx context.Context) (*connection, error) {
 	}
 }
 
-// dial tries each server, ending with the one that failed last.
+// dial tries the servers in turn. A server that fails moves to the end of the list.
 func (p *Publisher) dial(d *dialing) {
 	failed := errors.New("rabbitmq publisher: not connected")
 	for range p.servers {

@@ -29,7 +29,7 @@ func (c *call) unroutable(conn *connection, i int, r *amqp.Return) error {
 		err := fmt.Errorf("rabbitmq publisher: topic %q: exchange %q has no queue for routing key %q (%s): bind one (rabbitmqadmin declare binding --source %s --destination-type queue --destination QUEUE --routing-key %s), then requeue any dead messages",
 			topic, s.exchange, s.key, strings.ToLower(r.ReplyText), s.exchange, s.key)
 		// A headers exchange may route the rest of the topic, which restarts the topic's
-		// grace period. So the message has one of its own.
+		// grace period. So the message has a grace period of its own.
 		if own := c.p.returned.Missing(s.MessageId, err); relay.IsPermanent(own) {
 			return own
 		}

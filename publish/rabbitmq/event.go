@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -121,9 +122,5 @@ func Decode(d *amqp.Delivery) (relay.Message, error) {
 		}
 		attributes = append(attributes, cloudevents.Attribute{Name: name[len(prefix):], Value: text})
 	}
-	m, err := cloudevents.FromAttributes(attributes, d.Body)
-	if err != nil {
-		return m, fmt.Errorf("rabbitmq: %w", err)
-	}
-	return m, nil
+	return event.Decode("rabbitmq", attributes, d.Body)
 }

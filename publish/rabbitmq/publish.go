@@ -110,7 +110,7 @@ func (c *call) run(ctx context.Context, s *slot) {
 }
 
 // renew reports whether err is a refusal that a new connection may cure. If so, the next
-// wave makes one. A call does that once.
+// wave reconnects. A call does that at most once.
 func (c *call) renew(conn *connection, err error) bool {
 	if c.renewed || !isCode(err, amqp.AccessRefused) {
 		return false

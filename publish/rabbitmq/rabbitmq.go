@@ -37,7 +37,7 @@
 //     reject-publish, new messages wait in the outbox instead. A time to live or a delivery
 //     limit also drops messages.
 //   - A queue that has lost its majority or its node confirms nothing. Calls time out, which
-//     costs an attempt.
+//     pauses the topic.
 //
 // # Order
 //
@@ -67,6 +67,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -77,14 +78,13 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/internal/secret"
-	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Route maps a topic to an exchange and a routing key. The message fails permanently if
 	// either exceeds 255 bytes or both are empty. Default: the default exchange ("") and the
@@ -113,22 +113,14 @@ const (
 	defaultChannels = 16
 )
 
-func (c Config) withDefaults() (Config, error) {
-	if c.Source == "" {
-		c.Source = cloudevents.DefaultSource
-	}
-	if err := cloudevents.CheckSource(c.Source); err != nil {
+func (c Config) withDefaults() (_ Config, err error) {
+	if c.Source, err = event.Source(c.Source); err != nil {
 		return c, fmt.Errorf("rabbitmq publisher: %w", err)
 	}
 	if c.Route == nil {
 		c.Route = func(topic string) (exchange, key string) { return "", topic }
 	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = defaultMaxBytes
-	}
-	if c.Channels == 0 {
-		c.Channels = defaultChannels
-	}
+	c.MaxBytes, c.Channels = cmp.Or(c.MaxBytes, defaultMaxBytes), cmp.Or(c.Channels, defaultChannels)
 	switch {
 	case c.MaxBytes < 0:
 		return c, fmt.Errorf("rabbitmq publisher: max bytes is %d: give a number above 0", c.MaxBytes)
@@ -152,7 +144,7 @@ type Publisher struct {
 	returned missing.Topics // by message id
 
 	mu      sync.Mutex
-	idle    []*slot     // a stack
+	idle    []*slot     // the most recently used is last
 	conn    *connection // nil until needed
 	dialing *dialing
 }
@@ -172,7 +164,7 @@ func Connect(servers string, cfg Config, options amqp.Config) (*Publisher, error
 	p.missing.Grace, p.returned.Grace = cfg.MissingGrace, cfg.MissingGrace
 	for s := range strings.SplitSeq(servers, ",") {
 		s = secret.Trim(s)
-		// The error may hold a password.
+		// ParseURI's error may hold a password, so it is not passed on.
 		if _, err := amqp.ParseURI(s); s == "" || err != nil || redact.TornAfterHost(s) {
 			return nil, errors.New("rabbitmq publisher: a server's address cannot be used: write it as amqp://user:password@host:port/vhost, each part percent-encoded, with commas between several")
 		}

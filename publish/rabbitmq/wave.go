@@ -61,7 +61,7 @@ func (c *channel) wait(ctx context.Context, closed <-chan struct{}, done <-chan 
 			if c.alive() && !errors.Is(err, amqp.ErrClosed) {
 				return err
 			}
-			// The reason follows.
+			// The channel has closed, and one of the cases below will say why.
 		case <-ctx.Done():
 			return errNoConfirm
 		case <-closed:

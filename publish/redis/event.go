@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -89,9 +90,5 @@ func Decode(values map[string]any) (relay.Message, error) {
 			attributes = append(attributes, cloudevents.Attribute{Name: name, Value: text})
 		}
 	}
-	m, err := cloudevents.FromAttributes(attributes, payload)
-	if err != nil {
-		return m, fmt.Errorf("redis: %w", err)
-	}
-	return m, nil
+	return event.Decode("redis", attributes, payload)
 }

@@ -44,6 +44,7 @@
 package redis
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"sync"
@@ -52,14 +53,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Stream maps a topic to a stream's key. An empty result fails the message permanently.
 	// Default: the topic itself.
@@ -70,7 +70,7 @@ type Config struct {
 	// MaxLen trims each stream to about this many entries, even unread ones. Default: no limit.
 	MaxLen int64
 	// Replicas is how many replicas must have acknowledged a message before it is
-	// accepted. When there are fewer the outcome is unknown and the server counts
+	// accepted. With fewer, the outcome is unknown and the server counts
 	// as unavailable. Default: none.
 	Replicas int
 	// ReplicaTimeout is how long replicas may take. Default: 1s.
@@ -88,19 +88,14 @@ type Config struct {
 	NoDeduplicate bool
 }
 
-func (c Config) withDefaults() (Config, error) {
-	if c.Source == "" {
-		c.Source = cloudevents.DefaultSource
-	}
-	if err := cloudevents.CheckSource(c.Source); err != nil {
+func (c Config) withDefaults() (_ Config, err error) {
+	if c.Source, err = event.Source(c.Source); err != nil {
 		return c, fmt.Errorf("redis publisher: %w", err)
 	}
 	if c.Stream == nil {
 		c.Stream = func(topic string) string { return topic }
 	}
-	if c.ReplicaTimeout == 0 {
-		c.ReplicaTimeout = time.Second
-	}
+	c.ReplicaTimeout = cmp.Or(c.ReplicaTimeout, time.Second)
 	switch {
 	case c.MaxLen < 0:
 		return c, fmt.Errorf("redis publisher: max len is %d: give a number of entries above 0", c.MaxLen)

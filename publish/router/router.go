@@ -190,25 +190,20 @@ func (r *Router) Publish(ctx context.Context, messages []relay.Message) []error 
 	}
 	c := call{errs: make([]error, len(messages)), messages: messages, routes: make([]*Route, len(messages))}
 	one := true
+	waiting := make([]int, 0, len(messages))
 	for i := range messages {
 		c.routes[i] = r.route(messages[i].Topic)
+		waiting = append(waiting, i)
 		one = one && c.routes[i] != nil && c.routes[i].Name == c.routes[0].Name
 	}
 	if one {
 		return c.routes[0].Publisher.Publish(ctx, messages)
 	}
-	for waiting := places(len(messages)); len(waiting) > 0; {
+	c.failed = make(map[string]bool)
+	for len(waiting) > 0 {
 		waiting = c.wave(ctx, waiting)
 	}
 	return c.errs
-}
-
-func places(n int) []int {
-	all := make([]int, n)
-	for i := range all {
-		all[i] = i
-	}
-	return all
 }
 
 // call is a Publish call that spans several routes.
@@ -216,7 +211,7 @@ type call struct {
 	messages []relay.Message
 	routes   []*Route
 	errs     []error
-	failed   map[string]bool // keys
+	failed   map[string]bool // the keys with a failed message
 }
 
 var errBehind = errors.New("router: an earlier message of its key was not accepted")
@@ -273,9 +268,6 @@ type result struct {
 func (c *call) fail(i int, err error) {
 	c.errs[i] = err
 	if c.messages[i].HasKey() {
-		if c.failed == nil {
-			c.failed = make(map[string]bool)
-		}
 		c.failed[c.messages[i].Key] = true
 	}
 }
@@ -304,11 +296,9 @@ func (c *call) publish(ctx context.Context, at []int) []error {
 	select {
 	case errs = <-done:
 	case <-ctx.Done():
-		late := time.NewTimer(leaveAfter)
-		defer late.Stop()
 		select {
 		case errs = <-done:
-		case <-late.C:
+		case <-time.After(leaveAfter):
 			return all(len(messages), fmt.Errorf("router: publisher of route %q did not return: %w", route.Name, context.Cause(ctx)))
 		}
 	}
@@ -321,10 +311,5 @@ func (c *call) publish(ctx context.Context, at []int) []error {
 	return errs
 }
 
-func all(n int, err error) []error {
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = err
-	}
-	return errs
-}
+// all returns the same result for n messages.
+func all(n int, err error) []error { return slices.Repeat([]error{err}, n) }

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -66,7 +67,7 @@ func (p *Publisher) encode(m *relay.Message, authorization string, keys []key) (
 		}
 		h.Set("Content-Type", cloudevents.ContentType)
 	}
-	id, now := webhookID(m), strconv.FormatInt(time.Now().Unix(), 10)
+	id, now := event.DuplicateID(m), strconv.FormatInt(time.Now().Unix(), 10)
 	h.Set(idHeader, id)
 	h.Set(timestampHeader, now)
 	if len(keys) > 0 {
@@ -96,14 +97,6 @@ func isReserved(name string) bool {
 		return true
 	}
 	return false
-}
-
-// webhookID returns the receiver's deduplication id: the message's id, varied for each replay.
-func webhookID(m *relay.Message) string {
-	if m.Replay == 0 {
-		return m.ID.String()
-	}
-	return m.ID.String() + "-replay-" + strconv.Itoa(m.Replay)
 }
 
 // Decode restores a message from a [Publisher]'s request, except for its Age. Use [Verify] to

@@ -75,7 +75,7 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	})
 	defer g.with(func() { g.queue.leave(t) })
 	if waited {
-		if err := await(ctx, t.turn); err != nil {
+		if err := waitForSlot(ctx, t.turn); err != nil {
 			return true, relay.Backpressure(err)
 		}
 	}
@@ -114,9 +114,9 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	return waited, g.episode.judge(err)
 }
 
-// await gives up after half of the remaining time. A request with less might be cut off, and
-// the endpoint would get it twice.
-func await(ctx context.Context, turn <-chan struct{}) error {
+// waitForSlot gives up after half of the remaining time. A request with less time might be cut
+// off, and the endpoint would get it twice.
+func waitForSlot(ctx context.Context, turn <-chan struct{}) error {
 	var late <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
 		late = time.After(time.Until(deadline) / 2)

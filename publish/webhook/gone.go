@@ -15,8 +15,8 @@ var errGone = errors.New("endpoint answered 410 Gone")
 
 // gone holds the URLs that are paused after a 410.
 //
-// Its errors ask the relay for no delay. That would be stored with the messages, and keep
-// them waiting after a restart or a change of the URL.
+// Its errors do not use RetryAfter. The relay would store that delay with the messages, and
+// they would keep waiting after a restart or a change of the URL.
 type gone struct {
 	pause time.Duration
 

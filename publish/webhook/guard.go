@@ -111,7 +111,7 @@ func (t *transport) CloseIdleConnections() {
 	t.proxied.CloseIdleConnections()
 }
 
-// control is called for each address before the connection is made.
+// control checks each resolved address before the dialer connects to it.
 func (t *transport) control(_, address string, _ syscall.RawConn) error {
 	a, err := netip.ParseAddrPort(address)
 	if err != nil {

@@ -48,7 +48,7 @@ func (k key) verify(content []byte, signatures []string) bool {
 	})
 }
 
-// signingKeys is decodeSecrets for a publisher.
+// signingKeys decodes secrets and refuses public keys, which cannot sign.
 func signingKeys(secrets []string) ([]key, error) {
 	keys, err := decodeSecrets(secrets)
 	for i, k := range keys {

@@ -48,7 +48,7 @@ func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error 
 		return err
 	}
 	if err := c.p.gone.check(u); err != nil {
-		return err // it takes no turn from the host's other endpoints
+		return err // fail before taking a slot from the host's other endpoints
 	}
 	err := context.Cause(ctx)
 	if err == nil {
@@ -101,7 +101,7 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 		err = redact.URL(err)
 		unsent := errors.As(err, new(unsentError))
 		if ctx.Err() == nil && (unsent || !connected.Load()) {
-			// It concerns the endpoint as a whole.
+			// Nothing was sent, so the message is not at fault.
 			return relay.Unavailable(err)
 		}
 		return err // the outcome is unknown

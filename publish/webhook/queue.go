@@ -32,10 +32,10 @@ type queue struct {
 	swept  time.Time
 }
 
-// share is what a relay or a flow has of a host.
+// share is a relay's or a flow's use of a host.
 type share struct {
 	held    [2]int
-	served  uint64 // its latest turn
+	served  uint64 // the value of queue.turns at its latest admission
 	tickets int
 	left    time.Time // when its latest ticket left
 }
@@ -60,7 +60,8 @@ type flow struct {
 	latency time.Duration // of the last accepted request
 }
 
-// pace returns the window for f's next request. One slow request may be its message's fault.
+// pace returns the window for f's next request. It takes two slow requests to make a flow slow,
+// because a single one may be its message's fault.
 func (f *flow) pace() pace {
 	if max(f.overdue, f.streak) > 1 {
 		return slow
@@ -84,7 +85,7 @@ func newQueue(least int) queue {
 
 func (q *queue) empty() bool { return q.held == [2]int{} }
 
-// join returns a ticket, which must leave.
+// join adds a request to the queue. The caller must pass the ticket to leave.
 func (q *queue) join(relay any, topic string) *ticket {
 	if time.Since(q.swept) > forgetAfter {
 		// Relays go first, so that no flow outlives its relay.

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ErrNotVerified is wrapped by every error with which [Verify] rejects a request.
+// ErrNotVerified matches the error of [Verify] when it rejects a request.
 var ErrNotVerified = errors.New("request is not verified")
 
 // DefaultTolerance is how far a request's timestamp may differ from the local clock by default.

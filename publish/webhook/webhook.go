@@ -73,7 +73,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/internal/secret"
-	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -81,16 +81,15 @@ import (
 type Mode int
 
 const (
-	// Structured has the whole event in the body, as JSON. The default.
+	// Structured puts the whole event in the body, as JSON. It is the default.
 	Structured Mode = iota
-	// Binary has the payload in the body and all else in headers.
+	// Binary puts the payload in the body and the attributes in headers.
 	Binary
 )
 
 // Config configures a publisher. The zero value works.
 type Config struct {
-	// Source is the source attribute of every event. Default:
-	// [cloudevents.DefaultSource].
+	// Source is the source attribute of every event. Default: [cloudevents.DefaultSource].
 	Source string
 	// Mode is how an event is put into a request. Default: [Structured].
 	Mode Mode
@@ -142,7 +141,7 @@ type Publisher struct {
 	gone     gone
 	client   *http.Client
 	endpoint func(topic string) (*url.URL, error)
-	url      *url.URL   // nil: it depends on the topic
+	url      *url.URL   // nil if it depends on the topic
 	own      *transport // nil with Config.Transport
 	closed   atomic.Bool
 }
@@ -227,11 +226,8 @@ func torn(u *url.URL) bool {
 }
 
 func newPublisher(cfg Config) (*Publisher, error) {
-	var errs []error
-	if cfg.Source == "" {
-		cfg.Source = cloudevents.DefaultSource
-	}
-	errs = append(errs, cloudevents.CheckSource(cfg.Source))
+	source, err := event.Source(cfg.Source)
+	errs := []error{err}
 	if cfg.Mode != Structured && cfg.Mode != Binary {
 		errs = append(errs, fmt.Errorf("mode is %d: use Structured or Binary", cfg.Mode))
 	}
@@ -247,7 +243,7 @@ func newPublisher(cfg Config) (*Publisher, error) {
 		return nil, fmt.Errorf("webhook publisher: %w", err)
 	}
 	p := &Publisher{
-		mode: cfg.Mode, source: cfg.Source, header: make(http.Header), keys: keys,
+		mode: cfg.Mode, source: source, header: make(http.Header), keys: keys,
 		renew: cfg.Credentials, plain: slices.Clone(cfg.PlainHeaders),
 		gates: gates{least: cmp.Or(cfg.MinConcurrency, defaultConcurrency), hosts: make(map[string]*gate)},
 		gone:  gone{pause: cfg.GonePause, until: make(map[string]time.Time)},

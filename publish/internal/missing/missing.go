@@ -15,8 +15,8 @@ import (
 // DefaultGrace is how long a topic may be missing before its messages are dead.
 const DefaultGrace = 45 * time.Second
 
-// forgetAfter is how long past the grace period a topic is remembered without a new
-// sighting. Two sightings that far apart do not show that it was missing in between.
+// forgetAfter is how long past the grace period a topic is remembered after it was last
+// reported missing. Two reports that far apart do not show that it was missing in between.
 const forgetAfter = 2 * time.Minute
 
 // Topics tracks how long topics have been missing. The zero value is ready to use, and safe for
