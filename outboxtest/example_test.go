@@ -26,7 +26,7 @@ func placeOrder(ctx context.Context, o *outbox.Outbox, order string) error {
 // A test on another database uses Drain and Publisher alone.
 func ExampleDrain() {
 	ctx := context.Background()
-	db, err := sqlite.Open(":memory:") // or any other
+	db, err := sqlite.Open(":memory:") // or any other engine
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func ExampleDrain() {
 		log.Fatal(err)
 	}
 	var broker outboxtest.Publisher
-	broker.FailNext(1, fmt.Errorf("not now")) // it is tried again
-	broker.LoseNext(1)                        // and this one comes twice
+	broker.FailNext(1, fmt.Errorf("not now")) // the first attempt fails
+	broker.LoseNext(1)                        // the second arrives, but its answer is lost
 	if err := outboxtest.Drain(ctx, o, &broker); err != nil {
 		log.Fatal(err)
 	}

@@ -99,7 +99,7 @@ func Drain(ctx context.Context, o *outbox.Outbox, p relay.Publisher) error {
 	}
 }
 
-// lastError keeps the last failed operation on the database.
+// lastError remembers the relay's last database error.
 type lastError struct {
 	mu    sync.Mutex
 	event *relay.Erred

@@ -35,7 +35,7 @@ func drain(t *testing.T, o *outbox.Outbox, p relay.Publisher) {
 	}
 }
 
-// message is the nth of a key.
+// message returns a key's nth message.
 func message(key string, n int) outbox.Message {
 	return outbox.Message{Topic: "orders", Key: key, Type: "order.changed", Payload: fmt.Appendf(nil, "%s/%d", key, n)}
 }
@@ -67,7 +67,7 @@ func TestPlaceOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := broker.ByTopic("mails"); len(got) != 1 || got[0].Type != "mail.wanted" || got[0].Key != "order-1" {
-		t.Errorf("mails: %v", got)
+		t.Errorf("the topic mails has %v, want one mail.wanted for order-1", got)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestDrainPublishesInOrder(t *testing.T) {
 	want(t, p.ByTopic("parcels"), "b/1")
 	want(t, p.ByKey(""), "/1")
 	if got := len(p.Messages()); got != 5 {
-		t.Errorf("%d messages", got)
+		t.Errorf("got %d messages, want 5", got)
 	}
 	p.Reset()
 	drain(t, o, &p)
@@ -100,7 +100,7 @@ func TestDrainRetriesAtOnce(t *testing.T) {
 	drain(t, o, &p)
 	want(t, p.Messages(), "a/1", "a/2")
 	if got := p.Attempts(); got != 5 {
-		t.Errorf("%d attempts", got)
+		t.Errorf("got %d attempts, want 5", got)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestDrainEndsWithTheDead(t *testing.T) {
 		states[string(m.Payload)] = m.State
 	}
 	if states["a/1"] != outbox.Dead || states["a/2"] != outbox.Held || states["b/1"] != outbox.Dead || len(states) != 3 {
-		t.Errorf("parked: %v", states)
+		t.Errorf("the parked messages are %v, want a/1 and b/1 dead and a/2 held", states)
 	}
 	p.FailIf(nil)
 	if _, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 0); err != nil {
@@ -156,7 +156,7 @@ func TestDrainWaitsForTheBroker(t *testing.T) {
 		return relay.Unavailable(errors.New("away"))
 	})
 	if err := outboxtest.Drain(ctx, o, &p); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("Drain returned %v, want context.Canceled", err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestLoseNextDuplicates(t *testing.T) {
 	want(t, p.Messages(), "a/1", "a/1", "a/1")
 	all := p.Messages()
 	if all[0].ID != all[1].ID || all[1].ID != all[2].ID {
-		t.Error("the id changed")
+		t.Errorf("the three copies have the ids %s, %s and %s, want one id", all[0].ID, all[1].ID, all[2].ID)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestWait(t *testing.T) {
 	over, cancelOver := context.WithCancel(t.Context())
 	cancelOver()
 	if _, err := p.Wait(over, 4); !errors.Is(err, context.Canceled) || err.Error() != "outboxtest: 3 of 4 messages were published: context canceled" {
-		t.Errorf("got %v", err)
+		t.Errorf("Wait returned %v, want context.Canceled and the count 3 of 4", err)
 	}
 }
 
@@ -231,11 +231,11 @@ func TestPublisherKeepsCopies(t *testing.T) {
 	m.Payload[0], m.Headers["a"] = 'y', "2"
 	first := p.Messages()[0]
 	if string(first.Payload) != "x" || first.Headers["a"] != "1" {
-		t.Error("a change by the relay reaches what was kept")
+		t.Error("changing a message after Publish changed the recorded one")
 	}
 	first.Payload[0], first.Headers["a"] = 'z', "3"
 	if again := p.Messages()[0]; string(again.Payload) != "x" || again.Headers["a"] != "1" {
-		t.Error("a change by the test reaches what was kept")
+		t.Error("changing a result of Messages changed the recorded message")
 	}
 }
 
@@ -247,6 +247,6 @@ func TestDrainRefusesWhatIsNotReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := outboxtest.Drain(t.Context(), elsewhere, &outboxtest.Publisher{}); !errors.Is(err, outbox.ErrNotReady) {
-		t.Errorf("got %v", err)
+		t.Errorf("Drain returned %v, want ErrNotReady", err)
 	}
 }

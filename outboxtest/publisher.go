@@ -177,7 +177,7 @@ func (p *Publisher) Reset() {
 	p.accepted, p.attempts, p.failing, p.decide = nil, 0, nil, nil
 }
 
-// clone makes a message that outlives the call.
+// clone copies a message, so that it may be kept after the call.
 func clone(m relay.Message) relay.Message {
 	m.Payload = bytes.Clone(m.Payload)
 	m.Headers = maps.Clone(m.Headers)

@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// database is an empty database, named as an application would name it to its driver.
+// database is an empty database, with the driver and DSN that an application would use.
 type database struct {
 	dialect     dialect.Dialect
 	driver, dsn string

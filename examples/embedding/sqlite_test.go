@@ -21,7 +21,7 @@ func TestOtherSQLiteDriver(t *testing.T) {
 	dsn := filepath.Join(t.TempDir(), "shop.db") + "?_pragma=journal_mode(WAL)&_pragma=busy_timeout(60000)&_txlock=immediate"
 	box := verifyGORM(t, database{dialect: sqlite.New()}, glebarez.Open(dsn), &gorm.Config{})
 	if got := reflect.TypeOf(box.DB().Driver()).Elem().PkgPath(); got != "github.com/glebarez/go-sqlite" {
-		t.Errorf("the name sqlite belongs to %s", got)
+		t.Errorf("the name sqlite belongs to %s, want glebarez's driver", got)
 	}
 	for _, box := range []*outbox.Outbox{box, outboxtest.New(t, outbox.Config{})} {
 		m := placed(2)

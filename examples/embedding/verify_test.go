@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// more runs in a library's transaction, which rolls back if more fails.
+// more is further work in a library's transaction. An error rolls the transaction back.
 type more func(outbox.Tx) error
 
 // awkward breaks a library that formats arguments into statements.
@@ -33,7 +33,7 @@ func verify(t *testing.T, box *outbox.Outbox, place func(context.Context, more) 
 				return err
 			}
 			if last, err := revised.LastRevision(ctx, tx, awkward.Key); err != nil || last != 1 {
-				t.Errorf("LastRevision = %d, %v", last, err)
+				t.Errorf("LastRevision = %d, %v, want 1", last, err)
 			}
 			if err := in.Skip(ctx, tx, "billing", awkward.Key, 1); err != nil {
 				return err
@@ -59,7 +59,7 @@ func verify(t *testing.T, box *outbox.Outbox, place func(context.Context, more) 
 		}
 		for _, m := range messages {
 			if m.Topic != "orders" && (m.Key != awkward.Key || !bytes.Equal(m.Payload, awkward.Payload)) {
-				t.Errorf("got key %q and payload %q", m.Key, m.Payload)
+				t.Errorf("got key %q and payload %q, want %q and %q", m.Key, m.Payload, awkward.Key, awkward.Payload)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ type Envelope struct {
 	opened  map[string]cipher.AEAD // by key id and wrapped data key
 }
 
-// dataKey is the key that messages are sealed with for a while.
+// dataKey seals messages until it is used up or expires.
 type dataKey struct {
 	aead    cipher.AEAD
 	headers map[string]string

@@ -9,9 +9,9 @@ import (
 // Keyring is an in-memory KEK for this example. In production, use a service that never
 // reveals its keys.
 type Keyring struct {
-	// Current is the id of the key that wraps. The others open what they wrapped.
+	// Current is the id of the key that Wrap uses. Older keys stay for Unwrap.
 	Current string
-	Keys    map[string][]byte // of 32 bytes
+	Keys    map[string][]byte // 32 bytes each
 }
 
 var errNoKey = errors.New("the key ring has no such key")

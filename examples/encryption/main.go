@@ -54,7 +54,7 @@ func run(ctx context.Context, path string, w io.Writer) (err error) {
 		return err
 	}
 
-	// The producer. Before its second message the key-encryption key is changed.
+	// The producer rotates the key-encryption key before its second message.
 	keys := &Keyring{Current: "2026", Keys: map[string][]byte{"2026": newKey(), "2027": newKey()}}
 	for i, year := range []string{"2026", "2027"} {
 		keys.Current = year
@@ -65,7 +65,7 @@ func run(ctx context.Context, path string, w io.Writer) (err error) {
 			return err
 		}
 		err = o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := o.Enqueue(ctx, tx, m) // beside the business change
+			_, err := o.Enqueue(ctx, tx, m) // a service would write its own change here too
 			return err
 		})
 		if err != nil {

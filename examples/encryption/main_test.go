@@ -29,17 +29,17 @@ func TestRun(t *testing.T) {
 		`"enckeyid":"2026"`, `"enckeyid":"2027"`,
 	} {
 		if strings.Count(text, want) != 1 {
-			t.Errorf("%q is there %d times in:\n%s", want, strings.Count(text, want), text)
+			t.Errorf("%q appears %d times, want once, in:\n%s", want, strings.Count(text, want), text)
 		}
 	}
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "the broker") && strings.Contains(line, "4111 1111") {
-			t.Errorf("the broker reads %s", line)
+			t.Errorf("the broker got the card number in clear: %s", line)
 		}
 	}
 }
 
-// counted is a key ring that counts.
+// counted is a key ring that counts its calls.
 type counted struct {
 	Keyring
 	mu             sync.Mutex
@@ -71,12 +71,12 @@ var plain = outbox.Message{
 
 func TestOpensWhatWasSealed(t *testing.T) {
 	for name, change := range map[string]func(*outbox.Message){
-		"as it is":     func(*outbox.Message) {},
-		"no key":       func(m *outbox.Message) { m.Key = "" },
-		"empty key":    func(m *outbox.Message) { m.Key, m.EmptyKey = "", true },
-		"empty":        func(m *outbox.Message) { m.Payload = []byte{} },
-		"no payload":   func(m *outbox.Message) { m.Payload = nil },
-		"no type said": func(m *outbox.Message) { m.ContentType = "" },
+		"as it is":        func(*outbox.Message) {},
+		"no key":          func(m *outbox.Message) { m.Key = "" },
+		"empty key":       func(m *outbox.Message) { m.Key, m.EmptyKey = "", true },
+		"empty":           func(m *outbox.Message) { m.Payload = []byte{} },
+		"no payload":      func(m *outbox.Message) { m.Payload = nil },
+		"no content type": func(m *outbox.Message) { m.ContentType = "" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := plain
@@ -88,20 +88,20 @@ func TestOpensWhatWasSealed(t *testing.T) {
 				t.Fatal(err)
 			}
 			if bytes.Contains(sealed.Payload, []byte("hunter2")) || (m.Payload != nil && sealed.ContentType != "application/octet-stream") {
-				t.Errorf("sealed is %+v", sealed)
+				t.Errorf("Seal returned %+v, want an encrypted payload of type application/octet-stream", sealed)
 			}
 			if len(m.Headers) != 1 {
-				t.Errorf("the headers of the caller were changed: %v", m.Headers)
+				t.Errorf("Seal changed the caller's headers to %v", m.Headers)
 			}
 			opened, err := e.Open(t.Context(), sealed)
 			if err != nil || !reflect.DeepEqual(opened, m) {
-				t.Errorf("opened is %+v, %v", opened, err)
+				t.Errorf("Open returned %+v, %v, want %+v", opened, err, m)
 			}
 		})
 	}
 	sealed, err := New(keyring()).Seal(t.Context(), outbox.Message{Topic: "t", Type: "y", Payload: []byte("x")})
 	if err != nil || sealed.ID.Version() != 7 {
-		t.Errorf("id %v, %v", sealed.ID, err)
+		t.Errorf("Seal assigned the id %v, %v, want a version 7 UUID", sealed.ID, err)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestRefusesWhatWasChanged(t *testing.T) {
 			}
 			change(&sealed)
 			if opened, err := e.Open(t.Context(), sealed); !errors.Is(err, ErrOpen) || strings.Contains(err.Error(), "hunter2") || bytes.Equal(opened.Payload, plain.Payload) && name != "not sealed" {
-				t.Errorf("opened %+v, %v", opened, err)
+				t.Errorf("Open returned %+v, %v, want ErrOpen and no plaintext", opened, err)
 			}
 		})
 	}
@@ -145,7 +145,7 @@ func TestRefusesWhatWasChanged(t *testing.T) {
 	}
 	delete(keys.Keys, "a")
 	if _, err := New(keys).Open(t.Context(), sealed); !errors.Is(err, errNoKey) || !strings.Contains(err.Error(), `"a"`) {
-		t.Errorf("without its key: %v", err)
+		t.Errorf("Open without the key returned %v, want an error that names key a", err)
 	}
 }
 
@@ -169,14 +169,14 @@ func TestDataKeysAreFew(t *testing.T) {
 		}
 	}
 	if keys.wraps != 1 || keys.unwraps != 1 {
-		t.Errorf("%d wraps and %d unwraps for 3 messages", keys.wraps, keys.unwraps)
+		t.Errorf("%d wraps and %d unwraps for 3 messages, want one of each", keys.wraps, keys.unwraps)
 	}
 	e.sealing.left = 0
 	seal()
 	now = now.Add(ageOfKey)
 	keys.Current = "b"
 	if m := seal(); keys.wraps != 3 || m.Headers[headerKeyID] != "b" {
-		t.Errorf("%d wraps, under key %s", keys.wraps, m.Headers[headerKeyID])
+		t.Errorf("%d wraps, the last under key %s, want 3 and b", keys.wraps, m.Headers[headerKeyID])
 	}
 	var wg sync.WaitGroup
 	for range 8 {

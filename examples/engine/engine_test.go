@@ -29,7 +29,7 @@ func TestConformance(t *testing.T) {
 	folder := t.TempDir()
 	target := conformance.Target{
 		Dialect: engine.New(),
-		// Each scenario in a file of its own, so that those that run at the same time do
+		// Each scenario gets its own file, so that concurrent ones do
 		// not wait for each other's writes.
 		Place: func(_ context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
 			reach(own, filepath.Join(folder, suffix+".db"))
@@ -41,8 +41,8 @@ func TestConformance(t *testing.T) {
 	conformance.Run(t, target)
 }
 
-// reach points a target at a file. There is no server, network, time zone or read-only
-// session to offer.
+// reach points a target at a file. SQLite has no server, network, time zone or read-only
+// session, so those hooks stay unset.
 func reach(target *conformance.Target, file string) {
 	target.Open = func(context.Context) (*sql.DB, error) { return engine.Open(file) }
 	target.Source = file // for relays in other processes
@@ -115,7 +115,7 @@ func TestClassify(t *testing.T) {
 		{"a folder that is not there", open(t, filepath.Join(file, "no.db")).PingContext(t.Context()), dialect.Transient},
 	} {
 		if got := engine.New().Classify(c.err); got != c.want {
-			t.Errorf("%s is %v, not %v: %v", c.what, got, c.want, c.err)
+			t.Errorf("%s has class %v, want %v: %v", c.what, got, c.want, c.err)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestNamesThatAreRefused(t *testing.T) {
 	db := open(t, filepath.Join(t.TempDir(), "outbox.db"))
 	for _, cfg := range []outbox.Config{{Schema: "main"}, {Prefix: "SQLite_x"}, {Prefix: "a\x00b"}, {Lanes: 5000}} {
 		if _, err := outbox.New(db, engine.New(), cfg); !errors.Is(err, outbox.ErrInvalid) {
-			t.Errorf("%+v is answered with %v", cfg, err)
+			t.Errorf("%+v: got %v, want it refused as invalid", cfg, err)
 		}
 	}
 	box, err := outbox.New(db, engine.New(), outbox.Config{Prefix: `odd "name" {ready} {now}`})
@@ -200,14 +200,14 @@ func TestFenceLocks(t *testing.T) {
 	ok, err = store.Settle(ctx, late, dialect.Lease{Lane: 0, Owner: "old", Epoch: epoch}, time.Minute,
 		dialect.Settlement{Published: []dialect.Ref{rows[0].Ref()}})
 	if err != nil || ok || !claimed {
-		t.Errorf("a settle whose lane was claimed (%v) before it had the lock took effect: %v, %v", claimed, ok, err)
+		t.Errorf("another relay claimed the lane first (%v): Settle = %v, %v, want it refused", claimed, ok, err)
 	}
 	if s, err := box.Stats(ctx); err != nil || s.Ready != 1 {
-		t.Errorf("%d messages are ready instead of 1: %v", s.Ready, err)
+		t.Errorf("%d messages are ready (%v), want 1", s.Ready, err)
 	}
 }
 
-// lateDB does something before each transaction.
+// lateDB calls a hook before it begins a transaction.
 type lateDB struct {
 	dialect.DB
 	before func()

@@ -197,10 +197,10 @@ func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Fi
 // messages are neither pending nor settled again since the replay began.
 func (s *store) chooseReplay(ctx context.Context, tx *sql.Tx, filter dialect.Filter, cursor *dialect.Cursor, limit int) (positions []int64, next *dialect.Cursor, err error) {
 	if filter.DoneWithin > 0 || filter.DoneBefore > 0 {
-		// Time bounds also count as a selection, but where does not see them.
+		// Time bounds also count as a selection, but the function where ignores them.
 		filter.All = true
 	}
-	filter.States = nil // of parked messages only
+	filter.States = nil // states apply only to parked messages
 	c, err := where(filter)
 	if err != nil {
 		return nil, nil, err

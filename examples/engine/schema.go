@@ -25,7 +25,7 @@ type store struct {
 
 func newStore(tables dialect.Tables) *store {
 	return &store{tables: tables, sql: render(func(text string) string {
-		// {now} goes first: a name that looks like it must stay a name.
+		// Replace {now} first, because a table's name may contain that text.
 		return dialect.Expand(strings.ReplaceAll(text, "{now}", now), tables, quote)
 	})}
 }
@@ -46,7 +46,7 @@ func write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error 
 	return tx.Commit()
 }
 
-// affected is how many rows a statement changed.
+// affected returns how many rows a statement changed.
 func affected(res sql.Result, err error) (int, error) {
 	if err != nil {
 		return 0, err

@@ -1,5 +1,5 @@
--- The tables of an outbox. Times are microseconds since 1970 UTC, payloads stand last in
--- a row, so that a read of what is before them does not walk over their pages.
+-- The tables of an outbox. Times are microseconds since 1970 UTC. The payload is the last
+-- column, so that reading the others does not touch its pages.
 
 CREATE TABLE {ready} (
   seq          INTEGER PRIMARY KEY AUTOINCREMENT, -- never given out twice

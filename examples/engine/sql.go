@@ -28,7 +28,7 @@ type statements struct {
 // content lists the columns that a message has in every table.
 const content = "lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, created_at, payload"
 
-// contentOfM is content, of the table named m.
+// contentOfM lists the same columns for the table named m.
 const contentOfM = "m.lane, m.id, m.topic, m.key, m.key_hash, m.type, m.content_type, m.headers, m.revision, m.replay, m.created_at, m.payload"
 
 // row lists the columns of table m that scanRow reads. A statement puts seq, pos,
@@ -63,7 +63,7 @@ func render(r func(text string) string) statements {
 		insertScheduled: r(`INSERT INTO {parked} (` + content + `, state, blocking, attempts, available_at, reason, parked_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now}, ?, 'scheduled', 0, 0, {now} + ?, '', {now})`),
 
-		// One entry of ready_by_lane and two of parked_by_time for each lane. The clock may
+		// Reads one entry of ready_by_lane and two of parked_by_time for each lane. The clock may
 		// have been set back: a lane without an owner is free whatever its lease_until says, and
 		// one served in the future comes first.
 		poll: r(`SELECT l.lane, l.epoch, ` + due + ` FROM {lane} AS l
@@ -100,7 +100,7 @@ func render(r func(text string) string) statements {
 		surfaceable: r(`SELECT pos FROM {parked}
 			WHERE lane = ?1 AND state = 'scheduled' AND available_at <= {now}
 			ORDER BY available_at, pos LIMIT ?2`),
-		// It has had no place in the order, so it gets the first one.
+		// A scheduled message whose id is already ready becomes dead. It has no seq yet, so it gets 0.
 		surfaceTwins: r(`UPDATE {parked} SET state = 'dead', seq = 0, available_at = NULL, parked_at = {now},
 				reason = 'when it was due a message with its id was ready'
 			WHERE pos IN ` + positions + ` AND EXISTS (SELECT 1 FROM {ready} AS r WHERE r.id = {parked}.id)`),

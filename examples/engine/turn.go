@@ -81,11 +81,11 @@ func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease)
 	return err
 }
 
-// errLost is internal to fenced.
+// errLost makes fenced roll back. Callers never see it.
 var errLost = errors.New("the lease is lost")
 
-// fenced runs do in a transaction that has locked the lane's row under the lease, which
-// it renews to ttl from now unless that is 0.
+// fenced locks the lane's row, checks the lease and runs do, in one transaction. It also renews
+// the lease for ttl, unless that is 0.
 func (s *store) fenced(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, do func(tx *sql.Tx) error) (ok bool, err error) {
 	err = write(ctx, db, func(tx *sql.Tx) error {
 		n, err := affected(tx.ExecContext(ctx, s.sql.fence, lease.Lane, lease.Owner, lease.Epoch, micros(ttl)))
@@ -226,7 +226,7 @@ func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 }
 
-// outcome is a row that a settle names, as the statements take it: place, id, state,
+// outcome is one row of a settle, in the form that the statements read: place, id, state,
 // attempts, delay, blocking, reason.
 type outcome [7]any
 
@@ -251,10 +251,11 @@ func failures(failed []dialect.Failure) []outcome {
 	return rows
 }
 
-// key is a lane and the hash of a key there.
+// key is a lane and a key's hash.
 type key [2]int64
 
-// promote ends every transaction that adds or removes parked rows of keys.
+// promote updates which parked row of each key is its head. Every transaction that
+// adds or removes parked rows must end with it.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, keys []key) error {
 	if len(keys) == 0 {
 		return nil
@@ -281,7 +282,7 @@ func query[T any](ctx context.Context, q querier, scan func(rows *sql.Rows) (T, 
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close() //nolint:errcheck // what a read meets is in rows.Err
+	defer rows.Close() //nolint:errcheck // rows.Err reports any error
 	var all []T
 	for rows.Next() {
 		one, err := scan(rows)
@@ -320,7 +321,7 @@ func (r *reader) read(ctx context.Context, q querier, text string, args ...any) 
 	if err != nil {
 		return err
 	}
-	defer rows.Close() //nolint:errcheck // what a read meets is in rows.Err
+	defer rows.Close() //nolint:errcheck // rows.Err reports any error
 	for !r.full() && rows.Next() {
 		var m dialect.Row
 		if err := scanRow(rows, &m); err != nil {

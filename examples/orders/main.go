@@ -34,7 +34,7 @@ func main() {
 	}
 }
 
-// run places n orders and publishes what there is to publish.
+// run places n orders and publishes all waiting events.
 func run(ctx context.Context, path string, n int, w io.Writer) (err error) {
 	db, err := sqlite.Open(path)
 	if err != nil {

@@ -22,17 +22,17 @@ func TestRun(t *testing.T) {
 				t.Fatalf("%v: %s", err, line)
 			}
 			if event.Source != "/examples/orders" {
-				t.Errorf("source is %s", event.Source)
+				t.Errorf("the source is %s, want /examples/orders", event.Source)
 			}
 			types[event.Subject] = append(types[event.Subject], event.Type)
 		}
 	}
 	if len(types) != 6 {
-		t.Errorf("events of %d orders", len(types))
+		t.Errorf("got events of %d orders, want 6", len(types))
 	}
 	for order, got := range types {
 		if !slices.Equal(got, []string{"order.placed", "order.paid"}) {
-			t.Errorf("order %s: %q", order, got)
+			t.Errorf("order %s has the events %q, want placed and then paid", order, got)
 		}
 	}
 }

@@ -3,7 +3,7 @@ package cloudevents_test
 import (
 	"bytes"
 	"fmt"
-	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -48,6 +48,18 @@ func ExampleAttributes() {
 	// headers {%22X-Tenant%22:%22acme%22}
 }
 
+// fuzzed builds a message from a fuzzer's arguments. If none is set, it has no payload.
+func fuzzed(topic, key, typ, contentType string, payload []byte, name, value string, revision int64, replay int, none bool) relay.Message {
+	m := message()
+	m.Topic, m.Key, m.EmptyKey, m.Type, m.ContentType = topic, key, key == "", typ, contentType
+	m.Payload, m.Headers, m.Revision, m.Replay = append([]byte{}, payload...), map[string]string{name: value}, revision, replay
+	m.CreatedAt = m.CreatedAt.UTC().Truncate(time.Microsecond)
+	if none {
+		m.Payload = nil
+	}
+	return m
+}
+
 // FuzzAttributes checks that a message survives binary mode, unless a header is refused as
 // invalid UTF-8.
 func FuzzAttributes(f *testing.F) {
@@ -56,16 +68,7 @@ func FuzzAttributes(f *testing.F) {
 	f.Add("", " ", "\t", "a/b", []byte{0}, "nodata", "true", int64(1)<<62, -3, false)
 	f.Add("", "", "", "", []byte{}, "headers", "\u0085", int64(0), 0, true)
 	f.Fuzz(func(t *testing.T, topic, key, typ, contentType string, payload []byte, name, value string, revision int64, replay int, none bool) {
-		m := relay.Message{
-			Message: outbox.Message{
-				ID: uuid.New(), Topic: topic, Key: key, EmptyKey: key == "", Type: typ, ContentType: contentType,
-				Payload: append([]byte{}, payload...), Revision: revision, Headers: map[string]string{name: value},
-			},
-			Seq: 7, Lane: 3, Epoch: 5, Attempt: 2, Replay: replay, CreatedAt: time.Date(2026, 1, 31, 15, 4, 5, 123_456_000, time.UTC),
-		}
-		if none {
-			m.Payload = nil
-		}
+		m := fuzzed(topic, key, typ, contentType, payload, name, value, revision, replay, none)
 		attributes, err := cloudevents.Attributes(cloudevents.DefaultSource, &m)
 		if err != nil {
 			if strings.ToValidUTF8(name+value, "") == name+value {
@@ -80,9 +83,7 @@ func FuzzAttributes(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%q: %v", attributes, err)
 		}
-		if got.ID != m.ID || got.Topic != topic || got.Key != key || got.HasKey() != m.HasKey() || got.Type != typ || got.ContentType != contentType ||
-			got.Revision != revision || got.Replay != replay || !maps.Equal(got.Headers, m.Headers) || !bytes.Equal(got.Payload, m.Payload) ||
-			(got.Payload == nil) != none || got.Seq != m.Seq || got.Lane != m.Lane || got.Epoch != m.Epoch || got.Attempt != m.Attempt || !got.CreatedAt.Equal(m.CreatedAt) {
+		if !reflect.DeepEqual(got, m) {
 			t.Errorf("sent %+v and got %+v", m, got)
 		}
 	})
@@ -92,10 +93,10 @@ func TestSourceOfMessage(t *testing.T) {
 	m := relay.Message{Source: "/acme"}
 	attributes, err := cloudevents.Attributes("/shop", &m)
 	if err != nil || !slices.Contains(attributes, cloudevents.Attribute{Name: "source", Value: "/acme"}) {
-		t.Errorf("got %v, %v", attributes, err)
+		t.Errorf("Attributes = %v, %v, want the source /acme", attributes, err)
 	}
 	if event := cloudevents.Append(nil, "/shop", &m); !bytes.Contains(event, []byte(`"source":"/acme"`)) {
-		t.Errorf("got %s", event)
+		t.Errorf("Append wrote %s, want the source /acme", event)
 	}
 }
 
@@ -105,7 +106,7 @@ func TestFromAttributesForeign(t *testing.T) {
 			{Name: "specversion", Value: "1.0"}, {Name: "id", Value: "7"}, {Name: "source", Value: "/a"}, {Name: "type", Value: "t"}, {Name: name, Value: value},
 		}
 		if _, err := cloudevents.FromAttributes(as, nil); err == nil {
-			t.Errorf("%v is read", as)
+			t.Errorf("FromAttributes accepted %v, want an error", as)
 		}
 	}
 }

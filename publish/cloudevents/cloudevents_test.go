@@ -37,8 +37,7 @@ func Example() {
 	// {"specversion":"1.0","id":"0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11","source":"/shop/orders","type":"order.placed","subject":"42","time":"2026-01-31T14:04:05.123456Z","datacontenttype":"application/json","topic":"orders","sequence":"0009007199254740993","lane":3,"epoch":"5000000000","attempt":1,"traceparent":"00-0af7-b7ad-01","headers":"{\"X-Tenant\":\"acme\"}","data":{"total":7}}
 }
 
-// TestAttributes looks at one member at a time; absent is a member that must
-// not be there.
+// TestAttributes checks single members of the JSON event.
 func TestAttributes(t *testing.T) {
 	const absent = "absent"
 	for _, test := range []struct {
@@ -116,7 +115,7 @@ func decode(tb testing.TB, line []byte) map[string]string {
 			tb.Fatalf("%v in %q", err, line)
 		}
 		if _, twice := event[name.(string)]; twice {
-			tb.Fatalf("%s is there twice in %q", name, line)
+			tb.Fatalf("member %s appears twice in %q", name, line)
 		}
 		event[name.(string)] = string(value)
 	}
@@ -134,7 +133,7 @@ func FuzzAppend(f *testing.F) {
 		before := []byte("before\n")
 		line := cloudevents.Append(before, cloudevents.DefaultSource, &m)
 		if !bytes.HasPrefix(line, []byte("before\n")) {
-			t.Fatal("what was in dst is changed")
+			t.Fatal("Append changed the bytes that dst already had")
 		}
 		event := decode(t, line[len(before):])
 		text := func(member string) string {
@@ -156,7 +155,7 @@ func FuzzAppend(f *testing.F) {
 		encoded, isEncoded := event["data_base64"]
 		switch {
 		case isData == isEncoded && payload != nil:
-			t.Errorf("data %t and data_base64 %t", isData, isEncoded)
+			t.Errorf("the event has data: %t, and data_base64: %t, want exactly one", isData, isEncoded)
 		case isData:
 			var want, got bytes.Buffer
 			if json.Compact(&want, payload) != nil || json.Compact(&got, []byte(data)) != nil || !bytes.Equal(want.Bytes(), got.Bytes()) {
@@ -197,7 +196,7 @@ func TestCheckSource(t *testing.T) {
 	}
 	for _, bad := range []string{"", "a b", "/é", "/a\n", "%zz", "http://[::1", "a|b"} {
 		if cloudevents.CheckSource(bad) == nil {
-			t.Errorf("%q is accepted", bad)
+			t.Errorf("CheckSource accepted %q, want an error", bad)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestForeignIDs(t *testing.T) {
 		for _, given := range []string{"1", "11", "null", "a" + id + "1", "a" + id + "2", id[:35] + "x"} {
 			got := decode(source, given)
 			if seen[got] {
-				t.Errorf("%s of %s becomes %s, which is taken", given, source, got)
+				t.Errorf("%s of %s becomes %s, which another id already has", given, source, got)
 			}
 			seen[got] = true
 		}
@@ -43,12 +43,12 @@ func TestForeignIDs(t *testing.T) {
 func TestRequiredAttributesAreStrings(t *testing.T) {
 	const event = `{"specversion":"1.0","id":"1","source":"/a","type":"t","subject":null,"time":null}`
 	if m, err := cloudevents.Parse([]byte(event)); err != nil || m.HasKey() {
-		t.Errorf("got %+v, %v", m, err)
+		t.Errorf("with null attributes, Parse = %+v, %v, want a message without a key", m, err)
 	}
 	for name, value := range map[string]string{"specversion": `"1.0"`, "id": `"1"`, "source": `"/a"`, "type": `"t"`} {
 		for _, wrong := range []string{"null", "1.0", "true", "{}", "[]"} {
 			if _, err := cloudevents.Parse([]byte(strings.Replace(event, value, wrong, 1))); err == nil || !strings.Contains(err.Error(), "attribute "+name) {
-				t.Errorf("%s is %s: got %v", name, wrong, err)
+				t.Errorf("%s is %s: got %v, want an error that names it", name, wrong, err)
 			}
 		}
 	}
@@ -58,10 +58,10 @@ func TestRequiredAttributesAreStrings(t *testing.T) {
 // inbox then refuses the id.
 func TestZeroID(t *testing.T) {
 	if _, err := cloudevents.Parse(cloudevents.Append(nil, "/shop", &relay.Message{})); err != nil {
-		t.Errorf("a relay's event: %v", err)
+		t.Errorf("a relay's event: got %v, want it accepted", err)
 	}
 	foreign := fmt.Appendf(nil, `{"specversion":"1.0","type":"t","source":"/a","id":%q}`, uuid.Nil)
 	if _, err := cloudevents.Parse(foreign); err == nil || !strings.Contains(err.Error(), "zero UUID") {
-		t.Errorf("another producer's event: %v", err)
+		t.Errorf("another producer's event: got %v, want the zero UUID refused", err)
 	}
 }

@@ -3,16 +3,11 @@ package cloudevents_test
 import (
 	"bytes"
 	"encoding/json"
-	"maps"
+	"reflect"
 	"testing"
-	"time"
 	"unicode/utf8"
 
-	"github.com/google/uuid"
-
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
-	"github.com/outbox-suite/outbox/relay"
 )
 
 // FuzzParse checks that text survives a round trip exactly, and a JSON payload by value.
@@ -23,22 +18,13 @@ func FuzzParse(f *testing.F) {
 	f.Add("", "", "", "application/json", []byte("null"), "partitionkey", "mine", int64(0), 0, false)
 	f.Add("", "k", "", "a/b+json", []byte("\n[1,\r\n2]\n"), "data", "x", int64(0), 1, false)
 	f.Fuzz(func(t *testing.T, topic, key, typ, contentType string, payload []byte, name, value string, revision int64, replay int, none bool) {
-		m := relay.Message{
-			Message: outbox.Message{
-				ID: uuid.New(), Topic: topic, Key: key, EmptyKey: key == "", Type: typ, ContentType: contentType,
-				Payload: append([]byte{}, payload...), Revision: revision, Headers: map[string]string{name: value},
-			},
-			Seq: 7, Lane: 3, Epoch: 5, Attempt: 2, Replay: replay, CreatedAt: time.Date(2026, 1, 31, 15, 4, 5, 123_456_000, time.UTC),
-		}
-		if none {
-			m.Payload = nil
-		}
+		m := fuzzed(topic, key, typ, contentType, payload, name, value, revision, replay, none)
 		event := cloudevents.Append(nil, cloudevents.DefaultSource, &m)
 		if key != "" {
 			event = cloudevents.AppendAttribute(event, cloudevents.PartitionKey, key)
 		}
 		if !json.Valid(event) {
-			t.Fatalf("%s is no JSON", event)
+			t.Fatalf("%s is not JSON", event)
 		}
 		got, err := cloudevents.Parse(event)
 		if err != nil {
@@ -49,15 +35,11 @@ func FuzzParse(f *testing.F) {
 				return // invalid text is replaced, so there is nothing to compare
 			}
 		}
-		same := bytes.Equal(got.Payload, m.Payload)
-		if !same && bytes.ContainsAny(payload, " \t\r\n") && json.Valid(payload) && json.Valid(got.Payload) {
-			var sent, read bytes.Buffer
-			_, _ = json.Compact(&sent, payload), json.Compact(&read, got.Payload)
-			same = bytes.Equal(sent.Bytes(), read.Bytes())
+		var sent, read bytes.Buffer
+		if bytes.ContainsAny(payload, " \t\r\n") && json.Compact(&sent, m.Payload) == nil && json.Compact(&read, got.Payload) == nil {
+			m.Payload, got.Payload = sent.Bytes(), read.Bytes()
 		}
-		if got.ID != m.ID || got.Topic != topic || got.Key != key || got.HasKey() != m.HasKey() || got.Type != typ || got.ContentType != contentType ||
-			got.Revision != revision || got.Replay != replay || !maps.Equal(got.Headers, m.Headers) || !same ||
-			(got.Payload == nil) != none || got.Seq != m.Seq || got.Lane != m.Lane || got.Epoch != m.Epoch || got.Attempt != m.Attempt || !got.CreatedAt.Equal(m.CreatedAt) {
+		if !reflect.DeepEqual(got, m) {
 			t.Errorf("sent %+v as\n%s\nand got %+v", m, event, got)
 		}
 	})
@@ -71,7 +53,7 @@ func TestParseForeign(t *testing.T) {
 		start + `"data_base64":"","data":1}`, start + `"data_base64":7}`, start + `"nodata":7}`,
 	} {
 		if m, err := cloudevents.Parse([]byte(event)); err == nil {
-			t.Errorf("%s is read as %+v", event, m)
+			t.Errorf("Parse read %s as %+v, want an error", event, m)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestSequenceSortsAsText(t *testing.T) {
 		}
 		for _, event := range []string{padded, strings.Replace(padded, want, strings.TrimLeft(want, "0"), 1)} {
 			if got, err := cloudevents.Parse([]byte(event)); err != nil || got.Seq != seq {
-				t.Errorf("%s: got %d, %v", event, got.Seq, err)
+				t.Errorf("%s: got the sequence %d, %v, want %d", event, got.Seq, err, seq)
 			}
 		}
 	}

@@ -13,6 +13,6 @@ func TestAcceptsEverythingInOrder(t *testing.T) {
 		t.Errorf("Publish = %v, want all accepted", errs)
 	}
 	if o, ok := p.(relay.Orderer); !ok || !o.KeepsOrder() {
-		t.Error("does not keep order: the relay would hand over one message a key")
+		t.Error("the publisher does not keep order, so a call would get only one message per key")
 	}
 }

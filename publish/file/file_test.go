@@ -54,6 +54,23 @@ func open(t *testing.T, path string) *file.Publisher {
 	return p
 }
 
+func stream(t *testing.T, w io.Writer) *file.Stream {
+	t.Helper()
+	s, err := file.NewStream(w, file.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// holds fails unless the file has exactly this text.
+func holds(t *testing.T, path, want string) {
+	t.Helper()
+	if got := read(t, path); got != want {
+		t.Fatalf("%s holds\n%q\nwant\n%q", filepath.Base(path), got, want)
+	}
+}
+
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -97,14 +114,12 @@ func TestAppendsInOrder(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "out.ndjson")
 	p := open(t, path)
 	if !p.KeepsOrder() {
-		t.Error("does not keep order")
+		t.Error("KeepsOrder = false, want true")
 	}
 	first, second := batch("a", 1, 3), batch("a", 4, 2)
 	accepted(t, p.Publish(t.Context(), first))
 	accepted(t, open(t, path).Publish(t.Context(), second))
-	if got, want := read(t, path), lines(first)+lines(second); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	holds(t, path, lines(first)+lines(second))
 }
 
 func TestTornLineIsRemoved(t *testing.T) {
@@ -122,9 +137,7 @@ func TestTornLineIsRemoved(t *testing.T) {
 		for _, tail := range tails {
 			write(t, path, before+tail)
 			accepted(t, open(t, path).Publish(t.Context(), next))
-			if got, want := read(t, path), before+lines(next); got != want {
-				t.Fatalf("after a line cut to %d bytes, got:\n%s\nwant:\n%s", len(tail), got, want)
-			}
+			holds(t, path, before+lines(next))
 		}
 	}
 }
@@ -138,16 +151,12 @@ func TestForeignTextIsKept(t *testing.T) {
 		if !strings.Contains(errs[0].Error(), "no relay wrote") {
 			t.Errorf("error %q does not say what is wrong", errs[0])
 		}
-		if got := read(t, path); got != text {
-			t.Errorf("%q became %q", text, got)
-		}
+		holds(t, path, text)
 	}
 	write(t, path, "ended\n")
 	messages := batch("a", 1, 1)
 	accepted(t, open(t, path).Publish(t.Context(), messages))
-	if got, want := read(t, path), "ended\n"+lines(messages); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
+	holds(t, path, "ended\n"+lines(messages))
 }
 
 func TestMovedFileIsMadeAnew(t *testing.T) {
@@ -160,9 +169,8 @@ func TestMovedFileIsMadeAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	accepted(t, p.Publish(t.Context(), second))
-	if read(t, old) != lines(first) || read(t, path) != lines(second) {
-		t.Errorf("old file:\n%s\nnew file:\n%s", read(t, old), read(t, path))
-	}
+	holds(t, old, lines(first))
+	holds(t, path, lines(second))
 }
 
 func TestNewRefuses(t *testing.T) {
@@ -175,15 +183,15 @@ func TestNewRefuses(t *testing.T) {
 		"a folder by a name": filepath.Join(folder, "."),
 	} {
 		if _, err := file.New(path, file.Config{}); err == nil {
-			t.Errorf("%s is accepted", name)
+			t.Errorf("New accepted %s, want an error", name)
 		}
 	}
 	path := filepath.Join(folder, "out.ndjson")
 	if _, err := file.New(path, file.Config{Source: "a b"}); err == nil {
-		t.Error("a source that is no URI reference is accepted")
+		t.Error("New accepted an invalid source, want an error")
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Error("the file is made although the configuration is refused")
+		t.Error("New created the file although it refused the configuration")
 	}
 }
 
@@ -195,7 +203,7 @@ func TestNewFileIsPrivate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if mode := info.Mode().Perm(); os.PathSeparator == '/' && mode&0o077 != 0 {
-		t.Errorf("mode is %v: others can read it", mode)
+		t.Errorf("the new file has mode %v, want it private", mode)
 	}
 }
 
@@ -204,26 +212,21 @@ func TestEndedContextWritesNothing(t *testing.T) {
 	p := open(t, path)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for range 20 { // whichever the select chooses
+	for range 20 { // a select chooses at random, so cover both of its cases
 		unavailable(t, p.Publish(ctx, batch("a", 1, 1)), 1)
 	}
-	if got := read(t, path); got != "" {
-		t.Errorf("wrote %q", got)
-	}
+	holds(t, path, "")
 	var w writer
-	s, err := file.NewStream(&w, file.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := stream(t, &w)
 	for range 20 {
 		unavailable(t, s.Publish(ctx, batch("a", 1, 1)), 1)
 	}
 	if w.Len() > 0 {
-		t.Errorf("wrote %q", w.String())
+		t.Errorf("the stream got %q, want nothing", w.String())
 	}
 }
 
-// writer records, and fails from byte fail on.
+// writer records what it gets. If fail is set, it fails after that many bytes.
 type writer struct {
 	bytes.Buffer
 	fail int
@@ -239,12 +242,9 @@ func (w *writer) Write(b []byte) (int, error) {
 
 func TestStream(t *testing.T) {
 	var w writer
-	s, err := file.NewStream(&w, file.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := stream(t, &w)
 	if !s.KeepsOrder() {
-		t.Error("does not keep order")
+		t.Error("KeepsOrder = false, want true")
 	}
 	messages := batch("a", 1, 3)
 	accepted(t, s.Publish(t.Context(), messages))
@@ -258,7 +258,7 @@ func TestStream(t *testing.T) {
 		t.Errorf("error %v hides its cause", errs[0])
 	}
 	if _, err := file.NewStream(&w, file.Config{Source: "a b"}); err == nil {
-		t.Error("a source that is no URI reference is accepted")
+		t.Error("NewStream accepted an invalid source, want an error")
 	}
 }
 
@@ -295,13 +295,13 @@ func TestConcurrentCallsDoNotMix(t *testing.T) {
 	}
 }
 
-// ordered fails on a line that is torn, and on a key whose first occurrences
-// are not 1, 2, 3 and so on. It returns the last of each key.
+// ordered fails if a line is incomplete, or if a key's sequence skips a number. Duplicates are
+// allowed. It returns each key's highest number.
 func ordered(t *testing.T, text string) map[string]int {
 	t.Helper()
 	seen, n := make(map[string]int), 0
 	if text != "" && !strings.HasSuffix(text, "\n") {
-		t.Error("the last line is not ended")
+		t.Error("the last line has no line break")
 	}
 	for line := range strings.Lines(text) {
 		var e struct{ Subject, Sequence string }

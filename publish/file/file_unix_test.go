@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/publish/file"
 )
 
@@ -66,9 +67,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 			err = cmd.Start()
 		}
 		if err != nil {
-			t.Error(err)
-			go func() { ends <- end{writer, from - 1, err} }()
-			return
+			t.Fatalf("start writer %d: %v", writer, err)
 		}
 		after := 1 + rand.IntN(5) // kill during the batch after this many
 		go func() {
@@ -82,11 +81,10 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 				}
 			}
 			err := cmd.Wait()
-			if err != nil && !strings.Contains(err.Error(), "killed") {
-				ends <- end{writer, accepted, err}
-				return
+			if err != nil && strings.Contains(err.Error(), "killed") {
+				err = nil
 			}
-			ends <- end{writer, accepted, nil}
+			ends <- end{writer, accepted, err}
 		}()
 	}
 	left := make([]int, writers)
@@ -118,7 +116,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 	last := ordered(t, read(t, path))
 	for w := range writers {
 		if got := last[fmt.Sprint(w)]; got < accepted[w]+1 {
-			t.Errorf("writer %d: %d messages were accepted, and %d are there", w, accepted[w]+1, got)
+			t.Errorf("writer %d has %d messages in the file, want the %d that were accepted", w, got, accepted[w]+1)
 		}
 	}
 }
@@ -148,9 +146,7 @@ func TestWaitForTheLockEnds(t *testing.T) {
 	messages := batch("a", 1, 1)
 	accepted(t, p.Publish(t.Context(), messages))
 	accepted(t, open(t, path).Publish(t.Context(), nil)) // the lock is free again
-	if got := read(t, path); got != lines(messages) {
-		t.Errorf("got:\n%s\nwant:\n%s", got, lines(messages))
-	}
+	holds(t, path, lines(messages))
 }
 
 // TestMovedWhileWaiting moves the file away while a call waits for its lock.
@@ -162,20 +158,17 @@ func TestMovedWhileWaiting(t *testing.T) {
 	messages := batch("a", 1, 1)
 	done := make(chan []error)
 	go func() { done <- p.Publish(t.Context(), messages) }()
-	for !opened(t, path) {
-		time.Sleep(time.Millisecond)
-	}
+	await.True(t, "Publish to open the file", func() bool { return opened(t, path) })
 	if err := os.Rename(path, old); err != nil {
 		t.Fatal(err)
 	}
 	release()
 	accepted(t, <-done)
-	if read(t, old) != "" || read(t, path) != lines(messages) {
-		t.Errorf("old file:\n%s\nnew file:\n%s", read(t, old), read(t, path))
-	}
+	holds(t, old, "")
+	holds(t, path, lines(messages))
 }
 
-// opened reports whether this process has the file open twice, once held and once awaited. It
+// opened reports whether this process has the file open twice: in hold and in Publish. It
 // returns true if the system cannot tell.
 func opened(t *testing.T, path string) bool {
 	t.Helper()
@@ -214,9 +207,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	unavailable(t, errs, 10)
-	if got := read(t, path); got != lines(first) {
-		t.Errorf("what was half written stays:\n%s", got)
-	}
+	holds(t, path, lines(first))
 }
 
 func TestOnlyRegularFiles(t *testing.T) {
@@ -226,7 +217,7 @@ func TestOnlyRegularFiles(t *testing.T) {
 	}
 	for _, path := range []string{pipe, "/dev/null"} {
 		if _, err := file.New(path, file.Config{}); err == nil || !strings.Contains(err.Error(), "not a regular file") {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("New(%s) returned %v, want it refused as not a regular file", path, err)
 		}
 	}
 }
@@ -237,15 +228,10 @@ func TestStreamIntoAFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := file.NewStream(f, file.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := stream(t, f)
 	messages := batch("a", 1, 2)
 	accepted(t, s.Publish(t.Context(), messages))
-	if got := read(t, path); got != lines(messages) {
-		t.Errorf("got:\n%s", got)
-	}
+	holds(t, path, lines(messages))
 	_ = f.Close()
 	unavailable(t, s.Publish(t.Context(), messages), 2)
 }

@@ -24,19 +24,16 @@ func (c *capable) RetryDefaults() (int, time.Duration)         { return c.attemp
 
 func TestOptionalInterfacesPassThrough(t *testing.T) {
 	up := &capable{found: relay.Broker{Summary: "v1", Warnings: []string{"keeps nothing"}}, attempts: 50}
-	r, err := router.New(
+	r := newRouter(t,
 		router.Route{Pattern: "a", Publisher: up},
 		router.Route{Pattern: "a.*", Name: "a", Publisher: up},
 		router.Route{Pattern: "b", Publisher: &capable{err: errors.New("down"), attempts: 30}},
 		router.Route{Pattern: "*", Publisher: discard.New()},
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
 	if got, want := fmt.Sprint(r.Probe(t.Context())), "{a: v1 [a: keeps nothing]} b: down"; got != want {
 		t.Errorf("Probe: got %q, want %q", got, want)
 	}
 	if attempts, most := r.RetryDefaults(); attempts != 50 || most != time.Hour {
-		t.Errorf("RetryDefaults: got %d and %v", attempts, most)
+		t.Errorf("RetryDefaults: got %d and %v, want 50 and 1h", attempts, most)
 	}
 }

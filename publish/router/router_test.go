@@ -24,7 +24,7 @@ type memory struct {
 	mu     sync.Mutex
 	topics map[string][]publishtest.Received
 	closed int
-	// fails, when it is set, is the outcome of a message.
+	// fails, if set, decides each message's outcome.
 	fails func(m *relay.Message) error
 }
 
@@ -114,18 +114,24 @@ type notClosed struct{ *memory }
 
 func (notClosed) Close() error { return nil }
 
+func newRouter(t *testing.T, routes ...router.Route) *router.Router {
+	t.Helper()
+	r, err := router.New(routes...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
 func TestPrecedence(t *testing.T) {
 	p := &memory{}
-	r, err := router.New(
+	r := newRouter(t,
 		router.Route{Pattern: "*", Publisher: p, Name: "rest"},
 		router.Route{Pattern: "orders.*", Publisher: p},
 		router.Route{Pattern: "orders.eu.*", Publisher: p, Name: "eu"},
 		router.Route{Pattern: "orders.eu.vip", Publisher: p},
 		router.Route{Pattern: "orders.", Publisher: p},
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for topic, want := range map[string]string{
 		"orders.eu.vip": "orders.eu.vip", "orders.eu.vip2": "eu", "orders.eu.": "eu", "orders.us": "orders.*", "orders.": "orders.",
 		"orders": "rest", "": "rest", "Orders.eu.x": "rest", "[a-z]?": "rest",
@@ -134,10 +140,7 @@ func TestPrecedence(t *testing.T) {
 			t.Errorf("topic %q goes to %q, want %q", topic, got, want)
 		}
 	}
-	outer, err := router.New(router.Route{Pattern: "orders.*", Publisher: r, Name: "inner"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	outer := newRouter(t, router.Route{Pattern: "orders.*", Publisher: r, Name: "inner"})
 	if got := outer.Destination("orders.eu.x"); got != "inner/eu" {
 		t.Errorf("a router behind a router is %q, want inner/eu", got)
 	}
@@ -178,20 +181,14 @@ func TestOrderAcrossPublishers(t *testing.T) {
 		return nil
 	}}
 	b := &memory{}
-	r, err := router.New(router.Route{Pattern: "a", Publisher: a}, router.Route{Pattern: "b", Publisher: b})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := newRouter(t, router.Route{Pattern: "a", Publisher: a}, router.Route{Pattern: "b", Publisher: b})
 	if !r.KeepsOrder() {
-		t.Error("all publishers keep order and the router does not")
+		t.Error("KeepsOrder = false, want true, because all publishers keep order")
 	}
 	unordered := relay.PublisherFunc(func(context.Context, []relay.Message) []error { return nil })
-	mixed, err := router.New(router.Route{Pattern: "a", Publisher: a}, router.Route{Pattern: "b", Publisher: unordered})
-	if err != nil {
-		t.Fatal(err)
-	}
+	mixed := newRouter(t, router.Route{Pattern: "a", Publisher: a}, router.Route{Pattern: "b", Publisher: unordered})
 	if mixed.KeepsOrder() {
-		t.Error("one publisher does not keep order and the router does")
+		t.Error("KeepsOrder = true, want false, because one publisher does not keep order")
 	}
 
 	messages := []relay.Message{
@@ -229,10 +226,7 @@ func leavesBehind(t *testing.T) {
 		"hangs":  func(context.Context, []relay.Message) []error { <-hang; return nil },
 		"counts": func(context.Context, []relay.Message) []error { return make([]error, 7) },
 	} {
-		r, err := router.New(router.Route{Pattern: "good", Publisher: good}, router.Route{Pattern: "bad", Publisher: bad})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := newRouter(t, router.Route{Pattern: "good", Publisher: good}, router.Route{Pattern: "bad", Publisher: bad})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		began := time.Now()
 		errs := r.Publish(ctx, []relay.Message{message("bad", "a"), message("good", "b")})
@@ -241,23 +235,20 @@ func leavesBehind(t *testing.T) {
 			t.Errorf("%s: %v, want the first to fail and the second accepted", name, errs)
 		}
 		if p, ok := errors.AsType[*relay.PanicError](errs[0]); ok != (name == "panics") || ok && len(p.Stack) == 0 {
-			t.Errorf("%s: the error is %v", name, errs[0])
+			t.Errorf("%s: got %v, want a PanicError with a stack after a panic, and only then", name, errs[0])
 		}
 		if took := time.Since(began); took > 900*time.Millisecond {
-			t.Errorf("%s: it took %v, and the relay would have given the call up", name, took)
+			t.Errorf("%s: Publish took %v, want at most 900ms, or the relay gives up on the call", name, took)
 		}
 	}
 }
 
 func TestCloseOnce(t *testing.T) {
 	a, b := &memory{}, &memory{}
-	r, err := router.New(
+	r := newRouter(t,
 		router.Route{Pattern: "a", Publisher: a, Name: "a"}, router.Route{Pattern: "aa", Publisher: a, Name: "a"}, router.Route{Pattern: "b", Publisher: b},
 		router.Route{Pattern: "c", Publisher: relay.PublisherFunc(func(context.Context, []relay.Message) []error { return nil })},
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
 	if err := r.Close(); err != nil || a.closed != 1 || b.closed != 1 {
 		t.Errorf("Close: %v, closed %d and %d times, want each once", err, a.closed, b.closed)
 	}
@@ -270,10 +261,10 @@ func TestFanOut(t *testing.T) {
 		t.Fatalf("FanOut = %v, want one message for each of two topics", first)
 	}
 	if first[1].ID != again[0].ID {
-		t.Error("the same message and topic have another id the second time")
+		t.Error("the same message and topic got different ids, want the same")
 	}
 	if first[0].Key != "42" || first[0].Type != "order.placed" || first[0].Headers["a"] != "b" {
-		t.Errorf("%+v: the rest of the message changed", first[0])
+		t.Errorf("the copy is %+v, want the original key, type and headers", first[0])
 	}
 	first[0].Headers["a"] = "c"
 	if first[1].Headers["a"] != "b" || m.Headers["a"] != "b" {
@@ -281,7 +272,7 @@ func TestFanOut(t *testing.T) {
 	}
 	fresh := router.FanOut(outbox.Message{}, "a", "b")
 	if fresh[0].ID == (uuid.UUID{}) || fresh[0].ID == fresh[1].ID || fresh[0].ID == router.FanOut(outbox.Message{}, "a")[0].ID {
-		t.Error("a message without an id has no new one")
+		t.Error("copies of messages without an id got zero or equal ids, want new ones")
 	}
 }
 

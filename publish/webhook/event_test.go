@@ -2,21 +2,14 @@ package webhook_test
 
 import (
 	"bytes"
-	"context"
 	"maps"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
-
-func contextFor(t *testing.T, d time.Duration) (context.Context, context.CancelFunc) {
-	t.Helper()
-	return context.WithTimeout(t.Context(), d)
-}
 
 // requestOf returns the request for a message.
 func requestOf(t *testing.T, cfg webhook.Config, m relay.Message) (http.Header, []byte) {
@@ -40,7 +33,7 @@ func TestBinaryMode(t *testing.T) {
 	own := http.Header{"Ce-Id": {"evil"}, "Webhook-Id": {"evil"}, "Authorization": {"Bearer mine"}}
 	header, body := requestOf(t, webhook.Config{Mode: webhook.Binary, Source: "/shop", Header: own}, m)
 	if !bytes.Equal(body, m.Payload) {
-		t.Errorf("the body is %q", body)
+		t.Errorf("the body is %q, want %q", body, m.Payload)
 	}
 	const key = "Gr%C3%BC%C3%9Fe%20%22%E2%82%AC%22%20100%25"
 	for name, want := range map[string]string{
@@ -55,7 +48,7 @@ func TestBinaryMode(t *testing.T) {
 	}
 	for name, values := range header {
 		if len(values) != 1 {
-			t.Errorf("%s is there %d times", name, len(values))
+			t.Errorf("header %s has %d values, want 1", name, len(values))
 		}
 		if strings.HasPrefix(name, "Ce-") && strings.ContainsFunc(values[0], func(r rune) bool { return r <= ' ' || r > '~' || r == '"' }) {
 			t.Errorf("%s is not percent-encoded: %q", name, values[0])
@@ -75,14 +68,14 @@ func TestContentTypes(t *testing.T) {
 		m.ContentType, m.Payload = contentType, []byte(`{"a":1}`)
 		header, body := requestOf(t, webhook.Config{Mode: webhook.Binary}, m)
 		if header.Get("X-Evil") != "" {
-			t.Errorf("%q: it makes a header", contentType)
+			t.Errorf("content type %q added the header X-Evil", contentType)
 		}
 		if got := header.Get("Ce-Id") != ""; got != binary {
 			t.Errorf("%q: binary mode %v, want %v", contentType, got, binary)
 		}
 		got, err := webhook.Decode(header, body)
 		if err != nil || got.ContentType != contentType || !bytes.Equal(got.Payload, m.Payload) || got.ID != m.ID || got.Key != m.Key {
-			t.Errorf("%q: %v, got %+v", contentType, err, got)
+			t.Errorf("%q: Decode returned %+v, %v, want %+v", contentType, got, err, m)
 		}
 	}
 }
@@ -110,7 +103,7 @@ func TestDecode(t *testing.T) {
 		"":                                   "",
 	} {
 		if m, err := webhook.Decode(http.Header{"Content-Type": {contentType}}, []byte(body)); err == nil {
-			t.Errorf("%q %q is read as %+v", contentType, body, m)
+			t.Errorf("Decode read %q %q as %+v, want an error", contentType, body, m)
 		}
 	}
 }
@@ -130,7 +123,7 @@ func TestPlainHeaders(t *testing.T) {
 			}
 		}
 		if got, err := webhook.Decode(header, body); err != nil || !maps.Equal(got.Headers, m.Headers) {
-			t.Errorf("mode %d: decoded %v, %v", mode, got.Headers, err)
+			t.Errorf("mode %d: decoded the headers %v, %v, want %v", mode, got.Headers, err, m.Headers)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// A publisher and its receiver, who share a secret.
+// A publisher and its receiver share a secret.
 func Example() {
 	const secret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"
 
@@ -63,7 +63,7 @@ func Example() {
 	// order.placed 42: {"total":7}
 }
 
-// Endpoints that customers have registered, each host with a breaker of its own.
+// Customers register their own endpoints. An outage of one host does not pause the others.
 func ExampleNewHosts() {
 	registered := map[string]string{"customer.acme": "https://hooks.acme.example/orders"}
 	publisher, err := webhook.NewHosts(func(topic string) string { return registered[topic] }, webhook.Config{})

@@ -8,26 +8,30 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // simulated returns a publisher to an endpoint without a network, for tests on a fake clock.
-// The endpoint learns how many requests are in flight.
+// The function gets the number of requests in flight, and returns the latency and the status.
 func simulated(t *testing.T, header http.Header, endpoint func(active int) (time.Duration, int)) *webhook.Publisher {
 	t.Helper()
 	var active atomic.Int64
 	return open(t, "http://host.invalid", webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		took, status := endpoint(int(active.Add(1)))
 		defer active.Add(-1)
-		select {
-		case <-time.After(took):
-			return &http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil
-		case <-r.Context().Done():
-			return nil, r.Context().Err()
-		}
+		return answerAfter(r, took, status, header)
 	})})
+}
+
+// answerAfter answers a request after a delay, unless its context ends first.
+func answerAfter(r *http.Request, delay time.Duration, status int, header http.Header) (*http.Response, error) {
+	if !backoff.Sleep(r.Context(), delay) {
+		return nil, r.Context().Err()
+	}
+	return &http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil
 }
 
 // load publishes as a default relay does, and returns how many results cost an attempt.
@@ -84,7 +88,7 @@ func TestConcurrencyAdapts(t *testing.T) {
 	}
 }
 
-// Only the requests that had their full time pay for a timeout.
+// A timeout is backpressure, unless the request had its full time.
 func TestWaitingCostsNoAttempt(t *testing.T) {
 	for took, want := range map[time.Duration]int64{time.Hour: 4, 4 * time.Second: 0} {
 		bubble.Test(t, func(t *testing.T) {
@@ -116,18 +120,18 @@ func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 				t.Errorf("%d: %d requests and %d failed attempts, want 4 and none", status, requests.Load(), failures)
 			}
 			time.Sleep(59 * time.Minute)
-			if err := first(p.Publish(t.Context(), messages(1))); !relay.IsUnavailable(err) || relay.AskedDelay(err) != time.Minute {
+			if err := publishOne(t, p); !relay.IsUnavailable(err) || relay.AskedDelay(err) != time.Minute {
 				t.Errorf("%d: got %v, want a pause of another minute", status, err)
 			}
 			time.Sleep(time.Minute)
-			if err := first(p.Publish(t.Context(), messages(1))); err != nil {
-				t.Errorf("%d: after the pause: %v", status, err)
+			if err := publishOne(t, p); err != nil {
+				t.Errorf("%d: after the pause: got %v, want it accepted", status, err)
 			}
 		})
 	}
 }
 
-// An endpoint may refuse some messages for ever. They must not pause the others for ever.
+// An endpoint may always refuse some messages. They must not keep the others paused.
 func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
 	for _, status := range []int{302, 403, 404, 409, 429} {
 		bubble.Test(t, func(t *testing.T) {
@@ -137,7 +141,7 @@ func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
 				pauses bool
 			}{{0, true}, {29 * time.Second, true}, {time.Second, false}, {5 * time.Minute, false}, {time.Hour, true}} {
 				time.Sleep(step.after)
-				err := first(p.Publish(t.Context(), messages(1)))
+				err := publishOne(t, p)
 				if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) != step.pauses {
 					t.Errorf("%d, %v later: %q, want a pause: %v", status, step.after, relay.ErrorKind(err), step.pauses)
 				}
@@ -149,11 +153,11 @@ func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
 func TestRetryAfterOfOneMessage(t *testing.T) {
 	status := http.StatusInternalServerError
 	p := simulated(t, http.Header{"Retry-After": {"3600"}}, func(int) (time.Duration, int) { return 0, status })
-	if err := first(p.Publish(t.Context(), messages(1))); relay.IsUnavailable(err) || relay.AskedDelay(err) != time.Hour {
+	if err := publishOne(t, p); relay.IsUnavailable(err) || relay.AskedDelay(err) != time.Hour {
 		t.Errorf("got %s, %v; want a failure that delays this message", relay.ErrorKind(err), err)
 	}
 	status = http.StatusOK
-	if err := first(p.Publish(t.Context(), messages(1))); err != nil {
-		t.Errorf("the next message: %v", err)
+	if err := publishOne(t, p); err != nil {
+		t.Errorf("the next message: got %v, want it accepted", err)
 	}
 }

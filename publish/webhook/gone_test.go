@@ -16,7 +16,7 @@ func TestGoneStopsOneEndpoint(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		status := http.StatusGone
-		p, err := webhook.NewHosts(func(topic string) string { return "http://host.invalid/" + topic + "?token=" + token }, webhook.Config{
+		p := openHosts(t, func(topic string) string { return "http://host.invalid/" + topic + "?token=" + token }, webhook.Config{
 			GonePause: 24 * time.Hour, MinConcurrency: 1,
 			Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 				if r.URL.Path != "/orders" {
@@ -27,9 +27,6 @@ func TestGoneStopsOneEndpoint(t *testing.T) {
 				return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"60"}}, Body: http.NoBody}, nil
 			}),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		expect := func(when string, requests int64, waits bool) {
 			t.Helper()
 			list := messages(3)
@@ -37,18 +34,16 @@ func TestGoneStopsOneEndpoint(t *testing.T) {
 			errs := p.Publish(t.Context(), list)
 			for _, err := range errs[:2] {
 				if relay.IsBackpressure(err) != waits || relay.AskedDelay(err) > 0 || waits && !strings.Contains(err.Error(), "410 Gone") {
-					t.Errorf("%s: got %v", when, err)
+					t.Errorf("%s: got %v, want backpressure that names the 410 and has no delay: %v", when, err, waits)
 				}
-				if err != nil {
-					secretFree(t, err)
-				}
+				secretFree(t, err)
 			}
 			if errs[2] != nil || asked.Load() != requests {
 				t.Errorf("%s: %d requests, want %d; the other endpoint: %v", when, asked.Load(), requests, errs[2])
 			}
 		}
 		if counted := load(t, p, 2); counted > 0 {
-			t.Errorf("%d messages lost an attempt", counted)
+			t.Errorf("%d messages lost an attempt, want none", counted)
 		}
 		expect("at first", 1, true)
 		time.Sleep(23 * time.Hour)

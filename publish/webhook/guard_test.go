@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
@@ -38,7 +39,7 @@ func TestAddresses(t *testing.T) {
 	} {
 		_, err := webhook.New("http://"+addr+":8080/secret", webhook.Config{})
 		if (err == nil) != public {
-			t.Errorf("%s: %v, want it of the public internet: %v", addr, err, public)
+			t.Errorf("%s: %v, want it accepted as public: %v", addr, err, public)
 		}
 		secretFree(t, err)
 	}
@@ -62,28 +63,22 @@ func TestNamesAreCheckedWhenDialled(t *testing.T) {
 	s := serve(t, func(http.ResponseWriter, *http.Request) { got.Add(1) })
 	port := s.URL[strings.LastIndex(s.URL, ":"):]
 	for _, host := range []string{"localhost", "LOCALHOST", "127.0.0.1"} {
-		h, err := webhook.NewHosts(func(string) string { return "http://" + host + port }, webhook.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = first(h.Publish(t.Context(), messages(1)))
+		h := openHosts(t, func(string) string { return "http://" + host + port }, webhook.Config{})
+		err := publishOne(t, h)
 		if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "name the address in allow") {
 			t.Errorf("%s: %v, want it unavailable and the remedy", host, err)
 		}
 	}
 	if got.Load() != 0 {
-		t.Errorf("%d requests arrived", got.Load())
+		t.Errorf("%d requests arrived, want none", got.Load())
 	}
-	p, err := webhook.New("http://localhost"+port, webhook.Config{Allow: loopback})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := first(p.Publish(t.Context(), messages(1))); err != nil || got.Load() != 1 {
-		t.Errorf("allowed: %v", err)
+	p := open(t, "http://localhost"+port, webhook.Config{})
+	if err := publishOne(t, p); err != nil || got.Load() != 1 {
+		t.Errorf("an allowed address: got %v and %d requests, want success and 1", err, got.Load())
 	}
 }
 
-// through is a Config.Proxy.
+// through returns a Config.Proxy that always chooses addr.
 func through(addr string) func(*http.Request) (*url.URL, error) {
 	return func(*http.Request) (*url.URL, error) { return url.Parse(addr) }
 }
@@ -101,12 +96,9 @@ func TestProxy(t *testing.T) {
 	})
 	try := func(endpoint string, proxy func(*http.Request) (*url.URL, error)) error {
 		t.Helper()
-		h, err := webhook.NewHosts(func(string) string { return endpoint }, webhook.Config{Proxy: proxy})
-		if err != nil {
-			t.Fatal(err)
-		}
+		h := openHosts(t, func(string) string { return endpoint }, webhook.Config{Proxy: proxy})
 		defer h.Close()
-		err = first(h.Publish(t.Context(), messages(1)))
+		err := publishOne(t, h)
 		secretFree(t, err)
 		return err
 	}
@@ -114,7 +106,7 @@ func TestProxy(t *testing.T) {
 
 	// The proxy may be anywhere, and looks names up itself.
 	if err := try("http://hooks.invalid/x", good); err != nil || len(asked) != 1 || asked[0] != "POST hooks.invalid" {
-		t.Errorf("by name: %v, the proxy was asked for %v", err, asked)
+		t.Errorf("by name: got %v, and the proxy was asked for %v, want one POST to hooks.invalid", err, asked)
 	}
 	asked = nil
 	for _, host := range []string{"127.0.0.1", "10.0.0.1", "[::ffff:169.254.169.254]", "2130706433", "127.1", "0x7f000001", "0x7f.1", "0177.1", "127.0.0.1.", "08.9"} {
@@ -131,10 +123,10 @@ func TestProxy(t *testing.T) {
 		}
 	}
 	if len(asked) != 0 {
-		t.Errorf("the proxy was asked for %v", asked)
+		t.Errorf("the proxy was asked for %v, want no request", asked)
 	}
 	if err := try("http://8.8.8.8/x", good); err != nil {
-		t.Errorf("an address of the public internet: %v", err)
+		t.Errorf("a public address: got %v, want it accepted", err)
 	}
 	if err := try("https://hooks.invalid/x", good); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "403") {
 		t.Errorf("a proxy that does not connect: %v, want it unavailable", err)
@@ -142,16 +134,16 @@ func TestProxy(t *testing.T) {
 	status = http.StatusProxyAuthRequired
 	for _, endpoint := range []string{"http://hooks.invalid/x", "https://hooks.invalid/x"} {
 		if err := try(endpoint, good); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "407") {
-			t.Errorf("%s: a proxy that lets nobody in: %v, want it unavailable", endpoint, err)
+			t.Errorf("%s: a proxy that refuses the login: %v, want it unavailable", endpoint, err)
 		}
 	}
 	if err := try("http://hooks.invalid/x", func(*http.Request) (*url.URL, error) { return nil, errors.New("user:secret@proxy") }); !relay.IsUnavailable(err) {
 		t.Errorf("a proxy that cannot be used: %v, want it unavailable", err)
 	}
-	if err := try("http://hooks.invalid/x", through("http://127.0.0.1:1")); !relay.IsUnavailable(err) {
-		t.Errorf("a proxy that is away: %v, want it unavailable", err)
+	if err := try("http://hooks.invalid/x", through("http://"+unusedAddress(t))); !relay.IsUnavailable(err) {
+		t.Errorf("a proxy that is down: %v, want it unavailable", err)
 	}
-	// Without a proxy for it, a request is guarded.
+	// If Config.Proxy chooses no proxy, the address is checked as usual.
 	if err := try(px.URL, func(*http.Request) (*url.URL, error) { return nil, nil }); !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "name the address in allow") {
 		t.Errorf("no proxy: %v, want the address refused", err)
 	}
@@ -162,7 +154,7 @@ func TestProxyIsChosenOnce(t *testing.T) {
 	var calls, got atomic.Int64
 	px := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	inside := serve(t, func(http.ResponseWriter, *http.Request) { got.Add(1) })
-	h, err := webhook.NewHosts(
+	h := openHosts(t,
 		func(string) string { return "http://localhost" + inside.URL[strings.LastIndex(inside.URL, ":"):] },
 		webhook.Config{Proxy: func(*http.Request) (*url.URL, error) {
 			if calls.Add(1)%2 == 1 {
@@ -171,14 +163,11 @@ func TestProxyIsChosenOnce(t *testing.T) {
 			return nil, nil
 		}},
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for range 6 {
 		_ = h.Publish(t.Context(), messages(1))
 	}
 	if got.Load() != 0 {
-		t.Errorf("%d requests reached what is not allowed", got.Load())
+		t.Errorf("%d requests reached a forbidden address, want none", got.Load())
 	}
 }
 
@@ -197,68 +186,56 @@ func TestHalfOpenHTTP2(t *testing.T) {
 	}
 	t.Cleanup(x.Close)
 	p := open(t, "https://"+x.Addr(), webhook.Config{TLS: s.Client().Transport.(*http.Transport).TLSClientConfig})
-	if err := first(p.Publish(t.Context(), messages(1))); err != nil || major.Load() != 2 {
-		t.Fatalf("%v, with HTTP/%d", err, major.Load())
+	if err := publishOne(t, p); err != nil || major.Load() != 2 {
+		t.Fatalf("got %v over HTTP/%d, want success over HTTP/2", err, major.Load())
 	}
 	if x.Orphan() == 0 {
-		t.Fatal("no connection is kept")
+		t.Fatal("the publisher kept no connection open, want one")
 	}
-	deadline := time.Now().Add(2 * time.Minute)
-	for {
-		ctx, cancel := contextFor(t, 300*time.Millisecond)
-		err := first(p.Publish(ctx, messages(1)))
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the connection is still in use: %v", err)
-		}
-	}
+	await.NoError(t, "a publish on a new connection", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+		defer cancel()
+		return first(p.Publish(ctx, messages(1)))
+	})
 }
 
-// A failure before the connection is established is the endpoint's fault.
-func TestHandshakeIsCut(t *testing.T) {
+// listen returns the address of a server that passes each connection to handle, and then
+// closes it.
+func listen(t *testing.T, handle func(net.Conn)) string {
+	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			handle(c)
 			_ = c.Close()
 		}
 	}()
-	if err := first(open(t, "https://"+l.Addr().String(), webhook.Config{}).Publish(t.Context(), messages(1))); !relay.IsUnavailable(err) {
+	return l.Addr().String()
+}
+
+// A failure before the connection is established is the endpoint's fault.
+func TestHandshakeIsCut(t *testing.T) {
+	address := listen(t, func(net.Conn) {})
+	if err := publishOne(t, open(t, "https://"+address, webhook.Config{})); !relay.IsUnavailable(err) {
 		t.Errorf("got %v, want it unavailable", err)
 	}
 }
 
 // A context that ends during the handshake, as after a lost lease, is not the endpoint's fault.
 func TestContextEndsInHandshake(t *testing.T) {
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0") // never answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go func() {
-		c, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer c.Close()
+	address := listen(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1)) // the handshake has begun
 		cancel()
 		<-t.Context().Done()
-	}()
-	err = first(open(t, "https://"+l.Addr().String(), webhook.Config{}).Publish(ctx, messages(1)))
-	if err == nil || relay.IsUnavailable(err) || relay.IsPermanent(err) {
+	})
+	err := first(open(t, "https://"+address, webhook.Config{}).Publish(ctx, messages(1)))
+	if !costsAttempt(err) {
 		t.Errorf("got %v, want an error that is tried again", err)
 	}
 }
@@ -270,17 +247,14 @@ func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f
 
 // If an idle connection fails, the new connection decides the outcome.
 func TestSecondConnectionFails(t *testing.T) {
-	p, err := webhook.New("http://host.invalid", webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+	p := open(t, "http://host.invalid", webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		trace := httptrace.ContextClientTrace(r.Context())
 		trace.GetConn("host.invalid:80")
 		trace.GotConn(httptrace.GotConnInfo{Reused: true})
 		trace.GetConn("host.invalid:80")
 		return nil, errors.New("connection refused")
 	})})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := first(p.Publish(t.Context(), messages(1))); !relay.IsUnavailable(err) {
+	if err := publishOne(t, p); !relay.IsUnavailable(err) {
 		t.Errorf("got %v, want it unavailable", err)
 	}
 }
@@ -288,13 +262,11 @@ func TestSecondConnectionFails(t *testing.T) {
 // A host that cannot be reached is tried once in a call.
 func TestAwayIsTriedOnce(t *testing.T) {
 	var tries atomic.Int64
-	p, err := webhook.New("http://host.invalid", webhook.Config{Proxy: func(*http.Request) (*url.URL, error) {
+	down := "http://" + unusedAddress(t)
+	p := open(t, "http://host.invalid", webhook.Config{Proxy: func(*http.Request) (*url.URL, error) {
 		tries.Add(1)
-		return url.Parse("http://127.0.0.1:1")
+		return url.Parse(down)
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for i, err := range p.Publish(t.Context(), messages(5)) {
 		if !relay.IsUnavailable(err) {
 			t.Errorf("message %d: %v, want it unavailable", i, err)

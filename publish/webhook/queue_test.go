@@ -43,12 +43,7 @@ func newSharedHost(t *testing.T, capacity int) *sharedHost {
 			}
 		})
 		defer h.with(func() { h.active-- })
-		select {
-		case <-time.After(r.Context().Value(tookKey{}).(time.Duration)):
-			return &http.Response{StatusCode: status, Body: http.NoBody}, nil
-		case <-r.Context().Done():
-			return nil, r.Context().Err()
-		}
+		return answerAfter(r, r.Context().Value(tookKey{}).(time.Duration), status, nil)
 	})})
 	return h
 }
@@ -93,7 +88,7 @@ func (h *sharedHost) backlog(t *testing.T, tenants ...tenant) (stop func()) {
 	}
 }
 
-// several returns n tenants. A name that is empty differs between them.
+// several returns n tenants. If relay or topic is empty, each tenant gets its own.
 func several(n int, relay, topic string, took time.Duration) (list []tenant) {
 	for i := range n {
 		list = append(list, tenant{cmp.Or(relay, fmt.Sprint(i)), cmp.Or(topic, fmt.Sprint(i)), took})
@@ -126,7 +121,7 @@ func TestSlowTenantsHoldUpNoOther(t *testing.T) {
 						most = c.later
 					}
 					if err := h.send(t.Context(), healthy); err != nil || time.Since(began) > most+healthy.took {
-						t.Fatalf("after %v a message took %v: %v", began.Sub(start), time.Since(began), err)
+						t.Fatalf("after %v a healthy message took %v (%v), want at most %v", began.Sub(start), time.Since(began), err, most+healthy.took)
 					}
 				}
 			})
@@ -142,11 +137,11 @@ func TestTenantsKeepTheirRates(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		if alone := 16 * int(time.Minute/healthy.took); h.accepted[healthy] < alone*8/10 {
-			t.Errorf("the healthy tenant published %d messages, and could %d alone", h.accepted[healthy], alone)
+			t.Errorf("the healthy tenant published %d messages, want 80%% of the %d that it would alone", h.accepted[healthy], alone)
 		}
 		for _, s := range slow {
 			if h.accepted[s] < 20 {
-				t.Errorf("%v published %d messages", s, h.accepted[s])
+				t.Errorf("the slow tenant %v published %d messages, want at least 20", s, h.accepted[s])
 			}
 		}
 	})
@@ -168,8 +163,8 @@ func TestLimitHoldsForManyTenants(t *testing.T) {
 				stop := h.backlog(t, c.tenants...)
 				time.Sleep(30 * time.Second)
 				h.with(func() {
-					if h.peak > 4+12 { // the slow limit, and four for each second that a request has begun
-						t.Errorf("%d requests at a time at first", h.peak)
+					if h.peak > 4+12 { // the slow limit, plus the quick limit for each of a request's three seconds
+						t.Errorf("%d requests at a time at first, want at most 16", h.peak)
 					}
 					h.peak = 0
 				})
@@ -196,7 +191,7 @@ func TestTenantIsQuickAgain(t *testing.T) {
 				time.Sleep(1100 * time.Millisecond)
 				began := time.Now()
 				if _ = h.send(t.Context(), tenant{"shop", "orders", 0}); time.Since(began) > most {
-					t.Errorf("after %d slow requests, one waited %v", slowOnes, time.Since(began))
+					t.Errorf("after %d slow requests, the next waited %v, want at most %v", slowOnes, time.Since(began), most)
 				}
 			}
 		})

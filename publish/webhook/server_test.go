@@ -1,7 +1,6 @@
 package webhook_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
@@ -13,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -33,7 +31,6 @@ import (
 // killed.
 
 const (
-	serverEnv = "OUTBOX_TEST_WEBHOOK_SERVER"
 	token     = "hunter2"
 	secretOld = "whsec_b2xkZXIgc2VjcmV0IG9mIDI0IGJ5dGVzIQ=="
 	secretNew = "whsec_bmV3ZXIgc2VjcmV0IG9mIDI0IGJ5dGVzIQ=="
@@ -41,28 +38,16 @@ const (
 	nowhere   = "nowhere"
 )
 
-type serverConfig struct{ Address, Store string }
-
 func TestMain(m *testing.M) {
 	_ = os.Setenv("NO_PROXY", "*") // the endpoints are local
-	if text := os.Getenv(serverEnv); text != "" {
-		if err := keep(text); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
+	proctest.Serve("endpoint", func(args []string) error { return startEndpoint(args[0], args[1]) })
 	os.Exit(m.Run())
 }
 
-// keep serves until standard input ends, so that it does not outlive the test.
-func keep(text string) error {
-	var c serverConfig
-	if err := json.Unmarshal([]byte(text), &c); err != nil {
-		return err
-	}
-	// What a kill left unfinished was never accepted.
-	names, err := filepath.Glob(filepath.Join(c.Store, "*"))
+// startEndpoint serves the store in a folder.
+func startEndpoint(address, folder string) error {
+	// Remove the lines that a kill left unfinished. They were never accepted.
+	names, err := filepath.Glob(filepath.Join(folder, "*"))
 	if err != nil {
 		return err
 	}
@@ -75,14 +60,12 @@ func keep(text string) error {
 			return err
 		}
 	}
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", c.Address)
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return err
 	}
-	s := &http.Server{Handler: &store{folder: c.Store}, ReadHeaderTimeout: time.Minute}
-	fmt.Println("ready")
+	s := &http.Server{Handler: &store{folder: folder}, ReadHeaderTimeout: time.Minute}
 	go func() { _ = s.Serve(l) }()
-	_, _ = io.Copy(io.Discard, os.Stdin)
 	return nil
 }
 
@@ -147,62 +130,27 @@ func fileOf(folder, topic string) string {
 	return filepath.Join(folder, hex.EncodeToString(sum[:]))
 }
 
-// endpoint is the process, which can be killed and started.
+// endpoint is the child process.
 type endpoint struct {
-	serverConfig
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
+	proctest.Process
+	Address, Store string
 }
 
-func newEndpoint(tb testing.TB) *endpoint {
-	tb.Helper()
-	e := &endpoint{serverConfig: serverConfig{Address: freeport.Address(freeport.For(tb)), Store: tb.TempDir()}}
-	if err := e.start(tb.Context()); err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = e.kill(context.Background()) })
+func newEndpoint(t *testing.T) *endpoint {
+	t.Helper()
+	e := &endpoint{Address: unusedAddress(t), Store: t.TempDir()}
+	e.Args = []string{os.Args[0], "endpoint", e.Address, e.Store}
+	e.Launch(t)
 	return e
 }
 
-func (e *endpoint) start(context.Context) error {
-	text, err := json.Marshal(e.serverConfig)
-	if err != nil {
-		return err
-	}
-	e.cmd = exec.CommandContext(context.Background(), os.Args[0]) // it outlives a scenario
-	e.cmd.Env = append(os.Environ(), serverEnv+"="+string(text))
-	e.cmd.Stderr = os.Stderr
-	if e.stdin, err = e.cmd.StdinPipe(); err != nil {
-		return err
-	}
-	out, err := e.cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := e.cmd.Start(); err != nil {
-		return err
-	}
-	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || line != "ready\n" {
-		return fmt.Errorf("the endpoint said %q: %w", line, err)
-	}
-	return nil
-}
-
-// kill is kill -9.
-func (e *endpoint) kill(context.Context) error {
-	if e.cmd == nil {
-		return nil
-	}
-	_ = e.cmd.Process.Kill()
-	_ = e.cmd.Wait() // it was killed
-	e.cmd = nil
-	return nil
-}
+// unusedAddress returns a local address where nothing listens, reserved for this process.
+func unusedAddress(t *testing.T) string { return freeport.Address(freeport.For(t)) }
 
 func newTopic(context.Context) (string, error) { return "topic/" + uuid.NewString(), nil }
 
-// refusing returns a hook that makes a topic, which the endpoint answers with status until
-// end is called.
+// refusing returns a hook that makes a topic. The endpoint answers its messages with status
+// until end is called.
 func (e *endpoint) refusing(status int) func(context.Context) (topic string, end func(context.Context) error, err error) {
 	return func(context.Context) (string, func(context.Context) error, error) {
 		topic := uuid.NewString()
@@ -256,6 +204,3 @@ func (e *endpoint) consume(_ context.Context, topic string) ([]publishtest.Recei
 	}
 	return all, nil
 }
-
-func (e *endpoint) pause(context.Context) error  { return proctest.Pause(e.cmd.Process) }
-func (e *endpoint) resume(context.Context) error { return proctest.Resume(e.cmd.Process) }

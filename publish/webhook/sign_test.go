@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -29,28 +28,13 @@ func TestVerifyStandardExample(t *testing.T) {
 		t.Error(err)
 	}
 	if err := webhook.Verify(h, body, 0, secret); !errors.Is(err, webhook.ErrNotVerified) {
-		t.Errorf("a request of years ago: %v", err)
+		t.Errorf("a years-old request: got %v, want ErrNotVerified", err)
 	}
-}
-
-// sent is a request as it arrives.
-func sent(t *testing.T, cfg webhook.Config) (http.Header, []byte) {
-	t.Helper()
-	var header http.Header
-	var body []byte
-	s := serve(t, func(_ http.ResponseWriter, r *http.Request) {
-		header = r.Header.Clone()
-		body, _ = io.ReadAll(r.Body)
-	})
-	if err := first(open(t, s.URL, cfg).Publish(t.Context(), messages(1))); err != nil {
-		t.Fatal(err)
-	}
-	return header, body
 }
 
 func TestSignature(t *testing.T) {
 	for _, mode := range []webhook.Mode{webhook.Structured, webhook.Binary} {
-		header, body := sent(t, webhook.Config{Mode: mode, Secrets: []string{secretNew, secretOld}})
+		header, body := requestOf(t, webhook.Config{Mode: mode, Secrets: []string{secretNew, secretOld}}, messages(1)[0])
 		for _, secrets := range [][]string{{secretOld}, {secretNew}, {secretOld, secretNew}, {"whsec_" + strings.Repeat("A", 32), secretNew}} {
 			if err := webhook.Verify(header, body, 0, secrets...); err != nil {
 				t.Errorf("mode %d, secrets %v: %v", mode, secrets, err)
@@ -83,12 +67,12 @@ func TestSignature(t *testing.T) {
 		}
 		refused("too strict", same, body, -time.Hour, secretOld)
 	}
-	header, body := sent(t, webhook.Config{})
+	header, body := requestOf(t, webhook.Config{}, messages(1)[0])
 	if header.Get("webhook-signature") != "" || header.Get("webhook-id") == "" || header.Get("webhook-timestamp") == "" {
-		t.Errorf("without secrets the header is %v", header)
+		t.Errorf("without secrets the header is %v, want an id, a timestamp and no signature", header)
 	}
 	if err := webhook.Verify(header, body, 0, secretOld); !errors.Is(err, webhook.ErrNotVerified) {
-		t.Errorf("without a signature: %v", err)
+		t.Errorf("without a signature: got %v, want ErrNotVerified", err)
 	}
 }
 
@@ -102,13 +86,13 @@ func TestTolerance(t *testing.T) {
 		h.Set("webhook-timestamp", strconv.FormatInt(time.Now().Add(-age).Unix(), 10))
 		h.Set("webhook-signature", "v1,"+signed(t, secretOld, "id."+h.Get("webhook-timestamp")+".body"))
 		if err := webhook.Verify(h, []byte("body"), 0, secretOld); (err == nil) != ok {
-			t.Errorf("age %v: %v, want it taken: %v", age, err, ok)
+			t.Errorf("age %v: %v, want it verified: %v", age, err, ok)
 		}
 	}
 }
 
 func TestSecretsAreRefused(t *testing.T) {
-	const part = "aHVudGVyMg" // what no error may show
+	const part = "aHVudGVyMg" // no error may show this
 	for _, secret := range []string{
 		"", part, "whsec_", "whsec_" + part + "==", "whsec_%" + part, "WHSEC_" + strings.Repeat(part, 4),
 		"whsec_" + strings.Repeat("A", 28), "whsec_" + strings.Repeat("A", 88),
@@ -116,14 +100,14 @@ func TestSecretsAreRefused(t *testing.T) {
 	} {
 		_, err := webhook.New("http://host", webhook.Config{Secrets: []string{secretOld, secret}})
 		if err == nil || !strings.Contains(err.Error(), "secret 2 cannot be used") || strings.Contains(err.Error(), part) {
-			t.Errorf("%q: %v", secret, err)
+			t.Errorf("%q: got %v, want an error that names secret 2 without showing it", secret, err)
 		}
 		if err := webhook.Verify(http.Header{}, nil, 0, secret); err == nil || errors.Is(err, webhook.ErrNotVerified) {
-			t.Errorf("%q: %v, want an error of the secret", secret, err)
+			t.Errorf("%q: %v, want an error about the secret", secret, err)
 		}
 	}
 	if err := webhook.Verify(http.Header{}, nil, 0); err == nil || errors.Is(err, webhook.ErrNotVerified) {
-		t.Errorf("no secret: %v, want an error of it", err)
+		t.Errorf("no secret: %v, want an error about the missing secret", err)
 	}
 }
 
@@ -163,7 +147,7 @@ func TestEd25519(t *testing.T) {
 	private := ed25519.NewKeyFromSeed([]byte(strings.Repeat("seed", 8)))
 	public, other := "whpk_"+encode(private[32:]), ed25519.NewKeyFromSeed(make([]byte, 32))[32:]
 	for _, raw := range [][]byte{private.Seed(), private} {
-		h, body := sent(t, webhook.Config{Secrets: []string{secretOld, "whsk_" + encode(raw)}})
+		h, body := requestOf(t, webhook.Config{Secrets: []string{secretOld, "whsk_" + encode(raw)}}, messages(1)[0])
 		content := h.Get("webhook-id") + "." + h.Get("webhook-timestamp") + "." + string(body)
 		want := "v1," + signed(t, secretOld, content) + " v1a," + encode(ed25519.Sign(private, []byte(content)))
 		if got := h.Get("webhook-signature"); got != want {
@@ -186,7 +170,7 @@ func TestEd25519(t *testing.T) {
 	}
 	for _, bad := range []string{public, "whsk_" + encode(private[:31]), "whsk_" + encode(append(private.Seed(), other...))} {
 		if _, err := webhook.New("http://host", webhook.Config{Secrets: []string{bad}}); err == nil {
-			t.Errorf("%s is accepted as a signing key", bad)
+			t.Errorf("New accepted %s as a signing key, want an error", bad)
 		}
 	}
 }

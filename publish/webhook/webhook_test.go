@@ -61,6 +61,25 @@ func open(t *testing.T, url string, cfg webhook.Config) *webhook.Publisher {
 	return p
 }
 
+func openHosts(t *testing.T, endpoint func(topic string) string, cfg webhook.Config) webhook.Hosts {
+	t.Helper()
+	h, err := webhook.NewHosts(endpoint, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// publishOne publishes a message and returns its result.
+func publishOne(t *testing.T, p relay.Publisher) error {
+	return first(p.Publish(t.Context(), messages(1)))
+}
+
+// costsAttempt reports whether the relay counts err as a failed attempt and retries.
+func costsAttempt(err error) bool {
+	return err != nil && !relay.IsUnavailable(err) && !relay.IsPermanent(err)
+}
+
 func TestPostsOneEventARequest(t *testing.T) {
 	var mu sync.Mutex
 	var bodies []string
@@ -100,64 +119,36 @@ func TestPostsOneEventARequest(t *testing.T) {
 		}
 	}
 	if len(own) != 1 {
-		t.Error("the caller's header is changed")
+		t.Error("the publisher changed the caller's header")
 	}
 }
 
 func TestAnswers(t *testing.T) {
 	const accepted, retried, unavailable, dead = "accepted", "tried again", "unavailable", "dead"
-	for _, test := range []struct {
-		status int
-		want   string
-	}{
-		{200, accepted},
-		{201, accepted},
-		{202, accepted},
-		{204, accepted},
-		{299, accepted},
-		{101, retried},
-		{300, unavailable},
-		{301, unavailable},
-		{302, unavailable},
-		{304, unavailable},
-		{307, unavailable},
-		{308, unavailable},
-		{400, dead},
-		{401, unavailable},
-		{403, unavailable},
-		{404, unavailable},
-		{408, unavailable},
-		{410, dead},
-		{413, dead},
-		{415, dead},
-		{422, dead},
-		{425, unavailable},
-		{429, "backpressure"},
-		{431, unavailable},
-		{500, retried},
-		{501, retried},
-		{502, unavailable},
-		{503, unavailable},
-		{504, unavailable},
-		{505, retried},
-		{599, retried},
-		{600, retried},
+	for status, want := range map[int]string{
+		200: accepted, 201: accepted, 202: accepted, 204: accepted, 299: accepted,
+		300: unavailable, 301: unavailable, 302: unavailable, 304: unavailable, 307: unavailable, 308: unavailable,
+		401: unavailable, 403: unavailable, 404: unavailable, 408: unavailable, 425: unavailable, 431: unavailable,
+		400: dead, 410: dead, 413: dead, 415: dead, 422: dead,
+		429: "backpressure",
+		502: unavailable, 503: unavailable, 504: unavailable,
+		101: retried, 500: retried, 501: retried, 505: retried, 599: retried, 600: retried,
 	} {
-		t.Run(fmt.Sprint(test.status), func(t *testing.T) {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			var requests atomic.Int64
 			s := serve(t, func(w http.ResponseWriter, r *http.Request) {
 				requests.Add(1)
 				w.Header().Set("Location", "/elsewhere")
-				if test.status == http.StatusSwitchingProtocols {
+				if status == http.StatusSwitchingProtocols {
 					w.Header().Set("Upgrade", "x")
 					w.Header().Set("Connection", "Upgrade")
 				}
-				w.WriteHeader(test.status)
-				if test.status > 101 && test.status != http.StatusNoContent {
+				w.WriteHeader(status)
+				if status > 101 && status != http.StatusNoContent {
 					_, _ = io.Copy(w, r.Body) // echo the body, which no error may show
 				}
 			})
-			err := first(open(t, s.URL+"/?token=secret", webhook.Config{}).Publish(t.Context(), messages(1)))
+			err := publishOne(t, open(t, s.URL+"/?token=secret", webhook.Config{}))
 			got := accepted
 			switch {
 			case relay.IsBackpressure(err):
@@ -169,14 +160,14 @@ func TestAnswers(t *testing.T) {
 			case err != nil:
 				got = retried
 			}
-			if got != test.want {
-				t.Errorf("%s (%v), want %s", got, err, test.want)
+			if got != want {
+				t.Errorf("the outcome is %s (%v), want %s", got, err, want)
 			}
 			if n := requests.Load(); n != 1 {
 				t.Errorf("%d requests, want 1", n)
 			}
 			secretFree(t, err)
-			if err != nil && !strings.Contains(err.Error(), fmt.Sprint(test.status)) {
+			if err != nil && !strings.Contains(err.Error(), fmt.Sprint(status)) {
 				t.Errorf("error %q does not name the status", err)
 			}
 			if relay.IsPermanent(err) && !strings.HasSuffix(err.Error(), " and requeue the message, or discard it") {
@@ -226,7 +217,7 @@ func TestRetryAfter(t *testing.T) {
 			}
 			w.WriteHeader(http.StatusServiceUnavailable)
 		})
-		err := first(open(t, s.URL, webhook.Config{}).Publish(t.Context(), messages(1)))
+		err := publishOne(t, open(t, s.URL, webhook.Config{}))
 		got := relay.AskedDelay(err)
 		if err == nil || got > test.want || got < test.want-time.Second-time.Since(now) {
 			t.Errorf("%q at %q: got %v, want %v", test.value, test.date, got, test.want)
@@ -242,12 +233,7 @@ func secretFree(t *testing.T, err error) {
 }
 
 func TestNoConnectionIsUnavailable(t *testing.T) {
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	refused := "http://" + l.Addr().String()
-	_ = l.Close()
+	refused := "http://" + unusedAddress(t)
 	stranger := httptest.NewUnstartedServer(http.NotFoundHandler())
 	stranger.Config.ErrorLog = log.New(io.Discard, "", 0)
 	stranger.StartTLS()
@@ -262,7 +248,7 @@ func TestNoConnectionIsUnavailable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			errs := open(t, url+"/?token=secret", webhook.Config{}).Publish(t.Context(), messages(3))
 			if len(errs) != 3 {
-				t.Fatalf("%d results", len(errs))
+				t.Fatalf("got %d results, want 3", len(errs))
 			}
 			for i, err := range errs {
 				if !relay.IsUnavailable(err) {
@@ -274,12 +260,12 @@ func TestNoConnectionIsUnavailable(t *testing.T) {
 	}
 }
 
-// TestUnknownOutcome: the endpoint may have accepted.
+// A connection that closes without an answer costs an attempt: the message may be the cause.
 func TestUnknownOutcome(t *testing.T) {
 	s := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	errs := open(t, s.URL, webhook.Config{}).Publish(t.Context(), messages(2))
 	for i, err := range errs {
-		if err == nil || relay.IsUnavailable(err) || relay.IsPermanent(err) {
+		if !costsAttempt(err) {
 			t.Errorf("message %d: %v, want an error that is tried again", i, err)
 		}
 	}
@@ -307,7 +293,7 @@ func TestContextEnds(t *testing.T) {
 		t.Fatalf("results %v, want the first accepted", errs)
 	}
 	for i, err := range errs[1:] {
-		if err == nil || relay.IsUnavailable(err) || relay.IsPermanent(err) {
+		if !costsAttempt(err) {
 			t.Errorf("message %d: %v, want an error that is tried again", i+1, err)
 		}
 	}
@@ -341,7 +327,7 @@ func TestConnectionIsUsedAgain(t *testing.T) {
 	}
 }
 
-// TestEndlessAnswer sends a body without an end.
+// An endless response body does not hold up the call.
 func TestEndlessAnswer(t *testing.T) {
 	s := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		for r.Context().Err() == nil {
@@ -356,7 +342,7 @@ func TestEndlessAnswer(t *testing.T) {
 		t.Error(err)
 	}
 	if ctx.Err() != nil {
-		t.Error("the body was read to the end of the context")
+		t.Error("Publish read the body until its context ended, want it to stop early")
 	}
 }
 
@@ -364,7 +350,7 @@ func TestNewRefuses(t *testing.T) {
 	for _, url := range []string{"", "hook", "ftp://host/secret", "http://", "https:///secret", "http://host:port/secret", "http://user:secret@[::1/", "http:secret"} {
 		_, err := webhook.New(url, webhook.Config{})
 		if err == nil {
-			t.Errorf("%q is accepted", url)
+			t.Errorf("New accepted the URL %q, want an error", url)
 		}
 		secretFree(t, err)
 	}
@@ -383,7 +369,7 @@ func TestNewRefuses(t *testing.T) {
 		_, err := webhook.New("http://host", cfg)
 		_, other := webhook.NewHosts(func(string) string { return "" }, cfg)
 		if err == nil || other == nil {
-			t.Errorf("%s is accepted", name)
+			t.Errorf("invalid %s: New returned %v and NewHosts %v, want two errors", name, err, other)
 		}
 		secretFree(t, err)
 	}
@@ -405,17 +391,17 @@ func TestSlowAnswer(t *testing.T) {
 		}
 	}
 	if ctx.Err() != nil {
-		t.Error("the answer was thrown away at the end of the context")
+		t.Error("Publish waited for the body until its context ended, want it to stop early")
 	}
 }
 
-// TestHugeHeader: an answer cannot fill the memory.
+// The size of an answer's header is limited.
 func TestHugeHeader(t *testing.T) {
 	s := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Huge", strings.Repeat("x", 1<<20))
 	})
-	err := first(open(t, s.URL, webhook.Config{}).Publish(t.Context(), messages(1)))
-	if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) {
+	err := publishOne(t, open(t, s.URL, webhook.Config{}))
+	if !costsAttempt(err) {
 		t.Errorf("got %v, want an error that is tried again", err)
 	}
 }
@@ -428,27 +414,22 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 			w.Header().Set("Location", other.URL+"/secret")
 			w.WriteHeader(status)
 		})
-		err := first(open(t, s.URL, webhook.Config{}).Publish(t.Context(), messages(1)))
+		err := publishOne(t, open(t, s.URL, webhook.Config{}))
 		if !relay.IsUnavailable(err) {
 			t.Errorf("%d: %v, want unavailable", status, err)
 		}
 		secretFree(t, err)
 	}
 	if n := led.Load(); n != 0 {
-		t.Errorf("%d redirects were followed", n)
+		t.Errorf("%d redirects were followed, want none", n)
 	}
 }
 
 func TestHosts(t *testing.T) {
 	var got atomic.Int64
 	s := serve(t, func(http.ResponseWriter, *http.Request) { got.Add(1) })
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	refused := l.Addr().String()
-	_ = l.Close()
-	h, err := webhook.NewHosts(func(topic string) string {
+	refused := unusedAddress(t)
+	h := openHosts(t, func(topic string) string {
 		switch topic {
 		case "here":
 			return s.URL + "/?token=secret"
@@ -461,9 +442,6 @@ func TestHosts(t *testing.T) {
 		}
 		return ""
 	}, webhook.Config{Allow: loopback})
-	if err != nil {
-		t.Fatal(err)
-	}
 	ms := messages(6)
 	for i, topic := range []string{"away", "here", "none", "bad", "away", "here"} {
 		ms[i].Topic = topic
@@ -494,9 +472,8 @@ func TestHosts(t *testing.T) {
 			t.Errorf("topic %s: destination %q, want %q", topic, got, want)
 		}
 	}
-	var _ relay.Destinations = h
 	if _, ok := any(h.Publisher).(relay.Destinations); ok {
-		t.Error("a publisher to one endpoint names destinations: its backlog would be parked in an outage")
+		t.Error("a publisher to one endpoint implements relay.Destinations, so an outage would park its backlog")
 	}
 }
 
@@ -547,6 +524,6 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := p.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "name the address in allow") {
-		t.Errorf("an address that is not allowed: %v", err)
+		t.Errorf("Probe of a private address returned %v, want a refusal that names allow", err)
 	}
 }
