@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -24,9 +23,7 @@ func list[E relay.Event](e *events) (all []E) {
 }
 
 func TestFailuresTellTheMessage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(4)
-		o := m.open(t)
+	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Topic: "orders", Key: "k", Headers: map[string]string{"traceparent": "t"}})
 		b := &broker{answer: func(context.Context, relay.Message) error { return errors.New("no") }}
 		e := &events{}
@@ -35,11 +32,11 @@ func TestFailuresTellTheMessage(t *testing.T) {
 		stop()
 		failed, died := list[relay.Failed](e), list[relay.Died](e)
 		if len(failed) != 1 || len(died) != 1 {
-			t.Fatalf("%d failed, %d died", len(failed), len(died))
+			t.Fatalf("%d Failed and %d Died events, want one of each", len(failed), len(died))
 		}
 		for attempt, got := range map[int]relay.Message{1: failed[0].Message, 2: died[0].Message} {
 			if got.ID != ids[0] || got.Key != "k" || got.Headers["traceparent"] != "t" || got.Epoch == 0 || got.Attempt != attempt {
-				t.Errorf("attempt %d is told of %+v", attempt, got)
+				t.Errorf("the event of attempt %d has the message %+v, want the enqueued one with its lease and attempt", attempt, got)
 			}
 		}
 	})
@@ -47,14 +44,9 @@ func TestFailuresTellTheMessage(t *testing.T) {
 
 // Age, Waited and Took add up to the time of acceptance.
 func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
-		b := &broker{answer: func(context.Context, relay.Message) error {
-			time.Sleep(2 * time.Second)
-			return nil
-		}}
+		b := &broker{answer: taking(2 * time.Second)}
 		e := &events{}
 		drain(t, o, b, relay.Config{PublishConcurrency: 1, PublishSize: 1, Observer: e})
 		for i, got := range list[relay.Attempted](e) {
@@ -66,9 +58,7 @@ func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
 }
 
 func TestBreakersTellTopicsFromDestinations(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Topic: "slow"}, outbox.Message{Topic: "away"})
 		calls := map[string]int{}
 		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
@@ -112,9 +102,7 @@ func TestErrorKind(t *testing.T) {
 	}
 	// Calls that the relay itself cancels.
 	for want, d := range map[string]time.Duration{relay.KindTimeout: time.Second, relay.KindInterrupted: time.Hour} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, outbox.Message{})
 			b := &broker{answer: func(ctx context.Context, _ relay.Message) error {
 				<-ctx.Done()

@@ -81,17 +81,14 @@ func TestFloorFollowsWithinATurn(t *testing.T) {
 			for range 3000 { // a backlog, with gaps
 				p.step(t, o, keys[random.IntN(len(keys))])
 			}
-			b := &broker{answer: func(context.Context, relay.Message) error {
-				time.Sleep(time.Millisecond)
-				return nil
-			}}
+			b := &broker{answer: taking(time.Millisecond)}
 			stop := run(t, o, b, relay.Config{Batch: 20, Turn: time.Hour})
 			for range 1000 {
 				p.step(t, o, keys[random.IntN(len(keys))])
 				time.Sleep(time.Duration(random.Int64N(int64(3 * time.Millisecond))))
 			}
 			for _, key := range keys {
-				for range 2 { // some have one open
+				for range 2 { // some keys have an open transaction
 					p.step(t, o, key)
 				}
 			}
@@ -117,21 +114,14 @@ func TestReadsBeginBehindWhatWasSettled(t *testing.T) {
 		"transactions are not known": {false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				m := newMemory(1)
-				o := m.open(t)
-				for range 500 {
-					m.enqueue(t, o, outbox.Message{})
-				}
+			inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, make([]outbox.Message, 500)...)
 				m.Server = 1
 				m.OnHorizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1, Sure: c.sure} }
-				b := &broker{answer: func(context.Context, relay.Message) error {
-					time.Sleep(2 * time.Millisecond)
-					return nil
-				}}
+				b := &broker{answer: taking(2 * time.Millisecond)}
 				drain(t, o, b, relay.Config{Batch: 20, Turn: time.Hour})
 				if got := slices.Max(m.Afters); got < c.least || c.least == 0 && got != 0 {
-					t.Errorf("the last read of 500 messages began behind %d", got)
+					t.Errorf("the last read of 500 messages began above seq %d, want at least %d, and 0 without floors", got, c.least)
 				}
 			})
 		})
@@ -156,10 +146,8 @@ func replace(m *memory, seq int64) {
 // Floors do not apply after a silent failover.
 func TestFloorsAreOfOneServer(t *testing.T) {
 	t.Run("while the horizon hangs", func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.OnHorizon = steady(m)
-			o := m.open(t)
 			b, hang := &broker{}, false
 			m.Fail = func(op string) error {
 				if op == "horizon" && hang {
@@ -189,20 +177,16 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 		})
 	})
 	t.Run("while a batch is published", func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.OnHorizon = steady(m)
-			o := m.open(t)
-			for range 200 {
-				m.enqueue(t, o, outbox.Message{})
-			}
+			m.enqueue(t, o, make([]outbox.Message, 200)...)
 			var ids []uuid.UUID
 			b := &broker{}
 			b.answer = func(_ context.Context, msg relay.Message) error {
 				time.Sleep(100 * time.Millisecond)
 				if msg.Seq == 101 && len(ids) == 0 {
 					replace(m, 100)
-					for range 150 { // in the places of those that are being published
+					for range 150 { // they reuse the seqs of those that are being published
 						ids = append(ids, m.enqueue(t, o, outbox.Message{Key: "after"})...)
 					}
 				}
@@ -218,27 +202,20 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 
 // A sweep finds rows below a wrong floor, even during a turn.
 func TestLookFromTheStartLowersFloors(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.OnHorizon = steady(m)
-		o := m.open(t)
-		for range 6000 {
-			m.enqueue(t, o, outbox.Message{})
-		}
+		m.enqueue(t, o, make([]outbox.Message, 6000)...)
 		m.Mu.Lock()
 		below := m.ReadyRows[0]
 		m.ReadyRows = slices.Clone(m.ReadyRows[1:])
 		m.Mu.Unlock()
-		b := &broker{answer: func(context.Context, relay.Message) error {
-			time.Sleep(time.Second)
-			return nil
-		}}
+		b := &broker{answer: taking(time.Second)}
 		stop := run(t, o, b, relay.Config{Batch: 20, PublishConcurrency: 20})
 		time.Sleep(10 * time.Second)
 		m.Commit(below)
 		time.Sleep(time.Minute)
 		if len(b.times(below.ID)) == 0 {
-			t.Error("not found in a minute")
+			t.Error("the message below the floor was not published within a minute")
 		}
 		stop()
 	})
@@ -254,7 +231,7 @@ func TestTurnWaitsForNoHorizon(t *testing.T) {
 			if op != "horizon" {
 				return
 			}
-			if horizons++; horizons > 1 { // behind the dispatcher's first
+			if horizons++; horizons > 1 { // all but the first hang
 				select {
 				case <-ctx.Done():
 				case <-time.After(14 * time.Second):
@@ -262,14 +239,12 @@ func TestTurnWaitsForNoHorizon(t *testing.T) {
 			}
 		})
 		o := m.open(t)
-		for range 200 {
-			m.enqueue(t, o, outbox.Message{})
-		}
+		m.enqueue(t, o, make([]outbox.Message, 200)...)
 		b := &broker{}
 		drain(t, o, b, relay.Config{Batch: 20})
 		at := b.got()
 		if gap := b.times(at[len(at)-1].ID)[0].Sub(b.times(at[0].ID)[0]); gap > 2*time.Second {
-			t.Errorf("a backlog took %v", gap)
+			t.Errorf("the backlog took %v, want at most 2s", gap)
 		}
 	})
 }
@@ -288,7 +263,7 @@ func TestReadAcrossAFailover(t *testing.T) {
 			return nil
 		}
 		m.before(func(_ context.Context, op string) {
-			for op == "ready" && wait.Load() { // for a connection
+			for op == "ready" && wait.Load() { // the read waits for a connection
 				time.Sleep(10 * time.Millisecond)
 			}
 		})

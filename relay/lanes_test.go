@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -72,9 +71,7 @@ func (m *memory) owners() map[string]int {
 // A lane that was emptied is kept for the next message, which costs no claim and no
 // release, and is given back when none comes.
 func TestLaneIsKept(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b, e, ops := &broker{}, &events{}, countOps(m)
 		stop := run(t, o, b, relay.Config{Owner: "me", Observer: e})
 		key := keyIn(3, 16, 0)
@@ -85,17 +82,17 @@ func TestLaneIsKept(t *testing.T) {
 		}
 		got := ops.take()
 		if got["claim"] != 1 || got["release"] != 0 || got["settle and archive"] != 10 || got["surface"]+got["due"] != 0 {
-			t.Errorf("for ten messages of one lane, a moment apart: %v", got)
+			t.Errorf("ten messages of one lane cost %v, want 1 claim, 10 settles, and no release or read of due messages", got)
 		}
 		if n := got["poll"]; n > 50 {
-			t.Errorf("%d polls for ten messages", n)
+			t.Errorf("%d polls for ten messages, want at most 50", n)
 		}
 		if got := m.owners(); got["me"] != 1 {
-			t.Errorf("lanes held between messages: %v", got)
+			t.Errorf("lanes held between messages: %v, want 1", got)
 		}
 		time.Sleep(2500 * time.Millisecond) // PollMax, and a poll
 		if got := m.owners(); len(got) != 0 {
-			t.Errorf("lanes held when nothing came for a while: %v", got)
+			t.Errorf("lanes held when nothing came for a while: %v, want none", got)
 		}
 		m.enqueue(t, o, outbox.Message{Key: key})
 		time.Sleep(2 * time.Second)
@@ -117,7 +114,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 			m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
 			time.Sleep(100 * time.Millisecond)
 			if n := m.owners()["me"]; n != 1 {
-				t.Errorf("%d lanes are kept", n)
+				t.Errorf("%d lanes are kept, want 1", n)
 			}
 			stop()
 		},
@@ -131,27 +128,21 @@ func TestKeptLaneIsReleased(t *testing.T) {
 			drain(t, o, &broker{}, relay.Config{Owner: "me"})
 		},
 		"when little of its lease is left": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			m.After = func(op string) {
-				if op == "settle and archive" {
-					time.Sleep(1900 * time.Millisecond) // it is renewed after 1 s, and would be after 2
-				}
-			}
+			m.delay("settle and archive", 1900*time.Millisecond) // it is renewed after 1 s, and would be after 2
 			defer run(t, o, &broker{}, relay.Config{Owner: "me", Lease: 3 * time.Second, PollMax: time.Second})()
 			m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
 			o.Wake()
 			time.Sleep(1950 * time.Millisecond)
 			if n := m.owners()["me"]; n != 0 {
-				t.Errorf("%d lanes are kept after a settle that took two thirds of the lease", n)
+				t.Errorf("%d lanes are kept after a settle that took two thirds of the lease, want none", n)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				m := newMemory(16)
-				o := m.open(t)
+			inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 				end(t, m, o)
 				if got := m.owners(); len(got) != 0 {
-					t.Errorf("lanes held after: %v", got)
+					t.Errorf("lanes held after the run: %v, want none", got)
 				}
 			})
 		})
@@ -160,9 +151,7 @@ func TestKeptLaneIsReleased(t *testing.T) {
 
 // A message that arrives during a release does not wait for the next poll.
 func TestMessageDuringRelease(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		releasing := make(chan bool, 9)
 		m.After = func(op string) {
 			if op == "release" {
@@ -187,9 +176,7 @@ func TestMessageDuringRelease(t *testing.T) {
 
 // A kept lane's lease is renewed while there is time for another try.
 func TestKeptLaneIsRenewed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var extended []time.Time
 		m.Fail = func(op string) error {
 			if op == "extend" {
@@ -197,12 +184,7 @@ func TestKeptLaneIsRenewed(t *testing.T) {
 			}
 			return nil
 		}
-		b := &broker{answer: func(_ context.Context, got relay.Message) error {
-			if got.Topic == "slow" {
-				time.Sleep(4 * time.Second)
-			}
-			return nil
-		}}
+		b := &broker{answer: slowTopic(4 * time.Second)}
 		stop := run(t, o, b, relay.Config{Owner: "me", Lease: 9 * time.Second, PollMax: 3 * time.Second})
 		key := keyIn(3, 16, 0)
 		m.enqueue(t, o, outbox.Message{Key: key})
@@ -214,7 +196,7 @@ func TestKeptLaneIsRenewed(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		stop()
 		if len(extended) == 0 || extended[0].Sub(settled) > 5*time.Second {
-			t.Errorf("a lease of 9 s, taken up after 2.5, that began at %v, was renewed at %v", settled, extended)
+			t.Errorf("a lease of 9s began at %v and was renewed at %v, want a renewal within 5s", settled, extended)
 		}
 	})
 }
@@ -227,9 +209,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 		"another owner since":               func(l *engine.Lane) { *l = engine.Lane{Epoch: l.Epoch + 1} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				m := newMemory(16)
-				o := m.open(t)
+			inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 				e, ops := &events{}, countOps(m)
 				b := &broker{}
 				m.OnHorizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1} }
@@ -252,20 +232,20 @@ func TestKeptLaneIsLost(t *testing.T) {
 				m.Mu.Unlock()
 				put(3)
 				if got := m.owners()["me"]; floor == 0 || got != 2 || m.Floors[len(m.Floors)-1] != 0 {
-					t.Errorf("%d lanes are held, and polls are above %d after %d: the server may be another one", got, m.Floors[len(m.Floors)-1], floor)
+					t.Errorf("%d lanes are held, and the floor is %d after %d; want 2 lanes, and a floor that rose and was reset", got, m.Floors[len(m.Floors)-1], floor)
 				}
 				stop()
 				if n := len(b.got()); n != 3 {
 					t.Errorf("3 messages were published %d times", n)
 				}
 				if got := ops.take(); got["claim"] != 1 || got["settle and archive"] != 1 {
-					t.Errorf("for a message in the lane that was lost: %v", got)
+					t.Errorf("a message in the lost lane cost %v, want 1 claim and 1 settle", got)
 				}
 				if n := count[relay.LeaseLost](e); n != 1 {
-					t.Errorf("a lane was lost %d times", n)
+					t.Errorf("%d LeaseLost events, want 1", n)
 				}
 				if got := m.owners(); len(got) != 0 {
-					t.Errorf("lanes held after: %v", got)
+					t.Errorf("lanes held after the run: %v, want none", got)
 				}
 			})
 		})
@@ -279,10 +259,7 @@ func TestOverloadedRelayShares(t *testing.T) {
 		const lanes, rate = 16, 330
 		m := newMemory(lanes)
 		o := m.open(t)
-		slow := func(context.Context, relay.Message) error {
-			time.Sleep(20 * time.Millisecond)
-			return nil
-		}
+		slow := taking(20 * time.Millisecond)
 		one, two := &broker{answer: slow}, &broker{answer: slow}
 		cfg := relay.Config{Owner: "one", PublishConcurrency: 1, PublishSize: 1}
 		stopOne := run(t, o, one, cfg)
@@ -300,7 +277,7 @@ func TestOverloadedRelayShares(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		cfg.Owner = "two"
 		stopTwo := run(t, o, two, cfg)
-		time.Sleep(20 * time.Second) // until what was left by one alone is gone
+		time.Sleep(20 * time.Second) // until the first relay's backlog is gone
 		before := [2]int{len(one.got()), len(two.got())}
 		time.Sleep(20 * time.Second)
 		first, second := len(one.got())-before[0], len(two.got())-before[1]
@@ -309,7 +286,7 @@ func TestOverloadedRelayShares(t *testing.T) {
 		stopOne()
 		stopTwo()
 		if all := first + second; all < 20*rate*95/100 || min(first, second) < all/4 {
-			t.Errorf("of %d messages two relays published %d and %d", 20*rate, first, second)
+			t.Errorf("of %d messages two relays published %d and %d, want 95%% in all and a quarter each", 20*rate, first, second)
 		}
 	})
 }
@@ -327,9 +304,7 @@ func hanging(hangs func(key string) bool) *broker {
 
 // A relay whose calls all hang releases its kept lanes.
 func TestHangingRelayKeepsNoLanes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var hang sync.Map
 		b := hanging(func(key string) bool { _, ok := hang.Load(key); return ok })
 		stop := run(t, o, b, relay.Config{Owner: "me", Workers: 2, PublishConcurrency: 1, PublishTimeout: time.Minute, Grace: time.Millisecond})
@@ -356,14 +331,8 @@ func TestHangingRelayKeepsNoLanes(t *testing.T) {
 // It also releases a lane whose last settle was still running when the calls began to
 // hang.
 func TestLaneKeptLateIsGivenBack(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
-		m.After = func(op string) {
-			if strings.HasPrefix(op, "settle") {
-				time.Sleep(200 * time.Millisecond)
-			}
-		}
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.delay("settle", 200*time.Millisecond)
 		hangs := keyIn(0, 16, 0)
 		b := hanging(func(key string) bool { return key == hangs })
 		stop := run(t, o, b, relay.Config{Owner: "me", Workers: 1, PublishConcurrency: 1, PublishTimeout: time.Minute, Grace: time.Millisecond})
@@ -382,9 +351,7 @@ func TestLaneKeptLateIsGivenBack(t *testing.T) {
 
 // A drain ends beside a relay that always has a lane.
 func TestDrainBesideTraffic(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		stop := run(t, o, &broker{}, relay.Config{Owner: "service"})
 		feed, end := context.WithCancel(t.Context())
 		var feeding sync.WaitGroup
@@ -399,7 +366,7 @@ func TestDrainBesideTraffic(t *testing.T) {
 		began := time.Now()
 		drain(t, m.open(t), &broker{}, relay.Config{Owner: "drain"})
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("the drain took %v", took)
+			t.Errorf("the drain took %v, want at most 10s", took)
 		}
 		end()
 		feeding.Wait()
@@ -410,15 +377,8 @@ func TestDrainBesideTraffic(t *testing.T) {
 // During a turn's last settle the worker serves other lanes. Messages that arrive
 // meanwhile are found after the settle.
 func TestSettleNeedsNoWorker(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o := m.open(t)
-		// Wait outside the store's lock, which covers the whole database.
-		m.After = func(op string) {
-			if strings.HasPrefix(op, "settle") {
-				time.Sleep(time.Second)
-			}
-		}
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.delay("settle", time.Second)
 		b := &broker{}
 		stop := run(t, o, b, relay.Config{Workers: 1, Retention: relay.NoRetention})
 		began := time.Now()
@@ -442,21 +402,19 @@ func TestSettleNeedsNoWorker(t *testing.T) {
 
 // The relay reads parked messages only when the poll says some are due.
 func TestDueIsAsked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b, ops := &broker{}, countOps(m)
 		stop := run(t, o, b, relay.Config{})
 		m.enqueue(t, o, outbox.Message{Key: "now"})
 		time.Sleep(500 * time.Millisecond)
 		if got := ops.take(); got["surface"]+got["due"] != 0 {
-			t.Errorf("with nothing parked: %v", got)
+			t.Errorf("with nothing parked, the operations are %v, want no surface and no due", got)
 		}
 		m.enqueue(t, o, outbox.Message{Key: "later", Delay: time.Second})
 		time.Sleep(3 * time.Second)
 		stop()
 		if got := ops.take(); got["surface"] == 0 || got["due"] == 0 || len(b.got()) != 2 {
-			t.Errorf("with a scheduled message: %v, %d published", got, len(b.got()))
+			t.Errorf("with a scheduled message, the operations are %v and %d are published, want a surface, a due and 2", got, len(b.got()))
 		}
 	})
 }
@@ -478,7 +436,7 @@ func TestTrickleSharesRounds(t *testing.T) {
 		ops.take()
 		send(5000)
 		if got := ops.take(); got["settle and archive"] > 101 || got["round"] > 450 || got["poll"] > 45 || got["ready"]+got["claim"]+got["extend"] > 0 {
-			t.Errorf("operations in ten seconds: %v", got)
+			t.Errorf("operations in ten seconds: %v, want at most 101 settles, 450 rounds and 45 polls, and none for a single lane", got)
 		}
 		m.Mu.Lock()
 		m.Lanes[3] = engine.Lane{Epoch: 9}
@@ -488,7 +446,7 @@ func TestTrickleSharesRounds(t *testing.T) {
 		stop()
 		lost := list[relay.LeaseLost](e)
 		if len(lost) != 1 || len(b.got()) != 6000+lost[0].Accepted || len(m.DoneRows) != 6000 || count[relay.Claimed](e) != 9 {
-			t.Errorf("%d publishes and %d claims for %d messages, after %+v", len(b.got()), count[relay.Claimed](e), len(m.DoneRows), lost)
+			t.Errorf("%d publishes and %d claims for %d messages, after %+v; want one lost lease, 9 claims, and only its duplicates", len(b.got()), count[relay.Claimed](e), len(m.DoneRows), lost)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package relay_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -26,7 +25,7 @@ var errOver = fmt.Errorf("statement timeout: %w", classError(dialect.Transient))
 type limited struct {
 	*memory
 	read, settle, archive, other int
-	huge                         uuid.UUID // no settle of it fits
+	huge                         uuid.UUID // every settle with this message is over the limit
 	expired                      int
 	settling                     atomic.Int64
 	timeout                      time.Duration
@@ -36,14 +35,7 @@ func newLimited() *limited {
 	return &limited{memory: newMemory(2), read: 1000, settle: 1000, archive: 1000, other: 1000, timeout: 100 * time.Millisecond}
 }
 
-func (l *limited) open(t *testing.T) *outbox.Outbox {
-	t.Helper()
-	o, err := outbox.New(new(sql.DB), l, outbox.Config{Lanes: len(l.Lanes)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return o
-}
+func (l *limited) open(t *testing.T) *outbox.Outbox { return l.openAs(t, l) }
 
 func (l *limited) Bind(dialect.Tables) (dialect.Store, error) { return l, nil }
 
@@ -109,12 +101,7 @@ func ofKey(key string, n int) []outbox.Message {
 
 // refusingOnce refuses the first try of a message, so that the rest of its key is held.
 func refusingOnce(id uuid.UUID) *broker {
-	return &broker{answer: func(_ context.Context, m relay.Message) error {
-		if m.ID == id && m.Attempt == 1 {
-			return errors.New("not now")
-		}
-		return nil
-	}}
+	return &broker{answer: failingIf(errors.New("not now"), func(m relay.Message) bool { return m.ID == id && m.Attempt == 1 })}
 }
 
 func TestStepsFitTheServersLimit(t *testing.T) {
@@ -142,7 +129,7 @@ func TestStepsFitTheServersLimit(t *testing.T) {
 					t.Errorf("of 450 messages, %d were published and %d kept; %d expired ones are left", len(b.got()), len(l.DoneRows), l.expired)
 				}
 				if n := count[relay.Erred](e) + count[relay.SettleRetried](e); n > 0 {
-					t.Errorf("%d failures were reported", n)
+					t.Errorf("%d failures were reported, want none", n)
 				}
 			})
 		})
@@ -171,17 +158,15 @@ func TestNoArchiveFitsTheServersLimit(t *testing.T) {
 		o := l.open(t)
 		ids := l.enqueue(t, o, ofKey("k", 100)...)
 		stop := run(t, o, b, relay.Config{Observer: e, Batch: 10})
-		time.Sleep(time.Minute) // one lease, not one for each
+		time.Sleep(time.Minute) // the wait is one lease in all, not one per batch
 		stop()
 		b.published(t, "k", ids)
 		unkept := 0
-		for _, event := range e.list {
-			if failed, ok := event.(relay.ArchiveFailed); ok {
-				unkept += failed.Messages
-			}
+		for _, failed := range list[relay.ArchiveFailed](e) {
+			unkept += failed.Messages
 		}
 		if len(l.ReadyRows) > 0 || unkept != 100 {
-			t.Errorf("%d messages are left, and %d were reported as not kept", len(l.ReadyRows), unkept)
+			t.Errorf("%d messages are left, and %d were reported as not kept, want 0 and 100", len(l.ReadyRows), unkept)
 		}
 	})
 }
@@ -197,7 +182,7 @@ func TestLockedArchiveUnderTheServersLimit(t *testing.T) {
 		time.Sleep(75 * time.Second)
 		stop()
 		if len(l.ReadyRows) > 0 {
-			t.Fatalf("%d messages are left", len(l.ReadyRows))
+			t.Fatalf("%d messages are left, want none", len(l.ReadyRows))
 		}
 		b.published(t, "k", ids)
 	})
@@ -212,12 +197,7 @@ func TestMessageOverTheServersLimit(t *testing.T) {
 				o := l.open(t)
 				own := l.enqueue(t, o, ofKey("huge", 5)...)
 				if l.huge = own[0]; refused {
-					b.answer = func(_ context.Context, m relay.Message) error {
-						if m.ID == l.huge {
-							return errors.New("no")
-						}
-						return nil
-					}
+					b.answer = failingIf(errors.New("no"), func(m relay.Message) bool { return m.ID == l.huge })
 					own = nil
 				}
 				others := l.enqueue(t, o, ofKey("other", 100)...)
@@ -231,7 +211,7 @@ func TestMessageOverTheServersLimit(t *testing.T) {
 					t.Errorf("%d messages are ready and %d parked, want %d and 0", len(l.ReadyRows), len(l.ParkedRows), want)
 				}
 				if log := text.String(); !strings.Contains(log, "limit keeps the message") || strings.Contains(log, "database is back") {
-					t.Errorf("the log is\n%s", log)
+					t.Errorf("the log is\n%s\nwant a pinned message and no outage", log)
 				}
 			})
 		})

@@ -74,7 +74,7 @@ func TestLog(t *testing.T) {
 			}
 		}
 		if text := out.String(); strings.Contains(text, secret) || strings.Contains(text, m.Key) {
-			t.Errorf("%T: the log shows too much: %s", test.event, text)
+			t.Errorf("%T: the log shows a key, a payload or a private header: %s", test.event, text)
 		}
 		if _, ok := test.event.(relay.Died); ok {
 			cfg.Keys = true
@@ -200,9 +200,7 @@ func TestLogOrdersRepeats(t *testing.T) {
 
 // A panic is a mistake in a program, so its stack is logged, once a call.
 func TestLogsPanicsOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})
 		calls := 0
 		publisher := relay.PublisherFunc(func(context.Context, []relay.Message) []error {
@@ -218,16 +216,16 @@ func TestLogsPanicsOnce(t *testing.T) {
 
 		attempts := list[relay.Attempted](e)
 		if len(attempts) == 0 || len(attempts[0].Errors) != 2 {
-			t.Fatalf("attempts are %+v", attempts)
+			t.Fatalf("attempts are %+v, want a first one with two errors", attempts)
 		}
 		for _, err := range attempts[0].Errors {
 			p, ok := errors.AsType[*relay.PanicError](err)
 			if !ok || p.Value != "oh" || err.Error() != "publisher panicked: oh" || !bytes.Contains(p.Stack, []byte("panicsHere")) {
-				t.Errorf("the error is %v with the stack %s", err, p.Stack)
+				t.Errorf("the error is %v with the stack %s, want the panic's value and stack", err, p.Stack)
 			}
 		}
 		if n := strings.Count(out.String(), `"stack":`); n != 1 || !strings.Contains(out.String(), "panicsHere") {
-			t.Errorf("the log has %d stacks: %s", n, out.String())
+			t.Errorf("the log has %d stacks, want 1: %s", n, out.String())
 		}
 	})
 }
@@ -245,6 +243,6 @@ func TestLogEndsWithTheRecovery(t *testing.T) {
 	log.Observe(relay.BreakerClosed{})
 	log.Flush()
 	if !strings.Contains(text.String(), "repeats=2") || !strings.HasSuffix(text.String(), "destination is back\"\n") {
-		t.Error(text.String())
+		t.Errorf("the log is\n%swant the count of repeats, and then the recovery", &text)
 	}
 }

@@ -3,6 +3,7 @@ package relay_test
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 )
 
@@ -19,10 +21,12 @@ type memory struct{ *engine.Store }
 
 func newMemory(lanes int) *memory { return &memory{engine.New(lanes)} }
 
-// open returns an outbox over the engine. The pool is never connected.
-func (m *memory) open(t *testing.T) *outbox.Outbox {
+func (m *memory) open(t *testing.T) *outbox.Outbox { return m.openAs(t, m) }
+
+// openAs returns an outbox over d, which is m or wraps it. The pool is never connected.
+func (m *memory) openAs(t *testing.T, d dialect.Dialect) *outbox.Outbox {
 	t.Helper()
-	o, err := outbox.New(new(sql.DB), m, outbox.Config{Lanes: len(m.Lanes)})
+	o, err := outbox.New(new(sql.DB), d, outbox.Config{Lanes: len(m.Lanes)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,3 +81,32 @@ func (p *partitioned) KeepPartitions(_ context.Context, _ dialect.DB, olderThan 
 
 // classError is an error of a class.
 type classError = engine.Error
+
+// inMemory runs f in virtual time, on an outbox over a new memory.
+func inMemory(t *testing.T, lanes int, f func(t *testing.T, m *memory, o *outbox.Outbox)) {
+	t.Helper()
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(lanes)
+		f(t, m, m.open(t))
+	})
+}
+
+// failAlways makes an operation fail with an error of the class.
+func (m *memory) failAlways(op string, class dialect.Class) {
+	m.Fail = func(got string) error {
+		if got == op {
+			return classError(class)
+		}
+		return nil
+	}
+}
+
+// delay holds back the results of the operations whose names begin with prefix. It waits outside
+// the lock, so other operations go on.
+func (m *memory) delay(prefix string, d time.Duration) {
+	m.After = func(op string) {
+		if strings.HasPrefix(op, prefix) {
+			time.Sleep(d)
+		}
+	}
+}

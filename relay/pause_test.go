@@ -63,7 +63,7 @@ func TestBackpressurePausesItsTopic(t *testing.T) {
 			t.Errorf("%d of the other topic's 5 messages were published", n)
 		}
 		if _, row := m.State(second[20]); !strings.Contains(row.Reason, "queue is full") {
-			t.Errorf("a waiting message has the reason %q", row.Reason)
+			t.Errorf("a waiting message has the reason %q, want the broker's", row.Reason)
 		}
 		time.Sleep(7 * time.Minute)
 		if n := len(b.got()); n != 46 {
@@ -81,12 +81,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(1)
 		o := m.open(t)
-		b.answer = func(_ context.Context, msg relay.Message) error {
-			if msg.Key == "full" {
-				return relay.Backpressure(errors.New("queue is full"))
-			}
-			return nil
-		}
+		b.answer = failingIf(relay.Backpressure(errors.New("queue is full")), func(msg relay.Message) bool { return msg.Key == "full" })
 		id := m.enqueue(t, o, outbox.Message{Key: "full"})[0]
 		defer run(t, o, p, relay.Config{MaxAttempts: 1})()
 		for range 30 {
@@ -95,7 +90,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		if state, row := m.State(id); state != outbox.Retry || row.Attempts != 0 || len(b.got()) != 30 {
-			t.Errorf("state %s after %d attempts, and %d of 30 others published", state, row.Attempts, len(b.got()))
+			t.Errorf("state %s after %d attempts, and %d of 30 others published; want retry after 0, and all", state, row.Attempts, len(b.got()))
 		}
 	})
 }
@@ -109,7 +104,7 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 		var calls atomic.Int64
 		b.answer = func(context.Context, relay.Message) error {
 			if since := time.Since(began); since > 10*time.Second && since < time.Hour {
-				t.Errorf("a request after %v", since)
+				t.Errorf("a request came after %v, want none during the pause of an hour", since)
 			}
 			n := calls.Add(1)
 			time.Sleep(time.Duration(min(n, 3)) * time.Millisecond)
@@ -138,9 +133,7 @@ func (patientBroker) RetryDefaults() (int, time.Duration) { return 30, 2 * time.
 
 func TestRetrierSetsDefaults(t *testing.T) {
 	for configured, want := range map[int]int{0: 30, 3: 3} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			id := m.enqueue(t, o, outbox.Message{})[0]
 			b := &broker{answer: func(context.Context, relay.Message) error { return errors.New("no") }}
 			defer run(t, o, patientBroker{b}, relay.Config{MaxAttempts: configured})()
@@ -154,14 +147,9 @@ func TestRetrierSetsDefaults(t *testing.T) {
 
 func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
-		m, began := newMemory(1), time.Now()
+		m := newMemory(1)
 		o := m.open(t)
-		b.answer = func(context.Context, relay.Message) error {
-			if time.Since(began) < time.Minute {
-				return relay.Backpressure(errors.New("queue is full"))
-			}
-			return nil
-		}
+		b.answer = failingFor(time.Minute, relay.Backpressure(errors.New("queue is full")))
 		ids := m.enqueue(t, o, keyed("a", 5)...)
 		drain(t, o, p, relay.Config{})
 		m.wantState(t, "done", ids...)
@@ -171,14 +159,9 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 // The first success after an outage ends it for every topic and lane.
 func TestOutageEndsAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, b, began := newMemory(8), &broker{}, time.Now()
+		m, b := newMemory(8), &broker{}
 		o := m.open(t)
-		b.answer = func(context.Context, relay.Message) error {
-			if time.Since(began) < 2*time.Minute {
-				return relay.Unavailable(errors.New("bad gateway"))
-			}
-			return nil
-		}
+		b.answer = failingFor(2*time.Minute, errAway)
 		ids := m.enqueue(t, o, keyed("a", 100)...)
 		defer run(t, o, b, relay.Config{})()
 		time.Sleep(2 * time.Minute)
@@ -193,12 +176,7 @@ func TestNextRunFollowsOutage(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m, began := newMemory(1), time.Now()
 		o := m.open(t)
-		b.answer = func(_ context.Context, msg relay.Message) error {
-			if msg.Key == "sick" && time.Since(began) < 5*time.Minute {
-				return relay.Unavailable(errors.New("bad gateway"))
-			}
-			return nil
-		}
+		b.answer = failingIf(errAway, func(msg relay.Message) bool { return msg.Key == "sick" && time.Since(began) < 5*time.Minute })
 		ids := m.enqueue(t, o, outbox.Message{Key: "sick"})
 		stop := run(t, o, p, relay.Config{})
 		time.Sleep(time.Minute)

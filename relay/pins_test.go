@@ -1,7 +1,6 @@
 package relay_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -58,12 +57,7 @@ func TestPinnedFailureKeepsItsKeyInOrder(t *testing.T) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
 		first, began := ids[0], time.Now()
 		m.reference(first)
-		b.answer = func(_ context.Context, msg relay.Message) error {
-			if msg.ID == first && time.Since(began) < time.Minute {
-				return errors.New("not now")
-			}
-			return nil
-		}
+		b.answer = failingIf(errors.New("not now"), func(msg relay.Message) bool { return msg.ID == first && time.Since(began) < time.Minute })
 		defer run(t, o, p, relay.Config{})()
 		time.Sleep(5 * time.Second)
 		later := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "other"})

@@ -23,22 +23,20 @@ import (
 // like an outage.
 func TestQuietTopicUnavailableAlone(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var sick atomic.Bool
 			sick.Store(true)
 			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
 				time.Sleep(10 * time.Millisecond)
 				if sick.Load() && msg.Topic == "sick" {
-					return relay.Unavailable(errors.New("not enough replicas"))
+					return errAway
 				}
 				return nil
 			}}
 			e := &events{}
 			observer := relay.ObserverFunc(func(ev relay.Event) {
 				if _, ok := ev.(relay.Settled); ok {
-					time.Sleep(time.Millisecond) // the database's: the next call begins later
+					time.Sleep(time.Millisecond) // the database's latency, which delays the next call
 				}
 				e.Observe(ev)
 			})
@@ -56,14 +54,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 				t.Errorf("ordered=%v: %d of 600 messages of the other topic published", ordered, n)
 			}
 			// The destination pauses until the topic turns out to be the cause.
-			e.mu.Lock()
-			destinations := 0
-			for _, ev := range e.list {
-				if opened, ok := ev.(relay.BreakerOpened); ok && opened.Topic == "" {
-					destinations++
-				}
-			}
-			e.mu.Unlock()
+			destinations := len(slices.DeleteFunc(list[relay.BreakerOpened](e), func(b relay.BreakerOpened) bool { return b.Topic != "" }))
 			if destinations > 40 {
 				t.Errorf("ordered=%v: the destination was left alone %d times for one topic, want some tries", ordered, destinations)
 			}
@@ -79,17 +70,10 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 // An outage costs no attempts, even for a message that was a suspect before.
 func TestOutageOfSuspect(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			id := m.enqueue(t, o, outbox.Message{Key: "suspect"})[0]
 			var away, well atomic.Bool
-			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
-				if away.Load() || msg.ID == id && !well.Load() {
-					return relay.Unavailable(errors.New("connection reset"))
-				}
-				return nil
-			}}
+			b := &broker{ordered: ordered, answer: failingIf(errAway, func(msg relay.Message) bool { return away.Load() || msg.ID == id && !well.Load() })}
 			defer run(t, o, b, relay.Config{MaxAttempts: 8, RetryMax: time.Second})()
 			others := 0
 			for {
@@ -122,9 +106,7 @@ func TestOutageOfSuspect(t *testing.T) {
 // An unavailable parked message does not delay the ready messages of its lane.
 func TestUnavailableForOneParkedMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			id := m.enqueue(t, o, outbox.Message{Key: "poison"})[0]
 			first := true
 			b := &broker{ordered: ordered}
@@ -138,7 +120,7 @@ func TestUnavailableForOneParkedMessage(t *testing.T) {
 					first = false
 					return errors.New("not now")
 				}
-				return relay.Unavailable(errors.New("connection reset"))
+				return errAway
 			}
 			stop := run(t, o, b, relay.Config{MaxAttempts: 5, RetryMax: 2 * time.Second})
 			time.Sleep(10 * time.Second)
@@ -199,9 +181,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 	} {
 		for _, ordered := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, ordered=%v", c.name, ordered), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) {
-					m := newMemory(8)
-					o := m.open(t)
+				inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 					var parked, away atomic.Bool
 					b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
 						time.Sleep(5 * time.Millisecond)
@@ -209,7 +189,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 						case !parked.Load():
 							return relay.RetryAfter(errors.New("not now"), 10*time.Second)
 						case away.Load() || strings.HasPrefix(msg.Key, "sick"):
-							return relay.Unavailable(errors.New("bad gateway"))
+							return errAway
 						}
 						return nil
 					}}
@@ -264,7 +244,7 @@ func TestOutageOfParked(t *testing.T) {
 			switch {
 			case away.Load():
 				refused.Add(1)
-				return relay.Unavailable(errors.New("connection refused"))
+				return errAway
 			case msg.Key != "well":
 				return relay.RetryAfter(errors.New("not now"), 10*time.Second)
 			}
@@ -286,17 +266,11 @@ func TestOutageOfParked(t *testing.T) {
 
 // A probe that searches in vain for a ready message does not end a drain.
 func TestDrainAfterOutageOfParked(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"})
-		away := relay.Unavailable(errors.New("connection refused"))
 		b := &broker{}
-		r, err := relay.New(o, b, relay.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, answer := range []error{relay.RetryAfter(errors.New("not now"), 10*time.Second), away, away, nil} {
+		r := newRelay(t, o, b, relay.Config{})
+		for _, answer := range []error{relay.RetryAfter(errors.New("not now"), 10*time.Second), errAway, errAway, nil} {
 			b.answer = func(context.Context, relay.Message) error { return answer }
 			if err := r.Drain(t.Context(), nil); err != nil {
 				t.Fatal(err)
@@ -315,12 +289,7 @@ func TestBurstOfSickMessages(t *testing.T) {
 		eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 			m := newMemory(2)
 			o := m.open(t)
-			b.answer = func(_ context.Context, msg relay.Message) error {
-				if msg.Key != "needle" {
-					return relay.Unavailable(errors.New("bad gateway"))
-				}
-				return nil
-			}
+			b.answer = failingIf(errAway, func(msg relay.Message) bool { return msg.Key != "needle" })
 			sick := keyed(topic, 2000)
 			needle := m.enqueue(t, o, slices.Insert(sick, 1900, outbox.Message{Topic: "well", Key: "needle"})...)[1900]
 			defer run(t, o, p, relay.Config{Batch: 100})()
@@ -332,15 +301,8 @@ func TestBurstOfSickMessages(t *testing.T) {
 
 // A backlog of a slow topic does not hold up a quick one.
 func TestSlowBacklogIsPassed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
-		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if msg.Topic == "slow" {
-				time.Sleep(4 * time.Second)
-			}
-			return nil
-		}}
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		b := &broker{answer: slowTopic(4 * time.Second)}
 		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
 		trickle(t, m, o, b, 1, time.Second, 2*time.Second)
 		m.enqueue(t, o, keyed("slow", 2000)...)
@@ -359,17 +321,12 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 		m := newMemory(8)
 		m.Full = true
 		o := m.open(t)
-		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if msg.Topic == "sick" {
-				return relay.Unavailable(errors.New("bad gateway"))
-			}
-			return nil
-		}}
+		b := &broker{answer: failingTopic("sick", errAway)}
 		m.enqueue(t, o, keyed("sick", 1000)...)
 		stop := run(t, o, b, relay.Config{})
 		trickle(t, m, o, b, 500, time.Second, 3*time.Second) // a poll, and an offer of the lane to other relays
 		if stop(); m.Parkings > 1000+50 {
-			t.Errorf("%d failures were stored for 1000 messages", m.Parkings)
+			t.Errorf("%d failures were stored for 1000 messages, want at most 1050", m.Parkings)
 		}
 	})
 }
@@ -380,9 +337,7 @@ func TestStalledRelayGivesUpItsLanes(t *testing.T) {
 		"hangs":   hanging(func(string) bool { return true }),
 		"refused": {answer: func(context.Context, relay.Message) error { return relay.Unavailable(errors.New("refused")) }},
 	} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(8)
-			o := m.open(t)
+		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			defer run(t, o, b, relay.Config{Owner: "me", Grace: time.Millisecond})()
 			held := make(map[int]int)
 			for i := range 3000 {
@@ -392,7 +347,7 @@ func TestStalledRelayGivesUpItsLanes(t *testing.T) {
 				}
 			}
 			if len(held) > 3 || name == "refused" && held[0] < 2500 {
-				t.Errorf("%s: how often it held how many lanes: %v", name, held)
+				t.Errorf("%s: samples by the number of lanes held: %v, want at most 2 lanes, and mostly none if refused", name, held)
 			}
 		})
 	}
@@ -420,7 +375,7 @@ func TestOverloadedBroker(t *testing.T) {
 			tries += taken[i].Load()
 		}
 		if n := len(b.got()); n != 1000 || tries > 10_000 {
-			t.Errorf("%d of 1000 messages are published after %d tries", n, tries)
+			t.Errorf("%d of 1000 messages are published after %d tries, want all within 10,000", n, tries)
 		}
 	})
 }
@@ -428,9 +383,7 @@ func TestOverloadedBroker(t *testing.T) {
 // Calls that never return pile up only to a limit. A few such messages stop nothing.
 func TestAbandonedCallsAreBounded(t *testing.T) {
 	for _, stuck := range []int{3, 500} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var calls atomic.Int64
 			free := make(chan struct{})
 			b := &broker{answer: func(_ context.Context, msg relay.Message) error {
@@ -450,7 +403,7 @@ func TestAbandonedCallsAreBounded(t *testing.T) {
 			}
 			time.Sleep(time.Hour)
 			if n := calls.Load(); n > int64(min(3*stuck, 5*32)) {
-				t.Errorf("%d calls for %d messages have not returned", n, stuck)
+				t.Errorf("%d calls for %d messages have not returned, want at most %d", n, stuck, min(3*stuck, 5*32))
 			}
 		})
 	}
@@ -464,7 +417,7 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 		for range 25 {
 			m.enqueue(t, o, keyed("a", 4)...)
 		}
-		b := &broker{answer: func(context.Context, relay.Message) error { time.Sleep(200 * time.Millisecond); return nil }}
+		b := &broker{answer: taking(200 * time.Millisecond)}
 		locked := time.Now().Add(3 * time.Second)
 		m.Fail = func(op string) error {
 			if strings.HasPrefix(op, "settle") && time.Now().Before(locked) {
@@ -480,7 +433,7 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		if lost := list[relay.LeaseLost](e); len(lost) != 1 || lost[0].Accepted != len(b.got()) || lost[0].Accepted < 50 {
-			t.Errorf("%d messages are accepted, and the events are %+v", len(b.got()), lost)
+			t.Errorf("%d messages are accepted, and the events are %+v; want one LeaseLost that counts them all", len(b.got()), lost)
 		}
 	})
 }
@@ -490,16 +443,11 @@ func TestBusyKeyIsRetried(t *testing.T) {
 	for _, failure := range []error{errors.New("no"), relay.Unavailable(errors.New("away"))} {
 		for _, rounds := range []bool{false, true} {
 			bubble.Test(t, func(t *testing.T) {
-				m, began := newMemory(2), time.Now()
+				m := newMemory(2)
 				m.Full = rounds
 				m.After = func(string) { time.Sleep(time.Millisecond) }
 				o := m.open(t)
-				b := &broker{answer: func(context.Context, relay.Message) error {
-					if time.Since(began) < 2*time.Second {
-						return failure
-					}
-					return nil
-				}}
+				b := &broker{answer: failingFor(2*time.Second, failure)}
 				defer run(t, o, b, relay.Config{})()
 				var ids []uuid.UUID
 				for range 1500 {
@@ -514,9 +462,7 @@ func TestBusyKeyIsRetried(t *testing.T) {
 
 // A slow call now and then is no reason to park a topic's backlog.
 func TestTailLatencyParksNothing(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
 			if time.Sleep(50 * time.Millisecond); msg.Seq%100 == 0 {
 				time.Sleep(1200 * time.Millisecond)
@@ -527,22 +473,15 @@ func TestTailLatencyParksNothing(t *testing.T) {
 			m.enqueue(t, o, outbox.Message{Topic: fmt.Sprint("topic", i%2), Key: fmt.Sprint(i)})
 		}
 		if drain(t, o, serial{b}, relay.Config{}); m.Parkings > 0 {
-			t.Errorf("%d healthy messages were parked", m.Parkings)
+			t.Errorf("%d healthy messages were parked, want none", m.Parkings)
 		}
 	})
 }
 
 // A second relay helps with a slow topic, although a quick one flows too.
 func TestSlowTopicIsShared(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(8)
-		o := m.open(t)
-		answer := func(_ context.Context, msg relay.Message) error {
-			if msg.Topic == "slow" {
-				time.Sleep(900 * time.Millisecond)
-			}
-			return nil
-		}
+	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		answer := slowTopic(900 * time.Millisecond)
 		first, second := &broker{answer: answer}, &broker{answer: answer}
 		defer run(t, o, serial{first}, relay.Config{})()
 		trickle(t, m, o, first, 1, time.Second, 2*time.Second)
@@ -551,16 +490,14 @@ func TestSlowTopicIsShared(t *testing.T) {
 		defer run(t, o, serial{second}, relay.Config{})()
 		time.Sleep(15 * time.Second)
 		if n := len(second.got()); n < 500 {
-			t.Errorf("the second relay published %d messages, and the first %d", n, len(first.got()))
+			t.Errorf("the second relay published %d messages, and the first %d; want at least 500 by the second", n, len(first.got()))
 		}
 	})
 }
 
 // A relay that is refused everything leaves the messages to one that is not.
 func TestRefusedRelayStepsBack(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(8)
-		o := m.open(t)
+	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
 		defer run(t, o, sick, relay.Config{})()
 		defer run(t, o, well, relay.Config{})()
@@ -568,31 +505,26 @@ func TestRefusedRelayStepsBack(t *testing.T) {
 		sick.mu.Lock()
 		defer sick.mu.Unlock()
 		if len(sick.tries) > 200 {
-			t.Errorf("%d of 2000 messages lost attempts", len(sick.tries))
+			t.Errorf("%d of 2000 messages lost attempts, want at most 200", len(sick.tries))
 		}
 	})
 }
 
-// Drain ends soon after enough, and still gets out of a stall.
+// Drain ends soon after enough returns true, and still gets out of a stall.
 func TestDrainHasEnough(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
 			if time.Sleep(300 * time.Millisecond); msg.Topic == "sick" {
-				return relay.Unavailable(errors.New("bad gateway"))
+				return errAway
 			}
 			return nil
 		}}
-		r, err := relay.New(o, b, relay.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := newRelay(t, o, b, relay.Config{})
 		for _, messages := range [][]outbox.Message{keyed("sick", 1), slices.Repeat([]outbox.Message{{Key: "slow"}}, 100)} {
 			m.enqueue(t, o, messages...)
 			began := time.Now()
 			if err := r.Drain(t.Context(), func() bool { return true }); err != nil || time.Since(began) > 3*time.Second {
-				t.Errorf("Drain took %v: %v", time.Since(began), err)
+				t.Errorf("Drain took %v and returned %v, want nil within 3s", time.Since(began), err)
 			}
 			time.Sleep(5 * time.Second)
 		}
@@ -600,4 +532,29 @@ func TestDrainHasEnough(t *testing.T) {
 			t.Error("nothing is published")
 		}
 	})
+}
+
+// With one call per lane, a suspect that hung waits for the end of a backlog, since it would
+// probably hang again. One that failed quickly does not wait.
+func TestOnlyHangingSuspectWaitsForBacklog(t *testing.T) {
+	for took, waits := range map[time.Duration]bool{0: false, 2 * time.Second: true} {
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			const backlog = 1000
+			id := m.enqueue(t, o, keyed("a", 1+backlog)...)[0]
+			b := &broker{}
+			b.answer = func(_ context.Context, msg relay.Message) error {
+				if msg.ID == id && len(b.times(id)) <= 2 { // a second failure after successes makes it a suspect
+					time.Sleep(took)
+					return errAway
+				}
+				time.Sleep(100 * time.Millisecond)
+				return nil
+			}
+			drainDelayed(t, m, o, b, relay.Config{Batch: 20, PublishConcurrency: 1, PublishSize: 1, BreakerMax: time.Second})
+			after := slices.IndexFunc(b.got(), func(msg relay.Message) bool { return msg.ID == id })
+			if waited := after > backlog/2; waited != waits {
+				t.Errorf("a suspect whose failures took %v was published after %d of %d others; want it to wait: %v", took, after, backlog, waits)
+			}
+		})
+	}
 }

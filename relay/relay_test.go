@@ -2,7 +2,6 @@ package relay_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -25,13 +24,56 @@ import (
 
 // broker is a publisher that records what it accepted.
 type broker struct {
-	mu      sync.Mutex
-	ordered bool
-	// answer decides on a message; nil accepts all. It may block on ctx.
-	answer   func(ctx context.Context, m relay.Message) error
+	mu       sync.Mutex
+	ordered  bool
+	answer   answer // nil accepts all
 	accepted []relay.Message
 	tries    map[uuid.UUID][]time.Time
 	calls    int
+}
+
+var errAway = relay.Unavailable(errors.New("connection refused"))
+
+// An answer decides on a message. It may block on ctx.
+type answer func(ctx context.Context, m relay.Message) error
+
+// failingIf answers err to the messages that match, and accepts the others.
+func failingIf(err error, match func(relay.Message) bool) answer {
+	return func(_ context.Context, m relay.Message) error {
+		if match(m) {
+			return err
+		}
+		return nil
+	}
+}
+
+func failingID(id uuid.UUID, err error) answer {
+	return failingIf(err, func(m relay.Message) bool { return m.ID == id })
+}
+
+func failingTopic(topic string, err error) answer {
+	return failingIf(err, func(m relay.Message) bool { return m.Topic == topic })
+}
+
+// failingFor answers err from now until d has passed.
+func failingFor(d time.Duration, err error) answer {
+	until := time.Now().Add(d)
+	return failingIf(err, func(relay.Message) bool { return time.Now().Before(until) })
+}
+
+// taking accepts each message after d.
+func taking(d time.Duration) answer {
+	return func(context.Context, relay.Message) error { time.Sleep(d); return nil }
+}
+
+// slowTopic accepts the messages of the topic "slow" after d, and the others at once.
+func slowTopic(d time.Duration) answer {
+	return func(_ context.Context, m relay.Message) error {
+		if m.Topic == "slow" {
+			time.Sleep(d)
+		}
+		return nil
+	}
 }
 
 func (b *broker) KeepsOrder() bool { return b.ordered }
@@ -116,25 +158,21 @@ func (e *events) Observe(ev relay.Event) {
 	e.list = append(e.list, ev)
 }
 
-func count[E relay.Event](e *events) int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	n := 0
-	for _, ev := range e.list {
-		if _, ok := ev.(E); ok {
-			n++
-		}
-	}
-	return n
-}
+func count[E relay.Event](e *events) int { return len(list[E](e)) }
 
-// run starts a relay and returns a function that stops it and waits.
-func run(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) (stop func()) {
+func newRelay(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) *relay.Relay {
 	t.Helper()
 	r, err := relay.New(o, p, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return r
+}
+
+// run starts a relay and returns a function that stops it and waits.
+func run(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) (stop func()) {
+	t.Helper()
+	r := newRelay(t, o, p, cfg)
 	t.Logf("owner, which seeds the relay: %s", r.Config().Owner)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -152,10 +190,7 @@ func run(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) (s
 func drain(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) {
 	t.Helper()
 	cfg.UntilEmpty = true
-	r, err := relay.New(o, p, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := newRelay(t, o, p, cfg)
 	if err := r.Run(t.Context()); err != nil {
 		t.Fatalf("Run: %v", err)
 	}
@@ -225,16 +260,9 @@ func drainDelayed(t *testing.T, m *memory, o *outbox.Outbox, p relay.Publisher, 
 }
 
 func TestRetries(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "bad"}, outbox.Message{Key: "bad"}, outbox.Message{Key: "good"})
-		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if msg.ID == ids[0] {
-				return errors.New("no")
-			}
-			return nil
-		}}
+		b := &broker{answer: failingID(ids[0], errors.New("no"))}
 		e := &events{}
 		stop := run(t, o, b, relay.Config{MaxAttempts: 5, RetryMin: time.Second, RetryMax: 4 * time.Second, Observer: e})
 		time.Sleep(time.Minute)
@@ -251,7 +279,7 @@ func TestRetries(t *testing.T) {
 			}
 		}
 		if state, row := m.State(ids[0]); state != dialect.Dead || row.Attempts != 5 || row.Reason != "no" {
-			t.Errorf("bad message: state %s, attempts %d, reason %q", state, row.Attempts, row.Reason)
+			t.Errorf("bad message: state %s, attempts %d, reason %q, want dead, 5 and the broker's", state, row.Attempts, row.Reason)
 		}
 		if state, _ := m.State(ids[1]); state != dialect.Held {
 			t.Errorf("message behind it: state %s, want held", state)
@@ -267,16 +295,9 @@ func TestRetries(t *testing.T) {
 
 func TestPermanentAndPassKey(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
-			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
-				if msg.ID == ids[0] {
-					return fmt.Errorf("refused: %w", relay.Permanent(errors.New("too large")))
-				}
-				return nil
-			}}
+			b := &broker{ordered: ordered, answer: failingID(ids[0], fmt.Errorf("refused: %w", relay.Permanent(errors.New("too large"))))}
 			drain(t, o, b, relay.Config{OnDead: relay.PassKey})
 			if n := len(b.times(ids[0])); n != 1 {
 				t.Errorf("ordered=%v: permanent error: %d attempts, want 1", ordered, n)
@@ -300,16 +321,9 @@ func TestPermanentAndPassKey(t *testing.T) {
 
 // Messages refused because of a dead predecessor go out before the batch's next call.
 func TestPassKeyAcrossRuns(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
-		b := &broker{ordered: true, answer: func(_ context.Context, msg relay.Message) error {
-			if msg.ID == ids[0] {
-				return relay.Permanent(errors.New("too large"))
-			}
-			return nil
-		}}
+		b := &broker{ordered: true, answer: failingID(ids[0], relay.Permanent(errors.New("too large")))}
 		drain(t, o, b, relay.Config{OnDead: relay.PassKey, PublishSize: 2})
 		b.published(t, "k", ids[1:])
 	})
@@ -318,15 +332,13 @@ func TestPassKeyAcrossRuns(t *testing.T) {
 // They also keep their place if publishing stops while later ones wait for their
 // destination.
 func TestPassKeyStopsBehindTheDead(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := &broker{ordered: true}
 		b.answer = func(_ context.Context, msg relay.Message) error {
 			switch {
 			case msg.Key == "other" && ctx.Err() == nil:
-				return relay.Unavailable(errors.New("connection refused"))
+				return errAway
 			case msg.Revision == 1:
 				cancel()
 				return relay.Permanent(errors.New("too large"))
@@ -335,10 +347,7 @@ func TestPassKeyStopsBehindTheDead(t *testing.T) {
 		}
 		m.enqueue(t, o, outbox.Message{Topic: "b", Key: "other"})
 		cfg := relay.Config{OnDead: relay.PassKey, BreakerMin: time.Minute, BreakerMax: time.Minute}
-		r, err := relay.New(o, fleet{b}, cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := newRelay(t, o, fleet{b}, cfg)
 		done := make(chan error, 1)
 		go func() { done <- r.Run(ctx) }()
 		time.Sleep(10 * time.Second) // the destination of b is down
@@ -355,9 +364,7 @@ func TestPassKeyStopsBehindTheDead(t *testing.T) {
 // A broker that is away costs no attempts, is left alone with growing pauses,
 // and the backlog goes out when it is back.
 func TestUnavailable(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(4)
-		o := m.open(t)
+	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var ids []uuid.UUID
 		for i := range 300 {
 			ids = append(ids, m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})...)
@@ -368,7 +375,7 @@ func TestUnavailable(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if away {
-				return relay.Unavailable(errors.New("connection refused"))
+				return errAway
 			}
 			return nil
 		}}
@@ -397,7 +404,7 @@ func TestUnavailable(t *testing.T) {
 			}
 		}
 		if count[relay.BreakerOpened](e) == 0 || count[relay.BreakerClosed](e) != 1 {
-			t.Errorf("breaker opened %d, closed %d", count[relay.BreakerOpened](e), count[relay.BreakerClosed](e))
+			t.Errorf("the breaker opened %d times and closed %d times, want it to open, and to close once", count[relay.BreakerOpened](e), count[relay.BreakerClosed](e))
 		}
 		for _, opened := range list[relay.BreakerOpened](e) {
 			if opened.Wait > 30*time.Second {
@@ -409,17 +416,13 @@ func TestUnavailable(t *testing.T) {
 
 // After a successful probe, batches are full again at once.
 func TestProbeIsOneMessage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
-		for range 1000 {
-			m.enqueue(t, o, outbox.Message{})
-		}
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, make([]outbox.Message, 1000)...)
 		var away atomic.Bool
 		away.Store(true)
 		b := &broker{answer: func(context.Context, relay.Message) error {
 			if away.Load() {
-				return relay.Unavailable(errors.New("connection refused"))
+				return errAway
 			}
 			return nil
 		}}
@@ -443,17 +446,10 @@ func TestProbeIsOneMessage(t *testing.T) {
 // topics.
 func TestTopicUnavailableAlone(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(8)
-			o := m.open(t)
+		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var away, sick atomic.Bool
 			sick.Store(true)
-			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
-				if away.Load() || sick.Load() && msg.Topic == "sick" {
-					return relay.Unavailable(errors.New("not enough replicas"))
-				}
-				return nil
-			}}
+			b := &broker{ordered: ordered, answer: failingIf(errAway, func(msg relay.Message) bool { return away.Load() || sick.Load() && msg.Topic == "sick" })}
 			e := &events{}
 			defer run(t, o, b, relay.Config{MaxAttempts: 3, Observer: e})()
 			calls := func() int {
@@ -507,35 +503,24 @@ type fleet struct{ *broker }
 func (fleet) Destination(topic string) string { return topic }
 
 func TestOneDestinationAway(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var away, up []uuid.UUID
 		for i := range 100 {
 			away = append(away, m.enqueue(t, o, outbox.Message{Topic: "away", Key: fmt.Sprint("a", i%10)})...)
 		}
 		up = m.enqueue(t, o, outbox.Message{Topic: "up", Key: "u1"}, outbox.Message{Topic: "up", Key: "u2"})
 		var back atomic.Bool
-		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if msg.Topic == "away" && !back.Load() {
-				return relay.Unavailable(errors.New("connection refused"))
-			}
-			return nil
-		}}
+		b := &broker{answer: failingIf(errAway, func(msg relay.Message) bool { return msg.Topic == "away" && !back.Load() })}
 		stop := run(t, o, fleet{b}, relay.Config{Batch: 10, MaxAttempts: 1})
 		time.Sleep(time.Second)
-		for _, id := range up {
-			if state, _ := m.State(id); state != "done" {
-				t.Errorf("message of the other destination: state %s, want done", state)
-			}
-		}
+		m.wantState(t, "done", up...)
 		for i := range 60 { // the other destination stays busy
 			m.enqueue(t, o, outbox.Message{Topic: "up", Key: fmt.Sprint("more", i)})
 			time.Sleep(time.Second)
 		}
 		for _, id := range away {
 			if state, row := m.State(id); row.Attempts != 0 || (state != dialect.Retry && state != dialect.Held) {
-				t.Fatalf("message of the destination that is away: state %s, attempts %d", state, row.Attempts)
+				t.Fatalf("message of the destination that is away: state %s, attempts %d, want retry or held, and 0", state, row.Attempts)
 			}
 		}
 		back.Store(true)
@@ -549,9 +534,7 @@ func TestOneDestinationAway(t *testing.T) {
 
 // A topic whose publishes hang holds the others up once, not again and again.
 func TestSlowTopic(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		for i := range 50 {
 			m.enqueue(t, o, outbox.Message{Topic: "slow", Key: fmt.Sprint("s", i)})
 		}
@@ -595,9 +578,7 @@ func TestBrokenPublishers(t *testing.T) {
 		"too few results": func(_ context.Context, m []relay.Message) []error { return make([]error, len(m)-1) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				m := newMemory(1)
-				o := m.open(t)
+			inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 				id := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})[0]
 				stop := run(t, o, p, relay.Config{MaxAttempts: 1})
 				time.Sleep(20 * time.Second)
@@ -612,9 +593,7 @@ func TestBrokenPublishers(t *testing.T) {
 
 func TestCorruptHeadersParkOneMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
 			m.ReadyRows[1].Headers = `{"n": 1}`
 			b := &broker{ordered: ordered}
@@ -630,9 +609,7 @@ func TestCorruptHeadersParkOneMessage(t *testing.T) {
 }
 
 func TestErasedMessageDiesAsErased(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"})
 		m.ReadyRows[0].Headers = "erased"
 		var reason string
@@ -642,7 +619,7 @@ func TestErasedMessageDiesAsErased(t *testing.T) {
 			}
 		})})
 		if reason != "erased" {
-			t.Errorf("the reason is %q", reason)
+			t.Errorf("the reason is %q, want erased", reason)
 		}
 	})
 }
@@ -651,9 +628,7 @@ func TestErasedMessageDiesAsErased(t *testing.T) {
 func TestSettleIsRetried(t *testing.T) {
 	for _, class := range []dialect.Class{dialect.Conflict, dialect.Transient, dialect.OutcomeUnknown, dialect.Other} {
 		t.Run(class.String(), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				m := newMemory(2)
-				o := m.open(t)
+			inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 				for i := range 20 {
 					m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
 				}
@@ -679,18 +654,11 @@ func TestSettleIsRetried(t *testing.T) {
 	}
 }
 
-// When only the archive fails, messages leave the outbox all the same, loudly.
+// When only the archive fails, messages still leave the outbox, and an event reports it.
 func TestArchiveFails(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
-		m.Fail = func(op string) error {
-			if op == "settle and archive" {
-				return classError(dialect.Missing)
-			}
-			return nil
-		}
+		m.failAlways("settle and archive", dialect.Missing)
 		b, e := &broker{}, &events{}
 		drain(t, o, b, relay.Config{Observer: e})
 		if state, _ := m.State(id); state != "gone" || len(b.got()) != 1 {
@@ -705,21 +673,14 @@ func TestArchiveFails(t *testing.T) {
 // A full disk is a transient error. If it blocks only the archive for a whole lease,
 // messages leave unarchived.
 func TestArchiveIsFull(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
-		m.Fail = func(op string) error {
-			if op == "settle and archive" {
-				return classError(dialect.Transient)
-			}
-			return nil
-		}
+		m.failAlways("settle and archive", dialect.Transient)
 		b, e := &broker{}, &events{}
 		stop := run(t, o, b, relay.Config{Lease: 15 * time.Second, Observer: e})
 		time.Sleep(10 * time.Second)
 		if n := count[relay.ArchiveFailed](e); n > 0 {
-			t.Errorf("%d ArchiveFailed events after 10s of what may pass, want none yet", n)
+			t.Errorf("%d ArchiveFailed events after 10s of transient errors, want none yet", n)
 		}
 		time.Sleep(time.Minute)
 		stop()
@@ -735,9 +696,7 @@ func TestArchiveIsFull(t *testing.T) {
 // When another relay takes the lane in the middle of a publish, the publish is
 // cancelled and nothing is settled.
 func TestLeaseLost(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "b"})
 		var cancelled atomic.Bool
 		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
@@ -782,9 +741,7 @@ func TestLeaseLost(t *testing.T) {
 // When no renewal gets through, publishing ends with the lease, and what was
 // accepted is settled once the database answers, if the lane is still ours.
 func TestRenewalFails(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})
 		cancelled := make(chan time.Duration, 1)
 		began := time.Now()
@@ -823,9 +780,7 @@ func TestRenewalFails(t *testing.T) {
 
 // A stop in mid-batch settles exactly what was accepted and frees the lane.
 func TestGracefulStop(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var ids []uuid.UUID
 		for i := range 100 {
 			ids = append(ids, m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})...)
@@ -864,16 +819,11 @@ func TestGracefulStop(t *testing.T) {
 // After a stop nothing more is handed to the publisher.
 func TestStopPublishesNothingMore(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			for i := range 100 {
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
 			}
-			b := &broker{ordered: ordered, answer: func(context.Context, relay.Message) error {
-				time.Sleep(time.Second)
-				return nil
-			}}
+			b := &broker{ordered: ordered, answer: taking(time.Second)}
 			stop := run(t, o, b, relay.Config{PublishConcurrency: 1, PublishSize: 1, Grace: time.Minute})
 			time.Sleep(3500 * time.Millisecond)
 			stop()
@@ -886,17 +836,13 @@ func TestStopPublishesNothingMore(t *testing.T) {
 
 // A full batch is followed by the next at once. An idle relay backs off to PollMax.
 func TestPolling(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
-		for range 1000 {
-			m.enqueue(t, o, outbox.Message{})
-		}
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, make([]outbox.Message, 1000)...)
 		b := &broker{}
 		began := time.Now()
 		drain(t, o, b, relay.Config{Batch: 10, Turn: time.Hour})
 		if took := time.Since(began); took > 100*time.Millisecond {
-			t.Errorf("100 full batches took %v of pauses", took)
+			t.Errorf("100 full batches took %v of pauses, want at most 100ms", took)
 		}
 		e := &events{}
 		stop := run(t, o, b, relay.Config{PollMax: time.Second, Observer: e})
@@ -918,8 +864,7 @@ func TestPolling(t *testing.T) {
 // Polls and reads stay above a floor, and no message that commits late is ever
 // below it: it is published at once and before the next one of its key.
 func TestFloorIsBelowLateCommits(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		running := int64(0) // the number of the transaction that is open
 		begun := int64(1)
 		m.OnHorizon = func() dialect.Horizon {
@@ -929,7 +874,6 @@ func TestFloorIsBelowLateCommits(t *testing.T) {
 			}
 			return h
 		}
-		o := m.open(t)
 		b := &broker{}
 		stop := run(t, o, b, relay.Config{})
 		for range 30 {
@@ -943,7 +887,7 @@ func TestFloorIsBelowLateCommits(t *testing.T) {
 		high := slices.Max(m.Floors)
 		m.Mu.Unlock()
 		if high < 25 {
-			t.Errorf("the floor rose to %d of 30", high)
+			t.Errorf("the floor rose to %d of 30, want at least 25", high)
 		}
 		for round := range 20 {
 			id := m.enqueue(t, o, outbox.Message{Key: "late"})[0]
@@ -977,9 +921,7 @@ func TestFloorIsBelowLateCommits(t *testing.T) {
 
 // Within a turn too, a late commit precedes the next message of its key.
 func TestLateCommitWithinATurn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		late := m.enqueue(t, o, outbox.Message{Key: "late"})[0]
 		row := m.ReadyRows[0]
 		m.ReadyRows = nil
@@ -1000,42 +942,26 @@ func TestLateCommitWithinATurn(t *testing.T) {
 		}
 		b := &broker{}
 		drain(t, o, b, relay.Config{Batch: 5, Turn: time.Hour})
-		var order []uuid.UUID
-		for _, msg := range b.got() {
-			if msg.Key == "late" {
-				order = append(order, msg.ID)
-			}
-		}
-		if !slices.Equal(order, []uuid.UUID{late, next}) {
-			t.Errorf("published %v, want the late one %v and then the next %v", order, late, next)
-		}
+		b.published(t, "late", []uuid.UUID{late, next})
 	})
 }
 
 // Messages go out even if the relay may not read a horizon.
 func TestHorizonMayFail(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		m.Fail = func(op string) error {
-			if op == "horizon" {
-				return classError(dialect.Other)
-			}
-			return nil
-		}
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.failAlways("horizon", dialect.Other)
 		m.enqueue(t, o, outbox.Message{Key: "a"})
 		b := &broker{}
 		drain(t, o, b, relay.Config{})
 		if len(b.got()) != 1 {
-			t.Error("not published")
+			t.Error("the message was not published without a horizon")
 		}
 	})
 }
 
-// A horizon that takes longer than a lease costs the poll none of its time.
+// A horizon that takes longer than a lease does not delay polls.
 func TestSlowHorizonStarvesNobody(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		horizons := 0
 		m.Fail = func(op string) error {
 			if op != "horizon" {
@@ -1045,7 +971,6 @@ func TestSlowHorizonStarvesNobody(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			return context.DeadlineExceeded
 		}
-		o := m.open(t)
 		b := &broker{}
 		stop := run(t, o, b, relay.Config{Lease: 15 * time.Second})
 		m.enqueue(t, o, outbox.Message{Key: "a"})
@@ -1055,18 +980,16 @@ func TestSlowHorizonStarvesNobody(t *testing.T) {
 		}
 		stop()
 		if horizons > 2 {
-			t.Errorf("%d slow horizons in a minute", horizons)
+			t.Errorf("%d slow horizons in a minute, want at most 2", horizons)
 		}
 	})
 }
 
 // A server that lost its last commits reuses seqs below the floor.
 func TestFloorFollowsSeqsBack(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		begun := int64(1)
 		m.OnHorizon = func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: begun, Running: begun} }
-		o := m.open(t)
 		b := &broker{}
 		stop := run(t, o, b, relay.Config{})
 		for range 40 { // between two sweeps
@@ -1081,7 +1004,7 @@ func TestFloorFollowsSeqsBack(t *testing.T) {
 		m.Seq = 5
 		m.Mu.Unlock()
 		if high < 35 {
-			t.Fatalf("the floor rose to %d of 40", high)
+			t.Fatalf("the floor rose to %d of 40, want at least 35", high)
 		}
 		m.enqueue(t, o, outbox.Message{Key: "a"})
 		time.Sleep(3 * time.Second)
@@ -1094,22 +1017,15 @@ func TestFloorFollowsSeqsBack(t *testing.T) {
 
 // A lane whose work cannot be done yet is not claimed again at once.
 func TestLaneThatComesToNothingRests(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		m.Fail = func(op string) error {
-			if strings.HasPrefix(op, "surface") {
-				return classError(dialect.Conflict) // somebody else's open transaction
-			}
-			return nil
-		}
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.failAlways("surface", dialect.Conflict) // somebody else's open transaction
 		m.enqueue(t, o, outbox.Message{Key: "a", Delay: time.Second})
 		e := &events{}
 		stop := run(t, o, &broker{}, relay.Config{Workers: 1, Observer: e})
 		time.Sleep(time.Minute)
 		stop()
 		if n := count[relay.Claimed](e); n == 0 || n > 200 {
-			t.Errorf("%d claims in a minute for a lane in which nothing can be done", n)
+			t.Errorf("%d claims in a minute for a lane in which nothing can be done, want 1 to 200", n)
 		}
 	})
 }
@@ -1117,9 +1033,7 @@ func TestLaneThatComesToNothingRests(t *testing.T) {
 // A lane that cannot be read is left alone for growing pauses, and the others go
 // on.
 func TestUnreadableLaneRests(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		for i := range 20 {
 			m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
 		}
@@ -1130,7 +1044,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		if n := count[relay.Claimed](e); n > 40 {
-			t.Errorf("%d claims in a minute for a lane that cannot be read", n)
+			t.Errorf("%d claims in a minute for a lane that cannot be read, want at most 40", n)
 		}
 		for _, msg := range b.got() {
 			if msg.Lane == bad {
@@ -1138,7 +1052,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 			}
 		}
 		if len(b.got()) == 0 {
-			t.Error("the good lane stood still")
+			t.Error("nothing was published from the readable lane")
 		}
 	})
 }
@@ -1146,19 +1060,12 @@ func TestUnreadableLaneRests(t *testing.T) {
 // A message that always gets Unavailable while others succeed ends up dead.
 func TestUnavailableForOneMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			ids := m.enqueue(t, o, outbox.Message{Key: "poison"})
 			for i := range 200 {
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
 			}
-			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
-				if msg.ID == ids[0] {
-					return relay.Unavailable(errors.New("connection reset"))
-				}
-				return nil
-			}}
+			b := &broker{ordered: ordered, answer: failingID(ids[0], errAway)}
 			stop := run(t, o, b, relay.Config{MaxAttempts: 3, RetryMax: 2 * time.Second})
 			for i := range 600 {
 				time.Sleep(time.Second)
@@ -1179,9 +1086,7 @@ func TestUnavailableForOneMessage(t *testing.T) {
 // meanwhile.
 func TestUnavailableKeepsItsKey(t *testing.T) {
 	for _, second := range []error{nil, errors.New("not now")} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			ids := m.enqueue(t, o,
 				outbox.Message{Topic: "a", Key: "k"}, outbox.Message{Topic: "b", Key: "other"},
 				outbox.Message{Topic: "a", Key: "k"}, outbox.Message{Topic: "a", Key: "k"})
@@ -1192,7 +1097,7 @@ func TestUnavailableKeepsItsKey(t *testing.T) {
 				defer b.mu.Unlock()
 				if msg.ID == ids[0] && first {
 					first = false
-					return relay.Unavailable(errors.New("connection reset"))
+					return errAway
 				}
 				if msg.ID == ids[1] {
 					return second
@@ -1202,15 +1107,7 @@ func TestUnavailableKeepsItsKey(t *testing.T) {
 			stop := run(t, o, b, relay.Config{PublishSize: 2, MaxAttempts: 3, OnDead: relay.PassKey, RetryMax: time.Second})
 			time.Sleep(5 * time.Minute)
 			stop()
-			var order []uuid.UUID
-			for _, msg := range b.got() {
-				if msg.Key == "k" {
-					order = append(order, msg.ID)
-				}
-			}
-			if !slices.Equal(order, []uuid.UUID{ids[0], ids[2], ids[3]}) {
-				t.Errorf("the key's messages were published in the order %v, want %v", order, ids)
-			}
+			b.published(t, "k", []uuid.UUID{ids[0], ids[2], ids[3]})
 		})
 	}
 }
@@ -1220,9 +1117,7 @@ type badError struct{ text string }
 func (e *badError) Error() string { return e.text }
 
 func TestTypedNilError(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
 		drain(t, o, relay.PublisherFunc(func(context.Context, []relay.Message) []error {
 			var none *badError
@@ -1236,15 +1131,13 @@ func TestTypedNilError(t *testing.T) {
 
 // The probe of a broker that is back does not wait behind a blocked key's rows.
 func TestProbeBehindBlockedKey(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "dead"})
 		var away atomic.Bool
 		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
 			switch {
 			case away.Load():
-				return relay.Unavailable(errors.New("connection refused"))
+				return errAway
 			case msg.ID == ids[0]:
 				return relay.Permanent(errors.New("no"))
 			}
@@ -1273,9 +1166,7 @@ func TestProbeBehindBlockedKey(t *testing.T) {
 }
 
 func TestScheduledIsNotEarly(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		began := time.Now()
 		ids := m.enqueue(t, o, outbox.Message{Key: "k", Delay: 10 * time.Second}, outbox.Message{Key: "k"})
 		b := &broker{}
@@ -1286,15 +1177,13 @@ func TestScheduledIsNotEarly(t *testing.T) {
 			t.Errorf("published after %v, want 10s and at most a poll", late)
 		}
 		if late := b.times(ids[1])[0].Sub(began); late > 2*time.Second {
-			t.Errorf("the message behind it waited %v", late)
+			t.Errorf("the message behind it waited %v, want at most 2s", late)
 		}
 	})
 }
 
 func TestPurgeIsOneRelaysTurn(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var stops []func()
 		for range 3 {
 			stops = append(stops, run(t, o, &broker{}, relay.Config{PurgeEvery: time.Minute}))
@@ -1309,7 +1198,7 @@ func TestPurgeIsOneRelaysTurn(t *testing.T) {
 	})
 }
 
-// A relay that is stopped while it checks the database has stopped, not failed.
+// Run returns nil if it is stopped while it checks the database.
 func TestStopAtStart(t *testing.T) {
 	m := newMemory(1)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -1368,8 +1257,8 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestPurgeKeepsPartitions drops those past the retention, and deletes one by one only
-// what they leave behind.
+// A purge drops the partitions that are past the retention. It deletes single rows only if no
+// partition will take them along.
 func TestPurgeKeepsPartitions(t *testing.T) {
 	for name, c := range map[string]struct {
 		kept   dialect.Partitions
@@ -1383,10 +1272,7 @@ func TestPurgeKeepsPartitions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				p := &partitioned{memory: newMemory(1), kept: c.kept, err: c.err}
-				o, err := outbox.New(new(sql.DB), p, outbox.Config{Lanes: 1})
-				if err != nil {
-					t.Fatal(err)
-				}
+				o := p.openAs(t, p)
 				var mu sync.Mutex
 				dropped, failed := 0, 0
 				stop := run(t, o, &broker{}, relay.Config{
@@ -1407,7 +1293,7 @@ func TestPurgeKeepsPartitions(t *testing.T) {
 				time.Sleep(5 * time.Minute)
 				stop()
 				if p.age != time.Hour || p.PurgedAge != c.purged || dropped != c.kept.Dropped || (failed > 0) != (c.err != nil) {
-					t.Errorf("partitions of %v and messages of %v were purged, %d dropped, %d errors told", p.age, p.PurgedAge, dropped, failed)
+					t.Errorf("partitions of %v and messages of %v were purged, %d dropped, %d errors reported; want 1h and %+v", p.age, p.PurgedAge, dropped, failed, c)
 				}
 			})
 		})
@@ -1428,15 +1314,11 @@ func TestSlowPollsAreRare(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				m := newMemory(16)
-				m.After = func(op string) {
-					if op == "poll" {
-						time.Sleep(c.took)
-					}
-				}
+				m.delay("poll", c.took)
 				o, e := m.open(t), &events{}
 				stop := run(t, o, &broker{}, relay.Config{Observer: e, PollMin: 5 * time.Millisecond, PollMax: c.pollMax})
 				for range 50 {
-					o.Wake() // for what another relay was faster at
+					o.Wake() // as if another relay had taken the message first
 					time.Sleep(200 * time.Millisecond)
 				}
 				stop()

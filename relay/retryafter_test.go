@@ -9,7 +9,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -25,16 +24,9 @@ func TestRetryAfter(t *testing.T) {
 		{0, 0, 4*time.Second + poll},
 		{-time.Hour, 0, 4*time.Second + poll},
 	} {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(1)
-			o := m.open(t)
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			ids := m.enqueue(t, o, outbox.Message{Key: "busy"}, outbox.Message{Key: "other"})
-			b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-				if msg.ID == ids[0] {
-					return fmt.Errorf("busy: %w", relay.RetryAfter(errors.New("429"), test.asked))
-				}
-				return nil
-			}}
+			b := &broker{answer: failingID(ids[0], fmt.Errorf("busy: %w", relay.RetryAfter(errors.New("429"), test.asked)))}
 			stop := run(t, o, b, relay.Config{MaxAttempts: 3, RetryMin: time.Second, RetryMax: 30 * time.Second})
 			time.Sleep(2 * time.Minute)
 			m.enqueue(t, o, outbox.Message{Key: "later"})
@@ -50,7 +42,7 @@ func TestRetryAfter(t *testing.T) {
 				}
 			}
 			if state, row := m.State(ids[0]); state != dialect.Dead || row.Reason != "busy: 429" {
-				t.Errorf("asked for %v: state %s, reason %q", test.asked, state, row.Reason)
+				t.Errorf("asked for %v: state %s, reason %q, want dead with the broker's reason", test.asked, state, row.Reason)
 			}
 			if got := b.got(); len(got) != 2 || got[0].ID != ids[1] {
 				t.Errorf("asked for %v: %d others were published, want 2", test.asked, len(got))
@@ -63,10 +55,10 @@ func TestRetryAfterErrors(t *testing.T) {
 	cause := errors.New("busy")
 	err := relay.RetryAfter(cause, time.Minute)
 	if err.Error() != "busy" || !errors.Is(err, cause) || relay.IsPermanent(err) || relay.IsUnavailable(err) {
-		t.Errorf("got %v", err)
+		t.Errorf("RetryAfter = %v, want the cause with no other mark", err)
 	}
 	if relay.RetryAfter(nil, time.Minute) != nil {
-		t.Error("nil does not stay nil")
+		t.Error("RetryAfter(nil) is not nil")
 	}
 	for _, test := range []struct {
 		err  error
@@ -83,15 +75,13 @@ func TestRetryAfterErrors(t *testing.T) {
 		}
 	}
 	if both := relay.Permanent(err); !relay.IsPermanent(both) || relay.AskedDelay(both) != time.Minute {
-		t.Error("marks do not stay")
+		t.Error("Permanent(RetryAfter(err)) has lost one of its marks")
 	}
 }
 
 // A message that is refused for good is dead, whatever delay is asked for too.
 func TestRetryAfterOfPermanent(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "bad"})
 		b := &broker{answer: func(context.Context, relay.Message) error {
 			return relay.RetryAfter(relay.Permanent(errors.New("no")), time.Minute)
@@ -105,9 +95,7 @@ func TestRetryAfterOfPermanent(t *testing.T) {
 
 // With Unavailable, RetryAfter pauses the destination and costs no attempt.
 func TestRetryAfterOfUnavailable(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "k", Topic: "away"})
 		b := &broker{answer: func(context.Context, relay.Message) error {
 			return relay.Unavailable(relay.RetryAfter(errors.New("503"), 20*time.Second))
@@ -117,7 +105,7 @@ func TestRetryAfterOfUnavailable(t *testing.T) {
 		stop()
 		tries := b.times(ids[0])
 		if len(tries) < 4 {
-			t.Fatalf("%d attempts in two minutes", len(tries))
+			t.Fatalf("%d attempts in two minutes, want at least 4", len(tries))
 		}
 		for i := 1; i < len(tries); i++ {
 			if gap := tries[i].Sub(tries[i-1]); gap < 20*time.Second || gap > 25*time.Second {

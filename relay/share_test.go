@@ -1,8 +1,6 @@
 package relay_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -18,12 +16,7 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 		m := newMemory(1)
 		m.Full = true
 		o := m.open(t)
-		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
-			if msg.Topic == "sick" {
-				return relay.Unavailable(errors.New("bad gateway"))
-			}
-			return nil
-		}}
+		b := &broker{answer: failingTopic("sick", errAway)}
 		defer run(t, o, b, relay.Config{PollMax: 3 * time.Second})()
 		m.enqueue(t, o, keyed("sick", 10)...)
 		trickle(t, m, o, b, 60, time.Second, 10*time.Second) // its first look at the list may precede its heartbeat
@@ -33,9 +26,7 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 
 // A stalled relay takes a lane for a topic that has worked, although its tries of others hang.
 func TestQuietTopicBesideManyThatHang(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(8)
-		o := m.open(t)
+	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return key == "" })
 		defer run(t, o, serial{b}, relay.Config{})()
 		trickle(t, m, o, b, 1, time.Second, 2*time.Second)

@@ -80,30 +80,27 @@ func TestSlowPublishDelaysOnlyItsKey(t *testing.T) {
 // Without a wake-up, a lane with a slow call still finds delayed messages and backlogs,
 // and does not read more often than an idle relay polls.
 func TestSlowLaneIsPolled(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o, ops := m.open(t), countOps(m)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		ops := countOps(m)
 		m.enqueue(t, o, outbox.Message{Key: "slow"})
 		b := hanging(func(key string) bool { return key == "slow" })
 		defer run(t, o, b, relay.Config{Batch: 100, PublishTimeout: time.Hour, Grace: time.Millisecond})()
 		time.Sleep(20 * time.Second)
 		if got := ops.take(); got["ready"] > 30 || got["poll"] > 40 {
-			t.Errorf("operations in 20 idle seconds: %v", got)
+			t.Errorf("operations in 20 idle seconds: %v, want at most 30 reads and 40 polls", got)
 		}
 		ids := m.enqueue(t, o, append(keyed("a", 1000), outbox.Message{Delay: time.Second})...)
 		time.Sleep(3 * time.Second)
 		m.wantState(t, "done", ids...)
 		if n := ops.take()["settle and archive"]; n > 15 {
-			t.Errorf("%d settles for ten batches", n)
+			t.Errorf("%d settles for ten batches, want at most 15", n)
 		}
 	})
 }
 
 // The rest of a batch passes the slow call of a publisher that keeps order.
 func TestOrderedBatchPassesSlowCall(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, keyed("a", 30)...)
 		defer run(t, o, &broker{ordered: true, answer: slowOn(ids[0])}, relay.Config{PublishSize: 10})()
 		time.Sleep(150 * time.Millisecond)
@@ -113,9 +110,7 @@ func TestOrderedBatchPassesSlowCall(t *testing.T) {
 
 // One lane's slow calls to a publisher that keeps order leave calls for the other lanes.
 func TestOrderedLaneLeavesCalls(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var slow []uuid.UUID
 		for n := range 8 {
 			slow = append(slow, m.enqueue(t, o, outbox.Message{Key: keyIn(0, 2, n)})...)
@@ -132,9 +127,7 @@ func TestOrderedLaneLeavesCalls(t *testing.T) {
 // A message of a paused topic is not parked while an earlier one of its key is in flight.
 // After a crash, it would go first.
 func TestKeyIsSettledInOrder(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{ordered: true, answer: func(_ context.Context, msg relay.Message) error {
 			if msg.Topic == "full" {
 				return relay.Backpressure(errors.New("full"))
@@ -158,9 +151,7 @@ type serial struct{ *broker }
 func (serial) OneByOne(string) bool { return true }
 
 func TestSerialPublisherGetsSingleMessages(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, keyed("a", 200)...)
 		defer run(t, o, serial{&broker{answer: slowOn(ids[0])}}, relay.Config{})()
 		time.Sleep(150 * time.Millisecond)
@@ -186,7 +177,7 @@ func TestFewKeysKeepTheirPace(t *testing.T) {
 			took, reads := float64(time.Since(began))/float64(each*latency), float64(m.RowsRead)/(keys*each)
 			t.Logf("at %v: %.2f times the ideal duration, %.1f reads per row", latency, took, reads)
 			if took > 1.5 || reads > 4 {
-				t.Error("want at most 1.5 and 4")
+				t.Error("the drain is too slow or reads too much, want at most 1.5 times the ideal duration and 4 reads per row")
 			}
 		})
 	}
@@ -231,7 +222,7 @@ func windowUnderFaults(t *testing.T, rng *rand.Rand, ordered, thefts bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		if busy[msg.Key] || len(busy) == mostCalls || msg.Revision > seen[msg.Key]+1 {
-			t.Errorf("key %s: revision %d after %d, beside calls for %v", msg.Key, msg.Revision, seen[msg.Key], busy)
+			t.Errorf("key %s: revision %d after %d, beside calls for %v; want order, one call per key, and no more calls than allowed", msg.Key, msg.Revision, seen[msg.Key], busy)
 		}
 		busy[msg.Key] = true
 		defer delete(busy, msg.Key)
@@ -254,7 +245,7 @@ func windowUnderFaults(t *testing.T, rng *rand.Rand, ordered, thefts bool) {
 		}
 		seen[msg.Key] = max(seen[msg.Key], msg.Revision)
 		if accepted++; !thefts && (accepted > total || accepted-len(m.DoneRows) > cfg.Workers*cfg.Batch) {
-			t.Errorf("%d messages are accepted and %d settled", accepted, len(m.DoneRows))
+			t.Errorf("%d messages are accepted and %d settled, want no duplicates and at most a batch per worker unsettled", accepted, len(m.DoneRows))
 		}
 		return nil
 	}}
@@ -268,14 +259,9 @@ func windowUnderFaults(t *testing.T, rng *rand.Rand, ordered, thefts bool) {
 
 // All lanes count toward the bound on duplicates.
 func TestUnsettledMessagesAreBounded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(16)
-		o, b := m.open(t), &broker{}
-		m.After = func(op string) {
-			if op == "settle and archive" {
-				time.Sleep(time.Second)
-			}
-		}
+	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		b := &broker{}
+		m.delay("settle and archive", time.Second)
 		for n := range 64 {
 			m.enqueue(t, o, outbox.Message{Key: keyIn(n%16, 16, 0)})
 		}
@@ -293,12 +279,7 @@ func slowRuns(t *testing.T, m *memory, o *outbox.Outbox, n int) *broker {
 	for lane := range n {
 		m.enqueue(t, o, slices.Repeat([]outbox.Message{{Topic: "slow", Key: keyIn(lane, len(m.Lanes), 0)}}, 200)...)
 	}
-	return &broker{answer: func(_ context.Context, msg relay.Message) error {
-		if msg.Topic == "slow" {
-			time.Sleep(5 * time.Second)
-		}
-		return nil
-	}}
+	return &broker{answer: slowTopic(5 * time.Second)}
 }
 
 func TestFailedReadWaitsForOneCall(t *testing.T) {
@@ -315,9 +296,7 @@ func TestFailedReadWaitsForOneCall(t *testing.T) {
 }
 
 func TestSlowLanesLeaveBudget(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(8)
-		o := m.open(t)
+	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		defer run(t, o, slowRuns(t, m, o, 7), relay.Config{Workers: 1})()
 		time.Sleep(time.Second)
 		ids := m.enqueue(t, o, outbox.Message{Key: keyIn(7, 8, 0)})
@@ -329,9 +308,7 @@ func TestSlowLanesLeaveBudget(t *testing.T) {
 
 // A relay whose overlapping calls keep all lanes occupied shares them once it is overloaded.
 func TestOverloadedRelayShedsSlowLanes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(4)
-		o := m.open(t)
+	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		answer := func(_ context.Context, msg relay.Message) error {
 			time.Sleep(time.Duration(300+msg.Seq*37%400) * time.Millisecond)
 			return nil

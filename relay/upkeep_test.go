@@ -3,7 +3,6 @@ package relay_test
 import (
 	"bytes"
 	"context"
-	"database/sql"
 	"errors"
 	"log/slog"
 	"regexp"
@@ -87,7 +86,7 @@ func TestBrokerIsProbed(t *testing.T) {
 	})
 }
 
-// tended is a memory with an inbox, and a roster that refuses.
+// tended is a memory with an inbox, and a list of relays that refuses every heartbeat.
 type tended struct {
 	*memory
 	dialect.Roster
@@ -110,11 +109,7 @@ func (s *tended) PurgeInbox(_ context.Context, _ dialect.DB, age time.Duration, 
 func openTended(t *testing.T) (*tended, *outbox.Outbox) {
 	t.Helper()
 	s := &tended{memory: newMemory(1)}
-	o, err := outbox.New(new(sql.DB), s, outbox.Config{Lanes: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s, o
+	return s, s.openAs(t, s)
 }
 
 func TestRefusedHeartbeatIsQuiet(t *testing.T) {
@@ -122,7 +117,7 @@ func TestRefusedHeartbeatIsQuiet(t *testing.T) {
 		s, o := openTended(t)
 		wantLog(t, o, &broker{}, 2*time.Hour, "status will not list this relay")
 		if n := s.announced.Load(); n > 40 {
-			t.Errorf("%d refused heartbeats in two hours", n)
+			t.Errorf("%d refused heartbeats in two hours, want at most 40", n)
 		}
 		if s.inboxAge.Load() != 0 {
 			t.Error("the inbox was purged without InboxRetention")
@@ -135,14 +130,14 @@ func TestInboxIsPurgedAfterItsGrace(t *testing.T) {
 		const week = 7 * 24 * time.Hour
 		s, o := openTended(t)
 		if _, err := relay.New(o, &broker{}, relay.Config{InboxRetention: week - 1}); !errors.Is(err, outbox.ErrInvalid) {
-			t.Errorf("a retention below a week: %v", err)
+			t.Errorf("a retention below a week: %v, want ErrInvalid", err)
 		}
 		defer run(t, o, &broker{}, relay.Config{InboxRetention: week})()
 		time.Sleep(59 * time.Minute)
 		early := s.inboxAge.Load()
 		time.Sleep(3 * time.Minute)
 		if late := time.Duration(s.inboxAge.Load()); early != 0 || late != week {
-			t.Errorf("purged at age %v in the first hour and %v after it", early, late)
+			t.Errorf("purged at age %v in the first hour and %v after it, want no purge and then a week", early, late)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 			}
 			got := ops.take()
 			if got["poll"] > 100 || got["ready"]+got["round"] > 1400 || got["claim"] != 8 || got["settle and archive"] > 100 || rounds && got["settle and archive"] > 12 {
-				t.Errorf("for 1,000 messages in a second, rounds %v: %v", rounds, got)
+				t.Errorf("rounds=%v: 1,000 messages in a second cost %v, want 8 claims, and at most 100 polls, 1,400 reads and 100 settles (12 with rounds)", rounds, got)
 			}
 		})
 	}
@@ -66,11 +66,7 @@ func TestLateWakeKeepsLane(t *testing.T) {
 func TestWakeDuringSettleIsNotLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.After = func(op string) {
-			if op == "settle and archive" {
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
+		m.delay("settle and archive", 10*time.Millisecond)
 		o, b := m.open(t), &broker{}
 		defer run(t, o, b, relay.Config{PollMin: time.Second})()
 		for n := range 5 {
@@ -83,9 +79,7 @@ func TestWakeDuringSettleIsNotLost(t *testing.T) {
 }
 
 func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: slowOn(m.send(t, o, "slow"))}
 		defer run(t, o, b, relay.Config{})()
 		time.Sleep(time.Second)
@@ -113,7 +107,7 @@ func TestNamedSlowKey(t *testing.T) {
 		}
 		m.wantState(t, "done", ids[2])
 		if got := ops.take(); got["ready"] > 60 {
-			t.Errorf("operations in half a second, with reads of 2 ms: %v", got)
+			t.Errorf("operations in half a second, with reads of 2 ms: %v, want at most 60 reads", got)
 		}
 	})
 }
@@ -121,10 +115,8 @@ func TestNamedSlowKey(t *testing.T) {
 // Constant wake-ups leave room for work that only a poll finds.
 func TestNamedLanesStarveNothing(t *testing.T) {
 	for workers := 1; workers <= 2; workers++ {
-		bubble.Test(t, func(t *testing.T) {
-			m := newMemory(4)
-			o := m.open(t)
-			b := &broker{answer: func(context.Context, relay.Message) error { time.Sleep(3 * time.Millisecond); return nil }}
+		inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			b := &broker{answer: taking(3 * time.Millisecond)}
 			defer run(t, o, b, relay.Config{Workers: workers})()
 			var ids []uuid.UUID
 			for n := range 300 {
@@ -143,14 +135,8 @@ func TestNamedLanesStarveNothing(t *testing.T) {
 
 // Polls always meet this lane in a turn, so they must pass on that a delayed message is due.
 func TestNamedLaneServesDueMessages(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(1)
-		m.After = func(op string) {
-			if op == "settle and archive" {
-				time.Sleep(10 * time.Millisecond)
-			}
-		}
-		o := m.open(t)
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.delay("settle and archive", 10*time.Millisecond)
 		defer run(t, o, &broker{}, relay.Config{})()
 		ids := m.enqueue(t, o, outbox.Message{Delay: 200 * time.Millisecond})
 		for range 200 {
@@ -163,9 +149,7 @@ func TestNamedLaneServesDueMessages(t *testing.T) {
 
 // A transaction that names one lane may have written to another by plain SQL.
 func TestNamedLaneHastensPoll(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{}
 		defer run(t, o, b, relay.Config{})()
 		m.send(t, o, keyIn(0, 2, 0))
@@ -178,13 +162,8 @@ func TestNamedLaneHastensPoll(t *testing.T) {
 }
 
 func TestWakeUnknownLanes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		m := newMemory(2)
-		o := m.open(t)
-		r, err := relay.New(o, &broker{}, relay.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
+	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		r := newRelay(t, o, &broker{}, relay.Config{})
 		var running sync.WaitGroup
 		defer running.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
