@@ -169,7 +169,7 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, m mark, f func(ctx cont
 	for try := 1; ; try++ {
 		stage, fresh, err := in.attempt(ctx, db, m, f)
 		if stage > recording {
-			unknown = false // it was not there, so no earlier commit took effect
+			unknown = false // the record was not there, so no earlier commit took effect
 		}
 		if err == nil {
 			// After a commit with an unknown outcome, assume that the record is ours.
@@ -208,7 +208,7 @@ func (in *Inbox) attempt(ctx context.Context, db *sql.DB, m mark, f func(context
 	if err != nil {
 		return beginning, false, err
 	}
-	defer end.Rollback() //nolint:errcheck // after a commit it does nothing, after an error or a panic that one counts
+	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
 	fresh, err = m.set(ctx, tx)
 	if err != nil || !fresh {
 		return recording, false, err

@@ -101,7 +101,7 @@ func (m *mover) bypassed() bool {
 	return m.awaited() && !m.from.free() && m.from.Phase != staying && !m.paired()
 }
 
-// safe refuses to open a copy or an older backup of the source.
+// safe refuses to open the source if it is only a copy or an older backup.
 func (m *mover) safe(context.Context) error {
 	switch {
 	case m.to.Phase == idle || m.to.Source != m.from.Self:
@@ -125,7 +125,7 @@ func (m *mover) cancelable(context.Context) error {
 	}
 }
 
-// stay decides against the move before it removes any of the fence.
+// stay records that the move is canceled, and only then removes the source's fence.
 func (m *mover) stay(ctx context.Context) error {
 	if m.from.free() {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// compare reads both sides again. It also lets the source count, in case its reads miss a row.
+// compare reads both sides again. It also counts the source's rows, in case its reads miss one.
 func (m *mover) compare(ctx context.Context) error {
 	if err := m.measure(ctx, &m.from.state); err != nil {
 		return err

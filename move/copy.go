@@ -78,9 +78,9 @@ func (m *mover) copyTable(ctx context.Context) error {
 	return to.save(ctx)
 }
 
-// shift prepares the target for ready messages from seq lowest on. They keep their seq, unless
-// the target has used it already. Then a relay that waits there may have a floor above it, and
-// would pass over them. Once the lowest is there, it holds all floors down.
+// shift prepares the target for ready messages from seq lowest on. They keep their seqs, unless
+// the target has already used those. A relay that waits there may then have a higher floor, and
+// would skip them. Once the lowest message is copied, no floor can rise above it.
 func (m *mover) shift(ctx context.Context, lowest int64) error {
 	if _, floors := dialect.As[dialect.Sweeper](m.to.box.Store()); floors {
 		last, err := get(ctx, m.to, m.to.db.LastSeq)

@@ -104,7 +104,7 @@ func newSide(role string, box *outbox.Outbox, cfg Config) (*side, error) {
 const answerTime = 5 * time.Minute
 
 // do runs an operation, and repeats it while other transactions are in the way. The pauses let
-// through the users who queued after it. A statement timeout may also end a wait for a lock.
+// the sessions that queued behind it go ahead. A statement timeout may also end a wait for a lock.
 func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ctx.Err() == nil; pause = min(4*pause, time.Second) {
@@ -194,7 +194,7 @@ func (s *side) apply(ctx context.Context, change dialect.Change) (err error) {
 }
 
 // writeSome writes as many of the first records as fit the server's limits, and returns the
-// rest. prepare returns their change and updates the state, which a failure sets back.
+// rest. prepare returns their change and updates the state, which a failure restores.
 func (s *side) writeSome(ctx context.Context, records []dialect.Record, prepare func([]dialect.Record) dialect.Change) (rest []dialect.Record, err error) {
 	before := s.state
 	err = s.do(ctx, func(ctx context.Context) error {

@@ -109,7 +109,8 @@ type abandoned struct {
 	byID  map[uuid.UUID]int // by their first message
 }
 
-// refusal returns why a call must not be made, or nil. A few messages cannot use up the limit.
+// refusal returns why a call must not be made, or nil. Each message may leave only three calls
+// behind, so that a few messages cannot use up the limit.
 func (a *abandoned) refusal(id uuid.UUID) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

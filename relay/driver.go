@@ -19,16 +19,16 @@ type driver struct {
 	enough              func() bool     // set during Drain
 
 	now     time.Time
-	wake    time.Time // the earliest deadline that step has met
+	wake    time.Time // the earliest deadline that step has asked about
 	results chan func()
-	running int // operations
+	running int // operations under way
 
 	holds           []*hold   // the next to get a call comes first
 	calls, doubtful int       // under way; see driver.fits
-	short           bool      // a read waits for the budget
+	short           bool      // a read waits for room in Relay.budget
 	roundAt         time.Time // of the next read that lanes share
 	settleAt        time.Time // of the next settle that they share
-	stalled         bool      // nothing gets through, so lanes are for other relays
+	stalled         bool      // nothing gets through, so lanes are left to other relays
 	ending          bool      // no more lanes are taken
 	polls           poller
 }
@@ -75,7 +75,8 @@ func (d *driver) step() {
 	d.poll()
 }
 
-// start runs an operation, and later the function that it returns in the driver's goroutine.
+// start runs an operation in a new goroutine. The driver's goroutine then calls the function
+// that it returns.
 func (d *driver) start(operation func() (apply func())) {
 	d.running++
 	go func() { d.results <- operation() }()

@@ -32,7 +32,7 @@ func is[M any](err error) bool {
 	return ok
 }
 
-// Permanent marks err as one that no further attempt will cure: the message is
+// Permanent marks err as one that no retry can fix: the message is
 // dead at once. A nil err stays nil.
 func Permanent(err error) error { return mark(err, permanent{}) }
 

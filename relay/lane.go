@@ -13,7 +13,7 @@ const (
 	// patience is how long a lane with a backlog waits for its calls before it goes on
 	// without them.
 	patience = 20 * time.Millisecond
-	// patienceMost replaces it while most keys are moving.
+	// patienceMost replaces patience while most keys are moving. It also caps other short waits.
 	patienceMost = 250 * time.Millisecond
 	// restMost is the longest pause of a lane whose operations fail.
 	restMost = 5 * time.Second
@@ -67,12 +67,12 @@ type hold struct {
 	ready, due source
 	scheduled  bool                 // a scheduled message may be due
 	misses     int                  // reads of due messages in a row that found nothing
-	filtered   map[string]time.Time // lane.hidden at the last of those
+	filtered   map[string]time.Time // lane.hidden at the last read of due messages
 	urgent     bool                 // the last read was for a backlog or for due messages, so its settle does not wait
 	trickle    bool                 // its ready messages can be read with those of other lanes
 	passing    bool                 // rows of keys in the window may have stayed in the table
 	lastRead   time.Time            // when rows last arrived
-	staleAt    time.Time            // when a lane with a backlog next thinks about reading past its calls
+	staleAt    time.Time            // when a lane with a backlog may next read past its slow calls
 	reserved   window.Load
 	rows       []dialect.Row // buffers, for the next read into an empty window
 	items      []window.Item
@@ -81,12 +81,12 @@ type hold struct {
 	mark floors.Mark
 
 	active time.Time // when it last had something to do
-	behind time.Time // since when it has had a backlog, or zero
+	behind time.Time // when its backlog began, or zero
 	// The first and the last of a series of failures that another relay might not have.
 	trouble, troubled time.Time
 	outcome           time.Time // of the oldest outcome that waits for a settle
 
-	published, unsettled int // accepted messages that were settled, and that never will be
+	published, unsettled int // accepted messages: those settled, and those that never will be
 }
 
 // source is the state of the reads of a lane's ready messages, or of its due ones.

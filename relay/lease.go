@@ -14,7 +14,7 @@ import (
 func (d *driver) take() {
 	workers := 0
 	for _, h := range d.holds {
-		// A lane that outstays its turn waits for a slow call.
+		// A lane that stays beyond its turn only waits for a slow call, so it needs no worker.
 		if !h.behind.IsZero() && (d.saturated() || !d.reached(h.behind.Add(d.cfg.Turn))) {
 			workers++
 		}
@@ -156,7 +156,7 @@ func (d *driver) drop(h *hold) {
 	h.lane.hold, d.holds = nil, slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
 }
 
-// fault rests a lane, for longer each time, so that the relay does not spin on it.
+// fault pauses a lane, for longer each time, so that the relay does not spin on it.
 func (d *driver) fault(h *hold, most time.Duration) {
 	h.lane.failures++
 	h.lane.rest = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, patienceMost), most)))

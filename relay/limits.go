@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// errTooLarge replaces the error of a read or settle that was over the server's limit. It is no
+// errTooLarge replaces the error of a read or settle that was over the server's limit. It is not a
 // failure, because a smaller one follows.
 var errTooLarge = errors.New("over the server's limit")
 
@@ -18,7 +18,8 @@ func (r *Relay) fitting(load window.Load) window.Load {
 	return load
 }
 
-// shrink returns errTooLarge if err says that so many rows are too many, and otherwise err.
+// shrink returns errTooLarge and lowers the size of later reads if err shows that this many rows
+// are over the server's limit. Otherwise it returns err.
 func (r *Relay) shrink(ctx context.Context, rows int, err error) error {
 	if rows <= 1 || !step.OverLimit(ctx, r.store, err) {
 		return err

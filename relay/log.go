@@ -26,8 +26,8 @@ type LogConfig struct {
 // a message has its id, topic, lane, epoch, seq, attempt and correlation headers. Payloads
 // and other headers are never logged. Errors keep the publisher's or driver's wording.
 //
-// A failure's repeats are debug too. They get one line a minute: that of the latest, with
-// their count as "repeats". A Log is safe for concurrent use.
+// Repeats of a failure are logged at debug level. Once a minute, the latest is logged at its own
+// level, with their count as "repeats". A Log is safe for concurrent use.
 type Log struct {
 	log      *slog.Logger
 	keys     bool
@@ -152,7 +152,8 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 		k.detail = op
 	default:
 	}
-	// The server has answered. A context's end may have the same code.
+	// An error over the limit is no outage, since the server has answered. A deadline may cause
+	// the same error code.
 	if step.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
 		k.message, k.detail = "database operation is over the server's limit", op
 	}

@@ -97,7 +97,7 @@ func (d *driver) spend(h *hold, it *window.Item, err error) {
 	}
 }
 
-// park makes a message a retry.
+// park schedules a retry of a message.
 func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) {
 	it.Err, it.Delay, it.Due = err, delay, d.now.Add(delay)
 	h.window.Finish(it, window.Failed)
@@ -120,9 +120,9 @@ func (d *driver) pass(h *hold, t *health.Topic, it *window.Item, verdict health.
 	case filtered:
 		h.due.next = d.now.Add(min(d.cfg.PollMax, d.cfg.BreakerMax))
 	case h.lane.hidden[it.Row.Topic].IsZero():
-		// The dice decide which lane gets the next probe.
+		// A random delay decides which lane gets the next probe.
 		wait := t.Wait(d.now, true)
-		if t.ProbeDue(d.now, true) { // and got no call
+		if t.ProbeDue(d.now, true) { // a probe was due, but no call was free
 			wait = roll(d.cfg.BreakerMax)
 		}
 		h.lane.hide(it.Row.Topic, d.now.Add(min(wait, d.cfg.BreakerMax)+roll.Jitter(2*d.cfg.glance())))

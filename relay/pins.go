@@ -14,7 +14,7 @@ import (
 // remembers them, reads past them, and settles them again later.
 type pins struct {
 	rows map[dialect.Ref]pin
-	// keys holds until when whole keys wait, because their order depends on a pinned row.
+	// keys holds the keys whose order depends on a pinned row, and the end of their wait.
 	keys map[int64]time.Time
 	// passed is the most that a read had to skip.
 	passed window.Load
@@ -91,7 +91,7 @@ func (p *pins) remove(row *dialect.Row) {
 	}
 }
 
-// expire forgets rows that no read has met for long: another relay settled them.
+// expire forgets rows that no read has returned for an hour: another relay settled them.
 func (p *pins) expire(now time.Time) {
 	long := now.Add(-time.Hour)
 	maps.DeleteFunc(p.keys, func(_ int64, until time.Time) bool { return until.Before(long) })

@@ -36,7 +36,7 @@ func (d *driver) hurry() {
 	d.stir()
 }
 
-// stir notes activity, which makes more likely.
+// stir brings the next poll forward, since activity suggests that more work is coming.
 func (d *driver) stir() {
 	p := &d.polls
 	p.pause, p.clean = d.cfg.PollMin, false
@@ -45,7 +45,7 @@ func (d *driver) stir() {
 	}
 }
 
-// searched spares the server after a slow search for work.
+// searched delays the next round after a slow search for work, to spare the server.
 func (d *driver) searched(took time.Duration) {
 	if took >= searchSlow {
 		d.polls.calm = d.now.Add(min(searchShare*took, patienceMost))

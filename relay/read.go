@@ -106,7 +106,7 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	return w.Load.Below(half) || w.Load.Rows == w.Waiting && w.Load.Below(share)
 }
 
-// stale reports, at most once per patience, that a lane's calls take long.
+// stale reports whether a lane's calls are slow. It returns true at most once per patience.
 func (d *driver) stale(h *hold) bool {
 	if !d.reached(h.staleAt) {
 		return false
@@ -158,7 +158,7 @@ func (r *reading) limit() dialect.Limit {
 	return dialect.Limit{Rows: most.Rows, Bytes: most.Bytes, Room: r.hold.rows[:0], Except: slices.Collect(maps.Keys(r.known.Keys))}
 }
 
-// fetched takes the rows of a read with the limit, and reports whether they reached it.
+// fetched takes the rows of a read, and reports whether they reached its limit.
 func (r *reading) fetched(rows []dialect.Row, limit dialect.Limit) (full bool) {
 	r.items = appendItems(r.items, rows)
 	full = !window.Of(rows).Below(window.Load{Rows: limit.Rows, Bytes: limit.Bytes})

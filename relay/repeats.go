@@ -50,7 +50,8 @@ func (r *repeats) add(k lineKind, args ...any) (first bool) {
 	return line.count == 0
 }
 
-// report logs the counts if the minute is over, or if e is nil or may be the last event.
+// report logs the counts of repeats once a minute. It also does so if e is nil, or may be the
+// run's last event.
 func (r *repeats) report(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

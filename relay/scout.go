@@ -10,8 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// purpose is why a stalled relay claims a lane. It holds one lane. Since a try may hang, it takes
-// another for a more promising purpose.
+// purpose is why a stalled relay claims a lane. Such a relay normally holds one lane. Since a try
+// may hang, it takes another lane if that has a higher purpose.
 type purpose int
 
 const (

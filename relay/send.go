@@ -13,7 +13,7 @@ type call struct {
 	queue    *window.Queue
 	items    []*window.Item
 	began    time.Time
-	doubtful bool // it may well hang: it has a suspect that hung before, or a message of a slow topic that is paused
+	doubtful bool // it is likely to hang: it has a suspect that hung before, or a message of a slow, paused topic
 	health   *health.Call
 }
 
@@ -98,7 +98,7 @@ func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first
 	if doubtful && (h.doubtful >= most(min(r.concurrency, r.batch.Rows/2)) || d.doubtful >= most(r.slots)) {
 		return false
 	}
-	// A small lane has no calls to leave to others, so one that may hang leaves them the time.
+	// A lane with so few calls cannot reserve any, so a doubtful call waits until there is no other work.
 	if doubtful && min(r.concurrency, r.batch.Rows/4) <= 1 && (h.ready.more || h.ready.wanted || h.reading || !d.reached(r.cool)) {
 		return false
 	}

@@ -25,7 +25,7 @@ type settler struct {
 	// refused lists what a constraint or a limit keeps in place; see units.
 	refused      [][]*window.Item
 	refusal, err error
-	// unkept reports that the last settle did without the archive.
+	// unkept reports whether the last settle had to skip the archive.
 	unkept bool
 }
 
@@ -80,7 +80,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
 		s.unkept = s.unkept && err != nil
-		if !s.unkept { // or else the archive is the likelier cause
+		if !s.unkept { // otherwise the archive is the likelier cause, not the size
 			err = r.shrink(ctx, len(items), err)
 		}
 		if err == nil || errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {

@@ -78,11 +78,11 @@ func (d *driver) suspect(h *hold) {
 
 // yields reports whether another relay should get the chance to publish what fails here.
 func (d *driver) yields(h *hold) bool {
-	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // longer than the rest that follows
+	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // longer than the lane's pause afterwards
 	switch {
 	case h.trouble.IsZero():
 	case d.alone():
-		stay = 20 * d.cfg.BreakerMax // a relay need not be on the list
+		stay = 20 * d.cfg.BreakerMax // another relay may run without being listed
 	case d.refuses(h):
 		stay = 0
 	}
@@ -113,8 +113,9 @@ func (d *driver) alone() bool {
 	return r.single
 }
 
-// saturated reports whether calls are the relay's bottleneck. Several topics never get all calls.
-// Quick messages would wait while their lane moves, so then it takes more lanes than workers, and
+// saturated reports whether calls are the relay's bottleneck. With several topics some calls
+// always stay free, so three quarters can be enough. But quick messages would wait while their
+// lane changes owner. So if there are any, it also needs more waiting lanes than workers, and
 // another relay.
 func (d *driver) saturated() bool {
 	if most := d.relay.slots; d.calls == most || 4*(d.calls-d.doubtful) < 3*most {

@@ -60,7 +60,7 @@ func (r *Relay) listen(ctx context.Context) {
 		}
 		r.observe(Erred{Op: "listen", Err: err})
 		if errors.Is(err, errors.ErrUnsupported) {
-			return // this driver never will
+			return // this driver cannot listen
 		}
 		if time.Since(began) > r.cfg.PollMax {
 			n = 1
@@ -101,7 +101,7 @@ func (r *Relay) announce(ctx context.Context) {
 // recheckEvery is the longest time between two checks of a running relay.
 const recheckEvery = 30 * time.Second
 
-// recheck repeats the check of the start. Emptied tables and row security cause no
+// recheck repeats the check that Run begins with. Emptied tables and row security cause no
 // errors: polls just find nothing.
 func (r *Relay) recheck(ctx context.Context) {
 	var last error

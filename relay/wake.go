@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// news is what other goroutines tell the driver.
+// news holds the wake-ups that other goroutines leave for the driver.
 type news struct {
 	signal chan struct{}
 

@@ -16,7 +16,7 @@ import (
 // claims ensures that one member serves an outbox, however many DSNs lead to it. Checks report
 // each outbox's identity, and the [winner] among the entries with that identity serves it.
 type claims struct {
-	mu      sync.Mutex // comes before the locks of the shop and its servers
+	mu      sync.Mutex // take it before the locks of the shop and its servers
 	entries []*Entry
 	// seen holds the last sighting under each name. It outlasts a change of the entry's pool, so
 	// that a wrong password does not hand an outbox to a rival.
@@ -105,7 +105,7 @@ func (c *claims) warn(m *Member, mine sighting) {
 	}
 }
 
-// claim returns nil if m may serve its outbox, and [ErrStarting] if that is still open.
+// claim returns nil if m may serve its outbox, and [ErrStarting] if that is not decided yet.
 func (c *claims) claim(m *Member, mine sighting, ready bool) error {
 	var rivals []*Entry
 	var doubt error
@@ -157,10 +157,10 @@ func (m *Member) mayMeet(e *Entry) bool {
 		(e.Schema == "" || m.schema == "" || e.matches(m.schema))
 }
 
-// doubt returns why m must wait for e, which would go first. Unless e's schema has another name,
-// only a check that began after m's outbox appeared shows that e leads elsewhere. It must find
-// tables, since a user without grants sees none. Messages can wait, but cannot be called back from
-// the wrong broker.
+// doubt returns why m must wait for e, which would win if both lead to one outbox. Waiting is
+// safer than publishing to the wrong broker. The doubt ends if e's schema has another name, or if
+// a check that began after m's outbox appeared shows that e leads elsewhere. That check must find
+// tables, since a user without grants sees none.
 func (m *Member) doubt(e *Entry, mine, theirs sighting) error {
 	if theirs.schema != "" && (theirs.checked.After(mine.since) || theirs.schema != mine.schema) {
 		return nil
@@ -180,14 +180,14 @@ func (m *Member) doubt(e *Entry, mine, theirs sighting) error {
 	return ErrStarting
 }
 
-// servedAs is the error of a member whose outbox is another's.
+// servedAs returns the error of a member whose outbox is served under another name.
 func servedAs(name string) error {
 	return fmt.Errorf("%w: it is the same outbox as %s, which goes first: give both entries the same DSN and name the schema, or remove one; "+
 		"if one is a copy, run `outbox migrate --new-identity` on the copy", outbox.ErrNotReady, name)
 }
 
-// inquire returns why the named outbox of e has not been seen since a time. If nobody has tried, it
-// asks for that and returns [ErrStarting]. It returns nil if a pattern has searched in vain.
+// inquire returns why the named outbox of e has not been seen since the given time. If no check
+// has run, it asks for one and returns [ErrStarting]. It returns nil if a search has not found it.
 func (s *Shop) inquire(e *Entry, name string, since, tried time.Time) error {
 	s.mu.Lock()
 	srv := s.servers[e.DB]

@@ -29,7 +29,7 @@ type share struct {
 	gate  *gate
 	used  int
 	moved time.Time // when a call last entered or left
-	// open ends while the outbox is locked. Only members have one.
+	// open is canceled while the outbox is locked. Only members have one.
 	open context.Context //nolint:containedctx // ends calls that others make
 	shut context.CancelFunc
 }
@@ -62,7 +62,7 @@ func (s *share) setLocked(locked bool) {
 func (s *share) call(ctx context.Context) (_ context.Context, leave func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	s.gate.mu.Lock()
-	stop := context.AfterFunc(s.open, cancel) // a second way to end
+	stop := context.AfterFunc(s.open, cancel) // locking also ends the call
 	if s.open.Err() != nil {
 		cancel()
 	}

@@ -27,7 +27,7 @@ type Member struct {
 	share        share
 	born         time.Time
 	inspection   atomic.Pointer[dialect.Inspection] // of the running check
-	warned       bool                               // of a rival; the claims' mu guards it
+	warned       bool                               // a possible rival has been logged; claims.mu guards it
 	// cfg and observer are set before binding is.
 	cfg      relay.Config
 	observer relay.Observer
@@ -143,7 +143,7 @@ func (m *Member) bound() (b *binding, served bool) {
 	return b, served
 }
 
-// live starts the member, and winds it up when ctx ends.
+// live starts the member, and shuts it down when ctx ends.
 func (m *Member) live(ctx context.Context) {
 	attached, detach := context.WithCancel(context.WithoutCancel(ctx))
 	defer detach()

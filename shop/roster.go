@@ -37,7 +37,8 @@ func (m *Member) ttl() time.Duration {
 
 func (m *Member) announce(ctx context.Context, b *binding) { m.announceFor(ctx, b, 0) }
 
-// announceFor lists the relay as running, although no heartbeat follows during silence.
+// announceFor lists the relay as running. The entry lasts longer by silence, during which no
+// heartbeat is sent.
 func (m *Member) announceFor(ctx context.Context, b *binding, silence time.Duration) {
 	roster, ok := dialect.As[dialect.Roster](b.Store())
 	if !ok || m.cfg.Heartbeat == relay.NoHeartbeat {
@@ -52,7 +53,7 @@ func (m *Member) announceFor(ctx context.Context, b *binding, silence time.Durat
 		case err == nil:
 			m.listed, m.refusals = true, 0
 		case m.ctx.Err() != nil:
-			m.listed = true // perhaps, so withdraw it
+			m.listed = true // it may have succeeded, so withdraw the entry later
 		case class == dialect.Missing || class == dialect.Other:
 			m.listed, first = false, m.refusals == 0
 			m.refusals++

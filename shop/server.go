@@ -116,12 +116,12 @@ func (s *server) list() []*Member {
 	return slices.Collect(maps.Values(s.members))
 }
 
-// update replaces the entries, and returns the ends of the members that it stopped.
+// update replaces the entries, and returns the done channels of the members that it stopped.
 func (s *server) update(entries []*Entry) (leaving []chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if slices.EqualFunc(s.sources, entries, func(src *source, e *Entry) bool { return src.Entry == e }) {
-		return nil // and sleep on
+		return nil // nothing has changed, so a sleep goes on
 	}
 	kept := make(map[*Entry]*source)
 	for _, src := range s.sources {

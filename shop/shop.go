@@ -114,7 +114,7 @@ func (s *Shop) Update(entries ...*Entry) error {
 	return nil
 }
 
-// apply hands the entries to their servers, and returns the ends of what it stopped.
+// apply hands the entries to their servers, and returns the done channels of what it stopped.
 func (s *Shop) apply() (leaving []chan struct{}) {
 	if s.ctx == nil || s.ctx.Err() != nil {
 		return nil
@@ -234,7 +234,7 @@ func (s *Shop) member(name string) *Member {
 	return m
 }
 
-// A bell passes on signals and merges those that wait.
+// A bell signals a goroutine without blocking. Pending signals merge into one.
 type bell chan struct{}
 
 func (b bell) ring() {

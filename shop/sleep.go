@@ -120,7 +120,7 @@ func (m *Member) tuckIn(ctx context.Context, d time.Duration) {
 	}
 }
 
-// sleep closes the idle connections and waits for the end of the night or a wake-up.
+// sleep closes the idle connections and waits for the planned end or a wake-up.
 func (s *server) sleep(ctx context.Context, n night) {
 	if ctx.Err() != nil {
 		return
@@ -135,7 +135,7 @@ func (s *server) sleep(ctx context.Context, n night) {
 	s.mu.Lock()
 	asleep := s.active.Before(n.from)
 	if s.asleep = asleep; asleep && len(s.woken) > 0 {
-		<-s.woken // from before the night
+		<-s.woken // drop a signal from before the sleep
 	}
 	s.mu.Unlock()
 	if !asleep {

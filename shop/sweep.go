@@ -49,7 +49,7 @@ func (w *sweeper) run(ctx context.Context) night {
 		if err == nil {
 			w.plan(members) //nolint:contextcheck // jobs end with their member
 		}
-		// Sweep sooner after work, but then for at most a tenth of the time.
+		// Sweep sooner after work, but spend at most a tenth of the time on sweeps.
 		took := time.Since(began)
 		if w.idleFor() < wait+took && err == nil {
 			wait = 0
@@ -158,7 +158,7 @@ func (w *sweeper) connect(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if w.watch != nil {
-		return w.session.PingContext(ctx) // no look would notice its end
+		return w.session.PingContext(ctx) // without groups, nothing else would notice a lost session
 	}
 	if w.session, err = w.db.Conn(ctx); err == nil {
 		w.watch, err = w.watcher.Watch(ctx, w.session)

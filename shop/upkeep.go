@@ -24,7 +24,7 @@ type upkeep struct {
 type chore struct {
 	last    time.Time
 	running bool
-	stale   bool // the outbox has had work since
+	stale   bool // the outbox has had work since the last run
 }
 
 func (c *chore) older(d time.Duration) bool { return time.Since(c.last) >= d }

@@ -27,7 +27,7 @@
 //	messaging.client.operation.duration the publisher's calls
 //	outbox.publish.latency              from enqueue to the broker's acknowledgement
 //	outbox.relay.messages               outcomes recorded: published, held, retry, dead
-//	outbox.relay.polls                  polls of the dispatcher
+//	outbox.relay.polls                  polls for lanes with work
 //	outbox.relay.lanes                  lanes that the relay works on
 //	outbox.relay.leases.lost            lanes that another relay took
 //	outbox.relay.messages.unsettled     accepted, not recorded: published again

@@ -72,7 +72,7 @@ func (m *metrics) read() (map[string]float64, error) {
 					values[name(p.Attributes)+" sum"] = p.Sum
 				}
 			default:
-				m.t.Fatalf("%s is a %T", one.Name, data)
+				m.t.Fatalf("metric %s has the unexpected type %T", one.Name, data)
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func TestAttempts(t *testing.T) {
 	}
 	for name := range all {
 		if strings.Contains(name, "customer-ann") {
-			t.Errorf("a topic nobody named is an attribute: %s", name)
+			t.Errorf("a topic that is not in Config.Topics is an attribute: %s", name)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func TestTopicsAreNotCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(all) > 120 {
-		t.Errorf("%d series", len(all))
+		t.Errorf("%d series, want at most 120", len(all))
 	}
 }
 
@@ -277,7 +277,7 @@ func TestTables(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all["outbox.oldest.age{}"] <= 0 {
-			t.Fatalf("the oldest age is %v", all["outbox.oldest.age{}"])
+			t.Fatalf("the oldest age is %v, want more than 0", all["outbox.oldest.age{}"])
 		}
 		if all["outbox.messages{state=ready}"] == 4 {
 			break // not 6: the limit
@@ -288,7 +288,7 @@ func TestTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all, err := m.read(); err != nil || len(all) != 0 {
-		t.Errorf("after stop: %v, %v", all, err)
+		t.Errorf("after stop, the metrics are %v, %v, want none", all, err)
 	}
 }
 
@@ -313,7 +313,7 @@ func TestTablesAreCountedSeldom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all, err := broken.read(); err == nil || len(all) != 0 {
-		t.Errorf("without tables: %v, %v", all, err)
+		t.Errorf("without tables, the metrics are %v, %v, want none and an error", all, err)
 	}
 }
 
@@ -335,7 +335,7 @@ func TestInbox(t *testing.T) {
 		}
 	}
 	if _, err := in.Handle(ctx, ob.DB(), "billing", "m3", func(context.Context, *sql.Tx) error { return errors.New("no") }); err == nil {
-		t.Fatal("the handler's error is gone")
+		t.Fatal("Handle returned nil, want the handler's error")
 	}
 	for _, revision := range []int64{1, 1, 3} {
 		if _, err := in.HandleNext(ctx, ob.DB(), "stock", "k", revision, ok); err != nil && !errors.Is(err, inbox.ErrGap) {
@@ -371,7 +371,7 @@ func TestInvalidConfig(t *testing.T) {
 		"inbox":         second(telemetry.NewInbox(nil, telemetry.Config{})),
 	} {
 		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("the error for a bad %s is %v, want an ErrInvalid that names it", name, err)
 		}
 	}
 }

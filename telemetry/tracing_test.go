@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/telemetry"
 )
 
-// traces records spans and makes the producers' ones.
+// traces records spans, and creates those of producers.
 type traces struct {
 	recorder *tracetest.SpanRecorder
 	provider *sdktrace.TracerProvider
@@ -30,7 +30,7 @@ func newTraces() *traces {
 	return &traces{recorder, sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))}
 }
 
-// enqueue is a producer's span, and the headers that Config.Inject gives its message.
+// enqueue returns a producer's span, and the headers that Config.Inject gives its message.
 func (t *traces) enqueue() (trace.SpanContext, map[string]string) {
 	ctx, span := t.provider.Tracer("producer").Start(context.Background(), "place order")
 	defer span.End()
@@ -39,7 +39,7 @@ func (t *traces) enqueue() (trace.SpanContext, map[string]string) {
 	return span.SpanContext(), headers
 }
 
-// sent are the spans of the relay, by the id of their message; "" is the call's.
+// sent returns the relay's spans by message id. The call's span is under "".
 func (t *traces) sent() map[string]sdktrace.ReadOnlySpan {
 	spans := make(map[string]sdktrace.ReadOnlySpan)
 	for _, s := range t.recorder.Ended() {
@@ -71,23 +71,23 @@ func TestBatchJoinsTheProducersTraces(t *testing.T) {
 		producers = append(producers, producer)
 		e.Messages, e.Errors = append(e.Messages, message("orders", fmt.Sprint("ann", i), headers)), append(e.Errors, nil)
 	}
-	e.Messages, e.Errors = append(e.Messages, message("orders", "", nil)), append(e.Errors, nil) // nobody's trace
+	e.Messages, e.Errors = append(e.Messages, message("orders", "", nil)), append(e.Errors, nil) // a message without a trace
 	e.Errors[1] = relay.Permanent(errors.New("too large"))
 	o.Observe(e)
 
 	spans := traces.sent()
 	call := spans[""]
 	if call == nil || len(spans) != 4 {
-		t.Fatalf("spans: %v", spans)
+		t.Fatalf("the spans are %v, want the call's and three messages'", spans)
 	}
 	if got := call.EndTime().Sub(call.StartTime()); got != time.Second {
-		t.Errorf("the call's span took %v", got)
+		t.Errorf("the call's span took %v, want 1s", got)
 	}
 	if got := attributes(call); got["messaging.batch.message_count"] != "4" || got["messaging.system"] != "nats" || got["outbox.failed_count"] != "1" {
-		t.Errorf("the call's attributes: %v", got)
+		t.Errorf("the call's attributes are %v, want 4 messages, 1 failed, and the system nats", got)
 	}
 	if call.SpanKind() != trace.SpanKindClient || call.Status().Code != codes.Unset || len(call.Links()) != 3 {
-		t.Errorf("the call's span is %v, %v, with %d links", call.SpanKind(), call.Status(), len(call.Links()))
+		t.Errorf("the call's span is %v, %v, with %d links; want client, unset and 3", call.SpanKind(), call.Status(), len(call.Links()))
 	}
 	for i, producer := range producers {
 		s := spans[e.Messages[i].ID.String()]
@@ -97,13 +97,13 @@ func TestBatchJoinsTheProducersTraces(t *testing.T) {
 		case s.SpanContext().TraceID() != producer.TraceID() || s.Parent().SpanID() != producer.SpanID():
 			t.Errorf("message %d's span is not its producer's child", i)
 		case s.SpanKind() != trace.SpanKindClient || s.Name() != "send orders":
-			t.Errorf("message %d's span is %q, %v", i, s.Name(), s.SpanKind())
+			t.Errorf("message %d's span is %q, %v, want send orders, client", i, s.Name(), s.SpanKind())
 		case len(s.Links()) != 2 || s.Links()[1].SpanContext.SpanID() != producer.SpanID() || !s.Links()[0].SpanContext.Equal(call.SpanContext()):
 			t.Errorf("message %d's span is not linked with the call's and the producer's", i)
 		case !call.Links()[i].SpanContext.Equal(s.SpanContext()):
 			t.Errorf("the call's span is not linked with message %d's", i)
 		case (s.Status().Code == codes.Error) != (i == 1):
-			t.Errorf("message %d's span is %v", i, s.Status())
+			t.Errorf("message %d's span has the status %v, want an error only for message 1", i, s.Status())
 		}
 	}
 	got := attributes(spans[e.Messages[1].ID.String()])
@@ -119,7 +119,7 @@ func TestBatchJoinsTheProducersTraces(t *testing.T) {
 	for _, s := range spans {
 		for name, value := range attributes(s) {
 			if strings.HasPrefix(value, "ann") || strings.Contains(value, "hunter2") {
-				t.Errorf("%s shows %q", name, value)
+				t.Errorf("attribute %s shows the private value %q", name, value)
 			}
 		}
 	}
@@ -135,10 +135,10 @@ func TestSingleMessage(t *testing.T) {
 	spans := traces.sent()
 	s := spans[one.ID.String()]
 	if len(spans) != 1 || s == nil || s.Parent().SpanID() != producer.SpanID() {
-		t.Fatalf("spans: %v", spans)
+		t.Fatalf("the spans are %v, want only the message's, as its producer's child", spans)
 	}
 	if got := attributes(s)["outbox.key"]; got != "ann" {
-		t.Errorf("with Keys the key is %q", got)
+		t.Errorf("with Keys the key is %q, want ann", got)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestUnsampled(t *testing.T) {
 	o.Observe(relay.Attempted{Messages: []relay.Message{unsampled, malformed}, Errors: []error{nil, nil}})
 	spans := traces.sent()
 	if len(spans) != 1 || spans[""] == nil || len(spans[""].Links()) != 0 {
-		t.Errorf("spans: %v", spans)
+		t.Errorf("the spans are %v, want only the call's, without links", spans)
 	}
 }
 

@@ -98,7 +98,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		}
 		data.Recent = &recent
 	}
-	// An older schema or older grants lack the list, which must not cost the rest of the page.
+	// An older schema or older grants lack the list, but the rest of the page must still work.
 	relays, err := p.box.Relays(ctx)
 	if err != nil {
 		data.RelaysError = err.Error()

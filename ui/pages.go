@@ -274,8 +274,8 @@ func reasons(all []dialect.ParkedReason) []reasonRow {
 	return rows[:min(len(rows), shownReasons)]
 }
 
-// withoutNumbers replaces each number in s with a mark. Hexadecimal numbers, as in ids, count
-// if they contain a digit.
+// withoutNumbers replaces each word of s that contains a digit with #. That covers the
+// hexadecimal parts of ids.
 func withoutNumbers(s string) string {
 	word := func(r rune) bool {
 		return r < '0' || r > '9' && r < 'A' || r > 'Z' && r < 'a' || r > 'z'

@@ -25,11 +25,11 @@ type engine struct {
 	now, lock string
 }
 
-// probes select what the measure steady reads.
+// probes select what the measure "steady" reads.
 type probes struct {
 	thread   string // the system's id of the thread that serves the session
-	commits  string // of transactions that wrote, so far
-	logBytes string // so far
+	commits  string // the number of writing transactions so far
+	logBytes string // the bytes written to the log so far
 }
 
 var postgresEngine = &engine{

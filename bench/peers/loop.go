@@ -14,7 +14,7 @@ import (
 
 // loop is the hand-written relay. It locks, publishes and marks a batch in one transaction.
 type loop struct {
-	mark string // lacks its WHERE
+	mark string // the UPDATE or DELETE, without its WHERE
 
 	engine *engine
 	db     wsql.Beginner

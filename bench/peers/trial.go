@@ -36,7 +36,7 @@ func try(ctx context.Context, e *engine, dsn string, w workload, m measure, c co
 	if err := t.producer.create(ctx); err != nil {
 		return nil, err
 	}
-	if m.name == "steady" { // it warms up with its own traffic, from which the server chooses other plans
+	if m.name == "steady" { // it warms up with its own traffic, since a drain leads to other query plans
 		return m.run(t, ctx)
 	}
 	warm := min(w.messages*2/5, 20_000)

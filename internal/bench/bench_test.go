@@ -31,14 +31,14 @@ func TestStatistics(t *testing.T) {
 		t.Errorf("median of two = %v, want 1.5", got)
 	}
 	if got := bench.PercentileOf(nil, 50); got != 0 {
-		t.Errorf("median of nothing = %v", got)
+		t.Errorf("median of nothing = %v, want 0", got)
 	}
 	if got, want := bench.FigureOf(samples), (bench.Figure{Median: 3, Low: 1, High: 5, Rounds: 5}); got != want {
 		t.Errorf("figure = %+v, want %+v", got, want)
 	}
 	// Ratios are per round and skip zero baselines.
 	if got := bench.RatiosOf([]float64{2, 9, 3}, []float64{1, 0, 6}); !slices.Equal(got, []float64{2, 0.5}) {
-		t.Errorf("ratios = %v", got)
+		t.Errorf("ratios = %v, want [2 0.5]", got)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestMarkdown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.HasPrefix(b.String(), "**Commits were not durable** (sync is off, not on)") || strings.Contains(b.String(), "![") {
-		t.Errorf("the report is\n%s", &b)
+		t.Errorf("the report is\n%s\nwant it to begin with the warning, and to have no chart", &b)
 	}
 }
 
@@ -148,11 +148,11 @@ func TestSplice(t *testing.T) {
 		t.Errorf("Splice = %q, %v, want %q", got, err, want)
 	}
 	if again, err := bench.Splice(got, "other", "new\n"); err != nil || again != got {
-		t.Errorf("the second time it changes: %q, %v", again, err)
+		t.Errorf("a second Splice = %q, %v, want no change", again, err)
 	}
 	for _, broken := range []string{"<!-- bench some -->\n", "<!-- /bench some -->"} {
 		if _, err := bench.Splice("x\n"+broken, "some", ""); err == nil {
-			t.Errorf("a document with %q alone is taken", broken)
+			t.Errorf("Splice accepts a document with only the marker %q, want an error", broken)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestSVG(t *testing.T) {
 			break
 		}
 		if err != nil {
-			t.Fatalf("no XML: %v\n%s", err, text)
+			t.Fatalf("the drawing is not valid XML: %v\n%s", err, text)
 		}
 		if e, ok := token.(xml.StartElement); ok {
 			count[e.Name.Local]++
@@ -178,7 +178,7 @@ func TestSVG(t *testing.T) {
 	}
 	// One circle a point; a line for each series that is drawn, even without points.
 	if count["circle"] != 4 || count["polyline"] != 3 || count["g"] != 2 {
-		t.Errorf("elements: %v", count)
+		t.Errorf("the drawing has the elements %v, want 4 circles, 3 polylines and 2 groups", count)
 	}
 	for _, want := range []string{"prefers-color-scheme: dark", "A &amp; B", ">10<", ">1,000<", ">100<"} {
 		if !strings.Contains(text, want) {
@@ -199,7 +199,7 @@ func TestMeasuresAreTold(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range bench.Measures() {
 		if m.Name == "" || m.About == "" || seen[m.Name] {
-			t.Errorf("measure %+v", m)
+			t.Errorf("measure %+v lacks a description or a unique name", m)
 		}
 		seen[m.Name] = true
 	}
@@ -211,7 +211,7 @@ func TestSlices(t *testing.T) {
 	takes := map[string]time.Duration{"a": time.Millisecond, "b": 2 * time.Millisecond, "c": 3 * time.Millisecond}
 	for _, c := range []struct{ writers, slice, warm, turns int }{
 		{writers: 1, slice: 1, warm: 20, turns: 167}, // turns of 6 ms in a second
-		{writers: 4, slice: 20, warm: 4, turns: 34},  // of 30
+		{writers: 4, slice: 20, warm: 4, turns: 34},  // turns of 30 ms
 	} {
 		var mu sync.Mutex
 		var order []string
@@ -224,7 +224,7 @@ func TestSlices(t *testing.T) {
 				order = append(order, name)
 				active[name]++
 				if active[name] > c.writers || active["a"]*active["b"]+active["b"]*active["c"]+active["a"]*active["c"] > 0 {
-					t.Errorf("at work beside each other: %v", active)
+					t.Errorf("these ways run at once: %v, want only one", active)
 				}
 				mu.Unlock()
 				time.Sleep(takes[name])
@@ -249,7 +249,7 @@ func TestSlices(t *testing.T) {
 			names := ""
 			for slice := range slices.Chunk(turn, c.slice) {
 				if len(slices.Compact(slices.Clone(slice))) != 1 || met[slice[0]] {
-					t.Fatalf("%d writers: a turn is %v", c.writers, turn)
+					t.Fatalf("%d writers: a turn is %v, want one unbroken slice of each way", c.writers, turn)
 				}
 				met[slice[0]] = true
 				names += slice[0]
@@ -294,26 +294,26 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	)
 	busy, all, ok := bench.ProcessorsOf(stat)
 	if !ok || busy != 1630*time.Millisecond || all != 6930*time.Millisecond {
-		t.Errorf("processors = %v, %v, %v", busy, all, ok)
+		t.Errorf("processors = %v, %v, %v, want 1.63s, 6.93s, true", busy, all, ok)
 	}
 	for _, broken := range []string{"", "cpu0 1 2 3 4 5 6 7 8\n", "cpu  1 2 3\n", "cpu  1 2 x 4 5 6 7 8\n"} {
 		if _, _, ok := bench.ProcessorsOf(broken); ok {
-			t.Errorf("%q is taken", broken)
+			t.Errorf("processors accepts %q, want a refusal", broken)
 		}
 	}
 	machine, own, rest, share, count, took := bench.Spent(stat, before, later, after, 140*time.Millisecond)
 	if machine != 440*time.Millisecond || own+rest != machine || own != 140*time.Millisecond {
-		t.Errorf("spent: machine %v, own %v, rest %v", machine, own, rest)
+		t.Errorf("spent: machine %v, own %v, rest %v, want 440ms, 140ms and 300ms", machine, own, rest)
 	}
 	if math.Abs(share-100*44.0/84) > 0.01 {
-		t.Errorf("busy: %v%%", share)
+		t.Errorf("the processors were %v%% busy, want 52.38%%", share)
 	}
 	if count != 40 || took != 25*time.Millisecond {
-		t.Errorf("flushes: %d in %v, want those of the disk with most", count, took)
+		t.Errorf("flushes: %d in %v, want 40 in 25ms, from the busiest disk", count, took)
 	}
 	// Machine time is coarse and includes our own.
 	if machine, own, rest, _, _, _ := bench.Spent(stat, "", stat, "", time.Millisecond); machine != own || rest != 0 {
-		t.Errorf("less than a tick: machine %v, own %v, rest %v", machine, own, rest)
+		t.Errorf("less than a tick: machine %v, own %v, rest %v, want all of it to be our own", machine, own, rest)
 	}
 	figures, ok := bench.CostOf(500, func() {
 		began, ok := bench.ProcessTime()
@@ -326,6 +326,6 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	}
 	// Half as many messages cost twice as much each.
 	if own := figures[1]; own < 40 || math.Abs(figures[0]-own-figures[2]) > 1e-6 || figures[3] <= 0 || figures[3] > 100 {
-		t.Errorf("figures: %v", figures)
+		t.Errorf("machine, own, rest and share are %v, want own from 40 on, parts that add up, and a share up to 100", figures)
 	}
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// allocated is what the process has allocated so far: objects and bytes.
+// allocated returns how many objects and bytes the process has allocated so far.
 func allocated() (objects, bytes uint64) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.Mallocs, m.TotalAlloc
 }
 
-// heap is what is in use after a collection, in bytes.
+// heap returns the bytes in use after a garbage collection.
 func heap() float64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -54,7 +54,7 @@ func memory(ctx context.Context, r *run) error {
 	return r.heapGrowth(ctx, cfg)
 }
 
-// heapGrowth compares the heap in the course of a long drain.
+// heapGrowth compares the heap near the start and near the end of a long drain.
 func (r *run) heapGrowth(ctx context.Context, cfg relay.Config) error {
 	n := r.scale.memory
 	r.progress("%d messages in one drain", n)
@@ -102,7 +102,7 @@ func roundTrips(ctx context.Context, r *run) error {
 			}
 			var c counter
 			through := c.tap(t.db)
-			defer through.Close() //nolint:errcheck // its connections only
+			defer through.Close() //nolint:errcheck // this closes only the tap's connections
 			if _, err := r.loop(through, t, batch, r.base.Update).drain(ctx, n, 1); err != nil {
 				return nil, err
 			}
@@ -129,7 +129,7 @@ func logBytes(ctx context.Context, r *run) error {
 		return nil
 	}
 	n := r.scale.drain
-	// Both parts count, and the tidying between them does not.
+	// parts measures the log of fill and of drain, but not of the tidying after each.
 	parts := func(fill, between, drain func() error) ([]float64, error) {
 		var figures []float64
 		for _, part := range []func() error{fill, drain} {

@@ -38,8 +38,7 @@ func Sliced(ctx context.Context, round time.Duration, rounds, writers int, do fu
 	return r.sliced(ctx, "test", writers, 1, ways...)
 }
 
-// Disorder is what the slow publisher finds when messages of a key come with these
-// seqs, one at a time.
+// Disorder gives the slow publisher one key's messages with these seqs, and returns its verdict.
 func Disorder(seqs ...int64) error {
 	s := newSlow(1, constant(0))
 	for _, seq := range seqs {

@@ -119,7 +119,7 @@ func (r *run) lockedBy(ctx context.Context, watcher, db *sql.DB, tables []string
 		}
 		return nil
 	}})
-	defer through.Close() //nolint:errcheck // its connections only
+	defer through.Close() //nolint:errcheck // this closes only the tap's connections
 	if err := cmp.Or(do(through), watched); err != nil {
 		return 0, err
 	}

@@ -31,7 +31,7 @@ func (r *run) loop(db *sql.DB, t tables, batch int, mark func([]int64) (string, 
 	return &loop{r: r, db: db, query: t.expand(r.base.Select(batch)), batch: batch, mark: mark, tables: t, pause: loopPause}
 }
 
-// turn is one transaction. It returns how many messages there were.
+// turn runs one transaction and returns the number of its messages.
 func (l *loop) turn(ctx context.Context) (n int, err error) {
 	err = l.r.inTx(ctx, l.db, func(tx *sql.Tx) error {
 		ids, payloads, err := l.read(ctx, tx)

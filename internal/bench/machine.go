@@ -44,8 +44,7 @@ func thisMachine() Machine {
 	return m
 }
 
-// firstLine is the first line of a file that begins with name, without name and
-// colon.
+// firstLine finds a file's first line that begins with name, and returns the value after the colon.
 func firstLine(path, name string) string {
 	text, err := os.ReadFile(path) //nolint:gosec // fixed names
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Measure is one thing that is measured.
+// Measure is a named measurement.
 type Measure struct {
-	// Name is what Options.Match selects by.
+	// Name identifies the measure for Options.Match.
 	Name string
 	// About says in one sentence what is measured, and against what.
 	About string
-	// Target describes the goal, if any.
+	// Target describes what the project aims for, if anything. It is not a promise.
 	Target string
 
 	run func(ctx context.Context, r *run) error

@@ -58,7 +58,7 @@ func (s *source) next(n int) ([]outbox.Message, error) {
 	return messages, nil
 }
 
-// inserter writes messages in a transaction, one way or the other.
+// inserter writes messages in a transaction, through the outbox or with hand-written SQL.
 type inserter func(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error
 
 // enqueueIn inserts through the outbox.

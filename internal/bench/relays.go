@@ -21,18 +21,17 @@ type fleet struct {
 	relays    int
 	config    relay.Config
 	publisher relay.Publisher
-	// wrap, when set, is put around each pool.
+	// wrap, if set, wraps each pool.
 	wrap func(*sql.DB) *sql.DB
 	// settled, if set, receives the number of messages settled so far.
 	settled func(total int64)
-	// shared relays use the outbox itself, whose wake-ups they get.
+	// shared makes the relays use the outbox itself, so that they get its wake-ups.
 	shared bool
 	// polled, if set, receives the number of relays that have polled.
 	polled func(relays int64)
 }
 
-// start starts the relays. stop ends them and returns the first error of any kind
-// that they met.
+// start starts the relays. stop ends them and returns their first error of any kind.
 func (r *run) start(ctx context.Context, f fleet) (stop func() error, err error) {
 	if f.publisher == nil {
 		f.publisher = ordered(func([]relay.Message) {})
@@ -108,7 +107,7 @@ func (r *run) start(ctx context.Context, f fleet) (stop func() error, err error)
 		}
 		rl, err := relay.New(o, f.publisher, cfg)
 		if err != nil {
-			_ = stop() // as above
+			_ = stop() // report the original error
 			return nil, err
 		}
 		group.Go(func() {
@@ -123,9 +122,9 @@ func (r *run) start(ctx context.Context, f fleet) (stop func() error, err error)
 // stalled is how long a drain may go without a settle.
 const stalled = 2 * time.Minute
 
-// tally counts what relays have settled, or the relays themselves.
+// tally is a running count that a measure can wait for, such as that of settled messages.
 type tally struct {
-	what  string // describes a stall
+	what  string // the counted event, for the error after a stall
 	total atomic.Int64
 	moved chan struct{} // signals that the total has grown
 }
@@ -188,7 +187,7 @@ func (f *fleet) tally() *tally {
 }
 
 // starter starts relays on an outbox. polled waits until each of them has polled; stop ends
-// them, with the first error of any kind that they met. A relay that ends by itself calls fail.
+// them and returns their first error of any kind. A relay that ends by itself calls fail.
 type starter func(ctx context.Context, o *outbox.Outbox, fail context.CancelCauseFunc) (polled, stop func() error, err error)
 
 // warmDrainRate measures the drain rate of warmed-up relays. The bench holds all lanes until
@@ -312,7 +311,7 @@ func (r *run) asProcesses(relays int) starter {
 	}
 }
 
-// benchOwner holds lanes in the bench's name.
+// benchOwner is the owner of the lanes that the bench holds.
 const benchOwner = "bench"
 
 // hold claims all lanes, concurrently if the engine allows, and waits for those a relay
@@ -365,12 +364,12 @@ func (r *run) stopped(stop func() error, err error) error {
 	return nil
 }
 
-// perSecond is a rate.
+// perSecond returns the rate of n events in the time that they took.
 func perSecond(n int, took time.Duration) float64 {
 	return float64(n) / max(took, time.Nanosecond).Seconds()
 }
 
-// filled is a fresh outbox with n messages, tidied up.
+// filled returns a new, tidied outbox with n messages.
 func (r *run) filled(ctx context.Context, n, size int) (*outbox.Outbox, error) {
 	o, err := r.outbox(ctx)
 	if err != nil {
@@ -382,7 +381,7 @@ func (r *run) filled(ctx context.Context, n, size int) (*outbox.Outbox, error) {
 	return o, r.tidy(ctx, tablesOf(o)...)
 }
 
-// filledLoop is a fresh table of the loop with n messages, tidied up.
+// filledLoop is like filled for the hand-written loop.
 func (r *run) filledLoop(ctx context.Context, n, size int) (tables, error) {
 	t, err := r.loopTables(ctx)
 	if err != nil {
@@ -397,7 +396,7 @@ func (r *run) filledLoop(ctx context.Context, n, size int) (tables, error) {
 // gauge measures the drain that do performs.
 type gauge func(do func() (time.Duration, error)) ([]float64, error)
 
-// rate is the gauge of messages a second.
+// rate returns a gauge of messages per second.
 func rate(n int) gauge {
 	return func(do func() (time.Duration, error)) ([]float64, error) {
 		took, err := do()
@@ -405,7 +404,7 @@ func rate(n int) gauge {
 	}
 }
 
-// drained fills fresh tables, drains them and removes them. The drain is what is gauged.
+// drained fills new tables, drains them and removes them. g measures only the drain.
 func (r *run) drained(n, size int, f fleet, g gauge) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		o, err := r.filled(ctx, n, size)
@@ -422,7 +421,7 @@ func (r *run) drained(n, size int, f fleet, g gauge) sampler {
 	}
 }
 
-// drainRate is drained with the rate.
+// drainRate is like drained, and measures messages per second.
 func (r *run) drainRate(n, size int, f fleet) func(ctx context.Context) ([]float64, error) {
 	return r.drained(n, size, f, rate(n))
 }

@@ -26,7 +26,7 @@ type Row struct {
 	Baseline *Figure `json:"baseline,omitempty"`
 	Ratio    *Figure `json:"ratio,omitempty"`
 	Target   string  `json:"target,omitempty"`
-	// Met is yes or no where there is a target.
+	// Met is "yes" or "no" if there is a target. A target is the project's aim, not a promise.
 	Met  string `json:"met,omitempty"`
 	Note string `json:"note,omitempty"`
 }
@@ -126,8 +126,7 @@ func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 //	<!-- bench NAME -->
 //	<!-- /bench NAME -->
 //
-// which are added at the end, under a heading, when they are not there. All else
-// stays as it is.
+// If they are missing, it adds them at the end, under a heading. It changes nothing else.
 func Splice(document, name, section string) (string, error) {
 	begin, end := "<!-- bench "+name+" -->\n", "<!-- /bench "+name+" -->"
 	before, rest, ok := strings.Cut(document, begin)
@@ -179,8 +178,8 @@ func number(v float64) string {
 	return text.Group(digits)
 }
 
-// String is the median as the report writes it.
+// String formats the median.
 func (f Figure) String() string { return number(f.Median) }
 
-// Range is the smallest and the largest, as the report writes them.
+// Range formats the smallest and the largest sample.
 func (f Figure) Range() string { return number(f.Low) + "–" + number(f.High) }

@@ -40,7 +40,7 @@ const defaultRounds = 5
 // crash.
 var ErrNotDurable = errors.New("commits are not durable")
 
-// run is a run under way.
+// run is the state of one call of [Run].
 type run struct {
 	target  Target
 	base    *Baseline
@@ -178,11 +178,11 @@ func (r *run) pool(ctx context.Context, number int) (*sql.DB, error) {
 	return r.pools[number], nil
 }
 
-// close removes what is left, whatever has happened to the run's context.
+// close drops the remaining tables and closes the pools, even after the run's context has ended.
 func (r *run) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_ = r.dropAll(ctx) // a server that does not answer keeps them
+	_ = r.dropAll(ctx) // the tables stay if the server does not answer
 	for _, db := range r.pools {
 		_ = db.Close()
 	}
@@ -190,7 +190,7 @@ func (r *run) close() {
 
 func (r *run) name() string { return fmt.Sprintf("bench_%08x", rand.Uint32()) }
 
-// created matches the tables that a schema's text makes, as it quotes them.
+// created finds the quoted names of the tables that a schema creates.
 var created = regexp.MustCompile(`(?im)^CREATE TABLE (?:IF NOT EXISTS )?(\S+) \(`)
 
 // outbox makes an outbox with tables of its own.
@@ -215,7 +215,7 @@ func tablesOf(o *outbox.Outbox) []string {
 	return names
 }
 
-// again is the same outbox with another pool.
+// again returns the same outbox on another pool.
 func (r *run) again(ctx context.Context, o *outbox.Outbox, pool int) (*outbox.Outbox, error) {
 	db, err := r.pool(ctx, pool)
 	if err != nil {
@@ -247,7 +247,7 @@ func (r *run) made(names ...string) {
 	r.tables = append(r.tables, names...)
 }
 
-// drop removes tables that were made.
+// drop removes tables that the run has created.
 func (r *run) drop(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if _, err := r.db.ExecContext(ctx, "DROP TABLE IF EXISTS "+name); err != nil {
@@ -340,7 +340,7 @@ type row struct {
 	ours       []float64
 	against    string
 	base       []float64
-	goal       string // its name, for Baseline.Goals
+	goal       string // the key in Baseline.Goals that overrides fallback
 	fallback   Goal
 	note       string
 }

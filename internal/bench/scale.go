@@ -13,7 +13,7 @@ type Scale struct {
 	Name string
 
 	drain    int           // messages of a drain in large batches
-	single   int           // and in batches of 1
+	single   int           // messages of a drain in batches of 1
 	round    time.Duration // minimum length of a round, for all sides together
 	turns    int           // minimum turns per round
 	slice    int           // transactions per writer and turn, with several writers
@@ -24,16 +24,16 @@ type Scale struct {
 	paced    time.Duration
 	stall    time.Duration // of a very slow publish
 	slow     int           // messages that take a millisecond each to publish
-	slower   int           // and those that take longer
+	slower   int           // messages that take longer
 	serial   int           // messages published sequentially
 	held     int
 	snapshot int
 	memory   int
 	idle     time.Duration
-	least    int // a round of more messages is taken at most fewRounds times
+	least    int // from this many messages on, a measure has at most fewRounds rounds
 
 	steady       []int // rates of the measure steady
-	steadyRounds int   // and its most rounds
+	steadyRounds int   // the limit on its rounds
 }
 
 const fewRounds = 3

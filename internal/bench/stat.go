@@ -11,7 +11,7 @@ type Figure struct {
 	// Low and High are the smallest and the largest.
 	Low  float64 `json:"low"`
 	High float64 `json:"high"`
-	// Rounds is how many there were.
+	// Rounds is the number of samples.
 	Rounds int `json:"rounds"`
 }
 
@@ -20,8 +20,8 @@ func figure(samples []float64) Figure {
 	return Figure{Median: percentile(samples, 50), Low: slices.Min(samples), High: slices.Max(samples), Rounds: len(samples)}
 }
 
-// ratios divides round by round: what disturbs the machine disturbs both sides of a
-// round. Rounds whose baseline is 0 are left out.
+// ratios divides round by round, because noise affects both sides of a round alike. It skips
+// rounds whose baseline is 0.
 func ratios(ours, base []float64) []float64 {
 	var r []float64
 	for i := range min(len(ours), len(base)) {

@@ -12,31 +12,31 @@ import (
 
 const (
 	steadyPause    = 25 * time.Millisecond // of the loop
-	steadyBatch    = 500                   // of the loop, as the relay's default
+	steadyBatch    = 500                   // of the loop; the same as the relay's default
 	steadySessions = 16                    // more than a relay with default settings uses
 )
 
-// A dial is a counter of the server.
+// A dial is one of the server's counters, such as its commits.
 type dial struct {
 	what, unit string
 	read       func(ctx context.Context, db *sql.DB) (int64, error)
 }
 
-// A stream is one side of the measure steady. It keeps its tables and connections for all rounds.
+// A stream is one side of the measure "steady". It keeps its tables and connections for all rounds.
 type stream struct {
 	name   string
 	db     *sql.DB // only the relay or the loop uses it
 	tables tables
 	insert inserter
 	wake   func(keys ...string)
-	// start starts the relay or the loop, which reports how many messages it has settled since.
+	// start starts the relay or the loop, which passes its running total to settled.
 	start func(ctx context.Context, settled func(total int64)) (stop func() error, err error)
 
 	waiting int64     // messages that are sent and not settled
 	alone   []float64 // what producers add to each dial, per message
 }
 
-// steadyRun is the measure steady under way.
+// steadyRun is the state of the measure "steady".
 type steadyRun struct {
 	*run
 	dials []dial

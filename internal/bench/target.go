@@ -15,7 +15,7 @@ import (
 // required.
 type Target struct {
 	Dialect dialect.Dialect
-	// Open returns a new pool to the server. Each call's pool is closed by the run.
+	// Open returns a new pool to the server. The run closes it.
 	Open     func(ctx context.Context) (*sql.DB, error)
 	Baseline *Baseline
 	// Process starts a relay process on the given tables, with a discarding publisher,
@@ -81,10 +81,10 @@ type Baseline struct {
 	// Tidy does the server's routine maintenance for both sides before each timed part.
 	Tidy func(ctx context.Context, db *sql.DB, tables []string) error
 	// LogBytes returns how many bytes the server has written to its log (WAL,
-	// redo) so far. nil: the engine cannot tell.
+	// redo) so far. It is nil if the engine cannot tell.
 	LogBytes func(ctx context.Context, db *sql.DB) (int64, error)
-	// Commits returns how many transactions that wrote the server has committed so far.
-	// nil: the engine cannot tell.
+	// Commits returns how many writing transactions the server has committed so far.
+	// It is nil if the engine cannot tell.
 	Commits func(ctx context.Context, db *sql.DB) (int64, error)
 	// Thread selects the operating system's id of the thread or process that serves the
 	// session. It is empty if the engine cannot tell.
@@ -92,14 +92,14 @@ type Baseline struct {
 	// Locked returns how many rows of these tables other transactions have locked or
 	// changed. It is nil if the engine has no row locks.
 	Locked func(ctx context.Context, db *sql.DB, tables []string) (int64, error)
-	// ServerTime returns how long the server alone needs for a query. nil: the
+	// ServerTime returns how long the server alone needs for a query. It is nil if the
 	// engine cannot tell.
 	ServerTime func(ctx context.Context, db *sql.DB, query string, args []any) (time.Duration, error)
 	// WithCommit runs the business query, then sends enqueue's writes and the commit in
 	// one round trip. It is nil if the engine cannot.
 	WithCommit func(ctx context.Context, db *sql.DB, query string, args []any, enqueue func(tx outbox.Tx) error) error
-	// Snapshot are statements that open a transaction whose snapshot of {business}
-	// stays as it is until ROLLBACK.
+	// Snapshot lists the statements that open a transaction and keep its snapshot of
+	// {business} until ROLLBACK.
 	Snapshot []string
 
 	// Goals overrides or adds to the targets of [Measures], by goal name.
@@ -124,8 +124,8 @@ type Setting struct {
 	Durable []string
 }
 
-// Goal is a target: bounds on the ratio to the baseline or on our own figure.
-// Bounds of 0 do not count.
+// Goal bounds the ratio to the baseline, or our own figure. It is the project's aim, not a
+// promise. Bounds of 0 do not count.
 type Goal struct {
 	// Text describes the goal.
 	Text string

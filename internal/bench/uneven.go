@@ -109,7 +109,7 @@ func unevenPublisher(ctx context.Context, r *run) error {
 }
 
 // unevenRate drains n messages of 10,000 keys, and returns the rates for the first 90% and
-// for all. The last messages wait for their own keys, so no relay could hasten them.
+// for all. The last messages wait for their own keys, so no relay could speed them up.
 func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.Config) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		o, err := r.outbox(ctx)

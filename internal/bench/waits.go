@@ -131,7 +131,7 @@ func (r *run) emitBusy(what string, two, one []float64) {
 	}
 }
 
-// pollTimes are the times of idle polls of a relay, in microseconds.
+// pollTimes returns the median time of an idle relay's polls, in microseconds.
 func (r *run) pollTimes(ctx context.Context, o *outbox.Outbox) ([]float64, error) {
 	var mu sync.Mutex
 	var took []float64
@@ -151,7 +151,7 @@ func (r *run) pollTimes(ctx context.Context, o *outbox.Outbox) ([]float64, error
 	if err != nil {
 		return nil, err
 	}
-	<-first.Done() // however slow the machine is
+	<-first.Done() // wait for one poll, however slow the machine is
 	backoff.Sleep(ctx, r.scale.polls)
 	if err := stop(); err != nil {
 		return nil, err
@@ -244,7 +244,7 @@ func idlePoll(ctx context.Context, r *run) error {
 	return nil
 }
 
-// serverTime is how long the server needs for the poll, where it can tell.
+// serverTime reports how long the server needs for a poll, if it can tell.
 func (r *run) serverTime(ctx context.Context, what string, o *outbox.Outbox) error {
 	if r.base.ServerTime == nil {
 		return nil
@@ -256,7 +256,7 @@ func (r *run) serverTime(ctx context.Context, what string, o *outbox.Outbox) err
 		}
 		return nil
 	}})
-	defer through.Close() //nolint:errcheck // its connections only
+	defer through.Close() //nolint:errcheck // this closes only the tap's connections
 	if _, err := o.Store().Poll(ctx, through, "bench", 8); err != nil {
 		return err
 	}
@@ -281,7 +281,7 @@ type refuse struct{ key string }
 
 var errPoison = errors.New("poison")
 
-// Publish accepts all messages but the key's.
+// Publish accepts all messages except those of the key.
 func (p refuse) Publish(_ context.Context, messages []relay.Message) []error {
 	errs := make([]error, len(messages))
 	for i := range messages {
@@ -292,7 +292,7 @@ func (p refuse) Publish(_ context.Context, messages []relay.Message) []error {
 	return errs
 }
 
-// KeepsOrder returns true: after a failure no later one of the key succeeds.
+// KeepsOrder returns true: no message of a key succeeds after one has failed.
 func (refuse) KeepsOrder() bool { return true }
 
 func blockedKey(ctx context.Context, r *run) error {
@@ -389,7 +389,7 @@ func oldSnapshot(ctx context.Context, r *run) error {
 			if err != nil {
 				return 0, err
 			}
-			defer end() //nolint:errcheck // the pool sees to a connection that is broken
+			defer end() //nolint:errcheck // the pool replaces a broken connection
 		}
 		var total time.Duration
 		for range cycles {
@@ -401,8 +401,7 @@ func oldSnapshot(ctx context.Context, r *run) error {
 		}
 		return perSecond(cycles*n, total), nil
 	}
-	// The relay runs all the time, as relays do; a cycle counts from the commit of all
-	// its messages.
+	// The relay keeps running. A cycle's time starts when its messages are committed.
 	ours := func(open bool) sampler {
 		return func(ctx context.Context) ([]float64, error) {
 			o, err := r.outbox(ctx)

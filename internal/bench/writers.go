@@ -29,7 +29,7 @@ func (r *run) business(ctx context.Context, db *sql.DB, t tables, number int, in
 	})
 }
 
-// withCommit is business with what is enqueued sent together with the commit.
+// withCommit is like business, but sends the messages together with the commit.
 func (r *run) withCommit(ctx context.Context, db *sql.DB, t tables, number int, o *outbox.Outbox, messages []outbox.Message) error {
 	return r.base.WithCommit(ctx, db, t.expand(r.base.Business), []any{number, 1}, func(tx outbox.Tx) error {
 		_, err := o.Enqueue(ctx, tx, messages...)
@@ -54,12 +54,12 @@ func (r *run) businessWay(name string, db *sql.DB, t tables, insert inserter, me
 	}}
 }
 
-// slice has writers do n transactions between them and returns how long that took.
+// slice shares n transactions among the writers and returns how long they took.
 func (r *run) slice(ctx context.Context, w way, src *source, writers, n int) (time.Duration, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	batches := make([][]outbox.Message, n)
-	if w.messages > 0 { // made before the clock runs
+	if w.messages > 0 { // create the messages before the timing starts
 		for i := range batches {
 			var err error
 			if batches[i], err = src.next(w.messages); err != nil {
@@ -85,7 +85,7 @@ func (r *run) slice(ctx context.Context, w way, src *source, writers, n int) (ti
 	for range writers - 1 {
 		group.Go(write)
 	}
-	write() // here, so that one writer's transaction does not start a goroutine
+	write() // in this goroutine, so that a single writer starts none
 	group.Wait()
 	return time.Since(began), context.Cause(ctx)
 }
@@ -184,14 +184,14 @@ func enqueueCost(ctx context.Context, r *run) error {
 	return r.enqueueWithCommit(ctx, r.db, o, t)
 }
 
-// enqueueWithCommit compares a message that travels with the commit with the bare
+// enqueueWithCommit measures a message that is sent with the commit, against the bare
 // transaction.
 func (r *run) enqueueWithCommit(ctx context.Context, db *sql.DB, o *outbox.Outbox, t tables) error {
 	if err := r.tidy(ctx, append(tablesOf(o), t.business)...); err != nil {
 		return err
 	}
 	const what = "messages 1, writers 1, sent with the commit"
-	// The bare side goes the same way, with nothing to send.
+	// The bare transaction takes the same path, with nothing to send.
 	of := func(name string, messages int) way {
 		return way{name, messages, func(ctx context.Context, i int, messages []outbox.Message) error {
 			return r.withCommit(ctx, db, t, i, o, messages)
@@ -201,7 +201,7 @@ func (r *run) enqueueWithCommit(ctx context.Context, db *sql.DB, o *outbox.Outbo
 	if err != nil {
 		return err
 	}
-	for _, samples := range got { // a rate
+	for _, samples := range got { // convert times to rates
 		for i, micros := range samples {
 			samples[i] = 1e6 / micros
 		}
@@ -213,13 +213,13 @@ func (r *run) enqueueWithCommit(ctx context.Context, db *sql.DB, o *outbox.Outbo
 	return nil
 }
 
-// statements counts what a transaction asks of the driver.
+// statements counts the statements that messages add to a transaction.
 func (r *run) statements(ctx context.Context, db *sql.DB, o *outbox.Outbox, t tables) error {
 	for _, messages := range []int{1, 100} {
 		asked := func(insert inserter) (float64, error) {
 			var c counter
 			through := c.tap(db)
-			defer through.Close() //nolint:errcheck // its connections only
+			defer through.Close() //nolint:errcheck // this closes only the tap's connections
 			const each = 3
 			w := r.businessWay("", through, t, insert, messages)
 			if _, err := r.slice(ctx, w, r.source(0, small), 1, each); err != nil {
@@ -298,7 +298,7 @@ func (r *run) pace(ctx context.Context, t tables, insert inserter, wake func(key
 
 // arrivals notes when each of n messages was published.
 type arrivals struct {
-	at   []atomic.Int64 // since began
+	at   []atomic.Int64 // nanoseconds after from
 	left atomic.Int64
 	done chan struct{}
 	from time.Time
@@ -320,9 +320,8 @@ func (a *arrivals) note(payload []byte) {
 	}
 }
 
-// wait waits for all and returns the median and the 99th percentile of the times
-// since committed, in milliseconds. The first tenth, while things warm up, is left
-// out.
+// wait waits for all messages. It returns the median and the 99th percentile of the time from
+// commit to publish, in milliseconds. It leaves out the first tenth as a warm-up.
 func (a *arrivals) wait(ctx context.Context, committed []time.Time) ([]float64, error) {
 	select {
 	case <-a.done:
@@ -464,7 +463,7 @@ func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop f
 	for w := range busyWriters {
 		src := r.source(uint64(100+w), small)
 		group.Go(func() {
-			// One at least, however short the time is.
+			// Commit at least once, however soon stop is called.
 			for i := 0; (i == 0 || !ended.Load()) && ctx.Err() == nil; i++ {
 				messages, err := src.next(1)
 				began := time.Now()

@@ -69,7 +69,7 @@ func HasMoved(problems []string) bool {
 	return len(problems) > 0 && strings.HasPrefix(problems[0], dialect.MovedTo)
 }
 
-// Compare orders conditions worst first. Healthy ones are equal, so that a list stays still.
+// Compare orders conditions worst first. Healthy ones are equal, so that a list keeps its order.
 func Compare(a, b Condition) int {
 	return cmp.Or(
 		slices.Index(States, a.State())-slices.Index(States, b.State()),

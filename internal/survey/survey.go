@@ -16,7 +16,7 @@ const width = 4
 // A Server is a pool during one call of [Each].
 type Server struct {
 	db      *sql.DB
-	suspect atomic.Bool // a question failed since the last ping
+	suspect atomic.Bool // a read has failed since the last ping
 
 	turn chan struct{} // guards down
 	down error
@@ -56,7 +56,7 @@ func Ask[T any](ctx context.Context, s *Server, timeout time.Duration, read func
 	return answer, err
 }
 
-// check pings the server after a failure, to tell its failure from that of one outbox.
+// check pings the server after a failure, to find out whether more than one outbox is affected.
 func (s *Server) check(ctx context.Context, timeout time.Duration) error {
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()

@@ -43,7 +43,7 @@ func TestSilenceStaysLocal(t *testing.T) {
 				return i, nil
 			})
 			if took := time.Since(start); (err != nil) != (hangs || i == broken) || took > 2*time.Second || !hangs && (got != i || took > 0) {
-				t.Errorf("outbox %d: %d, %v after %v", i, got, err, took)
+				t.Errorf("outbox %d: got %d, %v after %v; want its number at once, or an error within 2s if it is broken or hangs", i, got, err, took)
 			}
 		})
 		time.Sleep(2 * time.Hour) // the abandoned calls end

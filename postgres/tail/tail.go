@@ -144,7 +144,7 @@ func (t *Tail) stream(ctx context.Context) error {
 	if err := t.checkClient(ctx, conn); err != nil {
 		return err
 	}
-	// Creating the slot waits for locks that nobody queues for, and cannot go on in steps.
+	// Creating the slot may wait long for locks. That blocks nobody, and cannot be done in steps.
 	if err := conn.Exec(ctx, "SET lock_timeout = 0; SET statement_timeout = 0").Close(); err != nil {
 		return err
 	}

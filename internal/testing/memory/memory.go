@@ -23,7 +23,7 @@ type Store struct {
 	ReadyRows, ParkedRows, DoneRows []Row
 
 	Skew       time.Duration     // of its clock
-	Server     int64             // which one it is, or 0 if it does not tell
+	Server     int64             // identifies the server; 0 if the engine cannot tell
 	Referenced map[[16]byte]bool // ready rows that a foreign key refers to
 	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except and
 	// Limit.Paused.
@@ -41,9 +41,9 @@ type Store struct {
 	// Uncommitted reports whether an inserted row stays invisible until [Store.Commit].
 	Uncommitted func(Row) bool
 
-	Floors    []int64 // the highest of each poll
-	Afters    []int64 // of each read of a lane
-	RowsRead  int     // ready ones
+	Floors    []int64 // the highest floor of each poll
+	Afters    []int64 // the floor of each read of a lane
+	RowsRead  int     // from the ready table
 	Parkings  int     // failures stored
 	Purges    int
 	PurgedAge time.Duration
@@ -73,8 +73,8 @@ func New(lanes int) *Store {
 	return &Store{Mu: make(Lock, 1), Lanes: make([]Lane, lanes), relays: make(map[string]time.Time)}
 }
 
-// Lock is a mutex for virtual time. That stops while a goroutine waits for a sync.Mutex, so the
-// owner could never sleep.
+// Lock is a mutex that its owner may hold while it sleeps. A sync.Mutex would not do, because
+// virtual time stops while a goroutine waits for one.
 type Lock chan struct{}
 
 // Lock locks l.

@@ -165,7 +165,7 @@ func (m *Store) referenced(rows []dialect.Ref) bool {
 func (m *Store) settle(lane int, ttl time.Duration, s *dialect.Settlement) {
 	now := m.Now()
 	m.Lanes[lane].Until, m.Lanes[lane].Served = now.Add(ttl), now
-	// change applies the settlement to a row, and reports whether the row is still needed.
+	// change applies the settlement to a row, and reports whether it names the row, and whether the row stays.
 	change := func(r *Row, published []dialect.Ref, failed []dialect.Failure) (named, stays bool) {
 		ref := r.Ref()
 		if slices.Contains(published, ref) {

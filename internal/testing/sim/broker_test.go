@@ -64,7 +64,7 @@ func (w *world) publisher(process *process) relay.Publisher {
 
 var errBroker = errors.New("no")
 
-// lasting returns what the faults that stay do to a message, whichever relay sends it.
+// lasting returns what the lasting faults do to a message, whichever relay sends it.
 func (w *world) lasting(m *message) ailment {
 	select {
 	case <-w.cured:

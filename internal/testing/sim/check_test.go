@@ -25,7 +25,7 @@ func (w *world) checkOrder(m *message) {
 	}
 }
 
-// healthy reports whether some relay could publish the message, despite the faults that stay.
+// healthy reports whether some relay could publish the message, despite the lasting faults.
 func (w *world) healthy(m *message) bool { return w.lasting(m) == sound }
 
 // ahead sums up the earlier messages of a key.
@@ -43,7 +43,7 @@ func (w *world) behind(a ahead, m *message) ahead {
 	return a
 }
 
-// bound is the longest that a healthy message may wait once the faults that pass are over.
+// bound is the longest that a healthy message may wait once the temporary faults are over.
 // failed reports whether it has failed, or an earlier one of its key has.
 func (w *world) bound(m *message, failed bool) time.Duration {
 	c := &w.Config
@@ -89,7 +89,7 @@ func (w *world) onlyHangs() bool {
 	return w.Poison == hangs && w.Config.PublishTimeout == 5*time.Second
 }
 
-// checkProgress runs while the faults that stay are there. It reports whether a healthy message
+// checkProgress runs while the lasting faults are there. It reports whether a healthy message
 // from before the given time still waits.
 func (w *world) checkProgress(before time.Time) (waits bool) {
 	keys := make(map[string]ahead)
@@ -116,7 +116,7 @@ func (w *world) poisonLives() bool {
 	return slices.ContainsFunc(w.messages[:w.Poisons], func(m *message) bool { return !m.dead })
 }
 
-// checkAttempts runs before the faults that stay are gone.
+// checkAttempts runs before the lasting faults are gone.
 func (w *world) checkAttempts() {
 	// Messages do fail beside others in an overload, in a call with a bad one, and in a series of outages.
 	excused := slices.Contains(w.Storm, "overload") || len(w.Storm) > 1 || w.WholeCall || w.Poison == stuck || w.Lax

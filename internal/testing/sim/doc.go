@@ -1,5 +1,5 @@
 // Package sim runs real relays on an in-memory engine in virtual time. A seed picks the settings,
-// the publisher, the traffic and the faults. Some faults pass, and others stay while the
+// the publisher, the traffic and the faults. Some faults are temporary, and others last while the
 // guarantees are checked, progress included.
 //
 //	go test ./internal/testing/sim                              # fixed seeds

@@ -36,7 +36,7 @@ type plan struct {
 	Keys                               int           // of sound messages
 	Gap                                time.Duration // between sound messages
 
-	// Faults that stay.
+	// Lasting faults.
 	SickTopics    int
 	TopicAilment  ailment
 	Poison        ailment
@@ -47,7 +47,7 @@ type plan struct {
 	PartlySick    bool // the sick relay fails for one topic only
 	HotKey        bool
 	LastingOutage bool
-	// Faults that pass, during the storm.
+	// Temporary faults. Together they are the storm.
 	Storm []string
 }
 

@@ -71,7 +71,7 @@ const (
 	longest = 10 * time.Minute
 )
 
-// calm returns when the faults that pass are over.
+// calm returns the time at which the temporary faults end.
 func (w *world) calm() time.Time {
 	if len(w.Storm) == 0 {
 		return w.began
@@ -79,7 +79,7 @@ func (w *world) calm() time.Time {
 	return w.began.Add(stormFor + w.Config.Lease*5/2)
 }
 
-// live runs a storm, then traffic beside the faults that stay, and then a recovery.
+// live runs a storm, then traffic beside the lasting faults, and then a recovery.
 func (w *world) live() {
 	for i := range w.Poisons {
 		w.send("well0", fmt.Sprint("poison", i), w.Poison, 0, false)

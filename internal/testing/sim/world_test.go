@@ -30,7 +30,7 @@ type world struct {
 	store *memory.Store
 	box   *outbox.Outbox
 	jobs  sync.WaitGroup
-	cured chan struct{} // closed when the faults that stay are gone
+	cured chan struct{} // closed when the lasting faults are gone
 
 	// The store's lock guards these.
 	open     map[string]transaction // by key
@@ -42,7 +42,7 @@ type world struct {
 	started   int
 	messages  []*message // by the number in their id
 	keys      map[string][]*message
-	until     map[string]time.Time // the end of each fault that passes
+	until     map[string]time.Time // the end of each temporary fault
 	tokens    time.Time            // when an overloaded broker next accepts a message
 	sick      int                  // messages
 	crashes   int                  // faults that excuse duplicates
@@ -131,7 +131,7 @@ func (w *world) noise(name string, n time.Duration) time.Duration {
 	return time.Duration(rand.NewPCG(h.Sum64(), w.seed).Uint64() % uint64(n))
 }
 
-// during reports whether a passing fault is under way. The caller holds mu.
+// during reports whether a temporary fault is under way. The caller holds mu.
 func (w *world) during(fault string) bool { return time.Now().Before(w.until[fault]) }
 
 // note adds to the history. The caller holds mu.
@@ -292,7 +292,7 @@ func (w *world) commit(key string) {
 	w.store.Mu.Unlock()
 }
 
-// strike begins a fault that passes.
+// strike begins a temporary fault.
 func (w *world) strike(fault string) {
 	i, d := w.rand.IntN(w.Relays), time.Duration(w.rand.Int64N(int64(w.Config.Lease*3/2)))
 	w.mu.Lock()

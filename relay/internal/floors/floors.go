@@ -51,7 +51,7 @@ func (f *Floors) Reset() {
 	f.resets++
 }
 
-// Resume prepares for work after a break. A message now and then gets no floors, since they
+// Resume prepares for work after a break. Rare messages are read without floors, which
 // would cost more than they save.
 func (f *Floors) Resume(now time.Time) {
 	if now.Sub(f.look) > 5*time.Second {
@@ -90,11 +90,11 @@ func (m Mark) Of(lane int) int64 {
 	return m.Lanes[lane]
 }
 
-// Valid reports whether a read that began at m has missed nothing in the lane.
+// Valid reports whether a read that began at m is sure to have missed nothing in the lane.
 func (f *Floors) Valid(m Mark, lane int) bool { return m.Of(lane) == 0 || m.resets == f.resets }
 
-// Rise raises a lane's floor after a read that began at m. All its rows, up to seq last, have
-// left the table.
+// Rise raises a lane's floor after a read that began at m. Call it once the read's rows, up to
+// seq last, have all left the table.
 func (f *Floors) Rise(m Mark, lane int, last int64) {
 	if m.resets == f.resets {
 		f.lanes[lane] = max(f.lanes[lane], min(last, m.complete))

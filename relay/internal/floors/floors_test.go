@@ -63,7 +63,7 @@ func TestRiseAndReset(t *testing.T) {
 	f.Rise(m, 0, 60)
 	f.Done(now, l, new(sure(300, 7, 7, 0)))
 	if got := f.ForRead(); got.Of(0) != 0 || f.Valid(m, 0) {
-		t.Errorf("results from before a reset count: floors are %v", got.Lanes)
+		t.Errorf("floors are %v, want results from before a reset to be ignored", got.Lanes)
 	}
 }
 
@@ -72,6 +72,6 @@ func TestSweepLowersWrongFloors(t *testing.T) {
 	now := look(t, f, time.Unix(0, 0), sure(100, 5, 5, 0), sure(100, 5, 5, 0))
 	look(t, f, now.Add(sweepEvery), sure(100, 5, 5, 8))
 	if got := f.ForPoll().Lanes[0]; got != 7 {
-		t.Errorf("the floor is %d after a sweep found seq 8", got)
+		t.Errorf("the floor is %d after a sweep found seq 8, want 7", got)
 	}
 }

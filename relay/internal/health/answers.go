@@ -3,7 +3,7 @@ package health
 import "time"
 
 const (
-	// strikesOut is the number of strikes from which a failure costs an attempt. A strike is a
+	// From strikesOut strikes on, a message's failure costs an attempt. A strike is a
 	// failure after the topic's score has risen.
 	strikesOut = 3
 	// recovery is the score that a topic loses when it accepts a message that has failed.
@@ -18,14 +18,14 @@ const (
 type failure struct {
 	topic           *Topic
 	first, last     time.Time
-	accepted, score int64 // the topic's, at the last failure
+	accepted, score int64 // the topic's counts at the last failure
 	// passed counts the failures that followed a success in the topic.
 	count, passed, strikes int
 	slow                   bool // the last one took long
 }
 
-// Suspect reports whether a message may be the cause of its failures. It must go alone, so that
-// it takes no others with it.
+// Suspect reports whether a message may be the cause of its failures. It gets a call of its own, so
+// that no others fail with it.
 func (h *Health) Suspect(id [16]byte) bool { return h.failures[id].passed > 0 }
 
 // Hangs reports whether a message's last failure took long.
@@ -56,7 +56,8 @@ func (h *Health) Refused(now time.Time, t *Topic, m Message) bool {
 // Refuses reports whether many new messages in a row were refused, as with wrong credentials.
 func (h *Health) Refuses() bool { return h.refusals >= 32 }
 
-// answered ends a topic's pause. A call that was under way ends none that the broker asked for.
+// answered ends a topic's pause, unless the broker has asked for it. The answer may be to a call
+// from before that request.
 func (h *Health) answered(now time.Time, t *Topic) {
 	d := t.destination
 	if now.Before(t.asked) || now.Before(d.asked) {

@@ -9,7 +9,7 @@ const (
 	// A call is quick below quickCall, and slow from slowCall on.
 	quickCall = 250 * time.Millisecond
 	slowCall  = time.Second
-	// memory is how long another topic counts as present.
+	// memory is how long a topic still counts as competing after its last call.
 	memory = 10 * time.Minute
 	// mostTopics is the number of topics above which idle ones are forgotten.
 	mostTopics = 10_000
@@ -28,8 +28,8 @@ type Call struct {
 // long reports whether the call has timed out or is slow.
 func (c *Call) long(now time.Time) bool { return c.timedOut || now.Sub(c.began) >= slowCall }
 
-// Begin notes the start of a call. Report the answers, those of accepted messages first, and
-// then call End.
+// Begin notes the start of a call. When it returns, report the accepted messages, then the
+// others, and then call End.
 func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
 	c := &Call{topic: t, began: now, answers: h.answers}
 	if probe {

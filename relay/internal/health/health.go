@@ -1,10 +1,10 @@
 // Package health decides which messages may be tried, and which failures cost an attempt. It is
 // a state machine: the caller supplies time, randomness and the broker's answers.
 //
-// A failure that may be an outage pauses its topic. No answer tells an outage from a run of bad
+// A failure that may be an outage pauses its topic. An outage looks the same as a run of bad
 // messages, so a pause must not hold any message for long:
 //
-//   - Ready and parked messages pause apart, and each kind has its own probes.
+//   - Ready and parked messages pause separately, and each kind has its own probes.
 //   - A ready message gets its try once it has waited for the longest pause.
 //   - A parked message gets another try after the topic has accepted something.
 package health
@@ -44,7 +44,7 @@ type Health struct {
 
 	refusals int       // of ready messages since the last success
 	answers  int64     // counts the answers that show a working destination
-	failing  time.Time // when a pause of ready messages began that no such answer has followed, or zero
+	failing  time.Time // when ready messages were paused; zero once such an answer follows
 
 	last      *Topic    // of the last call
 	switched  time.Time // when a call last had another topic than the one before
@@ -142,8 +142,8 @@ func (t *Topic) ProbeDue(now time.Time, parked bool) bool {
 	return g.pauses > 0 && !g.probing && t.Wait(now, parked) == 0
 }
 
-// Stalls returns when the relay counts as unable to publish. ok is false if the last thing that
-// happened is not a new pause. The delay lets the first probe end a short outage.
+// Stalls returns the time from which the relay counts as unable to publish. ok is false unless
+// a pause has begun since the last answer. The delay lets the first probe end a short outage.
 func (h *Health) Stalls() (at time.Time, ok bool) {
 	return h.failing.Add(min(2*h.cfg.Least, time.Second)), !h.failing.IsZero()
 }

@@ -79,7 +79,7 @@ func TestPauses(t *testing.T) {
 		_, stall := s.Stalls()
 		ready, parked := s.Topic("a").Paused(s.now, false), s.Topic("a").Paused(s.now, true)
 		if changes := strings.Join(s.changes, " "); changes != c.changes || ready != c.ready || parked != c.parked || stall != c.stall {
-			t.Errorf("%s: changes %q, ready paused %v, parked paused %v, stall %v", c.steps, changes, ready, parked, stall)
+			t.Errorf("%s: changes %q, ready paused %v, parked paused %v, stall %v, want %+v", c.steps, changes, ready, parked, stall, c)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestAdmit(t *testing.T) {
 		m := s.message(c.id)
 		m.Age = c.age
 		if got := s.Admit(s.now, s.Topic("a"), m, c.full); got != c.want {
-			t.Errorf("%+v: verdict %d", c, got)
+			t.Errorf("the verdict is %d, want that of %+v", got, c)
 		}
 	}
 }
@@ -141,10 +141,10 @@ func TestRefuses(t *testing.T) {
 		s.Refused(s.now, s.Topic("a"), Message{Parked: true})
 	}
 	if !s.Refuses() {
-		t.Error("32 errors in a row go unnoticed")
+		t.Error("Refuses is false after 32 errors in a row")
 	}
 	if s.call("ok", s.Topic("a"), 0); s.Refuses() {
-		t.Error("a success changes nothing")
+		t.Error("Refuses is still true after a success")
 	}
 }
 
@@ -157,7 +157,7 @@ func TestMixedCallBlamesNoTopic(t *testing.T) {
 			s.Failed(s.now, c, s.Topic(topic), s.message(topic[0]), Answer{Err: errors.ErrUnsupported, Timeout: true})
 		}
 		if s.End(s.now, c); s.Topic("a").Slow() != (topics == "a") {
-			t.Errorf("after a timeout with topics %s, slow is %v", topics, s.Topic("a").Slow())
+			t.Errorf("after a timeout with topics %s, Slow of a is %v, want true only if a was alone", topics, s.Topic("a").Slow())
 		}
 	}
 }
@@ -192,13 +192,13 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	s.now = s.now.Add(24 * time.Hour)
 	if len(s.failures) > mostFailures {
-		t.Errorf("%d failures are remembered", len(s.failures))
+		t.Errorf("%d failures are remembered, want at most %d", len(s.failures), mostFailures)
 	}
 	for range 2 {
 		s.now = s.now.Add(time.Minute)
 		s.call("ok", s.Topic("a"), 1)
 	}
 	if len(s.topics) > mostTopics || len(s.failures) > 0 {
-		t.Errorf("%d topics and %d failures are remembered a day later", len(s.topics), len(s.failures))
+		t.Errorf("%d topics and %d failures are remembered a day later, want at most %d and 0", len(s.topics), len(s.failures), mostTopics)
 	}
 }

@@ -84,7 +84,7 @@ type Window struct {
 	keys     int  // heads right after the last Add
 	heads    int  // heads now
 	advanced bool // a key went on to its next message since the last call of Flowing
-	left     bool // items has some to prune
+	left     bool // some items have the outcome Left, for Prune
 }
 
 // Add puts the items of one read into the window. They may already have an outcome.

@@ -85,7 +85,7 @@ func TestFollowAndReturn(t *testing.T) {
 	w := filled("abaab")
 	run := Follow(w.Queues()[0].Take(2, false), 4, func(*Item) bool { return true })
 	if show(w) != "!!!!." || run[2].Row.Seq != 2 {
-		t.Fatalf("a run of four is %s", show(w))
+		t.Fatalf("after taking a run, the window is %s, want four items taken", show(w))
 	}
 	w.Finish(run[0], Passed)
 	w.Finish(run[1], Accepted)
@@ -93,7 +93,7 @@ func TestFollowAndReturn(t *testing.T) {
 		w.Return(it)
 	}
 	if show(w) != "PA^.^" || w.Queues()[0].Len() != 2 {
-		t.Errorf("after the call: %s with %d queued", show(w), w.Queues()[0].Len())
+		t.Errorf("after the call: %s with %d queued, want PA^.^ with 2", show(w), w.Queues()[0].Len())
 	}
 }
 
@@ -104,7 +104,7 @@ func TestKnownKeepsTablesApart(t *testing.T) {
 	key := dialect.Message{KeyHash: sql.Null[int64]{Valid: true}}
 	w.Add([]Item{{Row: dialect.Row{Seq: 7, Blocked: true, Message: key}, Outcome: Held}})
 	if k := w.Known(true); len(k.Keys)+len(k.Rows) > 0 {
-		t.Errorf("a read of due messages must skip %+v", k)
+		t.Errorf("a read of due messages would skip %+v, want nothing", k)
 	}
 }
 
@@ -114,13 +114,13 @@ func TestKnown(t *testing.T) {
 	w.Finish(first(w), Accepted)
 	w.Finish(first(w), Failed)
 	if items := w.Collect(); len(items) != 2 || len(w.Collect()) != 0 {
-		t.Fatalf("collected %d items, or some twice", len(items))
+		t.Fatalf("collected %d items, want 2, and none a second time", len(items))
 	}
 	if k := w.Known(false); k.Keys['a'] || !k.Keys['b'] || !k.Keys['c'] || k.Load.Rows != 2 {
-		t.Errorf("during the settle: %+v", k)
+		t.Errorf("during the settle, a read would skip %+v, want keys b and c and two rows", k)
 	}
 	w.Finish(first(w), Accepted)
 	if w.Settled(); show(w) != "A^" || len(w.Known(false).Keys) != 0 {
-		t.Errorf("after the settle: %s", show(w))
+		t.Errorf("after the settle, the window is %s, want A^ and no key to skip", show(w))
 	}
 }
