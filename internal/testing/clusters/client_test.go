@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -65,11 +66,14 @@ func (c *client) note(err error) {
 	}
 }
 
+// pace is the pause before each transaction of a producer, and before each start of a relay.
+const pace = 200 * time.Millisecond
+
 var errIntended = errors.New("intended failure")
 
 // produce writes to the accounts in turn, and rolls back every fourth transaction.
 func (c *client) produce(ctx context.Context) {
-	for i := 0; pause(ctx) && !c.finish.Load(); i++ {
+	for i := 0; backoff.Sleep(ctx, pace) && !c.finish.Load(); i++ {
 		if c.resting.Load() {
 			continue
 		}
@@ -104,7 +108,7 @@ func (c *client) produce(ctx context.Context) {
 
 // relay starts a relay as soon as the node accepts writes, and runs it until ctx ends.
 func (c *client) relay(ctx context.Context) {
-	for pause(ctx) {
+	for backoff.Sleep(ctx, pace) {
 		r, err := relay.New(c.box, c, relay.Config{
 			Lease: 5 * time.Second, Turn: 200 * time.Millisecond, Grace: time.Second,
 			PollMin: 200 * time.Millisecond, PollMax: 400 * time.Millisecond,
@@ -148,9 +152,9 @@ func (c *client) duringPublish(t *testing.T, fault func()) {
 	t.Helper()
 	c.gate.Lock()
 	defer c.gate.Unlock()
-	await(t, func(context.Context) error {
+	eventually(t, func(context.Context) error {
 		if c.atGate.Load() == 0 {
-			return errors.New("the relay publishes nothing")
+			return errors.New("the relay has not begun a publish")
 		}
 		return nil
 	})

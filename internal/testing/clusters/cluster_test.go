@@ -45,7 +45,7 @@ func (c *cluster) outbox(t *testing.T, dsn string) *outbox.Outbox {
 // migrate creates the outbox and the business tables, and waits until all nodes have them.
 func (c *cluster) migrate(t *testing.T) {
 	box := c.outbox(t, c.dsn(0))
-	await(t, func(ctx context.Context) error {
+	eventually(t, func(ctx context.Context) error {
 		_, err := box.Migrate(ctx)
 		return err
 	})

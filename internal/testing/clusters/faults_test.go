@@ -38,7 +38,7 @@ func testFaults(t *testing.T, c *cluster) {
 			cl.publishes.Store(0)
 		}
 		for _, i := range c.working[stage] {
-			await(t, func(context.Context) error {
+			eventually(t, func(context.Context) error {
 				cl := clients[i]
 				if commits, publishes := cl.commits.Load(), cl.publishes.Load(); commits < 2*accounts || publishes == 0 {
 					return fmt.Errorf("node %d made %d commits and %d publishes; last error: %v", i, commits, publishes, cl.lastError.Load())
@@ -47,7 +47,7 @@ func testFaults(t *testing.T, c *cluster) {
 			})
 		}
 		committed := h.committed.list()
-		await(t, func(context.Context) error {
+		eventually(t, func(context.Context) error {
 			if late := without(committed, h.published.list()); len(late) > 0 {
 				return fmt.Errorf("committed but not published: %v", late)
 			}
@@ -75,7 +75,7 @@ func testFaults(t *testing.T, c *cluster) {
 	producers.Wait()
 	survivor := clients[2].box
 	var stored []entry
-	await(t, func(ctx context.Context) (err error) {
+	eventually(t, func(ctx context.Context) (err error) {
 		// This write succeeds only after the node has applied every producer's commit.
 		if _, err := survivor.DB().ExecContext(ctx, "UPDATE account SET version = version + 1"); err != nil {
 			return err

@@ -47,7 +47,7 @@ func testAcrossNodes(t *testing.T, c *cluster, catchUp string) {
 	run := func(name string, rounds int, round func(context.Context, *testing.T, []*outbox.Outbox) error) {
 		t.Run(name, func(t *testing.T) {
 			for range rounds {
-				await(t, func(ctx context.Context) error {
+				eventually(t, func(ctx context.Context) error {
 					if err := reset(ctx); err != nil {
 						return err
 					}
@@ -59,7 +59,7 @@ func testAcrossNodes(t *testing.T, c *cluster, catchUp string) {
 	run("KeyInTurn", 1, keyInTurn)
 	run("Floor", 1, floor)
 	run("DiscardDuringHold", 20, discardDuringHold)
-	await(t, reset)
+	eventually(t, reset)
 }
 
 // Producers that take turns keep a key's order, even if they share no row.
@@ -72,7 +72,7 @@ func keyInTurn(ctx context.Context, t *testing.T, boxes []*outbox.Outbox) error 
 	rows, err := ready(ctx, boxes[0])
 	for i, row := range rows {
 		if string(row.Payload) != fmt.Sprint(i) {
-			t.Fatalf("message %s is in place %d", row.Payload, i)
+			t.Fatalf("place %[2]d holds message %[1]s, want message %[2]d", row.Payload, i)
 		}
 	}
 	return err
@@ -124,7 +124,7 @@ func discardDuringHold(ctx context.Context, t *testing.T, boxes []*outbox.Outbox
 	if err := settle(dialect.Settlement{Failed: []dialect.Failure{dead}}); err != nil {
 		return err
 	}
-	// Either may lose a conflict.
+	// Either may fail with a conflict.
 	var both sync.WaitGroup
 	both.Go(func() { _, _ = operator.Discard(ctx, outbox.Filter{All: true}, 0) })
 	both.Go(func() { _ = settle(dialect.Settlement{Hold: []dialect.Ref{rows[1].Ref()}}) })

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
@@ -21,7 +21,7 @@ const patience = 5 * time.Minute
 var password = rand.Text()
 
 // A node is a container on two private networks: one for clients and one for its peers.
-// So a node that is cut off from its peers still answers clients.
+// A node that is cut off from its peers thus still answers clients.
 type node struct {
 	t             *testing.T
 	name          string
@@ -36,10 +36,7 @@ func newNodes(t *testing.T, variable string) []*node {
 	long.Skip(t)
 	image := os.Getenv(variable)
 	if image == "" {
-		if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "clusters") {
-			t.Fatalf("OUTBOX_REQUIRE asks for clusters, but %s names no image", variable)
-		}
-		t.Skipf("not run: %s names no image; see the package documentation", variable)
+		long.Missing(t, "clusters", variable+" names no image; see the package documentation")
 	}
 	t.Parallel()
 	name := "outbox-cluster-" + strings.ToLower(rand.Text()[:8])
@@ -94,7 +91,7 @@ func (n *node) reconnect() {
 // exec repeats the statements until all succeed.
 func (n *node) exec(statements ...string) {
 	n.t.Helper()
-	await(n.t, func(ctx context.Context) error {
+	eventually(n.t, func(ctx context.Context) error {
 		for _, statement := range statements {
 			if _, err := n.db.ExecContext(ctx, statement); err != nil {
 				return fmt.Errorf("%s: %w", n.name, err)
@@ -107,7 +104,7 @@ func (n *node) exec(statements ...string) {
 // await waits until a query returns want.
 func (n *node) await(query, want string) {
 	n.t.Helper()
-	await(n.t, func(ctx context.Context) error {
+	eventually(n.t, func(ctx context.Context) error {
 		var got string
 		if err := n.db.QueryRowContext(ctx, query).Scan(&got); err != nil || got == want {
 			return err
@@ -130,25 +127,13 @@ func docker(t *testing.T, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// await repeats try until it succeeds.
-func await(t *testing.T, try func(context.Context) error) {
+// eventually is await.NoError with the patience that a cluster needs.
+func eventually(t *testing.T, try func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for err := try(ctx); err != nil; err = try(ctx) {
-		if !pause(ctx) {
-			t.Fatalf("after %v: %v", patience, err)
-		}
-	}
-}
-
-// pause waits a moment and reports whether ctx is still alive.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(200 * time.Millisecond):
-		return true
+	if err := await.Poll(ctx, try); err != nil {
+		t.Fatalf("after %v: %v", patience, err)
 	}
 }
 

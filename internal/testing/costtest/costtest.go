@@ -44,7 +44,7 @@ func Run(t *testing.T, target conformance.Target, quote func(string) string) {
 			}
 			failed := report.Failed()
 			if len(failed) != 1 || !strings.Contains(failed[0].Got, c.want) {
-				t.Fatalf("want a failure with %q, got %+v", c.want, report.Results)
+				t.Fatalf("got %+v, want a failure with %q", report.Results, c.want)
 			}
 			t.Log(failed[0].Got)
 		})

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
@@ -81,7 +80,8 @@ func start(t *testing.T, standby bool, primary string) string {
 	return fmt.Sprintf("postgres://postgres:%s@%s/postgres?sslmode=disable", password, freeport.Address(port))
 }
 
-// find returns the path of pg_ctl, beside the other programs. Debian keeps it outside the PATH.
+// find returns the path of pg_ctl in the folder that also holds the other programs. Debian keeps
+// that folder outside the PATH.
 func find(t *testing.T) string {
 	t.Helper()
 	if path, err := exec.LookPath("pg_ctl"); err == nil {
@@ -91,10 +91,7 @@ func find(t *testing.T) string {
 	}
 	paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_ctl")
 	if len(paths) == 0 {
-		if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "pg_ctl") {
-			t.Fatal("OUTBOX_REQUIRE asks for pg_ctl, which is not installed")
-		}
-		t.Skip("not run: the test starts its own server, and pg_ctl is not installed")
+		long.Missing(t, "pg_ctl", "the test starts its own server, and pg_ctl is not installed")
 	}
 	return paths[len(paths)-1]
 }

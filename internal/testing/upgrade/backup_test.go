@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -49,7 +50,7 @@ func TestBackup(t *testing.T) {
 		restore("full", func(restored *site) {
 			id, _, _ := strings.Cut(original.identity(), " ")
 			if got := restored.identity(); got == original.identity() || !strings.HasPrefix(got, id+" ") {
-				restored.t.Errorf("the copy of %s is %s", original.identity(), got)
+				restored.t.Errorf("the original has the identity %s and its copy %s, want the same id in another place", original.identity(), got)
 			}
 			restored.works(3)
 		})
@@ -57,7 +58,7 @@ func TestBackup(t *testing.T) {
 		in, err := original.Inspect(t.Context())
 		original.ok(err)
 		if strings.HasPrefix(in.Server, "MySQL 8.0.19") {
-			t.Log("done stays whole, because this server refuses its own definition of it: see docs/backups.md")
+			t.Log("done is not partitioned, because this server cannot restore its own dump of such a table: see docs/backups.md")
 		} else if _, err := original.PartitionDone(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 			original.ok(err)
 		}
@@ -76,7 +77,7 @@ func TestBackup(t *testing.T) {
 		restore("moved", func(restored *site) {
 			for _, err := range []error{restored.Check(restored.t.Context()), restored.enqueue(message("late", 0))} {
 				if !errors.Is(err, outbox.ErrMoved) {
-					restored.t.Errorf("the fence is gone: %v", err)
+					restored.t.Errorf("the restored outbox returned %v, want ErrMoved", err)
 				}
 			}
 		})
@@ -88,7 +89,7 @@ func TestBackupOfSchema4(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/backups.md")
 	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(manual)
 	if command == nil {
-		t.Fatal("the manual has no such command:", err)
+		t.Fatal("docs/backups.md has no sed command for dump.sql:", err)
 	}
 	onEach(t, func(t *testing.T, e engine, server string) {
 		if e.name != "mysql" {
@@ -120,17 +121,13 @@ func (e engine) site(t *testing.T, server string) *site {
 	t.Helper()
 	db, dsn := e.database(t, server)
 	o, err := outbox.New(db, e.dialect, outbox.Config{Lanes: e.lanes(), Revisions: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return &site{o, t, e, dsn}
 }
 
 func (s *site) ok(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 }
 
 func (s *site) must(_ any, err error) {
@@ -171,20 +168,19 @@ func (s *site) relay(p relay.Publisher, done func(outbox.Stats) bool) {
 	defer stop()
 	stopped := make(chan error, 1)
 	go func() { stopped <- r.Run(ctx) }()
-	for deadline := time.Now().Add(2 * time.Minute); len(stopped) == 0; time.Sleep(10 * time.Millisecond) {
+	await.NoError(s.t, "the relay", func(ctx context.Context) error {
 		stats, err := s.Stats(ctx)
-		if err != nil || time.Now().After(deadline) {
-			s.t.Fatalf("the outbox is at %+v, %v", stats, err)
+		if s.ok(err); len(stopped) > 0 || done(stats) {
+			return nil
 		}
-		if done(stats) {
-			stop()
-			break
-		}
-	}
+		return fmt.Errorf("the outbox has %+v", stats)
+	})
+	stop()
 	s.ok(<-stopped)
 }
 
-// fill puts rows into every table, and into one of the service's that a dump lists after them.
+// fill puts rows into every table of the outbox, and into a business table that a dump lists last.
+//
 // The key "stuck" has a dead message and two held ones, and "waiting" has three ready ones.
 func (s *site) fill() {
 	s.t.Helper()
@@ -221,10 +217,10 @@ func (s *site) works(ready int) {
 	ctx := s.t.Context()
 	s.ok(s.Check(ctx))
 	if in, err := s.Inspect(ctx); err != nil || len(s.Warnings(in)) > 0 {
-		s.t.Errorf("warnings: %q, %v", s.Warnings(in), err)
+		s.t.Errorf("got the warnings %q, %v, want none", s.Warnings(in), err)
 	}
 	if err := s.enqueue(scheduled); !errors.Is(err, outbox.ErrDuplicateID) {
-		s.t.Errorf("scheduling an id again: %v", err)
+		s.t.Errorf("scheduling an id again: got %v, want ErrDuplicateID", err)
 	}
 	s.ok(s.enqueue(message("stuck", 3), message("waiting", 3)))
 	var broker outboxtest.Publisher
@@ -252,7 +248,7 @@ func (s *site) identity() string {
 	return in.Identity
 }
 
-// listTables is by the folder of testdata.
+// listTables holds each engine's query by its folder in testdata.
 var listTables = map[string]string{
 	"postgres": `SELECT tablename::text FROM pg_tables WHERE schemaname = 'public'`,
 	"mysql":    `SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE()`,

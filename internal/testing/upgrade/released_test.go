@@ -4,12 +4,15 @@ package upgrade
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // releases are the programs that later schemas must serve, each with its own schema.
@@ -25,11 +28,7 @@ var releases = []struct {
 func buildReleased(t *testing.T, commit string) string {
 	t.Helper()
 	if err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run(); err != nil {
-		end := t.Skipf
-		if strings.Contains(os.Getenv("OUTBOX_REQUIRE"), "history") {
-			end = t.Fatalf
-		}
-		end("commit %.7s is missing (%v): use a full clone, or run `git fetch --unshallow`", commit, err)
+		long.Missing(t, "history", fmt.Sprintf("commit %.7s is missing (%v): use a full clone, or run `git fetch --unshallow`", commit, err))
 	}
 	t.Setenv("GOFLAGS", "") // as released: without the race detector
 	dir := sourceDir(t, commit)
@@ -96,9 +95,7 @@ func (p program) relay(t *testing.T, url string) (stop func()) {
 	var log bytes.Buffer
 	cmd := p.command(t, "relay", "--breaker-max", "1s", "--publish", url+"#allow=127.0.0.1")
 	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := cmd.Wait(); err != nil {

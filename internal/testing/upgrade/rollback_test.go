@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -53,15 +54,13 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	e.compare(t, db, frozen)
 
 	current, err := outbox.New(db, e.dialect, outbox.Config{Lanes: e.lanes()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	l := &load{t: t, next: make(map[string]int)}
 	endpoint := httptest.NewServer(l)
 	defer endpoint.Close()
 	stopRelay := released.relay(t, endpoint.URL)
 	released.run(t, scheduledLine+stuckLines, "enqueue")
-	l.await("parked messages", func() bool {
+	l.until("parked messages", func() bool {
 		s, err := current.Stats(t.Context())
 		return err == nil && s.Dead == 1 && s.Held == 1
 	})
@@ -91,7 +90,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		stopRelay = released.relay(t, endpoint.URL)
 		l.progress(&l.released, &l.current)
 		if in, err := current.Inspect(t.Context()); err != nil || in.Version != step.Version || len(current.Problems(in)) > 0 {
-			t.Fatalf("schema %d is %+v, %v", step.Version, in, err)
+			t.Fatalf("Inspect returned %+v, %v, want version %d without problems", in, err, step.Version)
 		}
 	}
 
@@ -101,7 +100,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	l.released.enqueued.Add(3)
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
-	l.await("every message", func() bool { return l.waiting() == 0 })
+	l.until("every message", func() bool { return l.waiting() == 0 })
 	stopRelay()
 	e.compare(t, db, e.fresh(t, server))
 	t.Logf("the released relay delivered %d messages, the current one %d", l.released.delivered.Load(), l.current.delivered.Load())
@@ -156,7 +155,7 @@ func (l *load) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	var e struct{ Data event }
 	if err := json.NewDecoder(r.Body).Decode(&e); err != nil || e.Data.Key == "" {
-		l.t.Errorf("received %+v, %v", e, err)
+		l.t.Errorf("received %+v, %v, want an event with a key", e, err)
 	}
 	if e.Data.Key == "stuck" && !l.mended.Load() {
 		w.WriteHeader(http.StatusBadRequest)
@@ -244,14 +243,14 @@ func (l *load) runCurrent(o *outbox.Outbox) (stop func()) {
 }
 
 // progress waits until each program has enqueued and delivered more messages. Either relay can
-// keep all lanes for good, so the first to be done yields.
+// keep all lanes forever, so the first one that has delivered enough yields them.
 func (l *load) progress(programs ...*work) {
 	l.t.Helper()
 	enqueued, delivered := make(map[*work]int64), make(map[*work]int64)
 	for _, w := range programs {
 		enqueued[w], delivered[w] = w.enqueued.Load()+50, w.delivered.Load()+50
 	}
-	l.await("progress", func() bool {
+	l.until("progress", func() bool {
 		waits := slices.ContainsFunc(programs, func(w *work) bool { return w.delivered.Load() <= delivered[w] })
 		for _, w := range programs {
 			w.yields.Store(waits && w.delivered.Load() > delivered[w])
@@ -260,12 +259,17 @@ func (l *load) progress(programs ...*work) {
 	})
 }
 
-func (l *load) await(what string, done func() bool) {
+// until waits until done reports true, or the test has failed.
+func (l *load) until(what string, done func() bool) {
 	l.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
-		if l.t.Failed() || time.Now().After(deadline) {
-			l.t.Fatalf("gave up waiting for %s: the released program enqueued %d and delivered %d, the current one %d and %d", what,
-				l.released.enqueued.Load(), l.released.delivered.Load(), l.current.enqueued.Load(), l.current.delivered.Load())
+	await.NoError(l.t, what, func(context.Context) error {
+		if done() {
+			return nil
 		}
-	}
+		if l.t.Failed() {
+			l.t.FailNow()
+		}
+		return fmt.Errorf("the released program enqueued %d and delivered %d, the current one %d and %d",
+			l.released.enqueued.Load(), l.released.delivered.Load(), l.current.enqueued.Load(), l.current.delivered.Load())
+	})
 }

@@ -12,6 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // A tool copies the database of one DSN into the empty one of another. Restores run in
@@ -32,7 +35,7 @@ var (
 		mariadbDump.with("--hex-blob", "--complete-insert", "--skip-extended-insert"),
 		mysqlDump.with("--single-transaction", "--column-statistics=0", "--set-gtid-purged=OFF"),
 	}
-	// tools are listed by the folder of testdata.
+	// tools holds each engine's tools by its folder in testdata.
 	tools = map[string][]tool{
 		"mysql": mysqlTools,
 		"postgres": {
@@ -47,20 +50,11 @@ var (
 	}
 )
 
-// missing ends a test that lacks a program.
-func missing(t *testing.T, what string) {
-	t.Helper()
-	if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "dump-tools") {
-		t.Fatalf("OUTBOX_REQUIRE asks for dump-tools, but %s", what)
-	}
-	t.Skip(what)
-}
-
 // execute runs a program that must succeed, and returns its output.
 func execute(t *testing.T, input []byte, env []string, program string, args ...string) []byte {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
-		missing(t, program+" is not installed")
+		long.Missing(t, "dump-tools", program+" is not installed")
 	}
 	var log bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -73,27 +67,23 @@ func execute(t *testing.T, input []byte, env []string, program string, args ...s
 }
 
 // login splits a DSN, so that its password stays off command lines.
-func login(t *testing.T, dsn string) (u *url.URL, password string) {
-	t.Helper()
-	u, err := url.Parse(dsn)
-	if err != nil {
-		t.Fatal("the server's DSN is not a URL")
-	}
+func login(dsn string) (u *url.URL, password string) {
+	u = dsns.Parse(dsn)
 	password, _ = u.User.Password()
 	u.User = url.User(u.User.Username())
 	return u, password
 }
 
-// mysqlClient is the programs of MySQL or of MariaDB.
+// mysqlClient names the programs of MySQL or of MariaDB.
 type mysqlClient struct{ dump, client, folder string }
 
 func (c mysqlClient) run(t *testing.T, input []byte, program, dsn string, flags ...string) []byte {
 	t.Helper()
-	u, password := login(t, dsn)
+	u, password := login(dsn)
 	args := []string{"--no-defaults", "--protocol=tcp", "--host=" + u.Hostname(), "--port=" + u.Port(), "--user=" + u.User.Username()}
 	if c.folder != "" {
 		if os.Getenv(c.folder) == "" {
-			missing(t, c.folder+" does not name the folder of MySQL's "+program)
+			long.Missing(t, "dump-tools", c.folder+" does not name the folder of MySQL's "+program)
 		}
 		program = filepath.Join(os.Getenv(c.folder), program)
 	}
@@ -114,7 +104,7 @@ var majorVersion = regexp.MustCompile(`\d\d+`)
 func pgDump(format, restorer string, flags ...string) tool {
 	return tool{"pg_dump " + format, func(t *testing.T, from, to string) {
 		run := func(input []byte, program, dsn, zone string, flags ...string) []byte {
-			u, password := login(t, dsn)
+			u, password := login(dsn)
 			return execute(t, input, []string{"PGPASSWORD=" + password, "PGTZ=" + zone}, program, append([]string{"--dbname=" + u.String()}, flags...)...)
 		}
 		server := majorVersion.Find(run(nil, "psql", from, "UTC", "--no-psqlrc", "--command=SHOW server_version"))

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +21,9 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -41,7 +43,7 @@ type engine struct {
 	drop      string // drops a database; empty for files
 	// cut splits DDL into pieces that the driver can run.
 	cut func(ddl string) []string
-	// catalog lists what makes up a schema.
+	// catalog holds the queries that describe a schema.
 	catalog []string
 }
 
@@ -76,20 +78,18 @@ var engines = []engine{
 	},
 }
 
-// lanes is how many the fixtures have.
+// lanes returns the number of lanes in the frozen schemas.
 func (e engine) lanes() int { return cmp.Or(e.dialect.Capabilities().Lanes, 16) }
 
-// steps is the newest schema with the usual names.
+// steps returns the steps of the newest schema, with the default names.
 func (e engine) steps(t *testing.T) []dialect.Step {
 	t.Helper()
 	store, err := e.dialect.Bind(dialect.Tables{Prefix: "outbox", Lanes: e.lanes()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return store.Steps()
 }
 
-// fixture is the DDL of a version.
+// fixture returns the path of a version's frozen DDL.
 func (e engine) fixture(version int) string {
 	return filepath.Join("testdata", e.ddl, fmt.Sprint(version)+".sql")
 }
@@ -99,9 +99,7 @@ func (e engine) database(t *testing.T, dsn string) (*sql.DB, string) {
 	t.Helper()
 	open := func(dsn string) *sql.DB {
 		db, err := e.open(dsn)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = db.Close() })
 		return db
 	}
@@ -119,12 +117,8 @@ func (e engine) database(t *testing.T, dsn string) (*sql.DB, string) {
 			t.Error(err)
 		}
 	})
-	u, err := url.Parse(dsn)
-	if err != nil {
-		t.Fatal("the server's DSN is not a URL") // which may hold a password
-	}
-	u.Path = "/" + name
-	return open(u.String()), u.String()
+	dsn = dsns.WithDatabase(dsn, name)
+	return open(dsn), dsn
 }
 
 // cataloged lists the objects of a database's schema.
@@ -132,14 +126,10 @@ func (e engine) cataloged(t *testing.T, db *sql.DB) (all []string) {
 	t.Helper()
 	for _, query := range e.catalog {
 		rows, err := db.QueryContext(t.Context(), query)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for rows.Next() {
 			var line string
-			if err := rows.Scan(&line); err != nil {
-				t.Fatal(err)
-			}
+			must(t, rows.Scan(&line))
 			all = append(all, line)
 		}
 		if err := errors.Join(rows.Err(), rows.Close()); err != nil { //nolint:sqlclosecheck // in a loop
@@ -161,9 +151,7 @@ func (e engine) compare(t *testing.T, db, model *sql.DB) {
 func (e engine) frozen(t *testing.T, version int) string {
 	t.Helper()
 	ddl, err := os.ReadFile(e.fixture(version))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return string(ddl)
 }
 
@@ -185,9 +173,7 @@ func onEach(t *testing.T, test func(t *testing.T, e engine, dsn string)) {
 				test(t, e, "")
 				return
 			}
-			for _, server := range containers.Servers(t, e.name) {
-				t.Run(server.Version, func(t *testing.T) { test(t, e, server.DSN) })
-			}
+			enginetest.EachServer(t, e.name, func(t *testing.T, server *containers.Server) { test(t, e, server.DSN) })
 		})
 	}
 }
@@ -215,17 +201,13 @@ func TestFixtures(t *testing.T) {
 	for _, e := range engines {
 		steps := e.steps(t)
 		ddl := ""
-		for i, step := range steps {
+		for i, step := range steps[:len(steps)-1] {
 			ddl += step.SQL
 			path := e.fixture(i + 1)
 			_, err := os.Stat(path)
-			if err != nil && *update && i+1 < len(steps) {
-				if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(ddl), 0o644)); err != nil {
-					t.Fatal(err)
-				}
-				continue
-			}
-			if err != nil && i+1 < len(steps) {
+			if err != nil && *update {
+				must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(ddl), 0o644)))
+			} else if err != nil {
 				t.Errorf("%s: version %d has no DDL in testdata: go test ./internal/testing/upgrade -run TestFixtures -update", e.name, i+1)
 			}
 		}
@@ -233,7 +215,7 @@ func TestFixtures(t *testing.T) {
 }
 
 // TestUpgradeUnderLoad brings each version to the newest while its producers and its
-// relay work: no message is lost, doubled or out of order, and the tables are those of
+// relay work: no message is lost, duplicated or out of order, and the tables equal those of
 // a new schema.
 func TestUpgradeUnderLoad(t *testing.T) {
 	onEach(t, func(t *testing.T, e engine, dsn string) {
@@ -248,18 +230,14 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	db, _ := e.database(t, dsn)
 	e.apply(t, db, e.frozen(t, version))
 	newest, err := outbox.New(db, e.dialect, outbox.Config{Lanes: e.lanes()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if in, err := newest.Inspect(t.Context()); err != nil || in.Version != version || len(in.Problems) > 0 {
-		t.Fatalf("the fixture is found to be %+v, %v", in, err)
+		t.Fatalf("Inspect returned %+v, %v, want version %d without problems", in, err, version)
 	}
 	running, err := outbox.New(db, older{e.dialect}, outbox.Config{Lanes: e.lanes()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 
-	// The programs of that version.
+	// Start a relay and producers that act as those of that version.
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var broker outboxtest.Publisher
@@ -273,23 +251,16 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 			}
 		}),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	relayed := make(chan error, 1)
 	go func() { relayed <- r.Run(ctx) }()
 	const producers = 3
 	written := make([]int, producers)
-	end := make(chan struct{})
+	var ended atomic.Bool
 	var writing sync.WaitGroup
 	for i := range producers {
 		writing.Go(func() {
-			for {
-				select {
-				case <-end:
-					return
-				default:
-				}
+			for !ended.Load() {
 				if enqueued.Load()-settled.Load() > 100 { // let the relay catch up
 					time.Sleep(time.Millisecond)
 					continue
@@ -309,26 +280,25 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 			}
 		})
 	}
-	await := func(n int64) {
+	stopWriting := func() {
+		ended.Store(true)
+		writing.Wait()
+	}
+	defer stopWriting()
+	published := func(n int64) {
 		t.Helper()
-		for deadline := time.Now().Add(2 * time.Minute); settled.Load() < n; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Errorf("%d messages were published, want %d", settled.Load(), n)
-				return
-			}
-		}
+		await.True(t, fmt.Sprint(n, " published messages"), func() bool { return settled.Load() >= n })
 	}
 
-	await(50)
+	published(50)
 	applied, err := newest.Migrate(ctx)
 	if err != nil || len(applied) != len(newest.Schema())-version {
-		t.Errorf("applied %v, %v", applied, err)
+		t.Errorf("Migrate applied %v, %v, want every step after %d", applied, err, version)
 	}
-	await(enqueued.Load() + 50)
+	published(enqueued.Load() + 50)
 
-	close(end)
-	writing.Wait()
-	await(enqueued.Load())
+	stopWriting()
+	published(enqueued.Load())
 	stop()
 	if err := <-relayed; err != nil {
 		t.Error(err)
@@ -349,7 +319,7 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 		t.Error(err)
 	}
 	if s, err := newest.Stats(t.Context()); err != nil || s.Ready+s.Retry+s.Held+s.Dead != 0 {
-		t.Errorf("left are %+v, %v", s, err)
+		t.Errorf("Stats returned %+v, %v, want no waiting message", s, err)
 	}
 	e.compare(t, db, e.fresh(t, dsn))
 }
@@ -359,11 +329,16 @@ func (e engine) fresh(t *testing.T, dsn string) *sql.DB {
 	t.Helper()
 	fresh, _ := e.database(t, dsn)
 	made, err := outbox.New(fresh, e.dialect, outbox.Config{Lanes: e.lanes()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := made.Migrate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return fresh
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -15,7 +15,7 @@ import (
 // timeout bounds the calls that have no context, as go-ora's TIMEOUT does.
 const timeout = time.Minute
 
-// A conn is a connection, and its own transaction.
+// A conn is a connection. It also implements driver.Tx.
 type conn struct {
 	pg       *pgconn.PgConn
 	executed func(string)

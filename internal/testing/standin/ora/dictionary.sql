@@ -87,7 +87,7 @@ CREATE VIEW all_lob_partitions AS SELECT owner AS table_owner, table_name, colum
 CREATE VIEW all_tab_partitions AS SELECT owner AS table_owner, table_name, logging FROM all_tables WHERE false;
 
 -- An insert at SERIALIZABLE fails if it creates its table's segments, or splits a block of an
--- index. weight tells by growing.
+-- index. The function weight grows in both cases.
 CREATE FUNCTION weight(regclass, splits boolean) RETURNS bigint
 RETURN CASE WHEN (SELECT segment_created FROM all_tables WHERE oid = $1) = 'NO' THEN -1
     WHEN splits THEN (SELECT sum(greatest(pg_relation_size(indexrelid), 16384)) FROM pg_index WHERE indrelid = $1) ELSE 0 END;

@@ -37,7 +37,7 @@ var dictionary string
 func Create(ctx context.Context, server string) (dsn string, drop func(context.Context) error, err error) {
 	u, err := url.Parse(server)
 	if err != nil {
-		return "", nil, errors.New("the DSN of PostgreSQL is no URL")
+		return "", nil, errors.New("the PostgreSQL DSN is not a URL")
 	}
 	name := "standin_" + strings.ToLower(rand.Text())
 	if err := script(ctx, server, "CREATE DATABASE "+name); err != nil {

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// A statement is one of Oracle's, translated.
+// A statement is an Oracle statement in PostgreSQL's SQL.
 type statement struct {
 	text  string
 	verb  string // the first word of the original

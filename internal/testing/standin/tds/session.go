@@ -134,7 +134,7 @@ func (s *session) begin(ctx context.Context) error {
 	return s.control(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED")
 }
 
-// syncTimeout passes the lock timeout on between transactions, where no rollback undoes it.
+// syncTimeout sets PostgreSQL's lock timeout between transactions, where no rollback undoes it.
 func (s *session) syncTimeout(ctx context.Context) error {
 	if s.pgTimeout == s.lockTimeout || s.inTx() {
 		return nil
@@ -240,7 +240,7 @@ func (s *session) execute(ctx context.Context, st *statement, args map[string]va
 	return s.out.result(prepared.Fields, result.Rows)
 }
 
-// prepare compiles a statement once a session, and checks the indexes that its hints name.
+// prepare compiles a statement once per session, and checks the indexes that its hints name.
 func (s *session) prepare(ctx context.Context, st *statement, oids []uint32) (*pgconn.StatementDescription, error) {
 	key := fmt.Sprint(st.sql, st.checks, oids)
 	if prepared, ok := s.prepared[key]; ok {

@@ -42,7 +42,7 @@ type Server struct {
 func Start(ctx context.Context, dsn string) (*Server, error) {
 	admin, err := pgconn.ParseConfig(dsn)
 	if err != nil {
-		return nil, errors.New("standin: the PostgreSQL DSN cannot be parsed")
+		return nil, errors.New("stand-in: the PostgreSQL DSN cannot be parsed")
 	}
 	s := &Server{admin: admin, own: admin.Copy()}
 	s.own.Database = "tsql_" + strings.ToLower(rand.Text())

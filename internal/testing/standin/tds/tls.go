@@ -79,7 +79,7 @@ func (f *framed) Write(b []byte) (int, error) {
 // certificate has a negative serial number, like half of those that SQL Server generates. Go
 // does not create such a number, so the sign is set afterwards. That spoils the signature,
 // which a client that trusts the server does not check. Each session gets a new one, since
-// a client would not parse a certificate again that it has cached.
+// a client does not parse a cached certificate again.
 func certificate() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
