@@ -534,12 +534,12 @@ func TestDrainHasEnough(t *testing.T) {
 	})
 }
 
-// With one call per lane, a suspect that hung waits for the end of a backlog, since it would
+// With a tiny batch, a suspect that hung waits for the end of a backlog, since it would
 // probably hang again. One that failed quickly does not wait.
 func TestOnlyHangingSuspectWaitsForBacklog(t *testing.T) {
 	for took, waits := range map[time.Duration]bool{0: false, 2 * time.Second: true} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			const backlog = 1000
+			const backlog = 200
 			id := m.enqueue(t, o, keyed("a", 1+backlog)...)[0]
 			b := &broker{}
 			b.answer = func(_ context.Context, msg relay.Message) error {
@@ -547,10 +547,10 @@ func TestOnlyHangingSuspectWaitsForBacklog(t *testing.T) {
 					time.Sleep(took)
 					return errAway
 				}
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(200 * time.Millisecond) // quick, so the topic does not count as slow
 				return nil
 			}
-			drainDelayed(t, m, o, b, relay.Config{Batch: 20, PublishConcurrency: 1, PublishSize: 1, BreakerMax: time.Second})
+			drainDelayed(t, m, o, b, relay.Config{Batch: 7, PublishConcurrency: 2, PublishSize: 1, BreakerMax: time.Second})
 			after := slices.IndexFunc(b.got(), func(msg relay.Message) bool { return msg.ID == id })
 			if waited := after > backlog/2; waited != waits {
 				t.Errorf("a suspect whose failures took %v was published after %d of %d others; want it to wait: %v", took, after, backlog, waits)
