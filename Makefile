@@ -49,8 +49,9 @@ lint: ## all linters, go vet among them
 	$(TOOL) golangci-lint run --allow-serial-runners
 	cd test && $(TOOL) golangci-lint run --allow-serial-runners
 
-vuln: ## check dependencies for known vulnerabilities
-	$(TOOL) govulncheck ./...
+vuln: ## check the dependencies of a release for known vulnerabilities
+	sh deploy/release/modules.sh build
+	GOFLAGS="$$(go env GOFLAGS) -modfile=build/release.mod" $(TOOL) govulncheck ./...
 
 FUZZTIME ?= 20s
 fuzz: ## each fuzz target for FUZZTIME (20s)
@@ -80,4 +81,5 @@ docs: ## the documentation as the package site shows it, on http://localhost:808
 verify: ## check go.mod files and formatting
 	for m in . test $(MODULES); do (cd $$m && go mod tidy -diff) || exit 1; done
 	go mod verify
+	@awk '$$2 ~ /^v/ { if (FILENAME == "go.mod") v[$$1] = $$2; else if ($$1 in v && v[$$1] != $$2) { print "test/go.mod and go.mod differ in " $$1; bad = 1 } } END { exit bad }' go.mod test/go.mod
 	@files=$$($(TOOL) gofumpt -l .) && test -z "$$files" || { echo "not formatted: $$files"; exit 1; }
