@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -109,7 +110,7 @@ func (r *rule) seen() int {
 // dice returns a random source for the broker's goroutines.
 func (t *trial) dice(name string) func(n int) int {
 	var mu sync.Mutex
-	r := source(t.target.Seed, name)
+	r := scenario.Rand(t.target.Seed, name)
 	return func(n int) int {
 		mu.Lock()
 		defer mu.Unlock()

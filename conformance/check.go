@@ -3,14 +3,11 @@ package conformance
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
-	"math/rand/v2"
-	"os"
 	"regexp"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
 // Status is how a scenario ended.
@@ -51,16 +48,11 @@ type Result struct {
 }
 
 // String is the text of a failed or inconclusive result.
-func (r Result) String() string {
-	got := r.Got
-	if r.Status == Inconclusive {
-		got = "no verdict: " + r.Reason
-	}
-	text := fmt.Sprintf("promise: %s\n    got: %s", r.Promise, strings.ReplaceAll(got, "\n", "\n         "))
-	if r.Rerun != "" {
-		text += "\n  rerun: " + r.Rerun
-	}
-	return text
+func (r Result) String() string { return r.shared().String() }
+
+// shared converts r to the form that all suites report.
+func (r Result) shared() scenario.Result {
+	return scenario.Result{Promise: r.Promise, Status: scenario.Status(r.Status), Got: r.Got, Reason: r.Reason, Rerun: r.Rerun, Notes: r.Notes}
 }
 
 // Report is the outcome of a [Check].
@@ -123,14 +115,6 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	if target.Seed == 0 {
-		if target.Seed, err = seed(); err != nil {
-			return Report{}, err
-		}
-	}
-	if opts.Parallel < 1 {
-		opts.Parallel = defaultParallel
-	}
 	target.progress = opts.OnProgress
 	began := time.Now()
 	report := Report{
@@ -140,29 +124,26 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 	if report.Server, err = server(ctx, target); err != nil {
 		return report, fmt.Errorf("conformance: %w", err)
 	}
-	var chosen []Scenario
-	for _, s := range Scenarios() {
-		if opts.Match == nil || opts.Match.MatchString(s.Name) {
-			chosen = append(chosen, s)
-		}
+	chosen := suite(&target).Select(opts.Match)
+	if opts.Parallel > 0 {
+		chosen.Parallel = opts.Parallel
 	}
-	report.MovesTo = movesTo(ctx, target, chosen)
-	if len(chosen) == 0 {
+	report.Chosen, report.MovesTo = len(chosen.Scenarios), movesTo(ctx, target, chosen.Scenarios)
+	if report.Chosen == 0 {
 		return report, fmt.Errorf("conformance: no scenario matches %q", opts.Match)
 	}
 
-	report.Chosen = len(chosen)
 	// Without tables, every scenario would fail for a reason that breaks no promise.
 	if res := try(ctx, &target, &Scenario{run: func(*trial) {}}); res.Status == Failed {
 		return report, fmt.Errorf("conformance: set up tables: %s", res.Got)
 	}
-	results := make([]Result, len(chosen))
+	results := make([]Result, report.Chosen)
 	var mu sync.Mutex
-	one := func(i int) {
+	chosen.Each(ctx, func(i int, s Scenario) {
 		if opts.OnStart != nil {
-			opts.OnStart(chosen[i].Name)
+			opts.OnStart(s.Name)
 		}
-		res := run(ctx, &target, &chosen[i])
+		res := run(ctx, &target, &s)
 		if ctx.Err() != nil {
 			return // an interrupted scenario proves nothing
 		}
@@ -175,28 +156,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		if opts.OnResult != nil {
 			opts.OnResult(res)
 		}
-	}
-	slots := make(chan struct{}, opts.Parallel)
-	var running sync.WaitGroup
-	for i := range chosen {
-		if chosen[i].alone(&target) {
-			continue
-		}
-		slots <- struct{}{}
-		if ctx.Err() != nil {
-			break
-		}
-		running.Go(func() {
-			defer func() { <-slots }()
-			one(i)
-		})
-	}
-	running.Wait()
-	for i := range chosen {
-		if chosen[i].alone(&target) && ctx.Err() == nil {
-			one(i)
-		}
-	}
+	})
 	for _, r := range results {
 		if r.Name != "" {
 			report.Results = append(report.Results, r)
@@ -207,19 +167,6 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		return report, fmt.Errorf("conformance: ended early: %w", context.Cause(ctx))
 	}
 	return report, nil
-}
-
-// seed is OUTBOX_SEED or a random one, never 0.
-func seed() (uint64, error) {
-	text := os.Getenv("OUTBOX_SEED")
-	if text == "" {
-		return uint64(rand.Uint32()) + 1, nil
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || n == 0 {
-		return 0, fmt.Errorf("conformance: OUTBOX_SEED is %q: give a whole number above 0", text)
-	}
-	return n, nil
 }
 
 // run runs one scenario on the target.
@@ -242,11 +189,4 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 		}
 	}
 	return res
-}
-
-// source returns the scenario's random source.
-func source(seed uint64, name string) *rand.Rand {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(name))
-	return rand.New(rand.NewPCG(seed, h.Sum64()))
 }

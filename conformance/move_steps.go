@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/move"
 )
 
@@ -116,7 +117,7 @@ type stepper struct {
 }
 
 func (s *stepper) at(name string) error {
-	if a := s.attempt; slices.Contains(a.Seen, point(name)) || source(a.Seed, name).IntN(a.Every) > 0 {
+	if a := s.attempt; slices.Contains(a.Seen, point(name)) || scenario.Rand(a.Seed, name).IntN(a.Every) > 0 {
 		return nil
 	}
 	s.stop(point(name))
@@ -134,7 +135,7 @@ func (s *stepper) before(st statement) error {
 
 func (s *stepper) step(ctx context.Context, change func(context.Context) error, what ...any) error {
 	name := fmt.Sprint(s.side, what)
-	s.statements = 3 + source(s.attempt.Seed, name).IntN(8)
+	s.statements = 3 + scenario.Rand(s.attempt.Seed, name).IntN(8)
 	if err := change(context.WithValue(ctx, opKey{}, name)); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -31,13 +32,17 @@ func (t *trial) destination() *trial {
 		t.fail("Target.MoveTo needs Dialect and Open")
 	}
 	target.MoveTo, target.Prefix, target.Patience = t.target, cmp.Or(target.Prefix, defaultPrefix), t.target.Patience
-	to := &trial{ctx: t.ctx, cancel: t.cancel, name: t.name, target: &target, rand: t.rand, broker: t.broker, dropped: make(map[string]bool)}
+	to := &trial{
+		ctx: t.ctx, cancel: t.cancel, name: t.name, target: &target, rand: t.rand, broker: t.broker,
+		run: &scenario.Trial{Interrupted: t.run.Interrupted}, dropped: make(map[string]bool),
+	}
 	t.onCleanup(func() {
-		to.cleanup()
+		to.stopAll()
+		to.run.RunCleanups()
 		if to.left {
 			t.leave()
 		}
-		for _, got := range to.got {
+		if got := to.run.Result().Got; got != "" {
 			t.error("on the target: %s", got)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
 // message makes the next message of a key, with the key's next revision and a
@@ -233,7 +234,7 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 	// Let a running commit finish: an interrupted one may take effect later.
 	ctx, cancel := context.WithCancel(t.ctx)
 	done := make(chan struct{})
-	dice := source(t.target.Seed, "producer")
+	dice := scenario.Rand(t.target.Seed, "producer")
 	db := t.as(&t.tables, Producer)
 	var counts [3]int
 	var producer sync.WaitGroup

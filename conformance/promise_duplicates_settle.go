@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -13,7 +14,7 @@ var conflictIsRetried = Scenario{
 	Promise: "a settle is retried after a deadlock, a lock timeout or an unknown outcome; nothing is published twice",
 	run: func(t *trial) {
 		classes := []dialect.Class{dialect.Conflict, dialect.Transient, dialect.OutcomeUnknown}
-		dice := source(t.target.Seed, "conflicts")
+		dice := scenario.Rand(t.target.Seed, "conflicts")
 		faults := make(map[int]int) // of the settle under way, by lane
 		d := hooked(t.target.Dialect, settleFaults(func(lane int, done bool) error {
 			if faults[lane] == 4 || dice.IntN(3) == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -137,7 +138,7 @@ var invariantUnderRaces = Scenario{
 			var working sync.WaitGroup
 			for i := range team {
 				o := &operator{
-					t: t, rand: source(t.rand.Uint64(), "operator"), ids: ids,
+					t: t, rand: scenario.Rand(t.rand.Uint64(), "operator"), ids: ids,
 					discarded: make(map[uuid.UUID]bool), replayed: make(map[uuid.UUID]int),
 				}
 				team[i] = o

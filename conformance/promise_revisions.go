@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
 var gapFree = Scenario{
@@ -32,7 +33,7 @@ var gapFree = Scenario{
 		t.do("had %d producers enqueue", producers)
 		var all sync.WaitGroup
 		for n := range producers {
-			from := source(t.target.Seed, fmt.Sprint(t.name, n))
+			from := scenario.Rand(t.target.Seed, fmt.Sprint(t.name, n))
 			all.Go(func() {
 				for done := 0; done < t.size(60, 12) && t.ctx.Err() == nil; {
 					var batch []outbox.Message

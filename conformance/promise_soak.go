@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -54,7 +55,7 @@ var everythingAtOnce = Scenario{
 			if i%2 == 0 {
 				db = s.pool(Producer)
 			}
-			dice := source(t.target.Seed, fmt.Sprintf("soak producer %d", i))
+			dice := scenario.Rand(t.target.Seed, fmt.Sprintf("soak producer %d", i))
 			producers.Go(func() { s.producer(ctx, i, db, dice) })
 		}
 		for range 2 {
@@ -354,7 +355,7 @@ func (s *soak) overruns() (n int) {
 // flaky is a broker that fails in every way it can, until it is calm.
 func (s *soak) flaky() reaction {
 	var mu sync.Mutex
-	dice := source(s.target.Seed, "soak broker")
+	dice := scenario.Rand(s.target.Seed, "soak broker")
 	roll := func(n int) int {
 		mu.Lock()
 		defer mu.Unlock()

@@ -1,5 +1,7 @@
 package conformance
 
+import "github.com/outbox-suite/outbox/internal/scenario"
+
 // Scenario is one promise and how it is tried.
 type Scenario struct {
 	// Name is Area/WhatHolds.
@@ -16,12 +18,6 @@ type Scenario struct {
 	// lanes is how many the scenario's tables have. Default: 8.
 	lanes int
 	run   func(t *trial)
-}
-
-// alone reports whether the scenario needs the target's server to itself. A soak does only if
-// it may stop the server.
-func (s *Scenario) alone(target *Target) bool {
-	return s.exclusive && (!s.Soak || target.Stop != nil || target.Kill != nil)
 }
 
 // Scenarios returns all scenarios, in the order in which they are listed.
@@ -61,5 +57,15 @@ func Scenarios() []Scenario {
 		moveCanceled, moveResumesAfterCuts, moveResumesAfterKills,
 		idleCostFlat, oldSnapshotOpen, holdIsCheap,
 		everythingAtOnce,
+	}
+}
+
+// suite returns all scenarios, to be run on the target. A soak needs the server to itself only
+// if it may stop it.
+func suite(target *Target) scenario.Suite[Scenario] {
+	return scenario.Suite[Scenario]{
+		Scenarios: Scenarios(), Parallel: defaultParallel,
+		Name:  func(s Scenario) string { return s.Name },
+		Alone: func(s Scenario) bool { return s.exclusive && (!s.Soak || target.Stop != nil || target.Kill != nil) },
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
 // Target describes the engine and server under test, and the faults they allow. Dialect
@@ -252,8 +253,14 @@ func (t Target) withDefaults() (Target, error) {
 		t.Timeout = 10 * max(t.Patience, defaultPatience)
 	}
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(t.Known)), maps.Keys(t.Skip)) {
-		if !slices.ContainsFunc(Scenarios(), func(s Scenario) bool { return s.Name == name }) {
+		if !suite(&t).Has(name) {
 			return t, fmt.Errorf("conformance: target: Skip or Known names %q, which is no scenario", name)
+		}
+	}
+	if t.Seed == 0 {
+		var err error
+		if t.Seed, err = scenario.Seed(); err != nil {
+			return t, fmt.Errorf("conformance: %w", err)
 		}
 	}
 	return t, nil

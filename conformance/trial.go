@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/race"
+	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
 // trial is one run of a scenario, with its tables, broker, relays and history. Only the
@@ -38,6 +38,8 @@ type trial struct {
 	// broker records what is published, and can be told to misbehave.
 	broker *broker
 
+	// run holds the findings, notes and clean-ups.
+	run    *scenario.Trial
 	name   string
 	target *Target
 	tables dialect.Tables
@@ -53,10 +55,7 @@ type trial struct {
 	proxiedDBs  sync.Map
 
 	mu       sync.Mutex
-	got      []string
-	notes    []string
 	doing    string
-	cleanups []func()
 	onStops  []func()
 	relays   []stopper
 	wrote    []written
@@ -87,22 +86,20 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	own, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	t := &trial{
-		ctx: own, cancel: giveUp, name: s.Name, target: target,
-		rand:     source(target.Seed, s.Name),
+		ctx: own, cancel: giveUp, name: s.Name, target: target, broker: newBroker(),
+		run:      &scenario.Trial{Interrupted: func() bool { return own.Err() != nil }},
+		rand:     scenario.Rand(target.Seed, s.Name),
 		revision: make(map[string]int64),
 		dropped:  make(map[string]bool),
 
 		stopsServer: s.Soak || slices.Contains(s.Needs, Restart) || slices.Contains(s.Needs, Crash),
 	}
-	t.broker = newBroker()
-	done := make(chan struct{})
-	go func() { //nolint:contextcheck // what cleans up outlives the deadline on purpose
-		defer close(done)
-		defer t.cleanup()
-		defer t.recover()
+	done := t.run.Go(func() { //nolint:contextcheck // clean-ups outlive the deadline on purpose
+		defer t.stopAll()
+		defer t.run.Recover()
 		t.setUp(s)
 		s.run(t)
-	}()
+	})
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -114,7 +111,8 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	res := Result{Status: Passed, Got: strings.Join(t.got, "\n"), Notes: slices.Clone(t.notes)}
+	found := t.run.Result()
+	res := Result{Status: Passed, Got: found.Got, Notes: found.Notes}
 	var why undecidedError
 	switch {
 	case res.Got != "":
@@ -136,14 +134,6 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 		}
 	}
 	return res
-}
-
-// recover turns a panic into a failure. It must be deferred.
-func (t *trial) recover() {
-	if p := recover(); p != nil {
-		buf := make([]byte, 8<<10)
-		t.breach("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
-	}
 }
 
 // tablesOf names tables by the target's schema and prefix.
@@ -200,13 +190,6 @@ func (t *trial) as(tables *dialect.Tables, roles ...Role) *sql.DB {
 	return t.adopt(db)
 }
 
-// onCleanup registers f to run after the scenario, in last-in, first-out order.
-func (t *trial) onCleanup(f func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.cleanups = append(t.cleanups, f)
-}
-
 // onStop registers f to run before the relays are stopped at the end.
 func (t *trial) onStop(f func()) {
 	t.mu.Lock()
@@ -214,7 +197,8 @@ func (t *trial) onStop(f func()) {
 	t.onStops = append(t.onStops, f)
 }
 
-func (t *trial) cleanup() {
+// stopAll ends what still runs in the background. It precedes the clean-ups.
+func (t *trial) stopAll() {
 	t.mu.Lock()
 	onStops := t.onStops
 	t.mu.Unlock()
@@ -222,18 +206,6 @@ func (t *trial) cleanup() {
 		f()
 	}
 	t.stopRelays()
-	for {
-		t.mu.Lock()
-		n := len(t.cleanups)
-		if n == 0 {
-			t.mu.Unlock()
-			return
-		}
-		f := t.cleanups[n-1]
-		t.cleanups = t.cleanups[:n-1]
-		t.mu.Unlock()
-		f()
-	}
 }
 
 // stopRelays stops every relay that still runs, and waits for them.
@@ -271,18 +243,15 @@ func (t *trial) error(format string, args ...any) {
 	t.breach(format, args...)
 }
 
-// breach records an observation that breaks the promise; the scenario goes on. Call it directly
-// for what no connection's fault excuses. Once t.ctx has ended, calls fail for that reason alone,
-// so the observation is only a note.
-func (t *trial) breach(format string, args ...any) {
-	if t.ctx.Err() != nil {
-		t.note("not judged: "+format, args...)
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.got = append(t.got, fmt.Sprintf(format, args...))
-}
+// breach records a broken promise and continues. Call it directly for what no lost connection
+// can excuse. After t.ctx has ended, it only adds a note.
+func (t *trial) breach(format string, args ...any) { t.run.Errorf(format, args...) }
+
+// note adds a measurement or a count to the result.
+func (t *trial) note(format string, args ...any) { t.run.Notef(format, args...) }
+
+// onCleanup registers f to run after the scenario, in last-in, first-out order.
+func (t *trial) onCleanup(f func()) { t.run.Cleanup(f) }
 
 // inconclusive ends the scenario without a verdict, unless it has already failed.
 func (t *trial) inconclusive(format string, args ...any) {
@@ -295,13 +264,6 @@ func (t *trial) omit(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.omitted = fmt.Sprintf(format, args...)
-}
-
-// note adds a measurement or a count to the result.
-func (t *trial) note(format string, args ...any) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
 // must ends the scenario on an error.

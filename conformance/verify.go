@@ -79,10 +79,7 @@ func (t *trial) verify() {
 	if f.explained+f.recovered > 0 {
 		t.note("%d duplicates explained by faults, %d messages recovered", f.explained, f.recovered)
 	}
-	t.mu.Lock()
-	bad := len(t.got) > 0
-	t.mu.Unlock()
-	if bad || t.ctx.Err() != nil {
+	if t.run.Result().Got != "" || t.ctx.Err() != nil {
 		runtime.Goexit()
 	}
 }

@@ -139,7 +139,7 @@ func (t *trial) awaitCall(what string, call func()) {
 	done, returned := make(chan struct{}), false
 	go func() {
 		defer close(done)
-		defer t.recover()
+		defer t.run.Recover()
 		call()
 		returned = true
 	}()

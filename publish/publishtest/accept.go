@@ -57,7 +57,7 @@ func everythingArrives(t *trial) {
 	t.awaitAll(topic, m, bare)
 	t.awaitAll(other, elsewhere)
 	if got := t.settled(topic); len(got) != 2 {
-		t.errorf("2 messages were published to the topic and %d arrived", len(got))
+		t.Errorf("2 messages were published to the topic and %d arrived", len(got))
 	}
 }
 
@@ -112,10 +112,10 @@ func nilIsNotEmpty(t *trial) {
 	t.awaitAll(topic, none, empty)
 	for _, r := range t.arrived(topic) {
 		if r.ID == none.ID && r.Payload != nil {
-			t.errorf("a nil payload arrived as one of %d bytes", len(r.Payload))
+			t.Errorf("a nil payload arrived as one of %d bytes", len(r.Payload))
 		}
 		if r.ID == empty.ID && r.Payload == nil {
-			t.errorf("an empty payload arrived as none")
+			t.Errorf("an empty payload arrived as none")
 		}
 	}
 }
@@ -136,7 +136,7 @@ func ackedIsDurable(t *trial) {
 		start()
 	}
 	if len(accepted) == 0 {
-		t.fail("no message was accepted although the broker was up")
+		t.Fatalf("no message was accepted although the broker was up")
 	}
 	t.awaitAll(topic, accepted...)
 }
@@ -147,6 +147,6 @@ func largeCall(t *trial) {
 	t.accept(p, ms...)
 	t.awaitAll(topic, ms...)
 	if got := t.settled(topic); len(got) != len(ms) {
-		t.errorf("%d messages were accepted, without any fault, and %d arrived", len(ms), len(got))
+		t.Errorf("%d messages were accepted, without any fault, and %d arrived", len(ms), len(got))
 	}
 }

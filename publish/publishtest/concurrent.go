@@ -46,7 +46,7 @@ func manyCallers(t *trial) {
 				ms := t.messages(topic, size)
 				for i, err := range t.undisturbed(p, ms...) {
 					if err != nil {
-						t.errorf("message %d of %d was not accepted: %v", i+1, size, err)
+						t.Errorf("message %d of %d was not accepted: %v", i+1, size, err)
 					}
 				}
 				mu.Lock()
@@ -59,7 +59,7 @@ func manyCallers(t *trial) {
 	done.Wait()
 	t.awaitAll(topic, all...)
 	if got := t.settled(topic); len(got) != len(all) {
-		t.errorf("%d messages were published and %d arrived", len(all), len(got))
+		t.Errorf("%d messages were published and %d arrived", len(all), len(got))
 	}
 }
 
@@ -72,10 +72,10 @@ func leftAlone(t *trial) {
 	call[0].Payload = append([]byte(nil), m.Payload...)
 	t.accept(p, call...)
 	for _, d := range differences(&m, &Received{Message: call[0].Message}) {
-		t.errorf("the caller's message was changed: %s", d)
+		t.Errorf("the caller's message was changed: %s", d)
 	}
 	if call[0].ID != m.ID || call[0].Seq != m.Seq || call[0].Attempt != m.Attempt || call[0].Replay != m.Replay {
-		t.errorf("the caller's message was changed")
+		t.Errorf("the caller's message was changed")
 	}
 	t.awaitAll(topic, m)
 }
@@ -90,9 +90,9 @@ func closedAcceptsNothing(t *trial) {
 	for i, err := range t.publish(p, t.messages(topic, 3)...) {
 		switch {
 		case err == nil:
-			t.errorf("message %d was accepted by a closed publisher", i+1)
+			t.Errorf("message %d was accepted by a closed publisher", i+1)
 		case relay.IsPermanent(err):
-			t.errorf("message %d was refused for good because the publisher is closed: %v", i+1, err)
+			t.Errorf("message %d was refused for good because the publisher is closed: %v", i+1, err)
 		}
 	}
 	t.returns("a second Close", func() { _ = closer.Close() })

@@ -48,7 +48,7 @@ func duplicateArrivesOnce(t *trial) {
 	got := t.settled(topic)
 	for i := range ms {
 		if n := count(got, ms[i].ID); n != 1 {
-			t.errorf("message %d was published several times and arrived %d times", i+1, n)
+			t.Errorf("message %d was published several times and arrived %d times", i+1, n)
 		}
 	}
 }
@@ -73,6 +73,6 @@ func replayGetsThrough(t *trial) {
 		return marks[0] && marks[1] && marks[2]
 	})
 	if n := count(t.settled(topic), m.ID); t.target.Deduplicates && n != 3 {
-		t.errorf("a message and its two replays, each published twice, arrived %d times instead of 3", n)
+		t.Errorf("a message and its two replays, each published twice, arrived %d times instead of 3", n)
 	}
 }

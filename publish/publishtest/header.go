@@ -71,14 +71,14 @@ func controlsSurvive(t *trial) {
 		case err == nil:
 			accepted = append(accepted, ms[i])
 		case ms[i].ID == plain.ID:
-			t.errorf("a message without headers, in the same call, was not accepted: %v", err)
+			t.Errorf("a message without headers, in the same call, was not accepted: %v", err)
 		case !relay.IsPermanent(err):
-			t.errorf("headers %q are not accepted, and would be tried again and again: %v", ms[i].Headers, err)
+			t.Errorf("headers %q are not accepted, and would be tried again and again: %v", ms[i].Headers, err)
 		}
 	}
 	t.awaitAll(topic, accepted...)
 	if got := t.settled(topic); len(got) > len(accepted) {
-		t.errorf("%d messages were accepted and %d arrived", len(accepted), len(got))
+		t.Errorf("%d messages were accepted and %d arrived", len(accepted), len(got))
 	}
 }
 

@@ -69,7 +69,7 @@ func answerLost(t *trial) {
 	got := t.settled(topic)
 	for i := range all {
 		if n := count(got, all[i].ID); t.target.Deduplicates && n != 1 {
-			t.errorf("the broker removes duplicates, and message %d arrived %d times", i+1, n)
+			t.Errorf("the broker removes duplicates, and message %d arrived %d times", i+1, n)
 		}
 	}
 }
@@ -79,14 +79,14 @@ func halfOpenIsNoticed(t *trial) {
 	topic := t.topic()
 	limit := t.connect(p, topic)
 	if x.Orphan() == 0 {
-		t.skip("the publisher keeps no connection between calls")
+		t.Skip("the publisher keeps no connection between calls")
 	}
 	m := t.message(topic, "key")
 	ctx, cancel := contextFor(t.ctx, shortCall)
 	err := t.call(ctx, p, m)[0]
 	cancel()
 	if err == nil && count(t.settled(topic), m.ID) == 0 {
-		t.errorf("a message was accepted although the connection leads nowhere")
+		t.Errorf("a message was accepted although the connection leads nowhere")
 	}
 	t.recovers(p, m, limit)
 	t.awaitAll(topic, m)
@@ -114,9 +114,9 @@ func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration
 		case err == nil:
 			return
 		case relay.IsPermanent(err):
-			t.fail("a message was refused for good because of its connection: %v", err)
+			t.Fatalf("a message was refused for good because of its connection: %v", err)
 		case time.Since(began) > t.target.Patience || t.ctx.Err() != nil:
-			t.fail("for %v the publisher did not notice that its connection leads nowhere: %v", t.target.Patience, err)
+			t.Fatalf("for %v the publisher did not notice that its connection leads nowhere: %v", t.target.Patience, err)
 		}
 		time.Sleep(retryEvery)
 	}

@@ -138,10 +138,10 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- s
 		case err == nil:
 			return true
 		case relay.IsPermanent(err):
-			t.errorf("a valid message was refused for good: %v", err)
+			t.Errorf("a valid message was refused for good: %v", err)
 			return false
 		case time.Now().After(deadline) || t.ctx.Err() != nil:
-			t.errorf("a message was not accepted within %v; the last error: %v", t.target.Patience, err)
+			t.Errorf("a message was not accepted within %v; the last error: %v", t.target.Patience, err)
 			return false
 		}
 		select {
@@ -171,12 +171,12 @@ func (t *trial) inOrder(topic string, runs map[string][]relay.Message, whole boo
 		}
 		got := first[key]
 		if whole && len(got) != len(run) {
-			t.errorf("%d messages of key %s were accepted and %d arrived", len(run), key, len(got))
+			t.Errorf("%d messages of key %s were accepted and %d arrived", len(run), key, len(got))
 			continue
 		}
 		for i, id := range got {
 			if place[id] != i+1 {
-				t.errorf("message %d of key %s arrived when %d of its key had arrived before", place[id], key, i)
+				t.Errorf("message %d of key %s arrived when %d of its key had arrived before", place[id], key, i)
 				break
 			}
 		}
@@ -213,19 +213,19 @@ func runStopsAtRefusal(t *trial) {
 	for i, err := range errs {
 		switch after := i >= bad && all[i].Key == all[bad].Key; {
 		case i == bad && !relay.IsPermanent(err):
-			t.errorf("a message that is too large was not refused for good: %v", err)
+			t.Errorf("a message that is too large was not refused for good: %v", err)
 		case after && err == nil:
-			t.errorf("message %d was accepted although message %d, before it and of the same key, was refused", i+1, bad+1)
+			t.Errorf("message %d was accepted although message %d, before it and of the same key, was refused", i+1, bad+1)
 		case !after && all[i].Key == all[bad].Key && err != nil:
-			t.errorf("message %d, before the refused one of its key, was not accepted: %v", i+1, err)
+			t.Errorf("message %d, before the refused one of its key, was not accepted: %v", i+1, err)
 		case all[i].Key != all[bad].Key && relay.IsPermanent(err):
-			t.errorf("message %d of another key was refused for good: %v", i+1, err)
+			t.Errorf("message %d of another key was refused for good: %v", i+1, err)
 		}
 	}
 	for _, r := range t.settled(topic) {
 		for i := bad; i < len(all); i++ {
 			if r.ID == all[i].ID && all[i].Key == all[bad].Key {
-				t.errorf("message %d arrived although message %d, before it and of the same key, was refused", i+1, bad+1)
+				t.Errorf("message %d arrived although message %d, before it and of the same key, was refused", i+1, bad+1)
 			}
 		}
 	}
@@ -268,7 +268,7 @@ func runCutInTheMiddle(t *trial) {
 				failed[key] = true
 				rest = append(rest, all[i])
 			case failed[key]:
-				t.errorf("message %d was accepted although one before it of the same key was not", i+1)
+				t.Errorf("message %d was accepted although one before it of the same key was not", i+1)
 			}
 		}
 		t.inOrder(topic, byKey, false)

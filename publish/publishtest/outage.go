@@ -53,20 +53,20 @@ func (t *trial) unavailable(p relay.Publisher, topic string) {
 		for _, err := range errs {
 			switch {
 			case err == nil:
-				t.fail("a message was accepted while the broker was down")
+				t.Fatalf("a message was accepted while the broker was down")
 			case relay.IsPermanent(err):
-				t.fail("a message was refused for good because the broker was down: %v", err)
+				t.Fatalf("a message was refused for good because the broker was down: %v", err)
 			case !relay.IsUnavailable(err):
 				all = false
 				if noticed > 0 || time.Now().After(deadline) {
-					t.fail("while the broker is down an attempt is counted against a message: %v", err)
+					t.Fatalf("while the broker is down an attempt is counted against a message: %v", err)
 				}
 			}
 		}
 		switch {
 		case all && late: // a slow machine can cause this once
 			if lates++; lates > 1 {
-				t.fail("the broker was down and Publish waited for the end of its context")
+				t.Fatalf("the broker was down and Publish waited for the end of its context")
 			}
 		case all:
 			noticed++
@@ -83,7 +83,7 @@ func recoversByItself(t *trial) {
 		start := t.kill()
 		for i, err := range t.publish(p, ms...) {
 			if err == nil {
-				t.fail("message %d was accepted while the broker was down", i+1)
+				t.Fatalf("message %d was accepted while the broker was down", i+1)
 			}
 		}
 		start()
@@ -149,7 +149,7 @@ func killedInMidPublish(t *trial) {
 			case err == nil:
 				accepted = append(accepted, c.ms[i])
 			case relay.IsPermanent(err):
-				t.fail("a message was refused for good because the broker was killed: %v", err)
+				t.Fatalf("a message was refused for good because the broker was killed: %v", err)
 			default:
 				failed = append(failed, c.ms[i])
 			}

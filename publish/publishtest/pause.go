@@ -36,7 +36,7 @@ var pauseScenarios = []Scenario{
 
 func lateRefusal(t *trial) {
 	topic, err := t.target.Partial(t.ctx)
-	t.must(err, "make a destination that refuses some messages")
+	t.Must(err, "make a destination that refuses some messages")
 	ms := t.messages(topic, 1000)
 	var accepted []relay.Message
 	for i, err := range t.undisturbed(t.publisher(), ms...) {
@@ -46,20 +46,20 @@ func lateRefusal(t *trial) {
 	}
 	t.awaitAll(topic, accepted...)
 	if len(accepted) == 0 || len(accepted) == len(ms) {
-		t.errorf("%d of %d messages were accepted: Target.Partial must accept some and refuse others", len(accepted), len(ms))
+		t.Errorf("%d of %d messages were accepted: Target.Partial must accept some and refuse others", len(accepted), len(ms))
 	}
 }
 
 func fullTarget(t *trial) {
 	p := t.publisher()
 	topic, relieve, err := t.target.Full(t.ctx)
-	t.must(err, "make a destination that gets full")
+	t.Must(err, "make a destination that gets full")
 	ms := t.messages(topic, 200)
 	sent := 0
 	for ; err == nil && sent < len(ms); sent++ {
 		err = t.undisturbed(p, ms[sent])[0]
 	}
-	t.must(relieve(t.outlasting()), "lift the limit")
+	t.Must(relieve(t.outlasting()), "lift the limit")
 	t.paused(err, "the destination is full")
 	t.deliver(p, ms[sent-1:]...)
 	t.awaitAll(topic, ms...)
@@ -67,7 +67,7 @@ func fullTarget(t *trial) {
 
 func targetMissingForSeconds(t *trial) {
 	topic, create, err := t.target.Later(t.ctx)
-	t.must(err, "name a destination")
+	t.Must(err, "name a destination")
 	p, m := t.publisher(), t.message(topic, "key")
 	for began, first := time.Now(), true; first || time.Since(began) < 2*time.Second; first = false {
 		err := t.undisturbed(p, m)[0]
@@ -77,7 +77,7 @@ func targetMissingForSeconds(t *trial) {
 		t.paused(err, "the destination is missing")
 		time.Sleep(retryEvery)
 	}
-	t.must(create(t.ctx), "create the destination")
+	t.Must(create(t.ctx), "create the destination")
 	t.deliver(p, m)
 	t.awaitAll(topic, m)
 }
@@ -85,17 +85,17 @@ func targetMissingForSeconds(t *trial) {
 func expiredCredential(t *trial) {
 	topic := t.topic()
 	p, expire, renew, err := t.target.Expiring(t.ctx)
-	t.must(err, "make a publisher whose credential expires")
+	t.Must(err, "make a publisher whose credential expires")
 	t.closeLater(p)
 	ms := t.messages(topic, 2)
 	t.accept(p, ms[0])
-	t.must(expire(t.ctx), "expire the credential")
+	t.Must(expire(t.ctx), "expire the credential")
 	// A broker may just close the connection, which leaves the first outcome unknown.
 	if err := t.publish(p, ms[1])[0]; relay.IsPermanent(err) {
 		t.paused(err, "the credential has expired")
 	}
 	t.paused(t.publish(p, ms[1])[0], "the credential has expired")
-	t.must(renew(t.ctx), "renew the credential")
+	t.Must(renew(t.ctx), "renew the credential")
 	t.deliver(p, ms[1])
 	t.awaitAll(topic, ms...)
 }
@@ -104,10 +104,10 @@ func expiredCredential(t *trial) {
 func (t *trial) paused(err error, cause string) {
 	switch {
 	case err == nil:
-		t.fail("%s, and the message was accepted", cause)
+		t.Fatalf("%s, and the message was accepted", cause)
 	case relay.IsPermanent(err):
-		t.fail("%s, and the message was refused for good: %v", cause, err)
+		t.Fatalf("%s, and the message was refused for good: %v", cause, err)
 	case !relay.IsUnavailable(err):
-		t.fail("%s, and that costs the message an attempt: %v", cause, err)
+		t.Fatalf("%s, and that costs the message an attempt: %v", cause, err)
 	}
 }

@@ -36,15 +36,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -197,7 +195,7 @@ func (t Target) withDefaults() (Target, error) {
 		t.Patience = defaultPatience
 	}
 	for name := range t.Known {
-		if !slices.ContainsFunc(scenarios(), func(s Scenario) bool { return s.Name == name }) {
+		if !suite().Has(name) {
 			return t, fmt.Errorf("publishtest: target: Known names %q, which is not a scenario", name)
 		}
 	}
@@ -217,10 +215,7 @@ type Scenario struct {
 }
 
 // Scenarios returns all scenarios, in the order in which they run.
-func Scenarios() []Scenario { return slices.Clone(scenarios()) }
-
-// scenarios joins the areas, which have one file each.
-func scenarios() []Scenario {
+func Scenarios() []Scenario {
 	return slices.Concat(
 		acceptScenarios,
 		headerScenarios,
@@ -233,6 +228,11 @@ func scenarios() []Scenario {
 		networkScenarios,
 		concurrentScenarios,
 	)
+}
+
+// suite runs the scenarios one after another.
+func suite() scenario.Suite[Scenario] {
+	return scenario.Suite[Scenario]{Scenarios: Scenarios(), Name: func(s Scenario) string { return s.Name }}
 }
 
 // Status is how a scenario ended.
@@ -266,10 +266,8 @@ func Check(ctx context.Context, target Target, match *regexp.Regexp) ([]Result, 
 		return nil, err
 	}
 	var results []Result
-	for _, s := range scenarios() {
-		if match == nil || match.MatchString(s.Name) {
-			results = append(results, run(ctx, &target, &s))
-		}
+	for _, s := range suite().Select(match).Scenarios {
+		results = append(results, run(ctx, &target, &s))
 	}
 	return results, ctx.Err()
 }
@@ -281,63 +279,8 @@ func Run(t *testing.T, target Target) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	byArea := make(map[string][]Scenario)
-	var areas []string
-	for _, s := range scenarios() {
-		area, _, _ := strings.Cut(s.Name, "/")
-		if byArea[area] == nil {
-			areas = append(areas, area)
-		}
-		byArea[area] = append(byArea[area], s)
-	}
-	for _, area := range areas {
-		t.Run(area, func(t *testing.T) {
-			for _, s := range byArea[area] {
-				_, what, _ := strings.Cut(s.Name, "/")
-				t.Run(what, func(t *testing.T) { report(t, run(t.Context(), &target, &s)) })
-			}
-		})
-	}
-}
-
-func report(t *testing.T, r Result) {
-	t.Helper()
-	switch r.Status {
-	case Skipped:
-		t.Skip(r.Reason)
-	case Known:
-		t.Logf("known (%s): %s", r.Reason, r.Got)
-	case Failed:
-		t.Errorf("\npromise: %s\n    got: %s\n  rerun: %s", r.Promise, strings.ReplaceAll(r.Got, "\n", "\n         "), goTest(t.Name()))
-	case Passed:
-	}
-}
-
-// goTest returns the command that reruns the named test.
-func goTest(name string) string {
-	parts := strings.Split(name, "/")
-	for i, p := range parts {
-		parts[i] = "^" + regexp.QuoteMeta(p) + "$"
-	}
-	return fmt.Sprintf("go test %s -run '%s'", folder(), strings.Join(parts, "/"))
-}
-
-// folder returns the path of the package under test, relative to the module root.
-func folder() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "."
-	}
-	for root := dir; ; root = filepath.Dir(root) {
-		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
-			rel, err := filepath.Rel(root, dir)
-			if err != nil {
-				return "."
-			}
-			return "./" + filepath.ToSlash(rel)
-		}
-		if root == filepath.Dir(root) {
-			return "."
-		}
-	}
+	suite().Test(t, func(t *testing.T, s Scenario) {
+		r := run(t.Context(), &target, &s)
+		scenario.Result{Promise: r.Promise, Status: scenario.Status(r.Status), Got: r.Got, Reason: r.Reason, Rerun: scenario.GoTest(t.Name())}.Report(t)
+	})
 }

@@ -21,7 +21,7 @@ var refuseScenarios = []Scenario{
 			t.deliver(p, next)
 			t.awaitAll(topic, next)
 			if n := count(t.settled(topic), m.ID); n > 0 {
-				t.errorf("the message that is too large arrived")
+				t.Errorf("the message that is too large arrived")
 			}
 		},
 	},
@@ -45,7 +45,7 @@ var refuseScenarios = []Scenario{
 			refused(t, err, "a message to an unknown topic")
 			for _, part := range []string{t.target.Unknown, t.target.Remedy} {
 				if err != nil && !strings.Contains(err.Error(), part) {
-					t.errorf("the error does not say %q: %v", part, err)
+					t.Errorf("the error does not say %q: %v", part, err)
 				}
 			}
 		},
@@ -80,11 +80,11 @@ func (t *trial) afterGrace(p relay.Publisher, m relay.Message) error {
 func refused(t *trial, err error, what string) {
 	switch {
 	case err == nil:
-		t.errorf("%s was accepted", what)
+		t.Errorf("%s was accepted", what)
 	case relay.IsUnavailable(err):
-		t.errorf("%s opens the breaker, as if the broker were away: %v", what, err)
+		t.Errorf("%s opens the breaker, as if the broker were away: %v", what, err)
 	case !relay.IsPermanent(err):
-		t.errorf("%s would be tried again and again: %v", what, err)
+		t.Errorf("%s would be tried again and again: %v", what, err)
 	}
 }
 
@@ -100,9 +100,9 @@ func failsAlone(t *trial, topic string, bad relay.Message) {
 		for i, err := range t.undisturbed(p, call...) {
 			switch {
 			case i == at && !relay.IsPermanent(err):
-				t.errorf("message %d of the call, the bad one, was not refused for good: %v", i+1, err)
+				t.Errorf("message %d of the call, the bad one, was not refused for good: %v", i+1, err)
 			case i != at && err != nil:
-				t.errorf("message %d was not accepted because message %d of the call is bad: %v", i+1, at+1, err)
+				t.Errorf("message %d was not accepted because message %d of the call is bad: %v", i+1, at+1, err)
 			}
 		}
 	}

@@ -55,9 +55,9 @@ func slow(t *trial, times, n, size int, limited func() (context.Context, context
 		for i, err := range errs {
 			switch {
 			case err == nil:
-				t.errorf("message %d was accepted although the broker had not answered", i+1)
+				t.Errorf("message %d was accepted although the broker had not answered", i+1)
 			case relay.IsPermanent(err):
-				t.errorf("message %d was refused for good although only the broker was slow: %v", i+1, err)
+				t.Errorf("message %d was refused for good although only the broker was slow: %v", i+1, err)
 			}
 			ms[i].Attempt++
 		}

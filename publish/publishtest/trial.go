@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,13 +18,15 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/internal/stall"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// trial is one run of a scenario. Only the scenario's goroutine may call fail, skip and the
-// methods that wait. The other methods are safe for concurrent use.
+// trial is one run of a scenario. Only the scenario's goroutine may call the methods that wait or
+// that can end it. The others are safe for concurrent use.
 type trial struct {
+	scenario.Trial
 	// ctx ends at the scenario's deadline.
 	ctx    context.Context //nolint:containedctx // of this run
 	target *Target
@@ -33,12 +34,8 @@ type trial struct {
 	stalled func() bool
 	// doubtful is set when a slow machine may have caused a finding.
 	doubtful atomic.Bool
-
-	mu       sync.Mutex
-	got      []string
-	skipped  string
-	seq      int64
-	cleanups []func()
+	// seq numbers the messages.
+	seq atomic.Int64
 }
 
 const (
@@ -56,54 +53,34 @@ const (
 
 // run runs a scenario and returns its result.
 func run(ctx context.Context, target *Target, s *Scenario) Result {
-	r := Result{Scenario: *s, Status: Passed}
-	if r.Reason = target.lacks(s.Needs); r.Reason != "" {
-		r.Status = Skipped
-		return r
+	if why := target.lacks(s.Needs); why != "" {
+		return Result{Scenario: *s, Status: Skipped, Reason: why}
 	}
 	began := time.Now()
-	for range runs {
-		var doubtful bool
-		if r.Got, r.Reason, doubtful = try(ctx, target, s); r.Got == "" || !doubtful || ctx.Err() != nil {
-			break
-		}
+	found, doubtful := try(ctx, target, s)
+	for n := 1; n < runs && found.Got != "" && doubtful && ctx.Err() == nil; n++ {
+		found, doubtful = try(ctx, target, s)
 	}
-	r.Took = time.Since(began)
-	issue, known := target.Known[s.Name]
-	switch {
-	case r.Reason != "":
-		r.Status = Skipped
-	case known && r.Got == "":
+	r := Result{Scenario: *s, Status: Status(found.Status), Got: found.Got, Reason: found.Reason, Took: time.Since(began)}
+	switch issue, known := target.Known[s.Name]; {
+	case known && r.Status == Passed:
 		r.Status, r.Got = Failed, fmt.Sprintf("it passes, but Known explains its failure by %s: remove the entry", issue)
-	case known:
+	case known && r.Status == Failed:
 		r.Status, r.Reason = Known, issue
-	case r.Got != "":
-		r.Status = Failed
 	}
 	return r
 }
 
-func try(ctx context.Context, target *Target, s *Scenario) (got, skipped string, doubtful bool) {
+// try runs a scenario once. doubtful reports whether a slow machine may have caused a finding.
+func try(ctx context.Context, target *Target, s *Scenario) (_ scenario.Result, doubtful bool) {
 	ctx, cancel := context.WithTimeout(ctx, 4*max(target.Patience, defaultPatience))
 	defer cancel()
-	t := &trial{ctx: ctx, target: target, stalled: stall.Watch(ctx)}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer t.cleanUp()
-		defer func() {
-			if p := recover(); p != nil {
-				buf := make([]byte, 8<<10)
-				t.errorf("panic: %v\n%s", p, buf[:runtime.Stack(buf, false)])
-			}
-		}()
+	t := &trial{Trial: scenario.Trial{MaxFindings: 10}, ctx: ctx, target: target, stalled: stall.Watch(ctx)}
+	<-t.Go(func() {
 		t.need(s.Needs)
 		s.run(t)
-	}()
-	<-done
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.Join(t.got, "\n"), t.skipped, t.doubtful.Load()
+	})
+	return t.Result(), t.doubtful.Load()
 }
 
 // need skips the scenario when the publisher lacks an optional interface.
@@ -112,93 +89,38 @@ func (t *trial) need(needs []Need) {
 		switch p := n; p {
 		case Ordered:
 			if o, ok := t.publisher().(relay.Orderer); !ok || !o.KeepsOrder() {
-				t.skip("the publisher does not claim to keep order by itself (relay.Orderer): the relay hands it one message a key")
+				t.Skip("the publisher does not claim to keep order by itself (relay.Orderer): the relay hands it one message a key")
 			}
 		case Closing:
 			if _, ok := t.publisher().(io.Closer); !ok {
-				t.skip("the publisher is not an io.Closer")
+				t.Skip("the publisher is not an io.Closer")
 			}
 		default: // checked by lacks
 		}
 	}
 }
 
-// errorf records a finding and continues.
-func (t *trial) errorf(format string, args ...any) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	const most = 10
-	switch text := fmt.Sprintf(format, args...); len(t.got) {
-	case most:
-		t.got = append(t.got, "…")
-	case most + 1:
-	default:
-		t.got = append(t.got, text)
-	}
-}
-
-// fail records a finding and ends the scenario.
-func (t *trial) fail(format string, args ...any) {
-	t.errorf(format, args...)
-	runtime.Goexit()
-}
-
-func (t *trial) skip(reason string) {
-	t.mu.Lock()
-	t.skipped = reason
-	t.mu.Unlock()
-	runtime.Goexit()
-}
-
-// must ends the scenario if a setup step fails.
-func (t *trial) must(err error, doing string) {
-	if err != nil {
-		t.fail("%s: %v", doing, err)
-	}
-}
-
-func (t *trial) onCleanUp(f func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.cleanups = append(t.cleanups, f)
-}
-
-func (t *trial) cleanUp() {
-	for {
-		t.mu.Lock()
-		n := len(t.cleanups)
-		if n == 0 {
-			t.mu.Unlock()
-			return
-		}
-		f := t.cleanups[n-1]
-		t.cleanups = t.cleanups[:n-1]
-		t.mu.Unlock()
-		f()
-	}
-}
-
 // publisher returns a new publisher, which is closed when the scenario ends.
 func (t *trial) publisher() relay.Publisher {
 	p, err := t.target.New(t.ctx)
-	t.must(err, "make a publisher")
+	t.Must(err, "make a publisher")
 	t.closeLater(p)
 	return p
 }
 
 func (t *trial) closeLater(p relay.Publisher) {
 	if c, ok := p.(io.Closer); ok {
-		t.onCleanUp(func() { t.returns("Close", func() { _ = c.Close() }) })
+		t.Cleanup(func() { t.returns("Close", func() { _ = c.Close() }) })
 	}
 }
 
 // through returns a publisher that reaches the broker through a proxy.
 func (t *trial) through() (relay.Publisher, *proxy.Proxy) {
 	x, err := proxy.Listen(t.ctx, t.target.Network.Address)
-	t.must(err, "make a proxy")
-	t.onCleanUp(x.Close)
+	t.Must(err, "make a proxy")
+	t.Cleanup(x.Close)
 	p, err := t.target.Network.New(t.ctx, x.Addr())
-	t.must(err, "make a publisher that goes through a proxy")
+	t.Must(err, "make a publisher that goes through a proxy")
 	t.closeLater(p)
 	return p, x
 }
@@ -213,15 +135,15 @@ func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 	resume = func() {
 		if stalled {
 			stalled = false
-			t.must(t.target.Resume(t.outlasting()), "resume the broker")
+			t.Must(t.target.Resume(t.outlasting()), "resume the broker")
 		}
 	}
 	freeze = func() {
-		t.must(t.target.Pause(t.ctx), "pause the broker")
+		t.Must(t.target.Pause(t.ctx), "pause the broker")
 		stalled = true
 	}
 	p = t.publisher()
-	t.onCleanUp(resume)
+	t.Cleanup(resume)
 	return p, freeze, resume
 }
 
@@ -230,30 +152,27 @@ func (t *trial) outlasting() context.Context { return context.WithoutCancel(t.ct
 
 // kill kills the broker and returns a function that restarts it. Cleanup also restarts it.
 func (t *trial) kill() (start func()) {
-	t.must(t.target.Kill(t.ctx), "kill the broker")
+	t.Must(t.target.Kill(t.ctx), "kill the broker")
 	started := false
 	start = func() {
 		if !started {
 			started = true
-			t.must(t.target.Start(t.outlasting()), "start the broker")
+			t.Must(t.target.Start(t.outlasting()), "start the broker")
 		}
 	}
-	t.onCleanUp(start)
+	t.Cleanup(start)
 	return start
 }
 
 func (t *trial) topic() string {
 	topic, err := t.target.Topic(t.ctx)
-	t.must(err, "make a topic")
+	t.Must(err, "make a topic")
 	return topic
 }
 
 // message returns a new message. An empty key means no key.
 func (t *trial) message(topic, key string) relay.Message {
-	t.mu.Lock()
-	t.seq++
-	n := t.seq
-	t.mu.Unlock()
+	n := t.seq.Add(1)
 	return relay.Message{
 		Message: outbox.Message{
 			ID: newID(), Topic: topic, Key: key, Type: "tried", ContentType: "application/json",
@@ -289,7 +208,7 @@ func (t *trial) returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
 	if !stall.Await(t.forever(), done) {
-		t.errorf("%s did not return within %v", what, t.forever())
+		t.Errorf("%s did not return within %v", what, t.forever())
 		return false
 	}
 	return true
@@ -319,7 +238,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 		defer close(done)
 		defer func() {
 			if r := recover(); r != nil {
-				t.errorf("Publish panicked: %v", r)
+				t.Errorf("Publish panicked: %v", r)
 				errs = same(len(ms), errors.New("it panicked"))
 			}
 		}()
@@ -330,7 +249,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	case <-ctx.Done():
 		if !stall.Await(soon, done) {
 			t.doubtful.Store(true)
-			t.errorf("Publish had not returned %v after its context ended", soon)
+			t.Errorf("Publish had not returned %v after its context ended", soon)
 			return same(len(ms), errors.New("it did not return"))
 		}
 	}
@@ -338,7 +257,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	case errs == nil:
 		errs = make([]error, len(ms))
 	case len(errs) != len(ms):
-		t.errorf("Publish returned %d results for %d messages", len(errs), len(ms))
+		t.Errorf("Publish returned %d results for %d messages", len(errs), len(ms))
 		return same(len(ms), errors.New("it returned a wrong number of results"))
 	}
 	for _, err := range errs {
@@ -352,7 +271,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 
 func (t *trial) keepsSecret(err error) {
 	if err != nil && t.target.Secret != "" && strings.Contains(err.Error(), t.target.Secret) {
-		t.errorf("an error holds the secret: %v", err)
+		t.Errorf("an error holds the secret: %v", err)
 	}
 }
 
@@ -368,7 +287,7 @@ func same(n int, err error) []error {
 func (t *trial) accept(p relay.Publisher, ms ...relay.Message) {
 	for i, err := range t.undisturbed(p, ms...) {
 		if err != nil {
-			t.fail("message %d of %d was not accepted: %v", i+1, len(ms), err)
+			t.Fatalf("message %d of %d was not accepted: %v", i+1, len(ms), err)
 		}
 	}
 }
@@ -384,7 +303,7 @@ func (t *trial) persist(p relay.Publisher, ms ...relay.Message) bool {
 				ms[i].Attempt++
 				left, last = append(left, ms[i]), err
 				if relay.IsPermanent(err) {
-					t.errorf("a valid message was refused for good: %v", err)
+					t.Errorf("a valid message was refused for good: %v", err)
 					return false
 				}
 			}
@@ -394,7 +313,7 @@ func (t *trial) persist(p relay.Publisher, ms ...relay.Message) bool {
 		case len(ms) == 0:
 			return true
 		case time.Now().After(deadline) || t.ctx.Err() != nil:
-			t.errorf("%d messages were not accepted within %v; the last error: %v", len(ms), t.target.Patience, last)
+			t.Errorf("%d messages were not accepted within %v; the last error: %v", len(ms), t.target.Patience, last)
 			return false
 		}
 		time.Sleep(retryEvery)
@@ -441,7 +360,7 @@ func (t *trial) await(topic, what string, done func(got []Received) bool) {
 			return
 		}
 		if time.Now().After(deadline) || t.ctx.Err() != nil {
-			t.fail("waited %v for %s: %d messages have arrived, the last error is %v", t.target.Patience, what, len(got), err)
+			t.Fatalf("waited %v for %s: %d messages have arrived, the last error is %v", t.target.Patience, what, len(got), err)
 		}
 		time.Sleep(pollEvery)
 	}
@@ -470,7 +389,7 @@ func (t *trial) awaitAll(topic string, ms ...relay.Message) {
 	for i := range all {
 		if m := sent[all[i].ID]; m != nil {
 			for _, d := range differences(m, &all[i]) {
-				t.errorf("%s", d)
+				t.Errorf("%s", d)
 			}
 		}
 	}

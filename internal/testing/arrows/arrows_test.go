@@ -36,6 +36,7 @@ var rules = []rule{
 	{folder: "internal/survey", own: []string{".", "dialect"}},
 	{folder: "internal/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
 	{folder: "internal/stall", own: []string{"relay"}},
+	{folder: "internal/scenario"},
 	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 
