@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
@@ -122,15 +123,12 @@ func (t *trial) dice(name string) func(n int) int {
 type gate struct {
 	opened chan struct{}
 	once   sync.Once
-	mu     sync.Mutex
-	came   int
+	came   atomic.Int64
 }
-
-func newGate() *gate { return &gate{opened: make(chan struct{})} }
 
 // gate returns a gate that opens when the scenario ends, if not before.
 func (t *trial) gate() *gate {
-	g := newGate()
+	g := &gate{opened: make(chan struct{})}
 	t.onStop(g.open)
 	return g
 }
@@ -140,9 +138,7 @@ func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
 
 // pass waits until the gate is open, or the context ends.
 func (g *gate) pass(ctx context.Context) {
-	g.mu.Lock()
-	g.came++
-	g.mu.Unlock()
+	g.came.Add(1)
 	select {
 	case <-g.opened:
 	case <-ctx.Done():
@@ -150,8 +146,4 @@ func (g *gate) pass(ctx context.Context) {
 }
 
 // waiting returns how many callers have reached the gate.
-func (g *gate) waiting() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.came
-}
+func (g *gate) waiting() int { return int(g.came.Load()) }

@@ -14,11 +14,23 @@ import (
 const holder = "holder"
 
 // hold claims or reclaims lane 0 with a long lease.
-func (t *trial) hold() dialect.Lease {
-	lease := dialect.Lease{Lane: 0, Owner: holder}
-	// A lost session may still lock the lane.
-	t.await("a claim of lane 0, which is free or the claimer's own", func() bool {
-		epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, holder, longTime)
+func (t *trial) hold() dialect.Lease { return t.awaitClaim(t.box, holder, longTime) }
+
+// claim takes lane 0 of box, which must be free or the owner's.
+func (t *trial) claim(box *outbox.Outbox, owner string, ttl time.Duration) dialect.Lease {
+	epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, owner, ttl)
+	t.must(err, "claim lane 0")
+	if !ok {
+		t.fail("lane 0 is free, but %q could not claim it", owner)
+	}
+	return dialect.Lease{Lane: 0, Owner: owner, Epoch: epoch}
+}
+
+// awaitClaim claims lane 0 as soon as the previous lease ends, or a lost session unlocks it.
+func (t *trial) awaitClaim(box *outbox.Outbox, owner string, ttl time.Duration) dialect.Lease {
+	lease := dialect.Lease{Lane: 0, Owner: owner}
+	t.await(fmt.Sprintf("%q to get lane 0", owner), func() bool {
+		epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, owner, ttl)
 		t.must(err, "claim lane 0")
 		lease.Epoch = epoch
 		return ok
@@ -26,14 +38,15 @@ func (t *trial) hold() dialect.Lease {
 	return lease
 }
 
-// claim takes lane 0 by hand, for a relay's shortest lease.
-func (t *trial) claim(owner string) dialect.Lease {
-	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, owner, leaseTime)
-	t.must(err, "claim lane 0")
-	if !ok {
-		t.fail("lane 0 is free and %q could not claim it", owner)
-	}
-	return dialect.Lease{Lane: 0, Owner: owner, Epoch: epoch}
+func (t *trial) release(lease dialect.Lease) {
+	t.must(t.store().Release(t.ctx, t.db, lease), "release")
+}
+
+// poll returns the first lane with work for the owner, if there is one.
+func (t *trial) poll(owner string) []dialect.Candidate {
+	lanes, err := t.store().Poll(t.ctx, t.db, owner, 1)
+	t.must(err, "poll")
+	return lanes
 }
 
 // ready reads the ready rows of lane 0.
@@ -58,17 +71,14 @@ func refs(rows []dialect.Row) []dialect.Ref {
 	return list
 }
 
-// settle settles by hand and must succeed.
+// settle stores a settlement and must succeed.
 func (t *trial) settle(lease dialect.Lease, s dialect.Settlement) {
-	ok, err := t.store().Settle(t.ctx, t.db, lease, longTime, s)
-	t.must(err, "settle")
-	if !ok {
-		t.fail("a settle was refused under a valid lease (epoch %d)", lease.Epoch)
-	}
+	t.must(refused(t.store().Settle(t.ctx, t.db, lease, longTime, s)), "settle under a valid lease (epoch %d)", lease.Epoch)
 }
 
 var errLeaseRefused = errors.New("refused: the lease is said to be lost")
 
+// refused turns a store's refusal of a lease into an error.
 func refused(ok bool, err error) error {
 	if err == nil && !ok {
 		return errLeaseRefused
@@ -81,12 +91,7 @@ func refused(ok bool, err error) error {
 func (t *trial) fill(box *outbox.Outbox, n int, keep bool) {
 	const most = 1000
 	store, db := box.Store(), box.DB()
-	epoch, ok, err := store.Claim(t.ctx, db, 0, holder, 10*time.Minute)
-	t.must(err, "claim lane 0")
-	if !ok {
-		t.fail("lane 0 could not be claimed")
-	}
-	lease := dialect.Lease{Lane: 0, Owner: holder, Epoch: epoch}
+	lease := t.claim(box, holder, longTime)
 	payload := make([]byte, 100)
 	var after int64
 	for done := 0; done < n; {
@@ -95,22 +100,14 @@ func (t *trial) fill(box *outbox.Outbox, n int, keep bool) {
 		for i := range batch {
 			batch[i] = outbox.Message{Topic: "filled", Type: "filled", Key: fmt.Sprint("key-", i%50), Payload: payload}
 		}
-		tx, err := db.BeginTx(t.ctx, nil)
-		t.must(err, "begin")
-		_, err = box.Enqueue(t.ctx, tx, batch...)
-		t.must(err, "enqueue")
-		t.must(tx.Commit(), "commit")
+		t.must(commitTo(t.ctx, box, batch...), "enqueue")
 		rows, err := store.Ready(t.ctx, db, 0, after, dialect.Limit{Rows: most})
 		t.must(err, "read ready")
 		if len(rows) != len(batch) {
 			t.fail("%d of %d messages are ready", len(rows), len(batch))
 		}
 		after = rows[len(rows)-1].Seq
-		ok, err := store.Settle(t.ctx, db, lease, 10*time.Minute, dialect.Settlement{Archive: keep, Published: refs(rows)})
-		t.must(err, "settle")
-		if !ok {
-			t.fail("a settle was refused under a valid lease")
-		}
+		t.must(refused(store.Settle(t.ctx, db, lease, longTime, dialect.Settlement{Archive: keep, Published: refs(rows)})), "settle")
 		done += len(batch)
 	}
 	t.must(store.Release(t.ctx, db, lease), "release")
@@ -118,31 +115,21 @@ func (t *trial) fill(box *outbox.Outbox, n int, keep bool) {
 
 // clear empties the ready and parked messages of lane 0 and frees it.
 func (t *trial) clear() {
-	_, err := t.operator.Discard(t.ctx, outbox.Filter{All: true, States: allStates}, 0)
-	t.must(err, "discard what is parked")
+	t.discard(outbox.Filter{All: true, States: allStates})
 	lease := t.hold()
-	for {
-		rows := t.ready()
-		if len(rows) == 0 {
-			break
-		}
+	for rows := t.ready(); len(rows) > 0; rows = t.ready() {
 		t.settle(lease, dialect.Settlement{Published: refs(rows)})
 	}
-	t.must(t.store().Release(t.ctx, t.db, lease), "release")
+	t.release(lease)
 }
 
 // snapshot describes lane 0 and the lanes' owners, to detect changes.
 func (t *trial) snapshot() string {
 	var b strings.Builder
-	rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: 1000})
-	t.must(err, "read ready")
-	for i := range rows {
-		fmt.Fprintf(&b, "ready %d; ", rows[i].Seq)
+	for _, row := range t.ready() {
+		fmt.Fprintf(&b, "ready %d; ", row.Seq)
 	}
-	parked, err := t.operator.Parked(t.ctx, outbox.Filter{All: true}, 0, 1000)
-	t.must(err, "list parked")
-	for i := range parked {
-		p := &parked[i]
+	for _, p := range t.parked(everything) {
 		fmt.Fprintf(&b, "%s %d seq %d attempts %d; ", p.State, p.Pos, p.Seq, p.Attempts)
 	}
 	s := t.stats()

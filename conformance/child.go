@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,8 +36,8 @@ type child struct {
 	// spare stops the expiry of a paused relay's leases.
 	spare func()
 
+	up      atomic.Bool
 	mu      sync.Mutex
-	up      bool
 	stopped point
 	events  map[string]int
 	stderr  strings.Builder
@@ -94,20 +95,11 @@ func (t *trial) spawn(with childWith) *child {
 	t.relays = append(t.relays, c)
 	t.mu.Unlock()
 	c.send(spec)
-	isUp := func() bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return c.up
-	}
 	t.await("the child process to come up", func() bool {
-		select {
-		case <-c.gone:
-			if !isUp() {
-				t.fail("the child process ended at its start: %v: %s", c.status, c.errors())
-			}
-		default:
+		if closed(c.gone) && !c.up.Load() {
+			t.fail("the child process ended at its start: %v: %s", c.status, c.errors())
 		}
-		return isUp()
+		return c.up.Load()
 	})
 	return c
 }
@@ -148,9 +140,7 @@ func (c *child) serve(stdout io.Reader) {
 		}
 		switch {
 		case line.Up:
-			c.mu.Lock()
-			c.up = true
-			c.mu.Unlock()
+			c.up.Store(true)
 		case line.GaveUp:
 			c.t.broker.unheard(c.name, line.Messages)
 		case line.Call > 0:
@@ -203,10 +193,8 @@ func (c *child) publish(line fromChild) {
 // awaitStop waits until the child has stopped at its point.
 func (c *child) awaitStop() {
 	c.t.await("the child process to stop at its point", func() bool {
-		select {
-		case <-c.gone:
-			c.t.fail("the child process ended before it came to its point: %v: %s", c.status, c.errors())
-		default:
+		if closed(c.gone) {
+			c.t.fail("the child process ended before it reached its point: %v: %s", c.status, c.errors())
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -262,17 +250,13 @@ func (c *child) proceed() {
 // stop asks the relay to stop gracefully and waits; a process that does not
 // end in time is killed.
 func (c *child) stop() {
-	select {
-	case <-c.gone:
-	default:
+	if !closed(c.gone) {
 		_ = c.cmd.Process.Signal(proceedSignal)
 		_ = c.cmd.Process.Signal(syscall.SIGTERM)
 		c.resume()
-		late := time.NewTimer(5 * time.Minute) // well past the grace
-		defer late.Stop()
 		select {
 		case <-c.gone:
-		case <-late.C:
+		case <-time.After(5 * time.Minute): // well past the grace period
 			c.t.error("child process %s did not stop: %s", c.name, c.errors())
 			c.expires = false
 			c.kill()

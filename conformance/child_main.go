@@ -95,9 +95,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 	tapped := tap(db, wire{before: w.beforeStatement, after: w.afterStatement})
 	defer tapped.Close()
 	tapped.SetMaxIdleConns(5)
-	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after}), outbox.Config{
-		Schema: spec.Tables.Schema, Prefix: spec.Tables.Prefix, Lanes: spec.Tables.Lanes,
-	})
+	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after}), configOf(spec.Tables))
 	if err != nil {
 		return err
 	}
@@ -112,7 +110,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 
 // produceAndDie is a child process that is a producer. It returns only an error.
 func produceAndDie(out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childSpec) error {
-	box, err := outbox.New(db, d, outbox.Config{Schema: spec.Tables.Schema, Prefix: spec.Tables.Prefix, Lanes: spec.Tables.Lanes})
+	box, err := outbox.New(db, d, configOf(spec.Tables))
 	if err != nil {
 		return err
 	}
@@ -295,13 +293,7 @@ func (w *worker) observe(e relay.Event) {
 		return
 	case relay.Attempted:
 		return
-	case relay.Claimed:
-		line.Lane = e.Lane
-	case relay.Settled:
-		line.Lane = e.Lane
 	case relay.LeaseLost:
-		line.Lane = e.Lane
-	case relay.Released:
 		line.Lane = e.Lane
 	}
 	w.send(line)

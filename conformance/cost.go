@@ -173,13 +173,7 @@ func (g *gauge) read(call string, want int, do func() ([]dialect.Row, error)) (r
 
 // leased counts a call that needs the lane, and must get it.
 func (g *gauge) leased(call string, do func() (bool, error)) {
-	g.count(call, func() error {
-		ok, err := do()
-		if err == nil && !ok {
-			return errors.New("it was refused, though nobody else wants the lane")
-		}
-		return err
-	})
+	g.count(call, func() error { return refused(do()) })
 }
 
 // turn passes a few messages through the outbox with the calls of a producer and a relay.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // endLease makes a lease expire, as if its time were over. Unlike a release, it leaves the
@@ -21,21 +22,16 @@ func (t *trial) endLease(lease dialect.Lease) {
 // called or the scenario ends. Once is not enough: the last claim or settle of a dead
 // relay may still commit.
 func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
-	stopped := newGate()
+	ctx, cancel := context.WithCancel(t.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for {
-			// stop cancels no statement, which could then take effect later.
+		// Use t.ctx: a statement that stop canceled could still take effect later.
+		for expireOnce(t.ctx, box, owner); backoff.Sleep(ctx, pollTime); {
 			expireOnce(t.ctx, box, owner)
-			select {
-			case <-stopped.opened:
-				return
-			case <-time.After(pollTime):
-			}
 		}
 	})
 	stop = func() {
-		stopped.open()
+		cancel()
 		running.Wait()
 	}
 	t.onStop(stop)

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -69,6 +70,17 @@ var errKilled = inject(dialect.Other, "the relay is dead")
 
 // hooked wraps d so that h runs around each operation of a relay.
 func hooked(d dialect.Dialect, h hooks) dialect.Dialect { return &hookedDialect{d, h} }
+
+// counted wraps d and counts the finished operations of that name.
+func counted(d dialect.Dialect, name string) (dialect.Dialect, *atomic.Int64) {
+	n := new(atomic.Int64)
+	return hooked(d, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
+		if o.name == name {
+			n.Add(1)
+		}
+		return err
+	}}), n
+}
 
 type hookedDialect struct {
 	dialect.Dialect

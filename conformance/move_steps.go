@@ -55,10 +55,6 @@ func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop fun
 	return err
 }
 
-func configOf(t dialect.Tables) outbox.Config {
-	return outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes}
-}
-
 // moveAndWait is a child process that moves an outbox and waits at its point to be killed.
 func moveAndWait(stdin io.Reader, out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childSpec, reopen Reopen) error {
 	toDialect, toDB, err := reopen(spec.Move.Source)

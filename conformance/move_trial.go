@@ -78,14 +78,7 @@ func (t *trial) startOn(side *trial) {
 		dialect: side.target.Dialect, tables: &side.tables, db: side.as(&side.tables, Relay),
 		config: func(c *relay.Config) { c.PollMax = 4 * pollTime },
 	})
-	t.await("the relay to poll", func() bool {
-		select {
-		case <-p.polled:
-			return true
-		default:
-			return false
-		}
-	})
+	t.await("the relay to poll", func() bool { return closed(p.polled) })
 }
 
 // when returns a progress callback that calls f once, at a stage and table.
@@ -95,6 +88,15 @@ func when(stage move.Stage, table dialect.Table, f func()) func(move.Progress) {
 		if !called && p.Stage == stage && p.Table == table {
 			called = true
 			f()
+		}
+	}
+}
+
+// each returns a progress callback that calls all the others.
+func each(callbacks ...func(move.Progress)) func(move.Progress) {
+	return func(p move.Progress) {
+		for _, f := range callbacks {
+			f(p)
 		}
 	}
 }
@@ -124,7 +126,7 @@ func (t *trial) inLane(key string, outcome func(rows []dialect.Ref) dialect.Sett
 	}
 	_, err = t.store().Settle(t.ctx, t.db, lease, time.Minute, outcome(refs))
 	t.must(err, "settle")
-	t.must(t.store().Release(t.ctx, t.db, lease), "release")
+	t.release(lease)
 }
 
 // furnish fills every table but that of revisions. The broker is owed the messages that

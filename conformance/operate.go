@@ -1,6 +1,10 @@
 package conformance
 
 import (
+	"context"
+
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 )
@@ -8,7 +12,37 @@ import (
 // everything selects all messages.
 var everything = outbox.Filter{All: true}
 
+// withIDs selects messages by id.
+func withIDs(ids ...uuid.UUID) outbox.Filter { return outbox.Filter{IDs: ids} }
+
 var allStates = []string{dialect.Scheduled, dialect.Retry, dialect.Held, dialect.Dead}
+
+// requeue, discard and replay run an operator's command without a limit, and return how many
+// messages it changed.
+func (t *trial) requeue(f outbox.Filter) int { return t.command("requeue", t.operator.Requeue, f) }
+func (t *trial) discard(f outbox.Filter) int { return t.command("discard", t.operator.Discard, f) }
+func (t *trial) replay(f outbox.Filter) int  { return t.command("replay", t.operator.Replay, f) }
+
+func (t *trial) command(name string, do func(context.Context, outbox.Filter, int) (int, error), f outbox.Filter) int {
+	n, err := do(t.ctx, f, 0)
+	t.must(err, "%s", name)
+	return n
+}
+
+// requeueParked makes all dead, retried and scheduled messages due.
+func (t *trial) requeueParked() {
+	for _, state := range []string{dialect.Dead, dialect.Retry, dialect.Scheduled} {
+		t.requeue(outbox.Filter{States: []string{state}})
+	}
+}
+
+// requeueUntilPublished requeues the selected messages until every committed one is published.
+func (t *trial) requeueUntilPublished(f outbox.Filter) {
+	t.await("the requeued messages to be published", func() bool {
+		t.requeue(f)
+		return t.allPublished()
+	})
+}
 
 // stats are the counts of the scenario's tables.
 func (t *trial) stats() dialect.Stats {
@@ -33,7 +67,7 @@ func (t *trial) parked(f outbox.Filter) []outbox.Parked {
 
 // parkedOf lists what is parked.
 func (t *trial) parkedOf(box *outbox.Outbox) []outbox.Parked {
-	list, err := box.Parked(t.ctx, outbox.Filter{All: true}, 0, 10_000)
+	list, err := box.Parked(t.ctx, everything, 0, 10_000)
 	t.must(err, "list parked")
 	return list
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
@@ -54,13 +55,39 @@ func (t *trial) newID(from *rand.Rand) uuid.UUID {
 	return id
 }
 
-// messages makes n messages of a key.
+// delayed returns a message with a delay.
+func (t *trial) delayed(key string, delay time.Duration) outbox.Message {
+	m := t.message(key)
+	m.Delay = delay
+	return m
+}
+
+// messages returns n messages of a key.
 func (t *trial) messages(key string, n int) []outbox.Message {
+	return t.spread(n, func(int) string { return key })
+}
+
+// spread returns n messages. The ith one has the key key(i).
+func (t *trial) spread(n int, key func(i int) string) []outbox.Message {
 	all := make([]outbox.Message, n)
 	for i := range all {
-		all[i] = t.message(key)
+		all[i] = t.message(key(i))
 	}
 	return all
+}
+
+// mixed returns n messages of a topic. Every second one has no key, the others one of their own.
+func (t *trial) mixed(topic string, n int) []outbox.Message {
+	all := t.spread(n, func(i int) string { return []string{"", fmt.Sprint(topic, "-", t.rand.Uint64())}[i%2] })
+	for i := range all {
+		all[i].Topic = topic
+	}
+	return all
+}
+
+// inTurn returns a key function for spread that takes n keys in turn.
+func inTurn(n int) func(i int) string {
+	return func(i int) string { return fmt.Sprint("key-", i%n) }
 }
 
 // write is a producer's open transaction whose messages are in the history.
@@ -69,7 +96,6 @@ type write struct {
 	tx       *sql.Tx
 	box      *outbox.Outbox
 	messages []outbox.Message
-	over     bool
 }
 
 // begin opens a producer's transaction.
@@ -77,11 +103,15 @@ func (t *trial) begin() *write { return t.beginOn(t.producer) }
 
 // beginOn is begin on another pool.
 func (t *trial) beginOn(box *outbox.Outbox) *write {
-	tx, err := box.DB().BeginTx(t.ctx, nil)
-	t.must(err, "begin a producer's transaction")
-	w := &write{t: t, tx: tx, box: box}
+	return &write{t: t, tx: t.beginTx(box.DB()), box: box}
+}
+
+// beginTx opens a transaction, which is rolled back after the scenario if it is still open.
+func (t *trial) beginTx(db *sql.DB) *sql.Tx {
+	tx, err := db.BeginTx(t.ctx, nil)
+	t.must(err, "begin a transaction")
 	t.onCleanup(func() { _ = tx.Rollback() })
-	return w
+	return tx
 }
 
 // enqueue writes messages and must succeed.
@@ -101,10 +131,10 @@ func (w *write) commit() {
 func (w *write) tryCommit() error {
 	err := w.tx.Commit()
 	if err != nil {
-		w.end(inDoubt)
+		w.t.record(inDoubt, w.messages...)
 		return err
 	}
-	w.end(committed)
+	w.t.record(committed, w.messages...)
 	var keys []string
 	for i := range w.messages {
 		keys = append(keys, w.messages[i].Key)
@@ -116,16 +146,8 @@ func (w *write) tryCommit() error {
 // rollBack rolls back and must succeed.
 func (w *write) rollBack() {
 	err := w.tx.Rollback()
-	w.end(rolledBack)
+	w.t.record(rolledBack, w.messages...)
 	w.t.must(err, "roll back a producer's transaction")
-}
-
-func (w *write) end(f fate) {
-	if w.over {
-		return
-	}
-	w.over = true
-	w.t.record(f, w.messages...)
 }
 
 // record puts messages into the history that were written by other means.
@@ -142,36 +164,37 @@ func (t *trial) record(f fate, messages ...outbox.Message) {
 
 // enqueue commits n messages of one key in one transaction and returns them.
 func (t *trial) enqueue(key string, n int) []outbox.Message {
-	messages := make([]outbox.Message, n)
-	for i := range messages {
-		messages[i] = t.message(key)
-	}
+	messages := t.messages(key, n)
 	t.enqueueAll(messages...)
 	return messages
 }
 
 // enqueueAll commits the messages in one transaction.
-func (t *trial) enqueueAll(messages ...outbox.Message) {
-	w := t.begin()
+func (t *trial) enqueueAll(messages ...outbox.Message) { t.enqueueOn(t.producer, messages...) }
+
+// enqueueOn is enqueueAll on another pool.
+func (t *trial) enqueueOn(box *outbox.Outbox, messages ...outbox.Message) {
+	w := t.beginOn(box)
 	w.enqueue(messages...)
 	w.commit()
 }
 
-// enqueueUnseen commits messages without adding them to the history yet.
+// enqueueUnseen commits messages without adding them to the history.
 func (t *trial) enqueueUnseen(messages ...outbox.Message) {
-	err := t.box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := t.box.Enqueue(ctx, tx, messages...)
+	t.must(commitTo(t.ctx, t.box, messages...), "enqueue %d messages", len(messages))
+}
+
+// commitTo enqueues messages in a transaction of their own.
+func commitTo(ctx context.Context, box *outbox.Outbox, messages ...outbox.Message) error {
+	return box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := box.Enqueue(ctx, tx, messages...)
 		return err
 	})
-	t.must(err, "enqueue %d messages", len(messages))
 }
 
 // offer tries to commit messages, and puts them into the history if that works.
 func (t *trial) offer(box *outbox.Outbox, messages ...outbox.Message) error {
-	err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := box.Enqueue(ctx, tx, messages...)
-		return err
-	})
+	err := commitTo(t.ctx, box, messages...)
 	if err == nil {
 		t.record(committed, messages...)
 	}
@@ -233,7 +256,7 @@ func (t *trial) produce(l load) {
 func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused, doubtful int)) {
 	// Let a running commit finish: an interrupted one may take effect later.
 	ctx, cancel := context.WithCancel(t.ctx)
-	done := make(chan struct{})
+	running, halt := context.WithCancel(ctx)
 	dice := scenario.Rand(t.target.Seed, "producer")
 	db := t.as(&t.tables, Producer)
 	var counts [3]int
@@ -258,7 +281,7 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 		return became, err
 	}
 	producer.Go(func() {
-		for ctx.Err() == nil {
+		for running.Err() == nil {
 			became, err := one()
 			counts[became]++
 			if disturbs(t.target.Dialect, err) {
@@ -268,22 +291,14 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 			if err != nil {
 				pause = 20 * time.Millisecond // the server is away
 			}
-			select {
-			case <-ctx.Done():
-			case <-done:
-				return
-			case <-time.After(pause):
-			}
+			backoff.Sleep(running, pause)
 		}
 	})
-	var once sync.Once
 	end := func() {
-		once.Do(func() {
-			defer cancel()
-			close(done)
-			defer time.AfterFunc(t.target.Patience, cancel).Stop() // the server may be away
-			producer.Wait()
-		})
+		defer cancel()
+		halt()
+		defer time.AfterFunc(t.target.Patience, cancel).Stop() // the server may be away
+		producer.Wait()
 	}
 	t.onStop(end)
 	return func() (int, int, int) {

@@ -15,17 +15,16 @@ var lateCommitIsDelivered = Scenario{
 			// one is simply the next.
 			late.commit()
 			t.enqueue("late", 1)
-			t.settleDown()
+			t.finish()
 			return
 		}
 		// With one lane, the reader has certainly moved past the late seq.
 		for range 3 {
 			t.enqueue("other", 20)
 		}
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		late.commit()
 		t.await("the late transaction's message to be published", func() bool { return t.broker.count(first.ID) == 1 })
-		t.settleDown()
+		t.finish()
 	},
 }

@@ -32,7 +32,7 @@ var auditKeeps = Scenario{
 		who, why := "o'ne \"ö\" {audit} ?:1 $1 @p1 --", strings.Repeat("wh\\y '日", dialect.MaxWhy/11)
 		operator, err := t.operator.As(who, why)
 		t.must(err, "operator")
-		n, err := operator.Discard(t.ctx, outbox.Filter{IDs: []uuid.UUID{run[0].ID}}, 0)
+		n, err := operator.Discard(t.ctx, withIDs(run[0].ID), 0)
 		t.must(err, "discard")
 		m, err := operator.Requeue(t.ctx, outbox.Filter{Key: "audited"}, 3)
 		t.must(err, "requeue")
@@ -128,13 +128,9 @@ var viewsShow = Scenario{
 
 		store := t.box.Store()
 		epoch, ok, err := store.Claim(t.ctx, t.db, 1, "me", time.Hour)
-		t.must(err, "claim")
-		if !ok {
-			t.fail("lane 1 could not be claimed")
-		}
-		if _, ok, err = store.Claim(t.ctx, t.db, 2, "gone", time.Microsecond); err != nil || !ok {
-			t.fail("lane 2: %v, %v", ok, err)
-		}
+		t.must(refused(ok, err), "claim the free lane 1")
+		_, ok, err = store.Claim(t.ctx, t.db, 2, "gone", time.Microsecond)
+		t.must(refused(ok, err), "claim the free lane 2")
 		lanes, err := viewer.ViewLanes(t.ctx, t.operator.DB())
 		t.must(err, "view lanes")
 		if len(lanes) != 3 {
@@ -154,8 +150,7 @@ var viewsShow = Scenario{
 		if lanes[1].Owner != "" {
 			t.error("a released lane is still shown as %q's", lanes[1].Owner)
 		}
-		_, err = t.operator.Discard(t.ctx, outbox.Filter{Key: "dead", States: []string{outbox.Dead, outbox.Held, outbox.Retry}}, 0)
-		t.must(err, "discard")
+		t.discard(outbox.Filter{Key: "dead", States: []string{outbox.Dead, outbox.Held, outbox.Retry}})
 	},
 }
 
@@ -197,8 +192,7 @@ var findsEvery = Scenario{
 				t.error("it is found as %s, want %s", fmt.Sprintf("%+v", list), fmt.Sprintf("%+v", want))
 			}
 		}
-		scheduled := t.message("find-scheduled")
-		scheduled.Delay = time.Hour
+		scheduled := t.delayed("find-scheduled", time.Hour)
 		all := []outbox.Message{
 			t.message("find-dead"), t.message("find-dead"), t.message("find-retry"), t.message(""), t.message("日本 'k' {key} ?"),
 		}
@@ -220,7 +214,7 @@ var findsEvery = Scenario{
 				{Ref: rows[2].Ref(), Attempts: 1, Delay: time.Hour, Blocking: true, Reason: "not yet"},
 			},
 		})
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+		t.release(lease)
 		found(dead, outbox.Standing{State: outbox.Dead, Attempts: 3, Reason: "never"})
 		found(held, outbox.Standing{State: outbox.Held})
 		found(retry, outbox.Standing{State: outbox.Retry, Attempts: 1, Reason: "not yet"})
@@ -228,20 +222,15 @@ var findsEvery = Scenario{
 		found(published, outbox.Standing{State: outbox.Published, Attempts: 1})
 		found(scheduled, outbox.Standing{State: outbox.Scheduled})
 
-		if n, err := t.operator.Discard(t.ctx, outbox.Filter{IDs: []uuid.UUID{dead.ID, held.ID}}, 0); err != nil || n != 2 {
-			t.fail("discarded %d: %v", n, err)
-		}
-		if n, err := t.operator.Replay(t.ctx, outbox.Filter{IDs: []uuid.UUID{published.ID}}, 0); err != nil || n != 1 {
-			t.fail("replayed %d: %v", n, err)
-		}
+		t.expect("messages discarded", t.discard(withIDs(dead.ID, held.ID)), 2)
+		t.expect("messages replayed", t.replay(withIDs(published.ID)), 1)
 		found(held, outbox.Standing{State: outbox.Discarded})
 		found(published, outbox.Standing{State: outbox.Ready, Replay: 1}, outbox.Standing{State: outbox.Published, Attempts: 1})
 		lease = t.hold()
 		t.settle(lease, dialect.Settlement{Archive: true, Published: refs(t.ready())})
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+		t.release(lease)
 		found(published, outbox.Standing{State: outbox.Published, Attempts: 1, Replay: 1}, outbox.Standing{State: outbox.Published, Attempts: 1})
-		_, err := t.operator.Discard(t.ctx, outbox.Filter{IDs: []uuid.UUID{retry.ID, scheduled.ID}}, 0)
-		t.must(err, "discard")
+		t.discard(withIDs(retry.ID, scheduled.ID))
 	},
 }
 

@@ -3,7 +3,6 @@ package conformance
 import (
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -29,10 +28,8 @@ var purgeOnlyDone = Scenario{
 				{Ref: rows[2].Ref(), Attempts: 1, Dead: true, Blocking: true, Reason: "never"},
 			},
 		})
-		delayed := t.message("delayed")
-		delayed.Delay = time.Hour
-		t.enqueueAll(delayed)
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+		t.enqueueAll(t.delayed("delayed", time.Hour))
+		t.release(lease)
 
 		if n, err := t.operator.Purge(t.ctx, time.Since(old)+time.Hour, 0); err != nil || n != 0 {
 			t.error("a purge of what is older than anything took %d messages: %v", n, err)
@@ -66,19 +63,14 @@ var purgeOnlyDone = Scenario{
 		if after := t.snapshot(); after != before {
 			t.error("a purge changed what waits:\nbefore %s\n after %s", before, after)
 		}
-		if n, err := t.operator.Replay(t.ctx, everything, 0); err != nil || n != 0 {
-			t.error("after everything was purged a replay found %d messages: %v", n, err)
-		}
+		t.expect("messages replayed after all were purged", t.replay(everything), 0)
 		if n, err := second.Replay(t.ctx, everything, 0); err != nil || n != 10 {
 			t.error("a purge of one outbox left %d of the other's 10 done messages: %v", n, err)
 		}
 		// The pending messages are still delivered.
-		for _, state := range []string{dialect.Dead, dialect.Retry, dialect.Scheduled} {
-			_, err := t.operator.Requeue(t.ctx, outbox.Filter{States: []string{state}}, 0)
-			t.must(err, "requeue what is %s", state)
-		}
+		t.requeueParked()
 		t.start()
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -86,14 +78,6 @@ var purgeOnlyDone = Scenario{
 // nothing is ready.
 func (t *trial) awaitAllBut(n int) {
 	t.await("all but the parked messages to be published", func() bool {
-		t.mu.Lock()
-		wrote := 0
-		for i := range t.wrote {
-			if t.wrote[i].fate == committed {
-				wrote++
-			}
-		}
-		t.mu.Unlock()
-		return t.broker.count() >= wrote-n && t.stats().Ready == 0
+		return t.broker.count() >= len(t.committedIDs())-n && t.stats().Ready == 0
 	})
 }

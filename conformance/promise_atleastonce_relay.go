@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
@@ -55,7 +53,7 @@ var markNeverPrecedesAck = Scenario{
 		}
 		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 5})
 		t.awaitRevived()
-		t.settleDown()
+		t.finish()
 		if marked.Load() == 0 {
 			t.fail("no settle was seen")
 		}
@@ -105,11 +103,7 @@ var killedInMidPublish = Scenario{
 			bad.remove()
 			stuck.open()
 			next := t.start()
-			t.await("the messages to be published", func() bool {
-				_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true, States: []string{outbox.Retry}}, 0)
-				t.must(err, "make retries due")
-				return t.allPublished()
-			})
+			t.requeueUntilPublished(outbox.Filter{All: true, States: []string{outbox.Retry}})
 			t.awaitEmpty()
 			next.stop()
 		}
@@ -132,7 +126,7 @@ var killedRelayIsTakenOver = Scenario{
 				t.leasesEndWithin(victim.name, longTime)
 			}
 			victim.kill()
-			t.takeOver()
+			t.deliver()
 		}
 		t.verify()
 	},
@@ -153,7 +147,7 @@ func (t *trial) leaseEndsByItself() {
 	if len(held) > 0 && victim.saw("Erred") == 0 {
 		t.fail("lane %d is still held %v after its relay was killed, and the lease is %v", held[0].Lane, time.Since(killed), leaseTime)
 	}
-	t.takeOver()
+	t.deliver()
 	t.note("with a lease of %v, the messages were delivered %v after the kill", leaseTime, time.Since(killed).Round(time.Millisecond))
 }
 
@@ -161,13 +155,6 @@ var discardIsRecorded = Scenario{
 	Name:    "Relay/DiscardIsRecorded",
 	Promise: "a discarded message is not published, unblocks its key, and is kept for replay even if published messages are not",
 	run: func(t *trial) {
-		discard := func(what string, want int, f outbox.Filter) {
-			n, err := t.operator.Discard(t.ctx, f, 0)
-			t.must(err, "discard %s", what)
-			if n != want {
-				t.error("discard %s changed %d messages instead of %d", what, n, want)
-			}
-		}
 		// Keep no published messages, so a replay finds only discarded ones.
 		config := func(c *relay.Config) { c.Retention = relay.NoRetention }
 		behind := t.messages("k", 3)
@@ -177,36 +164,23 @@ var discardIsRecorded = Scenario{
 		t.enqueueAll(bad, heldOne, behind[0], behind[1], behind[2], later)
 		r := t.start(config)
 		t.await("the key to be blocked", func() bool { s := t.stats(); return s.Dead == 1 && s.Held == 4 && s.Scheduled == 1 })
-		discard("a held message", 1, outbox.Filter{IDs: []uuid.UUID{heldOne.ID}})
-		discard("a delayed message", 1, outbox.Filter{IDs: []uuid.UUID{later.ID}})
-		if n := t.broker.count(); n != 0 {
-			t.error("%d messages of a blocked key were published", n)
-		}
-		discard("dead messages of another key", 0, outbox.Filter{Key: "K"})
-		discard("the dead message", 1, outbox.Filter{Key: "k"})
+		t.expect("held messages discarded", t.discard(withIDs(heldOne.ID)), 1)
+		t.expect("delayed messages discarded", t.discard(withIDs(later.ID)), 1)
+		t.expect("messages published of a blocked key", t.broker.count(), 0)
+		t.expect("messages discarded of another key", t.discard(outbox.Filter{Key: "K"}), 0)
+		t.expect("dead messages discarded", t.discard(outbox.Filter{Key: "k"}), 1)
 		t.await("what waited behind it to be published", func() bool { return t.broker.count() == len(behind) })
 		t.awaitEmpty()
-		if n := t.broker.count(bad.ID, later.ID, heldOne.ID); n != 0 {
-			t.error("%d discarded messages were published", n)
-		}
+		t.expect("discarded messages published", t.broker.count(bad.ID, later.ID, heldOne.ID), 0)
 		r.stop()
 		no.remove()
-		replay := func(want int, f outbox.Filter) {
-			n, err := t.operator.Replay(t.ctx, f, 0)
-			t.must(err, "replay")
-			if n != want {
-				t.error("a replay of %+v found %d messages instead of %d, of the 3 that were discarded", f, n, want)
-			}
-		}
-		replay(0, everything) // discarded messages are replayed only on request
-		replay(1, outbox.Filter{IDs: []uuid.UUID{heldOne.ID}})
-		replay(2, outbox.Filter{Key: "k", States: []string{outbox.Discarded}})
+		t.expect("discarded messages replayed without being asked for", t.replay(everything), 0)
+		t.expect("discarded messages replayed by id", t.replay(withIDs(heldOne.ID)), 1)
+		t.expect("discarded messages replayed by state", t.replay(outbox.Filter{Key: "k", States: []string{outbox.Discarded}}), 2)
 		t.start(config)
-		t.settleDown()
+		t.finish()
 		for _, m := range []outbox.Message{bad, later, heldOne} {
-			if n := t.broker.replays()[m.ID]; n != 1 {
-				t.error("a discarded message came back with the replay count %d", n)
-			}
+			t.expect("replay count of a discarded message", t.broker.replays()[m.ID], 1)
 		}
 	},
 }
@@ -228,15 +202,13 @@ var lostWakeUps = Scenario{
 		deafened := t.newBox(t.db, t.target.Dialect)
 		var emptyAtPublish atomic.Int64
 		t.broker.when(anyMessage, func(c *call) error {
-			emptyAtPublish.Store(int64(len(r.idlePolls())))
+			emptyAtPublish.Store(r.idlePolls.Load())
 			return acceptIt(c)
 		})
 		var longest time.Duration
 		for range t.size(20, 6) {
-			w := t.beginOn(deafened)
-			w.enqueue(t.message("a"), t.message("b"), t.message(""))
-			w.commit()
-			began, empty := time.Now(), int64(len(r.idlePolls()))
+			t.enqueueOn(deafened, t.message("a"), t.message("b"), t.message(""))
+			began, empty := time.Now(), r.idlePolls.Load()
 			t.awaitPublished()
 			longest = max(longest, time.Since(began))
 			// One poll may have been under way at the commit.
@@ -249,7 +221,7 @@ var lostWakeUps = Scenario{
 		if r.ended() {
 			t.fail("the relay has ended")
 		}
-		t.settleDown()
+		t.finish()
 	},
 }
 

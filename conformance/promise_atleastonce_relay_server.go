@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,12 +35,10 @@ var connectionLost = Scenario{
 			armed.Store(int64(n))
 			t.produce(load{messages: 30, keys: 10, perTx: 30})
 			t.await("the connection to be cut", func() bool { return armed.Load() == 0 && !p.Armed() })
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 		}
 		t.note("%d connections were cut", p.Cuts())
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -66,13 +65,11 @@ var silentConnection = Scenario{
 		began := time.Now()
 		t.leasesEndWithin(cut.name, leaseTime)
 		next := t.start()
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		t.note("with a lease of %v, the messages were delivered %v after the silence began", leaseTime, time.Since(began).Round(time.Millisecond))
 		middle.open()
 		t.produce(load{messages: 100, keys: 20})
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		next.stop()
 		p.Silence(false)
 		t.produce(load{messages: 100, keys: 20})
@@ -80,7 +77,7 @@ var silentConnection = Scenario{
 		if cut.ended() {
 			t.fail("the relay that went silent has ended")
 		}
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -101,8 +98,7 @@ var halfOpenConnection = Scenario{
 			t.awaitPublished()
 		}
 		t.note("%d connections were half closed", p.Cuts())
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -119,18 +115,15 @@ var slowConnection = Scenario{
 			t.produce(load{messages: t.size(1000, 200), keys: 50, perTx: 50})
 			t.awaitPublished()
 		}
-		t.settleDown()
-		t.noDuplicates()
-		if lost := len(eventsOf[relay.LeaseLost](slow)) + len(eventsOf[relay.LeaseLost](fast)); lost > 0 {
-			t.fail("the relays lost a lease %d times", lost)
-		}
+		t.finishWithoutDuplicates()
+		t.noLeaseLost(slow, fast)
 		p.Delay(20 * time.Millisecond)
 		for lease := 3 * leaseTime; !t.outlastsLease(db, lease); lease *= 2 {
 			if lease > 20*leaseTime {
 				t.inconclusive("a relay's statements failed or timed out even with a lease of %v", lease)
 			}
 		}
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -171,9 +164,7 @@ func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
 	if n := t.broker.tried(m.ID); n != 1 {
 		t.fail("a message whose publish outlasts the lease was tried %d times", n)
 	}
-	if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
-		t.fail("the relay behind the slow network lost its lease %d times", len(lost))
-	}
+	t.noLeaseLost(r)
 	return true
 }
 
@@ -186,8 +177,7 @@ var readOnlySessionsAreReplaced = Scenario{
 		r := t.startWith(relayWith{db: db})
 		for range t.size(3, 2) {
 			t.produce(load{messages: 50, keys: 10})
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 			// Take all of the pool's sessions, waiting for those the relay is using.
 			demoted := make([]*sql.Conn, db.Stats().MaxOpenConnections)
 			for i := range demoted {
@@ -201,25 +191,16 @@ var readOnlySessionsAreReplaced = Scenario{
 			}
 			began := time.Now()
 			t.produce(load{messages: 50, keys: 10})
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 			t.note("back to work %v after all %d sessions had become read-only", time.Since(began).Round(time.Millisecond), len(demoted))
 		}
-		refused := 0
-		for _, e := range eventsOf[relay.Erred](r) {
-			if t.target.Dialect.Classify(e.Err) == dialect.ReadOnly {
-				refused++
-			}
-		}
-		for _, e := range eventsOf[relay.SettleRetried](r) {
-			if t.target.Dialect.Classify(e.Err) == dialect.ReadOnly {
-				refused++
-			}
-		}
-		if refused == 0 {
+		if !slices.ContainsFunc(eventsOf[relay.Event](r), func(e relay.Event) bool {
+			err := troubleOf(e)
+			return err != nil && t.target.Dialect.Classify(err) == dialect.ReadOnly
+		}) {
 			t.fail("no operation was refused by a read-only session: the target demotes none, or the engine does not tell")
 		}
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -239,14 +220,20 @@ var serverCrash = Scenario{
 	run:       func(t *trial) { serverGoes(t, t.target.Kill) },
 }
 
-func serverGoes(t *trial, down func(context.Context) error) {
-	// Whatever happens, the server must be there afterwards.
-	isDown := false
+// restart takes the server down and starts it again, at the latest when the scenario ends.
+func (t *trial) restart(down func(context.Context) error) {
+	isDown := true
 	t.onStop(func() {
 		if isDown {
 			_ = t.target.Start(context.WithoutCancel(t.ctx))
 		}
 	})
+	t.must(down(t.ctx), "take the server down")
+	t.must(t.target.Start(t.ctx), "start the server")
+	isDown = false
+}
+
+func serverGoes(t *trial, down func(context.Context) error) {
 	t.startMany(2)
 	stop := t.keepProducing(20, 5)
 	progress := func(when string) {
@@ -255,10 +242,7 @@ func serverGoes(t *trial, down func(context.Context) error) {
 	}
 	for n := range t.size(4, 2) {
 		progress(fmt.Sprintf("before outage %d", n+1))
-		isDown = true
-		t.must(down(t.ctx), "take the server down")
-		t.must(t.target.Start(t.ctx), "start the server")
-		isDown = false
+		t.restart(down)
 		began := time.Now()
 		progress("after the server is back")
 		t.note("work went on %v after the server answered", time.Since(began).Round(time.Millisecond))
@@ -268,5 +252,5 @@ func serverGoes(t *trial, down func(context.Context) error) {
 	if refused+doubtful == 0 {
 		t.fail("no producer noticed that the server was down")
 	}
-	t.settleDown()
+	t.finish()
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -32,9 +30,7 @@ var dumpedAndRestored = Scenario{
 		})
 		stalled := t.broker.when(anyMessage, after(middle, acceptIt))
 		t.produce(load{messages: 200, keys: 30, perTx: 50})
-		delayed := t.message("delayed")
-		delayed.Delay = time.Hour
-		t.enqueueAll(delayed)
+		t.enqueueAll(t.delayed("delayed", time.Hour))
 		t.await("a batch to be under way", func() bool { return stalled.seen() > 0 })
 		// Some of the batch is accepted; the relay dies before it settles.
 		some := stalled.seen()
@@ -71,15 +67,10 @@ var dumpedAndRestored = Scenario{
 		t.enqueue("dead", 2)
 		t.enqueue("retry", 2)
 		t.startMany(2)
-		for _, state := range []string{dialect.Dead, dialect.Retry, dialect.Scheduled} {
-			_, err := t.operator.Requeue(t.ctx, outbox.Filter{States: []string{state}}, 0)
-			t.must(err, "requeue what is %s", state)
-		}
-		t.settleDown()
-		replayed, err := t.operator.Replay(t.ctx, everything, 0)
-		t.must(err, "replay")
-		if replayed < t.broker.count()/2 {
-			t.fail("of what was published before the dump and after only %d messages are done", replayed)
+		t.requeueParked()
+		t.finish()
+		if n := t.replay(everything); n < t.broker.count()/2 {
+			t.fail("the copy keeps %d of %d published messages as done, want at least half", n, t.broker.count())
 		}
 	},
 }

@@ -57,9 +57,7 @@ var exactlyTheRowsNamed = Scenario{
 			if archive {
 				want = 7
 			}
-			if n, err := t.operator.Replay(t.ctx, everything, 0); err != nil || n != want {
-				t.error("a settle of seven published messages (archive %v) kept %d: %v", archive, n, err)
-			}
+			t.expect(fmt.Sprintf("messages kept of 7 published (archive %v)", archive), t.replay(everything), want)
 			t.clear()
 			_, err := t.operator.Purge(t.ctx, 0, 0)
 			t.must(err, "purge")
@@ -166,9 +164,7 @@ var onlyTheMessageThatWasRead = Scenario{
 			if archive {
 				want = 4
 			}
-			if n, err := t.box.Replay(t.ctx, everything, 0); err != nil || n != want {
-				t.error("the settles of four published messages (archive %v) kept %d: %v", archive, n, err)
-			}
+			t.expect(fmt.Sprintf("messages kept of 4 published (archive %v)", archive), t.replay(everything), want)
 			t.clear()
 			_, err := t.box.Purge(t.ctx, 0, 0)
 			t.must(err, "purge")
@@ -176,10 +172,9 @@ var onlyTheMessageThatWasRead = Scenario{
 		// The skipped rows are delivered.
 		fill(t.enqueueAll)
 		changesNothing("foreign", settlement(true, foreign(ready), foreign(parked)))
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+		t.release(lease)
 		t.start()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -190,23 +185,18 @@ var archiveFails = Scenario{
 	run: func(t *trial) {
 		r := t.start()
 		t.produce(load{messages: 50, keys: 10})
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		t.drop(t.box, isDone)
 
 		// A batch with nothing but successes, then one with every outcome.
 		t.produce(load{messages: 100, keys: 10})
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		t.broker.first(1, ofKey("retry"), refuse(errors.New("not now")))
 		dead := t.broker.first(1, ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
 		t.enqueueAll(t.message("retry"), t.message("retry"), t.message("dead"), t.message("dead"), t.message("fine"), t.message(""))
 		t.await("the dead message", func() bool { return dead.seen() == 1 && t.stats().Dead == 1 })
-		if n, err := t.operator.Requeue(t.ctx, everything, 0); err != nil || n != 1 {
-			t.error("requeue without a done table: %d, %v", n, err)
-		}
-		t.settleDown()
-		t.noDuplicates()
+		t.expect("messages requeued without a done table", t.requeue(everything), 1)
+		t.finishWithoutDuplicates()
 		told := 0
 		for _, e := range eventsOf[relay.ArchiveFailed](r) {
 			told += e.Messages

@@ -1,11 +1,9 @@
 package conformance
 
 import (
-	"context"
-	"database/sql"
+	"errors"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -20,37 +18,24 @@ var twoDatabases = Scenario{
 		otherBroker := newBroker()
 
 		// The same ids in both; what the brokers got is counted for each.
-		messages := make([]outbox.Message, 200)
-		for i := range messages {
-			messages[i] = t.message(string(rune('a' + i%20)))
-		}
-		enqueue := func(box *outbox.Outbox) {
-			t.must(box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := box.Enqueue(ctx, tx, messages...)
-				return err
-			}), "enqueue")
-		}
-		enqueue(t.box)
-		t.record(committed, messages...)
-		enqueue(other)
+		messages := t.spread(200, inTurn(20))
+		t.must(errors.Join(t.offer(t.box, messages...), commitTo(t.ctx, other, messages...)), "enqueue in both outboxes")
 
 		// By hand: the same lane, owner and rows, and another epoch.
-		t.claim("same")
-		mine := t.claim("same") // one epoch more than in the other
-		epoch, ok, err := other.Store().Claim(t.ctx, t.db, 0, "same", time.Minute)
-		t.must(err, "claim")
-		if !ok || epoch == mine.Epoch {
-			t.fail("the other's lane is claimed with epoch %d (%v), the first one's with %d", epoch, ok, mine.Epoch)
+		t.claim(t.box, "same", leaseTime)
+		mine := t.claim(t.box, "same", leaseTime) // one epoch more than in the other
+		theirs := t.claim(other, "same", time.Minute)
+		if theirs.Epoch == mine.Epoch {
+			t.fail("both lanes have epoch %d, though one was claimed twice and the other once", mine.Epoch)
 		}
 		rows := t.ready()
-		ok, err = other.Store().Settle(t.ctx, t.db, mine, time.Minute, dialect.Settlement{Published: refs(rows)})
+		ok, err := other.Store().Settle(t.ctx, t.db, mine, time.Minute, dialect.Settlement{Published: refs(rows)})
 		t.must(err, "settle in the other")
 		if s, err := other.Stats(t.ctx); ok || err != nil || s.Ready != int64(len(messages)) {
 			t.error("a settle under a lease of the first outbox was answered by the second with %v, and left %d of %d messages: %v", ok, s.Ready, len(messages), err)
 		}
-		theirs := dialect.Lease{Lane: 0, Owner: "same", Epoch: epoch}
 		t.must(other.Store().Release(t.ctx, t.db, theirs), "release")
-		t.must(t.store().Release(t.ctx, t.db, mine), "release")
+		t.release(mine)
 		// A settle of rows that are gone changes no other ones, and a lease that is
 		// gone is reported.
 		ok, err = t.store().Settle(t.ctx, t.db, mine, time.Minute, dialect.Settlement{Published: refs(rows)})
@@ -61,8 +46,7 @@ var twoDatabases = Scenario{
 		// By relays of the same name.
 		same := func(c *relay.Config) { c.Owner = "same" }
 		first := t.start(same)
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		if s, err := other.Stats(t.ctx); err != nil || s.Ready != int64(len(messages)) || otherBroker.count() != 0 {
 			t.error("the relay of the first outbox left %d of the second's %d messages: %v", s.Ready, len(messages), err)
 		}
@@ -78,14 +62,10 @@ var twoDatabases = Scenario{
 		t.start(same)
 		t.startWith(relayWith{tables: &tables, publisher: publisher{otherBroker, "second again"}, config: same})
 		more := t.message("a")
-		w := t.beginOn(other)
-		w.enqueue(more)
-		t.must(w.tx.Commit(), "commit") // the history is the first outbox's
-		w.over = true
+		t.must(commitTo(t.ctx, other, more), "enqueue in the second outbox")
 		t.await("the second outbox's relay to go on", func() bool { return otherBroker.count(more.ID) == 1 })
 		t.enqueue("a", 1)
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		for i := range messages {
 			if n := otherBroker.count(messages[i].ID); n != 1 {
 				t.error("%v was published %d times from the second outbox", messages[i].ID, n)

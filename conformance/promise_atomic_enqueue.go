@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,9 +20,7 @@ var rollbackLeavesNothing = Scenario{
 		// The business row is a row of the inbox: a table that exists anyway.
 		w := t.beginOn(t.box) // a service that has an inbox, too
 		w.enqueue(t.message("a"), t.message("b"), t.message(""))
-		delayed := t.message("c")
-		delayed.Delay = 1
-		w.enqueue(delayed)
+		w.enqueue(t.delayed("c", 1))
 		_, err := t.store().Record(t.ctx, w.tx, "business", "order-1")
 		t.must(err, "write the business row")
 		w.rollBack()
@@ -38,7 +35,7 @@ var rollbackLeavesNothing = Scenario{
 		t.start()
 		t.revision = make(map[string]int64)
 		t.produce(load{messages: 200, keys: 20, perTx: 5, unkeyed: 10, rollBack: 0.3})
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -53,8 +50,7 @@ var commitIsFound = Scenario{
 			t.spawnProducer(true, t.message(key), t.message(key), t.message(""))
 			t.spawnProducer(false, t.message(""), t.message(""))
 		}
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -96,14 +92,11 @@ var duplicateID = Scenario{
 				t.error("%s: the error is not ErrDuplicateID but %v", what, err)
 			}
 			w.rollBack()
-			after := t.beginOn(box)
-			after.enqueue(t.message("after"))
-			after.commit()
+			t.enqueueOn(box, t.message("after"))
 		}
 		var delayed []uuid.UUID
 		for _, delay := range []time.Duration{0, time.Hour} {
-			waits := t.message("waits")
-			waits.Delay = delay
+			waits := t.delayed("waits", delay)
 			t.enqueueAll(waits)
 			if delay > 0 {
 				delayed = append(delayed, waits.ID)
@@ -116,8 +109,7 @@ var duplicateID = Scenario{
 			many := []outbox.Message{t.message("other"), waits, t.message("other")}
 			refuses(fmt.Sprintf("an id that waits (delay %v), among others", delay), t.beginOn(box), many...)
 
-			twice := t.message("twice")
-			twice.Delay = delay
+			twice := t.delayed("twice", delay)
 			refuses(fmt.Sprintf("an id twice in a call (delay %v)", delay), t.beginOn(box), twice, twice)
 
 			w = t.beginOn(box)
@@ -127,12 +119,8 @@ var duplicateID = Scenario{
 		t.atTheSameMoment()
 
 		t.start()
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{IDs: delayed}, 0)
-		t.must(err, "requeue what is delayed")
-		if n != len(delayed) {
-			t.error("requeue made %d of %d delayed messages due", n, len(delayed))
-		}
-		t.settleDown()
+		t.expect("delayed messages requeued", t.requeue(withIDs(delayed...)), len(delayed))
+		t.finish()
 	},
 }
 
@@ -225,7 +213,7 @@ var refusedIsNotWritten = Scenario{
 			t.error("after %d refused calls %d messages are ready instead of 2", refused, s.Ready)
 		}
 		t.start()
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -250,26 +238,18 @@ var relaysFailNoCommit = Scenario{
 		t.start()
 		var producers sync.WaitGroup
 		for p := range 3 {
-			messages := make([]outbox.Message, t.size(1000, 100))
-			for i := range messages {
-				messages[i] = t.message(fmt.Sprint(p, "-", i%10))
-			}
+			messages := t.spread(t.size(1000, 100), func(i int) string { return fmt.Sprint(p, "-", i%10) })
 			producers.Go(func() {
 				for _, m := range messages {
-					err := t.producer.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-						_, err := t.producer.Enqueue(ctx, tx, m)
-						return err
-					})
-					if err != nil {
-						t.error("a producer beside relays: %v", err)
+					if err := t.offer(t.producer, m); err != nil {
+						t.error("a producer's transaction failed while relays ran: %v", err)
 						return
 					}
-					t.record(committed, m)
 				}
 			})
 		}
 		producers.Wait()
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -287,10 +267,7 @@ var enqueueCut = Scenario{
 				delayed.Delay = time.Hour
 			},
 			do: func(ctx context.Context, box *outbox.Outbox) error {
-				err := box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-					_, err := box.Enqueue(ctx, tx, ready, delayed)
-					return err
-				})
+				err := commitTo(ctx, box, ready, delayed)
 				if errors.Is(err, outbox.ErrDuplicateID) {
 					return nil // it was done the first time
 				}

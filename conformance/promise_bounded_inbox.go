@@ -42,6 +42,6 @@ var duplicatesCostNoNumbers = Scenario{
 		}
 		t.enqueue("a", 1)
 		t.start()
-		t.settleDown()
+		t.finish()
 	},
 }

@@ -45,8 +45,7 @@ var oldSnapshotOpen = Scenario{
 		pass := func(n int) (perSecond float64) {
 			began := time.Now()
 			t.produce(load{messages: n, keys: 500, perTx: 500})
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 			return float64(n) / time.Since(began).Seconds()
 		}
 		first, second := pass(n/2), pass(n/2)
@@ -71,8 +70,7 @@ var oldSnapshotOpen = Scenario{
 		settled.floor = watch.newest
 		t.compareCosts(plain, settled)
 		end()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 
 		if meter, ok := dialect.As[cost.Meter](t.store()); !ok || !meter.Unit().LiveOnly {
 			return

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,24 +22,17 @@ var purgeOneOfMany = Scenario{
 		// All ask at the same moment.
 		for range t.size(10, 3) {
 			var mine atomic.Int64
-			var all sync.WaitGroup
-			start := make(chan struct{})
 			const every = 300 * time.Millisecond
-			for range 5 {
-				all.Go(func() {
-					<-start
-					ok, err := t.store().ClaimPurge(t.ctx, t.db, every)
-					if err != nil {
-						t.error("claim the purge: %v", err)
-					}
-					if ok {
-						mine.Add(1)
-					}
-				})
-			}
 			began := time.Now()
-			close(start)
-			all.Wait()
+			together(5, func(int) {
+				ok, err := t.store().ClaimPurge(t.ctx, t.db, every)
+				if err != nil {
+					t.error("claim the purge: %v", err)
+				}
+				if ok {
+					mine.Add(1)
+				}
+			})
 			took := time.Since(began)
 			if n := mine.Load(); n < 1 || n > 1+int64(took/every) {
 				t.error("%d of five concurrent callers were told to purge", n)
@@ -51,29 +43,25 @@ var purgeOneOfMany = Scenario{
 		began := time.Now()
 		relays := t.startMany(3, func(c *relay.Config) { c.PurgeEvery, c.Retention = time.Second, time.Millisecond })
 		t.produce(load{messages: 200, keys: 20})
-		purges := func() (times, messages int) {
-			for _, r := range relays {
-				for _, e := range eventsOf[relay.Purged](r) {
-					times++
-					messages += e.Messages
-				}
-			}
-			return times, messages
-		}
 		t.awaitPublished()
-		t.await("the relays to have purged everything", func() bool { _, n := purges(); return n == 200 })
+		t.await("the relays to have purged everything", func() bool { return purged(relays...) == 200 })
 		t.await("three periods to be over", func() bool { return time.Since(began) > 3*time.Second })
-		times, messages := purges()
+		times := len(eventsOf[relay.Purged](relays...))
 		// At least half a period lies between two purges.
 		if most := 1 + int(time.Since(began)/(time.Second/2)); times > most {
 			t.error("three relays purged %d times in %v, want once a second", times, time.Since(began).Round(time.Millisecond))
 		}
-		if messages != 200 {
-			t.error("the relays purged %d of 200 messages", messages)
-		}
-		t.settleDown()
-		t.noDuplicates()
+		t.expect("messages purged", purged(relays...), 200)
+		t.finishWithoutDuplicates()
 	},
+}
+
+// purged returns how many messages the relays have purged.
+func purged(relays ...*process) (n int) {
+	for _, e := range eventsOf[relay.Purged](relays...) {
+		n += e.Messages
+	}
+	return n
 }
 
 var purgeUnderLoad = Scenario{
@@ -82,37 +70,27 @@ var purgeUnderLoad = Scenario{
 	run: func(t *trial) {
 		gone := t.produceBesideOpenPurge()
 		r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
-		purged := func() (n int) {
-			for _, e := range eventsOf[relay.Purged](r) {
-				n += e.Messages
-			}
-			return n
-		}
 		// The load goes on until a purge takes some of it. Its pauses alone make the most
 		// transactions last fifteen periods, and a slow server makes them last longer.
 		const perTx, pause, most = 20, 5 * time.Millisecond, 3000
 		waiting := len(t.wrote) - gone
 		var took []time.Duration
-		for len(eventsOf[relay.Purged](r)) < 2 || purged() <= waiting {
+		for len(eventsOf[relay.Purged](r)) < 2 || purged(r) <= waiting {
 			if len(took) == most {
-				t.fail("while %d transactions committed, %d purges took %d messages", most, len(eventsOf[relay.Purged](r)), purged())
+				t.fail("while %d transactions committed, %d purges took %d messages", most, len(eventsOf[relay.Purged](r)), purged(r))
 			}
-			messages := make([]outbox.Message, perTx)
-			for i := range messages {
-				messages[i] = t.message(fmt.Sprint("key-", t.rand.IntN(20)))
-			}
+			messages := t.spread(perTx, func(int) string { return fmt.Sprint("key-", t.rand.IntN(20)) })
 			began := time.Now()
 			t.enqueueAll(messages...)
 			took = append(took, time.Since(began))
 			t.pass(pause)
 		}
-		during, enqueued := purged(), len(t.wrote)-gone
+		during, enqueued := purged(r), len(t.wrote)-gone
 		t.awaitPublished()
-		t.await("the purge to come to its end", func() bool { return purged() == enqueued })
+		t.await("the purge to come to its end", func() bool { return purged(r) == enqueued })
 		t.note("%d of %d messages were purged under load; producers' median was %v and their p99 %v",
 			during, enqueued, quantile(took, 0.5).Round(time.Microsecond), quantile(took, 0.99).Round(time.Microsecond))
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -128,8 +106,7 @@ func (t *trial) produceBesideOpenPurge() (purged int) {
 	}
 	r := t.start()
 	t.produce(load{messages: 200, keys: 20, perTx: 100})
-	t.awaitPublished()
-	t.awaitEmpty()
+	t.awaitDelivered()
 	r.stop()
 
 	commit := t.gate()
@@ -217,35 +194,23 @@ var partitionsLoseNothing = Scenario{
 		if did, err := partition(); err != nil || did {
 			t.error("put done into partitions again: %v, %v", did, err)
 		}
-		var all sync.WaitGroup
-		for range 3 {
-			all.Go(func() {
-				for range t.size(10, 3) {
-					keep()
-				}
-			})
-		}
-		all.Wait()
-		stop()
-		t.awaitPublished()
-		t.awaitEmpty()
-		wrote := t.broker.count()
-		for _, r := range relays {
-			for _, e := range eventsOf[relay.ArchiveFailed](r) {
-				t.error("%d messages were not kept: %v", e.Messages, e.Err)
+		together(3, func(int) {
+			for range t.size(10, 3) {
+				keep()
 			}
+		})
+		stop()
+		t.awaitDelivered()
+		wrote := t.broker.count()
+		for _, e := range eventsOf[relay.ArchiveFailed](relays...) {
+			t.error("%d messages were not archived: %v", e.Messages, e.Err)
 		}
-		if n := kept(); n != wrote {
-			t.error("%d of %d messages are kept", n, wrote)
-		}
+		t.expect("published messages kept", kept(), wrote)
 		// Messages from before and after partitioning are found by id.
 		took, _ := t.broker.history()
 		ids := []uuid.UUID{took[0].id, took[len(took)-1].id}
-		if n, err := t.operator.Replay(t.ctx, outbox.Filter{IDs: ids}, 0); err != nil || n != 2 {
-			t.error("a replay of two messages found %d: %v", n, err)
-		}
-		t.settleDown()
-		t.noDuplicates()
+		t.expect("messages replayed by id", t.replay(withIDs(ids...)), 2)
+		t.finishWithoutDuplicates()
 		// A purge is exact.
 		if n, err := t.operator.Purgeable(t.ctx, 0); err != nil || n != wrote+2 {
 			t.error("%d rows would be purged of %d: %v", n, wrote+2, err)

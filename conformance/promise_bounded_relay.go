@@ -22,13 +22,7 @@ var backToWork = Scenario{
 	Promise: "as long as there is work the next batch follows without a pause, and a wake-up ends the pause",
 	lanes:   2, // fewer than workers, so that a worker that is done finds others idle
 	run: func(t *trial) {
-		var polls atomic.Int64
-		d := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
-			if o.name == "poll" {
-				polls.Add(1)
-			}
-			return err
-		}})
+		d, polls := counted(t.target.Dialect, "poll")
 		const pause = longTime // a relay that waits for a tick never ends
 		t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			// Many small batches, and a turn that is over after each.
@@ -36,8 +30,7 @@ var backToWork = Scenario{
 		}})
 		t.await("the relay to have found nothing", func() bool { return polls.Load() > 0 })
 		t.produce(load{messages: t.size(2000, 300), keys: 50, perTx: 100})
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -46,12 +39,10 @@ var claimableAtOnce = Scenario{
 	Promise: "the next poll finds a new message; a retry without a delay is due in the next statement, and the poll reports it",
 	lanes:   1,
 	run: func(t *trial) {
-		db, store := t.db, t.store()
 		for range 20 {
 			began := time.Now()
 			t.enqueueUnseen(t.message("k"))
-			lanes, err := store.Poll(t.ctx, db, "hand", 1)
-			t.must(err, "poll")
+			lanes := t.poll("hand")
 			if len(lanes) != 1 {
 				t.fail("the poll right after a commit offers no lane")
 			}
@@ -59,47 +50,29 @@ var claimableAtOnce = Scenario{
 				t.error("the poll says that a parked message is due, and there is none")
 			}
 			before := lanes[0].Epoch
-			lease := t.claim("hand")
-			lanes, err = store.Poll(t.ctx, db, "hand", 1)
-			t.must(err, "poll")
+			lease := t.claim(t.box, "hand", leaseTime)
+			lanes = t.poll("hand")
 			if len(lanes) != 1 || lanes[0].Epoch != lease.Epoch || lease.Epoch <= before {
 				t.error("the claim has epoch %d, after %d, and the poll says %+v", lease.Epoch, before, lanes)
 			}
-			rows, err := store.Ready(t.ctx, db, 0, 0, dialect.Limit{Rows: 10})
-			t.must(err, "read ready")
+			rows := t.ready()
 			if len(rows) != 1 {
 				t.fail("the read right after a commit finds %d messages instead of 1", len(rows))
 			}
 			if rows[0].Age < 0 || rows[0].Age > t.since(began) {
 				t.error("a new message is %v old", rows[0].Age)
 			}
-			ok, err := store.Settle(t.ctx, db, lease, time.Minute, dialect.Settlement{
-				Failed: []dialect.Failure{{Ref: rows[0].Ref(), Attempts: 1, Blocking: true, Reason: "tried"}},
-			})
-			t.must(err, "settle")
-			due, err := store.Due(t.ctx, db, 0, dialect.Limit{Rows: 10})
-			t.must(err, "read due")
-			if !ok || len(due) != 1 {
+			t.settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: rows[0].Ref(), Attempts: 1, Blocking: true, Reason: "tried"}}})
+			due := t.due()
+			if len(due) != 1 {
 				t.fail("a retry without a delay is not due in the next statement")
 			}
 			t.pollsDue("a retry")
-			ok, err = store.Settle(t.ctx, db, lease, time.Minute, dialect.Settlement{
-				Archive: true, PublishedParked: []dialect.Ref{due[0].Ref()},
-			})
-			t.must(err, "settle")
-			if !ok {
-				t.fail("the lease was lost")
-			}
-			t.must(store.Release(t.ctx, db, lease), "release")
+			t.settle(lease, dialect.Settlement{Archive: true, PublishedParked: refs(due)})
+			t.release(lease)
 		}
-		soon := t.message("")
-		soon.Delay = time.Microsecond
-		t.enqueueAll(soon)
-		t.await("a scheduled message to be due", func() bool {
-			lanes, err := store.Poll(t.ctx, db, "hand", 1)
-			t.must(err, "poll")
-			return len(lanes) > 0
-		})
+		t.enqueueAll(t.delayed("", time.Microsecond))
+		t.await("a scheduled message to be due", func() bool { return len(t.poll("hand")) > 0 })
 		t.pollsDue("a scheduled message")
 		// A ready message beside it must not hide it.
 		t.enqueue("beside", 1)
@@ -115,15 +88,13 @@ var claimableAtOnce = Scenario{
 		}
 		t.enqueueAll(same...)
 		t.start()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
 // pollsDue checks that a poll returns the lane with Due set.
 func (t *trial) pollsDue(what string) {
-	lanes, err := t.store().Poll(t.ctx, t.db, "hand", 1)
-	t.must(err, "poll")
+	lanes := t.poll("hand")
 	if len(lanes) != 1 || !lanes[0].Due {
 		t.error("%s is due, and the poll does not say so: %+v", what, lanes)
 	}
@@ -143,8 +114,7 @@ var readsIntoRoom = Scenario{
 		}
 		t.enqueueAll(all...)
 		lease := t.hold()
-		rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: len(all)})
-		t.must(err, "read ready")
+		rows := t.ready()
 		if len(rows) != len(all) {
 			t.fail("the lane has %d messages and %d are read", len(all), len(rows))
 		}
@@ -190,7 +160,7 @@ var readsIntoRoom = Scenario{
 				}
 			}
 		}
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
+		t.release(lease)
 	},
 }
 
@@ -210,12 +180,8 @@ var noTransactionWhilePublishing = Scenario{
 		t.await("a dead message", func() bool { return t.stats().Dead == 1 })
 		middle := t.gate()
 		stalled := t.broker.when(anyMessage, after(middle, acceptIt))
-		messages := make([]outbox.Message, calls)
-		for i := range messages {
-			messages[i] = t.message(string(rune('a' + i)))
-		}
-		t.enqueueAll(messages...)
-		t.await("the publishes to stall", func() bool { return stalled.seen() == len(messages) })
+		t.enqueueAll(t.spread(calls, inTurn(calls))...)
+		t.await("the publishes to stall", func() bool { return stalled.seen() == calls })
 		idle := func() {
 			t.await("the relay to leave the database alone while the broker stalls", func() bool { return r.db.Stats().InUse == 0 })
 		}
@@ -230,15 +196,7 @@ var noTransactionWhilePublishing = Scenario{
 			})
 			idle()
 		}
-		atOnce("a producer", func(ctx context.Context) error {
-			m := t.message("a")
-			err := t.box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := t.box.Enqueue(ctx, tx, m)
-				return err
-			})
-			t.record(committed, m)
-			return err
-		})
+		atOnce("a producer", func(context.Context) error { return t.offer(t.box, t.message("key-0")) })
 		atOnce("an operator's requeue in the same lane", func(ctx context.Context) error {
 			n, err := t.operator.Requeue(ctx, everything, 0)
 			if err == nil && n != 1 {
@@ -255,8 +213,7 @@ var noTransactionWhilePublishing = Scenario{
 			return err
 		})
 		middle.open()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -297,10 +254,7 @@ var holdIsCheap = Scenario{
 		t.await("the key to be blocked", func() bool { return t.stats().Dead == 1 })
 		t.do("enqueued %d messages of the blocked key", depth)
 		for len(blocked) <= depth {
-			batch := make([]outbox.Message, min(depth+1-len(blocked), 1000))
-			for i := range batch {
-				batch[i] = t.message("blocked")
-			}
+			batch := t.messages("blocked", min(depth+1-len(blocked), 1000))
 			t.enqueueUnseen(batch...)
 			blocked = append(blocked, batch...)
 		}
@@ -322,8 +276,7 @@ var holdIsCheap = Scenario{
 		reads.Store(0)
 		r = t.startWith(relayWith{dialect: d, config: config})
 		t.produce(load{messages: others, keys: 100, perTx: 100})
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		r.stop()
 		if n := reads.Load(); n != 0 {
 			t.error("to publish %d other messages, %d of %d held ones were read", others, n, depth)
@@ -337,18 +290,13 @@ var holdIsCheap = Scenario{
 		no.remove()
 		t.record(committed, blocked...)
 		reads.Store(0)
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: "blocked"}, 0)
-		t.must(err, "requeue")
-		if n != 1 {
-			t.error("requeue changed %d messages instead of 1", n)
-		}
+		t.expect("messages requeued of a key with one dead", t.requeue(outbox.Filter{Key: "blocked"}), 1)
 		// Each read becomes one call. Beside a slow call, the relay would drop the rows that wait for it.
 		t.startWith(relayWith{
 			dialect: d, around: func(p publisher) relay.Publisher { return orderly{p} },
 			config: func(c *relay.Config) { config(c); c.PublishSize, c.Turn = c.Batch, longTime },
 		})
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		if n, most := reads.Load(), int64(depth)*11/10+500; n > most { // a stall before a call begins costs a batch
 			t.error("to publish %d held messages %d were read", depth, n)
 		}

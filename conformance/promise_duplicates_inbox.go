@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -22,42 +23,25 @@ var effectOnce = Scenario{
 		in := t.inbox(inbox.Config{})
 		// One after the other.
 		for n := range 3 {
-			handled, err := in.Handle(t.ctx, t.consumer, "consumer", "sequence", t.effect)
-			t.must(err, "handle for time %d", n+1)
-			if handled != (n == 0) {
-				t.error("delivery %d: handled is %v", n+1, handled)
-			}
+			t.handle(fmt.Sprint("delivery ", n+1), in, "consumer", "sequence", n == 0)
 		}
-		if n := t.effects(); n != 1 {
-			t.error("a message that came three times had %d effects", n)
-		}
+		t.expect("effects of a message that came three times", t.effects(), 1)
 		// At the same moment.
 		rounds := t.size(30, 8)
 		for round := range rounds {
 			var handled atomic.Int64
-			var all sync.WaitGroup
-			start := make(chan struct{})
-			for range 4 {
-				all.Go(func() {
-					<-start
-					did, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("moment-", round), t.effect)
-					if err != nil {
-						t.error("handle at the same moment: %v", err)
-					}
-					if did {
-						handled.Add(1)
-					}
-				})
-			}
-			close(start)
-			all.Wait()
-			if n := handled.Load(); n != 1 {
-				t.error("%d of four concurrent handlers took effect", n)
-			}
+			together(4, func(int) {
+				did, err := in.Handle(t.ctx, t.consumer, "consumer", fmt.Sprint("moment-", round), t.effect)
+				if err != nil {
+					t.error("handle at the same moment: %v", err)
+				}
+				if did {
+					handled.Add(1)
+				}
+			})
+			t.expect("concurrent handlers of one message that took effect", int(handled.Load()), 1)
 		}
-		if n, want := t.effects(), int64(1+rounds); n != want {
-			t.error("%d messages had %d effects", want, n)
-		}
+		t.expect("effects of all messages", t.effects(), 1+rounds)
 		// The second handler starts while the first one's transaction is open, and must wait
 		// for its outcome.
 		for _, commits := range []bool{true, false} {
@@ -82,19 +66,14 @@ var effectOnce = Scenario{
 			})
 			<-inside
 			both.Go(func() {
-				handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
-				if handled == commits || err != nil {
-					t.error("second of two concurrent handlers (first commits: %v): %v, %v", commits, handled, err)
-				}
+				t.handle(fmt.Sprintf("second of two concurrent handlers (first commits: %v)", commits), in, "consumer", id, !commits)
 			})
 			// We cannot observe the second one waiting, so give it a moment. Too short a pause
 			// cannot cause a failure.
 			t.pass(20 * time.Millisecond)
 			close(second)
 			both.Wait()
-			if n := t.effects() - before; n != 1 {
-				t.error("two concurrent handlers (first commits: %v) had %d effects", commits, n)
-			}
+			t.expect(fmt.Sprintf("effects of two concurrent handlers (first commits: %v)", commits), t.effects()-before, 1)
 		}
 	},
 }
@@ -104,42 +83,26 @@ var rollbackForgets = Scenario{
 	Promise: "when a handler fails, neither its effect nor the message's id remains, and the message is handled when it comes again",
 	run: func(t *trial) {
 		in := t.inbox(inbox.Config{})
-		errNo := errors.New("the handler's own")
 		fails := func(what string, f func(ctx context.Context, tx *sql.Tx) error) {
 			id := "message " + what
 			before := t.effects()
 			func() {
 				defer func() { _ = recover() }()
 				handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, f)
-				if handled || !errors.Is(err, errNo) {
-					t.error("%s: handled %v, error %v", what, handled, err)
+				if handled || !errors.Is(err, errHandler) {
+					t.error("%s: Handle returned %v, %v; want false and the handler's error", what, handled, err)
 				}
 			}()
-			if n := t.effects() - before; n != 0 {
-				t.error("%s: %d effects remain", what, n)
-			}
-			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || found {
-				t.error("%s: the id remains: %v, %v", what, found, err)
-			}
-			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
-			if !handled || err != nil {
-				t.error("%s, and the message comes again: handled %v, error %v", what, handled, err)
-			}
-			if n := t.effects() - before; n != 1 {
-				t.error("%s, and the message comes again: %d effects", what, n)
-			}
-			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || !found {
-				t.error("%s, and the message comes again: the id is not kept: %v", what, err)
-			}
+			t.expect("effects of "+what, t.effects()-before, 0)
+			t.recorded("after "+what, in, id, false)
+			again := "a second delivery after " + what
+			t.handle(again, in, "consumer", id, true)
+			t.expect("effects of "+again, t.effects()-before, 1)
+			t.recorded(again, in, id, true)
 		}
-		fails("a handler that fails at once", func(context.Context, *sql.Tx) error { return errNo })
-		fails("a handler fails after its effect", func(ctx context.Context, tx *sql.Tx) error {
-			if err := t.effect(ctx, tx); err != nil {
-				return err
-			}
-			return errNo
-		})
-		fails("a handler panics after its effect", func(ctx context.Context, tx *sql.Tx) error {
+		fails("a handler that fails at once", func(context.Context, *sql.Tx) error { return errHandler })
+		fails("a handler that fails after its effect", t.failAfterEffect)
+		fails("a handler that panics after its effect", func(ctx context.Context, tx *sql.Tx) error {
 			if err := t.effect(ctx, tx); err != nil {
 				return err
 			}
@@ -147,8 +110,7 @@ var rollbackForgets = Scenario{
 		})
 		// In a transaction of the consumer's own.
 		before := t.effects()
-		tx, err := t.consumer.BeginTx(t.ctx, nil)
-		t.must(err, "begin")
+		tx := t.beginTx(t.consumer)
 		fresh, err := in.Record(t.ctx, tx, "consumer", "own")
 		t.must(err, "record")
 		again, err := in.Record(t.ctx, tx, "consumer", "own")
@@ -158,9 +120,8 @@ var rollbackForgets = Scenario{
 		}
 		t.must(t.effect(t.ctx, tx), "write the effect behind a duplicate")
 		t.must(tx.Rollback(), "roll back")
-		if found, err := in.Recorded(t.ctx, t.consumer, "consumer", "own"); err != nil || found || t.effects() != before {
-			t.error("after the rollback the id remains (%v), and %d effects: %v", found, t.effects()-before, err)
-		}
+		t.recorded("after the rollback", in, "own", false)
+		t.expect("effects after the rollback", t.effects()-before, 0)
 	},
 }
 
@@ -172,21 +133,13 @@ var perConsumer = Scenario{
 		// Names that collation, padding or normalization would treat as equal.
 		consumers := []string{"mail", "Mail", "mail ", "maíl", "mai\u0301l", "billing"}
 		ids := []string{"id", "ID", "id ", "i\u0307d", "0", "00"}
-		want := int64(0)
 		for _, consumer := range consumers {
 			for _, id := range ids {
-				for n := range 2 {
-					handled, err := in.Handle(t.ctx, t.consumer, consumer, id, t.effect)
-					if err != nil || handled != (n == 0) {
-						t.error("consumer %q, message %q, delivery %d: handled %v, error %v", consumer, id, n+1, handled, err)
-					}
-				}
-				want++
+				t.handle("first delivery", in, consumer, id, true)
+				t.handle("second delivery", in, consumer, id, false)
 			}
 		}
-		if n := t.effects(); n != want {
-			t.error("%d consumers of %d messages had %d effects, not %d", len(consumers), len(ids), n, want)
-		}
+		t.expect("effects of all consumers", t.effects(), len(consumers)*len(ids))
 	},
 }
 
@@ -194,22 +147,14 @@ var forgetsNothingTooSoon = Scenario{
 	Name:    "Inbox/ForgetsNothingTooSoon",
 	Promise: "inbox entries are kept for the minimum retention, and while a restarted consumer may still get redeliveries",
 	run: func(t *trial) {
-		record := func(in *inbox.Inbox, id string) {
-			handled, err := in.Handle(t.ctx, t.consumer, "consumer", id, t.effect)
-			t.must(err, "handle")
-			if !handled {
-				t.error("message %s is new and was taken for a duplicate", id)
-			}
-		}
 		old := t.inbox(inbox.Config{})
-		record(old, "old")
+		record := func(id string) { t.handle("a new message", old, "consumer", id, true) }
 		known := func(when string, ids ...string) {
 			for _, id := range ids {
-				if handled, err := old.Handle(t.ctx, t.consumer, "consumer", id, t.effect); handled || err != nil {
-					t.error("%s message %s is handled for a second time (%v): %v", when, id, handled, err)
-				}
+				t.handle(when, old, "consumer", id, false)
 			}
 		}
+		record("old")
 		// Too short a retention is refused, however long ago the start.
 		const least = time.Hour
 		ready := t.inbox(inbox.Config{MinRetention: least, ResumeGrace: inbox.NoGrace})
@@ -231,11 +176,11 @@ var forgetsNothingTooSoon = Scenario{
 		// After that only what is old goes, and no more than asked for.
 		purging := t.inbox(inbox.Config{MinRetention: short, ResumeGrace: inbox.NoGrace})
 		for apart := 300 * time.Millisecond; ; apart *= 4 {
-			record(old, "older")
+			record("older")
 			t.pass(apart)
 			end := time.Now() // old ids are older than this by more than apart, new ones are younger
 			for n := range 3 {
-				record(old, fmt.Sprint("new-", n))
+				record(fmt.Sprint("new-", n))
 			}
 			var forgot []int
 			var slowest time.Duration
@@ -254,11 +199,11 @@ var forgetsNothingTooSoon = Scenario{
 			// A purge read the clock so late that it may have found the new ids old. Start over.
 			_, err := t.store().PurgeInbox(t.ctx, t.consumer, 0, 100)
 			t.must(err, "empty the inbox")
-			record(old, "old")
+			record("old")
 		}
 		known("after a purge of older ones", "new-0", "new-1", "new-2")
-		record(old, "old")
-		record(old, "older")
+		record("old")
+		record("older")
 	},
 }
 
@@ -267,27 +212,18 @@ var duplicateEndsNothing = Scenario{
 	Promise: "a consumer's own transaction stays usable after a duplicate, and its writes commit",
 	run: func(t *trial) {
 		in := t.inbox(inbox.Config{})
-		if handled, err := in.Handle(t.ctx, t.consumer, "consumer", "old", t.effect); !handled || err != nil {
-			t.fail("handle: %v, %v", handled, err)
-		}
+		t.handle("a new message", in, "consumer", "old", true)
 		before := t.effects()
-		tx, err := t.consumer.BeginTx(t.ctx, nil)
-		t.must(err, "begin")
-		t.onCleanup(func() { _ = tx.Rollback() })
+		tx := t.beginTx(t.consumer)
 		for _, id := range []string{"old", "new", "old", "new", "newer"} {
 			fresh, err := in.Record(t.ctx, tx, "consumer", id)
 			t.must(err, "record %s", id)
 			t.must(t.effect(t.ctx, tx), "write after recording %s (fresh: %v)", id, fresh)
 		}
 		t.must(tx.Commit(), "commit behind duplicates")
-		if n := t.effects() - before; n != 5 {
-			t.error("a transaction that wrote after each of five records left %d effects", n)
-		}
-		for _, id := range []string{"new", "newer"} {
-			if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); err != nil || !found {
-				t.error("%s was recorded after a duplicate and not kept: %v", id, err)
-			}
-		}
+		t.expect("effects of a transaction that wrote after each of five records", t.effects()-before, 5)
+		t.recorded("after a duplicate", in, "new", true)
+		t.recorded("after a duplicate", in, "newer", true)
 	},
 }
 
@@ -334,9 +270,7 @@ var deadlockIsRunAgain = Scenario{
 			}
 			both.Wait()
 		}
-		if n, want := t.effects(), int64(2*rounds); n != want {
-			t.error("%d messages whose handlers waited for each other had %d effects", want, n)
-		}
+		t.expect("effects of handlers that waited for each other", t.effects(), 2*rounds)
 		t.note("%d handlers were run %d times", 2*rounds, runs.Load())
 	},
 }
@@ -349,11 +283,8 @@ var tooLongIsRefused = Scenario{
 		longest := strings.Repeat("ü", inbox.MaxMessageID/2) + "x" // in bytes
 		other := strings.TrimSuffix(longest, "x") + "y"            // differs in the last byte
 		for _, names := range [][2]string{{longest, "id"}, {"consumer", longest}, {longest, longest}, {other, "id"}, {"consumer", other}, {other, other}} {
-			for n := range 2 {
-				if handled, err := in.Handle(t.ctx, t.consumer, names[0], names[1], t.effect); err != nil || handled != (n == 0) {
-					t.error("maximum-length names, delivery %d: %v, %v", n+1, handled, err)
-				}
-			}
+			t.handle("names of the maximum length, first delivery", in, names[0], names[1], true)
+			t.handle("names of the maximum length, second delivery", in, names[0], names[1], false)
 		}
 		// Names that differ only beyond the limit.
 		before := t.effects()
@@ -362,17 +293,14 @@ var tooLongIsRefused = Scenario{
 			if handled || !errors.Is(err, outbox.ErrInvalid) {
 				t.error("a name that is too long: handled %v, error %v", handled, err)
 			}
-			tx, err := t.consumer.BeginTx(t.ctx, nil)
-			t.must(err, "begin")
+			tx := t.beginTx(t.consumer)
 			if fresh, err := in.Record(t.ctx, tx, names[0], names[1]); fresh || !errors.Is(err, outbox.ErrInvalid) {
 				t.error("a name that is too long is recorded: fresh %v, error %v", fresh, err)
 			}
 			t.must(t.effect(t.ctx, tx), "write behind the refusal")
 			t.must(tx.Rollback(), "roll back")
 		}
-		if n := t.effects() - before; n != 0 {
-			t.error("names that are too long left %d effects", n)
-		}
+		t.expect("effects of names that are too long", t.effects()-before, 0)
 	},
 }
 
@@ -416,4 +344,25 @@ func (t *trial) effect(ctx context.Context, tx *sql.Tx) error {
 }
 
 // effects returns the number of committed effects.
-func (t *trial) effects() int64 { return t.stats().Ready }
+func (t *trial) effects() int { return int(t.stats().Ready) }
+
+// failAfterEffect is a handler that fails with errHandler after its effect.
+func (t *trial) failAfterEffect(ctx context.Context, tx *sql.Tx) error {
+	return cmp.Or(t.effect(ctx, tx), errHandler)
+}
+
+var errHandler = errors.New("the handler's own error")
+
+// handle delivers a message with an effect, and checks whether the inbox takes it as new.
+func (t *trial) handle(what string, in *inbox.Inbox, consumer, id string, isNew bool) {
+	if handled, err := in.Handle(t.ctx, t.consumer, consumer, id, t.effect); handled != isNew || err != nil {
+		t.error("%s: Handle(%.40q, %.40q) returned %v, %v; want %v", what, consumer, id, handled, err, isNew)
+	}
+}
+
+// recorded checks whether the inbox knows an id of "consumer".
+func (t *trial) recorded(what string, in *inbox.Inbox, id string, want bool) {
+	if found, err := in.Recorded(t.ctx, t.consumer, "consumer", id); found != want || err != nil {
+		t.error("%s: Recorded(%q) returned %v, %v; want %v", what, id, found, err, want)
+	}
+}

@@ -2,10 +2,8 @@ package conformance
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -16,8 +14,7 @@ var publishedOnce = Scenario{
 	run: func(t *trial) {
 		t.produce(load{messages: t.size(50_000, 2_000), keys: t.size(1_000, 100), perTx: 500, unkeyed: 20, rollBack: 0.05})
 		t.startMany(4)
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -32,11 +29,7 @@ var outageInMidBatch = Scenario{
 		interrupt := func(gone reaction, grace time.Duration) (*process, *rule) {
 			away := t.broker.when(anyMessage, gone)
 			t.broker.first(taken, anyMessage, acceptIt)
-			batch := make([]outbox.Message, all)
-			for i := range batch {
-				batch[i] = t.message(fmt.Sprintf("key-%d", i))
-			}
-			t.enqueueAll(batch...)
+			t.enqueueAll(t.spread(all, inTurn(all))...)
 			r := t.start(func(c *relay.Config) {
 				c.Workers, c.Batch, c.PublishConcurrency, c.PublishSize, c.Grace = 1, all, 1, 1, grace
 			})
@@ -61,10 +54,7 @@ var outageInMidBatch = Scenario{
 				t.fail("%s: %d lanes are still leased", way, s.LanesHeld+s.LanesExpired)
 			}
 			away.remove()
-			next := t.start()
-			t.awaitPublished()
-			t.awaitEmpty()
-			next.stop()
+			t.deliver()
 			t.noAttemptLost()
 			before = t.broker.count()
 		}
@@ -90,7 +80,7 @@ var outageInMidBatch = Scenario{
 			r.stop()
 			if judged = time.Since(began) < 2*grace || t.stats().LanesHeld == 0 || grace > t.target.Patience; !judged {
 				claims := eventsOf[relay.Claimed](r)
-				t.must(t.store().Release(t.ctx, t.db, dialect.Lease{Owner: r.name, Epoch: claims[len(claims)-1].Epoch}), "release")
+				t.release(dialect.Lease{Owner: r.name, Epoch: claims[len(claims)-1].Epoch})
 			}
 			finish("the broker does not answer and the relay is stopped", r, away)
 		}
@@ -118,14 +108,7 @@ var gracefulStop = Scenario{
 		}()
 		t.await("the relay to take note of the stop", func() bool { return len(eventsOf[relay.Stopping](r)) > 0 })
 		hold.open()
-		t.await("the relay to stop", func() bool {
-			select {
-			case <-stopped:
-				return true
-			default:
-				return false
-			}
-		})
+		t.await("the relay to stop", func() bool { return closed(stopped) })
 		if n := held.seen(); n != workers*calls {
 			t.error("%d messages were published, and %d were under way when the relay was stopped", n, workers*calls)
 		}
@@ -153,7 +136,6 @@ var gracefulStop = Scenario{
 			t.error("after a stop in the middle of a claim %d lanes are leased and %d expired", s.LanesHeld, s.LanesExpired)
 		}
 		t.start()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }

@@ -31,13 +31,11 @@ var conflictIsRetried = Scenario{
 		}))
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { c.Workers = 1 }})
 		t.produce(load{messages: 300, keys: 30, perTx: 30})
-		t.settleDown()
+		t.finish()
 		if len(eventsOf[relay.SettleRetried](r)) == 0 {
 			t.fail("no settle was tried again, though many were made to fail")
 		}
-		if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
-			t.fail("the lease was lost %d times", len(lost))
-		}
+		t.noLeaseLost(r)
 	},
 }
 

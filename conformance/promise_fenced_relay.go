@@ -13,26 +13,19 @@ var staleOwner = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		messages := t.enqueue("k", 4)
-		later := t.message("k")
-		later.Delay = time.Millisecond
-		t.enqueueAll(later)
+		t.enqueueAll(t.delayed("k", time.Millisecond))
 		t.await("the scheduled message to be due", func() bool {
 			list := t.parkedOf(t.box)
 			return len(list) == 1 && list[0].DueIn.V < 0
 		})
 
-		old := t.claim("old")
+		old := t.claim(t.box, "old", leaseTime)
 		t.endLease(old)
-		rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: 10})
-		t.must(err, "read ready")
+		rows := t.ready()
 		if len(rows) != len(messages) {
 			t.fail("%d of %d messages are ready", len(rows), len(messages))
 		}
-		t.await("the lease to end and another relay to claim the lane", func() bool {
-			_, ok, err := t.store().Claim(t.ctx, t.db, 0, "new", longTime)
-			t.must(err, "claim")
-			return ok
-		})
+		t.awaitClaim(t.box, "new", longTime)
 		before := t.snapshot()
 
 		fails := func(what string, ok bool, err error) {
@@ -102,6 +95,6 @@ var pausedRelayIsFenced = Scenario{
 		middle.open()
 		again.remove()
 		t.enqueue("k", 5)
-		t.settleDown()
+		t.finish()
 	},
 }

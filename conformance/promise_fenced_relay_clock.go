@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -36,17 +35,9 @@ var clockSkew = Scenario{
 
 			// Another owner's lease is respected to its end, and not beyond.
 			began := time.Now()
-			other := dialect.Lease{Lane: 0, Owner: "other"}
-			t.await("the lane to be free", func() (ok bool) {
-				var err error
-				other.Epoch, ok, err = t.store().Claim(t.ctx, t.db, 0, other.Owner, belowSkew)
-				t.must(err, "claim")
-				return ok
-			})
+			other := t.awaitClaim(t.box, "other", belowSkew)
 			first, delayed := t.message("first"), t.message("delayed")
-			w := t.beginOn(box)
-			w.enqueue(first)
-			w.commit()
+			t.enqueueOn(box, first)
 			var tt timetable
 			rule := t.broker.when(anyMessage, tt.of(func(c *call) error {
 				if c.message.Age > t.since(began) || c.message.Age < 0 {
@@ -54,17 +45,9 @@ var clockSkew = Scenario{
 				}
 				return acceptIt(c)
 			}))
-			var polls, renewals atomic.Int64
-			counted := hooked(d, hooks{after: func(_ context.Context, o op, _ bool, err error) error {
-				switch o.name {
-				case "poll":
-					polls.Add(1)
-				case "extend":
-					renewals.Add(1)
-				}
-				return err
-			}})
-			r := t.startWith(relayWith{db: own, dialect: counted, config: func(c *relay.Config) {
+			polled, polls := counted(d, "poll")
+			renewed, renewals := counted(polled, "extend")
+			r := t.startWith(relayWith{db: own, dialect: renewed, config: func(c *relay.Config) {
 				shortLease(c) // so that it is renewed
 				c.Workers, c.PurgeEvery, c.Retention = 1, time.Second, time.Millisecond
 			}})
@@ -77,9 +60,7 @@ var clockSkew = Scenario{
 				t.fail("with the clock wrong by %v a relay took a lane that is leased", skew)
 			}
 			delayed.Delay = 2 * rest
-			w = t.beginOn(box)
-			w.enqueue(delayed)
-			w.commit()
+			t.enqueueOn(box, delayed)
 			// A relay that goes by its own clock is early, or so late that this wait fails.
 			t.await("both messages to be published", func() bool { _, n := tt.failures(); return n == 2 })
 			for _, m := range []*outbox.Message{&first, &delayed} {
@@ -97,11 +78,7 @@ var clockSkew = Scenario{
 			t.broker.when(ofKey("slow"), after(slow, acceptIt))
 			// A relay that loses its lease before the settle asks again.
 			never := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
-			w = t.beginOn(box)
-			for _, key := range []string{"retried", "slow", "dead"} {
-				w.enqueue(t.message(key), t.message(key))
-			}
-			w.commit()
+			t.enqueueOn(box, slices.Concat(t.messages("retried", 2), t.messages("slow", 2), t.messages("dead", 2))...)
 			t.await("the long publish to begin", func() bool { return slow.waiting() > 0 })
 			t.await("the lease to be renewed", func() bool { return renewals.Load() > 0 })
 			slow.open()
@@ -115,12 +92,12 @@ var clockSkew = Scenario{
 					t.error("with the clock wrong by %v a retry is due in %v", skew, p.DueIn.V)
 				}
 			}
-			if n, err := box.Requeue(t.ctx, outbox.Filter{All: true}, 0); err != nil || n != 1 {
+			if n, err := box.Requeue(t.ctx, everything, 0); err != nil || n != 1 {
 				t.error("requeue: %d, %v", n, err)
 			}
 			consume, err := inbox.New(d, inbox.Config{Schema: t.tables.Schema, Prefix: t.tables.Prefix, MinRetention: time.Nanosecond, ResumeGrace: inbox.NoGrace})
 			t.must(err, "new inbox")
-			w = t.beginOn(box)
+			w := t.beginOn(box)
 			if _, err := consume.Record(t.ctx, w.tx, "consumer", "id"); err != nil {
 				t.error("record: %v", err)
 			}
@@ -131,8 +108,7 @@ var clockSkew = Scenario{
 			if n, err := box.Purge(t.ctx, 30*time.Minute, 0); err != nil || n != 0 {
 				t.error("with the clock wrong by %v a purge of what is half an hour old took %d messages that are new: %v", skew, n, err)
 			}
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 			t.await("the relay to purge", func() bool { return len(eventsOf[relay.Purged](r)) > 0 })
 			r.stop()
 			for _, leak := range leaks.found() {

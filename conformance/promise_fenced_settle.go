@@ -41,18 +41,9 @@ var fenceHoldsTheLane = Scenario{
 func (t *trial) claimedBefore(step int, name string, settlement func(rows []dialect.Row) dialect.Settlement) bool {
 	messages := t.enqueue("k", 3)
 	began := time.Now()
-	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, "old", time.Millisecond)
-	t.must(err, "claim")
+	old := t.claim(t.box, "old", time.Millisecond)
 	pause := max(10*time.Millisecond, time.Since(began)/4) // twenty are enough for a claim that does not wait
-	if !ok {
-		t.fail("the lane could not be claimed")
-	}
-	old := dialect.Lease{Lane: 0, Owner: "old", Epoch: epoch}
-	t.await("the lease to end", func() bool {
-		lanes, err := t.store().Poll(t.ctx, t.db, "new", 1)
-		t.must(err, "poll")
-		return len(lanes) == 1
-	})
+	t.await("the lease to end", func() bool { return len(t.poll("new")) == 1 })
 	rows := t.ready()
 	if len(rows) != len(messages) {
 		t.fail("%d rows are ready, not %d", len(rows), len(messages))
@@ -108,21 +99,11 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	return true
 }
 
-// clearLane discards what is in the lane and frees it.
+// clearLane ends a lease, settles the lane's ready messages and frees it.
 func (t *trial) clearLane(lease dialect.Lease) {
-	t.must(t.store().Release(t.ctx, t.db, lease), "release")
-	epoch, ok, err := t.store().Claim(t.ctx, t.db, 0, "clear", longTime)
-	t.must(err, "claim")
-	if !ok {
-		t.fail("the released lane could not be claimed")
-	}
-	own := dialect.Lease{Lane: 0, Owner: "clear", Epoch: epoch}
-	ok, err = t.store().Settle(t.ctx, t.db, own, longTime, dialect.Settlement{Archive: true, Published: refs(t.ready())})
-	t.must(err, "settle what is left")
-	if !ok {
-		t.fail("the lease of a lane just claimed is lost")
-	}
-	_, err = t.box.Discard(t.ctx, everything, 0)
-	t.must(err, "discard what is parked")
-	t.must(t.store().Release(t.ctx, t.db, own), "release")
+	t.release(lease)
+	own := t.claim(t.box, "clear", longTime)
+	t.settle(own, dialect.Settlement{Archive: true, Published: refs(t.ready())})
+	t.discard(everything)
+	t.release(own)
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -37,7 +34,7 @@ var poisonIsolated = Scenario{
 			attempts int
 			blocking bool
 		}{{poison[0], attempts, true}, {lone, attempts, false}, {permanent, 1, true}} {
-			list := t.parked(outbox.Filter{IDs: []uuid.UUID{want.m.ID}})
+			list := t.parked(withIDs(want.m.ID))
 			if len(list) != 1 {
 				t.fail("%d parked messages have the id of the one that cannot be delivered", len(list))
 			}
@@ -46,31 +43,21 @@ var poisonIsolated = Scenario{
 				t.error("the dead message is %s after %d attempts, blocking %v, reason %q; not dead after %d, blocking %v, reason %q",
 					p.State, p.Attempts, p.Blocking, p.Reason, want.attempts, want.blocking, errRefused)
 			}
-			if n := t.broker.tried(want.m.ID); n != want.attempts {
-				t.error("the message that cannot be delivered was tried %d times instead of %d", n, want.attempts)
-			}
+			t.expect("tries of an undeliverable message", t.broker.tried(want.m.ID), want.attempts)
 		}
-		if n := t.stats().BlockedKeys; n != 2 {
-			t.error("%d keys are blocked instead of 2", n)
-		}
+		t.expect("blocked keys", int(t.stats().BlockedKeys), 2)
 		// A message that fails again after a requeue shows the new time.
-		again := outbox.Filter{IDs: []uuid.UUID{lone.ID}}
+		again := withIDs(lone.ID)
 		before := t.parked(again)[0].ParkedAt
-		_, err := t.operator.Requeue(t.ctx, again, 0)
-		t.must(err, "requeue")
+		t.requeue(again)
 		t.await("the requeued message to be dead again, with a new time", func() bool {
 			list := t.parked(again)
 			return len(list) == 1 && list[0].State == outbox.Dead && list[0].ParkedAt.After(before)
 		})
 		never.remove()
 		no.remove()
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
-		t.must(err, "requeue")
-		if n != 3 {
-			t.error("requeue changed %d of 3 dead messages", n)
-		}
-		t.settleDown()
-		t.noDuplicates()
+		t.expect("dead messages requeued", t.requeue(everything), 3)
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -80,22 +67,11 @@ var poisonAhead = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		const poison, healthy = 100, 100
-		bad := make([]outbox.Message, poison)
-		for i := range bad {
-			bad[i] = t.message([]string{"", fmt.Sprintf("poison-%d", i)}[i%2])
-			bad[i].Topic = "poison"
-		}
-		t.enqueueAll(bad...)
+		t.enqueueAll(t.mixed("poison", poison)...)
 		t.produce(load{messages: healthy, keys: 10, perTx: healthy, unkeyed: 5})
 		no := t.broker.when(ofTopic("poison"), refuse(errRefused))
 		const pause = 20 * time.Millisecond
-		var polls atomic.Int64
-		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
-			if o.name == "poll" {
-				polls.Add(1)
-			}
-			return nil
-		}})
+		d, polls := counted(t.target.Dialect, "poll")
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			// The batch is smaller than the run of poison messages, and the delays outlast the
 			// test.
@@ -117,15 +93,9 @@ var poisonAhead = Scenario{
 			t.error("%d messages were tried %d times before their delays had passed", poison, n)
 		}
 		no.remove()
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{Topic: "poison", States: []string{outbox.Retry}}, 0)
-		t.must(err, "requeue")
-		if n != poison {
-			t.error("requeue made %d of %d messages due", n, poison)
-		}
-		t.settleDown()
-		if lost := eventsOf[relay.LeaseLost](r); len(lost) > 0 {
-			t.error("the lease was lost %d times", len(lost))
-		}
+		t.expect("retries requeued", t.requeue(outbox.Filter{Topic: "poison", States: []string{outbox.Retry}}), poison)
+		t.finish()
+		t.noLeaseLost(r)
 	},
 }
 
@@ -181,22 +151,20 @@ var badRoute = Scenario{
 			})
 			t.await("the others to be published", func() bool { return t.broker.count() == before+others })
 			t.await("the bad ones to be dead", func() bool { s := t.stats(); return s.Dead == int64(len(bad)) && s.Ready+s.Retry == 0 })
-			dead := t.parked(outbox.Filter{All: true})
+			dead := t.parked(everything)
 			for i := range dead {
 				if dead[i].Topic == "conformance" || dead[i].Reason == "" {
 					t.error("a message of topic %q is %s with the reason %q", dead[i].Topic, dead[i].State, dead[i].Reason)
 				}
 			}
 			r.stop()
-			_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
-			t.must(err, "requeue")
+			t.requeue(everything)
 			repaired := t.start()
 			t.await("the bad ones to be published", func() bool { return t.broker.count() == before+others+len(bad) })
 			t.awaitEmpty()
 			repaired.stop()
 		}
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -233,8 +201,7 @@ var corruptHeaders = Scenario{
 			}
 			w.enqueue(t.message(key))
 			w.commit()
-			rows, err := t.store().Ready(t.ctx, t.db, 0, 0, dialect.Limit{Rows: 100})
-			t.must(err, "read ready")
+			rows := t.ready()
 			if text == "" && rows[len(rows)-2].Headers == "{}" {
 				// The engine stores empty text as NULL, which means no headers.
 				t.record(committed, m)
@@ -254,12 +221,7 @@ var corruptHeaders = Scenario{
 				t.error("a corrupt row is dead after %d attempts with the reason %q", p.Attempts, p.Reason)
 			}
 		}
-		n, err := t.operator.Discard(t.ctx, outbox.Filter{All: true}, 0)
-		t.must(err, "discard")
-		if n != corrupt {
-			t.error("%d of %d corrupt rows were discarded", n, corrupt)
-		}
-		t.settleDown()
-		t.noDuplicates()
+		t.expect("corrupt rows discarded", t.discard(everything), corrupt)
+		t.finishWithoutDuplicates()
 	},
 }

@@ -2,14 +2,12 @@ package conformance
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,9 +27,8 @@ var backoffGrows = Scenario{
 		r := t.start(func(c *relay.Config) { c.MaxAttempts, c.RetryMin, c.RetryMax = attempts, least, most })
 		t.await("every message to be dead", func() bool { return t.stats().Dead == messages })
 		t.stopRelays()
-		if tries, _ := tt.failures(); tries != messages*attempts {
-			t.error("%d messages were tried %d times, not %d times each", messages, tries, attempts)
-		}
+		tries, _ := tt.failures()
+		t.expect("tries of all failing messages", tries, messages*attempts)
 		delays := make([][]time.Duration, attempts)
 		for _, e := range eventsOf[relay.Failed](r) {
 			delays[e.Attempt] = append(delays[e.Attempt], e.Delay)
@@ -57,9 +54,7 @@ var backoffGrows = Scenario{
 		if mean[attempts-1] < 2*mean[1] {
 			t.error("the mean delay does not grow: %v after the first attempt, %v after the last but one", mean[1], mean[attempts-1])
 		}
-		if n := t.keepsSchedule(&tt, r); n != messages*(attempts-1) {
-			t.error("%d of %d delays could be checked", n, messages*(attempts-1))
-		}
+		t.expect("delays checked", t.keepsSchedule(&tt, r), messages*(attempts-1))
 	},
 }
 
@@ -82,12 +77,9 @@ var backoffSurvivesRestart = Scenario{
 		first.stop()
 		t.broker.when(anyMessage, tt.of(acceptIt))
 		second := t.start(long)
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		tries, _ := tt.failures()
-		if n := t.keepsSchedule(&tt, first, second); n != tries-messages {
-			t.error("%d of %d delays could be checked", n, tries-messages)
-		}
+		t.expect("delays checked", t.keepsSchedule(&tt, first, second), tries-messages)
 		took, _ := t.broker.history()
 		for i := range took {
 			if n := len(tt.tries[took[i].id]); took[i].attempt != n {
@@ -105,9 +97,7 @@ var retriesFollowOneSchedule = Scenario{
 		const messages, attempts = 8, 6
 		var tt timetable
 		t.broker.when(ofTopic("failing"), tt.of(refuse(errRefused)))
-		for i := range messages {
-			m := t.message([]string{"", fmt.Sprintf("failing-%d", i)}[i%2])
-			m.Topic = "failing"
+		for _, m := range t.mixed("failing", messages) {
 			t.enqueueUnseen(m)
 		}
 		relays := t.startMany(3, func(c *relay.Config) {
@@ -115,13 +105,10 @@ var retriesFollowOneSchedule = Scenario{
 		})
 		t.produce(load{messages: 100, keys: 20}) // so that all have something to do
 		t.await("every failing message to be dead", func() bool { return t.stats().Dead == messages })
-		t.settleDown()
-		if tries, _ := tt.failures(); tries != messages*attempts {
-			t.error("%d messages were tried %d times, not %d times each", messages, tries, attempts)
-		}
-		if n := t.keepsSchedule(&tt, relays...); n != messages*(attempts-1) {
-			t.error("%d of %d delays could be checked", n, messages*(attempts-1))
-		}
+		t.finish()
+		tries, _ := tt.failures()
+		t.expect("tries of all failing messages", tries, messages*attempts)
+		t.expect("delays checked", t.keepsSchedule(&tt, relays...), messages*(attempts-1))
 	},
 }
 
@@ -170,7 +157,7 @@ var backoffCountsFromFailure = Scenario{
 		for _, e := range eventsOf[relay.Failed](r) {
 			delays[e.ID] = e.Delay
 		}
-		list := t.parked(outbox.Filter{All: true})
+		list := t.parked(everything)
 		told, tolerance := time.Now(), t.step()+10*time.Millisecond
 		for i := range list {
 			p := &list[i]
@@ -194,19 +181,17 @@ var backoffCountsFromFailure = Scenario{
 // keepsSchedule checks that no attempt came before the delay the relays reported.
 func (t *trial) keepsSchedule(tt *timetable, relays ...*process) (checked int) {
 	const tolerance = 10 * time.Millisecond
-	for _, r := range relays {
-		for _, e := range eventsOf[relay.Failed](r) {
-			tt.mu.Lock()
-			tries := tt.tries[e.ID]
-			tt.mu.Unlock()
-			if e.Attempt >= len(tries) {
-				continue // there was no next one
-			}
-			checked++
-			gap := tries[e.Attempt].began.Sub(tries[e.Attempt-1].ended)
-			if gap < e.Delay-tolerance-t.target.Dialect.Capabilities().TimeStep {
-				t.error("attempt %d came %v after the failure before it, though the delay was %v", e.Attempt+1, gap, e.Delay)
-			}
+	for _, e := range eventsOf[relay.Failed](relays...) {
+		tt.mu.Lock()
+		tries := tt.tries[e.ID]
+		tt.mu.Unlock()
+		if e.Attempt >= len(tries) {
+			continue // there was no next one
+		}
+		checked++
+		gap := tries[e.Attempt].began.Sub(tries[e.Attempt-1].ended)
+		if gap < e.Delay-tolerance-t.step() {
+			t.error("attempt %d came %v after the failure before it, though the delay was %v", e.Attempt+1, gap, e.Delay)
 		}
 	}
 	return checked

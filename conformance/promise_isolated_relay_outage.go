@@ -19,12 +19,7 @@ var outageConsumesNoAttempts = Scenario{
 		began := time.Now()
 		relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.BreakerMax, c.Batch = 2, mostPause, 2*messages })
 		t.produce(load{messages: messages, keys: 20, unkeyed: 5})
-		opened := func() (n int) {
-			for _, r := range relays {
-				n += len(eventsOf[relay.BreakerOpened](r))
-			}
-			return n
-		}
+		opened := func() int { return len(eventsOf[relay.BreakerOpened](relays...)) }
 		t.await("the relays to probe again and again", func() bool { return opened() >= probes })
 		// Each relay probes with a ready and a parked message per pause. Beyond that, it tries a
 		// message once, and again each time that the outage has grown fourfold.
@@ -39,20 +34,15 @@ var outageConsumesNoAttempts = Scenario{
 		if most := 2*rounds*messages + probed; tries > most {
 			t.error("during the outage %d messages were tried %d times, more than %d", messages, tries, most)
 		}
-		for _, p := range t.parked(outbox.Filter{All: true}) {
+		for _, p := range t.parked(everything) {
 			if p.Attempts != 0 || p.State == outbox.Dead {
 				t.fail("during the outage a message is %s after %d attempts", p.State, p.Attempts)
 			}
 		}
 		away.remove()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		t.noAttemptLost()
-		for _, r := range relays {
-			if len(eventsOf[relay.LeaseLost](r)) > 0 {
-				t.error("a lease was lost during the outage")
-			}
-		}
+		t.noLeaseLost(relays...)
 	},
 }
 
@@ -72,14 +62,13 @@ var outageOfOneDestination = Scenario{
 			return t.broker.count() > 0 && s.Ready == 0 && int64(t.broker.count())+s.Retry+s.Held+s.Dead == messages
 		})
 		t.await("the destination to be probed again and again", func() bool { return len(eventsOf[relay.BreakerOpened](r)) >= 5 })
-		for _, p := range t.parked(outbox.Filter{All: true}) {
+		for _, p := range t.parked(everything) {
 			if p.Attempts != 0 || p.State == outbox.Dead || p.Topic != "away" {
 				t.error("during the outage a message of topic %q is %s after %d attempts: %s", p.Topic, p.State, p.Attempts, p.Reason)
 			}
 		}
 		away.remove()
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		t.noAttemptLost()
 	},
 }
@@ -91,22 +80,14 @@ var slowTopic = Scenario{
 	run: func(t *trial) {
 		const rounds, timeout = 12, 300 * time.Millisecond
 		hung := t.broker.when(ofTopic("slow"), hang)
-		slow := func(n int) []outbox.Message {
-			all := make([]outbox.Message, n)
-			for i := range all {
-				all[i] = t.message([]string{"", fmt.Sprintf("slow-%d-%d", t.broker.count(), i)}[i%2])
-				all[i].Topic = "slow"
-			}
-			return all
-		}
-		t.enqueueAll(slow(50)...)
+		t.enqueueAll(t.mixed("slow", 50)...)
 		r := t.start(func(c *relay.Config) {
 			c.Workers, c.PublishTimeout, c.BreakerMin, c.BreakerMax = 1, timeout, time.Hour, time.Hour
 		})
 		t.await("the slow topic to hang", func() bool { return hung.seen() > 0 })
 		began, first := time.Now(), 0
 		for round := range rounds {
-			t.enqueueAll(append(slow(2), t.message(""), t.message("healthy"))...)
+			t.enqueueAll(append(t.mixed("slow", 2), t.message(""), t.message("healthy"))...)
 			t.await("the other topic's messages to be published", func() bool { return t.broker.count() == 2*(round+1) })
 			if round == 1 {
 				t.await("the slow topic to be set aside", func() bool { return t.stats().Ready == 0 })
@@ -123,12 +104,8 @@ var slowTopic = Scenario{
 		r.stop()
 		hung.remove()
 		t.start()
-		t.await("the slow topic's messages to be published", func() bool {
-			_, err := t.operator.Requeue(t.ctx, outbox.Filter{Topic: "slow", States: []string{outbox.Retry}}, 0)
-			t.must(err, "requeue")
-			return t.allPublished()
-		})
-		t.settleDown()
+		t.requeueUntilPublished(outbox.Filter{Topic: "slow", States: []string{outbox.Retry}})
+		t.finish()
 	},
 }
 
@@ -163,7 +140,7 @@ var slowPublish = Scenario{
 			}
 		}
 		slow.open()
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -176,10 +153,7 @@ func (t *trial) slowRun(g *gate, lane, n int) []outbox.Message {
 	for key == "" || dialect.LaneOfKey(dialect.KeyHash(key), t.tables.Lanes) != lane {
 		key = fmt.Sprint("slow-", t.rand.Uint64())
 	}
-	run := make([]outbox.Message, n)
-	for i := range run {
-		run[i] = t.message(key)
-	}
+	run := t.messages(key, n)
 	t.broker.when(ofID(run[0].ID), after(g, acceptIt))
 	t.enqueueAll(run...)
 	return run

@@ -20,21 +20,11 @@ var moveCarriesEverything = Scenario{
 	Needs:   moveNeeds,
 	run: func(t *trial) {
 		to := t.destination()
-		counting := func(side *trial) *outbox.Outbox {
-			cfg := configOf(side.tables)
-			cfg.Revisions = true
-			box, err := outbox.New(side.db, side.target.Dialect, cfg)
-			t.must(err, "new outbox")
-			return box
-		}
-		t.must(t.offer(counting(t), t.message("counted"), t.message("counted")), "enqueue with revisions")
+		t.must(t.offer(t.revising(t.box), t.message("counted"), t.message("counted")), "enqueue with revisions")
 		// A scheduled message dies without ever being ready if its id is taken.
 		twin := t.enqueue("twin", 1)[0]
 		twin.Delay = time.Microsecond
-		t.must(t.box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := t.box.Enqueue(ctx, tx, twin)
-			return err
-		}), "schedule a twin")
+		t.must(commitTo(t.ctx, t.box, twin), "schedule a twin")
 		t.await("the twin to die", func() bool {
 			t.inLane("twin", func([]dialect.Ref) dialect.Settlement { return dialect.Settlement{} })
 			return t.stats().Dead == 1
@@ -56,7 +46,7 @@ var moveCarriesEverything = Scenario{
 
 		last := outbox.Message{ID: t.wrote[len(t.wrote)-1].id}
 		next := t.message("counted")
-		t.must(t.offer(counting(to), next), "enqueue the next revision on the target")
+		t.must(t.offer(t.revising(to.box), next), "enqueue the next revision on the target")
 		if was, is := t.seqOf(last), to.seqOf(next); is <= was {
 			t.fail("seq went from %d to %d", was, is)
 		}
@@ -95,7 +85,8 @@ var moveFencesBothSides = Scenario{
 		var committed func()
 		// The lease should outlast the copy, also on a slow server. If it does not, nothing fails.
 		ttl := max(2*time.Second, 2*time.Since(began))
-		hooks := []func(move.Progress){
+		cfg := moveConfig()
+		cfg.OnProgress = each(
 			when(move.Fencing, "", func() {
 				leased = time.Now()
 				epoch, _, err := t.store().Claim(t.ctx, t.db, 0, "stalled", ttl)
@@ -115,13 +106,7 @@ var moveFencesBothSides = Scenario{
 					t.fail("the target opened %v before a lease on the source ran out", early)
 				}
 			}),
-		}
-		cfg := moveConfig()
-		cfg.OnProgress = func(p move.Progress) {
-			for _, hook := range hooks {
-				hook(p)
-			}
-		}
+		)
 		_, err := move.Run(t.ctx, t.box, to.box, cfg)
 		t.must(err, "move")
 		committed()
@@ -143,8 +128,7 @@ func (t *trial) commitSoon(key string) (wait func()) {
 
 // tryWrites checks that the database of a furnished side refuses each kind of writer.
 func (t *trial) tryWrites(side *trial, want error, text string) {
-	delayed := t.message("")
-	delayed.Delay = time.Hour
+	delayed := t.delayed("", time.Hour)
 	t.refused("check", side.producer.Check(t.ctx), want, text)
 	t.refused("enqueue", t.offer(side.producer, t.message("")), want, text)
 	t.refused("schedule in the mover's pool", t.offer(side.box, delayed), want, text)
@@ -190,30 +174,27 @@ var moveForwards = Scenario{
 		var committed []func()
 		var collision outbox.Message
 		stayOpen := func() { committed = append(committed, t.commitSoon("open")) }
-		hooks := []func(move.Progress){
+		hooks := each(
 			when(move.Fencing, dialect.ReadyTable, stayOpen),
 			when(move.Closing, "", func() {
 				committed[0]() // before the history is edited
 				collision = t.message("collision")
 				collision.Delay = time.Hour
 				t.must(t.offer(to.producer, collision), "enqueue on the target")
-				beside := t.message("beside")
-				beside.Delay = time.Hour
+				beside := t.delayed("beside", time.Hour)
 				t.wrote = t.wrote[:len(t.wrote)-1] // the history has each id once
 				t.enqueueAll(collision, beside)
 				t.enqueue("busy", 2)
 			}),
 			when(move.Closing, dialect.ReadyTable, stayOpen),
-		}
+		)
 		cfg := moveConfig()
 		cfg.Forward, cfg.Grace = 200*time.Millisecond, longTime
 		cfg.OnProgress = func(p move.Progress) {
 			if p.Table == "" && p.Stage != move.Checking && p.Stage != move.Closing {
 				t.enqueueAll(t.message("busy"), t.message("dead"), t.message(""))
 			}
-			for _, hook := range hooks {
-				hook(p)
-			}
+			hooks(p)
 		}
 		report, err := move.Run(t.ctx, t.box, to.box, cfg)
 		t.must(err, "move")

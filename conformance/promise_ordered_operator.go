@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -24,10 +25,7 @@ var replayResumes = Scenario{
 	run: func(t *trial) {
 		const messages, rate, cut = 80, 100, 30
 		t.produce(load{messages: messages, keys: 4, unkeyed: 8})
-		r := t.start()
-		t.awaitPublished()
-		t.awaitEmpty()
-		r.stop()
+		t.deliver()
 		count := func(f outbox.Filter) int {
 			n, err := t.operator.ReplayWith(t.ctx, f, outbox.ReplayOptions{DryRun: true})
 			t.must(err, "count")
@@ -65,7 +63,7 @@ var replayResumes = Scenario{
 
 		// What was replayed is published, or parked, or waits.
 		waiting := t.broker.first(1, anyMessage, refuse(relay.Permanent(errRefused)))
-		r = t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
+		r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 		t.await("the replayed messages to be published or dead", func() bool { s := t.stats(); return s.Ready == 0 && s.Dead == 1 })
 		r.stop()
 		waiting.remove()
@@ -82,9 +80,7 @@ var replayResumes = Scenario{
 				t.error("a resumed replay replayed %d messages, want %d: %v", n, left, err)
 			}
 			left = 0
-			if _, err := t.operator.Requeue(t.ctx, everything, 0); err != nil {
-				t.error("requeue: %v", err)
-			}
+			t.requeue(everything)
 			r := t.start()
 			t.await("the replayed messages to be published", func() bool { s := t.stats(); return s.Ready+s.Retry+s.Dead+s.Held == 0 })
 			r.stop()
@@ -98,8 +94,7 @@ var replayResumes = Scenario{
 				t.error("%v was marked as a replay %d times", id, n)
 			}
 		}
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }
 
@@ -124,16 +119,9 @@ var invariantUnderRaces = Scenario{
 					return acceptIt(c)
 				}
 			})
-			relays := t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.Batch = 3, 20 })
+			t.startMany(2, func(c *relay.Config) { c.MaxAttempts, c.Batch = 3, 20 })
 			t.produce(load{messages: 60, keys: 6, perTx: 10, unkeyed: 8})
-			var ids []uuid.UUID
-			t.mu.Lock()
-			for i := range t.wrote {
-				if t.wrote[i].fate == committed {
-					ids = append(ids, t.wrote[i].id)
-				}
-			}
-			t.mu.Unlock()
+			ids := t.committedIDs()
 			team := make([]*operator, operators)
 			var working sync.WaitGroup
 			for i := range team {
@@ -154,16 +142,12 @@ var invariantUnderRaces = Scenario{
 			working.Wait()
 			for _, o := range team {
 				t.must(o.err, "an operator's command beside running relays")
-				for id := range o.discarded {
-					discarded[id] = true
-				}
+				maps.Copy(discarded, o.discarded)
 				for id, n := range o.replayed {
 					replayed[id] += n
 				}
 			}
-			for _, r := range relays {
-				r.stop()
-			}
+			t.stopRelays()
 			bad.remove()
 			t.headsAreThere()
 		}
@@ -175,10 +159,8 @@ var invariantUnderRaces = Scenario{
 		t.raceHistory(discarded, replayed)
 
 		// What was discarded is there, too.
-		_, err := t.operator.Replay(t.ctx, outbox.Filter{States: []string{outbox.Discarded}}, 0)
-		t.must(err, "replay")
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.replay(outbox.Filter{States: []string{outbox.Discarded}})
+		t.awaitDelivered()
 		t.stopRelays()
 		f := t.judge()
 		for _, list := range [][]string{f.lost, f.unexpected, f.altered} {
@@ -205,9 +187,9 @@ type operator struct {
 // act does something to a few messages, mostly of those that are parked.
 func (o *operator) act() error {
 	t := o.t
-	f := outbox.Filter{IDs: []uuid.UUID{o.ids[o.rand.IntN(len(o.ids))]}}
+	f := withIDs(o.ids[o.rand.IntN(len(o.ids))])
 	if o.rand.IntN(4) > 0 {
-		list, err := t.operator.Parked(t.ctx, outbox.Filter{All: true}, 0, 200)
+		list, err := t.operator.Parked(t.ctx, everything, 0, 200)
 		if err != nil {
 			return err
 		}
@@ -223,7 +205,7 @@ func (o *operator) act() error {
 		_, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: fmt.Sprintf("key-%d", o.rand.IntN(6))}, o.rand.IntN(3))
 		return err
 	case 3:
-		_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 10)
+		_, err := t.operator.Requeue(t.ctx, everything, 10)
 		return err
 	case 4, 5:
 		n, err := t.operator.Discard(t.ctx, f, 0)
@@ -241,7 +223,7 @@ func (o *operator) act() error {
 // headsAreThere checks that every held message has an earlier one that blocks its key.
 func (t *trial) headsAreThere() {
 	heads := make(map[int64]int64) // the first blocking seq, by key hash
-	list := t.parked(outbox.Filter{All: true})
+	list := t.parked(everything)
 	for i := range list {
 		if p := &list[i]; p.Blocking {
 			if seq, ok := heads[p.KeyHash.V]; !ok || p.Seq < seq {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -24,8 +25,7 @@ var orderPerKey = Scenario{
 			relays = append(relays, t.startWith(relayWith{around: func(p publisher) relay.Publisher { return orderly{p} }}))
 		}
 		t.produce(load{messages: t.size(20_000, 2_000), keys: t.size(500, 50), perTx: 100, rollBack: 0.05})
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		busy := 0
 		for _, r := range relays {
 			for _, e := range eventsOf[relay.Settled](r) {
@@ -73,7 +73,7 @@ var laneMoves = Scenario{
 				<-c.ctx.Done()
 				// The relay abandons the publish after a second.
 				for t.broker.count(stuck) == 0 && t.ctx.Err() == nil {
-					time.Sleep(poll)
+					backoff.Sleep(t.ctx, poll)
 				}
 				c.accept()
 				last.Store(int64(t.broker.count()))
@@ -116,16 +116,13 @@ var killedBesideSlow = Scenario{
 			victim := t.spawn(childWith{stopAt: at, config: unhurried})
 			t.await("the slow publish to begin", func() bool { return slow.waiting() > 0 })
 			// One transaction: on some engines, a relay stopped in its settle blocks writers.
-			others := make([]outbox.Message, 20)
-			for i := range others {
-				others[i] = t.message(fmt.Sprint("key-", i%5))
-			}
+			others := t.spread(20, inTurn(5))
 			t.broker.first(1, ofID(others[5].ID), refuse(errRefused))
 			t.enqueueAll(others...)
 			victim.awaitStop()
 			victim.kill()
 			slow.open()
-			t.takeOver()
+			t.deliver()
 		}
 		t.verify()
 	},
@@ -142,16 +139,10 @@ var deadLetsItsKeyPass = Scenario{
 		t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 		t.await("the dead message to let its key pass", func() bool { return t.broker.count() == len(pass) })
 		t.await("the message to be dead", func() bool { s := t.stats(); return s.Dead == 1 && s.Ready+s.Held == 0 })
-		if s := t.stats(); s.BlockedKeys != 0 {
-			t.error("%d keys are blocked", s.BlockedKeys)
-		}
+		t.expect("blocked keys", int(t.stats().BlockedKeys), 0)
 		no.remove()
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: "k"}, 0)
-		t.must(err, "requeue")
-		if n != 1 {
-			t.error("requeue changed %d messages instead of 1", n)
-		}
-		t.settleDown()
+		t.expect("messages requeued of a key with one dead", t.requeue(outbox.Filter{Key: "k"}), 1)
+		t.finish()
 	},
 }
 
@@ -175,7 +166,7 @@ var requeueKeepsOrder = Scenario{
 			}},
 			{"one by one, backwards", func(_ string, run []outbox.Message) (n int, err error) {
 				for i := range slices.Backward(run) {
-					one, err := requeue(outbox.Filter{IDs: []uuid.UUID{run[i].ID}}, 0)
+					one, err := requeue(withIDs(run[i].ID), 0)
 					n += one
 					if err != nil {
 						return n, err
@@ -186,10 +177,10 @@ var requeueKeepsOrder = Scenario{
 			{"by topic", func(_ string, run []outbox.Message) (int, error) {
 				return requeue(outbox.Filter{Topic: run[0].Topic}, 0)
 			}},
-			{"all", func(string, []outbox.Message) (int, error) { return requeue(outbox.Filter{All: true}, 0) }},
+			{"all", func(string, []outbox.Message) (int, error) { return requeue(everything, 0) }},
 			{"all, three at a time", func(_ string, run []outbox.Message) (n int, err error) {
 				for {
-					some, err := requeue(outbox.Filter{All: true}, 3)
+					some, err := requeue(everything, 3)
 					n += some
 					if err != nil || some == 0 {
 						return n, err
@@ -220,10 +211,7 @@ var requeueKeepsOrder = Scenario{
 			}
 			// One in the middle fails again.
 			again := t.broker.first(2, ofID(run[3].ID), refuse(errRefused))
-			r = t.start()
-			t.awaitPublished()
-			t.awaitEmpty()
-			r.stop()
+			t.deliver()
 			again.remove()
 		}
 
@@ -233,16 +221,11 @@ var requeueKeepsOrder = Scenario{
 		t.enqueue("head", 5)
 		t.await("the head to be dead", func() bool { s := t.stats(); return s.Dead == 1 && s.Held == 4 })
 		no.remove()
-		n, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: "head"}, 0)
-		t.must(err, "requeue")
-		if n != 1 {
-			t.error("requeue changed %d messages instead of the one that is dead", n)
-		}
+		t.expect("messages requeued of a key with one dead", t.requeue(outbox.Filter{Key: "head"}), 1)
 		for range 5 {
 			t.enqueue("head", 2)
 		}
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 		t.noneWentBack()
 	},
 }
@@ -266,33 +249,25 @@ var delayed = Scenario{
 		}
 		// The delayed one is enqueued first and is the third in the order.
 		direct := t.messages("k", 2)
-		late := t.message("k")
-		late.Delay = delay
+		late := t.delayed("k", delay)
 		enqueue(late, direct[0], direct[1])
 		// A message is held if its key is blocked when it comes due.
 		blocked := t.message("blocked")
 		no := t.broker.when(ofID(blocked.ID), refuse(errRefused))
-		behind := t.message("blocked")
-		behind.Delay = time.Millisecond
+		behind := t.delayed("blocked", time.Millisecond)
 		enqueue(behind, blocked)
 		for range 20 {
-			m := t.message("")
-			m.Delay = time.Duration(t.rand.IntN(int(delay)))
+			m := t.delayed("", time.Duration(t.rand.IntN(int(delay))))
 			enqueue(m)
 		}
 		t.await("the delayed message to be published", func() bool { return t.broker.count(late.ID) == 1 })
 		enqueue(t.message("k"))
 		t.await("the message behind the blocked one to be held", func() bool { return t.stats().Held == 1 })
 		no.remove()
-		t.await("the blocked message to come back, by a requeue if it died", func() bool {
-			_, err := t.operator.Requeue(t.ctx, outbox.Filter{Key: "blocked"}, 0)
-			t.must(err, "requeue")
-			return t.allPublished()
-		})
-		t.settleDown()
-		t.noDuplicates()
+		t.requeueUntilPublished(outbox.Filter{Key: "blocked"}) // it may have died
+		t.finishWithoutDuplicates()
 		// Both clocks run alike; the database's may round.
-		tolerance := t.target.Dialect.Capabilities().TimeStep + 2*time.Millisecond
+		tolerance := t.step() + 2*time.Millisecond
 		for id, at := range asked {
 			if waited := tt.first(id).Sub(at); waited < delays[id]-tolerance {
 				t.error("a message delayed by %v was published after %v", delays[id], waited)
@@ -320,23 +295,18 @@ var delayedTwin = Scenario{
 			}
 			return t.stats().Dead == 1
 		})
-		t.must(t.store().Release(t.ctx, t.db, lease), "release")
-		for _, p := range t.parked(outbox.Filter{All: true}) {
+		t.release(lease)
+		for _, p := range t.parked(everything) {
 			if p.State != outbox.Dead || p.Reason == "" || p.ID != [16]byte(m.ID) {
 				t.error("the delayed one is %s with the reason %q", p.State, p.Reason)
 			}
 		}
 		t.start()
 		t.await("the ready one to be published", func() bool { return t.broker.count(m.ID) == 1 })
-		n, err := t.operator.Discard(t.ctx, outbox.Filter{IDs: []uuid.UUID{m.ID}}, 0)
-		t.must(err, "discard")
-		if n != 1 {
-			t.error("discard removed %d messages instead of 1", n)
-		}
+		t.expect("twins discarded", t.discard(withIDs(m.ID)), 1)
 		t.enqueue("k", 2)
-		t.settleDown()
-		t.noDuplicates()
-		if len(t.parked(outbox.Filter{All: true})) != 0 {
+		t.finishWithoutDuplicates()
+		if len(t.parked(everything)) != 0 {
 			t.error("something is left parked: %s", fmt.Sprint(t.stats()))
 		}
 	},

@@ -15,9 +15,8 @@ var wrongLanesAreRefused = Scenario{
 		"first message in a wrong lane",
 	run: func(t *trial) {
 		for _, lanes := range []int{t.tables.Lanes / 2, t.tables.Lanes * 2} {
-			other, err := outbox.New(t.db, t.target.Dialect, outbox.Config{Schema: t.tables.Schema, Prefix: t.tables.Prefix, Lanes: lanes})
-			t.must(err, "new outbox with %d lanes", lanes)
-			err = other.Check(t.ctx)
+			other := t.boxOf(&dialect.Tables{Schema: t.tables.Schema, Prefix: t.tables.Prefix, Lanes: lanes}, t.db, t.target.Dialect)
+			err := other.Check(t.ctx)
 			has, set := fmt.Sprintf("has %d lanes", t.tables.Lanes), fmt.Sprintf("is set to %d", lanes)
 			if !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(fmt.Sprint(err), has) || !strings.Contains(fmt.Sprint(err), set) {
 				t.error("check with %d lanes: %v; want one that says %q and %q", lanes, err, has, set)
@@ -33,10 +32,8 @@ var wrongLanesAreRefused = Scenario{
 			}
 			refused := 0
 			for n := range 20 {
-				tx, err := t.db.BeginTx(t.ctx, nil)
-				t.must(err, "begin")
-				_, err = other.Enqueue(t.ctx, tx, t.message(fmt.Sprint("key-", n)))
-				if err != nil {
+				tx := t.beginTx(t.db)
+				if _, err := other.Enqueue(t.ctx, tx, t.message(fmt.Sprint("key-", n))); err != nil {
 					refused++
 				}
 				t.must(tx.Rollback(), "roll back")

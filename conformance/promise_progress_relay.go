@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -89,8 +90,7 @@ var sickRelay = Scenario{
 			if t.broker.count()-before >= 5000 {
 				t.error("the sick relay gave up its lanes only when they were idle")
 			}
-			t.awaitPublished()
-			t.awaitEmpty()
+			t.awaitDelivered()
 			sick.stop()
 			well.stop()
 		}
@@ -132,6 +132,6 @@ func (t *trial) awaitDead(topic string, n int) {
 			t.fail("%d of %d failing messages are dead after %d others of their topic got through", t.stats().Dead, n, most)
 		}
 		t.passes(topic, "failing ones")
-		time.Sleep(10 * time.Millisecond)
+		backoff.Sleep(t.ctx, 10*time.Millisecond)
 	}
 }

@@ -31,44 +31,40 @@ var gapFree = Scenario{
 		errNo := errors.New("rolled back on purpose")
 		t.startMany(2)
 		t.do("had %d producers enqueue", producers)
-		var all sync.WaitGroup
-		for n := range producers {
+		together(producers, func(n int) {
 			from := scenario.Rand(t.target.Seed, fmt.Sprint(t.name, n))
-			all.Go(func() {
-				for done := 0; done < t.size(60, 12) && t.ctx.Err() == nil; {
-					var batch []outbox.Message
-					for range 1 + from.IntN(4) {
-						batch = append(batch, t.numbered(fmt.Sprint("key-", from.IntN(keys))))
-					}
-					if from.IntN(3) == 0 {
-						batch = append(batch, t.numbered(""))
-					}
-					keep := from.IntN(3) > 0
-					err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-						_, err := box.Enqueue(ctx, tx, batch...)
-						if err == nil && !keep {
-							err = errNo
-						}
-						return err
-					})
-					switch {
-					case err == nil:
-						mu.Lock()
-						wrote = append(wrote, batch...)
-						mu.Unlock()
-						done++
-					case errors.Is(err, errNo):
-						undone.Add(1)
-					case t.target.Dialect.Classify(err) == dialect.Conflict:
-						conflicts.Add(1) // rolled back by the server; retry
-					default:
-						t.error("a producer: %v", err)
-						return
-					}
+			for done := 0; done < t.size(60, 12) && t.ctx.Err() == nil; {
+				var batch []outbox.Message
+				for range 1 + from.IntN(4) {
+					batch = append(batch, t.numbered(fmt.Sprint("key-", from.IntN(keys))))
 				}
-			})
-		}
-		all.Wait()
+				if from.IntN(3) == 0 {
+					batch = append(batch, t.numbered(""))
+				}
+				keep := from.IntN(3) > 0
+				err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+					_, err := box.Enqueue(ctx, tx, batch...)
+					if err == nil && !keep {
+						err = errNo
+					}
+					return err
+				})
+				switch {
+				case err == nil:
+					mu.Lock()
+					wrote = append(wrote, batch...)
+					mu.Unlock()
+					done++
+				case errors.Is(err, errNo):
+					undone.Add(1)
+				case t.target.Dialect.Classify(err) == dialect.Conflict:
+					conflicts.Add(1) // rolled back by the server; retry
+				default:
+					t.error("a producer: %v", err)
+					return
+				}
+			}
+		})
 		t.await("all messages to be published", func() bool { return t.broker.distinct() >= len(wrote) })
 		took, _ := t.broker.history()
 		got := make(map[uuid.UUID]int64)
@@ -95,7 +91,7 @@ var gapFree = Scenario{
 		}
 		t.record(committed, wrote...)
 		t.note("%d messages over %d keys, %d transactions rolled back, %d conflicts", len(wrote), keys, undone.Load(), conflicts.Load())
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -110,15 +106,10 @@ var producersTakeTurns = Scenario{
 		for _, commits := range []bool{true, false} {
 			key := fmt.Sprint("key-", commits)
 			before := t.numbered(key)
-			t.must(box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := box.Enqueue(ctx, tx, before)
-				return err
-			}), "enqueue")
+			t.must(commitTo(t.ctx, box, before), "enqueue")
 			mine := []outbox.Message{t.numbered(key), t.numbered(key), t.numbered(key)}
-			tx, err := box.DB().BeginTx(t.ctx, nil)
-			t.must(err, "begin")
-			t.onCleanup(func() { _ = tx.Rollback() })
-			_, err = box.Enqueue(t.ctx, tx, mine[0])
+			tx := t.beginTx(box.DB())
+			_, err := box.Enqueue(t.ctx, tx, mine[0])
 			t.must(err, "enqueue")
 			manyWriters := t.othersMayWrite()
 
@@ -142,10 +133,7 @@ var producersTakeTurns = Scenario{
 			})
 			if manyWriters { // a producer of another key goes on
 				other := t.numbered(key + "-other")
-				err := box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-					_, err := box.Enqueue(ctx, tx, other)
-					return err
-				})
+				err := commitTo(t.ctx, box, other)
 				t.must(err, "enqueue for another key beside an open transaction")
 				t.hasRevisions("beside an open transaction", other.Key, other)
 			}
@@ -179,18 +167,14 @@ var rollbackLeavesNoGap = Scenario{
 		box := t.revising(t.producer)
 		const key = "key"
 		undo := func(what string, messages ...outbox.Message) {
-			tx, err := box.DB().BeginTx(t.ctx, nil)
-			t.must(err, "begin")
-			_, err = box.Enqueue(t.ctx, tx, messages...)
+			tx := t.beginTx(box.DB())
+			_, err := box.Enqueue(t.ctx, tx, messages...)
 			t.must(err, "enqueue %s", what)
 			t.must(tx.Rollback(), "roll back")
 		}
 		var kept []outbox.Message
 		keep := func(messages ...outbox.Message) {
-			t.must(box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := box.Enqueue(ctx, tx, messages...)
-				return err
-			}), "enqueue")
+			t.must(commitTo(t.ctx, box, messages...), "enqueue")
 			kept = append(kept, messages...)
 			t.hasRevisions("behind a rollback", key, kept...)
 		}
@@ -202,14 +186,12 @@ var rollbackLeavesNoGap = Scenario{
 		undo("one given", t.given(key, 4))
 		keep(t.given(key, 4))
 		// A duplicate id ends the transaction.
-		tx, err := box.DB().BeginTx(t.ctx, nil)
-		t.must(err, "begin")
+		tx := t.beginTx(box.DB())
 		if _, err := box.Enqueue(t.ctx, tx, t.numbered(key), kept[0]); !errors.Is(err, outbox.ErrRevision) && !errors.Is(err, outbox.ErrDuplicateID) {
 			t.error("an id that waits is enqueued again: %v", err)
 		}
 		t.must(tx.Rollback(), "roll back")
-		tx, err = box.DB().BeginTx(t.ctx, nil)
-		t.must(err, "begin")
+		tx = t.beginTx(box.DB())
 		again := t.numbered(key)
 		again.ID = kept[0].ID
 		if _, err := box.Enqueue(t.ctx, tx, t.numbered(key), again); !errors.Is(err, outbox.ErrDuplicateID) {
@@ -230,9 +212,7 @@ var callersIsChecked = Scenario{
 		box := t.revising(t.producer)
 		var kept []outbox.Message
 		const key = "key"
-		tx, err := box.DB().BeginTx(t.ctx, nil)
-		t.must(err, "begin")
-		t.onCleanup(func() { _ = tx.Rollback() })
+		tx := t.beginTx(box.DB())
 		keep := func(messages ...outbox.Message) {
 			_, err := box.Enqueue(t.ctx, tx, messages...)
 			t.must(err, "enqueue what is next")
@@ -263,8 +243,7 @@ var callersIsChecked = Scenario{
 		refused("a gap behind others", 3, 3, t.given("one", 1), t.given("two", 1), t.numbered(key), t.given(key, 7), t.numbered("one"))
 		keep(t.given(key, 2), t.given("other", 1), t.numbered("one"), t.numbered(key), t.given(key, 4), t.numbered(""))
 		t.must(tx.Commit(), "commit behind refusals")
-		tx, err = box.DB().BeginTx(t.ctx, nil)
-		t.must(err, "begin")
+		tx = t.beginTx(box.DB())
 		refused("a repeat of what is committed", 0, 5, t.given(key, 4))
 		refused("a gap behind what is committed", 0, 5, t.given(key, 6))
 		keep(t.given(key, 5), t.given("two", 1), t.given("one", 2))
@@ -276,10 +255,7 @@ var callersIsChecked = Scenario{
 		}
 		// Keys are told apart byte by byte.
 		for _, key := range []string{"Key", "key ", "ke\u0301y", "kéy"} {
-			t.must(box.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-				_, err := box.Enqueue(ctx, tx, t.given(key, 1))
-				return err
-			}), "enqueue the first of %q", key)
+			t.must(commitTo(t.ctx, box, t.given(key, 1)), "enqueue the first of %q", key)
 		}
 	},
 }
@@ -294,9 +270,7 @@ var lastIsTold = Scenario{
 		const key = "key"
 		var kept []outbox.Message
 		for _, commits := range []bool{false, true, false, true} {
-			tx, err := box.DB().BeginTx(t.ctx, nil)
-			t.must(err, "begin")
-			t.onCleanup(func() { _ = tx.Rollback() })
+			tx := t.beginTx(box.DB())
 			last := func(key string, want int) {
 				got, err := box.LastRevision(t.ctx, tx, key)
 				if err != nil || got != int64(want) {
@@ -339,10 +313,9 @@ var lastIsTold = Scenario{
 
 // revising is box with revisions.
 func (t *trial) revising(box *outbox.Outbox) *outbox.Outbox {
-	tables := box.Tables()
-	revising, err := outbox.New(box.DB(), t.target.Dialect, outbox.Config{
-		Schema: tables.Schema, Prefix: tables.Prefix, Lanes: tables.Lanes, Revisions: true,
-	})
+	cfg := configOf(box.Tables())
+	cfg.Revisions = true
+	revising, err := outbox.New(box.DB(), box.Dialect(), cfg)
 	t.must(err, "new outbox with revisions")
 	return revising
 }

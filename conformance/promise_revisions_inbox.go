@@ -1,10 +1,7 @@
 package conformance
 
 import (
-	"context"
-	"database/sql"
 	"errors"
-	"sync"
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/inbox"
@@ -37,23 +34,15 @@ var revisionsInTurn = Scenario{
 		}
 		n.is(true, "mail", "key", 4)
 		// A handler that fails.
-		errNo := errors.New("the handler's own")
 		before := t.effects()
-		handled, err := in.HandleNext(t.ctx, t.consumer, "mail", "key", 5, func(ctx context.Context, tx *sql.Tx) error {
-			if err := t.effect(ctx, tx); err != nil {
-				return err
-			}
-			return errNo
-		})
-		if handled || !errors.Is(err, errNo) || t.effects() != before {
+		handled, err := in.HandleNext(t.ctx, t.consumer, "mail", "key", 5, t.failAfterEffect)
+		if handled || !errors.Is(err, errHandler) || t.effects() != before {
 			t.error("a handler that fails: handled %v, %d effects, error %v", handled, t.effects()-before, err)
 		}
 		n.isGap(5, "mail", 6)
 		n.is(true, "mail", "key", 5)
 		// The consumer's own transaction stays usable after any result.
-		tx, err := t.consumer.BeginTx(t.ctx, nil)
-		t.must(err, "begin")
-		t.onCleanup(func() { _ = tx.Rollback() })
+		tx := t.beginTx(t.consumer)
 		record := func(revision int64, want bool) {
 			fresh, err := in.RecordNext(t.ctx, tx, "mail", "key", revision)
 			if fresh != want || err != nil {
@@ -70,14 +59,10 @@ var revisionsInTurn = Scenario{
 		before = t.effects()
 		t.must(t.effect(t.ctx, tx), "write the effect behind every verdict")
 		t.must(tx.Commit(), "commit behind every verdict")
-		if n := t.effects() - before; n != 1 {
-			t.error("a transaction that saw every result left %d effects, not 1", n)
-		}
+		t.expect("effects of a transaction with a duplicate and gaps", t.effects()-before, 1)
 		// Skip revisions that never arrive.
 		n.isGap(7, "mail", 10)
-		tx, err = t.consumer.BeginTx(t.ctx, nil)
-		t.must(err, "begin")
-		t.onCleanup(func() { _ = tx.Rollback() })
+		tx = t.beginTx(t.consumer)
 		t.must(in.Skip(t.ctx, tx, "mail", "key", 9), "skip")
 		t.must(in.Skip(t.ctx, tx, "late", "key", 9), "skip at the beginning")
 		t.must(tx.Commit(), "commit")
@@ -97,39 +82,30 @@ var revisionsAtOnce = Scenario{
 		rounds := int64(t.size(25, 8))
 		for round := int64(1); round <= rounds; round++ {
 			var handled, ahead atomic.Int64
-			var all sync.WaitGroup
-			start := make(chan struct{})
-			for n := range 4 {
-				all.Go(func() {
-					<-start
-					revision := round
-					if n == 3 {
-						revision++ // the next but one may come first
-					}
-					did, err := in.HandleNext(t.ctx, t.consumer, "consumer", "key", revision, t.effect)
-					switch {
-					case revision > round && errors.Is(err, inbox.ErrGap):
-					case err != nil:
-						t.error("handle at the same moment: %v", err)
-					case did && revision > round:
-						ahead.Add(1)
-					case did:
-						handled.Add(1)
-					}
-				})
-			}
-			close(start)
-			all.Wait()
-			if n := handled.Load(); n != 1 {
-				t.error("%d of three concurrent handlers of a revision took effect", n)
-			}
+			together(4, func(n int) {
+				revision := round
+				if n == 3 {
+					revision++ // the next but one may come first
+				}
+				did, err := in.HandleNext(t.ctx, t.consumer, "consumer", "key", revision, t.effect)
+				switch {
+				case revision > round && errors.Is(err, inbox.ErrGap):
+				case err != nil:
+					t.error("handle at the same moment: %v", err)
+				case did && revision > round:
+					ahead.Add(1)
+				case did:
+					handled.Add(1)
+				}
+			})
+			t.expect("concurrent handlers of one message that took effect", int(handled.Load()), 1)
 			if ahead.Load() == 1 {
 				round++ // it arrived second
 			}
 		}
 		last, err := in.Progress(t.ctx, t.consumer, "consumer", "key")
 		t.must(err, "progress")
-		if n := t.effects(); n != last || last < rounds {
+		if n := t.effects(); int64(n) != last || last < rounds {
 			t.error("up to revision %d, of %d handed in, there are %d effects", last, rounds, n)
 		}
 	},

@@ -19,6 +19,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/relay"
@@ -105,7 +106,7 @@ var everythingAtOnce = Scenario{
 			happened = append(happened, fmt.Sprintf("%s %d times", name, s.faults[name]))
 		}
 		t.note("%s", strings.Join(happened, ", "))
-		t.settleDown()
+		t.finish()
 	},
 }
 
@@ -160,14 +161,7 @@ func (s *soak) newChild() *child {
 		with.source = s.target.Network.Source(s.proxy.Addr())
 	}
 	c := s.spawn(with)
-	s.await("a relay in a process of its own to poll", func() bool {
-		select {
-		case <-c.gone:
-			return true
-		default:
-			return c.saw("Polled") > 0
-		}
-	})
+	s.await("a relay in a process of its own to poll", func() bool { return closed(c.gone) || c.saw("Polled") > 0 })
 	return c
 }
 
@@ -178,14 +172,7 @@ func fragile(c *relay.Config) {
 
 // pause waits for a random time.
 func (s *soak) pause(least, most time.Duration) {
-	s.sleep(s.ctx, least+time.Duration(s.rand.Int64N(int64(most-least))))
-}
-
-func (s *soak) sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
+	backoff.Sleep(s.ctx, least+time.Duration(s.rand.Int64N(int64(most-least))))
 }
 
 // event is one thing that goes wrong, or that an operator does.
@@ -264,19 +251,6 @@ func (s *soak) pauseChild() {
 	c.proceed()
 }
 
-func (s *soak) restart(down func(context.Context) error) {
-	began := false
-	s.onStop(func() { // whatever happens, the server must be there afterwards
-		if began {
-			_ = s.target.Start(context.WithoutCancel(s.ctx))
-		}
-	})
-	began = true
-	s.must(down(s.ctx), "take the server down")
-	s.must(s.target.Start(s.ctx), "start the server")
-	began = false
-}
-
 func (s *soak) brokerOutage() {
 	s.outage.Store(true)
 	s.pause(100*time.Millisecond, 3*leaseTime/2)
@@ -341,12 +315,9 @@ func (s *soak) requeueUntilEmpty() {
 
 // overruns counts how often the resident relays lost a lease or ran out of time in a statement.
 func (s *soak) overruns() (n int) {
-	for _, p := range s.resident {
-		n += len(eventsOf[relay.LeaseLost](p))
-		for _, e := range eventsOf[relay.Event](p) {
-			if errors.Is(troubleOf(e), context.DeadlineExceeded) {
-				n++
-			}
+	for _, e := range eventsOf[relay.Event](s.resident...) {
+		if _, lost := e.(relay.LeaseLost); lost || errors.Is(troubleOf(e), context.DeadlineExceeded) {
+			n++
 		}
 	}
 	return n
@@ -354,13 +325,7 @@ func (s *soak) overruns() (n int) {
 
 // flaky is a broker that fails in every way it can, until it is calm.
 func (s *soak) flaky() reaction {
-	var mu sync.Mutex
-	dice := scenario.Rand(s.target.Seed, "soak broker")
-	roll := func(n int) int {
-		mu.Lock()
-		defer mu.Unlock()
-		return dice.IntN(n)
-	}
+	roll := s.dice("soak broker")
 	return func(c *call) error {
 		switch {
 		case s.calm.Load():
@@ -376,8 +341,7 @@ func (s *soak) flaky() reaction {
 		case n < 30:
 			return loseAnswer(c)
 		case n < 32:
-			s.sleep(c.ctx, time.Duration(roll(300))*time.Millisecond)
-			if c.ctx.Err() != nil {
+			if !backoff.Sleep(c.ctx, time.Duration(roll(300))*time.Millisecond) {
 				return context.Cause(c.ctx)
 			}
 		}
@@ -428,7 +392,7 @@ func (s *soak) producer(ctx context.Context, number int, db *sql.DB, dice *rand.
 			pause = 50 * time.Millisecond
 		case rolledBack:
 		}
-		s.sleep(ctx, pause)
+		backoff.Sleep(ctx, pause)
 	}
 }
 
@@ -449,7 +413,7 @@ func (s *soak) transaction(ctx context.Context, box *outbox.Outbox, dice *rand.R
 	if _, err := box.Enqueue(s.ctx, tx, messages...); err != nil {
 		return rolledBack
 	}
-	s.sleep(ctx, late)
+	backoff.Sleep(ctx, late)
 	if rollBack {
 		return rolledBack
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/race"
+	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -69,11 +70,7 @@ var bytesAreExact = Scenario{
 		t.parkedAreExact(names, sums, keys)
 
 		t.awaitRevived()
-		n, err := t.operator.Replay(t.ctx, outbox.Filter{All: true}, 0)
-		t.must(err, "replay")
-		if n != total {
-			t.error("%d of %d messages were replayed", n, total)
-		}
+		t.expect("messages replayed", t.replay(everything), total)
 		t.await("every message to be published again", func() bool { return t.broker.count() >= 4*total })
 		t.awaitEmpty()
 		t.stopRelays()
@@ -119,7 +116,7 @@ func (t *trial) contents() []content {
 
 	key := func(keys ...string) {
 		for _, k := range keys {
-			all = append(all, content{fmt.Sprintf("key: %+q", clip(k)), func(m *outbox.Message) { m.Key = k }})
+			all = append(all, content{fmt.Sprintf("key: %+q", text.Clip(k, shown)), func(m *outbox.Message) { m.Key = k }})
 		}
 	}
 	key("Key", "key", "KEY", "key ", "key  ", " key", "key\t", "key\u00a0")
@@ -129,10 +126,10 @@ func (t *trial) contents() []content {
 		content{"key: empty", func(m *outbox.Message) { m.Key, m.EmptyKey = "", true }},
 		content{"key: none", func(m *outbox.Message) { m.Key, m.Revision = "", 0 }},
 	)
-	for _, text := range []string{"Text", "text", "text ", " ", "\u00e9", "e\u0301", "\U0001f600", `'"\`, strings.Repeat("ß", 127)} {
+	for _, s := range []string{"Text", "text", "text ", " ", "\u00e9", "e\u0301", "\U0001f600", `'"\`, strings.Repeat("ß", 127)} {
 		all = append(all,
-			content{fmt.Sprintf("topic: %+q", clip(text)), func(m *outbox.Message) { m.Topic = text }},
-			content{fmt.Sprintf("type: %+q", clip(text)), func(m *outbox.Message) { m.Type, m.ContentType = text, text }})
+			content{fmt.Sprintf("topic: %+q", text.Clip(s, shown)), func(m *outbox.Message) { m.Topic = s }},
+			content{fmt.Sprintf("type: %+q", text.Clip(s, shown)), func(m *outbox.Message) { m.Type, m.ContentType = s, s }})
 	}
 	for name, headers := range map[string]map[string]string{
 		"empty value": {"a": ""}, "spaces": {"a": " \t a "}, "case": {"A": "1", "a": "2", "aa": "3"},
@@ -157,11 +154,12 @@ func (t *trial) bytes(n int) []byte {
 	return b
 }
 
-func clip(s string) string { return s[:min(len(s), 24)] }
+// shown is how many characters of a text a failure shows.
+const shown = 24
 
 // parkedAreExact checks what operators see, and that a key matches only itself.
 func (t *trial) parkedAreExact(names map[uuid.UUID]string, sums map[uuid.UUID][32]byte, keys map[string]int) {
-	list := t.parked(outbox.Filter{All: true})
+	list := t.parked(everything)
 	if len(list) != len(names) {
 		t.error("operators see %d of %d parked messages", len(list), len(names))
 	}
@@ -175,11 +173,11 @@ func (t *trial) parkedAreExact(names map[uuid.UUID]string, sums map[uuid.UUID][3
 		found := t.parked(outbox.Filter{Key: key, EmptyKey: key == ""})
 		for i := range found {
 			if found[i].Key.V != key {
-				t.error("key %+q selects %+q", clip(key), clip(found[i].Key.V))
+				t.error("key %+q selects %+q", text.Clip(key, shown), text.Clip(found[i].Key.V, shown))
 			}
 		}
 		if len(found) != want {
-			t.error("key %+q selects %d of its %d messages", clip(key), len(found), want)
+			t.error("key %+q selects %d of its %d messages", text.Clip(key, shown), len(found), want)
 		}
 	}
 }
@@ -214,9 +212,7 @@ var largePayload = Scenario{
 			Limits: outbox.Limits{Payload: size},
 		})
 		t.must(err, "new outbox with a higher limit")
-		w = t.beginOn(box)
-		w.enqueue(messages...)
-		w.commit()
+		t.enqueueOn(box, messages...)
 
 		// The first of a key fails once, so that they come from both tables.
 		t.broker.first(2, anyMessage, refuse(errors.New("broker: not now")))
@@ -233,6 +229,6 @@ var largePayload = Scenario{
 			}),
 			config: func(c *relay.Config) { c.BatchBytes = int64(most) },
 		})
-		t.settleDown()
+		t.finish()
 	},
 }

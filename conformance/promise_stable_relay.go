@@ -21,7 +21,7 @@ var unknownOutcome = Scenario{
 		})
 		t.startMany(2)
 		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 10})
-		t.settleDown()
+		t.finish()
 		t.noneWentBack()
 		if t.judge().explained == 0 {
 			t.error("of %d messages none was published again, though answers were lost", lost.seen())
@@ -35,10 +35,7 @@ var replaySameID = Scenario{
 	run: func(t *trial) {
 		const messages = 24
 		t.produce(load{messages: messages, keys: 4, unkeyed: 4, topics: []string{"one", "two"}})
-		first := t.start()
-		t.awaitPublished()
-		t.awaitEmpty()
-		first.stop()
+		t.deliver()
 		var ids []uuid.UUID
 		byKey, byTopic := 0, 0
 		took, _ := t.broker.history()
@@ -54,8 +51,8 @@ var replaySameID = Scenario{
 			want   int
 		}{
 			{"by id", outbox.Filter{IDs: ids}, messages},
-			{"all", outbox.Filter{All: true}, messages},
-			{"all, again", outbox.Filter{All: true}, messages},
+			{"all", everything, messages},
+			{"all, again", everything, messages},
 			{"by key", outbox.Filter{Key: "key-0"}, byKey},
 			{"by topic", outbox.Filter{Topic: "one"}, -1},
 			{"by another key", outbox.Filter{Key: "KEY-0"}, 0},
@@ -63,19 +60,13 @@ var replaySameID = Scenario{
 			{"by a time long past", outbox.Filter{Until: time.Hour}, 0},
 		} {
 			before := t.broker.replays()
-			n, err := t.operator.Replay(t.ctx, way.filter, 0)
-			t.must(err, "replay %s", way.name)
-			if way.want >= 0 && n != way.want {
-				t.error("replay %s copied %d messages instead of %d", way.name, n, way.want)
-			}
-			if way.want < 0 {
+			n := t.replay(way.filter)
+			if way.want >= 0 {
+				t.expect("messages replayed "+way.name, n, way.want)
+			} else {
 				byTopic += n
 			}
-			again, err := t.operator.Replay(t.ctx, way.filter, 0)
-			t.must(err, "replay %s, twice", way.name)
-			if again != 0 {
-				t.error("replay %s copied %d messages that are ready already", way.name, again)
-			}
+			t.expect("messages replayed "+way.name+" that are already ready", t.replay(way.filter), 0)
 			r := t.start()
 			t.await("the replayed messages to be published", func() bool { return t.stats().Ready == 0 })
 			r.stop()
@@ -97,7 +88,6 @@ var replaySameID = Scenario{
 		if byTopic == 0 || byTopic == messages {
 			t.error("of %d messages %d are of one of two topics", messages, byTopic)
 		}
-		t.settleDown()
-		t.noDuplicates()
+		t.finishWithoutDuplicates()
 	},
 }

@@ -25,11 +25,7 @@ var sessionsAnywhere = Scenario{
 		const long = 90 * time.Minute // more than any fold
 		began := time.Now()
 		for _, box := range boxes {
-			w := t.beginOn(box)
-			delayed := t.message("delayed")
-			delayed.Delay = long
-			w.enqueue(delayed, t.message("ready"))
-			w.commit()
+			t.enqueueOn(box, t.delayed("delayed", long), t.message("ready"))
 		}
 		var firstReady []dialect.Row
 		var firstParked []outbox.Parked
@@ -64,11 +60,7 @@ var sessionsAnywhere = Scenario{
 
 		// A lease that one session takes is respected, and ended, by all others.
 		for i, box := range boxes {
-			epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, "mine", belowSkew)
-			t.must(err, "claim")
-			if !ok {
-				t.fail("session %d finds a lane held that was released", i+1)
-			}
+			mine := t.claim(box, "mine", belowSkew)
 			for n, other := range boxes {
 				lanes, err := other.Store().Poll(t.ctx, other.DB(), "other", 10)
 				t.must(err, "poll")
@@ -81,17 +73,12 @@ var sessionsAnywhere = Scenario{
 					t.error("session %d counts %d lanes held and %d expired, the oldest message %v old: %v", n+1, s.LanesHeld, s.LanesExpired, s.OldestReady, err)
 				}
 			}
-			t.must(box.Store().Release(t.ctx, box.DB(), dialect.Lease{Lane: 0, Owner: "mine", Epoch: epoch}), "release")
-			// The lease also expires for all of them.
-			_, _, err = box.Store().Claim(t.ctx, box.DB(), 0, "mine", 200*time.Millisecond)
+			t.must(box.Store().Release(t.ctx, box.DB(), mine), "release")
+			// A lease also expires for all of them.
+			_, _, err := box.Store().Claim(t.ctx, box.DB(), 0, "mine", 200*time.Millisecond)
 			t.must(err, "claim")
 			next := boxes[(i+1)%len(boxes)]
-			t.await("a short lease to end for another session", func() bool {
-				epoch, ok, err = next.Store().Claim(t.ctx, next.DB(), 0, "other", time.Minute)
-				t.must(err, "claim")
-				return ok
-			})
-			t.must(next.Store().Release(t.ctx, next.DB(), dialect.Lease{Lane: 0, Owner: "other", Epoch: epoch}), "release")
+			t.must(next.Store().Release(t.ctx, next.DB(), t.awaitClaim(next, "other", time.Minute)), "release")
 		}
 
 		// A short delay holds between any two zones. A wrong zone makes it early, or so late that
@@ -101,23 +88,18 @@ var sessionsAnywhere = Scenario{
 			t.startWith(relayWith{db: box.DB()})
 		}
 		for i, box := range boxes {
-			soon := t.message("soon")
-			soon.Delay = little
+			soon := t.delayed("soon", little)
 			began := time.Now()
-			w := t.beginOn(box)
-			w.enqueue(soon)
-			w.commit()
+			t.enqueueOn(box, soon)
 			t.await("the delayed message", func() bool { return t.broker.count(soon.ID) == 1 })
 			if took := time.Since(began); took < little-t.step() {
 				t.error("a message that session %d delayed by %v came after %v", i+1, little, took)
 			}
 		}
-		n, err := boxes[0].Requeue(t.ctx, outbox.Filter{All: true, States: []string{outbox.Scheduled}}, 0)
-		if err != nil || n != len(boxes) {
+		if n, err := boxes[0].Requeue(t.ctx, outbox.Filter{All: true, States: []string{outbox.Scheduled}}, 0); err != nil || n != len(boxes) {
 			t.fail("requeue made %d of %d scheduled messages due: %v", n, len(boxes), err)
 		}
-		t.awaitPublished()
-		t.awaitEmpty()
+		t.awaitDelivered()
 		done := 3 * len(boxes)
 		for i, box := range boxes {
 			if n, err := box.Purge(t.ctx, t.since(began)+belowSkew, 0); err != nil || n != 0 {

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -66,12 +67,13 @@ type process struct {
 	done   chan struct{}
 	polled chan struct{} // closed when it polls for the first time
 	first  sync.Once
+	// idlePolls counts the polls that found no work.
+	idlePolls atomic.Int64
 
 	mu     sync.Mutex
 	dead   bool
 	err    error
 	events []relay.Event
-	idle   []time.Duration // durations of empty polls
 	calls  sync.WaitGroup
 }
 
@@ -215,9 +217,7 @@ func (p *process) observe(e relay.Event) {
 	case relay.Polled:
 		p.first.Do(func() { close(p.polled) })
 		if e.Lanes == 0 {
-			p.mu.Lock()
-			p.idle = append(p.idle, e.Took)
-			p.mu.Unlock()
+			p.idlePolls.Add(1)
 		}
 		return // too many to keep
 	}
@@ -272,16 +272,6 @@ func (p *process) killed() bool {
 	return p.dead
 }
 
-// ended reports whether the relay's Run has returned.
-func (p *process) ended() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
 // mortal refuses publishes of a relay that was killed.
 func mortal(p *process, inner relay.Publisher) relay.Publisher {
 	f := relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
@@ -329,24 +319,28 @@ func mortal(p *process, inner relay.Publisher) relay.Publisher {
 	}
 }
 
-// idlePolls returns the durations of the empty polls.
-func (p *process) idlePolls() []time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.idle
-}
+// ended reports whether the relay's Run has returned.
+func (p *process) ended() bool { return closed(p.done) }
 
-// eventsOf returns what the relay observed of one type, in order.
-func eventsOf[E relay.Event](p *process) []E {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var all []E
-	for _, e := range p.events {
-		if e, ok := e.(E); ok {
-			all = append(all, e)
+// eventsOf returns each relay's events of one type, in order.
+func eventsOf[E relay.Event](relays ...*process) (all []E) {
+	for _, p := range relays {
+		p.mu.Lock()
+		for _, e := range p.events {
+			if e, ok := e.(E); ok {
+				all = append(all, e)
+			}
 		}
+		p.mu.Unlock()
 	}
 	return all
+}
+
+// deliver runs a new relay until every committed message is published and settled.
+func (t *trial) deliver() {
+	r := t.start()
+	t.awaitDelivered()
+	r.stop()
 }
 
 // eventName is the type's name without its package.
@@ -355,14 +349,6 @@ func eventName(e relay.Event) string { return reflect.TypeOf(e).Name() }
 // distantRetry is a ceiling for retries that must not come due during a scenario. A delay
 // is random between zero and its ceiling, so an hour is not enough.
 const distantRetry = 10_000 * time.Hour
-
-// takeOver runs a new relay until the tables are empty.
-func (t *trial) takeOver() {
-	next := t.start()
-	t.awaitPublished()
-	t.awaitEmpty()
-	next.stop()
-}
 
 // drainOnce has a relay publish what is there.
 func (t *trial) drainOnce(db *sql.DB) {

@@ -3,7 +3,10 @@ package conformance
 import (
 	"context"
 	"database/sql"
+	"sync"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // rows counts the rows of all tables as tx sees them.
@@ -81,26 +84,16 @@ func (t *trial) beginAt(db *sql.DB, level sql.IsolationLevel) (*sql.Tx, error) {
 // an idle session.
 func (t *trial) keepAwake(tx *sql.Tx) (stop func()) {
 	before, suffix, after := t.metaTable()
-	meta := before + suffix + after
 	ctx, cancel := context.WithCancel(t.ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(5 * time.Second)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				// A broken session is detected at the end. Canceling this query would end the
-				// snapshot.
-				_ = tx.QueryRowContext(context.WithoutCancel(ctx), "SELECT COUNT(*) FROM "+meta).Scan(new(int))
-			}
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		for backoff.Sleep(ctx, 5*time.Second) {
+			// A broken session is detected at the end. Canceling this query would end the snapshot.
+			_ = tx.QueryRowContext(context.WithoutCancel(ctx), "SELECT COUNT(*) FROM "+before+suffix+after).Scan(new(int))
 		}
-	}()
+	})
 	return func() {
 		cancel()
-		<-done
+		reader.Wait()
 	}
 }

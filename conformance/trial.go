@@ -273,6 +273,13 @@ func (t *trial) must(err error, doing string, args ...any) {
 	}
 }
 
+// expect checks a count.
+func (t *trial) expect(what string, got, want int) {
+	if got != want {
+		t.error("%s: got %d, want %d", what, got, want)
+	}
+}
+
 // do records the current step, for the timeout message.
 func (t *trial) do(format string, args ...any) {
 	t.mu.Lock()
@@ -285,6 +292,20 @@ func (t *trial) progress(format string, args ...any) {
 	if t.target.progress != nil {
 		t.target.progress(t.name, fmt.Sprintf(format, args...))
 	}
+}
+
+// together calls f(0) to f(n-1) at the same moment, and waits for the calls.
+func together(n int, f func(i int)) {
+	var all sync.WaitGroup
+	start := make(chan struct{})
+	for i := range n {
+		all.Go(func() {
+			<-start
+			f(i)
+		})
+	}
+	close(start)
+	all.Wait()
 }
 
 // small shrinks loads further, for the race detector and the suite's own tests.
@@ -326,11 +347,13 @@ func (t *trial) newBox(db *sql.DB, d dialect.Dialect) *outbox.Outbox {
 
 // boxOf is newBox over other tables.
 func (t *trial) boxOf(tables *dialect.Tables, db *sql.DB, d dialect.Dialect) *outbox.Outbox {
-	box, err := outbox.New(db, d, outbox.Config{Schema: tables.Schema, Prefix: tables.Prefix, Lanes: tables.Lanes})
-	if err != nil {
-		t.fail("new outbox: %v", err)
-	}
+	box, err := outbox.New(db, d, configOf(*tables))
+	t.must(err, "new outbox")
 	return box
+}
+
+func configOf(t dialect.Tables) outbox.Config {
+	return outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes}
 }
 
 // store is the engine bound to the scenario's tables.

@@ -3,7 +3,10 @@ package conformance
 import (
 	"runtime"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // awaitPublished waits until the broker has accepted every committed message.
@@ -51,22 +54,31 @@ func (t *trial) awaitRevived() {
 		if s.Dead+s.Held == 0 {
 			return true
 		}
-		_, err := t.operator.Requeue(t.ctx, outbox.Filter{All: true}, 0)
-		t.must(err, "requeue")
+		t.requeue(everything)
 		return false
 	})
 }
 
-// settleDown waits until everything is published and settled, stops the relays
-// and compares the history: nothing lost, unexpected, altered or out of order,
-// and no duplicate that the declared faults do not explain.
-func (t *trial) settleDown() {
+// awaitDelivered waits until every committed message is published and settled.
+func (t *trial) awaitDelivered() {
 	t.awaitPublished()
 	t.awaitEmpty()
+}
+
+// finish waits for the delivery of all messages and verifies the history.
+func (t *trial) finish() {
+	t.awaitDelivered()
 	t.verify()
 }
 
-// verify stops the relays and compares the history.
+// finishWithoutDuplicates is finish for a scenario whose faults must cause no duplicate.
+func (t *trial) finishWithoutDuplicates() {
+	t.finish()
+	t.noDuplicates()
+}
+
+// verify stops the relays and ends the scenario if a message is lost, unexpected, altered, out of
+// order, or repeated more often than the declared faults explain.
 func (t *trial) verify() {
 	t.stopRelays()
 	f := t.judge()
@@ -82,6 +94,18 @@ func (t *trial) verify() {
 	if t.run.Result().Got != "" || t.ctx.Err() != nil {
 		runtime.Goexit()
 	}
+}
+
+// committedIDs returns the ids of the history's committed messages.
+func (t *trial) committedIDs() (ids []uuid.UUID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.wrote {
+		if t.wrote[i].fate == committed {
+			ids = append(ids, t.wrote[i].id)
+		}
+	}
+	return ids
 }
 
 // judge compares the history as it stands.
@@ -121,4 +145,9 @@ func (t *trial) noAttemptLost() {
 			t.error("a message was accepted at attempt %d, though only an outage stood in its way", took[i].attempt)
 		}
 	}
+}
+
+// noLeaseLost checks that the relays have kept their leases.
+func (t *trial) noLeaseLost(relays ...*process) {
+	t.expect("leases lost", len(eventsOf[relay.LeaseLost](relays...)), 0)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -121,10 +122,8 @@ func (t *trial) await(what string, cond func() bool) {
 			}
 			next = time.Now().Add(controlPause)
 		}
-		select {
-		case <-t.ctx.Done():
+		if !backoff.Sleep(t.ctx, pause) {
 			runtime.Goexit()
-		case <-time.After(pause):
 		}
 	}
 	t.do("went on after it had waited for %s", what)
@@ -143,16 +142,19 @@ func (t *trial) awaitCall(what string, call func()) {
 		call()
 		returned = true
 	}()
-	t.await(what, func() bool {
-		select {
-		case <-done:
-			return true
-		default:
-			return false
-		}
-	})
+	t.await(what, func() bool { return closed(done) })
 	if !returned {
 		runtime.Goexit()
+	}
+}
+
+// closed reports whether c is closed.
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -106,7 +106,7 @@ func TestSlowOrBroken(t *testing.T) {
 		{"a relay is refused, and recovers", func(t *trial, _ *atomic.Bool) {
 			t.start().observe(refusal)
 			t.enqueue("a", 1)
-			t.settleDown()
+			t.finish()
 		}, Passed, ""},
 		{"a relay is refused, and a message is lost", func(t *trial, _ *atomic.Bool) {
 			(&process{t: t}).observe(refusal)

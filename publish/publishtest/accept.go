@@ -128,11 +128,7 @@ func ackedIsDurable(t *trial) {
 		ms := t.messages(topic, 20)
 		errs := t.publish(p, ms...)
 		start := t.kill()
-		for i, err := range errs {
-			if err == nil {
-				accepted = append(accepted, ms[i])
-			}
-		}
+		accepted = append(accepted, acceptedOf(ms, errs)...)
 		start()
 	}
 	if len(accepted) == 0 {

@@ -113,11 +113,7 @@ func closedDuringPublish(t *trial) {
 				ms := t.messages(topic, 10)
 				errs := t.publish(p, ms...)
 				mu.Lock()
-				for i, err := range errs {
-					if err == nil {
-						accepted = append(accepted, ms[i])
-					}
-				}
+				accepted = append(accepted, acceptedOf(ms, errs)...)
 				mu.Unlock()
 				if n == 0 {
 					under.Done()

@@ -55,9 +55,7 @@ func answerLost(t *trial) {
 		m := t.message(topic, "key")
 		all = append(all, m)
 		x.CutAt(1+round/2, round%2 == 0)
-		ctx, cancel := contextFor(t.ctx, 2*shortCall)
-		err := t.call(ctx, p, m)[0]
-		cancel()
+		err := t.callWithin(2*shortCall, p, m)[0]
 		x.CutAt(-1, false)
 		if err == nil {
 			t.awaitAll(topic, m)
@@ -82,9 +80,7 @@ func halfOpenIsNoticed(t *trial) {
 		t.Skip("the publisher keeps no connection between calls")
 	}
 	m := t.message(topic, "key")
-	ctx, cancel := contextFor(t.ctx, shortCall)
-	err := t.call(ctx, p, m)[0]
-	cancel()
+	err := t.callWithin(shortCall, p, m)[0]
 	if err == nil && count(t.settled(topic), m.ID) == 0 {
 		t.Errorf("a message was accepted although the connection leads nowhere")
 	}
@@ -107,9 +103,7 @@ func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration
 	began := time.Now()
 	for {
 		m.Attempt++
-		ctx, cancel := contextFor(t.ctx, limit)
-		err := t.call(ctx, p, m)[0]
-		cancel()
+		err := t.callWithin(limit, p, m)[0]
 		switch {
 		case err == nil:
 			return
@@ -128,9 +122,7 @@ func halfClosedIsNoticed(t *trial) {
 	limit := t.connect(p, topic)
 	x.HalfClose()
 	m := t.message(topic, "key")
-	ctx, cancel := contextFor(t.ctx, shortCall)
-	err := t.call(ctx, p, m)[0]
-	cancel()
+	err := t.callWithin(shortCall, p, m)[0]
 	if err == nil {
 		t.awaitAll(topic, m)
 	}

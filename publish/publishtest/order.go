@@ -131,9 +131,7 @@ func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
 func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- struct{}) bool {
 	deadline := time.Now().Add(t.target.Patience)
 	for limit := shortCall; ; limit = min(limit+shortCall, callTimeout) {
-		ctx, cancel := contextFor(t.ctx, limit)
-		err := t.call(ctx, p, m)[0]
-		cancel()
+		err := t.callWithin(limit, p, m)[0]
 		switch {
 		case err == nil:
 			return true
@@ -238,13 +236,7 @@ func runStopsAtRefusal(t *trial) {
 	}
 	t.deliver(p, rest...)
 	key := all[bad].Key
-	var without []relay.Message
-	for _, m := range byKey[key] {
-		if m.ID != all[bad].ID {
-			without = append(without, m)
-		}
-	}
-	byKey[key] = without
+	byKey[key] = slices.DeleteFunc(byKey[key], func(m relay.Message) bool { return m.ID == all[bad].ID })
 	t.awaitAll(topic, slices.Delete(all, bad, bad+1)...)
 	t.inOrder(topic, byKey, true)
 }
@@ -256,9 +248,7 @@ func runCutInTheMiddle(t *trial) {
 		all, byKey := t.run(topic, 120, 3, 4000)
 		t.deliver(p, t.messages(t.topic(), 1)...) // establish the connection
 		x.CutAt(cut, cut%2 == 0)
-		ctx, cancel := contextFor(t.ctx, 4*shortCall)
-		errs := t.call(ctx, p, all...)
-		cancel()
+		errs := t.callWithin(4*shortCall, p, all...)
 		x.CutAt(-1, false)
 		failed := make(map[string]bool)
 		var rest []relay.Message

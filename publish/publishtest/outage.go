@@ -45,7 +45,7 @@ func downIsUnavailable(t *trial) {
 func (t *trial) unavailable(p relay.Publisher, topic string) {
 	deadline, lates := time.Now().Add(t.target.Patience), 0
 	for noticed := 0; noticed < 3; {
-		ctx, cancel := contextFor(t.ctx, callTimeout)
+		ctx, cancel := context.WithTimeout(t.ctx, callTimeout)
 		errs := t.call(ctx, p, t.messages(topic, 3)...)
 		late := ctx.Err() != nil
 		cancel()
@@ -160,8 +160,4 @@ func killedInMidPublish(t *trial) {
 		t.deliver(p, failed...)
 		t.awaitAll(topic, failed...)
 	}
-}
-
-func contextFor(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, d)
 }

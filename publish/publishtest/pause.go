@@ -38,12 +38,7 @@ func lateRefusal(t *trial) {
 	topic, err := t.target.Partial(t.ctx)
 	t.Must(err, "make a destination that refuses some messages")
 	ms := t.messages(topic, 1000)
-	var accepted []relay.Message
-	for i, err := range t.undisturbed(t.publisher(), ms...) {
-		if err == nil {
-			accepted = append(accepted, ms[i])
-		}
-	}
+	accepted := acceptedOf(ms, t.undisturbed(t.publisher(), ms...))
 	t.awaitAll(topic, accepted...)
 	if len(accepted) == 0 || len(accepted) == len(ms) {
 		t.Errorf("%d of %d messages were accepted: Target.Partial must accept some and refuse others", len(accepted), len(ms))

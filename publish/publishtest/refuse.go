@@ -1,6 +1,7 @@
 package publishtest
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -96,8 +97,7 @@ func failsAlone(t *trial, topic string, bad relay.Message) {
 	for at := range 4 {
 		ms := t.messages(topic, 3)
 		good = append(good, ms...)
-		call := append(append(append([]relay.Message(nil), ms[:at]...), bad), ms[at:]...)
-		for i, err := range t.undisturbed(p, call...) {
+		for i, err := range t.undisturbed(p, slices.Insert(slices.Clone(ms), at, bad)...) {
 			switch {
 			case i == at && !relay.IsPermanent(err):
 				t.Errorf("message %d of the call, the bad one, was not refused for good: %v", i+1, err)

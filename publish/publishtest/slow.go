@@ -13,7 +13,7 @@ var slowScenarios = []Scenario{
 		Promise: "when a call times out before a slow broker has answered, Publish returns soon and accepts nothing, and the messages can be tried again",
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
-			slow(t, 2, 5, 100, func() (context.Context, context.CancelFunc) { return contextFor(t.ctx, shortCall) })
+			slow(t, 2, 5, 100, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.ctx, shortCall) })
 		},
 	},
 	{
@@ -33,7 +33,7 @@ var slowScenarios = []Scenario{
 		Promise: "when a broker takes no more bytes and all buffers are full, a call still ends with its context",
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
-			slow(t, 1, 40, 200<<10, func() (context.Context, context.CancelFunc) { return contextFor(t.ctx, shortCall) })
+			slow(t, 1, 40, 200<<10, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.ctx, shortCall) })
 		},
 	},
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/internal/stall"
+	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -175,20 +176,12 @@ func (t *trial) message(topic, key string) relay.Message {
 	n := t.seq.Add(1)
 	return relay.Message{
 		Message: outbox.Message{
-			ID: newID(), Topic: topic, Key: key, Type: "tried", ContentType: "application/json",
+			ID: uuid.Must(uuid.NewV7()), Topic: topic, Key: key, Type: "tried", ContentType: "application/json",
 			Payload: fmt.Appendf(nil, `{"n":%d}`, n),
 		},
 		Seq: n, Lane: 1, Epoch: 1, Attempt: 1,
 		CreatedAt: time.Date(2026, 1, 31, 15, 4, 5, 123_456_000, time.UTC),
 	}
-}
-
-func newID() uuid.UUID {
-	id, err := uuid.NewV7()
-	if err != nil {
-		panic(err) // the random source failed
-	}
-	return id
 }
 
 // messages returns n messages with distinct keys.
@@ -214,18 +207,21 @@ func (t *trial) returns(what string, f func()) bool {
 	return true
 }
 
-// publish makes one call with a relay's timeout.
-func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
-	ctx, cancel := context.WithTimeout(t.ctx, callTimeout)
+// callWithin makes one call with a timeout.
+func (t *trial) callWithin(timeout time.Duration, p relay.Publisher, ms ...relay.Message) []error {
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	return t.call(ctx, p, ms...)
 }
 
+// publish makes one call with a relay's timeout.
+func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
+	return t.callWithin(callTimeout, p, ms...)
+}
+
 // undisturbed is publish for calls that only a slow machine can delay.
 func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
-	ctx, cancel := context.WithTimeout(t.ctx, max(t.target.Patience, defaultPatience))
-	defer cancel()
-	return t.call(ctx, p, ms...)
+	return t.callWithin(max(t.target.Patience, defaultPatience), p, ms...)
 }
 
 // call makes one call and returns a result for every message.
@@ -275,12 +271,17 @@ func (t *trial) keepsSecret(err error) {
 	}
 }
 
-func same(n int, err error) []error {
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = err
+// same returns n results that are all err.
+func same(n int, err error) []error { return slices.Repeat([]error{err}, n) }
+
+// acceptedOf returns the messages whose results are nil.
+func acceptedOf(ms []relay.Message, errs []error) (accepted []relay.Message) {
+	for i, err := range errs {
+		if err == nil {
+			accepted = append(accepted, ms[i])
+		}
 	}
-	return errs
+	return accepted
 }
 
 // accept publishes the messages and ends the scenario unless all are accepted.
@@ -411,7 +412,7 @@ func differences(sent *relay.Message, got *Received) []string {
 	var found []string
 	compare := func(what string, sent, got any, same bool) {
 		if !same {
-			found = append(found, fmt.Sprintf("%s was sent as %s and arrived as %s", what, clip(sent), clip(got)))
+			found = append(found, fmt.Sprintf("%s was sent as %s and arrived as %s", what, quote(sent), quote(got)))
 		}
 	}
 	compare("topic", sent.Topic, got.Topic, sent.Topic == got.Topic)
@@ -425,8 +426,8 @@ func differences(sent *relay.Message, got *Received) []string {
 	return found
 }
 
-// clip keeps a large value from flooding a finding.
-func clip(v any) string {
+// quote formats a value for a finding. It shortens a large one and adds its size.
+func quote(v any) string {
 	const most = 200
 	var s string
 	switch v := v.(type) {
@@ -441,7 +442,7 @@ func clip(v any) string {
 		s = fmt.Sprintf("%q", v)
 	}
 	if len(s) > 4*most {
-		return fmt.Sprintf("%s… (%d characters)", s[:4*most], len(s))
+		return fmt.Sprintf("%s (%d characters)", text.Clip(s, 4*most), len(s))
 	}
 	return s
 }
