@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/tap"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -92,7 +93,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 		cancel()
 	}()
 
-	tapped := tap(db, wire{before: w.beforeStatement, after: w.afterStatement})
+	tapped := tap.Open(db, tap.Hooks{Before: w.beforeStatement, After: w.afterStatement})
 	defer tapped.Close()
 	tapped.SetMaxIdleConns(5)
 	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after}), configOf(spec.Tables))
@@ -268,15 +269,15 @@ func (w *worker) after(_ context.Context, o op, ok bool, err error) error {
 	return err
 }
 
-func (w *worker) beforeStatement(s statement) error {
-	if s.kind == "commit" && opOf(s.ctx) == "settle" {
+func (w *worker) beforeStatement(s tap.Statement) error {
+	if s.Kind == "commit" && opOf(s.Ctx) == "settle" {
 		w.at(inSettle)
 	}
 	return nil
 }
 
-func (w *worker) afterStatement(s statement, err error) error {
-	if (s.kind == "exec" || s.kind == "query") && !s.inTx && opOf(s.ctx) == "settle" {
+func (w *worker) afterStatement(s tap.Statement, err error) error {
+	if (s.Kind == "exec" || s.Kind == "query") && !s.InTx && opOf(s.Ctx) == "settle" {
 		w.at(inSettle)
 	}
 	return err

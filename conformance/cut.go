@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/tap"
 )
 
 // scissors cut a connection before its nth step from now, or after it if answer is set.
@@ -24,7 +25,7 @@ func (t *trial) cuttable() (scissors, *sql.DB, dialect.Dialect) {
 		return p, db, t.target.Dialect
 	}
 	s := &snips{}
-	db := tap(t.open(), wire{before: s.before, after: s.after})
+	db := tap.Open(t.open(), tap.Hooks{Before: s.before, After: s.after})
 	return s, t.adopt(db), hooked(t.target.Dialect, hooks{})
 }
 
@@ -50,7 +51,7 @@ func (s *snips) Armed() bool {
 	return s.left > 0
 }
 
-func (s *snips) before(statement) error {
+func (s *snips) before(tap.Statement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.left == 0 {
@@ -64,7 +65,7 @@ func (s *snips) before(statement) error {
 	return nil
 }
 
-func (s *snips) after(_ statement, err error) error {
+func (s *snips) after(_ tap.Statement, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.now {

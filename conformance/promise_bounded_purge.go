@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/tap"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -110,8 +111,8 @@ func (t *trial) produceBesideOpenPurge() (purged int) {
 	r.stop()
 
 	commit := t.gate()
-	db := t.adopt(tap(t.open(), wire{before: func(s statement) error {
-		if s.kind == "commit" {
+	db := t.adopt(tap.Open(t.open(), tap.Hooks{Before: func(s tap.Statement) error {
+		if s.Kind == "commit" {
 			commit.pass(t.ctx)
 		}
 		return nil
@@ -132,7 +133,7 @@ func (t *trial) produceBesideOpenPurge() (purged int) {
 	return purged
 }
 
-// explicitCommits runs each single write in a transaction, so that a wire sees its commit.
+// explicitCommits runs each single write in a transaction, so that a hook sees its commit.
 type explicitCommits struct{ *sql.DB }
 
 // ExecContext implements [dialect.DB].

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/tap"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,7 +30,7 @@ var clockSkew = Scenario{
 		for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 			t.do("had a program's clock wrong by %v", skew)
 			leaks := &leaks{}
-			own := tap(t.open(), wire{before: leaks.look})
+			own := tap.Open(t.open(), tap.Hooks{Before: leaks.look})
 			d := shifted{t.target.Dialect, skew}
 			box := t.newBox(own, d)
 
@@ -181,15 +182,15 @@ type leaks struct {
 	list []string
 }
 
-// look is a wire.before.
-func (l *leaks) look(s statement) error {
-	if read, ok := s.ctx.Value(purgeKey{}).(*bool); ok {
-		if *read && s.kind == "exec" {
+// look is a hook that runs before each statement.
+func (l *leaks) look(s tap.Statement) error {
+	if read, ok := s.Ctx.Value(purgeKey{}).(*bool); ok {
+		if *read && s.Kind == "exec" {
 			return nil
 		}
-		*read = *read || s.kind == "query"
+		*read = *read || s.Kind == "query"
 	}
-	for _, arg := range s.args {
+	for _, arg := range s.Args {
 		l.mu.Lock()
 		l.args++
 		if isInstant(arg.Value, time.Now()) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/tap"
 )
 
 // fenceHoldsTheLane settles under an expired lease while another owner claims the lane
@@ -61,7 +62,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	claimed := make(chan struct{})
 	early := false // the claim returned before the settle resumed
 	steps := 0
-	db := t.adopt(tap(t.open(), wire{before: func(statement) error {
+	db := t.adopt(tap.Open(t.open(), tap.Hooks{Before: func(tap.Statement) error {
 		if steps++; steps != step {
 			return nil
 		}

@@ -46,7 +46,7 @@ func shortLease(c *relay.Config) { c.Lease = leaseTime }
 type relayWith struct {
 	dialect   dialect.Dialect // see hooked
 	tables    *dialect.Tables // see trial.second
-	db        *sql.DB         // see tap and trial.proxied
+	db        *sql.DB         // see tap.Open and trial.proxied
 	publisher relay.Publisher // instead of the scenario's broker
 	// around wraps the relay's publisher; see orderly and byTopic.
 	around func(p publisher) relay.Publisher

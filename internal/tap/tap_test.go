@@ -1,4 +1,4 @@
-package conformance
+package tap
 
 import (
 	"path/filepath"
@@ -10,7 +10,7 @@ import (
 )
 
 // A caller that finds all connections busy gets the next free one.
-func TestTapSharesConnections(t *testing.T) {
+func TestSharesConnections(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "outbox.db")
 	bubble.Test(t, func(t *testing.T) {
 		db, err := sqlite.Open(path)
@@ -19,7 +19,7 @@ func TestTapSharesConnections(t *testing.T) {
 		}
 		defer db.Close()
 		db.SetMaxOpenConns(1)
-		tapped := tap(db, wire{})
+		tapped := Open(db, Hooks{})
 		defer tapped.Close()
 		busy, err := tapped.Conn(t.Context())
 		if err != nil {
