@@ -23,18 +23,20 @@ type broker struct {
 	times map[uuid.UUID]int // accepted, by id
 	tries map[uuid.UUID]int // tried, by id
 	rules []*rule           // the newest last
-	// unsettled holds, by relay and lane, the messages accepted but not settled. A
-	// fault in the relay may repeat them.
+	// unsettled holds, by relay and lane, the messages accepted but not settled. They may
+	// repeat after a fault of that relay.
 	unsettled map[string]map[int][]uuid.UUID
-	// faulty relays died or were cut off: what they had unsettled may repeat.
-	faulty map[string]bool
-	may    map[uuid.UUID]int
+	// dead holds the relays that died or were cut off. Their unsettled messages may repeat.
+	dead map[string]bool
+	// mayRepeat is how many duplicates of each message the faults explain.
+	mayRepeat map[uuid.UUID]int
 	// inTry lists the relays publishing each key. overlaps records keys with two at once,
 	// which only a relay's fault can explain.
 	inTry    map[string][]string
 	overlaps []overlap
-	faults   map[string]bool
-	// steps counts progress. Each message adds a bounded number, so endless repeats add none.
+	faults   map[string]bool // the relays that had any fault
+	// steps counts progress. Each message adds a limited number of steps, so that endless
+	// repeats do not look like progress.
 	steps   atomic.Int64
 	stepsOf map[uuid.UUID]int
 }
@@ -56,13 +58,13 @@ type overlap struct {
 func newBroker() *broker {
 	return &broker{
 		times: make(map[uuid.UUID]int), tries: make(map[uuid.UUID]int),
-		unsettled: make(map[string]map[int][]uuid.UUID), faulty: make(map[string]bool),
-		may: make(map[uuid.UUID]int), inTry: make(map[string][]string), faults: make(map[string]bool),
+		unsettled: make(map[string]map[int][]uuid.UUID), dead: make(map[string]bool),
+		mayRepeat: make(map[uuid.UUID]int), inTry: make(map[string][]string), faults: make(map[string]bool),
 		stepsOf: make(map[uuid.UUID]int),
 	}
 }
 
-// publish takes what a relay hands over.
+// publish handles one call from the named relay.
 func (b *broker) publish(ctx context.Context, name string, messages []relay.Message) []error {
 	errs := make([]error, len(messages))
 	failed := make(map[string]bool) // keys, for a publisher that keeps order
@@ -117,7 +119,7 @@ func (b *broker) one(ctx context.Context, name string, m *relay.Message) error {
 		b.inTry[m.Key] = slices.Delete(b.inTry[m.Key], i, i+1)
 	}
 	if took && (err != nil || ctx.Err() != nil) {
-		b.may[m.ID]++ // the relay got an error or no answer
+		b.mayRepeat[m.ID]++ // the relay got an error or no answer
 	}
 	return err
 }
@@ -159,33 +161,33 @@ func (b *broker) settled(name string, lane int, s *dialect.Settlement) {
 	}
 }
 
-// fault declares that what the relay has not settled in the lane may repeat.
+// fault declares that the relay's unsettled messages in one lane may repeat.
 func (b *broker) fault(name string, lane int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.faults[name] = true
 	for _, id := range b.unsettled[name][lane] {
-		b.may[id]++
+		b.mayRepeat[id]++
 	}
 	delete(b.unsettled[name], lane)
 }
 
-// died declares that all that the relay had not settled may repeat.
+// died declares that all of the relay's unsettled messages may repeat.
 func (b *broker) died(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.faults[name] = true
-	b.faulty[name] = true
+	b.dead[name] = true
 }
 
-// unheard declares that the relay gave up waiting for an answer, as when this process
+// gaveUp declares that the relay gave up waiting for an answer, as when this process
 // stalls. The messages may repeat, even before the publish ends.
-func (b *broker) unheard(name string, messages []relay.Message) {
+func (b *broker) gaveUp(name string, messages []relay.Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.faults[name] = true
 	for i := range messages {
-		b.may[messages[i].ID]++
+		b.mayRepeat[messages[i].ID]++
 	}
 }
 
@@ -193,15 +195,15 @@ func (b *broker) unheard(name string, messages []relay.Message) {
 func (b *broker) history() ([]accepted, map[uuid.UUID]int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	may := maps.Clone(b.may)
-	for name := range b.faulty {
+	mayRepeat := maps.Clone(b.mayRepeat)
+	for name := range b.dead {
 		for _, ids := range b.unsettled[name] {
 			for _, id := range ids {
-				may[id]++
+				mayRepeat[id]++
 			}
 		}
 	}
-	return slices.Clone(b.log), may
+	return slices.Clone(b.log), mayRepeat
 }
 
 // overlapping returns the overlaps that no fault explains.
@@ -216,7 +218,7 @@ func (b *broker) overlapping() (all []string) {
 	return all
 }
 
-// count returns how many times the messages were accepted.
+// count returns how many times the given messages were accepted, or all if none are given.
 func (b *broker) count(ids ...uuid.UUID) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -248,7 +250,7 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 	return p.b.publish(ctx, p.name, messages)
 }
 
-// orderly is a publisher that keeps order by itself.
+// orderly is a publisher that claims to keep order by itself.
 type orderly struct{ publisher }
 
 // KeepsOrder implements [relay.Orderer].
@@ -260,14 +262,14 @@ type byTopic struct{ publisher }
 // Destination implements [relay.Destinations].
 func (byTopic) Destination(topic string) string { return topic }
 
-// distinct is how many different messages were accepted.
+// distinct returns how many different messages were accepted.
 func (b *broker) distinct() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.times)
 }
 
-// replays are the highest replay counts that were accepted, by id.
+// replays returns the highest replay count of each accepted message.
 func (b *broker) replays() map[uuid.UUID]int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

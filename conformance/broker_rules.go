@@ -22,7 +22,7 @@ type call struct {
 	ctx     context.Context //nolint:containedctx // of this call
 	relay   string
 	message *relay.Message
-	// accept takes the message: from now on the broker has it.
+	// accept records that the broker has accepted the message.
 	accept func()
 }
 
@@ -94,7 +94,7 @@ func (b *broker) rule(m match, r reaction, n int) *rule {
 	return ru
 }
 
-// remove ends the rule for messages that come from now on.
+// remove ends the rule. Calls that it has already matched go on.
 func (r *rule) remove() {
 	r.b.mu.Lock()
 	defer r.b.mu.Unlock()
@@ -133,7 +133,7 @@ func (t *trial) gate() *gate {
 	return g
 }
 
-// open lets everybody pass, now and later.
+// open releases all waiting and future callers.
 func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
 
 // pass waits until the gate is open, or the context ends.

@@ -10,6 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// This file makes a relay's calls to the store directly, so that a scenario decides each step.
+
 // holder is the owner that hold uses.
 const holder = "holder"
 
@@ -76,7 +78,7 @@ func (t *trial) settle(lease dialect.Lease, s dialect.Settlement) {
 	t.must(refused(t.store().Settle(t.ctx, t.db, lease, longTime, s)), "settle under a valid lease (epoch %d)", lease.Epoch)
 }
 
-var errLeaseRefused = errors.New("refused: the lease is said to be lost")
+var errLeaseRefused = errors.New("the store refused the lease")
 
 // refused turns a store's refusal of a lease into an error.
 func refused(ok bool, err error) error {
@@ -86,8 +88,8 @@ func refused(ok bool, err error) error {
 	return err
 }
 
-// fill inserts n messages into a one-lane outbox and settles them as published. keep
-// archives them.
+// fill inserts n messages into a one-lane outbox and settles them as published. If keep is
+// set, it archives them.
 func (t *trial) fill(box *outbox.Outbox, n int, keep bool) {
 	const most = 1000
 	store, db := box.Store(), box.DB()
@@ -113,7 +115,7 @@ func (t *trial) fill(box *outbox.Outbox, n int, keep bool) {
 	t.must(store.Release(t.ctx, db, lease), "release")
 }
 
-// clear empties the ready and parked messages of lane 0 and frees it.
+// clear removes the ready and parked messages of lane 0 and frees the lane.
 func (t *trial) clear() {
 	t.discard(outbox.Filter{All: true, States: allStates})
 	lease := t.hold()

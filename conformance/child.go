@@ -27,14 +27,14 @@ type child struct {
 	out  *json.Encoder // to the child
 	in   io.Closer
 	gone chan struct{}
-	ctx  context.Context //nolint:containedctx // ends with the process, for the publishes it has under way
+	ctx  context.Context //nolint:containedctx // ends the child's publishes when it exits
 	end  context.CancelFunc
-	// expires is set for a relay whose leases would outlast the scenario.
+	// expires is set if the relay's leases are so long that the scenario must end them itself.
 	expires bool
 	// proxied is set if the scenario can cut its connections.
 	proxied bool
-	// spare stops the expiry of a paused relay's leases.
-	spare func()
+	// stopExpiry lets the relay keep its leases again after a pause.
+	stopExpiry func()
 
 	up      atomic.Bool
 	mu      sync.Mutex
@@ -48,10 +48,9 @@ type child struct {
 
 // childWith configures a child process.
 type childWith struct {
-	// stopAt is where it stops, after it passed there skip times.
+	// stopAt is where the child stops and waits.
 	stopAt point
-	skip   int
-	// source is Target.Source unless it goes through a proxy.
+	// source replaces Target.Source for a child that connects through a proxy.
 	source string
 	// produce makes it a producer, and move a mover.
 	move    *moveAttempt
@@ -67,7 +66,7 @@ func (t *trial) spawn(with childWith) *child {
 	name := t.nextName()
 	spec := childSpec{
 		Source: cmp.Or(with.source, t.target.Source), Tables: t.tables, Config: quick(name),
-		StopAt: with.stopAt, Skip: with.skip, Produce: with.produce, Move: with.move,
+		StopAt: with.stopAt, Produce: with.produce, Move: with.move,
 	}
 	if with.config != nil {
 		with.config(&spec.Config)
@@ -129,7 +128,7 @@ func (c *child) send(v any) {
 	_ = c.out.Encode(v) // fails only if the child has exited
 }
 
-// serve is the child's broker until the child is gone.
+// serve reads the child's lines and answers its publishes until it exits.
 func (c *child) serve(stdout io.Reader) {
 	var calls sync.WaitGroup
 	lines := json.NewDecoder(bufio.NewReader(stdout))
@@ -142,7 +141,7 @@ func (c *child) serve(stdout io.Reader) {
 		case line.Up:
 			c.up.Store(true)
 		case line.GaveUp:
-			c.t.broker.unheard(c.name, line.Messages)
+			c.t.broker.gaveUp(c.name, line.Messages)
 		case line.Call > 0:
 			calls.Go(func() { c.publish(line) })
 		case line.Stopped != nowhere:
@@ -205,7 +204,7 @@ func (c *child) awaitStop() {
 // resume releases the child from its point.
 func (c *child) resume() { c.send(toChild{Resume: true}) }
 
-// kill ends the process with SIGKILL and returns when it is gone.
+// kill sends SIGKILL and waits for the process to exit.
 func (c *child) kill() {
 	c.mu.Lock()
 	c.killed = true
@@ -235,20 +234,19 @@ func (c *child) killedItself() bool {
 	return true
 }
 
-// pause stops the process where it is, with SIGSTOP; wake with proceed.
+// pause freezes the process with SIGSTOP until proceed is called.
 func (c *child) pause() {
 	c.t.must(c.cmd.Process.Signal(pauseSignal), "pause a child process")
-	c.spare = c.expire()
+	c.stopExpiry = c.expire()
 }
 
 // proceed resumes a paused process.
 func (c *child) proceed() {
 	c.t.must(c.cmd.Process.Signal(proceedSignal), "let a child process go on")
-	c.spare()
+	c.stopExpiry()
 }
 
-// stop asks the relay to stop gracefully and waits; a process that does not
-// end in time is killed.
+// stop stops the relay gracefully and waits for it. It kills a process that does not end in time.
 func (c *child) stop() {
 	if !closed(c.gone) {
 		_ = c.cmd.Process.Signal(proceedSignal)

@@ -33,9 +33,9 @@ const exitUnserved = 75
 // the program's normal main.
 var childReady atomic.Bool
 
-// Child runs a relay and never returns if the suite started this process. Otherwise it
-// returns at once. A program that sets Target.Source must call it first, in TestMain or
-// main.
+// Child returns at once, unless the suite started this process. In that case it does the
+// suite's work, such as running a relay, and exits. A program that sets Target.Source must
+// call it first, in TestMain or main.
 func Child(reopen Reopen) {
 	if os.Getenv(envChild) == "" {
 		childReady.Store(true)
@@ -59,7 +59,7 @@ func Child(reopen Reopen) {
 	os.Exit(0)
 }
 
-// childMain is the child process.
+// childMain reads what the child process is to do, and does it.
 func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 	in := json.NewDecoder(bufio.NewReader(stdin))
 	var spec childSpec
@@ -109,7 +109,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 	return r.Run(ctx)
 }
 
-// produceAndDie is a child process that is a producer. It returns only an error.
+// produceAndDie writes one transaction and kills the process. It returns only on an error.
 func produceAndDie(out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childSpec) error {
 	box, err := outbox.New(db, d, configOf(spec.Tables))
 	if err != nil {
@@ -151,11 +151,10 @@ type worker struct {
 	out     *json.Encoder
 	calls   int
 	waiting map[int]chan []childError
-	passed  int
 	stopped bool
 	resumed chan struct{}
 	once    sync.Once
-	first   sync.Once // poll
+	first   sync.Once // reports the first poll
 }
 
 func (w *worker) send(line fromChild) {
@@ -221,15 +220,10 @@ func (w *worker) publish(ctx context.Context, messages []relay.Message) []error 
 	return errs
 }
 
-// at stops at the point, once.
+// at waits for the parent if p is where the child must stop. It stops only once.
 func (w *worker) at(p point) {
 	w.mu.Lock()
 	if p != w.spec.StopAt || w.stopped {
-		w.mu.Unlock()
-		return
-	}
-	if w.passed < w.spec.Skip {
-		w.passed++
 		w.mu.Unlock()
 		return
 	}

@@ -30,8 +30,6 @@ type childSpec struct {
 	Tables dialect.Tables
 	Config relay.Config
 	StopAt point
-	// Skip is how many times the child passes the point before it stops.
-	Skip int
 	// Produce makes the child a producer instead of a relay.
 	Produce *production `json:",omitempty"`
 	// Move makes it a mover.
@@ -48,12 +46,12 @@ type production struct {
 // Lines from the child to its parent, and back.
 type (
 	fromChild struct {
-		Call     int                 `json:",omitempty"` // of a publish, from 1
+		Call     int                 `json:",omitempty"` // numbers the publishes, from 1
 		Messages []relay.Message     `json:",omitempty"`
 		GaveUp   bool                `json:",omitempty"` // the relay stopped waiting for this publish
 		Stopped  point               `json:",omitempty"`
 		Event    string              `json:",omitempty"`
-		Trouble  string              `json:",omitempty"` // the event's error, if it disturbs
+		Trouble  string              `json:",omitempty"` // the event's error, if the server caused it
 		Lane     int                 `json:",omitempty"`
 		Settled  *dialect.Settlement `json:",omitempty"`
 		Up       bool                `json:",omitempty"`

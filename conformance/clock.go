@@ -8,25 +8,25 @@ import (
 	"github.com/google/uuid"
 )
 
-// belowSkew is a time that outlasts any stall, and that a wrong clock or time zone exceeds.
+// belowSkew is longer than any stall, and shorter than the error of a wrong clock or time zone.
 const belowSkew = 10 * time.Minute
 
-// step is the coarsest step of a stored time.
-func (t *trial) step() time.Duration { return t.target.Dialect.Capabilities().TimeStep }
+// resolution returns the coarsest step of a stored time.
+func (t *trial) resolution() time.Duration { return t.target.Dialect.Capabilities().TimeStep }
 
 // since returns the most that the database's clock can have advanced since began.
 func (t *trial) since(began time.Time) time.Duration {
 	took := time.Since(began)
-	return took + took/100 + t.step() + 10*time.Millisecond // the clocks may run or tick apart
+	return took + took/100 + t.resolution() + 10*time.Millisecond // the clocks may run or tick apart
 }
 
-// pass lets at least d pass on both clocks.
+// pass waits until at least d has passed on the program's clock and on the database's.
 func (t *trial) pass(d time.Duration) {
 	began := time.Now()
-	t.await(fmt.Sprint(d, " to pass"), func() bool { return time.Since(began) > d+t.step() })
+	t.await(fmt.Sprint(d, " to pass"), func() bool { return time.Since(began) > d+t.resolution() })
 }
 
-// timetable notes when messages were tried.
+// timetable records when each message was tried.
 type timetable struct {
 	mu    sync.Mutex
 	tries map[uuid.UUID][]attempt
@@ -56,8 +56,8 @@ func (tt *timetable) first(id uuid.UUID) time.Time {
 	return tt.tries[id][0].began
 }
 
-// failures returns the number of tries and of distinct messages tried.
-func (tt *timetable) failures() (tries, messages int) {
+// counts returns the number of tries and of distinct messages tried.
+func (tt *timetable) counts() (tries, messages int) {
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
 	for _, all := range tt.tries {

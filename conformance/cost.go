@@ -22,15 +22,15 @@ const (
 	costFactor, costSlack = 2, 30
 )
 
-// burden is something that must not make an outbox read more.
-type burden struct {
-	// what describes it, as in "500 done messages".
+// extraRows describes rows that must not make an outbox's calls read more.
+type extraRows struct {
+	// what names them, as in "500 done messages".
 	what string
-	// table is the placeholder of the table that holds it.
+	// table is the placeholder of the table that holds them.
 	table string
-	// floor, if positive, is where polls and reads of the burdened outbox start.
+	// floor, if positive, is where polls and reads start in the outbox with these rows.
 	floor int64
-	// pollsOnly reports that reads do not use the floor, so their cost is not compared.
+	// pollsOnly is set if reads do not use the floor. Their cost is then not compared.
 	pollsOnly bool
 	// also makes further calls to compare. It may be nil.
 	also func(g *gauge)
@@ -52,9 +52,9 @@ type gauge struct {
 	took  map[string][]time.Duration
 }
 
-// compareCosts takes turns by hand in t.box, which bears b, and in the plain outbox. It fails
-// for each call that reads much more in t.box. Neither outbox may have work or a relay.
-func (t *trial) compareCosts(plain *outbox.Outbox, b burden) {
+// compareCosts makes the same calls in t.box, which holds the rows b, and in the plain outbox. It
+// fails for each call that reads much more in t.box. Neither outbox may have work or a relay.
+func (t *trial) compareCosts(plain *outbox.Outbox, b extraRows) {
 	t.do("compared the costs with and without %s", b.what)
 	conn, err := t.db.Conn(t.ctx)
 	t.must(err, "take a connection")
@@ -98,7 +98,7 @@ func (t *trial) compareCosts(plain *outbox.Outbox, b burden) {
 func median[T ~int64](list []T) T { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
 // newGauge returns a gauge and, if it can only time the calls, the reason.
-func (t *trial) newGauge(box *outbox.Outbox, conn *sql.Conn, b burden) (*gauge, error) {
+func (t *trial) newGauge(box *outbox.Outbox, conn *sql.Conn, b extraRows) (*gauge, error) {
 	g := &gauge{
 		t: t, box: box, conn: conn, table: b.table, floored: b.floor > 0,
 		reads: make(map[string][]int64), took: make(map[string][]time.Duration),
@@ -142,7 +142,7 @@ func (g *gauge) count(call string, do func() error) {
 	g.reads[call] = append(g.reads[call], n)
 }
 
-// poll counts a poll that must offer so many lanes.
+// poll counts a poll, which must offer want lanes.
 func (g *gauge) poll(call string, want int) (lanes []dialect.Candidate) {
 	g.count(call, func() (err error) {
 		if sweeper, ok := dialect.As[dialect.Sweeper](g.box.Store()); ok && g.floored {
@@ -159,7 +159,7 @@ func (g *gauge) poll(call string, want int) (lanes []dialect.Candidate) {
 	return lanes
 }
 
-// read counts a read that must return so many rows.
+// read counts a read, which must return want rows.
 func (g *gauge) read(call string, want int, do func() ([]dialect.Row, error)) (rows []dialect.Row) {
 	g.count(call, func() (err error) {
 		rows, err = do()
@@ -171,7 +171,7 @@ func (g *gauge) read(call string, want int, do func() ([]dialect.Row, error)) (r
 	return rows
 }
 
-// leased counts a call that needs the lane, and must get it.
+// leased counts a call that needs a lease. The store must not refuse it.
 func (g *gauge) leased(call string, do func() (bool, error)) {
 	g.count(call, func() error { return refused(do()) })
 }

@@ -11,47 +11,50 @@ import (
 	"github.com/outbox-suite/outbox/internal/tap"
 )
 
-// scissors cut a connection before its nth step from now, or after it if answer is set.
-type scissors interface {
+// A cutter breaks a pool's connection at a chosen step.
+type cutter interface {
+	// CutAt breaks the connection before the nth step from now. If answer is set, the step
+	// runs and only its answer is lost. An n of 0 cancels the cut.
 	CutAt(n int, answer bool)
+	// Armed reports whether the cut has yet to happen.
 	Armed() bool
 }
 
-// cuttable returns a pool whose connections can be cut: by a proxy where there is
-// a network, by errors around statements where there is none.
-func (t *trial) cuttable() (scissors, *sql.DB, dialect.Dialect) {
+// cuttable returns a pool whose connections can be cut. It uses a proxy if the server has a
+// network, and otherwise makes statements fail.
+func (t *trial) cuttable() (cutter, *sql.DB, dialect.Dialect) {
 	if t.target.Network != nil {
 		p, db := t.proxied()
 		return p, db, t.target.Dialect
 	}
-	s := &snips{}
+	s := &statementCutter{}
 	db := tap.Open(t.open(), tap.Hooks{Before: s.before, After: s.after})
 	return s, t.adopt(db), hooked(t.target.Dialect, hooks{})
 }
 
-// snips are scissors for statements.
-type snips struct {
+// statementCutter is a cutter for engines without a network. Its steps are statements.
+type statementCutter struct {
 	mu     sync.Mutex
 	left   int
 	answer bool
 	now    bool // cut the current statement
 }
 
-// CutAt implements scissors.
-func (s *snips) CutAt(n int, answer bool) {
+// CutAt schedules a cut at the nth statement from now.
+func (s *statementCutter) CutAt(n int, answer bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.left, s.answer = n, answer
 }
 
-// Armed implements scissors.
-func (s *snips) Armed() bool {
+// Armed reports whether the cut has yet to happen.
+func (s *statementCutter) Armed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.left > 0
 }
 
-func (s *snips) before(tap.Statement) error {
+func (s *statementCutter) before(tap.Statement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.left == 0 {
@@ -65,7 +68,7 @@ func (s *snips) before(tap.Statement) error {
 	return nil
 }
 
-func (s *snips) after(_ tap.Statement, err error) error {
+func (s *statementCutter) after(_ tap.Statement, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.now {
@@ -75,19 +78,19 @@ func (s *snips) after(_ tap.Statement, err error) error {
 	return err
 }
 
-// operation is what loses its connection.
+// operation is a call that is to lose its connection.
 type operation struct {
 	name string
-	// prepare makes the state that do starts from; it is called before each try.
+	// prepare sets up the initial state before each try.
 	prepare func()
 	// do runs the operation on the given outbox. It must be idempotent.
 	do func(ctx context.Context, box *outbox.Outbox) error
 }
 
-// cutting repeats the operation, cutting it before and after each step in turn. Each
-// cut must leave the initial or the final state, and the initial one if the error says
-// that nothing happened. A retry on a good connection must reach the final state.
-func (t *trial) cutting(o operation) {
+// cutAtEveryStep repeats the operation and cuts it before and after each step in turn. Each cut
+// must leave the initial or the final state. If the error says that nothing happened, it must be
+// the initial one. A retry on a good connection must reach the final state.
+func (t *trial) cutAtEveryStep(o operation) {
 	s, db, d := t.cuttable()
 	box := t.newBox(db, d)
 	t.clear()
@@ -102,7 +105,7 @@ func (t *trial) cutting(o operation) {
 		t.clear()
 		o.prepare()
 		if now := t.counts(); now != before {
-			t.fail("%s does not start from the same state: %s, not %s", o.name, now, before)
+			t.fail("%s starts from %s, want %s as in the first try", o.name, now, before)
 		}
 		// Connect first, so the cut hits the operation and not the handshake.
 		t.must(db.PingContext(t.ctx), "connect")
@@ -121,14 +124,14 @@ func (t *trial) cutting(o operation) {
 		}
 		switch {
 		case err == nil && found != after:
-			t.error("%s, cut at step %d (answer %v), says it is done and is not: %s, not %s", o.name, step, answer, found, after)
+			t.error("%s, cut at step %d (answer %v), returned no error but left %s, want %s", o.name, step, answer, found, after)
 		case err == nil:
 		case class == dialect.Other:
 			t.breach("%s, cut at step %d (answer %v), gives an error of class %v, which rules out a retry: %v", o.name, step, answer, class, err)
 		case found != before && found != after:
-			t.error("%s, cut at step %d (answer %v), is half done: %s, not %s or %s", o.name, step, answer, found, before, after)
+			t.error("%s, cut at step %d (answer %v), is half done: it left %s, want %s or %s", o.name, step, answer, found, before, after)
 		case class != dialect.OutcomeUnknown && found != before:
-			t.breach("%s, cut at step %d (answer %v), says that it was not done, and it was: %v", o.name, step, answer, err)
+			t.breach("%s, cut at step %d (answer %v), took effect, but its error says that it did not: %v", o.name, step, answer, err)
 		}
 		t.await("the lost session to free its locks", func() bool {
 			err = o.do(t.ctx, t.box)
@@ -138,11 +141,11 @@ func (t *trial) cutting(o operation) {
 			t.error("%s, repeated after a cut at step %d (answer %v): %v", o.name, step, answer, err)
 		}
 		if found := t.counts(); found != after {
-			t.error("%s, repeated after a cut at step %d (answer %v): %s, not %s", o.name, step, answer, found, after)
+			t.error("%s, repeated after a cut at step %d (answer %v), left %s, want %s", o.name, step, answer, found, after)
 		}
 	}
 	if cuts < 2 {
-		t.fail("%s has been cut %d times: its steps do not pass through the suite", o.name, cuts)
+		t.fail("%s was cut %d times, want at least 2: its statements bypass the pool that it was given", o.name, cuts)
 	}
 	t.note("%s was cut %d times", o.name, cuts)
 	t.must(db.Close(), "close")

@@ -25,9 +25,8 @@ func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		// Use t.ctx: a statement that stop canceled could still take effect later.
-		for expireOnce(t.ctx, box, owner); backoff.Sleep(ctx, pollTime); {
-			expireOnce(t.ctx, box, owner)
+		for more := true; more; more = backoff.Sleep(ctx, pollTime) {
+			expireOnce(t.ctx, box, owner) // not ctx: a canceled statement could take effect later
 		}
 	})
 	stop = func() {
@@ -38,7 +37,7 @@ func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	return stop
 }
 
-// expireOnce ignores errors, since the server may be away.
+// expireOnce ends owner's current leases. It ignores errors, since the server may be down.
 func expireOnce(ctx context.Context, box *outbox.Outbox, owner string) {
 	leases, _ := leasesOf(ctx, box, owner)
 	for _, lease := range leases {
@@ -46,7 +45,7 @@ func expireOnce(ctx context.Context, box *outbox.Outbox, owner string) {
 	}
 }
 
-// leasesOf returns owner's leases on lanes with work: those that a poll offers to it alone.
+// leasesOf returns owner's leases on lanes with work. A poll offers those lanes to nobody else.
 func leasesOf(ctx context.Context, box *outbox.Outbox, owner string) ([]dialect.Lease, error) {
 	own, err := box.Store().Poll(ctx, box.DB(), owner, box.Tables().Lanes)
 	if err != nil || len(own) == 0 {
@@ -65,8 +64,8 @@ func leasesOf(ctx context.Context, box *outbox.Outbox, owner string) ([]dialect.
 	return leases, nil
 }
 
-// leasesEndWithin checks that no lease of owner has more than most left, if the engine
-// shows its lanes.
+// leasesEndWithin checks that owner's leases end within the given time. It checks nothing if the
+// engine does not show its lanes.
 func (t *trial) leasesEndWithin(owner string, most time.Duration) {
 	viewer, ok := dialect.As[dialect.Viewer](t.store())
 	if !ok {
@@ -75,7 +74,7 @@ func (t *trial) leasesEndWithin(owner string, most time.Duration) {
 	asked := time.Now()
 	lanes, err := viewer.ViewLanes(t.ctx, t.db)
 	t.must(err, "view lanes")
-	slack := time.Since(asked) + t.step() // a renewal may be younger than the view's clock
+	slack := time.Since(asked) + t.resolution() // a renewal may be younger than the view's clock
 	for _, l := range lanes {
 		if l.Owner == owner && l.Left > most+slack {
 			t.error("the lease of lane %d has %v left, and the relay's lease is %v", l.Lane, l.Left, most)

@@ -18,15 +18,16 @@ type floorWatch struct {
 	quiet bool
 	// sure reports whether the last horizon allows floors for reads.
 	sure bool
-	// pending is the horizon to reach next, and running is Running of the last one.
+	// pending is the next horizon to reach. running is the Running field of the latest horizon.
 	pending dialect.Horizon
 	running int64
-	// reached counts the horizons that reached the pending one, and behind those since.
+	// reached counts how often the pending horizon was reached. behind counts the horizons read
+	// since the last time.
 	reached, behind int
-	// floor is the lowest floor of the last poll, and polledAt the value of reached then.
+	// floor is the lowest floor of the last poll. polledAt is what reached was at that poll.
 	floor    int64
 	polledAt int
-	// newest is the highest seq read, and after the highest floor of a read that found rows.
+	// newest is the highest seq read. after is the highest floor of any read that found rows.
 	newest, after int64
 }
 
@@ -55,8 +56,8 @@ type watchedStore struct {
 // Unwrap keeps the optional interfaces; see [dialect.As].
 func (s watchedStore) Unwrap() dialect.Store { return s.Store }
 
-// Horizon implements [dialect.Sweeper]. An engine that is not sure waits a while for inserts
-// that it cannot see. If the scenario knows that there are none, it skips that wait.
+// Horizon implements [dialect.Sweeper]. An engine that cannot see every open transaction holds
+// the horizon back for a while. Horizon skips that wait while nothing is being enqueued.
 func (s watchedStore) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (dialect.Horizon, error) {
 	w, quiet := s.w, false
 	w.locked(func() { quiet = w.quiet })

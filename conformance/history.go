@@ -47,8 +47,7 @@ type accepted struct {
 	attempt  int
 }
 
-// findings are what the history says about the promises. Each entry is one
-// sentence that names the message.
+// findings lists the messages that break a promise, in one sentence each.
 type findings struct {
 	// lost were committed and never accepted.
 	lost []string
@@ -90,9 +89,9 @@ func (f findings) broken() []string {
 	return all
 }
 
-// judge compares what was written with what was accepted, in the order of
-// acceptance. may says how many duplicates of an id the faults explain.
-func judge(wrote []written, took []accepted, may map[uuid.UUID]int) findings {
+// judge compares the written messages with the accepted publishes, which must be in order.
+// mayRepeat is how many duplicates of each message the faults explain.
+func judge(wrote []written, took []accepted, mayRepeat map[uuid.UUID]int) findings {
 	var f findings
 	byID := make(map[uuid.UUID]*written, len(wrote))
 	for i := range wrote {
@@ -104,7 +103,7 @@ func judge(wrote []written, took []accepted, may map[uuid.UUID]int) findings {
 	}
 	times := make(map[publish]int, len(took))
 	seen := make(map[uuid.UUID]bool, len(took))
-	latest := make(map[string]*written) // by key, of the first publishes so far
+	latest := make(map[string]*written) // each key's newest message published so far
 	for i := range took {
 		a := &took[i]
 		w := byID[a.id]
@@ -136,14 +135,14 @@ func judge(wrote []written, took []accepted, may map[uuid.UUID]int) findings {
 		}
 		latest[w.key] = w
 	}
-	repeated := make(map[uuid.UUID]int) // beyond the first, all replays together
+	repeated := make(map[uuid.UUID]int) // duplicates of the original and of its replays
 	for p, n := range times {
 		if n > 1 {
 			repeated[p.id] += n - 1
 		}
 	}
 	for id, n := range repeated {
-		if extra := n - may[id]; extra > 0 {
+		if extra := n - mayRepeat[id]; extra > 0 {
 			f.duplicated = append(f.duplicated, fmt.Sprintf("%s was repeated %d times, %d more than faults explain", byID[id], n, extra))
 		} else {
 			f.explained += n

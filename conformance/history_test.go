@@ -25,10 +25,10 @@ func TestJudge(t *testing.T) {
 	replayed := took(1)
 	replayed.replay = 1
 	for _, c := range []struct {
-		name string
-		took []accepted
-		may  map[uuid.UUID]int
-		want findings // lengths and numbers count
+		name      string
+		took      []accepted
+		mayRepeat map[uuid.UUID]int
+		want      findings // only the lengths of its lists are compared
 	}{
 		{name: "everything once", took: all},
 		{name: "keys in any order", took: []accepted{took(4), took(3), took(1), took(2)}},
@@ -38,16 +38,16 @@ func TestJudge(t *testing.T) {
 		{name: "never enqueued", took: append(slices.Clone(all), took(9)), want: findings{unexpected: one}},
 		{name: "in doubt and delivered", took: append(slices.Clone(all), took(6)), want: findings{recovered: 1}},
 		{name: "duplicated", took: append(slices.Clone(all), took(4)), want: findings{duplicated: one}},
-		{name: "duplicated by a fault", took: append(slices.Clone(all), took(4)), may: map[uuid.UUID]int{id(4): 1}, want: findings{explained: 1}},
-		{name: "duplicated once more than by a fault", took: append(slices.Clone(all), took(4), took(4)), may: map[uuid.UUID]int{id(4): 1}, want: findings{duplicated: one}},
+		{name: "duplicated by a fault", took: append(slices.Clone(all), took(4)), mayRepeat: map[uuid.UUID]int{id(4): 1}, want: findings{explained: 1}},
+		{name: "duplicated once more than by a fault", took: append(slices.Clone(all), took(4), took(4)), mayRepeat: map[uuid.UUID]int{id(4): 1}, want: findings{duplicated: one}},
 		{name: "replayed", took: append(slices.Clone(all), replayed)},
 		{name: "replayed twice", took: append(slices.Clone(all), replayed, replayed), want: findings{duplicated: one}},
 		{name: "out of order", took: []accepted{took(2), took(1), took(3), took(4)}, want: findings{disordered: one}},
-		{name: "an old duplicate is not out of order", took: append(slices.Clone(all), took(1)), may: map[uuid.UUID]int{id(1): 1}, want: findings{explained: 1}},
+		{name: "an old duplicate is not out of order", took: append(slices.Clone(all), took(1)), mayRepeat: map[uuid.UUID]int{id(1): 1}, want: findings{explained: 1}},
 		{name: "altered", took: []accepted{took(1), took(2), altered, took(4)}, want: findings{altered: one}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := judge(history, c.took, c.may)
+			got := judge(history, c.took, c.mayRepeat)
 			for _, g := range []struct {
 				what      string
 				got, want []string

@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// op is one operation of a store that a relay asks for.
+// op describes one call from a relay to its store.
 type op struct {
 	// name is the method in lower case: poll, claim, extend, release, surface,
 	// due, ready, settle.
@@ -47,8 +47,8 @@ type hooks struct {
 	// before runs first. If it returns an error, the operation is skipped and the relay gets
 	// that error.
 	before func(ctx context.Context, o op) error
-	// after runs when the operation is done; the relay gets the error that it
-	// returns. ok is what the operation said of the lease.
+	// after runs when the operation is done, and the relay gets the error that it returns. ok
+	// reports whether the store accepted the lease.
 	after func(ctx context.Context, o op, ok bool, err error) error
 }
 
@@ -185,7 +185,7 @@ func (s hookedRounder) SettleRound(ctx context.Context, db dialect.DB, ttl time.
 // opKey is the context key under which statements find their operation's name.
 type opKey struct{}
 
-// opOf is the operation that a statement is part of.
+// opOf returns the name of the operation that a statement belongs to.
 func opOf(ctx context.Context) string {
 	name, _ := ctx.Value(opKey{}).(string)
 	return name

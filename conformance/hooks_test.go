@@ -16,18 +16,18 @@ import (
 // future stands for any optional interface, also one that does not exist yet.
 type future interface{ Future() }
 
-type ample struct {
+type fullStore struct {
 	dialect.Dialect
 	dialect.Store
 	dialect.Sweeper
 }
 
-func (a ample) Bind(dialect.Tables) (dialect.Store, error) { return a, nil }
-func (ample) Future()                                      {}
+func (a fullStore) Bind(dialect.Tables) (dialect.Store, error) { return a, nil }
+func (fullStore) Future()                                      {}
 
 func TestHooksKeepOptionalInterfaces(t *testing.T) {
 	fault := errors.New("hooked")
-	s, err := hooked(ample{}, hooks{before: func(context.Context, op) error { return fault }}).Bind(dialect.Tables{})
+	s, err := hooked(fullStore{}, hooks{before: func(context.Context, op) error { return fault }}).Bind(dialect.Tables{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,15 +19,15 @@ import (
 	"github.com/outbox-suite/outbox/move"
 )
 
-// moveAttempt is a run of a move that stops at the first point it has not stopped at before.
-// Each change of either database has two points: one of its statements, and its end.
+// moveAttempt is one run of a move. It stops at the first point that is not in Seen. Each change
+// to either database has two points: one at a random statement, and one at its end.
 type moveAttempt struct {
 	// Source and Tables name the target for a child process.
 	Source string
 	Tables dialect.Tables
 	Cancel bool
 	Seen   []point
-	// The seed picks the statements, and one of Every points.
+	// Seed chooses the statements. It also chooses the points to stop at: one in Every, on average.
 	Seed  uint64
 	Every int
 }
@@ -35,7 +35,7 @@ type moveAttempt struct {
 // atMoved is the end of a move or of its cancellation.
 const atMoved point = "moved"
 
-// run calls stop at the point, which then acts as a lost connection.
+// run runs the move. At the chosen point it calls stop, and then fails as a lost connection does.
 func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop func(point)) error {
 	var boxes [2]*outbox.Outbox
 	for i, box := range []*outbox.Outbox{from, to} {
@@ -56,7 +56,7 @@ func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop fun
 	return err
 }
 
-// moveAndWait is a child process that moves an outbox and waits at its point to be killed.
+// moveAndWait runs a move in a child process, and waits at the chosen point to be killed.
 func moveAndWait(stdin io.Reader, out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childSpec, reopen Reopen) error {
 	toDialect, toDB, err := reopen(spec.Move.Source)
 	if err != nil {
@@ -104,13 +104,13 @@ func (s stepStore) Move(db dialect.DB) dialect.Move {
 	return s.stepper
 }
 
-// stepper finds the points on one side.
+// stepper wraps one side of a move and stops at its points.
 type stepper struct {
 	dialect.Move
 	attempt    *moveAttempt
 	side       string
 	stop       func(point)
-	statements int // until the point inside the current change
+	statements int // how many are left before the point inside the current change
 }
 
 func (s *stepper) at(name string) error {
@@ -169,7 +169,7 @@ func (s *stepper) FreeLanes(ctx context.Context, epochs int64) error {
 	return s.step(ctx, func(ctx context.Context) error { return s.Move.FreeLanes(ctx, epochs) }, "free lanes")
 }
 
-// Write names a change by the state before it, which is the same in the next attempt.
+// Write names a change after the state that precedes it, so that every attempt uses the same name.
 func (s *stepper) Write(ctx context.Context, change dialect.Change) error {
 	before, err := s.State(ctx)
 	if err != nil || change.Table == "" && bytes.Equal(before, change.State) {

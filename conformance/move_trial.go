@@ -50,7 +50,8 @@ func (t *trial) destination() *trial {
 	return to
 }
 
-// movesTo names the server that the chosen scenarios move to. They report its errors.
+// movesTo returns the name of the server that the chosen scenarios move to, or "". It leaves
+// errors for those scenarios to report.
 func movesTo(ctx context.Context, from Target, chosen []Scenario) string {
 	moves := slices.ContainsFunc(chosen, func(s Scenario) bool { return slices.Contains(s.Needs, Moves) })
 	if !moves || from.MoveTo == nil || from.MoveTo.Dialect == nil || from.MoveTo.Open == nil {
@@ -72,7 +73,7 @@ func (t *trial) dropMove(box *outbox.Outbox) {
 }
 
 // startOn runs a relay on one side and waits for its first poll. Its lease is too long to run
-// out, so every duplicate is the move's.
+// out, so only the move can cause a duplicate.
 func (t *trial) startOn(side *trial) {
 	p := t.startWith(relayWith{
 		dialect: side.target.Dialect, tables: &side.tables, db: side.as(&side.tables, Relay),
@@ -108,7 +109,7 @@ func (t *trial) refused(what string, err, want error, text string) {
 	}
 }
 
-// inLane settles a key's lane as a relay would, given its ready rows of that key.
+// inLane claims a key's lane and settles the key's ready rows as outcome says.
 func (t *trial) inLane(key string, outcome func(rows []dialect.Ref) dialect.Settlement) {
 	lane := dialect.LaneOfKey(dialect.KeyHash(key), t.tables.Lanes)
 	epoch, _, err := t.store().Claim(t.ctx, t.db, lane, "by hand", time.Minute)
@@ -129,9 +130,9 @@ func (t *trial) inLane(key string, outcome func(rows []dialect.Ref) dialect.Sett
 	t.release(lease)
 }
 
-// furnish fills every table but that of revisions. The broker is owed the messages that
-// wait, and gets them all after a requeue.
-func (t *trial) furnish() {
+// populate puts rows into every table except the revisions. Its waiting messages are in the
+// history, so the scenario must requeue and publish them.
+func (t *trial) populate() {
 	for _, key := range []string{"dead", "retry"} {
 		t.enqueue(key, 4)
 		t.inLane(key, func(rows []dialect.Ref) dialect.Settlement {
@@ -169,7 +170,7 @@ func (t *trial) furnish() {
 	}), "fill the inbox")
 }
 
-// handled yields what the consumers of furnish have handled.
+// handled yields the inbox entries that populate writes.
 func handled(yield func(consumer string, at dialect.Revision) bool) {
 	for _, consumer := range []string{"a", "A", "ä"} {
 		for i, key := range []string{"", "k", "k "} {

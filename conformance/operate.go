@@ -44,14 +44,14 @@ func (t *trial) requeueUntilPublished(f outbox.Filter) {
 	})
 }
 
-// stats are the counts of the scenario's tables.
+// stats returns the counts of the scenario's tables.
 func (t *trial) stats() dialect.Stats {
 	s, err := t.operator.Stats(t.ctx)
 	t.must(err, "stats")
 	return s
 }
 
-// parked lists what is parked.
+// parked lists the selected parked messages, as an operator.
 func (t *trial) parked(f outbox.Filter) []outbox.Parked {
 	var all []outbox.Parked
 	for after := int64(0); ; {
@@ -65,7 +65,7 @@ func (t *trial) parked(f outbox.Filter) []outbox.Parked {
 	}
 }
 
-// parkedOf lists what is parked.
+// parkedOf lists all parked messages through the pool of box.
 func (t *trial) parkedOf(box *outbox.Outbox) []outbox.Parked {
 	list, err := box.Parked(t.ctx, everything, 0, 10_000)
 	t.must(err, "list parked")

@@ -20,11 +20,11 @@ import (
 	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
-// message makes the next message of a key, with the key's next revision and a
-// payload from the seed. An empty key is none.
+// message returns a message with the key's next revision and a random payload. An empty key
+// means no key.
 func (t *trial) message(key string) outbox.Message { return t.messageFrom(t.rand, key) }
 
-// messageFrom is message for another goroutine, with a source of its own.
+// messageFrom is like message, for a goroutine that has its own random source.
 func (t *trial) messageFrom(from *rand.Rand, key string) outbox.Message {
 	payload := make([]byte, 16)
 	for i := range payload {
@@ -40,8 +40,8 @@ func (t *trial) messageFrom(from *rand.Rand, key string) outbox.Message {
 	return m
 }
 
-// newID is a message id from the seed and the tables' name, so that ids of
-// different runs differ.
+// newID returns a random message id. It mixes in the tables' name, so that two runs with the
+// same seed have different ids.
 func (t *trial) newID(from *rand.Rand) uuid.UUID {
 	var id uuid.UUID
 	h := fnv.New64a()
@@ -90,7 +90,7 @@ func inTurn(n int) func(i int) string {
 	return func(i int) string { return fmt.Sprint("key-", i%n) }
 }
 
-// write is a producer's open transaction whose messages are in the history.
+// write is a producer's open transaction. Its messages enter the history when it ends.
 type write struct {
 	t        *trial
 	tx       *sql.Tx
@@ -150,7 +150,7 @@ func (w *write) rollBack() {
 	w.t.must(err, "roll back a producer's transaction")
 }
 
-// record puts messages into the history that were written by other means.
+// record adds messages to the history.
 func (t *trial) record(f fate, messages ...outbox.Message) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -179,8 +179,8 @@ func (t *trial) enqueueOn(box *outbox.Outbox, messages ...outbox.Message) {
 	w.commit()
 }
 
-// enqueueUnseen commits messages without adding them to the history.
-func (t *trial) enqueueUnseen(messages ...outbox.Message) {
+// enqueueUnrecorded commits messages without adding them to the history.
+func (t *trial) enqueueUnrecorded(messages ...outbox.Message) {
 	t.must(commitTo(t.ctx, t.box, messages...), "enqueue %d messages", len(messages))
 }
 
@@ -192,8 +192,8 @@ func commitTo(ctx context.Context, box *outbox.Outbox, messages ...outbox.Messag
 	})
 }
 
-// offer tries to commit messages, and puts them into the history if that works.
-func (t *trial) offer(box *outbox.Outbox, messages ...outbox.Message) error {
+// tryEnqueue tries to commit messages, and puts them into the history if that works.
+func (t *trial) tryEnqueue(box *outbox.Outbox, messages ...outbox.Message) error {
 	err := commitTo(t.ctx, box, messages...)
 	if err == nil {
 		t.record(committed, messages...)
@@ -212,8 +212,8 @@ type load struct {
 	topics []string
 }
 
-// produce writes a load, one transaction after the other, in an order from the
-// seed: the messages of a key are in the order of their revisions.
+// produce writes a load, one transaction at a time. It picks keys at random, and writes each
+// key's messages in the order of their revisions.
 func (t *trial) produce(l load) {
 	l.messages, l.keys, l.perTx = cmp.Or(l.messages, 100), cmp.Or(l.keys, 10), cmp.Or(l.perTx, 20)
 	t.do("enqueued %d messages over %d keys", l.messages, l.keys)
@@ -242,7 +242,7 @@ func (t *trial) produce(l load) {
 		if t.rand.Float64() < l.rollBack {
 			w.rollBack()
 			t.mu.Lock()
-			maps.Copy(t.revision, undone) // the next ones take their place
+			maps.Copy(t.revision, undone) // later messages reuse the rolled-back revisions
 			t.mu.Unlock()
 			continue
 		}

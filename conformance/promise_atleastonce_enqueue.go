@@ -11,8 +11,7 @@ var lateCommitIsDelivered = Scenario{
 		late.enqueue(first)
 
 		if !t.othersMayWrite() {
-			// On an engine with one writer nobody can commit in between, so the late
-			// one is simply the next.
+			// With one writer at a time, no transaction can commit in between.
 			late.commit()
 			t.enqueue("late", 1)
 			t.finish()

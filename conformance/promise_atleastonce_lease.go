@@ -14,7 +14,7 @@ var leaseCut = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		var lease dialect.Lease
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name:    "a claim",
 			prepare: func() { t.enqueueAll(t.message("a")) },
 			do: func(ctx context.Context, box *outbox.Outbox) error {
@@ -28,21 +28,21 @@ var leaseCut = Scenario{
 				return err
 			},
 		})
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name:    "a renewal",
 			prepare: func() { lease = t.hold() },
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				return refused(box.Store().Extend(ctx, box.DB(), lease, longTime))
 			},
 		})
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name:    "a release",
 			prepare: func() { lease = t.hold() },
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				return box.Store().Release(ctx, box.DB(), lease)
 			},
 		})
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name: "a surfacing",
 			prepare: func() {
 				lease = t.hold()

@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"bytes"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -48,7 +47,7 @@ var auditKeeps = Scenario{
 		failed.Ended, failed.Changed, failed.Failure = true, math.MaxInt32, strings.Repeat("f", dialect.MaxReason)
 		t.must(auditor.WriteAudit(t.ctx, t.operator.DB(), failed), "end")
 		if err := auditor.WriteAudit(t.ctx, t.operator.DB(), failed); t.target.Dialect.Classify(err) != dialect.Duplicate {
-			t.error("a second end of one action yields %v, want a duplicate", err)
+			t.error("writing the end of an action twice returned %v, want a duplicate error", err)
 		}
 
 		want := []dialect.AuditEntry{
@@ -74,10 +73,10 @@ var auditKeeps = Scenario{
 				e.ID = [16]byte{}
 			}
 			if e != want[i] {
-				t.error("action %d is %s, want %s", i, fmt.Sprintf("%+v", e), fmt.Sprintf("%+v", want[i]))
+				t.error("action %d is %+v, want %+v", i, e, want[i])
 			}
 			if a.EndedAt.Valid != e.Ended || a.BegunAt.IsZero() || a.EndedAt.Valid && a.EndedAt.V.Before(a.BegunAt) {
-				t.error("action %d began at %v and ended at %v", i, a.BegunAt, a.EndedAt)
+				t.error("action %d began at %v and ended at %v; want a start, and an end after it only if the action finished", i, a.BegunAt, a.EndedAt)
 			}
 		}
 	},
@@ -92,7 +91,7 @@ var viewsShow = Scenario{
 	run: func(t *trial) {
 		viewer, _ := dialect.As[dialect.Viewer](t.operator.Store())
 		if done, err := viewer.ViewDone(t.ctx, t.operator.DB(), 9); err != nil || len(done) > 0 {
-			t.error("before anything is done it shows %v, %v", done, err)
+			t.error("ViewDone of an empty outbox returned %v, %v; want nothing", done, err)
 		}
 		no := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errRefused)))
 		t.enqueue("dead", 2)
@@ -109,11 +108,11 @@ var viewsShow = Scenario{
 		done, err := viewer.ViewDone(t.ctx, t.operator.DB(), 2)
 		t.must(err, "view done")
 		if len(done) != 2 || done[0].Pos <= done[1].Pos || done[0].Ago > done[1].Ago {
-			t.error("the newest two of three are %+v", done)
+			t.error("ViewDone with a limit of 2 returned %+v, want 2 messages, newest first", done)
 		}
 		for _, d := range done {
 			if !d.First || d.Ago < 0 || d.Ago > time.Hour || d.Took < 0 || d.Took > time.Hour {
-				t.error("a message published just now is %+v", d)
+				t.error("ViewDone shows a new message as %+v, want a first publish with times between 0 and 1h", d)
 			}
 		}
 		reasons, err := viewer.ViewReasons(t.ctx, t.operator.DB(), 9)
@@ -123,7 +122,7 @@ var viewsShow = Scenario{
 			states[p.State] = p.Topic + ": " + p.Reason
 		}
 		if len(reasons) != 2 || !strings.Contains(states[outbox.Dead], errRefused.Error()) || states[outbox.Held] == "" {
-			t.error("the reasons are %+v", reasons)
+			t.error("ViewReasons returned %+v, want a held message and a dead one with the broker's error", reasons)
 		}
 
 		store := t.box.Store()
@@ -134,10 +133,10 @@ var viewsShow = Scenario{
 		lanes, err := viewer.ViewLanes(t.ctx, t.operator.DB())
 		t.must(err, "view lanes")
 		if len(lanes) != 3 {
-			t.fail("shows %d of 3 lanes", len(lanes))
+			t.fail("ViewLanes returned %d lanes, want 3", len(lanes))
 		}
 		if l := lanes[1]; l.Lane != 1 || l.Owner != "me" || l.Epoch != epoch || l.Left < 50*time.Minute || l.Left > time.Hour || !l.Served.Valid || l.Served.V > time.Hour {
-			t.error("a lane claimed for an hour is %+v", l)
+			t.error("ViewLanes shows %+v, want lane 1 with owner \"me\", epoch %d and about 1h left", l, epoch)
 		}
 		t.await("the lease of lane 2 to have ended", func() bool {
 			lanes, err := viewer.ViewLanes(t.ctx, t.operator.DB())
@@ -148,7 +147,7 @@ var viewsShow = Scenario{
 		lanes, err = viewer.ViewLanes(t.ctx, t.operator.DB())
 		t.must(err, "view lanes")
 		if lanes[1].Owner != "" {
-			t.error("a released lane is still shown as %q's", lanes[1].Owner)
+			t.error("ViewLanes shows a released lane with owner %q, want none", lanes[1].Owner)
 		}
 		t.discard(outbox.Filter{Key: "dead", States: []string{outbox.Dead, outbox.Held, outbox.Retry}})
 	},
@@ -161,7 +160,7 @@ var findsEvery = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		if list, err := t.operator.Find(t.ctx, uuid.New()); err != nil || len(list) > 0 {
-			t.error("an id that was never used is found in %+v, %v", list, err)
+			t.error("Find of an unused id returned %+v, %v; want nothing", list, err)
 		}
 		// found fails unless the message has rows in these states, latest first.
 		found := func(m outbox.Message, want ...outbox.Standing) {
@@ -170,15 +169,15 @@ var findsEvery = Scenario{
 			for i := range list {
 				l := &list[i]
 				if l.Age < 0 || l.Age > time.Hour || l.Since < 0 || l.Since > time.Hour {
-					t.error("a message inserted just now is %v old and %v in its place", l.Age, l.Since)
+					t.error("Find shows a new message with Age %v and Since %v, want both between 0 and 1h", l.Age, l.Since)
 				}
 				due := l.State == outbox.Scheduled || l.State == outbox.Retry
 				if l.DueIn.Valid != due || due && (l.DueIn.V < 50*time.Minute || l.DueIn.V > time.Hour) {
-					t.error("a message that is %s is due in %v", l.State, l.DueIn)
+					t.error("Find shows a %s message as due in %v; want about 1h if it is scheduled or a retry, otherwise no time", l.State, l.DueIn)
 				}
 				l.Age, l.Since, l.DueIn.V, l.DueIn.Valid = 0, 0, 0, false
 				if l.Seq == 0 != (l.State == outbox.Scheduled) {
-					t.error("a message that is %s has place %d", l.State, l.Seq)
+					t.error("Find shows a %s message with seq %d; want 0 only if it is scheduled", l.State, l.Seq)
 				}
 				l.Seq = 0
 			}
@@ -189,7 +188,7 @@ var findsEvery = Scenario{
 				}
 			}
 			if !slices.Equal(list, want) {
-				t.error("it is found as %s, want %s", fmt.Sprintf("%+v", list), fmt.Sprintf("%+v", want))
+				t.error("Find returned %+v, want %+v", list, want)
 			}
 		}
 		scheduled := t.delayed("find-scheduled", time.Hour)
@@ -285,7 +284,7 @@ var showsContent = Scenario{
 			}
 		}
 		if _, found, err := viewer.ViewContent(t.ctx, t.operator.DB(), uuid.Max, true); found || err != nil {
-			t.error("an unknown id: found %v, error %v", found, err)
+			t.error("ViewContent of an unknown id returned %v, %v; want false", found, err)
 		}
 	},
 }

@@ -17,7 +17,7 @@ var purgeOnlyDone = Scenario{
 		t.fill(t.box, n, true)
 		second := t.second() // its done messages must survive
 		t.fill(second, 10, true)
-		// One of each state.
+		// Put a message into each state.
 		lease := t.hold()
 		t.enqueueAll(t.message("retry"), t.message("retry"), t.message("dead"), t.message("dead"), t.message(""))
 		rows := t.ready()
@@ -32,7 +32,7 @@ var purgeOnlyDone = Scenario{
 		t.release(lease)
 
 		if n, err := t.operator.Purge(t.ctx, time.Since(old)+time.Hour, 0); err != nil || n != 0 {
-			t.error("a purge of what is older than anything took %d messages: %v", n, err)
+			t.error("a purge with a retention above every message's age removed %d, want 0 (error: %v)", n, err)
 		}
 		// Bounded purges, while producers and a relay run.
 		const most = 200
@@ -44,24 +44,24 @@ var purgeOnlyDone = Scenario{
 			got, err := t.store().Purge(t.ctx, t.db, 0, most)
 			t.must(err, "purge")
 			if got > most {
-				t.fail("a purge of at most %d messages took %d", most, got)
+				t.fail("a purge with a limit of %d removed %d messages", most, got)
 			}
 			purged += got
 		}
 		if purged < n/2-most {
-			t.error("purges of at most %d messages took %d, though %d are there", most, purged, n)
+			t.error("purges with a limit of %d removed %d of %d done messages, want about half", most, purged, n)
 		}
 		committed, _, _ := stop()
 		t.note("%d transactions committed during the purges", committed)
 		t.awaitAllBut(5)
 		r.stop()
-		// The rest, at once: only done messages go.
+		// Purge the rest in one call. It must remove only done messages.
 		before := t.snapshot()
 		if _, err := t.operator.Purge(t.ctx, 0, 0); err != nil {
 			t.error("purge: %v", err)
 		}
 		if after := t.snapshot(); after != before {
-			t.error("a purge changed what waits:\nbefore %s\n after %s", before, after)
+			t.error("a purge changed the waiting messages:\nbefore %s\n after %s", before, after)
 		}
 		t.expect("messages replayed after all were purged", t.replay(everything), 0)
 		if n, err := second.Replay(t.ctx, everything, 0); err != nil || n != 10 {

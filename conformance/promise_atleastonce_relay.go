@@ -43,7 +43,7 @@ var markNeverPrecedesAck = Scenario{
 			for _, row := range o.settlement.Published {
 				marked.Add(1)
 				if !told[row.Place] {
-					t.error("a settle names seq %d as published, which the broker has not taken", row.Place)
+					t.error("a settle names seq %d as published, which the broker has not acknowledged", row.Place)
 				}
 			}
 			return nil
@@ -52,10 +52,10 @@ var markNeverPrecedesAck = Scenario{
 			t.startWith(relayWith{dialect: d})
 		}
 		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 5})
-		t.awaitRevived()
+		t.drainWithRequeues()
 		t.finish()
 		if marked.Load() == 0 {
-			t.fail("no settle was seen")
+			t.fail("no settle with a published message passed through the suite's hooks")
 		}
 	},
 }
@@ -65,8 +65,8 @@ var killedInMidPublish = Scenario{
 	Promise: "another relay delivers the messages of one killed while publishing, or while settling a partly failed batch",
 	Needs:   []Need{Children},
 	run: func(t *trial) {
-		// The broker takes some, refuses some and does not answer for others until
-		// the relay is gone.
+		// The broker accepts some messages and refuses some. It answers the others only after the
+		// relay is dead.
 		total := 0
 		for _, at := range []point{nowhere, atPublished, inSettle, atSettled} {
 			t.produce(load{messages: 60, keys: 20, perTx: 20, unkeyed: 5})
@@ -140,7 +140,7 @@ func (t *trial) leaseEndsByItself() {
 	victim.awaitStop()
 	victim.kill()
 	killed := time.Now()
-	t.await("the lease to be over", func() bool { return time.Since(killed) > leaseTime+pollTime+t.step() })
+	t.await("the lease to be over", func() bool { return time.Since(killed) > leaseTime+pollTime+t.resolution() })
 	held, err := leasesOf(t.ctx, t.box, victim.name)
 	t.must(err, "poll")
 	// A claim that timed out may take effect at any later moment.
@@ -158,7 +158,7 @@ var discardIsRecorded = Scenario{
 		// Keep no published messages, so a replay finds only discarded ones.
 		config := func(c *relay.Config) { c.Retention = relay.NoRetention }
 		behind := t.messages("k", 3)
-		heldOne, later, bad := t.message("k"), t.message("k"), t.message("k") // as they are discarded
+		heldOne, later, bad := t.message("k"), t.message("k"), t.message("k") // numbered in the order of their replays
 		later.Delay = time.Hour
 		no := t.broker.when(ofID(bad.ID, heldOne.ID), refuse(relay.Permanent(errRefused)))
 		t.enqueueAll(bad, heldOne, behind[0], behind[1], behind[2], later)
@@ -169,7 +169,7 @@ var discardIsRecorded = Scenario{
 		t.expect("messages published of a blocked key", t.broker.count(), 0)
 		t.expect("messages discarded of another key", t.discard(outbox.Filter{Key: "K"}), 0)
 		t.expect("dead messages discarded", t.discard(outbox.Filter{Key: "k"}), 1)
-		t.await("what waited behind it to be published", func() bool { return t.broker.count() == len(behind) })
+		t.await("the messages behind the discarded one to be published", func() bool { return t.broker.count() == len(behind) })
 		t.awaitEmpty()
 		t.expect("discarded messages published", t.broker.count(bad.ID, later.ID, heldOne.ID), 0)
 		r.stop()
@@ -193,13 +193,13 @@ var lostWakeUps = Scenario{
 		d := t.target.Dialect
 		_, listens := dialect.As[dialect.Waker](t.store())
 		if listens {
-			d = deaf{d}
+			d = dropWakeUps{d}
 		}
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			c.PollMin, c.PollMax, c.Listen = interval, interval, listens
 		}})
 		// Producers wake only their own Outbox's relays, so use another one.
-		deafened := t.newBox(t.db, t.target.Dialect)
+		separate := t.newBox(t.db, t.target.Dialect)
 		var emptyAtPublish atomic.Int64
 		t.broker.when(anyMessage, func(c *call) error {
 			emptyAtPublish.Store(r.idlePolls.Load())
@@ -207,7 +207,7 @@ var lostWakeUps = Scenario{
 		})
 		var longest time.Duration
 		for range t.size(20, 6) {
-			t.enqueueOn(deafened, t.message("a"), t.message("b"), t.message(""))
+			t.enqueueOn(separate, t.message("a"), t.message("b"), t.message(""))
 			began, empty := time.Now(), r.idlePolls.Load()
 			t.awaitPublished()
 			longest = max(longest, time.Since(began))
@@ -219,31 +219,31 @@ var lostWakeUps = Scenario{
 		}
 		t.note("the longest wait was %v with a poll interval of %v", longest.Round(time.Millisecond), interval)
 		if r.ended() {
-			t.fail("the relay has ended")
+			t.fail("the relay ended although it only lost wake-ups")
 		}
 		t.finish()
 	},
 }
 
-// deaf is a dialect whose listeners hear nothing.
-type deaf struct{ dialect.Dialect }
+// dropWakeUps is a dialect that loses every wake-up.
+type dropWakeUps struct{ dialect.Dialect }
 
 // Bind implements [dialect.Dialect].
-func (d deaf) Bind(tables dialect.Tables) (dialect.Store, error) {
+func (d dropWakeUps) Bind(tables dialect.Tables) (dialect.Store, error) {
 	s, err := d.Dialect.Bind(tables)
-	return deafStore{s}, err
+	return dropWakeUpsStore{s}, err
 }
 
-type deafStore struct{ dialect.Store }
+type dropWakeUpsStore struct{ dialect.Store }
 
 // Unwrap keeps the optional interfaces; see [dialect.As].
-func (s deafStore) Unwrap() dialect.Store { return s.Store }
+func (s dropWakeUpsStore) Unwrap() dialect.Store { return s.Store }
 
 // Wake implements [dialect.Waker].
-func (deafStore) Wake(context.Context, dialect.DB) error { return nil }
+func (dropWakeUpsStore) Wake(context.Context, dialect.DB) error { return nil }
 
 // Listen implements [dialect.Waker].
-func (deafStore) Listen(ctx context.Context, _ *sql.DB, _ func()) error {
+func (dropWakeUpsStore) Listen(ctx context.Context, _ *sql.DB, _ func()) error {
 	<-ctx.Done()
 	return context.Cause(ctx)
 }

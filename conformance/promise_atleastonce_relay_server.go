@@ -18,9 +18,9 @@ var connectionLost = Scenario{
 	Needs:   []Need{Networked},
 	run: func(t *trial) {
 		p, db := t.proxied()
-		// Each statement is a few protocol messages. Counting them from the claim, or from the
-		// read in a kept lane, reaches every step of a turn. Cuts alternate between the
-		// statement and its answer.
+		// Each statement is a few protocol messages. Round n counts them from the next claim or read,
+		// so the rounds together reach every step of a turn. Cuts alternate between a message and
+		// its answer.
 		var armed atomic.Int64
 		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 			if o.name == "claim" || o.name == "ready" {
@@ -42,8 +42,8 @@ var connectionLost = Scenario{
 	},
 }
 
-// sessionTime stands for how long a server keeps a silent session, by its idle timeout or TCP
-// keepalive.
+// sessionTime is how long a silent session lasts in a scenario. On a real server, an idle
+// timeout or TCP keepalive ends it.
 const sessionTime = 3 * leaseTime
 
 var silentConnection = Scenario{
@@ -60,7 +60,7 @@ var silentConnection = Scenario{
 		t.produce(load{messages: 200, keys: 20})
 		t.await("a publish to be under way", func() bool { return stalled.seen() == 1 && middle.waiting() == 1 })
 		p.Silence(true)
-		// The proxy's host still answers TCP keepalives, so end the connections as those would.
+		// The proxy's host still answers TCP keepalives, so the scenario ends the connections itself.
 		defer time.AfterFunc(sessionTime, func() { p.Cut() }).Stop()
 		began := time.Now()
 		t.leasesEndWithin(cut.name, leaseTime)
@@ -73,7 +73,7 @@ var silentConnection = Scenario{
 		next.stop()
 		p.Silence(false)
 		t.produce(load{messages: 100, keys: 20})
-		t.awaitPublished() // by the one that was silent
+		t.awaitPublished() // only the relay that was silent is left to do it
 		if cut.ended() {
 			t.fail("the relay that went silent has ended")
 		}
@@ -198,7 +198,7 @@ var readOnlySessionsAreReplaced = Scenario{
 			err := troubleOf(e)
 			return err != nil && t.target.Dialect.Classify(err) == dialect.ReadOnly
 		}) {
-			t.fail("no operation was refused by a read-only session: the target demotes none, or the engine does not tell")
+			t.fail("no operation was refused by a read-only session: either Target.Demote has no effect, or Classify does not return ReadOnly")
 		}
 		t.finish()
 	},
@@ -209,7 +209,7 @@ var serverRestart = Scenario{
 	Promise:   "restarting the server under load loses no message; relays and producers recover on their own",
 	Needs:     []Need{Restart},
 	exclusive: true,
-	run:       func(t *trial) { serverGoes(t, t.target.Stop) },
+	run:       func(t *trial) { restartUnderLoad(t, t.target.Stop) },
 }
 
 var serverCrash = Scenario{
@@ -217,7 +217,7 @@ var serverCrash = Scenario{
 	Promise:   "killing and restarting the server under load loses no committed message; relays and producers recover on their own",
 	Needs:     []Need{Crash},
 	exclusive: true,
-	run:       func(t *trial) { serverGoes(t, t.target.Kill) },
+	run:       func(t *trial) { restartUnderLoad(t, t.target.Kill) },
 }
 
 // restart takes the server down and starts it again, at the latest when the scenario ends.
@@ -233,7 +233,7 @@ func (t *trial) restart(down func(context.Context) error) {
 	isDown = false
 }
 
-func serverGoes(t *trial, down func(context.Context) error) {
+func restartUnderLoad(t *trial, down func(context.Context) error) {
 	t.startMany(2)
 	stop := t.keepProducing(20, 5)
 	progress := func(when string) {

@@ -13,8 +13,8 @@ var dumpedAndRestored = Scenario{
 	Promise: "a dump taken during delivery works when restored elsewhere: no unpublished message is lost, and order per key holds",
 	Needs:   []Need{Restorable},
 	run: func(t *trial) {
-		// What the dump finds: published messages, dead ones with what they hold back,
-		// retries, delayed messages, ready ones, and a relay in the middle of a batch.
+		// Prepare published, dead, held, retried, delayed and ready messages for the dump, and a
+		// relay in the middle of a batch.
 		t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
 		t.broker.when(ofKey("retry"), refuse(errors.New("not yet")))
 		middle := t.gate()
@@ -59,7 +59,7 @@ var dumpedAndRestored = Scenario{
 
 		t.expire(t.box, first.name)
 
-		// In the copy producers go on, also with keys that wait.
+		// Producers continue on the copy, including with the blocked keys.
 		t.broker.mu.Lock()
 		t.broker.rules = nil // the broker takes everything now
 		t.broker.mu.Unlock()

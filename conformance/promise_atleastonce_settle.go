@@ -47,11 +47,11 @@ var exactlyTheRowsNamed = Scenario{
 			if n := len(t.parkedOf(t.box)); n != 3 {
 				t.error("a settle that parks three rows (archive %v) parked %d", archive, n)
 			}
-			// The same among parked ones.
+			// A settle of parked rows must be exact too.
 			due := t.due()
 			t.settle(lease, dialect.Settlement{Archive: archive, PublishedParked: []dialect.Ref{due[0].Ref()}})
 			if n := len(t.parkedOf(t.box)); n != 2 {
-				t.error("a settle of one parked row (archive %v) left %d of 3", archive, n)
+				t.error("a settle of one parked row (archive %v) left %d of 3, want 2", archive, n)
 			}
 			want := 0
 			if archive {
@@ -72,8 +72,8 @@ var onlyTheMessageThatWasRead = Scenario{
 	run: func(t *trial) {
 		var lease dialect.Lease
 		var ready, parked []dialect.Ref
-		// Five ready rows, and four parked ones that are due: a head and what waits
-		// behind it, and two heads more.
+		// fill makes five ready rows and four parked ones that are due: three retries, and a
+		// message held behind the first.
 		fill := func(enqueue func(messages ...outbox.Message)) {
 			lease = t.hold()
 			enqueue(t.message("p"), t.message("p"), t.message("q"), t.message("r"))
@@ -107,7 +107,7 @@ var onlyTheMessageThatWasRead = Scenario{
 				PublishedParked: parked[:2], FailedParked: []dialect.Failure{retry(parked[2]), dead(parked[3])},
 			}
 		}
-		// One outcome alone, and all in one.
+		// changesNothing settles each outcome of s alone, and then all together.
 		changesNothing := func(whose string, s dialect.Settlement) {
 			before := t.snapshot()
 			for _, alone := range []struct {
@@ -127,7 +127,7 @@ var onlyTheMessageThatWasRead = Scenario{
 				}
 			}
 			if n, err := t.box.Replay(t.ctx, everything, 0); err != nil || n != 0 {
-				t.fail("a settle of rows under %s ids (archive %v) kept %d: %v", whose, s.Archive, n, err)
+				t.fail("a settle of rows under %s ids (archive %v) archived %d, want 0 (error: %v)", whose, s.Archive, n, err)
 			}
 		}
 		foreign := func(rows []dialect.Ref) []dialect.Ref {
@@ -137,7 +137,7 @@ var onlyTheMessageThatWasRead = Scenario{
 			}
 			return rows
 		}
-		// Existing ids, each at the place of a row with another outcome.
+		// turned gives each row the id of the next one.
 		turned := func(rows []dialect.Ref) []dialect.Ref {
 			other := slices.Clone(rows)
 			for i := range rows {
@@ -146,19 +146,19 @@ var onlyTheMessageThatWasRead = Scenario{
 			return other
 		}
 		for _, archive := range []bool{true, false} {
-			fill(t.enqueueUnseen)
+			fill(t.enqueueUnrecorded)
 			changesNothing("foreign", settlement(archive, foreign(ready), foreign(parked)))
 			changesNothing("each other's", settlement(archive, turned(ready), turned(parked)))
 			// Only the correct refs take effect. Then settle the rest.
 			t.settle(lease, settlement(archive,
 				slices.Concat(ready[:1], foreign(ready[1:])), slices.Concat(foreign(parked[:3]), parked[3:])))
 			if s := t.stats(); s.Ready != 4 || s.Dead != 1 || s.Retry != 2 || s.Held != 1 {
-				t.error("a settle with one right id among five ready rows and one among four parked ones (archive %v) left %d ready, %d dead, %d retry, %d held",
+				t.error("a settle with one right id among five ready rows and one among four parked ones (archive %v) left %d ready, %d dead, %d retry, %d held; want 4, 1, 2, 1",
 					archive, s.Ready, s.Dead, s.Retry, s.Held)
 			}
 			t.settle(lease, settlement(archive, ready, parked))
 			if s := t.stats(); s.Ready != 0 || s.Dead != 2 || s.Retry != 2 || s.Held != 1 {
-				t.error("the correct settle afterwards (archive %v) left %d ready, %d dead, %d retry, %d held", archive, s.Ready, s.Dead, s.Retry, s.Held)
+				t.error("the correct settle afterwards (archive %v) left %d ready, %d dead, %d retry, %d held; want 0, 2, 2, 1", archive, s.Ready, s.Dead, s.Retry, s.Held)
 			}
 			want := 0
 			if archive {
@@ -201,7 +201,7 @@ var archiveFails = Scenario{
 		for _, e := range eventsOf[relay.ArchiveFailed](r) {
 			told += e.Messages
 			if c := t.target.Dialect.Classify(e.Err); c != dialect.Missing {
-				t.error("the missing table is reported as %v: %v", c, e.Err)
+				t.error("the error of the missing table has class %v, want Missing: %v", c, e.Err)
 			}
 		}
 		if want := 106; told != want {
@@ -210,7 +210,7 @@ var archiveFails = Scenario{
 	},
 }
 
-// isDone chooses the done table.
+// isDone reports whether name is the quoted name of a done table.
 func isDone(name string) bool {
 	return strings.HasSuffix(strings.TrimRight(strings.ToLower(name), "\"`]"), "_done")
 }
@@ -239,7 +239,7 @@ var settleCut = Scenario{
 			return refused(box.Store().Settle(ctx, box.DB(), lease, longTime, s))
 		}
 		for _, archive := range []bool{true, false} {
-			t.cutting(operation{
+			t.cutAtEveryStep(operation{
 				name: fmt.Sprintf("a settle of published messages (archive %v)", archive),
 				prepare: func() {
 					t.enqueueAll(t.message("a"), t.message("b"), t.message(""))
@@ -248,7 +248,7 @@ var settleCut = Scenario{
 				},
 				do: do,
 			})
-			t.cutting(operation{
+			t.cutAtEveryStep(operation{
 				name: fmt.Sprintf("a settle of all outcomes (archive %v)", archive),
 				prepare: func() {
 					lease = t.hold()
@@ -261,7 +261,7 @@ var settleCut = Scenario{
 					s = dialect.Settlement{Archive: archive}
 					for _, row := range t.due() {
 						if row.Key.V == "p" {
-							s.PublishedParked = append(s.PublishedParked, row.Ref()) // the head and its held rows
+							s.PublishedParked = append(s.PublishedParked, row.Ref()) // the retry and the message held behind it
 						} else {
 							s.FailedParked = append(s.FailedParked, dialect.Failure{Ref: row.Ref(), Attempts: 2, Delay: time.Hour, Blocking: true, Reason: "twice"})
 						}

@@ -17,11 +17,11 @@ var twoDatabases = Scenario{
 		tables := other.Tables()
 		otherBroker := newBroker()
 
-		// The same ids in both; what the brokers got is counted for each.
+		// Both outboxes get the same ids, and each has its own broker.
 		messages := t.spread(200, inTurn(20))
-		t.must(errors.Join(t.offer(t.box, messages...), commitTo(t.ctx, other, messages...)), "enqueue in both outboxes")
+		t.must(errors.Join(t.tryEnqueue(t.box, messages...), commitTo(t.ctx, other, messages...)), "enqueue in both outboxes")
 
-		// By hand: the same lane, owner and rows, and another epoch.
+		// Settle with a lease of the other outbox: lane, owner and rows match, and only the epoch differs.
 		t.claim(t.box, "same", leaseTime)
 		mine := t.claim(t.box, "same", leaseTime) // one epoch more than in the other
 		theirs := t.claim(other, "same", time.Minute)
@@ -32,18 +32,17 @@ var twoDatabases = Scenario{
 		ok, err := other.Store().Settle(t.ctx, t.db, mine, time.Minute, dialect.Settlement{Published: refs(rows)})
 		t.must(err, "settle in the other")
 		if s, err := other.Stats(t.ctx); ok || err != nil || s.Ready != int64(len(messages)) {
-			t.error("a settle under a lease of the first outbox was answered by the second with %v, and left %d of %d messages: %v", ok, s.Ready, len(messages), err)
+			t.error("a settle in the second outbox under a lease of the first returned %v and left %d of %d messages, want false and all (error: %v)", ok, s.Ready, len(messages), err)
 		}
 		t.must(other.Store().Release(t.ctx, t.db, theirs), "release")
 		t.release(mine)
-		// A settle of rows that are gone changes no other ones, and a lease that is
-		// gone is reported.
+		// A settle under a released lease is refused too.
 		ok, err = t.store().Settle(t.ctx, t.db, mine, time.Minute, dialect.Settlement{Published: refs(rows)})
 		if err != nil || ok || t.stats().Ready != int64(len(messages)) {
-			t.error("a settle after the release was answered with %v, and left %d of %d messages: %v", ok, t.stats().Ready, len(messages), err)
+			t.error("a settle after the release returned %v and left %d of %d messages, want false and all (error: %v)", ok, t.stats().Ready, len(messages), err)
 		}
 
-		// By relays of the same name.
+		// Now run a relay on each outbox, both with the same owner.
 		same := func(c *relay.Config) { c.Owner = "same" }
 		first := t.start(same)
 		t.awaitDelivered()
@@ -56,7 +55,7 @@ var twoDatabases = Scenario{
 			t.must(err, "stats")
 			return s.Ready == 0 && otherBroker.count() >= len(messages)
 		})
-		// Restarted relays find nothing that was settled in the wrong place.
+		// Had a settle reached the wrong outbox, restarted relays would publish its messages again.
 		first.stop()
 		second.stop()
 		t.start(same)

@@ -17,8 +17,8 @@ var rollbackLeavesNothing = Scenario{
 	Name:    "Enqueue/RollbackLeavesNothing",
 	Promise: "a message whose transaction rolled back does not exist, and nothing of it is published",
 	run: func(t *trial) {
-		// The business row is a row of the inbox: a table that exists anyway.
-		w := t.beginOn(t.box) // a service that has an inbox, too
+		// A row in the inbox stands in for the business change, since that table exists anyway.
+		w := t.beginOn(t.box) // a producer's role may not write to the inbox
 		w.enqueue(t.message("a"), t.message("b"), t.message(""))
 		w.enqueue(t.delayed("c", 1))
 		_, err := t.store().Record(t.ctx, w.tx, "business", "order-1")
@@ -26,12 +26,12 @@ var rollbackLeavesNothing = Scenario{
 		w.rollBack()
 
 		if found, err := t.store().Recorded(t.ctx, t.db, "business", "order-1"); err != nil || found {
-			t.fail("the business row is there after the rollback: %v %v", found, err)
+			t.fail("after the rollback, Recorded of the business row returned %v, %v; want false", found, err)
 		}
 		if s := t.stats(); s.Ready+s.Scheduled+s.Retry+s.Held+s.Dead != 0 {
 			t.fail("after the rollback %d messages are ready and %d scheduled", s.Ready, s.Scheduled)
 		}
-		// A mix: what commits is delivered, what does not is never seen.
+		// With commits and rollbacks mixed, only the committed messages are published.
 		t.start()
 		t.revision = make(map[string]int64)
 		t.produce(load{messages: 200, keys: 20, perTx: 5, unkeyed: 10, rollBack: 0.3})
@@ -87,9 +87,9 @@ var duplicateID = Scenario{
 			var typed *outbox.Error
 			switch {
 			case err == nil:
-				t.error("%s was taken", what)
+				t.error("Enqueue accepted %s, want ErrDuplicateID", what)
 			case !errors.Is(err, outbox.ErrDuplicateID), !errors.As(err, &typed):
-				t.error("%s: the error is not ErrDuplicateID but %v", what, err)
+				t.error("Enqueue of %s returned %v, want ErrDuplicateID", what, err)
 			}
 			w.rollBack()
 			t.enqueueOn(box, t.message("after"))
@@ -104,10 +104,10 @@ var duplicateID = Scenario{
 
 			w := t.beginOn(box)
 			w.enqueue(t.message("other"))
-			refuses(fmt.Sprintf("an id that waits (delay %v)", delay), w, waits)
+			refuses(fmt.Sprintf("a pending id (delay %v)", delay), w, waits)
 
 			many := []outbox.Message{t.message("other"), waits, t.message("other")}
-			refuses(fmt.Sprintf("an id that waits (delay %v), among others", delay), t.beginOn(box), many...)
+			refuses(fmt.Sprintf("a pending id (delay %v), among others", delay), t.beginOn(box), many...)
 
 			twice := t.delayed("twice", delay)
 			refuses(fmt.Sprintf("an id twice in a call (delay %v)", delay), t.beginOn(box), twice, twice)
@@ -132,7 +132,7 @@ func (t *trial) atTheSameMoment() {
 		first := t.begin()
 		if commits {
 			first.enqueue(m)
-		} else { // not for the history: the second one will commit it
+		} else { // keep it out of the history, because the second transaction commits it
 			_, err := t.box.Enqueue(t.ctx, first.tx, m)
 			t.must(err, "enqueue")
 		}
@@ -222,9 +222,9 @@ func (t *trial) isInvalid(err error, index int, field string) {
 	var invalid *outbox.InvalidError
 	switch {
 	case err == nil:
-		t.error("a message with a bad %s was taken", field)
+		t.error("Enqueue accepted a message with a bad %s", field)
 	case !errors.Is(err, outbox.ErrInvalid), !errors.As(err, &invalid):
-		t.error("a message with a bad %s: the error is not an InvalidError but %v", field, err)
+		t.error("Enqueue of a message with a bad %s returned %v, want an InvalidError", field, err)
 	case invalid.Index != index || invalid.Field != field:
 		t.error("a bad %s of message %d was reported as %q of message %d", field, index, invalid.Field, invalid.Index)
 	}
@@ -241,7 +241,7 @@ var relaysFailNoCommit = Scenario{
 			messages := t.spread(t.size(1000, 100), func(i int) string { return fmt.Sprint(p, "-", i%10) })
 			producers.Go(func() {
 				for _, m := range messages {
-					if err := t.offer(t.producer, m); err != nil {
+					if err := t.tryEnqueue(t.producer, m); err != nil {
 						t.error("a producer's transaction failed while relays ran: %v", err)
 						return
 					}
@@ -260,7 +260,7 @@ var enqueueCut = Scenario{
 	lanes: 1,
 	run: func(t *trial) {
 		var ready, delayed outbox.Message
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name: "an enqueue",
 			prepare: func() {
 				ready, delayed = t.message("a"), t.message("a")
@@ -269,7 +269,7 @@ var enqueueCut = Scenario{
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				err := commitTo(ctx, box, ready, delayed)
 				if errors.Is(err, outbox.ErrDuplicateID) {
-					return nil // it was done the first time
+					return nil // the first try has committed
 				}
 				return err
 			},

@@ -22,7 +22,7 @@ var duplicatesCostNoNumbers = Scenario{
 		const many = 300
 		for range many {
 			if handled, err := in.Handle(t.ctx, t.consumer, "consumer", "id", t.effect); handled || err != nil {
-				t.fail("a duplicate was handled (%v): %v", handled, err)
+				t.fail("Handle of a duplicate returned %v, %v; want false", handled, err)
 			}
 		}
 		t.enqueue("a", 1)
@@ -36,7 +36,7 @@ var duplicatesCostNoNumbers = Scenario{
 		for range many / 10 {
 			w := t.begin()
 			if _, err := t.box.Enqueue(t.ctx, w.tx, duplicate); !errors.Is(err, outbox.ErrDuplicateID) {
-				t.fail("a pending id was enqueued again: %v", err)
+				t.fail("Enqueue of a pending id returned %v, want ErrDuplicateID", err)
 			}
 			w.rollBack()
 		}

@@ -19,7 +19,7 @@ var idleCostFlat = Scenario{
 		// Pass the same load through both, so both have deleted rows awaiting cleanup.
 		t.fill(t.box, n, true)
 		t.fill(plain, n, false)
-		t.compareCosts(plain, burden{what: fmt.Sprint(n, " done messages"), table: "{done}", also: func(g *gauge) {
+		t.compareCosts(plain, extraRows{what: fmt.Sprint(n, " done messages"), table: "{done}", also: func(g *gauge) {
 			g.count("a look for pending work", func() error {
 				_, _, err := g.box.Store().Pending(t.ctx, g.conn, holder)
 				return err
@@ -51,7 +51,7 @@ var oldSnapshotOpen = Scenario{
 		first, second := pass(n/2), pass(n/2)
 		t.note("under the snapshot, %d messages passed at %.0f/s and the next %d at %.0f/s", n/2, first, n/2, second)
 
-		settled := burden{what: fmt.Sprint(n, " messages settled under a snapshot"), table: "{ready}"}
+		settled := extraRows{what: fmt.Sprint(n, " messages settled under a snapshot"), table: "{ready}"}
 		sweeper, floors := dialect.As[dialect.Sweeper](t.store())
 		if floors {
 			settled.floor = watch.awaitFloors(end)
@@ -85,6 +85,6 @@ var oldSnapshotOpen = Scenario{
 		t.produce(load{messages: live, keys: 500, perTx: 500})
 		h, err := sweeper.Horizon(t.ctx, t.db, dialect.Floors{})
 		t.must(err, "read a horizon")
-		t.compareCosts(plain, burden{what: fmt.Sprint(live, " messages below the floor"), table: "{ready}", floor: h.Newest, pollsOnly: settled.pollsOnly})
+		t.compareCosts(plain, extraRows{what: fmt.Sprint(live, " messages below the floor"), table: "{ready}", floor: h.Newest, pollsOnly: settled.pollsOnly})
 	},
 }

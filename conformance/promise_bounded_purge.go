@@ -20,7 +20,7 @@ var purgeOneOfMany = Scenario{
 	Name:    "Purge/OneRelayOfMany",
 	Promise: "one relay purges in each period",
 	run: func(t *trial) {
-		// All ask at the same moment.
+		// Of several callers that claim the purge at once, one gets it.
 		for range t.size(10, 3) {
 			var mine atomic.Int64
 			const every = 300 * time.Millisecond
@@ -36,7 +36,7 @@ var purgeOneOfMany = Scenario{
 			})
 			took := time.Since(began)
 			if n := mine.Load(); n < 1 || n > 1+int64(took/every) {
-				t.error("%d of five concurrent callers were told to purge", n)
+				t.error("ClaimPurge succeeded for %d of 5 concurrent callers, want 1", n)
 			}
 			t.pass(every)
 		}
@@ -71,8 +71,8 @@ var purgeUnderLoad = Scenario{
 	run: func(t *trial) {
 		gone := t.produceBesideOpenPurge()
 		r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
-		// The load goes on until a purge takes some of it. Its pauses alone make the most
-		// transactions last fifteen periods, and a slow server makes them last longer.
+		// The load goes on until a purge removes some of it. The limit on transactions leaves time
+		// for at least fifteen purges, and for more on a slow server.
 		const perTx, pause, most = 20, 5 * time.Millisecond, 3000
 		waiting := len(t.wrote) - gone
 		var took []time.Duration
@@ -150,7 +150,7 @@ func (db explicitCommits) ExecContext(ctx context.Context, query string, args ..
 	return result, tx.Commit()
 }
 
-// quantile is the q-quantile of durations.
+// quantile returns the q-quantile of the durations.
 func quantile(list []time.Duration, q float64) time.Duration {
 	sorted := slices.Sorted(slices.Values(list))
 	if len(sorted) == 0 {
@@ -175,7 +175,7 @@ var partitionsLoseNothing = Scenario{
 				t.error("keep partitions: %v", err)
 			}
 		}
-		keep() // of a plain table
+		keep() // it must also work before the table has partitions
 		relays := t.startMany(2)
 		t.produce(load{messages: 200, keys: 10})
 		t.awaitPublished()
@@ -190,10 +190,10 @@ var partitionsLoseNothing = Scenario{
 			return did, err
 		}
 		if did, err := partition(); err != nil || !did {
-			t.fail("put done into partitions: %v, %v", did, err)
+			t.fail("PartitionDone returned %v, %v; want true", did, err)
 		}
 		if did, err := partition(); err != nil || did {
-			t.error("put done into partitions again: %v, %v", did, err)
+			t.error("a second PartitionDone returned %v, %v; want false", did, err)
 		}
 		together(3, func(int) {
 			for range t.size(10, 3) {
@@ -212,15 +212,15 @@ var partitionsLoseNothing = Scenario{
 		ids := []uuid.UUID{took[0].id, took[len(took)-1].id}
 		t.expect("messages replayed by id", t.replay(withIDs(ids...)), 2)
 		t.finishWithoutDuplicates()
-		// A purge is exact.
+		// A purge still goes by each row's age, not by its partition.
 		if n, err := t.operator.Purgeable(t.ctx, 0); err != nil || n != wrote+2 {
-			t.error("%d rows would be purged of %d: %v", n, wrote+2, err)
+			t.error("Purgeable counts %d rows, want %d (error: %v)", n, wrote+2, err)
 		}
 		if n, err := t.operator.Purgeable(t.ctx, time.Hour); err != nil || n != 0 {
-			t.error("%d rows of the last hour: %v", n, err)
+			t.error("Purgeable counts %d rows older than an hour, want 0 (error: %v)", n, err)
 		}
 		if n, err := t.operator.Purge(t.ctx, 0, 0); err != nil || n != wrote+2 {
-			t.error("%d rows were purged of %d: %v", n, wrote+2, err)
+			t.error("Purge removed %d rows, want %d (error: %v)", n, wrote+2, err)
 		}
 	},
 }

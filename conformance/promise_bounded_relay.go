@@ -20,10 +20,10 @@ import (
 var backToWork = Scenario{
 	Name:    "Relay/BackToWorkAtOnce",
 	Promise: "as long as there is work the next batch follows without a pause, and a wake-up ends the pause",
-	lanes:   2, // fewer than workers, so that a worker that is done finds others idle
+	lanes:   2, // fewer than the workers, so that one worker is always idle
 	run: func(t *trial) {
 		d, polls := counted(t.target.Dialect, "poll")
-		const pause = longTime // a relay that waits for a tick never ends
+		const pause = longTime // a relay that waits for its next poll fails the scenario
 		t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			// Many small batches, and a turn that is over after each.
 			c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, pause, pause
@@ -41,7 +41,7 @@ var claimableAtOnce = Scenario{
 	run: func(t *trial) {
 		for range 20 {
 			began := time.Now()
-			t.enqueueUnseen(t.message("k"))
+			t.enqueueUnrecorded(t.message("k"))
 			lanes := t.poll("hand")
 			if len(lanes) != 1 {
 				t.fail("the poll right after a commit offers no lane")
@@ -53,14 +53,14 @@ var claimableAtOnce = Scenario{
 			lease := t.claim(t.box, "hand", leaseTime)
 			lanes = t.poll("hand")
 			if len(lanes) != 1 || lanes[0].Epoch != lease.Epoch || lease.Epoch <= before {
-				t.error("the claim has epoch %d, after %d, and the poll says %+v", lease.Epoch, before, lanes)
+				t.error("a claim returned epoch %d after %d, and the next poll %+v; want a higher epoch, and the same in the poll", lease.Epoch, before, lanes)
 			}
 			rows := t.ready()
 			if len(rows) != 1 {
 				t.fail("the read right after a commit finds %d messages instead of 1", len(rows))
 			}
 			if rows[0].Age < 0 || rows[0].Age > t.since(began) {
-				t.error("a new message is %v old", rows[0].Age)
+				t.error("a new message has the age %v, want between 0 and %v", rows[0].Age, t.since(began))
 			}
 			t.settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: rows[0].Ref(), Attempts: 1, Blocking: true, Reason: "tried"}}})
 			due := t.due()
@@ -77,8 +77,8 @@ var claimableAtOnce = Scenario{
 		// A ready message beside it must not hide it.
 		t.enqueue("beside", 1)
 		t.pollsDue("a scheduled message beside a ready one")
-		// A hundred within a moment, each in a transaction of its own, and a hundred
-		// that come due at the same time.
+		// Order must hold among messages with the same timestamp. Commit a hundred in quick
+		// succession, and schedule a hundred for the same moment.
 		for range 100 {
 			t.enqueue("same moment", 1)
 		}
@@ -148,7 +148,7 @@ var readsIntoRoom = Scenario{
 						t.fail("read %d %s messages, but %d with a buffer of %d, in round %d", len(want), name, len(got), size, again)
 					}
 					for i := range want {
-						got[i].Age = want[i].Age // which grows
+						got[i].Age = want[i].Age // the age grows between the reads
 						if !reflect.DeepEqual(got[i], want[i]) {
 							t.fail("message %d (%s) differs when read into a buffer of %d", i, name, size)
 						}
@@ -187,7 +187,7 @@ var noTransactionWhilePublishing = Scenario{
 		}
 		idle()
 
-		// The others go on at once: nothing is locked.
+		// The relay holds no lock, so other callers need not wait.
 		atOnce := func(what string, do func(ctx context.Context) error) {
 			t.awaitCall(what+" to end while the broker stalls", func() {
 				if err := do(t.ctx); err != nil {
@@ -196,7 +196,7 @@ var noTransactionWhilePublishing = Scenario{
 			})
 			idle()
 		}
-		atOnce("a producer", func(context.Context) error { return t.offer(t.box, t.message("key-0")) })
+		atOnce("a producer", func(context.Context) error { return t.tryEnqueue(t.box, t.message("key-0")) })
 		atOnce("an operator's requeue in the same lane", func(ctx context.Context) error {
 			n, err := t.operator.Requeue(ctx, everything, 0)
 			if err == nil && n != 1 {
@@ -249,13 +249,13 @@ var holdIsCheap = Scenario{
 
 		no := t.broker.when(ofKey("blocked"), refuse(relay.Permanent(errRefused)))
 		blocked := []outbox.Message{t.message("blocked")}
-		t.enqueueUnseen(blocked...)
+		t.enqueueUnrecorded(blocked...)
 		r := t.startWith(relayWith{dialect: d, config: config})
 		t.await("the key to be blocked", func() bool { return t.stats().Dead == 1 })
 		t.do("enqueued %d messages of the blocked key", depth)
 		for len(blocked) <= depth {
 			batch := t.messages("blocked", min(depth+1-len(blocked), 1000))
-			t.enqueueUnseen(batch...)
+			t.enqueueUnrecorded(batch...)
 			blocked = append(blocked, batch...)
 		}
 		t.await("all messages behind the dead one to be held", func() bool {
@@ -266,7 +266,7 @@ var holdIsCheap = Scenario{
 		r.stop()
 		for seq, n := range held {
 			if n != 1 {
-				t.error("seq %d was moved %d times", seq, n)
+				t.error("seq %d was parked %d times, want once", seq, n)
 			}
 		}
 		if s := t.stats(); s.Held != int64(depth) || s.Ready != 0 {
@@ -284,14 +284,15 @@ var holdIsCheap = Scenario{
 		// Both outboxes get the same history, so that only the held messages differ.
 		plain := t.second()
 		t.fill(plain, others, true)
-		t.compareCosts(plain, burden{what: fmt.Sprint(depth, " held messages"), table: "{parked}"})
+		t.compareCosts(plain, extraRows{what: fmt.Sprint(depth, " held messages"), table: "{parked}"})
 
 		// Unblock the key: each message is read and published once, in order.
 		no.remove()
 		t.record(committed, blocked...)
 		reads.Store(0)
 		t.expect("messages requeued of a key with one dead", t.requeue(outbox.Filter{Key: "blocked"}), 1)
-		// Each read becomes one call. Beside a slow call, the relay would drop the rows that wait for it.
+		// Publish each read in one call. Otherwise a slow call would make the relay drop the rows
+		// that wait for it, and read them again.
 		t.startWith(relayWith{
 			dialect: d, around: func(p publisher) relay.Publisher { return orderly{p} },
 			config: func(c *relay.Config) { config(c); c.PublishSize, c.Turn = c.Batch, longTime },

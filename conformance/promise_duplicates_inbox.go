@@ -61,7 +61,7 @@ var effectOnce = Scenario{
 					return err
 				})
 				if handled != commits || (!commits && !errors.Is(err, errGiveUp)) {
-					t.error("first of two concurrent handlers (commits: %v): %v, %v", commits, handled, err)
+					t.error("first of two concurrent handlers (commits: %v): Handle returned %v, %v", commits, handled, err)
 				}
 			})
 			<-inside
@@ -108,7 +108,7 @@ var rollbackForgets = Scenario{
 			}
 			panic("the handler's own")
 		})
-		// In a transaction of the consumer's own.
+		// The same holds for Record in the consumer's own transaction.
 		before := t.effects()
 		tx := t.beginTx(t.consumer)
 		fresh, err := in.Record(t.ctx, tx, "consumer", "own")
@@ -116,9 +116,9 @@ var rollbackForgets = Scenario{
 		again, err := in.Record(t.ctx, tx, "consumer", "own")
 		t.must(err, "record again in the same transaction")
 		if !fresh || again {
-			t.error("recorded for the first time: fresh is %v; for the second: %v", fresh, again)
+			t.error("Record of one id returned %v and then %v, want true and then false", fresh, again)
 		}
-		t.must(t.effect(t.ctx, tx), "write the effect behind a duplicate")
+		t.must(t.effect(t.ctx, tx), "write the effect after a duplicate")
 		t.must(tx.Rollback(), "roll back")
 		t.recorded("after the rollback", in, "own", false)
 		t.expect("effects after the rollback", t.effects()-before, 0)
@@ -155,25 +155,25 @@ var forgetsNothingTooSoon = Scenario{
 			}
 		}
 		record("old")
-		// Too short a retention is refused, however long ago the start.
+		// A retention below the minimum is refused, even without a grace period.
 		const least = time.Hour
 		ready := t.inbox(inbox.Config{MinRetention: least, ResumeGrace: inbox.NoGrace})
 		if _, err := ready.Purge(t.ctx, t.consumer, least-time.Nanosecond, 0); !errors.Is(err, outbox.ErrInvalid) {
-			t.error("a purge below the minimum retention returned %v", err)
+			t.error("a purge below the minimum retention returned %v, want ErrInvalid", err)
 		}
 		if _, err := old.Purge(t.ctx, t.consumer, time.Hour, 0); !errors.Is(err, outbox.ErrInvalid) {
-			t.error("a purge below the default minimum retention returned %v", err)
+			t.error("a purge below the default minimum retention returned %v, want ErrInvalid", err)
 		}
 		known("after a purge that was refused", "old")
-		// What is old enough is kept while the consumer resumes.
+		// Just after the consumer starts, even old ids are kept.
 		const short = 50 * time.Millisecond
 		t.pass(2 * short)
 		resumed := t.inbox(inbox.Config{MinRetention: short})
 		if n, err := resumed.Purge(t.ctx, t.consumer, short, 0); !errors.Is(err, inbox.ErrResuming) || n != 0 {
-			t.error("a purge just after the start forgot %d ids: %v", n, err)
+			t.error("a purge just after the start returned %d, %v; want 0 and ErrResuming", n, err)
 		}
 		known("after a purge just after the start", "old")
-		// After that only what is old goes, and no more than asked for.
+		// Later, a purge removes only old ids, and keeps to its limit.
 		purging := t.inbox(inbox.Config{MinRetention: short, ResumeGrace: inbox.NoGrace})
 		for apart := 300 * time.Millisecond; ; apart *= 4 {
 			record("older")
@@ -194,7 +194,7 @@ var forgetsNothingTooSoon = Scenario{
 				break
 			}
 			if slowest < apart {
-				t.fail("two purges of at most 1 id and one without a limit took %v of 2 old and 3 new ids", forgot)
+				t.fail("of 2 old and 3 new ids, purges with the limits 1, 1 and none removed %v, want [1 1 0]", forgot)
 			}
 			// A purge read the clock so late that it may have found the new ids old. Start over.
 			_, err := t.store().PurgeInbox(t.ctx, t.consumer, 0, 100)
@@ -220,7 +220,7 @@ var duplicateEndsNothing = Scenario{
 			t.must(err, "record %s", id)
 			t.must(t.effect(t.ctx, tx), "write after recording %s (fresh: %v)", id, fresh)
 		}
-		t.must(tx.Commit(), "commit behind duplicates")
+		t.must(tx.Commit(), "commit after duplicates")
 		t.expect("effects of a transaction that wrote after each of five records", t.effects()-before, 5)
 		t.recorded("after a duplicate", in, "new", true)
 		t.recorded("after a duplicate", in, "newer", true)
@@ -264,7 +264,7 @@ var deadlockIsRunAgain = Scenario{
 						return err
 					})
 					if err != nil || !handled {
-						t.error("one of two deadlocked messages was not handled: %v, %v", handled, err)
+						t.error("Handle of one of two deadlocked messages returned %v, %v; want true", handled, err)
 					}
 				})
 			}
@@ -291,13 +291,13 @@ var tooLongIsRefused = Scenario{
 		for _, names := range [][2]string{{longest + "a", "id"}, {"consumer", longest + "a"}, {"consumer", longest + "b"}, {longest + longest, longest}} {
 			handled, err := in.Handle(t.ctx, t.consumer, names[0], names[1], t.effect)
 			if handled || !errors.Is(err, outbox.ErrInvalid) {
-				t.error("a name that is too long: handled %v, error %v", handled, err)
+				t.error("Handle with a name that is too long returned %v, %v; want ErrInvalid", handled, err)
 			}
 			tx := t.beginTx(t.consumer)
 			if fresh, err := in.Record(t.ctx, tx, names[0], names[1]); fresh || !errors.Is(err, outbox.ErrInvalid) {
-				t.error("a name that is too long is recorded: fresh %v, error %v", fresh, err)
+				t.error("Record with a name that is too long returned %v, %v; want ErrInvalid", fresh, err)
 			}
-			t.must(t.effect(t.ctx, tx), "write behind the refusal")
+			t.must(t.effect(t.ctx, tx), "write after the refusal")
 			t.must(tx.Rollback(), "roll back")
 		}
 		t.expect("effects of names that are too long", t.effects()-before, 0)
@@ -310,7 +310,7 @@ var inboxCut = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		id := 0
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name:    "a message's handling",
 			prepare: func() { id++ },
 			do: func(ctx context.Context, box *outbox.Outbox) error {

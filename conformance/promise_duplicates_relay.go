@@ -25,7 +25,7 @@ var outageInMidBatch = Scenario{
 	lanes: 1,
 	run: func(t *trial) {
 		const taken, all = 10, 100
-		// interrupt starts a relay on a batch, and returns when the broker has gone away in it.
+		// interrupt starts a relay on a batch, and returns when the broker fails in the middle of it.
 		interrupt := func(gone reaction, grace time.Duration) (*process, *rule) {
 			away := t.broker.when(anyMessage, gone)
 			t.broker.first(taken, anyMessage, acceptIt)
@@ -71,8 +71,8 @@ var outageInMidBatch = Scenario{
 		r.stop()
 		finish("the broker is away and the relay is stopped", r, away)
 
-		// Only the end of the grace period ends the publish. The database then gets a period of its
-		// own. If it needs longer, the relay is right to leave its lane, so try a longer period.
+		// The publish hangs until the grace period ends. The relay then gives the database a second
+		// period. If that is too short, it is right to keep its lease, so try a longer period.
 		for grace, judged := 200*time.Millisecond, false; !judged; grace *= 5 {
 			r, away = interrupt(hang, grace)
 			awaitSettled()
@@ -118,7 +118,7 @@ var gracefulStop = Scenario{
 			t.error("after the stop %d lanes are leased and %d expired", s.LanesHeld, s.LanesExpired)
 		}
 
-		// Stopped while a claim is under way, which takes effect.
+		// Stop a relay during a claim that succeeds. It must still release the lane.
 		var claiming *process
 		started := make(chan struct{})
 		d := hooked(t.target.Dialect, hooks{after: func(ctx context.Context, o op, ok bool, err error) error {

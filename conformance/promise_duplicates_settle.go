@@ -15,7 +15,7 @@ var conflictIsRetried = Scenario{
 	run: func(t *trial) {
 		classes := []dialect.Class{dialect.Conflict, dialect.Transient, dialect.OutcomeUnknown}
 		dice := scenario.Rand(t.target.Seed, "conflicts")
-		faults := make(map[int]int) // of the settle under way, by lane
+		faults := make(map[int]int) // how often each lane's current settle has failed
 		d := hooked(t.target.Dialect, settleFaults(func(lane int, done bool) error {
 			if faults[lane] == 4 || dice.IntN(3) == 0 {
 				if done {
@@ -39,8 +39,8 @@ var conflictIsRetried = Scenario{
 	},
 }
 
-// settleFaults returns hooks that call ask before each non-empty settle and, with done
-// set, after it took effect. Lanes settle concurrently, so it serializes the calls.
+// settleFaults returns hooks that call ask before each non-empty settle, and again with done set
+// after it took effect. The relay gets ask's error. Only one call of ask runs at a time.
 func settleFaults(ask func(lane int, done bool) error) hooks {
 	var mu sync.Mutex
 	fault := func(lane int, done bool) error {

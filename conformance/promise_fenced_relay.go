@@ -60,7 +60,7 @@ var staleOwner = Scenario{
 		fails("surface", ok, err)
 		fails("release", false, t.store().Release(t.ctx, t.db, old))
 		if _, ok, err := t.store().Claim(t.ctx, t.db, 0, "third", time.Second); err != nil || ok {
-			t.error("after the old owner's release a third relay claimed the lane: %v, %v", ok, err)
+			t.error("after the old owner's release, a third relay's claim returned %v, %v; want false", ok, err)
 		}
 	},
 }

@@ -29,7 +29,7 @@ var clockSkew = Scenario{
 	run: func(t *trial) {
 		for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 			t.do("had a program's clock wrong by %v", skew)
-			leaks := &leaks{}
+			leaks := &instantFinder{}
 			own := tap.Open(t.open(), tap.Hooks{Before: leaks.look})
 			d := shifted{t.target.Dialect, skew}
 			box := t.newBox(own, d)
@@ -63,21 +63,21 @@ var clockSkew = Scenario{
 			delayed.Delay = 2 * rest
 			t.enqueueOn(box, delayed)
 			// A relay that goes by its own clock is early, or so late that this wait fails.
-			t.await("both messages to be published", func() bool { _, n := tt.failures(); return n == 2 })
+			t.await("both messages to be published", func() bool { _, n := tt.counts(); return n == 2 })
 			for _, m := range []*outbox.Message{&first, &delayed} {
-				if after, least := tt.first(m.ID).Sub(shortened), max(rest, m.Delay); after < least-t.step() {
+				if after, least := tt.first(m.ID).Sub(shortened), max(rest, m.Delay); after < least-t.resolution() {
 					t.error("with the clock wrong by %v a message that may go after %v went after %v", skew, least, after)
 				}
 			}
 
-			// Everything else that is written with a time: a retry, a hold, a long
-			// publish whose lease is extended, a death.
+			// Cover the other writes that store a time: a retry, a hold, a renewal during a long
+			// publish, and a dead message.
 			rule.remove()
 			renewals.Store(0)
 			slow := t.gate()
 			t.broker.first(1, ofKey("retried"), refuse(errors.New("not now")))
 			t.broker.when(ofKey("slow"), after(slow, acceptIt))
-			// A relay that loses its lease before the settle asks again.
+			// Refuse every try, since the relay publishes again if its short lease ends before the settle.
 			never := t.broker.when(ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
 			t.enqueueOn(box, slices.Concat(t.messages("retried", 2), t.messages("slow", 2), t.messages("dead", 2))...)
 			t.await("the long publish to begin", func() bool { return slow.waiting() > 0 })
@@ -94,7 +94,7 @@ var clockSkew = Scenario{
 				}
 			}
 			if n, err := box.Requeue(t.ctx, everything, 0); err != nil || n != 1 {
-				t.error("requeue: %d, %v", n, err)
+				t.error("Requeue of one dead message returned %d, %v; want 1", n, err)
 			}
 			consume, err := inbox.New(d, inbox.Config{Schema: t.tables.Schema, Prefix: t.tables.Prefix, MinRetention: time.Nanosecond, ResumeGrace: inbox.NoGrace})
 			t.must(err, "new inbox")
@@ -116,7 +116,7 @@ var clockSkew = Scenario{
 				t.error("%s", leak)
 			}
 			if leaks.looked() < 50 {
-				t.fail("only %d arguments were looked at: the statements do not pass through the suite", leaks.looked())
+				t.fail("the suite saw %d arguments, want at least 50: the statements bypass the pool that it supplied", leaks.looked())
 			}
 		}
 		t.verify()
@@ -140,8 +140,8 @@ type shiftedStore struct {
 	by time.Duration
 }
 
-// purgeKey is the context key of a *bool that reports whether a purge has read anything.
-// From then on it may name rows by the instants it read.
+// purgeKey is the context key of a *bool that reports whether a purge has run a query. After
+// that, its writes may pass back the instants that it read.
 type purgeKey struct{}
 
 func (s shiftedStore) shift(rows []dialect.Row, err error) ([]dialect.Row, error) {
@@ -175,15 +175,15 @@ func (s shiftedStore) Purge(ctx context.Context, db dialect.DB, olderThan time.D
 	return s.Store.Purge(context.WithValue(ctx, purgeKey{}, new(bool)), db, olderThan, limit)
 }
 
-// leaks collects instants among the arguments of statements.
-type leaks struct {
+// instantFinder looks for instants among the arguments of statements.
+type instantFinder struct {
 	mu   sync.Mutex
 	args int
 	list []string
 }
 
 // look is a hook that runs before each statement.
-func (l *leaks) look(s tap.Statement) error {
+func (l *instantFinder) look(s tap.Statement) error {
 	if read, ok := s.Ctx.Value(purgeKey{}).(*bool); ok {
 		if *read && s.Kind == "exec" {
 			return nil
@@ -194,7 +194,7 @@ func (l *leaks) look(s tap.Statement) error {
 		l.mu.Lock()
 		l.args++
 		if isInstant(arg.Value, time.Now()) {
-			leak := fmt.Sprintf("argument %d of a statement is an instant by the program's clock: durations may cross, instants may not", arg.Ordinal)
+			leak := fmt.Sprintf("argument %d of a statement is a time from the program's clock: pass a duration instead", arg.Ordinal)
 			if !slices.Contains(l.list, leak) {
 				l.list = append(l.list, leak)
 			}
@@ -204,13 +204,13 @@ func (l *leaks) look(s tap.Statement) error {
 	return nil
 }
 
-func (l *leaks) looked() int {
+func (l *instantFinder) looked() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.args
 }
 
-func (l *leaks) found() []string {
+func (l *instantFinder) found() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.list)
@@ -230,7 +230,7 @@ func isInstant(v any, now time.Time) bool {
 	if b, ok := v.([]byte); ok {
 		v = string(b)
 	}
-	text := strings.ToValidUTF8(fmt.Sprint(v), "?") // lists too
+	text := strings.ToValidUTF8(fmt.Sprint(v), "?") // this also covers lists
 	if date.MatchString(text) {
 		return true
 	}

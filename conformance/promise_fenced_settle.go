@@ -37,13 +37,13 @@ var fenceHoldsTheLane = Scenario{
 	},
 }
 
-// claimedBefore settles, with another owner's claim before a step, and reports whether
-// there was such a step.
+// claimedBefore runs a settle and lets another owner claim the lane just before the given step.
+// It reports whether the settle has that many steps.
 func (t *trial) claimedBefore(step int, name string, settlement func(rows []dialect.Row) dialect.Settlement) bool {
 	messages := t.enqueue("k", 3)
 	began := time.Now()
 	old := t.claim(t.box, "old", time.Millisecond)
-	pause := max(10*time.Millisecond, time.Since(began)/4) // twenty are enough for a claim that does not wait
+	pause := max(10*time.Millisecond, time.Since(began)/4) // twenty pauses outlast a claim that is not blocked
 	t.await("the lease to end", func() bool { return len(t.poll("new")) == 1 })
 	rows := t.ready()
 	if len(rows) != len(messages) {

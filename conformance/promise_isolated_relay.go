@@ -36,11 +36,11 @@ var poisonIsolated = Scenario{
 		}{{poison[0], attempts, true}, {lone, attempts, false}, {permanent, 1, true}} {
 			list := t.parked(withIDs(want.m.ID))
 			if len(list) != 1 {
-				t.fail("%d parked messages have the id of the one that cannot be delivered", len(list))
+				t.fail("%d parked messages have the id of the undeliverable one, want 1", len(list))
 			}
 			p := &list[0]
 			if p.State != outbox.Dead || p.Attempts != want.attempts || p.Blocking != want.blocking || p.Reason != errRefused.Error() {
-				t.error("the dead message is %s after %d attempts, blocking %v, reason %q; not dead after %d, blocking %v, reason %q",
+				t.error("the dead message is %s after %d attempts, blocking %v, reason %q; want dead after %d, blocking %v, reason %q",
 					p.State, p.Attempts, p.Blocking, p.Reason, want.attempts, want.blocking, errRefused)
 			}
 			t.expect("tries of an undeliverable message", t.broker.tried(want.m.ID), want.attempts)
@@ -145,7 +145,7 @@ var badRoute = Scenario{
 				config: func(c *relay.Config) {
 					c.MaxAttempts = 3
 					if keepsOrder {
-						c.PublishSize = 1 // a panic is the failure of the whole call
+						c.PublishSize = 1 // a panic fails the whole call
 					}
 				},
 			})
@@ -154,7 +154,7 @@ var badRoute = Scenario{
 			dead := t.parked(everything)
 			for i := range dead {
 				if dead[i].Topic == "conformance" || dead[i].Reason == "" {
-					t.error("a message of topic %q is %s with the reason %q", dead[i].Topic, dead[i].State, dead[i].Reason)
+					t.error("a message of topic %q is %s with the reason %q; want only the bad topics parked, with a reason", dead[i].Topic, dead[i].State, dead[i].Reason)
 				}
 			}
 			r.stop()
@@ -218,7 +218,7 @@ var corruptHeaders = Scenario{
 		t.await("the corrupt rows to be dead", func() bool { s := t.stats(); return s.Ready+s.Retry == 0 && s.Dead == int64(corrupt) })
 		for _, p := range t.parked(outbox.Filter{All: true, States: []string{outbox.Dead}}) {
 			if p.Attempts != 1 || p.Reason == "" {
-				t.error("a corrupt row is dead after %d attempts with the reason %q", p.Attempts, p.Reason)
+				t.error("a corrupt row is dead after %d attempts with the reason %q, want 1 attempt and a reason", p.Attempts, p.Reason)
 			}
 		}
 		t.expect("corrupt rows discarded", t.discard(everything), corrupt)

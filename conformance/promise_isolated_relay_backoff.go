@@ -22,12 +22,12 @@ var backoffGrows = Scenario{
 		var tt timetable
 		t.broker.when(anyMessage, tt.of(refuse(errRefused)))
 		for range messages {
-			t.enqueueUnseen(t.message(""))
+			t.enqueueUnrecorded(t.message(""))
 		}
 		r := t.start(func(c *relay.Config) { c.MaxAttempts, c.RetryMin, c.RetryMax = attempts, least, most })
 		t.await("every message to be dead", func() bool { return t.stats().Dead == messages })
 		t.stopRelays()
-		tries, _ := tt.failures()
+		tries, _ := tt.counts()
 		t.expect("tries of all failing messages", tries, messages*attempts)
 		delays := make([][]time.Duration, attempts)
 		for _, e := range eventsOf[relay.Failed](r) {
@@ -71,14 +71,14 @@ var backoffSurvivesRestart = Scenario{
 		}
 		first := t.start(long)
 		t.await("every message to have failed", func() bool {
-			_, failed := tt.failures()
+			_, failed := tt.counts()
 			return failed == messages && t.stats().Ready == 0
 		})
 		first.stop()
 		t.broker.when(anyMessage, tt.of(acceptIt))
 		second := t.start(long)
 		t.finishWithoutDuplicates()
-		tries, _ := tt.failures()
+		tries, _ := tt.counts()
 		t.expect("delays checked", t.keepsSchedule(&tt, first, second), tries-messages)
 		took, _ := t.broker.history()
 		for i := range took {
@@ -98,7 +98,7 @@ var retriesFollowOneSchedule = Scenario{
 		var tt timetable
 		t.broker.when(ofTopic("failing"), tt.of(refuse(errRefused)))
 		for _, m := range t.mixed("failing", messages) {
-			t.enqueueUnseen(m)
+			t.enqueueUnrecorded(m)
 		}
 		relays := t.startMany(3, func(c *relay.Config) {
 			c.MaxAttempts, c.RetryMin, c.RetryMax, c.PollMax = attempts, 100*time.Millisecond, 400*time.Millisecond, 5*time.Millisecond
@@ -106,7 +106,7 @@ var retriesFollowOneSchedule = Scenario{
 		t.produce(load{messages: 100, keys: 20}) // so that all have something to do
 		t.await("every failing message to be dead", func() bool { return t.stats().Dead == messages })
 		t.finish()
-		tries, _ := tt.failures()
+		tries, _ := tt.counts()
 		t.expect("tries of all failing messages", tries, messages*attempts)
 		t.expect("delays checked", t.keepsSchedule(&tt, relays...), messages*(attempts-1))
 	},
@@ -126,7 +126,7 @@ var backoffCountsFromFailure = Scenario{
 		t.broker.when(anyMessage, after(fail, tt.of(refuse(errRefused))))
 		t.broker.when(ofID(batch[0].ID), acceptIt)
 		t.broker.when(ofID(batch[len(batch)-1].ID), after(end, acceptIt))
-		t.enqueueUnseen(batch...)
+		t.enqueueUnrecorded(batch...)
 		var mu sync.Mutex
 		stored := make(map[uuid.UUID]time.Duration) // the delays that the relay asks the store for
 		d := hooked(t.target.Dialect, hooks{before: func(ctx context.Context, o op) error {
@@ -158,7 +158,7 @@ var backoffCountsFromFailure = Scenario{
 			delays[e.ID] = e.Delay
 		}
 		list := t.parked(everything)
-		told, tolerance := time.Now(), t.step()+10*time.Millisecond
+		told, tolerance := time.Now(), t.resolution()+10*time.Millisecond
 		for i := range list {
 			p := &list[i]
 			delay, ago := delays[p.ID], told.Sub(tt.tries[p.ID][0].ended)
@@ -190,7 +190,7 @@ func (t *trial) keepsSchedule(tt *timetable, relays ...*process) (checked int) {
 		}
 		checked++
 		gap := tries[e.Attempt].began.Sub(tries[e.Attempt-1].ended)
-		if gap < e.Delay-tolerance-t.step() {
+		if gap < e.Delay-tolerance-t.resolution() {
 			t.error("attempt %d came %v after the failure before it, though the delay was %v", e.Attempt+1, gap, e.Delay)
 		}
 	}

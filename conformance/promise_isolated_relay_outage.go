@@ -21,8 +21,8 @@ var outageConsumesNoAttempts = Scenario{
 		t.produce(load{messages: messages, keys: 20, unkeyed: 5})
 		opened := func() int { return len(eventsOf[relay.BreakerOpened](relays...)) }
 		t.await("the relays to probe again and again", func() bool { return opened() >= probes })
-		// Each relay probes with a ready and a parked message per pause. Beyond that, it tries a
-		// message once, and again each time that the outage has grown fourfold.
+		// After each pause, a relay probes with one ready and one parked message. It also tries each
+		// message once, and again whenever the outage has lasted four times as long.
 		tries, probed, took := away.seen(), opened(), time.Since(began)
 		if most := 4 * (5 + int(took/(mostPause*3/4))); probed > most {
 			t.error("during the outage two relays made %d probes in %v, more than %d", probed, took, most)
@@ -95,8 +95,8 @@ var slowTopic = Scenario{
 			}
 		}
 		took := time.Since(began)
-		// A topic that is not tried again cannot delay the others again. The first success of another
-		// topic brings two probes forward, one ready and one parked.
+		// The slow topic cannot delay the others unless it is tried again. Allow two tries: the first
+		// success of another topic makes the relay probe with a ready and a parked message.
 		if n := hung.seen(); n > first+2 {
 			t.error("the slow topic was retried %d times while its breaker should be open", n-first)
 		}
@@ -121,7 +121,7 @@ var slowPublish = Scenario{
 		for lane := range t.tables.Lanes {
 			runs = append(runs, t.slowRun(slow, lane, perKey))
 		}
-		t.start(unhurried)
+		t.start(oneByOne)
 		t.await("a slow publish in every lane", func() bool { return slow.waiting() == len(runs) })
 
 		retried, delayed := t.message("retried"), t.message("")
@@ -144,10 +144,10 @@ var slowPublish = Scenario{
 	},
 }
 
-// unhurried gives each message a call of its own, in small batches.
-func unhurried(c *relay.Config) { c.PublishSize, c.Batch = 1, 40 }
+// oneByOne gives each message a call of its own, in small batches.
+func oneByOne(c *relay.Config) { c.PublishSize, c.Batch = 1, 40 }
 
-// slowRun enqueues n messages of a new key in a lane. The first waits at the gate.
+// slowRun enqueues n messages of a new key in a lane. The first one's publish waits for the gate.
 func (t *trial) slowRun(g *gate, lane, n int) []outbox.Message {
 	key := ""
 	for key == "" || dialect.LaneOfKey(dialect.KeyHash(key), t.tables.Lanes) != lane {

@@ -20,7 +20,7 @@ var moveCarriesEverything = Scenario{
 	Needs:   moveNeeds,
 	run: func(t *trial) {
 		to := t.destination()
-		t.must(t.offer(t.revising(t.box), t.message("counted"), t.message("counted")), "enqueue with revisions")
+		t.must(t.tryEnqueue(t.revising(t.box), t.message("counted"), t.message("counted")), "enqueue with revisions")
 		// A scheduled message dies without ever being ready if its id is taken.
 		twin := t.enqueue("twin", 1)[0]
 		twin.Delay = time.Microsecond
@@ -29,7 +29,7 @@ var moveCarriesEverything = Scenario{
 			t.inLane("twin", func([]dialect.Ref) dialect.Settlement { return dialect.Settlement{} })
 			return t.stats().Dead == 1
 		})
-		t.furnish()
+		t.populate()
 		before := t.describe(t)
 
 		planned, err := move.Plan(t.ctx, t.box, to.box, moveConfig())
@@ -46,13 +46,13 @@ var moveCarriesEverything = Scenario{
 
 		last := outbox.Message{ID: t.wrote[len(t.wrote)-1].id}
 		next := t.message("counted")
-		t.must(t.offer(t.revising(to.box), next), "enqueue the next revision on the target")
+		t.must(t.tryEnqueue(t.revising(to.box), next), "enqueue the next revision on the target")
 		if was, is := t.seqOf(last), to.seqOf(next); is <= was {
-			t.fail("seq went from %d to %d", was, is)
+			t.fail("seq went from %d on the source to %d on the target, want it to rise", was, is)
 		}
 		_, was := t.epochs()
 		if is, _ := to.epochs(); is <= was {
-			t.fail("epoch went from %d to %d", was, is)
+			t.fail("the epoch went from %d on the source to %d on the target, want it to rise", was, is)
 		}
 		_, err = to.store().Discard(t.ctx, to.db, dialect.Filter{IDs: [][16]byte{twin.ID}}, 1)
 		t.must(err, "discard the twin")
@@ -64,11 +64,11 @@ var moveCarriesEverything = Scenario{
 func (t *trial) same(want, got []string) {
 	for i := range min(len(want), len(got)) {
 		if want[i] != got[i] {
-			t.fail("had %.300s\nand has %.300s", want[i], got[i])
+			t.fail("the contents differ:\nbefore %.300s\n after %.300s", want[i], got[i])
 		}
 	}
 	if len(want) != len(got) {
-		t.fail("had %d items and has %d", len(want), len(got))
+		t.fail("the contents have %[2]d items, want %[1]d as before", len(want), len(got))
 	}
 }
 
@@ -79,7 +79,7 @@ var moveFencesBothSides = Scenario{
 	run: func(t *trial) {
 		began := time.Now()
 		to := t.destination()
-		t.furnish()
+		t.populate()
 		var lease dialect.Lease
 		var leased time.Time
 		var committed func()
@@ -116,8 +116,8 @@ var moveFencesBothSides = Scenario{
 	},
 }
 
-// commitSoon enqueues a message in a transaction that stays open for a while. A fence that
-// comes later still is a weaker test, and no failure.
+// commitSoon enqueues a message in a transaction that stays open for a while. If it commits
+// before the fence goes up, the test is weaker but does not fail.
 func (t *trial) commitSoon(key string) (wait func()) {
 	w := t.begin()
 	w.enqueue(t.message(key))
@@ -126,12 +126,12 @@ func (t *trial) commitSoon(key string) (wait func()) {
 	return func() { t.must(<-committed, "commit a transaction that was open at the fence") }
 }
 
-// tryWrites checks that the database of a furnished side refuses each kind of writer.
+// tryWrites checks that the database of a populated side refuses each kind of writer.
 func (t *trial) tryWrites(side *trial, want error, text string) {
 	delayed := t.delayed("", time.Hour)
 	t.refused("check", side.producer.Check(t.ctx), want, text)
-	t.refused("enqueue", t.offer(side.producer, t.message("")), want, text)
-	t.refused("schedule in the mover's pool", t.offer(side.box, delayed), want, text)
+	t.refused("enqueue", t.tryEnqueue(side.producer, t.message("")), want, text)
+	t.refused("schedule in the mover's pool", t.tryEnqueue(side.box, delayed), want, text)
 
 	store, db, all := side.store(), side.operator.DB(), dialect.Filter{All: true}
 	auditor, _ := dialect.As[dialect.Auditor](store)
@@ -157,7 +157,7 @@ func (t *trial) tryWrites(side *trial, want error, text string) {
 	}
 	for lane := range side.tables.Lanes {
 		if _, ok, _ := store.Claim(t.ctx, side.db, lane, "late", time.Second); ok {
-			t.fail("a relay claimed lane %d", lane)
+			t.fail("a relay claimed lane %d of a fenced outbox", lane)
 		}
 	}
 }
@@ -168,7 +168,7 @@ var moveForwards = Scenario{
 	Needs:   moveNeeds,
 	run: func(t *trial) {
 		to := t.destination()
-		t.furnish()
+		t.populate()
 		t.startOn(t)
 		t.startOn(to)
 		var committed []func()
@@ -180,7 +180,7 @@ var moveForwards = Scenario{
 				committed[0]() // before the history is edited
 				collision = t.message("collision")
 				collision.Delay = time.Hour
-				t.must(t.offer(to.producer, collision), "enqueue on the target")
+				t.must(t.tryEnqueue(to.producer, collision), "enqueue on the target")
 				beside := t.delayed("beside", time.Hour)
 				t.wrote = t.wrote[:len(t.wrote)-1] // the history has each id once
 				t.enqueueAll(collision, beside)
@@ -199,7 +199,7 @@ var moveForwards = Scenario{
 		report, err := move.Run(t.ctx, t.box, to.box, cfg)
 		t.must(err, "move")
 		committed[1]()
-		t.refused("enqueue after forwarding", t.offer(t.producer, t.message("")), outbox.ErrMoved, newHome)
+		t.refused("enqueue after forwarding", t.tryEnqueue(t.producer, t.message("")), outbox.ErrMoved, newHome)
 		dead, err := to.store().Discard(t.ctx, to.db, dialect.Filter{IDs: [][16]byte{collision.ID}, States: []string{dialect.Dead}}, 9)
 		if err != nil || dead != 1 || report.Collided != 1 {
 			t.fail("%d messages collided and %d are dead, want 1 (error: %v)", report.Collided, dead, err)
@@ -226,11 +226,11 @@ var moveRefusesWrongTargets = Scenario{
 		if t.target.As != nil {
 			try("move as an operator", t.newBox(t.as(&t.tables, Operator, Producer, Consumer), t.target.Dialect), to.box, cfg, nil, "must own")
 		}
-		cfg.OnProgress = when(move.Reserving, "", func() { t.must(t.offer(to.producer, t.message("")), "enqueue on the target") })
+		cfg.OnProgress = when(move.Reserving, "", func() { t.must(t.tryEnqueue(to.producer, t.message("")), "enqueue on the target") })
 		try("move into an outbox that fills meanwhile", t.box, to.box, cfg, move.ErrRefused, "has rows")
 		try("move into a used outbox", t.box, to.box, cfg, move.ErrRefused, "has rows")
 		t.must(move.Cancel(t.ctx, t.box, to.box, cfg), "cancel")
-		t.must(errors.Join(t.offer(t.producer, t.message("k")), t.offer(to.producer, t.message(""))), "enqueue on both sides")
+		t.must(errors.Join(t.tryEnqueue(t.producer, t.message("k")), t.tryEnqueue(to.producer, t.message(""))), "enqueue on both sides")
 		t.startOn(t)
 		t.startOn(to)
 		t.deliverAll(t)
@@ -243,7 +243,7 @@ var moveTakenOver = Scenario{
 	Needs:   moveNeeds,
 	run: func(t *trial) {
 		to := t.destination()
-		t.furnish()
+		t.populate()
 		// Each mover stalls at its stage until all later ones have ended.
 		var run func(stages ...move.Stage)
 		run = func(stages ...move.Stage) {
@@ -270,7 +270,7 @@ var moveCanceled = Scenario{
 	Needs:   moveNeeds,
 	run: func(t *trial) {
 		to := t.destination()
-		t.furnish()
+		t.populate()
 		before := t.describe(t)
 		cfg := moveConfig()
 		cfg.OnProgress = when(move.Comparing, dialect.DoneTable, func() { t.interrupt(to, true, t.cutMover, func() {}) })
@@ -280,7 +280,7 @@ var moveCanceled = Scenario{
 		t.must(errors.Join(t.box.Check(t.ctx), to.box.Check(t.ctx)), "check both sides")
 		t.enqueue("dead", 1)
 
-		// The target has used its first seqs by now, and this relay may know it.
+		// The canceled move has used the target's first seqs, so this relay's floors may lie above them.
 		t.startOn(to)
 		_, err = move.Run(t.ctx, t.box, to.box, moveConfig())
 		t.must(err, "move again")
@@ -304,7 +304,7 @@ var moveResumesAfterKills = Scenario{
 
 func moveResumes(t *trial, attempt func(*trial, *moveAttempt) point) {
 	to := t.destination()
-	t.furnish()
+	t.populate()
 	t.startOn(to)
 	published, late := t.broker.count(), 0
 	t.interrupt(to, false, attempt, func() {
@@ -313,16 +313,16 @@ func moveResumes(t *trial, attempt func(*trial, *moveAttempt) point) {
 		}
 		if late < 8 && errors.Is(t.box.Check(t.ctx), outbox.ErrMoved) {
 			late++
-			if err := t.offer(t.producer, t.message("dead"), t.message("key-0")); !errors.Is(err, outbox.ErrMoved) {
+			if err := t.tryEnqueue(t.producer, t.message("dead"), t.message("key-0")); !errors.Is(err, outbox.ErrMoved) {
 				t.must(err, "enqueue during the move")
 			}
 		}
 	})
-	t.refused("enqueue on the source", t.offer(t.producer, t.message("")), outbox.ErrMoved, newHome)
+	t.refused("enqueue on the source", t.tryEnqueue(t.producer, t.message("")), outbox.ErrMoved, newHome)
 	t.deliverAll(to)
 }
 
-// interrupt repeats attempts until one ends. A short run stops at a sample of the points.
+// interrupt repeats attempts until one finishes the move. A short run stops at only some points.
 func (t *trial) interrupt(to *trial, cancel bool, attempt func(*trial, *moveAttempt) point, between func()) {
 	a := &moveAttempt{Source: to.target.Source, Tables: to.tables, Cancel: cancel, Seed: t.rand.Uint64(), Every: 100 / t.size(100, 16)}
 	for p := attempt(to, a); p != atMoved; p = attempt(to, a) {

@@ -32,13 +32,13 @@ var replayResumes = Scenario{
 			return n
 		}
 		if n, again := count(everything), count(everything); n != messages || again != n {
-			t.fail("of %d messages %d would be replayed, and then %d", messages, n, again)
+			t.fail("two dry runs count %[2]d and %[3]d messages, want %[1]d", messages, n, again)
 		}
 		if n, limited := count(outbox.Filter{Until: time.Hour}), count(outbox.Filter{Type: "none"}); n+limited != 0 {
-			t.error("%d messages of a time long past and %d of another type would be replayed", n, limited)
+			t.error("dry runs count %d messages older than an hour and %d of another type, want none", n, limited)
 		}
 
-		// Interrupted after three steps.
+		// Interrupt a replay after three steps.
 		var places []string
 		ctx, interrupt := context.WithCancel(t.ctx)
 		defer interrupt()
@@ -52,16 +52,16 @@ var replayResumes = Scenario{
 		took := time.Since(began)
 		broken := (*outbox.ReplayError)(nil)
 		if !errors.As(err, &broken) || !errors.Is(err, context.Canceled) || n != cut || broken.Replayed != cut {
-			t.fail("a replay that was interrupted after %d messages says %d and %v", cut, n, err)
+			t.fail("a replay that was interrupted after %d messages returned %d, %v; want that count and a ReplayError", cut, n, err)
 		}
 		if least := time.Second * (cut - rate/10) / rate; took < least {
-			t.error("%d messages were replayed in %v, which at %d a second take %v", cut, took, rate, least)
+			t.error("%d messages were replayed in %v; at %d a second, want at least %v", cut, took, rate, least)
 		}
 		if broken.Resume != places[len(places)-1] {
-			t.error("the resume point is not the last one reported")
+			t.error("the error has the resume point %q, want the last one reported, %q", broken.Resume, places[len(places)-1])
 		}
 
-		// What was replayed is published, or parked, or waits.
+		// Before the replay resumes, publish its messages and let one of them die.
 		waiting := t.broker.first(1, anyMessage, refuse(relay.Permanent(errRefused)))
 		r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 		t.await("the replayed messages to be published or dead", func() bool { s := t.stats(); return s.Ready == 0 && s.Dead == 1 })
@@ -72,7 +72,7 @@ var replayResumes = Scenario{
 		if _, err := t.operator.ReplayWith(t.ctx, other, outbox.ReplayOptions{Resume: broken.Resume}); !errors.Is(err, outbox.ErrInvalid) {
 			t.error("a replay with another filter accepted the resume point: %v", err)
 		}
-		// Resume from the first checkpoint, as if progress was lost, then twice from the last.
+		// Resume from the first checkpoint, as if progress was lost. Later resumes must find nothing.
 		left := messages - cut
 		for _, place := range []string{places[0], broken.Resume, places[0]} {
 			n, err := t.operator.ReplayWith(t.ctx, everything, outbox.ReplayOptions{Resume: place})
@@ -91,7 +91,7 @@ var replayResumes = Scenario{
 		}
 		for id, n := range replays {
 			if n != 1 {
-				t.error("%v was marked as a replay %d times", id, n)
+				t.error("%v has the replay count %d, want 1", id, n)
 			}
 		}
 		t.finishWithoutDuplicates()
@@ -149,16 +149,16 @@ var invariantUnderRaces = Scenario{
 			}
 			t.stopRelays()
 			bad.remove()
-			t.headsAreThere()
+			t.checkHeldAreBlocked()
 		}
 
-		// Back to normal: what is dead comes back, and everything leaves.
+		// With a healthy broker, requeue the dead messages until the tables are empty.
 		t.startMany(2)
-		t.awaitRevived()
+		t.drainWithRequeues()
 		t.note("%d messages were discarded, %d replayed", len(discarded), len(replayed))
-		t.raceHistory(discarded, replayed)
+		t.checkRaceHistory(discarded, replayed)
 
-		// What was discarded is there, too.
+		// The discarded messages can still be replayed.
 		t.replay(outbox.Filter{States: []string{outbox.Discarded}})
 		t.awaitDelivered()
 		t.stopRelays()
@@ -184,7 +184,7 @@ type operator struct {
 	err       error
 }
 
-// act does something to a few messages, mostly of those that are parked.
+// act runs a random command on a few messages, mostly parked ones.
 func (o *operator) act() error {
 	t := o.t
 	f := withIDs(o.ids[o.rand.IntN(len(o.ids))])
@@ -220,8 +220,8 @@ func (o *operator) act() error {
 	}
 }
 
-// headsAreThere checks that every held message has an earlier one that blocks its key.
-func (t *trial) headsAreThere() {
+// checkHeldAreBlocked checks that every held message has an earlier one that blocks its key.
+func (t *trial) checkHeldAreBlocked() {
 	heads := make(map[int64]int64) // the first blocking seq, by key hash
 	list := t.parked(everything)
 	for i := range list {
@@ -245,11 +245,11 @@ func (t *trial) headsAreThere() {
 	}
 }
 
-// raceHistory checks what was published while operators worked. Only discarded messages
+// checkRaceHistory checks what was published while operators worked. Only discarded messages
 // may be missing, only replays and lost answers may cause repeats, and all messages
 // that were neither discarded nor replayed must be in order.
-func (t *trial) raceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int) {
-	took, may := t.broker.history()
+func (t *trial) checkRaceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int) {
+	took, mayRepeat := t.broker.history()
 	times := make(map[uuid.UUID]int)
 	newest := make(map[string]int64)
 	for i := range took {
@@ -274,8 +274,8 @@ func (t *trial) raceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID
 		switch n := times[w.id]; {
 		case n == 0 && !discarded[w.id]:
 			t.error("%s is lost: it was neither published nor discarded", w)
-		case n > 1+replayed[w.id]+may[w.id]:
-			t.error("%s was published %d times, though it was replayed %d times and %d answers were lost", w, n, replayed[w.id], may[w.id])
+		case n > 1+replayed[w.id]+mayRepeat[w.id]:
+			t.error("%s was published %d times, though it was replayed %d times and %d answers were lost", w, n, replayed[w.id], mayRepeat[w.id])
 		}
 	}
 }
@@ -295,21 +295,21 @@ var operatorCut = Scenario{
 				{Ref: rows[3].Ref(), Attempts: 1, Dead: true, Reason: "never"},
 			}})
 		}
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name: "a requeue", prepare: dead,
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				_, err := box.Requeue(ctx, everything, 0)
 				return err
 			},
 		})
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name: "a discard", prepare: dead,
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				_, err := box.Discard(ctx, everything, 0)
 				return err
 			},
 		})
-		t.cutting(operation{
+		t.cutAtEveryStep(operation{
 			name: "a replay",
 			prepare: func() {
 				_, err := t.operator.Purge(t.ctx, 0, 0)

@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -19,7 +18,7 @@ var orderPerKey = Scenario{
 	Name:    "Relay/OrderPerKeyWithManyRelays",
 	Promise: "with four relays and active producers, each key's messages are first published in revision order, one at a time",
 	run: func(t *trial) {
-		// Two publish keys in parallel, two hand over whole runs.
+		// Two relays publish one message of a key at a time. Two leave the order to their publisher.
 		relays := t.startMany(2)
 		for range 2 {
 			relays = append(relays, t.startWith(relayWith{around: func(p publisher) relay.Publisher { return orderly{p} }}))
@@ -58,8 +57,8 @@ var laneMoves = Scenario{
 					t.enqueueAll(m)
 				}
 			}
-			var cut atomic.Bool       // cuts the first owner off from the database
-			var unsettled atomic.Bool // it has outcomes that it could not store
+			var cut atomic.Bool       // the first owner cannot reach the database
+			var unsettled atomic.Bool // it has tried to settle meanwhile
 			d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 				if cut.Load() && (o.name == "claim" || o.name == "extend" || o.name == "settle") {
 					unsettled.CompareAndSwap(false, o.name == "settle")
@@ -67,7 +66,7 @@ var laneMoves = Scenario{
 				}
 				return nil
 			}})
-			var last atomic.Int64 // what the broker had taken with the late publish
+			var last atomic.Int64 // the broker's count just after the late publish
 			t.broker.first(1, ofID(stuck), func(c *call) error {
 				cut.Store(true)
 				<-c.ctx.Done()
@@ -113,7 +112,7 @@ var killedBesideSlow = Scenario{
 		for _, at := range []point{atReadPast, atPublished, inSettle, atSettled} {
 			slow := t.gate()
 			t.slowRun(slow, 0, 25)
-			victim := t.spawn(childWith{stopAt: at, config: unhurried})
+			victim := t.spawn(childWith{stopAt: at, config: oneByOne})
 			t.await("the slow publish to begin", func() bool { return slow.waiting() > 0 })
 			// One transaction: on some engines, a relay stopped in its settle blocks writers.
 			others := t.spread(20, inTurn(5))
@@ -133,7 +132,7 @@ var deadLetsItsKeyPass = Scenario{
 	Promise: "with OnDead PassKey a dead message holds nothing back, and a requeue brings it back",
 	run: func(t *trial) {
 		pass := []outbox.Message{t.message("k"), t.message("k"), t.message("k")}
-		bad := t.message("k") // it comes last, though it is enqueued first
+		bad := t.message("k") // it has the last revision, since it is published last
 		t.enqueueAll(append([]outbox.Message{bad}, pass...)...)
 		no := t.broker.when(ofID(bad.ID), refuse(relay.Permanent(errRefused)))
 		t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
@@ -196,7 +195,7 @@ var requeueKeepsOrder = Scenario{
 				}
 			}},
 		} {
-			// A run of dead messages: the relay lets the key pass.
+			// With PassKey, all messages of the key die.
 			no := t.broker.when(anyMessage, refuse(relay.Permanent(errRefused)))
 			run := t.enqueue(w.name, 8)
 			r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
@@ -215,7 +214,7 @@ var requeueKeepsOrder = Scenario{
 			again.remove()
 		}
 
-		// A dead head with what it holds, while relays run and newer ones come.
+		// Requeue a dead message that holds others, while relays run and newer messages arrive.
 		no := t.broker.when(ofKey("head"), refuse(relay.Permanent(errRefused)))
 		t.startMany(2)
 		t.enqueue("head", 5)
@@ -226,7 +225,7 @@ var requeueKeepsOrder = Scenario{
 			t.enqueue("head", 2)
 		}
 		t.finishWithoutDuplicates()
-		t.noneWentBack()
+		t.checkStrictOrder()
 	},
 }
 
@@ -266,8 +265,8 @@ var delayed = Scenario{
 		no.remove()
 		t.requeueUntilPublished(outbox.Filter{Key: "blocked"}) // it may have died
 		t.finishWithoutDuplicates()
-		// Both clocks run alike; the database's may round.
-		tolerance := t.step() + 2*time.Millisecond
+		// Both clocks run at the same speed, but the database's may round.
+		tolerance := t.resolution() + 2*time.Millisecond
 		for id, at := range asked {
 			if waited := tt.first(id).Sub(at); waited < delays[id]-tolerance {
 				t.error("a message delayed by %v was published after %v", delays[id], waited)
@@ -285,7 +284,7 @@ var delayedTwin = Scenario{
 		t.enqueueAll(m)
 		twin := m
 		twin.Delay = time.Millisecond
-		t.enqueueUnseen(twin)
+		t.enqueueUnrecorded(twin)
 		lease := t.hold()
 		t.await("the delayed one to be set aside", func() bool {
 			moved, ok, err := t.store().Surface(t.ctx, t.db, lease, 10)
@@ -298,7 +297,7 @@ var delayedTwin = Scenario{
 		t.release(lease)
 		for _, p := range t.parked(everything) {
 			if p.State != outbox.Dead || p.Reason == "" || p.ID != [16]byte(m.ID) {
-				t.error("the delayed one is %s with the reason %q", p.State, p.Reason)
+				t.error("the delayed twin is %s with the reason %q, want dead with a reason", p.State, p.Reason)
 			}
 		}
 		t.start()
@@ -307,7 +306,7 @@ var delayedTwin = Scenario{
 		t.enqueue("k", 2)
 		t.finishWithoutDuplicates()
 		if len(t.parked(everything)) != 0 {
-			t.error("something is left parked: %s", fmt.Sprint(t.stats()))
+			t.error("messages are still parked at the end: %+v", t.stats())
 		}
 	},
 }

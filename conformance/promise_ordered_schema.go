@@ -28,7 +28,7 @@ var wrongLanesAreRefused = Scenario{
 			in, err := other.Inspect(t.ctx)
 			t.must(err, "inspect with %d lanes", lanes)
 			if len(in.Problems) > 0 {
-				t.error("the schema is found to be wrong where only the setting is: %q", in.Problems)
+				t.error("Inspect reports the problems %q, want none: only the number of lanes is wrong", in.Problems)
 			}
 			refused := 0
 			for n := range 20 {
@@ -39,7 +39,7 @@ var wrongLanesAreRefused = Scenario{
 				t.must(tx.Rollback(), "roll back")
 			}
 			if refused == 0 {
-				t.error("20 messages went into lanes counted by %d", lanes)
+				t.error("an outbox set to %d lanes enqueued all 20 messages, want some refused", lanes)
 			}
 		}
 		t.must(t.box.Check(t.ctx), "check with the right number of lanes")

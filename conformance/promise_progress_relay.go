@@ -16,15 +16,15 @@ var sickMessages = Scenario{
 		"fail beside others of their topic die, and those of an unavailable topic keep their attempts",
 	lanes: 2,
 	run: func(t *trial) {
-		const batch, many = 20, 60 // more than a read shows
+		const batch, many = 20, 60 // more than one read returns
 		config := func(c *relay.Config) { c.Batch, c.MaxAttempts = batch, 2 }
 		sick, poison := t.singles("sick", many), t.singles("well", many)
 		t.broker.when(ofTopic("sick"), refuse(relay.Unavailable(errAway)))
 		t.broker.when(ofMessages(poison), refuse(relay.Unavailable(errAway)))
 		hidden := t.singles("well", 1)
-		t.enqueueUnseen(slices.Concat(sick, poison[:many/2])...)
+		t.enqueueUnrecorded(slices.Concat(sick, poison[:many/2])...)
 		t.enqueueAll(hidden...)
-		t.enqueueUnseen(poison[many/2:]...)
+		t.enqueueUnrecorded(poison[many/2:]...)
 		r := t.start(config)
 		t.await("a healthy message among sick ones to be published", func() bool { return t.broker.count(hidden[0].ID) > 0 })
 		t.await("the sick messages to be parked", func() bool { return t.stats().Ready == 0 })
@@ -51,7 +51,7 @@ var hangingMessages = Scenario{
 	run: func(t *trial) {
 		poison := t.singles("well", 3)
 		t.broker.when(ofMessages(poison), hang)
-		t.enqueueUnseen(poison...)
+		t.enqueueUnrecorded(poison...)
 		t.start(func(c *relay.Config) { c.PublishSize, c.PublishTimeout, c.MaxAttempts = 1, 200*time.Millisecond, 2 })
 		t.awaitDead("well", len(poison))
 		t.noAttemptLost()
@@ -117,7 +117,7 @@ func ofMessages(all []outbox.Message) match {
 	}
 }
 
-// passes enqueues a healthy message of a topic and waits for it.
+// passes enqueues a healthy message of a topic and waits until it is published.
 func (t *trial) passes(topic, beside string) {
 	m := t.singles(topic, 1)[0]
 	t.enqueueAll(m)

@@ -82,7 +82,7 @@ var gapFree = Scenario{
 				continue
 			}
 			if a.revision != last[a.key]+1 {
-				t.error("of key %q revision %d is published after %d", a.key, a.revision, last[a.key])
+				t.error("key %q: revision %d was published after %d, want no gap", a.key, a.revision, last[a.key])
 			}
 			last[a.key] = a.revision
 		}
@@ -153,7 +153,7 @@ var producersTakeTurns = Scenario{
 				want = slices.Concat([]outbox.Message{before}, theirs)
 			}
 			second.Wait()
-			t.hasRevisions(fmt.Sprintf("behind a transaction that commits (%v)", commits), key, want...)
+			t.hasRevisions(fmt.Sprintf("after a transaction that commits (%v)", commits), key, want...)
 		}
 	},
 }
@@ -176,7 +176,7 @@ var rollbackLeavesNoGap = Scenario{
 		keep := func(messages ...outbox.Message) {
 			t.must(commitTo(t.ctx, box, messages...), "enqueue")
 			kept = append(kept, messages...)
-			t.hasRevisions("behind a rollback", key, kept...)
+			t.hasRevisions("after a rollback", key, kept...)
 		}
 		undo("a key's first", t.numbered(key))
 		undo("a key's first, given", t.given(key, 1), t.given(key, 2))
@@ -188,14 +188,14 @@ var rollbackLeavesNoGap = Scenario{
 		// A duplicate id ends the transaction.
 		tx := t.beginTx(box.DB())
 		if _, err := box.Enqueue(t.ctx, tx, t.numbered(key), kept[0]); !errors.Is(err, outbox.ErrRevision) && !errors.Is(err, outbox.ErrDuplicateID) {
-			t.error("an id that waits is enqueued again: %v", err)
+			t.error("Enqueue of a pending id returned %v, want ErrDuplicateID", err)
 		}
 		t.must(tx.Rollback(), "roll back")
 		tx = t.beginTx(box.DB())
 		again := t.numbered(key)
 		again.ID = kept[0].ID
 		if _, err := box.Enqueue(t.ctx, tx, t.numbered(key), again); !errors.Is(err, outbox.ErrDuplicateID) {
-			t.error("an id that waits is enqueued again: %v", err)
+			t.error("Enqueue of a pending id returned %v, want ErrDuplicateID", err)
 		}
 		t.must(tx.Rollback(), "roll back")
 		keep(t.numbered(key), t.numbered(key))
@@ -226,12 +226,12 @@ var callersIsChecked = Scenario{
 			_, err := box.Enqueue(t.ctx, tx, messages...)
 			var wrong *outbox.RevisionError
 			if !errors.As(err, &wrong) || !errors.Is(err, outbox.ErrRevision) {
-				t.error("%s is answered with %v", what, err)
+				t.error("%s: Enqueue returned %v, want a RevisionError", what, err)
 				return
 			}
 			want := outbox.RevisionError{Index: index, Key: key, Expected: expected, Given: messages[index].Revision}
 			if *wrong != want {
-				t.error("%s is refused with %+v, not %+v", what, *wrong, want)
+				t.error("%s: Enqueue returned %+v, want %+v", what, *wrong, want)
 			}
 		}
 		refused("a new key's second", 0, 1, t.given(key, 2))
@@ -239,15 +239,15 @@ var callersIsChecked = Scenario{
 		refused("a repeat", 0, 2, t.given(key, 1))
 		refused("a gap", 0, 2, t.given(key, 3))
 		refused("a gap among others", 2, 2, t.numbered(""), t.given("other", 1), t.given(key, 3))
-		refused("a gap behind one", 1, 4, t.given(key, 3), t.given(key, 5))
-		refused("a gap behind others", 3, 3, t.given("one", 1), t.given("two", 1), t.numbered(key), t.given(key, 7), t.numbered("one"))
+		refused("a gap after one", 1, 4, t.given(key, 3), t.given(key, 5))
+		refused("a gap after others", 3, 3, t.given("one", 1), t.given("two", 1), t.numbered(key), t.given(key, 7), t.numbered("one"))
 		keep(t.given(key, 2), t.given("other", 1), t.numbered("one"), t.numbered(key), t.given(key, 4), t.numbered(""))
-		t.must(tx.Commit(), "commit behind refusals")
+		t.must(tx.Commit(), "commit after refusals")
 		tx = t.beginTx(box.DB())
 		refused("a repeat of what is committed", 0, 5, t.given(key, 4))
-		refused("a gap behind what is committed", 0, 5, t.given(key, 6))
+		refused("a gap after what is committed", 0, 5, t.given(key, 6))
 		keep(t.given(key, 5), t.given("two", 1), t.given("one", 2))
-		t.must(tx.Commit(), "commit behind refusals")
+		t.must(tx.Commit(), "commit after refusals")
 		t.hasRevisions("after refusals", key, kept...)
 		rows := t.ready()
 		if want := len(kept) + 5; len(rows) != want {
@@ -274,7 +274,7 @@ var lastIsTold = Scenario{
 			last := func(key string, want int) {
 				got, err := box.LastRevision(t.ctx, tx, key)
 				if err != nil || got != int64(want) {
-					t.error("the last revision of %q is said to be %d, not %d: %v", key, got, want, err)
+					t.error("LastRevision(%q) returned %d, want %d (error: %v)", key, got, want, err)
 				}
 			}
 			var mine []outbox.Message
@@ -294,7 +294,7 @@ var lastIsTold = Scenario{
 			enqueue(t.numbered("other"))
 			last("Key", 0)
 			if _, err := box.Enqueue(t.ctx, tx, t.given(key, 99)); !errors.Is(err, outbox.ErrRevision) {
-				t.error("a gap is answered with %v", err)
+				t.error("Enqueue of a revision that leaves a gap returned %v, want ErrRevision", err)
 			}
 			last(key, len(kept)+len(mine))
 			if !commits {
@@ -303,15 +303,15 @@ var lastIsTold = Scenario{
 			}
 			t.must(tx.Commit(), "commit")
 			kept = append(kept, mine...)
-			t.hasRevisions("behind what was told", key, kept...)
+			t.hasRevisions("after calls of LastRevision", key, kept...)
 		}
 		if _, err := t.producer.LastRevision(t.ctx, nil, key); !errors.Is(err, errors.ErrUnsupported) {
-			t.error("an outbox without revisions is asked for one, and answers %v", err)
+			t.error("LastRevision without Config.Revisions returned %v, want ErrUnsupported", err)
 		}
 	},
 }
 
-// revising is box with revisions.
+// revising returns an outbox like box, but with Config.Revisions.
 func (t *trial) revising(box *outbox.Outbox) *outbox.Outbox {
 	cfg := configOf(box.Tables())
 	cfg.Revisions = true
@@ -325,7 +325,7 @@ func (t *trial) numbered(key string) outbox.Message {
 	return outbox.Message{ID: uuid.New(), Topic: "conformance", Key: key, Type: "tried", Payload: []byte(key)}
 }
 
-// given makes a message with a revision.
+// given returns a message whose revision the caller supplies.
 func (t *trial) given(key string, revision int64) outbox.Message {
 	m := t.numbered(key)
 	m.Revision = revision
@@ -346,6 +346,6 @@ func (t *trial) hasRevisions(what, key string, messages ...outbox.Message) {
 		want = append(want, fmt.Sprint(1+i, " ", messages[i].ID))
 	}
 	if !slices.Equal(got, want) {
-		t.error("%s: the messages of key %q are, in order, %q, and should be %q", what, key, got, want)
+		t.error("%s: key %q has the revisions and ids %q, want %q", what, key, got, want)
 	}
 }

@@ -37,7 +37,7 @@ var revisionsInTurn = Scenario{
 		before := t.effects()
 		handled, err := in.HandleNext(t.ctx, t.consumer, "mail", "key", 5, t.failAfterEffect)
 		if handled || !errors.Is(err, errHandler) || t.effects() != before {
-			t.error("a handler that fails: handled %v, %d effects, error %v", handled, t.effects()-before, err)
+			t.error("HandleNext with a failing handler returned %v with %d effects and the error %v; want false, none and the handler's error", handled, t.effects()-before, err)
 		}
 		n.isGap(5, "mail", 6)
 		n.is(true, "mail", "key", 5)
@@ -46,7 +46,7 @@ var revisionsInTurn = Scenario{
 		record := func(revision int64, want bool) {
 			fresh, err := in.RecordNext(t.ctx, tx, "mail", "key", revision)
 			if fresh != want || err != nil {
-				t.error("revision %d in a transaction: fresh %v, error %v", revision, fresh, err)
+				t.error("RecordNext of revision %d returned %v, %v; want %v", revision, fresh, err, want)
 			}
 		}
 		record(5, false)
@@ -57,8 +57,8 @@ var revisionsInTurn = Scenario{
 		record(6, true)
 		record(6, false)
 		before = t.effects()
-		t.must(t.effect(t.ctx, tx), "write the effect behind every verdict")
-		t.must(tx.Commit(), "commit behind every verdict")
+		t.must(t.effect(t.ctx, tx), "write the effect after a duplicate and gaps")
+		t.must(tx.Commit(), "commit after a duplicate and gaps")
 		t.expect("effects of a transaction with a duplicate and gaps", t.effects()-before, 1)
 		// Skip revisions that never arrive.
 		n.isGap(7, "mail", 10)
@@ -85,7 +85,7 @@ var revisionsAtOnce = Scenario{
 			together(4, func(n int) {
 				revision := round
 				if n == 3 {
-					revision++ // the next but one may come first
+					revision++ // this one tries to overtake the others
 				}
 				did, err := in.HandleNext(t.ctx, t.consumer, "consumer", "key", revision, t.effect)
 				switch {
@@ -100,18 +100,18 @@ var revisionsAtOnce = Scenario{
 			})
 			t.expect("concurrent handlers of one message that took effect", int(handled.Load()), 1)
 			if ahead.Load() == 1 {
-				round++ // it arrived second
+				round++ // the later revision came in order, so skip its round
 			}
 		}
 		last, err := in.Progress(t.ctx, t.consumer, "consumer", "key")
 		t.must(err, "progress")
 		if n := t.effects(); int64(n) != last || last < rounds {
-			t.error("up to revision %d, of %d handed in, there are %d effects", last, rounds, n)
+			t.error("the consumer is at revision %d after %d rounds and has %d effects, want one for each revision", last, rounds, n)
 		}
 	},
 }
 
-// next hands a revision to a consumer.
+// next checks what HandleNext does with a revision.
 type next struct {
 	t  *trial
 	in *inbox.Inbox
@@ -123,7 +123,7 @@ func (n next) is(handled bool, consumer, key string, revision int64) {
 	got, err := n.in.HandleNext(n.t.ctx, n.t.consumer, consumer, key, revision, n.t.effect)
 	effects := n.t.effects() - before
 	if err != nil || got != handled || (effects == 1) != handled {
-		n.t.error("revision %d of %q for %q: handled %v with %d effects, error %v; it should be %v", revision, key, consumer, got, effects, err, handled)
+		n.t.error("HandleNext of revision %d of %q for %q returned %v with %d effects (error: %v), want %v", revision, key, consumer, got, effects, err, handled)
 	}
 }
 
@@ -134,7 +134,7 @@ func (n next) isGap(expected int64, consumer string, revision int64) {
 	handled, err := n.in.HandleNext(n.t.ctx, n.t.consumer, consumer, key, revision, n.t.effect)
 	n.t.isGap(err, inbox.GapError{Consumer: consumer, Key: key, Expected: expected, Given: revision})
 	if effects := n.t.effects() - before; handled || effects != 0 {
-		n.t.error("a revision ahead of the next: handled %v, %d effects", handled, effects)
+		n.t.error("HandleNext of a revision after a gap returned %v with %d effects, want false and none", handled, effects)
 	}
 	if last, err := n.in.Progress(n.t.ctx, n.t.consumer, consumer, key); err != nil || last != expected-1 {
 		n.t.error("after a gap the last revision is %d, not %d: %v", last, expected-1, err)
@@ -144,6 +144,6 @@ func (n next) isGap(expected int64, consumer string, revision int64) {
 func (t *trial) isGap(err error, want inbox.GapError) {
 	var gap *inbox.GapError
 	if !errors.As(err, &gap) || !errors.Is(err, inbox.ErrGap) || *gap != want {
-		t.error("a revision ahead of the next is answered with %v, not %v", err, &want)
+		t.error("a revision after a gap caused the error %v, want %v", err, &want)
 	}
 }

@@ -51,7 +51,7 @@ var everythingAtOnce = Scenario{
 		defer stop()
 		t.onStop(func() { stop(); producers.Wait() })
 		for i := range 6 {
-			// Every other one has its connections cut with those of the relays.
+			// Every second producer shares the relays' proxy, so that its connections are cut too.
 			db := t.as(&t.tables, Producer)
 			if i%2 == 0 {
 				db = s.pool(Producer)
@@ -60,14 +60,14 @@ var everythingAtOnce = Scenario{
 			producers.Go(func() { s.producer(ctx, i, db, dice) })
 		}
 		for range 2 {
-			s.resident = append(s.resident, s.newResident())
+			s.inProcess = append(s.inProcess, s.newRelay())
 			if t.target.Source != "" {
 				s.children = append(s.children, s.newChild())
 			}
 		}
 
-		// On a slow machine, the start alone can take longer than a short soak, and no turn may fit
-		// into a short lease.
+		// On a slow machine, starting can take longer than a short soak, and a turn longer than a
+		// short lease. So a relay with long leases publishes something before the clock starts.
 		steady := t.start()
 		t.await("the first commit and publish", func() bool { return s.fates[committed].Load() > 0 && t.broker.count() > 0 })
 		steady.stop()
@@ -114,15 +114,15 @@ var everythingAtOnce = Scenario{
 type soak struct {
 	*trial
 	proxy *proxy.Proxy // nil without a network
-	// outage makes the broker reject everything, and calm accept everything.
+	// While outage is set, the broker rejects everything. While calm is set, it accepts everything.
 	outage, calm atomic.Bool
 	// fates counts the producers' transactions by fate; faults counts injected faults.
 	fates  [3]atomic.Int64
 	faults map[string]int
-	// resident are the relays in this process, children those in others.
-	resident []*process
-	children []*child
-	replayed map[uuid.UUID]bool
+	// inProcess holds the relays in this process, and children those in others.
+	inProcess []*process
+	children  []*child
+	replayed  map[uuid.UUID]bool
 }
 
 func (s *soak) count() (n int) {
@@ -132,7 +132,7 @@ func (s *soak) count() (n int) {
 	return n
 }
 
-// pool is a pool whose connections can be cut, where that is possible.
+// pool returns a pool that goes through the proxy, if there is one.
 func (s *soak) pool(role Role) *sql.DB {
 	if s.proxy == nil {
 		return s.as(&s.tables, role)
@@ -142,10 +142,10 @@ func (s *soak) pool(role Role) *sql.DB {
 	return s.adopt(db)
 }
 
-// newResident starts a relay and waits until it polls: one that is cut off while it
-// checks its tables ends with an error, as it should.
-func (s *soak) newResident() *process {
-	p := s.startWith(relayWith{db: s.pool(Relay), config: fragile})
+// newRelay starts a relay and waits until it polls. Cutting it off earlier, while it checks its
+// tables, would rightly end it with an error.
+func (s *soak) newRelay() *process {
+	p := s.startWith(relayWith{db: s.pool(Relay), config: tightLimits})
 	select {
 	case <-p.polled:
 	case <-p.done:
@@ -154,9 +154,9 @@ func (s *soak) newResident() *process {
 	return p
 }
 
-// newChild is newResident in a process of its own.
+// newChild is newRelay in a process of its own.
 func (s *soak) newChild() *child {
-	with := childWith{config: fragile}
+	with := childWith{config: tightLimits}
 	if s.proxy != nil && s.target.Network.Source != nil {
 		with.source = s.target.Network.Source(s.proxy.Addr())
 	}
@@ -165,8 +165,8 @@ func (s *soak) newChild() *child {
 	return c
 }
 
-// fragile allows few attempts and little time, so messages die and faults cost leases.
-func fragile(c *relay.Config) {
+// tightLimits allows few attempts and little time, so messages die and faults cost leases.
+func tightLimits(c *relay.Config) {
 	c.MaxAttempts, c.Lease, c.PublishTimeout, c.Grace = 3, leaseTime, 5*time.Second, 2*time.Second
 }
 
@@ -184,8 +184,8 @@ type event struct {
 // events returns the events the target supports. Frequent ones appear more than once.
 func (s *soak) events() []event {
 	all := []event{
-		{"relay replaced", s.replaceResident},
-		{"relay crashed in its process", s.crashResident},
+		{"relay replaced", s.replaceRelay},
+		{"relay crashed in its process", s.crashRelay},
 		{"broker outage", s.brokerOutage},
 		{"dead messages requeued", s.requeueSome},
 		{"messages replayed", s.replaySome},
@@ -205,7 +205,7 @@ func (s *soak) events() []event {
 			event{"connection cut in the middle", func() {
 				s.proxy.CutAt(1+s.rand.IntN(8), s.rand.IntN(2) == 0)
 				s.pause(50*time.Millisecond, 300*time.Millisecond)
-				s.proxy.CutAt(0, false) // a relay that starts checks its tables once
+				s.proxy.CutAt(0, false) // a pending cut could hit the start of the next relay
 			}},
 			event{"connections half closed", s.proxy.HalfClose},
 			event{"network silent", func() { s.proxy.Silence(true); s.pause(100*time.Millisecond, 2*leaseTime); s.proxy.Silence(false) }},
@@ -225,16 +225,16 @@ func (s *soak) events() []event {
 	return all
 }
 
-func (s *soak) replaceResident() {
-	i := s.rand.IntN(len(s.resident))
-	s.resident[i].stop()
-	s.resident[i] = s.newResident()
+func (s *soak) replaceRelay() {
+	i := s.rand.IntN(len(s.inProcess))
+	s.inProcess[i].stop()
+	s.inProcess[i] = s.newRelay()
 }
 
-func (s *soak) crashResident() {
-	i := s.rand.IntN(len(s.resident))
-	s.resident[i].kill()
-	s.resident[i] = s.newResident()
+func (s *soak) crashRelay() {
+	i := s.rand.IntN(len(s.inProcess))
+	s.inProcess[i].kill()
+	s.inProcess[i] = s.newRelay()
 }
 
 func (s *soak) killChild() {
@@ -301,7 +301,7 @@ func (s *soak) purgeSome() {
 // requeueUntilEmpty requeues dead messages until the outbox is empty.
 func (s *soak) requeueUntilEmpty() {
 	before, helped := s.overruns(), false
-	s.await("everything to leave, dead messages after a requeue", func() bool {
+	s.await("the tables to be empty, with dead messages requeued", func() bool {
 		if !helped && s.overruns() > before+s.tables.Lanes {
 			helped = true
 			s.note("the server is too slow for leases of %v, so a relay with long ones helped at the end", leaseTime)
@@ -313,9 +313,9 @@ func (s *soak) requeueUntilEmpty() {
 	})
 }
 
-// overruns counts how often the resident relays lost a lease or ran out of time in a statement.
+// overruns counts how often the in-process relays lost a lease or ran out of time in a statement.
 func (s *soak) overruns() (n int) {
-	for _, e := range eventsOf[relay.Event](s.resident...) {
+	for _, e := range eventsOf[relay.Event](s.inProcess...) {
 		if _, lost := e.(relay.LeaseLost); lost || errors.Is(troubleOf(e), context.DeadlineExceeded) {
 			n++
 		}
@@ -323,7 +323,7 @@ func (s *soak) overruns() (n int) {
 	return n
 }
 
-// flaky is a broker that fails in every way it can, until it is calm.
+// flaky returns a reaction that fails in every possible way until calm is set.
 func (s *soak) flaky() reaction {
 	roll := s.dice("soak broker")
 	return func(c *call) error {
@@ -349,7 +349,7 @@ func (s *soak) flaky() reaction {
 	}
 }
 
-// poisonous chooses one message in two hundred.
+// poisonous reports true for one message in two hundred.
 func poisonous(id uuid.UUID) bool {
 	h := fnv.New32a()
 	_, _ = h.Write(id[:])
@@ -396,8 +396,8 @@ func (s *soak) producer(ctx context.Context, number int, db *sql.DB, dice *rand.
 	}
 }
 
-// transaction is one business transaction. One in ten is rolled back, one in ten
-// commits late. It is finished when ctx ends in the middle.
+// transaction runs one business transaction. One in ten is rolled back, and one in ten commits
+// late. If ctx ends meanwhile, the transaction still finishes.
 //
 //nolint:contextcheck // the transaction's context is the scenario's
 func (s *soak) transaction(ctx context.Context, box *outbox.Outbox, dice *rand.Rand, messages []outbox.Message) fate {

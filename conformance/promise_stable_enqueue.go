@@ -33,7 +33,7 @@ var bytesAreExact = Scenario{
 		some := t.rand.IntN(4)
 		for i, c := range t.contents() {
 			if race.Enabled && i%4 != some {
-				continue // unrelated to the content
+				continue // the race detector is slow, so try a quarter
 			}
 			for n := range 3 {
 				m := t.message(fmt.Sprintf("content-%d", i))
@@ -69,7 +69,7 @@ var bytesAreExact = Scenario{
 		})
 		t.parkedAreExact(names, sums, keys)
 
-		t.awaitRevived()
+		t.drainWithRequeues()
 		t.expect("messages replayed", t.replay(everything), total)
 		t.await("every message to be published again", func() bool { return t.broker.count() >= 4*total })
 		t.awaitEmpty()
@@ -82,13 +82,13 @@ var bytesAreExact = Scenario{
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(wrong)) {
-			t.error("it was published with other content: %s", name)
+			t.error("a message was published with altered content: %s", name)
 		}
 		t.verify()
 	},
 }
 
-// content is one way to fill a message.
+// content is a named change to a message's fields.
 type content struct {
 	name string
 	fill func(m *outbox.Message)
@@ -120,7 +120,7 @@ func (t *trial) contents() []content {
 		}
 	}
 	key("Key", "key", "KEY", "key ", "key  ", " key", "key\t", "key\u00a0")
-	key("\u00e9", "e\u0301", "e", "\u00df", "ss", "\ufb01", "fi", "i", "I", "\u0131", "\u0130") // composed and not, folds, ligatures
+	key("\u00e9", "e\u0301", "e", "\u00df", "ss", "\ufb01", "fi", "i", "I", "\u0131", "\u0130") // composed and decomposed, case folds, ligatures
 	key(" ", "0", "00", "null", "NULL", "'", `"`, `\`, "%", "_", "k%", "\U0001f600", "\u202e", strings.Repeat("ä", 256))
 	all = append(all,
 		content{"key: empty", func(m *outbox.Message) { m.Key, m.EmptyKey = "", true }},
@@ -166,7 +166,7 @@ func (t *trial) parkedAreExact(names map[uuid.UUID]string, sums map[uuid.UUID][3
 	for i := range list {
 		m, err := messageOf(&list[i].Row)
 		if err != nil || sumOf(&m) != sums[m.ID] {
-			t.error("operators see other content (%v): %s", err, names[m.ID])
+			t.error("Parked returned altered content (error: %v): %s", err, names[m.ID])
 		}
 	}
 	for key, want := range keys {
@@ -214,7 +214,7 @@ var largePayload = Scenario{
 		t.must(err, "new outbox with a higher limit")
 		t.enqueueOn(box, messages...)
 
-		// The first of a key fails once, so that they come from both tables.
+		// Each key's first message fails once, so that the relay reads both ready and parked rows.
 		t.broker.first(2, anyMessage, refuse(errors.New("broker: not now")))
 		most := size * 3 / 2 // so that two fit
 		t.startWith(relayWith{

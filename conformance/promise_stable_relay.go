@@ -22,9 +22,9 @@ var unknownOutcome = Scenario{
 		t.startMany(2)
 		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 10})
 		t.finish()
-		t.noneWentBack()
+		t.checkStrictOrder()
 		if t.judge().explained == 0 {
-			t.error("of %d messages none was published again, though answers were lost", lost.seen())
+			t.error("none of %d messages was published again, though answers were lost", lost.seen())
 		}
 	},
 }
@@ -86,7 +86,7 @@ var replaySameID = Scenario{
 			}
 		}
 		if byTopic == 0 || byTopic == messages {
-			t.error("of %d messages %d are of one of two topics", messages, byTopic)
+			t.error("a replay of one of two topics found %[2]d of %[1]d messages, want some but not all", messages, byTopic)
 		}
 		t.finishWithoutDuplicates()
 	},

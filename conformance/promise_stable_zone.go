@@ -22,7 +22,7 @@ var sessionsAnywhere = Scenario{
 		if len(boxes) < 3 {
 			t.fail("the target has sessions in %d time zones: three are needed (Target.Zones)", len(boxes))
 		}
-		const long = 90 * time.Minute // more than any fold
+		const long = 90 * time.Minute // longer than any change to or from summer time
 		began := time.Now()
 		for _, box := range boxes {
 			t.enqueueOn(box, t.delayed("delayed", long), t.message("ready"))
@@ -37,7 +37,7 @@ var sessionsAnywhere = Scenario{
 				firstReady, firstParked = ready, parked
 			}
 			if len(ready) != len(boxes) || len(parked) != len(boxes) {
-				t.fail("%d ready and %d parked messages are seen, %d of each are there", len(ready), len(parked), len(boxes))
+				t.fail("a session sees %d ready and %d parked messages, want %d of each", len(ready), len(parked), len(boxes))
 			}
 			for n := range ready {
 				if !ready[n].CreatedAt.Equal(firstReady[n].CreatedAt) {
@@ -52,7 +52,7 @@ var sessionsAnywhere = Scenario{
 				if !p.CreatedAt.Equal(same.CreatedAt) || !p.ParkedAt.Equal(same.ParkedAt) {
 					t.error("sessions %d and 1 read %v and %v for the same instant", i+1, p.ParkedAt, same.ParkedAt)
 				}
-				if due := p.DueIn.V; due > long+t.step() || due < long-t.since(began) {
+				if due := p.DueIn.V; due > long+t.resolution() || due < long-t.since(began) {
 					t.error("session %d reads that session %d's message, delayed by %v, is due in %v", i+1, n+1, long, due)
 				}
 			}
@@ -70,7 +70,7 @@ var sessionsAnywhere = Scenario{
 					t.error("session %d finds the lane free that session %d has claimed", n+1, i+1)
 				}
 				if s, err := other.Stats(t.ctx); err != nil || s.LanesHeld != 1 || s.LanesExpired != 0 || s.OldestReady > t.since(began) {
-					t.error("session %d counts %d lanes held and %d expired, the oldest message %v old: %v", n+1, s.LanesHeld, s.LanesExpired, s.OldestReady, err)
+					t.error("session %d counts %d lanes held and %d expired, the oldest message %v old; want 1, 0 and new (error: %v)", n+1, s.LanesHeld, s.LanesExpired, s.OldestReady, err)
 				}
 			}
 			t.must(box.Store().Release(t.ctx, box.DB(), mine), "release")
@@ -92,7 +92,7 @@ var sessionsAnywhere = Scenario{
 			began := time.Now()
 			t.enqueueOn(box, soon)
 			t.await("the delayed message", func() bool { return t.broker.count(soon.ID) == 1 })
-			if took := time.Since(began); took < little-t.step() {
+			if took := time.Since(began); took < little-t.resolution() {
 				t.error("a message that session %d delayed by %v came after %v", i+1, little, took)
 			}
 		}
@@ -103,7 +103,7 @@ var sessionsAnywhere = Scenario{
 		done := 3 * len(boxes)
 		for i, box := range boxes {
 			if n, err := box.Purge(t.ctx, t.since(began)+belowSkew, 0); err != nil || n != 0 {
-				t.error("session %d purges %d messages older than the scenario, and none is: %v", i+1, n, err)
+				t.error("session %d purged %d messages as older than the scenario, want 0 (error: %v)", i+1, n, err)
 			}
 		}
 		t.verify()
@@ -111,7 +111,7 @@ var sessionsAnywhere = Scenario{
 			// No relay runs, so later sessions find nothing left to replay.
 			n, err := box.Replay(t.ctx, outbox.Filter{Since: t.since(began) + belowSkew}, 0)
 			if want := done; err != nil || (i == 0 && n != want) || (i > 0 && n != 0) {
-				t.error("session %d replays %d recent messages, %d are there: %v", i+1, n, want, err)
+				t.error("session %d replayed %d recent messages, want %d in the first session and 0 in others (error: %v)", i+1, n, want, err)
 			}
 		}
 	},

@@ -26,8 +26,8 @@ const (
 	pollTime = 50 * time.Millisecond
 )
 
-// quick returns a relay configuration with short pauses and long timeouts. The leases of
-// such a relay end when it is killed or paused; see trial.expire.
+// quick returns a relay configuration with short pauses and long timeouts. The suite ends
+// the long leases itself when it kills or pauses the relay; see trial.expire.
 func quick(owner string) relay.Config {
 	return relay.Config{
 		Owner: owner, Workers: 2, Batch: 100, Lease: longTime,
@@ -62,7 +62,7 @@ type process struct {
 
 	cancel context.CancelFunc
 	config relay.Config
-	alive  context.Context //nolint:containedctx // ends with a kill or the scenario, for the publishes under way
+	alive  context.Context //nolint:containedctx // ends the relay's publishes at a kill or the scenario's end
 	end    context.CancelFunc
 	done   chan struct{}
 	polled chan struct{} // closed when it polls for the first time
@@ -85,7 +85,7 @@ func (t *trial) nextName() string {
 	return fmt.Sprintf("relay-%d", t.serial)
 }
 
-// start runs a relay in this process until the scenario ends, or stop or kill.
+// start runs a relay in this process until it is stopped or killed, or the scenario ends.
 func (t *trial) start(config ...func(c *relay.Config)) *process {
 	return t.startWith(relayWith{config: func(c *relay.Config) {
 		for _, f := range config {
@@ -121,7 +121,7 @@ func (t *trial) startWith(with relayWith) *process {
 	}
 	cfg.Observer = relay.ObserverFunc(p.observe)
 	p.config = cfg
-	r, err := relay.New(p.box, mortal(p, with.publisher), cfg)
+	r, err := relay.New(p.box, killable(p, with.publisher), cfg)
 	t.must(err, "new relay")
 	var ctx context.Context
 	ctx, p.cancel = context.WithCancel(context.WithoutCancel(t.ctx))
@@ -146,7 +146,7 @@ func (t *trial) startWith(with relayWith) *process {
 // wakeUps wakes box's relay until stop is called or ctx ends.
 func (t *trial) wakeUps(ctx context.Context, box *outbox.Outbox, r *relay.Relay) (stop func()) {
 	if t.target.Beside == nil {
-		return t.onWake(r.WakeLanes) // a relay must see the producers' wake-ups of the scenario
+		return t.onWake(r.WakeLanes) // the relay has its own Outbox, which no producer wakes
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var beside sync.WaitGroup
@@ -159,7 +159,7 @@ func (t *trial) wakeUps(ctx context.Context, box *outbox.Outbox, r *relay.Relay)
 
 // onWake calls wake when one of the scenario's outboxes wakes its relays.
 func (t *trial) onWake(wake func(lanes []int)) (stop func()) {
-	boxes := map[*outbox.Outbox]bool{t.box: true, t.producer: true, t.operator: true} // which may be the same
+	boxes := map[*outbox.Outbox]bool{t.box: true, t.producer: true, t.operator: true} // a set, since they may be the same
 	var stops []func()
 	for box := range boxes {
 		stops = append(stops, box.OnWakeLanes(wake))
@@ -272,8 +272,8 @@ func (p *process) killed() bool {
 	return p.dead
 }
 
-// mortal refuses publishes of a relay that was killed.
-func mortal(p *process, inner relay.Publisher) relay.Publisher {
+// killable wraps a relay's publisher so that it refuses all messages after a kill.
+func killable(p *process, inner relay.Publisher) relay.Publisher {
 	f := relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
 		p.calls.Add(1)
 		defer p.calls.Done()
@@ -290,7 +290,7 @@ func mortal(p *process, inner relay.Publisher) relay.Publisher {
 		errs := inner.Publish(ctx, messages)
 		if ctx.Err() != nil && p.config.Lease == leaseTime {
 			// The lease may have run out, which only a refused write would report.
-			p.t.broker.unheard(p.name, nil)
+			p.t.broker.gaveUp(p.name, nil)
 		}
 		return errs
 	})
@@ -343,14 +343,14 @@ func (t *trial) deliver() {
 	r.stop()
 }
 
-// eventName is the type's name without its package.
+// eventName returns the name of the event's type, without its package.
 func eventName(e relay.Event) string { return reflect.TypeOf(e).Name() }
 
 // distantRetry is a ceiling for retries that must not come due during a scenario. A delay
 // is random between zero and its ceiling, so an hour is not enough.
 const distantRetry = 10_000 * time.Hour
 
-// drainOnce has a relay publish what is there.
+// drainOnce runs a relay until it finds the outbox empty.
 func (t *trial) drainOnce(db *sql.DB) {
 	r := t.startWith(relayWith{db: db, config: func(c *relay.Config) {
 		c.UntilEmpty, c.Batch = true, 500

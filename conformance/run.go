@@ -44,7 +44,7 @@ func Run(t *testing.T, target Target) {
 	})
 }
 
-// server returns the server's name and version. It refuses leftover tables.
+// server returns the server's name and version. It fails if an earlier run has left tables.
 func server(ctx context.Context, target Target) (string, error) {
 	db, err := target.Open(ctx)
 	if err != nil {

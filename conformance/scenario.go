@@ -2,25 +2,25 @@ package conformance
 
 import "github.com/outbox-suite/outbox/internal/scenario"
 
-// Scenario is one promise and how it is tried.
+// Scenario tests one promise.
 type Scenario struct {
 	// Name is Area/WhatHolds.
 	Name string
-	// Promise is the sentence that is broken when the scenario fails.
+	// Promise states what the scenario checks.
 	Promise string
-	// Needs are what the scenario cannot do without; none for the core.
+	// Needs lists the optional features that the scenario requires.
 	Needs []Need
 	// Soak scenarios go on for as long as Target.Soak says.
 	Soak bool
 
 	// exclusive keeps other scenarios away from the server meanwhile.
 	exclusive bool
-	// lanes is how many the scenario's tables have. Default: 8.
+	// lanes is the number of lanes in the scenario's tables. Default: 8.
 	lanes int
 	run   func(t *trial)
 }
 
-// Scenarios returns all scenarios, in the order in which they are listed.
+// Scenarios returns all scenarios, in the order of a report.
 func Scenarios() []Scenario {
 	// Each stands in the file promise_PROMISE_AREA.go. The promises are those of
 	// docs/guarantees.md, and the area is the first part of the scenario's name.

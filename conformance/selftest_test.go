@@ -24,7 +24,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// Children run the broken engine too: their source is its name and the path.
+// Child processes run the broken engine too. Their source is the breach's name and the file's path.
 func TestMain(m *testing.M) {
 	conformance.Child(func(source string) (dialect.Dialect, *sql.DB, error) {
 		name, path, _ := strings.Cut(source, "|")
@@ -34,9 +34,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestBrokenStoresAreFound runs the suite against stores that break a promise
-// on purpose: exactly the scenarios that name it must fail. With the race
-// detector, where all takes many times as long, only those are run.
+// TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. Exactly
+// the scenarios of that promise must fail. The race detector is slow, so under it only those run.
 func TestBrokenStoresAreFound(t *testing.T) {
 	long.Skip(t)
 	conformance.Small()
@@ -47,7 +46,7 @@ func TestBrokenStoresAreFound(t *testing.T) {
 			missed := slices.Clone(b.fails)
 			for tries := 3; len(missed) > 0; tries-- { // some breaches show only in a race
 				if tries == 0 {
-					t.Errorf("%q did not fail, three times", missed)
+					t.Errorf("%q missed the breach in three runs, want them to fail", missed)
 					break
 				}
 				// These must fail, so little patience does no harm.
@@ -63,7 +62,7 @@ func TestBrokenStoresAreFound(t *testing.T) {
 			}
 			for _, r := range results(t, name, b, b.spared(), 0) {
 				if r.Status != conformance.Passed && r.Status != conformance.Skipped {
-					t.Errorf("%s is %s, and does not name what is broken %s\n%v", r.Name, r.Status, r.Reason, r)
+					t.Errorf("%s is %s (%s), want it to pass: the breach does not concern it\n%v", r.Name, r.Status, r.Reason, r)
 				}
 			}
 		})
@@ -102,7 +101,7 @@ func results(t *testing.T, name string, b breach, names []string, patience time.
 	}
 	t.Logf("%d scenarios, seed %d, in %v", len(report.Results), report.Seed, report.Took.Round(time.Second))
 	if len(report.Results) != len(names) {
-		t.Fatalf("%d of the scenarios %q exist", len(report.Results), names)
+		t.Fatalf("only %d of the scenarios %q exist", len(report.Results), names)
 	}
 	return report.Results
 }
@@ -131,7 +130,7 @@ type breach struct {
 	touched string
 	// area limits the run to the scenarios that can show it. Empty means all.
 	area string
-	// noFence writes under whatever lease is the lane's now.
+	// noFence replaces the caller's lease with the lane's current one.
 	noFence bool
 	// watermark reads only what comes after the last seq that was read.
 	watermark bool
@@ -139,12 +138,11 @@ type breach struct {
 	rangeSettle bool
 	// ignoresID settles rows by place only.
 	ignoresID bool
-	// markFirst takes rows out as they are read, and puts back what is settled
-	// as anything but published.
+	// markFirst removes rows when they are read, and puts them back only for their settle.
 	markFirst bool
 	// unordered lets newer messages of a key pass one that is retried.
 	unordered bool
-	// claimsTwice gives lanes away whose lease has not ended.
+	// claimsTwice lets a relay claim a lane whose lease has not ended.
 	claimsTwice bool
 	// overstays leases a lane for a minute more than was asked.
 	overstays bool
@@ -156,7 +154,7 @@ type breach struct {
 	leavesOld bool
 	// forgets drops the in-flight messages of an owner that did not release its lane.
 	forgets bool
-	// ownCount numbers messages by a count of its own, which no rollback takes back.
+	// ownCount numbers messages with a counter in memory, which no rollback resets.
 	ownCount bool
 	// believes accepts any revision from a producer.
 	believes bool
@@ -164,7 +162,7 @@ type breach struct {
 	backwards bool
 	// duplicateEnds rolls the transaction back when it finds a duplicate.
 	duplicateEnds bool
-	// anyNext takes every revision for the one to be handled next.
+	// anyNext treats every revision as the next one.
 	anyNext bool
 	// tellsNext makes LastRevision return the next revision.
 	tellsNext bool
@@ -177,8 +175,7 @@ type breach struct {
 	beginless bool
 }
 
-// readers are scenarios in which the suite itself reads what is ready without
-// settling it, to look at it, and has a relay deliver it later.
+// readers are scenarios that read ready rows without settling them, and need those rows later.
 var readers = []string{"Store/TwoDatabases", "Inbox/DuplicatesCostNoNumbers", "Purge/OnlyDone", "Settle/ExactlyTheRowsNamed", "Settle/OnlyTheMessageThatWasRead", "Revision/RollbackLeavesNoGap", "Revision/CallersIsChecked", "Revision/LastIsTold", "Relay/ReadsIntoRoom"}
 
 // anywhere marks a breach that loses messages whenever a relay settles part of what it has
@@ -238,7 +235,7 @@ var breaches = map[string]breach{
 		overstays: true, area: "Relay/KilledRelayIsTakenOver",
 		fails: []string{"Relay/KilledRelayIsTakenOver"},
 	},
-	// What is due is then left for ever; the scenario that names it asks the poll itself.
+	// Due messages then wait forever, so run only the scenario that checks the poll's answer.
 	"due untold": {
 		dueUntold: true, area: "Relay/NewIsClaimableAtOnce",
 		fails: []string{"Relay/NewIsClaimableAtOnce"},
@@ -339,8 +336,8 @@ func (s *store) sql(text string) string {
 	return dialect.Expand(text, s.tables, func(name string) string { return `"` + name + `"` })
 }
 
-// Migrate implements [dialect.Schema]: what a breach remembers is in the
-// database, as the real ones have it.
+// Migrate implements [dialect.Schema]. It adds tables for the breaches' state, so that all
+// processes share it.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 	applied, err := s.Store.Migrate(ctx, db)
 	if err != nil {
@@ -352,7 +349,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 	return applied, err
 }
 
-// lease is l, or the lane's lease of the moment.
+// lease returns l, or with noFence the lane's current lease.
 func (s *store) lease(ctx context.Context, db dialect.DB, l dialect.Lease) dialect.Lease {
 	if s.breach.noFence {
 		row := db.QueryRowContext(ctx, s.sql(`SELECT owner, epoch FROM {lane} WHERE lane = ?`), l.Lane)
@@ -533,7 +530,7 @@ func (s *store) byPlace(ctx context.Context, db dialect.DB, what dialect.Settlem
 	return what, ctx.Err()
 }
 
-// putBack brings rows that were taken and are settled now.
+// putBack restores the rows of a settlement that markFirst has removed.
 func (s *store) putBack(ctx context.Context, db dialect.DB, what dialect.Settlement) error {
 	var seqs []int64
 	for _, row := range slices.Concat(what.Published, what.Hold) {
@@ -550,7 +547,7 @@ func (s *store) putBack(ctx context.Context, db dialect.DB, what dialect.Settlem
 	return err
 }
 
-// passing are failures that hold nothing back.
+// passing returns the failures with no retry blocking its key.
 func passing(failures []dialect.Failure) []dialect.Failure {
 	failures = slices.Clone(failures)
 	for i := range failures {

@@ -31,8 +31,8 @@ func (t *trial) migrateInTurn(box *outbox.Outbox) (applied []int, err error) {
 	return box.Migrate(context.WithoutCancel(t.ctx))
 }
 
-// migrate makes the tables of an outbox, which must not be there, and drops them
-// after the scenario.
+// migrate creates the tables of an outbox, which must not exist yet, and drops them after
+// the scenario.
 func (t *trial) migrate(box *outbox.Outbox) {
 	in, err := box.Inspect(t.ctx)
 	t.must(err, "inspect")
@@ -56,7 +56,7 @@ func (t *trial) migrate(box *outbox.Outbox) {
 // createTable finds the tables in the DDL, named as the engine quotes them.
 var createTable = regexp.MustCompile(`(?m)^CREATE TABLE (?:IF NOT EXISTS )?(.+?) \($`)
 
-// tableNames are the names of the outbox's tables, as the engine quotes them.
+// tableNames returns the names of the outbox's tables, as the engine quotes them.
 func tableNames(box *outbox.Outbox) (names []string) {
 	for _, step := range box.Schema() {
 		for _, m := range createTable.FindAllStringSubmatch(step.SQL, -1) {
@@ -66,7 +66,7 @@ func tableNames(box *outbox.Outbox) (names []string) {
 	return names
 }
 
-// metaTable returns the quoted name of the meta table, cut around its suffix.
+// metaTable returns the quoted name of the meta table in three parts. The middle one is "_meta".
 func (t *trial) metaTable() (before, suffix, after string) {
 	for _, name := range tableNames(t.box) {
 		if i := strings.LastIndex(strings.ToLower(name), "_meta"); i >= 0 {
@@ -100,10 +100,10 @@ func (t *trial) drop(box *outbox.Outbox, chosen func(name string) bool) {
 	}
 }
 
-// dropRetries is how often a clean-up asks again, a second apart, if the server does not serve it.
+// dropRetries is how often a clean-up retries, a second apart, while the server is busy or down.
 const dropRetries = 30
 
-// dropTable drops one table, even after the deadline, and counts retries down.
+// dropTable drops one table, even after the deadline. Each retry decrements *retries.
 func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
 	ctx := context.WithoutCancel(t.ctx)
 	_, err := db.ExecContext(ctx, "DROP TABLE "+name)
@@ -120,14 +120,14 @@ func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
 	}
 }
 
-// leave records that tables may be left.
+// leave records that the scenario may leave tables behind.
 func (t *trial) leave() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.left = true
 }
 
-// second makes a second set of tables beside the scenario's own, dropped after it.
+// second creates another outbox next to the scenario's own, and drops it after the scenario.
 func (t *trial) second() *outbox.Outbox {
 	tables := t.tables
 	tables.Prefix += "_b"

@@ -95,7 +95,7 @@ type Target struct {
 	progress func(scenario, how string)
 }
 
-// Role is what a connection is used for; [dialect.Granter] says what each needs.
+// Role is what a connection is used for. [dialect.Granter] lists each role's privileges.
 type Role string
 
 // The roles.
@@ -106,23 +106,23 @@ const (
 	Consumer Role = "consumer"
 )
 
-// Network is the way to a server.
+// Network lets the suite put a proxy in front of a server.
 type Network struct {
-	// Address is the server's, host:port.
+	// Address is the server's host:port.
 	Address string
 	// Open returns a new pool that reaches the server through addr.
 	Open func(ctx context.Context, addr string) (*sql.DB, error)
-	// Source is the Target.Source for a child process that goes through addr.
-	// nil: child processes cannot.
+	// Source returns the Target.Source for a child process that connects through addr. If it
+	// is nil, child processes connect directly.
 	Source func(addr string) string
 }
 
-// Copy is what Target.Restore has made.
+// Copy is a database that Target.Restore has restored.
 type Copy struct {
 	// Open returns a new pool to the copy. Each call's pool is closed by the
 	// suite.
 	Open func(ctx context.Context) (*sql.DB, error)
-	// Remove removes the copy, when all pools to it are closed.
+	// Remove removes the copy. The suite calls it after it has closed all pools to the copy.
 	Remove func(ctx context.Context) error
 }
 
@@ -131,7 +131,7 @@ type Need string
 
 // The needs. The target supplies the faults, and the dialect the rest.
 const (
-	// Children are child processes: Target.Source.
+	// Children is a program that can start child processes: Target.Source.
 	Children Need = "child processes"
 	// Pausing is a system on which a child process can be paused.
 	Pausing Need = "pausing of child processes"
@@ -145,7 +145,7 @@ const (
 	Restrict Need = "read-only sessions"
 	// Restorable is a server that can be dumped and restored: Target.Restore.
 	Restorable Need = "dump and restore"
-	// Zoned are sessions with time zones: Target.Zones.
+	// Zoned is a server whose sessions have time zones: Target.Zones.
 	Zoned Need = "sessions in different time zones"
 	// Wake is a store that is a [dialect.Waker].
 	Wake Need = "wake-up across processes"
@@ -165,8 +165,8 @@ const (
 	Moves Need = "a second database to move to"
 )
 
-// offer says whether a target meets a need. If it does not, why is the reason for any reader,
-// and hint names what a Go program must supply.
+// offer says whether a target meets a need. If it does not, why gives the reason, and hint names
+// the field or interface that is missing.
 type offer struct {
 	ok        bool
 	why, hint string

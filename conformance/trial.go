@@ -44,12 +44,12 @@ type trial struct {
 	target *Target
 	tables dialect.Tables
 
-	// advanced counts progress, and the rest serves control writes; see watch.go.
+	// advanced counts progress. Control writes go to controlTable; see watch.go.
 	advanced     atomic.Int64
 	controlTable string
 	controlRows  int
-	// disturbed is the first error given to disturb. Such errors are expected if the scenario
-	// stops the server, and in pools that go through its proxy.
+	// disturbed is the first unexpected connection error of a background relay or producer. Such
+	// errors are expected if the scenario stops the server, and in the pools of proxiedDBs.
 	disturbed   atomic.Pointer[string]
 	stopsServer bool
 	proxiedDBs  sync.Map
@@ -96,7 +96,7 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	}
 	done := t.run.Go(func() { //nolint:contextcheck // clean-ups outlive the deadline on purpose
 		defer t.stopAll()
-		defer t.run.Recover()
+		defer t.run.Recover() // before stopAll, which may outlast the deadline
 		t.setUp(s)
 		s.run(t)
 	})
@@ -104,7 +104,7 @@ func try(ctx context.Context, target *Target, s *Scenario) Result {
 	case <-done:
 	case <-ctx.Done():
 		select {
-		case <-done: // it saw the end
+		case <-done: // the body noticed the deadline
 		case <-time.After(defaultPatience):
 			t.leave()
 		}
@@ -143,14 +143,14 @@ func tablesOf(target *Target, suffix string) dialect.Tables {
 
 // setUp makes the scenario's own tables.
 func (t *trial) setUp(s *Scenario) {
-	// Not from the seed: a rerun must not meet the tables of a run that died.
+	// The suffix ignores the seed, so that a rerun avoids the tables of a run that crashed.
 	suffix := fmt.Sprintf("%08x", rand.Uint32())
 	tables := tablesOf(t.target, suffix)
 	if t.target.Place != nil {
 		own := *t.target
 		remove, err := t.target.Place(t.ctx, &own, suffix)
 		t.must(err, "make a place for the tables")
-		t.onCleanup(func() { // when the tables are gone and all pools closed
+		t.onCleanup(func() { // runs last, after the tables are dropped and all pools closed
 			if err := remove(context.WithoutCancel(t.ctx)); err != nil {
 				t.error("remove the place of the tables: %v", err)
 			}
@@ -227,8 +227,8 @@ func (t *trial) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// error is breach, unless an argument is an [unserved] error or the server has disturbed the
-// scenario. Then the scenario gives up.
+// error records a broken promise and continues. The scenario becomes inconclusive instead if an
+// argument is an [unserved] error, or if a background connection has failed before.
 func (t *trial) error(format string, args ...any) {
 	for _, arg := range args {
 		if err, ok := arg.(error); ok && t.ctx.Err() == nil && unserved(t.target.Dialect, err) {
@@ -311,8 +311,7 @@ func together(n int, f func(i int)) {
 // small shrinks loads further, for the race detector and the suite's own tests.
 var small = race.Enabled
 
-// size is full, or short when the run is short, or less than that when loads are
-// small.
+// size returns the size of a load: full, short in a short run, or less if loads are small.
 func (t *trial) size(full, short int) int {
 	switch {
 	case small || t.target.small:
@@ -356,5 +355,5 @@ func configOf(t dialect.Tables) outbox.Config {
 	return outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes}
 }
 
-// store is the engine bound to the scenario's tables.
+// store returns the engine bound to the scenario's tables.
 func (t *trial) store() dialect.Store { return t.box.Store() }

@@ -28,8 +28,7 @@ func (t *trial) allPublished() bool {
 	return true
 }
 
-// awaitEmpty waits until nothing is ready and nothing is parked but dead
-// messages and what they hold.
+// awaitEmpty waits until only dead messages, and those held behind them, are left.
 func (t *trial) awaitEmpty() {
 	t.await("the tables to be empty", func() bool {
 		s := t.stats()
@@ -37,16 +36,16 @@ func (t *trial) awaitEmpty() {
 	})
 }
 
-// awaitRevived requeues what is dead whenever nothing else is under way, until
-// the tables are empty.
-func (t *trial) awaitRevived() {
+// drainWithRequeues waits until the tables are empty. Whenever only dead and held messages are
+// left, it requeues them.
+func (t *trial) drainWithRequeues() {
 	var s outbox.Stats
 	t.onCleanup(func() {
 		if s.Ready+s.Scheduled+s.Retry+s.Held+s.Dead > 0 {
 			t.note("left in the tables: %+v", s)
 		}
 	})
-	t.await("everything to leave the tables, dead messages by requeues", func() bool {
+	t.await("the tables to be empty, with dead messages requeued", func() bool {
 		s = t.stats()
 		if s.Ready+s.Scheduled+s.Retry > 0 {
 			return false
@@ -110,10 +109,10 @@ func (t *trial) committedIDs() (ids []uuid.UUID) {
 
 // judge compares the history as it stands.
 func (t *trial) judge() findings {
-	took, may := t.broker.history()
+	took, mayRepeat := t.broker.history()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return judge(t.wrote, took, may)
+	return judge(t.wrote, took, mayRepeat)
 }
 
 // noDuplicates checks that no message was published twice, whatever happened.
@@ -123,9 +122,9 @@ func (t *trial) noDuplicates() {
 	}
 }
 
-// noneWentBack checks that no message was accepted after a newer one of its key. This
+// checkStrictOrder checks that no message was accepted after a newer one of its key. This
 // is stricter than first-publish order, and holds only if no relay dies.
-func (t *trial) noneWentBack() {
+func (t *trial) checkStrictOrder() {
 	took, _ := t.broker.history()
 	newest := make(map[string]int64)
 	for i := range took {

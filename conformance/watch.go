@@ -19,7 +19,7 @@ import (
 // deadline, which makes it inconclusive.
 
 const (
-	// poll is await's shortest pause. It pauses longer after a condition that queries the server.
+	// poll is the shortest pause in await. The pause is longer after a slow condition.
 	poll = 5 * time.Millisecond
 	// controls is how many control writes must commit before a wait fails.
 	controls = 10
@@ -70,15 +70,15 @@ func troubleOf(e relay.Event) error {
 	return nil
 }
 
-// disturbs reports whether err shows that the server refused or lost a connection. The deadline
-// of a short lease does not.
+// disturbs reports whether err shows that the server refused or lost a connection. A call that
+// only ran out of its short lease does not count.
 func disturbs(d dialect.Dialect, err error) bool {
 	return unserved(d, err) && !errors.Is(err, context.DeadlineExceeded)
 }
 
-// disturb records that the server failed a background relay or producer. With the suite's long
-// leases and pauses, a relay may not recover in time. So the scenario can still pass, but only
-// breach can fail it.
+// disturb records a connection error of a background relay or producer. With the suite's long
+// leases and pauses, a relay may not recover in time. From then on, only breach can fail the
+// scenario; other findings make it inconclusive.
 func (t *trial) disturb(why string) {
 	if !t.stopsServer {
 		t.disturbed.CompareAndSwap(nil, &why)
@@ -91,8 +91,8 @@ func (t *trial) advance() { t.advanced.Add(1) }
 // steps returns a count that grows while the scenario makes progress.
 func (t *trial) steps() int64 { return t.advanced.Load() + t.broker.steps.Load() }
 
-// await waits for cond. what continues "waited for". It fails the scenario if nothing makes
-// progress for the target's patience, nor during the control writes that follow.
+// await waits for cond. what completes the phrase "waited for". The scenario fails if it makes no
+// progress for Target.Patience, and still none while the control writes commit.
 func (t *trial) await(what string, cond func() bool) {
 	t.do("waited for %s", what)
 	var (
@@ -202,9 +202,9 @@ func (t *trial) dropControlTable() {
 	t.dropTable(db, t.controlTable, new(dropRetries))
 }
 
-// returns reports whether done is closed within some pauses, each followed by a round trip
-// to the server. A stall thus uses up one pause at most. It tells a call that waits for a
-// lock from one that does not; a wrong "no" must fail nothing.
+// returns guesses whether a call is free of lock waits. It reports whether done is closed within
+// the given number of pauses. A round trip to the server follows each, so a stall uses up only
+// one. The answer may still be wrongly false, so that must not fail a scenario.
 func (t *trial) returns(done <-chan struct{}, pauses int, pause time.Duration) bool {
 	for range pauses {
 		select {

@@ -24,10 +24,10 @@ type Proxy struct {
 	delay  time.Duration
 	// silent is true while bytes are dropped.
 	silent bool
-	// countdown cuts a link when it reaches 0; -1 is off.
+	// countdown is how many client messages remain until the next cut, or -1 if none is planned.
 	countdown int
-	answer    bool // let the fatal message through and swallow its answer
-	orphan    bool // keep the link open instead
+	answer    bool // the cut forwards its message and drops the answer
+	orphan    bool // the cut leaves the link open and drops its traffic
 	cuts      int
 }
 
@@ -35,8 +35,8 @@ var dialer = net.Dialer{Timeout: 5 * time.Second}
 
 type link struct {
 	client, server net.Conn
-	mute           bool // the server's bytes are swallowed: the cut is under way
-	lost           bool // all bytes are swallowed, for good
+	mute           bool // the server's next bytes are dropped and reset the link
+	lost           bool // all bytes are dropped from now on
 }
 
 // Listen starts a proxy on a free local port.
@@ -51,7 +51,7 @@ func Listen(ctx context.Context, target string) (*Proxy, error) {
 	return p, nil
 }
 
-// Addr is where the proxy listens, host:port.
+// Addr returns the proxy's host:port.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
 // Close cuts everything and ends the proxy.
@@ -76,10 +76,9 @@ func (p *Proxy) Cut() int {
 	return n
 }
 
-// CutAt resets the connection that carries the nth message from a client, from
-// 1, counted over all connections from now on. With answer the message still
-// reaches the server and only its answer is lost; otherwise the server never
-// sees it. A message is what arrives in one read.
+// CutAt resets the connection that carries the nth client message from now, counted over all
+// connections. A message is what arrives in one read. If answer is set, the message reaches the
+// server and only its answer is lost. An n below 1 cancels a pending cut.
 func (p *Proxy) CutAt(n int, answer bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,15 +99,15 @@ func (p *Proxy) Armed() bool {
 	return p.countdown > 0
 }
 
-// Cuts is how many connections were cut so far.
+// Cuts returns how many connections have been cut.
 func (p *Proxy) Cuts() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cuts
 }
 
-// HalfClose ends the stream from the server on all connections, while what
-// clients send still arrives there.
+// HalfClose ends the stream from the server on all connections. The clients' bytes still reach
+// the server.
 func (p *Proxy) HalfClose() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,7 +150,7 @@ func (p *Proxy) Orphan() int {
 	return len(p.open)
 }
 
-// Delay holds every message back in both directions.
+// Delay delays every message by d, in both directions.
 func (p *Proxy) Delay(d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -231,7 +230,7 @@ func (p *Proxy) pipe(l *link, from, to net.Conn, up bool) {
 	}
 }
 
-// forward passes a message on; false ends the link.
+// forward passes a message on, and reports whether the link stays open.
 func (p *Proxy) forward(l *link, to io.Writer, message []byte, up bool) bool {
 	p.mu.Lock()
 	delay, silent, mute := p.delay, p.silent || l.lost, l.mute

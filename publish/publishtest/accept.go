@@ -56,7 +56,7 @@ func everythingArrives(t *trial) {
 	t.accept(p) // a call without messages does no harm
 	t.awaitAll(topic, m, bare)
 	t.awaitAll(other, elsewhere)
-	if got := t.settled(topic); len(got) != 2 {
+	if got := t.allArrived(topic); len(got) != 2 {
 		t.Errorf("2 messages were published to the topic and %d arrived", len(got))
 	}
 }
@@ -115,7 +115,7 @@ func nilIsNotEmpty(t *trial) {
 			t.Errorf("a nil payload arrived as one of %d bytes", len(r.Payload))
 		}
 		if r.ID == empty.ID && r.Payload == nil {
-			t.Errorf("an empty payload arrived as none")
+			t.Errorf("an empty payload arrived as nil")
 		}
 	}
 }
@@ -142,7 +142,7 @@ func largeCall(t *trial) {
 	ms := t.messages(topic, 500)
 	t.accept(p, ms...)
 	t.awaitAll(topic, ms...)
-	if got := t.settled(topic); len(got) != len(ms) {
+	if got := t.allArrived(topic); len(got) != len(ms) {
 		t.Errorf("%d messages were accepted, without any fault, and %d arrived", len(ms), len(got))
 	}
 }

@@ -58,7 +58,7 @@ func manyCallers(t *trial) {
 	close(start)
 	done.Wait()
 	t.awaitAll(topic, all...)
-	if got := t.settled(topic); len(got) != len(all) {
+	if got := t.allArrived(topic); len(got) != len(all) {
 		t.Errorf("%d messages were published and %d arrived", len(all), len(got))
 	}
 }
@@ -75,7 +75,7 @@ func leftAlone(t *trial) {
 		t.Errorf("the caller's message was changed: %s", d)
 	}
 	if call[0].ID != m.ID || call[0].Seq != m.Seq || call[0].Attempt != m.Attempt || call[0].Replay != m.Replay {
-		t.Errorf("the caller's message was changed")
+		t.Errorf("Publish changed the ID, Seq, Attempt or Replay of the caller's message")
 	}
 	t.awaitAll(topic, m)
 }

@@ -45,7 +45,7 @@ func duplicateArrivesOnce(t *trial) {
 		t.deliver(p, ms...)
 	}
 	t.awaitAll(topic, ms...)
-	got := t.settled(topic)
+	got := t.allArrived(topic)
 	for i := range ms {
 		if n := count(got, ms[i].ID); n != 1 {
 			t.Errorf("message %d was published several times and arrived %d times", i+1, n)
@@ -72,7 +72,7 @@ func replayGetsThrough(t *trial) {
 		}
 		return marks[0] && marks[1] && marks[2]
 	})
-	if n := count(t.settled(topic), m.ID); t.target.Deduplicates && n != 3 {
+	if n := count(t.allArrived(topic), m.ID); t.target.Deduplicates && n != 3 {
 		t.Errorf("a message and its two replays, each published twice, arrived %d times instead of 3", n)
 	}
 }

@@ -73,11 +73,11 @@ func controlsSurvive(t *trial) {
 		case ms[i].ID == plain.ID:
 			t.Errorf("a message without headers, in the same call, was not accepted: %v", err)
 		case !relay.IsPermanent(err):
-			t.Errorf("headers %q are not accepted, and would be tried again and again: %v", ms[i].Headers, err)
+			t.Errorf("headers %q failed with an error that a relay retries; want a permanent one: %v", ms[i].Headers, err)
 		}
 	}
 	t.awaitAll(topic, accepted...)
-	if got := t.settled(topic); len(got) > len(accepted) {
+	if got := t.allArrived(topic); len(got) > len(accepted) {
 		t.Errorf("%d messages were accepted and %d arrived", len(accepted), len(got))
 	}
 }

@@ -34,7 +34,7 @@ var networkScenarios = []Scenario{
 }
 
 func cutIsRepaired(t *trial) {
-	p, x := t.through()
+	p, x := t.proxied()
 	topic := t.topic()
 	for range 3 {
 		ms := t.messages(topic, 5)
@@ -47,7 +47,7 @@ func cutIsRepaired(t *trial) {
 }
 
 func answerLost(t *trial) {
-	p, x := t.through()
+	p, x := t.proxied()
 	topic := t.topic()
 	var all []relay.Message
 	for round := range 6 {
@@ -64,7 +64,7 @@ func answerLost(t *trial) {
 		t.deliver(p, m)
 	}
 	t.awaitAll(topic, all...)
-	got := t.settled(topic)
+	got := t.allArrived(topic)
 	for i := range all {
 		if n := count(got, all[i].ID); t.target.Deduplicates && n != 1 {
 			t.Errorf("the broker removes duplicates, and message %d arrived %d times", i+1, n)
@@ -73,7 +73,7 @@ func answerLost(t *trial) {
 }
 
 func halfOpenIsNoticed(t *trial) {
-	p, x := t.through()
+	p, x := t.proxied()
 	topic := t.topic()
 	limit := t.connect(p, topic)
 	if x.Orphan() == 0 {
@@ -81,15 +81,15 @@ func halfOpenIsNoticed(t *trial) {
 	}
 	m := t.message(topic, "key")
 	err := t.callWithin(shortCall, p, m)[0]
-	if err == nil && count(t.settled(topic), m.ID) == 0 {
+	if err == nil && count(t.allArrived(topic), m.ID) == 0 {
 		t.Errorf("a message was accepted although the connection leads nowhere")
 	}
 	t.recovers(p, m, limit)
 	t.awaitAll(topic, m)
 }
 
-// connect delivers a publisher's first messages. It returns a short limit for a call that
-// leaves this machine time to connect again.
+// connect delivers a publisher's first messages. It returns a short timeout that is still long
+// enough to reconnect on this machine.
 func (t *trial) connect(p relay.Publisher, topic string) time.Duration {
 	began := time.Now()
 	first := t.messages(topic, 2)
@@ -117,7 +117,7 @@ func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration
 }
 
 func halfClosedIsNoticed(t *trial) {
-	p, x := t.through()
+	p, x := t.proxied()
 	topic := t.topic()
 	limit := t.connect(p, topic)
 	x.HalfClose()

@@ -15,16 +15,16 @@ var orderScenarios = []Scenario{
 	{
 		Name:    "Order/KeyInSequence",
 		Promise: "messages of one key that are published one after the other arrive in that order, while other keys are published beside them",
-		run:     func(t *trial) { inSequence(t, t.publisher(), func(suffer func(int)) { suffer(0) }) },
+		run:     func(t *trial) { inSequence(t, t.publisher(), func(awaitFailures func(int)) { awaitFailures(0) }) },
 	},
 	{
 		Name:    "Order/AcrossOutage",
 		Promise: "when the broker is killed and each message is tried until it is accepted, no message of a key arrives before its predecessor",
 		Needs:   []Need{Crash},
 		run: func(t *trial) {
-			inSequence(t, t.publisher(), func(suffer func(int)) {
+			inSequence(t, t.publisher(), func(awaitFailures func(int)) {
 				start := t.kill()
-				suffer(4) // the first failures may only use up old connections
+				awaitFailures(4) // the first failures may only use up old connections
 				start()
 			})
 		},
@@ -35,9 +35,9 @@ var orderScenarios = []Scenario{
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
 			p, stall, resume := t.stalling()
-			inSequence(t, p, func(suffer func(int)) {
+			inSequence(t, p, func(awaitFailures func(int)) {
 				stall()
-				suffer(2)
+				awaitFailures(2)
 				resume()
 			})
 		},
@@ -66,10 +66,11 @@ var orderScenarios = []Scenario{
 const shortCall = 500 * time.Millisecond
 
 // inSequence publishes several keys concurrently, retrying each message until it is accepted.
-// It injects a fault midway and checks the order. Each key's last message waits until fault
-// calls suffer, so that the keys cannot finish before the fault. suffer returns when each key
-// has failed n more times or has finished.
-func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
+// Halfway through it calls fault, and at the end it checks the order.
+//
+// fault must call awaitFailures, which returns when each key has failed n more times or has
+// finished. Each key's last message waits for that call, so no key finishes before the fault.
+func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int))) {
 	topic := t.topic()
 	const keys, each = 4, 12
 	ms := make(map[string][]relay.Message)
@@ -84,8 +85,8 @@ func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
 	var half, done sync.WaitGroup
 	half.Add(keys)
 	faulty := make(chan struct{})
-	struck := sync.OnceFunc(func() { close(faulty) })
-	defer struck()
+	unblock := sync.OnceFunc(func() { close(faulty) })
+	defer unblock()
 	var failures []chan struct{} // by key; closed when it has finished
 	for _, run := range ms {
 		failed := make(chan struct{})
@@ -109,16 +110,16 @@ func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
 	}
 	half.Wait()
 	fault(func(n int) {
-		struck()
-		var suffering sync.WaitGroup
+		unblock()
+		var waiting sync.WaitGroup
 		for _, failed := range failures {
-			suffering.Go(func() {
+			waiting.Go(func() {
 				for range n {
 					<-failed
 				}
 			})
 		}
-		suffering.Wait()
+		waiting.Wait()
 	})
 	done.Wait()
 	t.awaitAll(topic, all...)
@@ -127,7 +128,7 @@ func inSequence(t *trial, p relay.Publisher, fault func(suffer func(n int))) {
 
 // persistShort is like persist for one message, with calls short enough to time out in a fault.
 // Each call gets longer than the last, so that a slow machine gets through too. A failure is
-// sent on failed if somebody waits there.
+// sent on failed if a receiver is waiting.
 func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- struct{}) bool {
 	deadline := time.Now().Add(t.target.Patience)
 	for limit := shortCall; ; limit = min(limit+shortCall, callTimeout) {
@@ -156,7 +157,7 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- s
 func (t *trial) inOrder(topic string, runs map[string][]relay.Message, whole bool) {
 	first := make(map[string][]uuid.UUID)
 	seen := make(map[uuid.UUID]bool)
-	for _, r := range t.settled(topic) {
+	for _, r := range t.allArrived(topic) {
 		if !seen[r.ID] {
 			seen[r.ID] = true
 			first[r.Key] = append(first[r.Key], r.ID)
@@ -174,7 +175,7 @@ func (t *trial) inOrder(topic string, runs map[string][]relay.Message, whole boo
 		}
 		for i, id := range got {
 			if place[id] != i+1 {
-				t.Errorf("message %d of key %s arrived when %d of its key had arrived before", place[id], key, i)
+				t.Errorf("message %d of key %s arrived in position %d", place[id], key, i+1)
 				break
 			}
 		}
@@ -220,7 +221,7 @@ func runStopsAtRefusal(t *trial) {
 			t.Errorf("message %d of another key was refused for good: %v", i+1, err)
 		}
 	}
-	for _, r := range t.settled(topic) {
+	for _, r := range t.allArrived(topic) {
 		for i := bad; i < len(all); i++ {
 			if r.ID == all[i].ID && all[i].Key == all[bad].Key {
 				t.Errorf("message %d arrived although message %d, before it and of the same key, was refused", i+1, bad+1)
@@ -243,7 +244,7 @@ func runStopsAtRefusal(t *trial) {
 
 func runCutInTheMiddle(t *trial) {
 	for cut := 1; cut <= 4; cut++ {
-		p, x := t.through()
+		p, x := t.proxied()
 		topic := t.topic()
 		all, byKey := t.run(topic, 120, 3, 4000)
 		t.deliver(p, t.messages(t.topic(), 1)...) // establish the connection

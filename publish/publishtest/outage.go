@@ -43,7 +43,7 @@ func downIsUnavailable(t *trial) {
 
 // unavailable waits until the publisher notices an outage, and checks its errors.
 func (t *trial) unavailable(p relay.Publisher, topic string) {
-	deadline, lates := time.Now().Add(t.target.Patience), 0
+	deadline, lateCalls := time.Now().Add(t.target.Patience), 0
 	for noticed := 0; noticed < 3; {
 		ctx, cancel := context.WithTimeout(t.ctx, callTimeout)
 		errs := t.call(ctx, p, t.messages(topic, 3)...)
@@ -59,13 +59,13 @@ func (t *trial) unavailable(p relay.Publisher, topic string) {
 			case !relay.IsUnavailable(err):
 				all = false
 				if noticed > 0 || time.Now().After(deadline) {
-					t.Fatalf("while the broker is down an attempt is counted against a message: %v", err)
+					t.Fatalf("the broker is down, but the error is not marked unavailable and costs an attempt: %v", err)
 				}
 			}
 		}
 		switch {
 		case all && late: // a slow machine can cause this once
-			if lates++; lates > 1 {
+			if lateCalls++; lateCalls > 1 {
 				t.Fatalf("the broker was down and Publish waited for the end of its context")
 			}
 		case all:

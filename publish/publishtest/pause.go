@@ -6,7 +6,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// pauseScenarios covers temporary refusals that are not the message's fault.
+// pauseScenarios cover temporary refusals that are not the message's fault.
 var pauseScenarios = []Scenario{
 	{
 		Name:    "Pause/LateRefusalIsNoAcceptance",

@@ -64,22 +64,22 @@ type Target struct {
 	// only when done; sending a signal is not enough. If they are nil, the suite silences
 	// Network instead.
 	Pause, Resume func(ctx context.Context) error
-	// Network is how to reach the broker through another address; nil for a
-	// broker without a network.
+	// Network says how to reach the broker through a proxy. It is nil for a broker without a
+	// network.
 	Network *Network
 
 	// Full makes a destination that takes fewer than 100 messages and then refuses more.
-	// relieve lifts the limit and keeps what has arrived. nil: not available.
+	// relieve lifts the limit and keeps what has arrived. Optional.
 	Full func(ctx context.Context) (topic string, relieve func(context.Context) error, err error)
 	// Partial makes a destination that accepts some of 1,000 messages with different keys
-	// and refuses others, with the answers interleaved. nil: not available.
+	// and refuses others, with the answers interleaved.  Optional.
 	Partial func(ctx context.Context) (topic string, err error)
 	// Later returns a topic whose destination does not exist until create is called. The
-	// publisher must wait for it for at least three seconds. nil: not available.
+	// publisher must wait for it for at least three seconds.  Optional.
 	Later func(ctx context.Context) (topic string, create func(context.Context) error, err error)
 	// Expiring returns a publisher with a credential of its own. expire returns once the
 	// broker refuses that credential. renew puts a valid one where the publisher reads
-	// it. nil: not available.
+	// it.  Optional.
 	Expiring func(ctx context.Context) (p relay.Publisher, expire, renew func(context.Context) error, err error)
 
 	// TooLarge is a payload size that the broker always refuses, or 0 if it has no limit.

@@ -21,7 +21,7 @@ var refuseScenarios = []Scenario{
 			next := t.message(topic, "large")
 			t.deliver(p, next)
 			t.awaitAll(topic, next)
-			if n := count(t.settled(topic), m.ID); n > 0 {
+			if n := count(t.allArrived(topic), m.ID); n > 0 {
 				t.Errorf("the message that is too large arrived")
 			}
 		},
@@ -83,9 +83,9 @@ func refused(t *trial, err error, what string) {
 	case err == nil:
 		t.Errorf("%s was accepted", what)
 	case relay.IsUnavailable(err):
-		t.Errorf("%s opens the breaker, as if the broker were away: %v", what, err)
+		t.Errorf("%s failed as unavailable, which pauses its topic; want a permanent error: %v", what, err)
 	case !relay.IsPermanent(err):
-		t.Errorf("%s would be tried again and again: %v", what, err)
+		t.Errorf("%s failed with an error that a relay retries; want a permanent one: %v", what, err)
 	}
 }
 

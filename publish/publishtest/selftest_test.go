@@ -35,7 +35,7 @@ type breach struct {
 	repeats    bool // answers a duplicate with an error
 	forgetful  bool // takes a replay for a duplicate
 	foldsKeys  bool
-	trims      bool // takes white space from payloads
+	trims      bool // removes white space from payloads
 	nilIsEmpty bool
 	// message alters a message in transit.
 	message func(m *relay.Message)
@@ -49,11 +49,11 @@ type breach struct {
 	scribbles   bool // changes the caller's message
 	closedTakes bool // accepts what it is given after Close
 	busyLoses   bool // accepts and drops when many calls are under way
-	readsOnce   bool // keeps the credential it began with
+	readsOnce   bool // never reads a renewed credential
 	miscounts   bool // leaves the last result out
 	verdict     func(topic string, err error) error
 	results     func(errs []error)
-	sentence    string // in every error
+	sentence    string // precedes the text of every error
 }
 
 var (
@@ -318,7 +318,7 @@ func TestBrokenPublishersAreFound(t *testing.T) {
 			t.Log(took.Round(time.Millisecond))
 			for _, must := range b.fails {
 				if _, ok := failed[must]; !ok {
-					t.Errorf("%s did not fail", must)
+					t.Errorf("%s missed the defect, want it to fail", must)
 				}
 				delete(failed, must)
 			}
@@ -333,14 +333,14 @@ func TestBrokenPublishersAreFound(t *testing.T) {
 					t.Fatal(err)
 				}
 				if again[0].Status == publishtest.Failed {
-					t.Errorf("%s failed, which does not name what is broken: %s", r.Name, again[0].Got)
+					t.Errorf("%s failed, want it to pass, since the defect does not concern it: %s", r.Name, again[0].Got)
 				}
 			}
 		})
 	}
 }
 
-// only matches this name.
+// only returns a pattern that matches just this name.
 func only(name string) *regexp.Regexp {
 	return regexp.MustCompile("^" + regexp.QuoteMeta(name) + "$")
 }
@@ -398,11 +398,11 @@ func TestScenarios(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, s := range publishtest.Scenarios() {
 		if area, what, ok := strings.Cut(s.Name, "/"); !ok || area == "" || what == "" || strings.Contains(what, "/") || seen[s.Name] {
-			t.Errorf("name %q is not a new Area/WhatHolds", s.Name)
+			t.Errorf("name %q is repeated or is not of the form Area/WhatHolds", s.Name)
 		}
 		seen[s.Name] = true
 		if s.Promise == "" || strings.HasSuffix(s.Promise, ".") {
-			t.Errorf("%s: promise %q is no sentence without its full stop", s.Name, s.Promise)
+			t.Errorf("%s: promise %q must be a sentence without a full stop", s.Name, s.Promise)
 		}
 	}
 }
@@ -433,11 +433,11 @@ func TestSkipsAndKnown(t *testing.T) {
 		}
 	}
 	if _, err := publishtest.Check(t.Context(), publishtest.Target{}, nil); err == nil {
-		t.Error("an empty target is accepted")
+		t.Error("Check accepted an empty target")
 	}
 	bare.Known = map[string]string{"Accept/Nothing": "x"}
 	if _, err := publishtest.Check(t.Context(), bare, nil); err == nil {
-		t.Error("a Known that names no scenario is accepted")
+		t.Error("Check accepted a Known that names no scenario")
 	}
 }
 
@@ -493,7 +493,7 @@ const maxPayload = 1 << 20
 type request struct {
 	Received publishtest.Received
 	Expired  bool
-	NoData   bool // gob makes no difference between nil and empty
+	NoData   bool // gob does not distinguish nil from empty
 }
 
 type answer struct{ Error string }
@@ -502,7 +502,7 @@ type answer struct{ Error string }
 type broker struct {
 	breach
 	addr  string
-	pause sync.RWMutex // held while it stands still
+	pause sync.RWMutex // locked while the broker is paused
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -577,7 +577,7 @@ func (k *broker) topic() string {
 	return topic
 }
 
-// refusing makes a topic that gives the answer to its nth message if refuses(n).
+// refusing makes a topic that refuses its nth message with the given answer if refuses(n) is true.
 func (k *broker) refusing(answer string, refuses func(n int) bool) (topic string, lift func(context.Context) error) {
 	topic, n := k.topic(), 0
 	k.refusals.Store(topic, func() string {
@@ -675,7 +675,7 @@ func (k *broker) take(r *request) string {
 	}
 	k.topics[m.Topic] = append(held, *m)
 	if n := len(held); k.shuffled && n > 0 && n%5 == 0 && held[n-1].Key == m.Key || k.shuffled && n%10 == 9 {
-		for i := n - 1; i >= 0; i-- { // before the last of its key
+		for i := n - 1; i >= 0; i-- { // insert it before the last message of its key
 			if held[i].Key == m.Key && m.Key != "" {
 				all := k.topics[m.Topic]
 				all[i], all[n] = all[n], all[i]

@@ -48,7 +48,7 @@ const (
 	pollEvery = 20 * time.Millisecond
 	// retryEvery is the pause before a failed publish is tried again.
 	retryEvery = 50 * time.Millisecond
-	// runs is how often a scenario must fail if a slow machine may be the cause.
+	// runs is how often a scenario is tried if a slow machine may have caused its failure.
 	runs = 3
 )
 
@@ -115,8 +115,8 @@ func (t *trial) closeLater(p relay.Publisher) {
 	}
 }
 
-// through returns a publisher that reaches the broker through a proxy.
-func (t *trial) through() (relay.Publisher, *proxy.Proxy) {
+// proxied returns a publisher that reaches the broker through a proxy.
+func (t *trial) proxied() (relay.Publisher, *proxy.Proxy) {
 	x, err := proxy.Listen(t.ctx, t.target.Network.Address)
 	t.Must(err, "make a proxy")
 	t.Cleanup(x.Close)
@@ -129,7 +129,7 @@ func (t *trial) through() (relay.Publisher, *proxy.Proxy) {
 // stalling returns a publisher and functions that freeze and resume its broker.
 func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 	if t.target.Pause == nil || t.target.Resume == nil {
-		p, x := t.through()
+		p, x := t.proxied()
 		return p, func() { x.Silence(true) }, func() { x.Silence(false) }
 	}
 	stalled := false
@@ -148,7 +148,7 @@ func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 	return p, freeze, resume
 }
 
-// outlasting returns a context that is never canceled, for undoing faults.
+// outlasting returns a context that outlives the scenario, for undoing faults.
 func (t *trial) outlasting() context.Context { return context.WithoutCancel(t.ctx) }
 
 // kill kills the broker and returns a function that restarts it. Cleanup also restarts it.
@@ -193,15 +193,15 @@ func (t *trial) messages(topic string, n int) []relay.Message {
 	return ms
 }
 
-// forever bounds a call that nothing should delay.
-func (t *trial) forever() time.Duration { return max(callTimeout, t.target.Patience) }
+// hangLimit is how long a call may take before it counts as hanging.
+func (t *trial) hangLimit() time.Duration { return max(callTimeout, t.target.Patience) }
 
-// returns calls f and reports whether it returned.
+// returns calls f and reports whether it returned within hangLimit. If not, it records a finding.
 func (t *trial) returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
-	if !stall.Await(t.forever(), done) {
-		t.Errorf("%s did not return within %v", what, t.forever())
+	if !stall.Await(t.hangLimit(), done) {
+		t.Errorf("%s did not return within %v", what, t.hangLimit())
 		return false
 	}
 	return true
@@ -267,7 +267,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 
 func (t *trial) keepsSecret(err error) {
 	if err != nil && t.target.Secret != "" && strings.Contains(err.Error(), t.target.Secret) {
-		t.Errorf("an error holds the secret: %v", err)
+		t.Errorf("an error contains Target.Secret: %v", err)
 	}
 }
 
@@ -321,7 +321,7 @@ func (t *trial) persist(p relay.Publisher, ms ...relay.Message) bool {
 	}
 }
 
-// deliver is persist for the scenario's goroutine.
+// deliver is like persist, but ends the scenario on a failure.
 func (t *trial) deliver(p relay.Publisher, ms ...relay.Message) {
 	if !t.persist(p, ms...) {
 		runtime.Goexit()
@@ -335,8 +335,8 @@ func (t *trial) arrived(topic string) []Received {
 	return all
 }
 
-// settled returns the topic's messages once no more arrive.
-func (t *trial) settled(topic string) []Received {
+// allArrived returns the topic's messages once no more arrive.
+func (t *trial) allArrived(topic string) []Received {
 	const quiet = 10
 	last, since := -1, 0
 	all := t.arrived(topic)
@@ -367,7 +367,7 @@ func (t *trial) await(topic, what string, done func(got []Received) bool) {
 	}
 }
 
-// awaitAll waits for messages, each at least once, and compares them.
+// awaitAll waits until each message has arrived at least once, and checks that it is unchanged.
 func (t *trial) awaitAll(topic string, ms ...relay.Message) {
 	var all []Received
 	t.await(topic, fmt.Sprintf("%d messages that were accepted", len(ms)), func(got []Received) bool {
