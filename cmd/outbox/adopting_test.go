@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net/url"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,12 +14,13 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // importSection returns an engine's section of docs/adopting.md.
 func importSection(t *testing.T, heading string) string {
 	t.Helper()
-	_, rest, found := strings.Cut(readFile(t, filepath.Join("..", "..", "docs", "adopting.md")), "\n### "+heading+"\n")
+	_, rest, found := strings.Cut(cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "adopting.md")), "\n### "+heading+"\n")
 	if !found {
 		t.Fatalf("there is no section %s", heading)
 	}
@@ -41,43 +41,26 @@ func importQueries(t *testing.T, heading string) []string {
 }
 
 // everyDatabase runs a test on a new database of each available server.
-func everyDatabase(t *testing.T, test func(t *testing.T, engine string, s *shell, db *sql.DB)) {
+func everyDatabase(t *testing.T, test func(t *testing.T, engine string, s *cmdtest.Shell, db *sql.DB)) {
 	t.Helper()
-	open := func(t *testing.T, engine, dsn string) (*shell, *sql.DB) {
-		t.Helper()
-		e, err := engineNamed(engine)
-		if err != nil {
-			t.Fatal(err)
-		}
-		db, err := e.open(dsn)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = db.Close() })
-		return &shell{t, map[string]string{"OUTBOX_DSN": dsn}}, db
-	}
 	t.Run("sqlite", func(t *testing.T) {
-		s, db := open(t, "sqlite", "sqlite:"+filepath.Join(t.TempDir(), "shop.db"))
-		test(t, "SQLite", s, db)
+		s := cmdtest.New(t)
+		test(t, "SQLite", s, openDB(t, s.Env["OUTBOX_DSN"]))
 	})
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
 			for _, server := range containers.Servers(t, engine) {
 				t.Run(server.Version, func(t *testing.T) {
 					name := "shop_" + strings.ToLower(rand.Text()[:10])
-					query(t, engine, server.DSN, "CREATE DATABASE "+name)
-					t.Cleanup(func() { query(t, engine, server.DSN, "DROP DATABASE "+name) })
-					u, err := url.Parse(server.DSN)
-					if err != nil {
-						t.Fatal("the server's DSN is not a URL") // err may hold a password
-					}
+					execOn(t, server.DSN, "CREATE DATABASE "+name)
+					t.Cleanup(func() { execOn(t, server.DSN, "DROP DATABASE "+name) })
+					u := serverURL(t, server)
 					u.Path = "/" + name
-					s, db := open(t, engine, u.String())
 					heading := "MySQL and MariaDB"
 					if engine == "postgres" {
 						heading = "PostgreSQL"
 					}
-					test(t, heading, s, db)
+					test(t, heading, cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()}), openDB(t, u.String()))
 				})
 			}
 		})
@@ -108,16 +91,11 @@ func linesOf(t *testing.T, db *sql.DB, statement string) (lines []string) {
 // TestImport imports both layouts as docs/adopting.md says, with an interruption and a
 // relay in between.
 func TestImport(t *testing.T) {
-	everyDatabase(t, func(t *testing.T, engine string, s *shell, db *sql.DB) {
-		s.ok("", "migrate")
+	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, db *sql.DB) {
+		s.OK("", "migrate")
 		const rows = 25
 		queries := importQueries(t, engine)
-		exec := func(statement string) {
-			t.Helper()
-			if _, err := db.ExecContext(t.Context(), statement); err != nil {
-				t.Fatalf("%v\n%s", err, statement)
-			}
-		}
+		exec := func(statement string) { t.Helper(); execSQL(s, statement) }
 		exec(`CREATE TABLE outboxevent (id CHAR(36) PRIMARY KEY, aggregatetype VARCHAR(255) NOT NULL, aggregateid VARCHAR(255) NOT NULL,
 			type VARCHAR(255) NOT NULL, payload JSON NOT NULL, created_at INTEGER NOT NULL)`)
 		if engine == "PostgreSQL" {
@@ -141,13 +119,13 @@ func TestImport(t *testing.T) {
 			}
 			// The first run fails after two transactions of five lines, which get published.
 			// The second run completes.
-			s.fails(exitFailed, strings.Join(all[:12], "\n")+"\n{", []string{"enqueue", "--tx-size", "5"}, "lines 1-10 are committed")
-			got := s.deliver()
-			s.ok(strings.Join(lines(), "\n"), "enqueue", "--tx-size", "5")
+			s.Fails(exitFailed, strings.Join(all[:12], "\n")+"\n{", []string{"enqueue", "--tx-size", "5"}, "lines 1-10 are committed")
+			got := s.Deliver()
+			s.OK(strings.Join(lines(), "\n"), "enqueue", "--tx-size", "5")
 			if left := lines(); len(left) > 0 {
 				t.Errorf("query %d still finds %q", n, left)
 			}
-			got = append(got, s.deliver()...)
+			got = append(got, s.Deliver()...)
 			if len(got) != rows {
 				t.Errorf("query %d: %d messages", n, len(got))
 			}
@@ -186,8 +164,8 @@ func TestImport(t *testing.T) {
 // survive.
 func TestImportNumbers(t *testing.T) {
 	byteLine := regexp.MustCompile("(?m)^A `\\w+` body: `(.*)`\\.$")
-	everyDatabase(t, func(t *testing.T, engine string, s *shell, db *sql.DB) {
-		s.ok("", "migrate")
+	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, db *sql.DB) {
+		s.OK("", "migrate")
 		statement := importQueries(t, engine)[1]
 		column, body := map[string]string{"PostgreSQL": "BYTEA", "SQLite": "TEXT"}[engine], any([]byte{0, 255, '\\', 'x', '\n', 0xc3})
 		switch engine {
@@ -217,8 +195,8 @@ func TestImportNumbers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s.ok(strings.Join(linesOf(t, db, statement), "\n"), "enqueue")
-		got := s.deliver()
+		s.OK(strings.Join(linesOf(t, db, statement), "\n"), "enqueue")
+		got := s.Deliver()
 		ids := map[string]bool{}
 		for _, e := range got {
 			ids[e.ID] = true

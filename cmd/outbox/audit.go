@@ -10,6 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/google/uuid"
+
+	textpkg "github.com/outbox-suite/outbox/internal/text"
+
 	"github.com/outbox-suite/outbox"
 )
 
@@ -99,7 +103,7 @@ func audit(ctx context.Context, p *process, o *opened, before int64, limit int) 
 
 func forAuditJSON(a *outbox.Audited) auditedAction {
 	j := auditedAction{
-		Pos: a.Pos, ID: formatID(a.ID), BegunAt: a.BegunAt, Who: a.Who, Action: a.Action,
+		Pos: a.Pos, ID: uuid.UUID(a.ID).String(), BegunAt: a.BegunAt, Who: a.Who, Action: a.Action,
 		Selection: a.Selection, Reason: a.Why, Failure: a.Failure,
 	}
 	if a.Ended {
@@ -130,5 +134,5 @@ func osUser() string {
 	if host, err := os.Hostname(); err == nil {
 		who += "@" + host
 	}
-	return clip(printable(who), 80)
+	return textpkg.Clip(printable(who), 80)
 }

@@ -1,29 +1,30 @@
 package main
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // Each command that changes messages records who, what, how many and why. A dry run records
 // nothing.
 func TestAudit(t *testing.T) {
-	s := migrated(t)
-	if out := s.ok("", "audit"); out != "nothing is in the audit\n" {
+	s := cmdtest.Migrated(t)
+	if out := s.OK("", "audit"); out != "nothing is in the audit\n" {
 		t.Errorf("an empty audit is %q", out)
 	}
-	s.enqueueKeys("orders", 2, "a", "b")
-	s.refuse()
-	s.ok("", "requeue", "--all", "--dry-run")
-	s.ok("", "discard", "--key", "b", "--by", "jo", "--reason", "test\x1b orders")
-	s.ok("", "requeue", "--topic", "orders", "--limit", "5")
-	s.ok("", "replay", "--key", "b", "--dry-run")
-	s.ok("", "replay", "--key", "b", "--reason", "none was given up")
-	s.ok("", "replay", "--key", "b", "--state", "discarded", "--reason", "they were none")
-	s.ok("", "purge", "--older-than", "0s")
-	s.fails(exitUsage, "", []string{"discard", "--all", "--by", strings.Repeat("x", 300)}, "limit is 255")
+	s.EnqueueKeys("orders", 2, "a", "b")
+	s.Refuse()
+	s.OK("", "requeue", "--all", "--dry-run")
+	s.OK("", "discard", "--key", "b", "--by", "jo", "--reason", "test\x1b orders")
+	s.OK("", "requeue", "--topic", "orders", "--limit", "5")
+	s.OK("", "replay", "--key", "b", "--dry-run")
+	s.OK("", "replay", "--key", "b", "--reason", "none was given up")
+	s.OK("", "replay", "--key", "b", "--state", "discarded", "--reason", "they were none")
+	s.OK("", "purge", "--older-than", "0s")
+	s.Fails(exitUsage, "", []string{"discard", "--all", "--by", strings.Repeat("x", 300)}, "limit is 255")
 
 	var list struct {
 		Actions []struct {
@@ -33,9 +34,7 @@ func TestAudit(t *testing.T) {
 		}
 		NextBefore *int64 `json:"next_before"`
 	}
-	if err := json.Unmarshal([]byte(s.ok("", "audit", "--json")), &list); err != nil {
-		t.Fatal(err)
-	}
+	s.JSON(&list, "audit")
 	want := []struct {
 		action, selection, reason string
 		changed                   int
@@ -59,11 +58,11 @@ func TestAudit(t *testing.T) {
 			t.Errorf("%s was done by %q", a.Action, a.Who)
 		}
 	}
-	out := s.ok("", "audit", "--limit", "1")
+	out := s.OK("", "audit", "--limit", "1")
 	if !strings.Contains(out, "--before ") || strings.Count(out, "purge") != 1 {
 		t.Errorf("a page of one is\n%s", out)
 	}
-	if out := s.ok("", "audit"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"test\x1b orders"`) {
-		t.Errorf("a reason moves the cursor:\n%q", out)
+	if out := s.OK("", "audit"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"test\x1b orders"`) {
+		t.Errorf("a control character in a reason is not escaped:\n%q", out)
 	}
 }

@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
-	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,18 +11,10 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
-	"github.com/outbox-suite/outbox/sqlite"
-	"github.com/outbox-suite/outbox/telemetry"
 )
-
-func execSQL(t *testing.T, db *sql.DB, statement string) {
-	t.Helper()
-	if _, err := db.ExecContext(t.Context(), statement); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestReadyNoticesStandstill(t *testing.T) {
 	const (
@@ -49,24 +41,9 @@ func TestReadyNoticesStandstill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				ob := outboxtest.New(t, outbox.Config{})
-				tx, err := ob.DB().BeginTx(t.Context(), nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				for range 20 {
-					if _, err := ob.Enqueue(t.Context(), tx, outbox.Message{Topic: "t", Type: "x"}); err != nil {
-						t.Fatal(err)
-					}
-				}
-				if err := tx.Commit(); err != nil {
-					t.Fatal(err)
-				}
-				s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, usualPatience)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer s.close()
-				s.observer.Observe(relay.Polled{})
+				enqueueMessages(t, ob, slices.Repeat([]outbox.Message{{Topic: "t", Type: "x"}}, 20)...)
+				s, observer := testSite(t.Context(), t, ob)
+				observer.Observe(relay.Polled{})
 				want := func(text string) {
 					t.Helper()
 					if code, body := ask(t, s, "/readyz"); (code == 200) != (text == "ok") || !strings.Contains(body, text) {
@@ -76,16 +53,16 @@ func TestReadyNoticesStandstill(t *testing.T) {
 				time.Sleep(time.Second)
 				for i := range 4 {
 					want("ok")
-					if test.sql != "" {
-						execSQL(t, ob.DB(), test.sql)
+					if _, err := ob.DB().ExecContext(t.Context(), cmp.Or(test.sql, "SELECT 1")); err != nil {
+						t.Fatal(err)
 					}
 					for _, e := range test.events {
-						s.observer.Observe(e)
+						observer.Observe(e)
 					}
 					time.Sleep(time.Duration(20+i/3*10) * time.Second)
 				}
 				want(test.want)
-				s.observer.Observe(relay.Settled{Published: 1})
+				observer.Observe(relay.Settled{Published: 1})
 				want("ok")
 			})
 		})
@@ -140,20 +117,15 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 		"enqueued after the step": {old + laterDone + laterLane, exitFinding, "stands still, and no relay works"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, began := migrated(t), time.Now()
-			s.enqueueKeys("orders", 1, "k")
-			s.deliver()
-			s.enqueueKeys("orders", 1, "k")
-			db, err := sqlite.Open(sqlitePath(s.env["OUTBOX_DSN"]))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer db.Close()
-			execSQL(t, db, test.sql)
+			s, began := cmdtest.Migrated(t), time.Now()
+			s.EnqueueKeys("orders", 1, "k")
+			s.Deliver()
+			s.EnqueueKeys("orders", 1, "k")
+			execSQL(s, test.sql)
 			if test.code == exitFinding && time.Since(began) > survey.TooOld/2 {
 				test.want = "unhealthy" // the machine froze, which changes the cause
 			}
-			s.says(test.code, "health --max-age 1h", test.want)
+			s.Says(test.code, "health --max-age 1h", test.want)
 		})
 	}
 }
@@ -174,12 +146,7 @@ func timedOut(t *testing.T) (event relay.Event) {
 			stop()
 		}
 	})})
-	if err == nil {
-		err = ob.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := ob.Enqueue(ctx, tx, outbox.Message{Topic: "t", Type: "x"})
-			return err
-		})
-	}
+	enqueueMessages(t, ob, outbox.Message{Topic: "t", Type: "x"})
 	if err != nil || r.Run(ctx) != nil {
 		t.Fatal("the relay does not run:", err)
 	}

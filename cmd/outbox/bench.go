@@ -62,7 +62,7 @@ Example:
 				return usagef("only is not a regular expression: %w", err)
 			}
 			if b.options.Scale, err = bench.ScaleNamed(*scale); err != nil {
-				return usageError{err}
+				return asUsage(err)
 			}
 			switch {
 			case b.options.Rounds < 1:
@@ -110,10 +110,7 @@ func listMeasures(p *process, match *regexp.Regexp, asJSON bool) error {
 }
 
 func (b *benchRun) run(ctx context.Context, p *process, t target) error {
-	if err := t.fromEnv(p.getenv); err != nil {
-		return err
-	}
-	e, err := engineOf(t.dsn)
+	e, err := t.engine(p)
 	if err != nil {
 		return err
 	}
@@ -127,7 +124,7 @@ func (b *benchRun) run(ctx context.Context, p *process, t target) error {
 	if !known {
 		return usagef("no measure matches %q: --list names them", b.options.Match)
 	}
-	target, err := benchTarget(ctx, e, t.dsn)
+	target, err := benchTarget(ctx, t.dsn)
 	if err != nil {
 		return err
 	}
@@ -135,10 +132,7 @@ func (b *benchRun) run(ctx context.Context, p *process, t target) error {
 	if err := b.try(target.Baseline.Name); err != nil {
 		return err
 	}
-	var progress progressLine
-	if isTerminal(p.stderr) {
-		progress.w = p.stderr
-	}
+	progress := p.progress()
 	b.options.OnProgress = func(measure, how string) { progress.show("%s: %s", measure, how) }
 	b.options.OnRow = func(r bench.Row) {
 		progress.clear()
@@ -267,19 +261,22 @@ func showRow(p *process, r bench.Row) error {
 }
 
 // benchTarget returns the target for a DSN, with its engine's baseline.
-func benchTarget(ctx context.Context, e engine, dsn string) (bench.Target, error) {
-	db, err := e.openUnbounded(dsn)
+func benchTarget(ctx context.Context, dsn string) (bench.Target, error) {
+	d, db, err := reopen(dsn)
 	if err != nil {
-		return bench.Target{}, usageError{err}
+		return bench.Target{}, asUsage(err)
 	}
 	defer db.Close() //nolint:errcheck // nothing is written
-	baseline, err := baselineOf(ctx, e.name, db)
+	baseline, err := baselineOf(ctx, d.Name(), db)
 	if err != nil {
 		return bench.Target{}, err
 	}
 	return bench.Target{
-		Dialect: e.dialect(), Baseline: baseline,
-		Open:    func(context.Context) (*sql.DB, error) { return e.openUnbounded(dsn) },
+		Dialect: d, Baseline: baseline,
+		Open: func(context.Context) (*sql.DB, error) {
+			_, db, err := reopen(dsn)
+			return db, err
+		},
 		Process: relayProcess(dsn),
 	}, nil
 }

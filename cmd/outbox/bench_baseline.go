@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/bench"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
@@ -306,10 +307,8 @@ func mysqlPurged(ctx context.Context, db *sql.DB, mariaDB bool) error {
 		if length < few || time.Since(began) > patience {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -16,8 +15,8 @@ import (
 
 	"github.com/outbox-suite/outbox/bench"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // BenchmarkMeasures runs the measures of outbox bench, for use with benchstat.
@@ -25,14 +24,7 @@ func BenchmarkMeasures(b *testing.B) {
 	scale := scaleNamed(b, "quick")
 	on := func(name, dsn string) {
 		b.Run(name, func(b *testing.B) {
-			e, err := engineOf(dsn)
-			if err != nil {
-				b.Fatal(err)
-			}
-			target, err := benchTarget(b.Context(), e, dsn)
-			if err != nil {
-				b.Fatal(err)
-			}
+			target := targetOf(b, dsn)
 			bench.Benchmark(b, target, scale)
 		})
 	}
@@ -49,14 +41,12 @@ func BenchmarkMeasures(b *testing.B) {
 // Every measure runs end to end, at a size too small for meaningful figures.
 func TestBenchMeasuresEverything(t *testing.T) {
 	long.Skip(t)
-	t.Setenv(mainVariable, "1") // for relays that are processes
-	s := newShell(t)
+	t.Setenv(cmdtest.MainVariable, "1") // for relays that are processes
+	s := cmdtest.New(t)
 	dir := t.TempDir()
 	document, chart := filepath.Join(dir, "results.md"), filepath.Join(dir, "results.svg")
-	if err := os.WriteFile(document, []byte("# Speed\n\nBefore.\n\n<!-- bench sqlite -->\nold\n<!-- /bench sqlite -->\n\nAfter.\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out := s.ok("", "bench", "--scale", "tiny", "--rounds", "1", "--json", "--report", document, "--chart", chart)
+	cmdtest.WriteFile(t, document, "# Speed\n\nBefore.\n\n<!-- bench sqlite -->\nold\n<!-- /bench sqlite -->\n\nAfter.\n")
+	out := s.OK("", "bench", "--scale", "tiny", "--rounds", "1", "--json", "--report", document, "--chart", chart)
 
 	var report bench.Report
 	if err := json.Unmarshal([]byte(out), &report); err != nil {
@@ -75,7 +65,7 @@ func TestBenchMeasuresEverything(t *testing.T) {
 			t.Errorf("%s, %s: nothing happened", row.Measure, row.Case)
 		}
 		if (row.Baseline == nil) != (row.Against == "") || (row.Target == "") != (row.Met == "") {
-			t.Errorf("%s, %s: half a row: %+v", row.Measure, row.Case, row)
+			t.Errorf("%s, %s: the row is incomplete: %+v", row.Measure, row.Case, row)
 		}
 	}
 	for _, m := range bench.Measures() {
@@ -89,23 +79,23 @@ func TestBenchMeasuresEverything(t *testing.T) {
 	}
 	processorRows(t, report)
 	if report.Machine.Cores == 0 || len(report.Settings) == 0 || len(report.NotDurable) > 0 || !strings.Contains(report.Server, "SQLite") {
-		t.Errorf("the report says of the machine and the server: %+v", report)
+		t.Errorf("the report lacks the machine or the server: %+v", report)
 	}
 
-	text := readFile(t, document)
+	text := cmdtest.ReadFile(t, document)
 	for _, want := range []string{"# Speed\n\nBefore.\n\n", "\n\nAfter.\n", "](results.svg)", "| drain | batch 1000, 200 B, retention 0 |", "synchronous = 2"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the document lacks %q", want)
 		}
 	}
-	if strings.Contains(text, "\nold\n") || strings.Contains(text, s.env["OUTBOX_DSN"]) {
+	if strings.Contains(text, "\nold\n") || strings.Contains(text, s.Env["OUTBOX_DSN"]) {
 		t.Errorf("the document is\n%s", text)
 	}
-	for d := xml.NewDecoder(strings.NewReader(readFile(t, chart))); ; {
+	for d := xml.NewDecoder(strings.NewReader(cmdtest.ReadFile(t, chart))); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			t.Fatalf("the chart is no XML: %v", err)
+			t.Fatalf("the chart is not XML: %v", err)
 		}
 	}
 	noTables(t, s)
@@ -121,7 +111,7 @@ func processorRows(t *testing.T, report bench.Report) {
 			of[row.Case] = row.Ours.Median
 		}
 		if strings.Contains(row.Case, "the server and the kernel") {
-			t.Errorf("%s: %s is told of SQLite", row.Measure, row.Case)
+			t.Errorf("%s: %s is reported for SQLite, which has no server", row.Measure, row.Case)
 		}
 		if row.Unit == "%" && (row.Ours.High > 100 || row.Baseline.High > 100) {
 			t.Errorf("%s, %s: %v of %v", row.Measure, row.Case, row.Ours, row.Baseline)
@@ -148,7 +138,7 @@ func TestBenchRelayLog(t *testing.T) {
 	say("time=1 level=INFO msg=\"relay started\" engine=x\ntime=2 level=DEBUG msg=pol")
 	select {
 	case <-polled:
-		t.Fatal("it has polled before it said so")
+		t.Fatal("a poll is reported before its line is complete")
 	default:
 	}
 	say("led lanes=0\n")
@@ -162,20 +152,13 @@ func TestBenchRelayLog(t *testing.T) {
 	}
 }
 
-// A batch locks its rows and its lane's, and the loop its rows; InnoDB also counts what
-// it locks in indexes.
+// A relay locks a batch and its lane's row; the loop locks only the batch. InnoDB also counts
+// locks in indexes.
 func TestBenchRowsLocked(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
 			server := containers.Servers(t, engine)[0]
-			e, err := engineOf(server.DSN)
-			if err != nil {
-				t.Fatal(err)
-			}
-			target, err := benchTarget(t.Context(), e, server.DSN)
-			if err != nil {
-				t.Fatal(err)
-			}
+			target := targetOf(t, server.DSN)
 			report, err := bench.Run(t.Context(), target, bench.Options{
 				Rounds: 1, Scale: scaleNamed(t, "tiny"), Match: regexp.MustCompile("^rows-locked$"), NotDurable: true,
 			})
@@ -203,14 +186,7 @@ func TestBenchSteady(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
 			server := containers.Servers(t, engine)[0]
-			e, err := engineOf(server.DSN)
-			if err != nil {
-				t.Fatal(err)
-			}
-			target, err := benchTarget(t.Context(), e, server.DSN)
-			if err != nil {
-				t.Fatal(err)
-			}
+			target := targetOf(t, server.DSN)
 			report := runSteady(t, target)
 			rows := make(map[string]bench.Row)
 			for _, row := range report.Rows {
@@ -232,10 +208,10 @@ func TestBenchSteady(t *testing.T) {
 	}
 }
 
-// The producers' share is left out, and a figure that cannot be had becomes a note.
+// The producers' share is left out, and a missing figure becomes a note.
 func TestBenchSteadyWithoutServer(t *testing.T) {
-	s := newShell(t)
-	target := benchTargetOf(t, s)
+	s := cmdtest.New(t)
+	target := targetOf(t, s.Env["OUTBOX_DSN"])
 	if report := runSteady(t, target); len(report.Rows) > 0 || len(report.Notes) != 3 {
 		t.Errorf("rows %+v and notes %q, want three notes alone", report.Rows, report.Notes)
 	}
@@ -276,9 +252,9 @@ func runSteady(t *testing.T, target bench.Target) bench.Report {
 
 // Tables are removed when a run is interrupted.
 func TestBenchInterrupted(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
-	target := benchTargetOf(t, s)
+	target := targetOf(t, s.Env["OUTBOX_DSN"])
 	_, err := bench.Run(ctx, target, bench.Options{
 		Rounds: 1, Scale: scaleNamed(t, "tiny"),
 		OnRow: func(bench.Row) { cancel(errors.New("enough")) },
@@ -290,8 +266,8 @@ func TestBenchInterrupted(t *testing.T) {
 }
 
 func TestBenchRefusesWhatIsNotDurable(t *testing.T) {
-	s := newShell(t)
-	target := benchTargetOf(t, s)
+	s := cmdtest.New(t)
+	target := targetOf(t, s.Env["OUTBOX_DSN"])
 	target.Baseline.Settings = []bench.Setting{{Name: "synchronous", Query: "PRAGMA synchronous", Durable: []string{"9"}}}
 	opts := bench.Options{Rounds: 1, Scale: scaleNamed(t, "tiny"), Match: onlyRoundTrips}
 	if _, err := bench.Run(t.Context(), target, opts); !errors.Is(err, bench.ErrNotDurable) || !strings.Contains(err.Error(), "synchronous is 2, not 9") {
@@ -305,7 +281,7 @@ func TestBenchRefusesWhatIsNotDurable(t *testing.T) {
 }
 
 func TestBenchMistakes(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	dir := t.TempDir()
 	for _, c := range []struct {
 		args []string
@@ -321,22 +297,18 @@ func TestBenchMistakes(t *testing.T) {
 		{[]string{"--dsn", "oracle://x/y"}, "no baseline for oracle"},
 		{[]string{"--dsn", "sqlite::memory:"}, "name a file"},
 	} {
-		s.fails(2, "", append([]string{"bench"}, c.args...), c.want)
+		s.Fails(2, "", append([]string{"bench"}, c.args...), c.want)
 	}
-	if out := s.ok("", "bench", "--list"); !strings.Contains(out, "old-snapshot") {
+	if out := s.OK("", "bench", "--list"); !strings.Contains(out, "old-snapshot") {
 		t.Errorf("--list says:\n%s", out)
 	}
 }
 
-func benchTargetOf(t *testing.T, s *shell) bench.Target {
-	t.Helper()
-	e, err := engineOf(s.env["OUTBOX_DSN"])
+func targetOf(tb testing.TB, dsn string) bench.Target {
+	tb.Helper()
+	target, err := benchTarget(tb.Context(), dsn)
 	if err != nil {
-		t.Fatal(err)
-	}
-	target, err := benchTarget(t.Context(), e, s.env["OUTBOX_DSN"])
-	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	return target
 }
@@ -351,13 +323,9 @@ func scaleNamed(tb testing.TB, name string) bench.Scale {
 }
 
 // noTables fails if the database has tables.
-func noTables(t *testing.T, s *shell) {
+func noTables(t *testing.T, s *cmdtest.Shell) {
 	t.Helper()
-	db, err := sqlite.Open(sqlitePath(s.env["OUTBOX_DSN"]))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
+	db := openDB(t, s.Env["OUTBOX_DSN"])
 	var left int
 	if err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'").Scan(&left); err != nil {
 		t.Fatal(err)

@@ -22,8 +22,8 @@ func TestTuneCollector(t *testing.T) {
 	}{
 		{"the defaults", nil, 0, 0, 400, 448 << 20},
 		{"as the flags say", nil, 2, 1 << 20, 400, 76 << 20},
-		{"a limit of one's own", map[string]string{"GOMEMLIMIT": "1GiB"}, 0, 0, 400, math.MaxInt64},
-		{"a growth of one's own", map[string]string{"GOGC": "50"}, 0, 0, 100, math.MaxInt64},
+		{"GOMEMLIMIT is set", map[string]string{"GOMEMLIMIT": "1GiB"}, 0, 0, 400, math.MaxInt64},
+		{"GOGC is set", map[string]string{"GOGC": "50"}, 0, 0, 100, math.MaxInt64},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			restore := tuneCollector(func(name string) string { return tt.env[name] }, tt.workers, tt.bytes)
@@ -35,7 +35,7 @@ func TestTuneCollector(t *testing.T) {
 			}
 			restore()
 			if percent, limit := debug.SetGCPercent(100), debug.SetMemoryLimit(-1); percent != 100 || limit != math.MaxInt64 {
-				t.Errorf("afterwards it is %d%% and %d bytes, as if it stayed", percent, limit)
+				t.Errorf("after restore it is %d%% and %d bytes, want the old values", percent, limit)
 			}
 		})
 	}

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// completionCommand is a function because its script lists all commands, including itself.
-func completionCommand() command {
-	scripts := map[string]func(io.Writer) error{"bash": completeBash, "zsh": completeZsh, "fish": completeFish}
+func (g *cliProgram) completionCommand() command {
+	scripts := map[string]func(io.Writer) error{"bash": g.completeBash, "zsh": g.completeZsh, "fish": g.completeFish}
 	shells := []string{"bash", "zsh", "fish"}
 	return command{
 		name: "completion", summary: "print a shell completion script", args: " " + strings.Join(shells, "|"), words: shells,
@@ -30,9 +29,9 @@ Example:
 }
 
 // commandNames returns the names of all commands, including help.
-func commandNames() []string {
+func (g *cliProgram) commandNames() []string {
 	all := []string{"help"}
-	for _, c := range commands() {
+	for _, c := range g.all() {
 		all = append(all, c.name)
 	}
 	slices.Sort(all)
@@ -40,7 +39,7 @@ func commandNames() []string {
 }
 
 // completeBash writes a script that needs no completion package and works in macOS's bash 3.2.
-func completeBash(w io.Writer) error {
+func (g *cliProgram) completeBash(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Completion of outbox for bash: source <(outbox completion bash)
 _outbox() {
@@ -50,8 +49,8 @@ _outbox() {
     else
         case ${COMP_WORDS[1]} in
         help) words='%s' ;;
-`, strings.Join(commandNames(), " "), strings.Join(commandNames(), " "))
-	for _, c := range commands() {
+`, strings.Join(g.commandNames(), " "), strings.Join(g.commandNames(), " "))
+	for _, c := range g.all() {
 		words := slices.Clone(c.words)
 		fs, _ := c.flags()
 		for _, f := range described(fs) {
@@ -70,7 +69,7 @@ complete -o default -F _outbox outbox
 }
 
 // completeZsh writes a script that can be sourced, or loaded from fpath as _outbox.
-func completeZsh(w io.Writer) error {
+func (g *cliProgram) completeZsh(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString(`#compdef outbox
 # Completion of outbox for zsh: source <(outbox completion zsh), after compinit.
@@ -80,7 +79,7 @@ _outbox() {
         commands=(
             'help:explain the program, or a command'
 `)
-	for _, c := range commands() {
+	for _, c := range g.all() {
 		fmt.Fprintf(&b, "            %s\n", inShell(c.name+":"+c.summary))
 	}
 	fmt.Fprintf(&b, `        )
@@ -91,9 +90,9 @@ _outbox() {
     ((CURRENT -= 1))
     case $words[1] in
     help) compadd -- %s ;;
-`, strings.Join(commandNames(), " "))
+`, strings.Join(g.commandNames(), " "))
 	escape := strings.NewReplacer("[", `\[`, "]", `\]`, ":", `\:`)
-	for _, c := range commands() {
+	for _, c := range g.all() {
 		fmt.Fprintf(&b, "    %s)\n        _arguments \\\n", c.name)
 		fs, _ := c.flags()
 		for _, f := range described(fs) {
@@ -120,7 +119,7 @@ fi
 	return err
 }
 
-func completeFish(w io.Writer) error {
+func (g *cliProgram) completeFish(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString("# Completion of outbox for fish: outbox completion fish | source\n")
 	quote := func(text string) string {
@@ -128,8 +127,8 @@ func completeFish(w io.Writer) error {
 	}
 	first := "complete -c outbox -n __fish_use_subcommand -f -a %s -d %s\n"
 	fmt.Fprintf(&b, first, "help", quote("explain the program, or a command"))
-	fmt.Fprintf(&b, "complete -c outbox -n '__fish_seen_subcommand_from help' -f -a %s\n", quote(strings.Join(commandNames(), " ")))
-	for _, c := range commands() {
+	fmt.Fprintf(&b, "complete -c outbox -n '__fish_seen_subcommand_from help' -f -a %s\n", quote(strings.Join(g.commandNames(), " ")))
+	for _, c := range g.all() {
 		fmt.Fprintf(&b, first, c.name, quote(c.summary))
 		of := "complete -c outbox -n '__fish_seen_subcommand_from " + c.name + "'"
 		fs, _ := c.flags()

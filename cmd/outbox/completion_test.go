@@ -4,34 +4,20 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-)
 
-// required skips the test if a program is missing, or fails it if OUTBOX_REQUIRE names the
-// program.
-func required(t *testing.T, program string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err == nil {
-		return
-	}
-	if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), program) {
-		t.Fatalf("OUTBOX_REQUIRE names %s, which is not installed", program)
-	}
-	t.Skipf("%s is not installed", program)
-}
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
 
 // shellRuns runs a script with the completion file's path in COMPLETION, and returns its output
 // lines.
 func shellRuns(t *testing.T, shell, script string, args ...string) []string {
 	t.Helper()
-	required(t, shell)
-	path := filepath.Join(t.TempDir(), "_outbox")
-	if err := os.WriteFile(path, []byte(newShell(t).ok("", "completion", shell)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	long.Program(t, shell)
+	path := cmdtest.File(t, cmdtest.New(t).OK("", "completion", shell))
 	cmd := exec.CommandContext(t.Context(), shell, append(args, "-c", script)...)
 	cmd.Env = []string{"COMPLETION=" + path, "HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH"), "LC_ALL=C.UTF-8"}
 	var out, errs bytes.Buffer
@@ -47,10 +33,10 @@ func asked(t *testing.T) (lines []string, want [][]string) {
 	t.Helper()
 	add := func(line string, words ...string) { lines, want = append(lines, line), append(want, words) }
 	var all []string
-	for _, c := range commands() {
+	for _, c := range outboxProgram.all() {
 		all = append(all, c.name)
 		var flags []string
-		for line := range strings.Lines((&shell{t, nil}).ok("", c.name, "--help")) {
+		for line := range strings.Lines(cmdtest.With(t, nil).OK("", c.name, "--help")) {
 			if strings.HasPrefix(line, "  --") {
 				flags = append(flags, strings.Fields(line)[0])
 			}
@@ -129,8 +115,8 @@ func TestCompletionZsh(t *testing.T) {
 }
 
 func TestCompletionMistakes(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	for _, args := range [][]string{{"completion"}, {"completion", "tcsh"}, {"completion", "bash", "zsh"}} {
-		s.fails(exitUsage, "", args, "takes one argument: bash, zsh, fish")
+		s.Fails(exitUsage, "", args, "takes one argument: bash, zsh, fish")
 	}
 }

@@ -45,7 +45,7 @@ func checkShopFile(p *process, path string) error {
 	if path == "" {
 		return usagef("no file: give --config or set OUTBOX_CONFIG")
 	}
-	r := &shopRun{relayRun: &relayRun{config: path}, p: p, dry: true}
+	r := &loader{flags: &relayRun{config: path}, p: p, dry: true}
 	defer r.closeUnused(nil)
 	list, err := r.load()
 	if err != nil {

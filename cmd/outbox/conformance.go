@@ -12,11 +12,9 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
@@ -179,19 +177,14 @@ func listScenarios(p *process, match *regexp.Regexp, asJSON bool) error {
 }
 
 func conform(ctx context.Context, p *process, t target, c conformanceRun) error {
-	if err := t.fromEnv(p.getenv); err != nil {
-		return err
-	}
-	e, err := engineOf(t.dsn)
+	e, err := t.engine(p)
 	if err != nil {
 		return err
 	}
 	// Remove the tables even if the reader of our output goes away.
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	broken := make(chan os.Signal, 1)
-	signal.Notify(broken, syscall.SIGPIPE)
-	defer signal.Stop(broken)
+	defer ignoreBrokenPipe()()
 	var names []string
 	for _, s := range conformance.Scenarios() {
 		if c.match.MatchString(s.Name) {
@@ -258,15 +251,13 @@ func conform(ctx context.Context, p *process, t target, c conformanceRun) error 
 	case err != nil:
 		return err
 	case n[conformance.Failed] > 0:
-		return findingError{} // already printed
+		return errFinding // already printed
 	case n[conformance.Inconclusive] > 0:
 		return errInconclusive
 	default:
 		return nil
 	}
 }
-
-var errInconclusive = errors.New("no promise was broken, but some scenarios have no verdict; their lines say what to change")
 
 // writeReports overwrites each file with the report.
 func writeReports(paths []string, report conformance.Report) error {
@@ -308,7 +299,7 @@ func network(e engine, dsn string) *conformance.Network {
 	}
 }
 
-// reopen opens the database in a child process of the suite.
+// reopen opens a DSN's database for callers that choose their own concurrency.
 func reopen(dsn string) (dialect.Dialect, *sql.DB, error) {
 	e, err := engineOf(dsn)
 	if err != nil {

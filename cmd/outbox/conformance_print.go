@@ -21,7 +21,7 @@ type suitePrinter struct {
 	// results gets a line for each scenario that ends.
 	results      io.Writer
 	total, width int
-	line         progressLine
+	line         *progressLine
 
 	mu      sync.Mutex
 	done    int
@@ -37,7 +37,7 @@ type runningScenario struct {
 // newSuitePrinter returns a printer for the named scenarios. With asJSON, it leaves standard
 // output to the report.
 func newSuitePrinter(p *process, names []string, asJSON bool) *suitePrinter {
-	s := &suitePrinter{p: p, results: p.stdout, total: len(names), running: make(map[string]*runningScenario)}
+	s := &suitePrinter{p: p, line: p.progress(), results: p.stdout, total: len(names), running: make(map[string]*runningScenario)}
 	if asJSON {
 		s.results = p.stderr
 	}
@@ -46,8 +46,7 @@ func newSuitePrinter(p *process, names []string, asJSON bool) *suitePrinter {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if isTerminal(p.stderr) {
-		s.line.w = p.stderr
+	if s.line.visible() {
 		s.showCount()
 	} else {
 		s.silence = time.AfterFunc(longestSilence, s.breakSilence)

@@ -12,15 +12,16 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // The Markdown and JSON reports of a run agree.
 func TestConformanceReports(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	dir := t.TempDir()
 	markdown, asJSON := filepath.Join(dir, "report.md"), filepath.Join(dir, "report.json")
-	out := s.ok("", "conformance", "--short", "--seed", "7", "--scenario", "^(Enqueue/RollbackLeavesNothing|Restore/)",
+	out := s.OK("", "conformance", "--short", "--seed", "7", "--scenario", "^(Enqueue/RollbackLeavesNothing|Restore/)",
 		"--report", markdown, "--report", asJSON)
 	if _, last, _ := strings.Cut(out, "(seed 7)\n"); !strings.HasPrefix(last, versionLine()+" on SQLite 3.") {
 		t.Errorf("the report ends with %q, want the versions", last)
@@ -29,13 +30,13 @@ func TestConformanceReports(t *testing.T) {
 		t.Errorf("the command says:\n%s", out)
 	}
 	var report conformance.Report
-	if err := json.Unmarshal([]byte(readFile(t, asJSON)), &report); err != nil {
+	if err := json.Unmarshal([]byte(cmdtest.ReadFile(t, asJSON)), &report); err != nil {
 		t.Fatal(err)
 	}
 	if report.Seed != 7 || !report.Short || report.Program == "" || report.Began.IsZero() || len(report.Results) != 2 || report.Chosen != 2 {
 		t.Errorf("the JSON report is %+v", report)
 	}
-	text := readFile(t, markdown)
+	text := cmdtest.ReadFile(t, markdown)
 	for _, want := range []string{
 		"# Conformance of SQLite", "**Every promise that was tried held**: 1 passed, 0 failed, 0 known to fail, 1 skipped.",
 		"- Seed: 7\n", "- Loads: short\n", "| Enqueue/RollbackLeavesNothing | passed |", "no flag enables that",
@@ -45,35 +46,33 @@ func TestConformanceReports(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, dir) || strings.Contains(text, "sqlite:") {
-		t.Errorf("the report tells the DSN:\n%s", text)
+		t.Errorf("the report shows the DSN:\n%s", text)
 	}
 }
 
 // An interrupted run reports only its finished scenarios.
 func TestConformanceInterrupted(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	asJSON := filepath.Join(t.TempDir(), "report.json")
 	markdown := strings.TrimSuffix(asJSON, "json") + "md"
 	ctx, interrupt := context.WithCancelCause(t.Context())
-	var said buffer
-	code := run(ctx, &process{
-		stdout: writerFunc(func(p []byte) (int, error) { // the first result
-			interrupt(interrupted{syscall.SIGINT})
-			return len(p), nil
-		}),
-		stderr: &said, getenv: func(name string) string { return s.env[name] },
-	}, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
+	var said cmdtest.Buffer
+	firstResult := writerFunc(func(p []byte) (int, error) {
+		interrupt(interrupted{signal: syscall.SIGINT})
+		return len(p), nil
+	})
+	code := cmdtest.InProcess(ctx, nil, firstResult, &said, s.Getenv, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
 	if code != exitSignal+int(syscall.SIGINT) {
 		t.Errorf("it exits with %d: %s", code, said.String())
 	}
 	var report conformance.Report
-	if err := json.Unmarshal([]byte(readFile(t, asJSON)), &report); err != nil {
+	if err := json.Unmarshal([]byte(cmdtest.ReadFile(t, asJSON)), &report); err != nil {
 		t.Fatal(err)
 	}
 	if report.Chosen != 3 || len(report.Results) != 1 || report.Results[0].Status != conformance.Passed {
 		t.Errorf("the JSON report is %+v", report)
 	}
-	if text := readFile(t, markdown); !strings.Contains(text, "**Ended early, with 1 of 3 scenarios done: every promise that was tried held**: 1 passed") {
+	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**Ended early, with 1 of 3 scenarios done: every promise that was tried held**: 1 passed") {
 		t.Errorf("the Markdown report is:\n%s", text)
 	}
 	noTables(t, s)
@@ -81,23 +80,21 @@ func TestConformanceInterrupted(t *testing.T) {
 
 // A scenario that runs out of time has its own mark and exit code.
 func TestConformanceInconclusive(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	markdown := filepath.Join(t.TempDir(), "report.md")
-	var out, said buffer
-	code := run(t.Context(), &process{stdout: &out, stderr: &said, getenv: func(name string) string { return s.env[name] }},
-		[]string{"conformance", "--timeout", "1ns", "--scenario", "^(Enqueue/RollbackLeavesNothing|Move/CarriesEverything)$", "--report", markdown})
-	if code != 4 || !strings.Contains(said.String(), "no verdict") {
-		t.Errorf("it exits with %d: %s", code, said.String())
+	r := s.Run(nil, "conformance", "--timeout", "1ns", "--scenario", "^(Enqueue/RollbackLeavesNothing|Move/CarriesEverything)$", "--report", markdown)
+	if r.Code != 4 || !strings.Contains(r.Err, "no verdict") {
+		t.Errorf("got %v, want exit code 4 and its reason", r)
 	}
 	for _, want := range []string{
 		"inconclusive  Enqueue/RollbackLeavesNothing", "1 of 2\n", "raise --timeout", "rerun: ",
 		"2 of 2  it needs a second database: name one with --move-to\n", "0 passed, 0 failed, 1 skipped, 1 inconclusive",
 	} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("the output lacks %q:\n%s", want, out.String())
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, r.Out)
 		}
 	}
-	if text := readFile(t, markdown); !strings.Contains(text, "**No promise was broken, but 1 of 2 scenarios were inconclusive**") {
+	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**No promise was broken, but 1 of 2 scenarios were inconclusive**") {
 		t.Errorf("the Markdown report is:\n%s", text)
 	}
 	noTables(t, s)
@@ -118,7 +115,7 @@ func TestConformanceAdvice(t *testing.T) {
 
 func TestConformanceBreaksSilence(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var out, said buffer
+		var out, said cmdtest.Buffer
 		s := newSuitePrinter(&process{stdout: &out, stderr: &said}, []string{"A/Quick", "B/Slow", "C/Soak"}, true)
 		for _, name := range []string{"A/Quick", "B/Slow", "C/Soak"} {
 			s.start(name)
@@ -147,7 +144,7 @@ type writerFunc func(p []byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestConformanceMistakes(t *testing.T) {
-	s := newShell(t)
+	s := cmdtest.New(t)
 	dir := t.TempDir()
 	for _, c := range []struct {
 		args []string
@@ -160,21 +157,19 @@ func TestConformanceMistakes(t *testing.T) {
 		{[]string{"--report", filepath.Join(dir, "report.txt")}, "must end in .md or .json"},
 		{[]string{"--report", filepath.Join(dir, "no", "such", "report.md")}, "no such file or directory"},
 	} {
-		s.fails(2, "", append([]string{"conformance"}, c.args...), c.want)
+		s.Fails(2, "", append([]string{"conformance"}, c.args...), c.want)
 	}
 	// A run that cannot start leaves no report.
 	report := filepath.Join(dir, "report.md")
-	s.fails(2, "", []string{"conformance", "--scenario", "^NoSuch/", "--report", report}, "no scenario matches")
+	s.Fails(2, "", []string{"conformance", "--scenario", "^NoSuch/", "--report", report}, "no scenario matches")
 	if _, err := os.Stat(report); !os.IsNotExist(err) {
 		t.Errorf("a report without a run: %v", err)
 	}
 	// It also leaves an existing report unchanged.
-	if err := os.WriteFile(report, []byte("of another run"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s.fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
-	if text := readFile(t, report); text != "of another run" {
-		t.Errorf("a run that came to nothing left the report as %q", text)
+	cmdtest.WriteFile(t, report, "of another run")
+	s.Fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
+	if text := cmdtest.ReadFile(t, report); text != "of another run" {
+		t.Errorf("a run that could not start changed the report to %q", text)
 	}
 }
 
@@ -201,8 +196,8 @@ func TestConformanceNamesWhereItMoves(t *testing.T) {
 	long.Skip(t)
 	dir := t.TempDir()
 	report := filepath.Join(dir, "report.md")
-	newShell(t).ok("", "conformance", "--short", "--scenario", "^Move/CarriesEverything$", "--move-to", "sqlite:"+filepath.Join(dir, "new.db"), "--report", report)
-	if text := readFile(t, report); !strings.Contains(text, "- Moves to: SQLite 3.") || !strings.Contains(text, " 1 passed") {
+	cmdtest.New(t).OK("", "conformance", "--short", "--scenario", "^Move/CarriesEverything$", "--move-to", "sqlite:"+filepath.Join(dir, "new.db"), "--report", report)
+	if text := cmdtest.ReadFile(t, report); !strings.Contains(text, "- Moves to: SQLite 3.") || !strings.Contains(text, " 1 passed") {
 		t.Errorf("the report is:\n%s", text)
 	}
 }

@@ -46,7 +46,7 @@ func (e engine) path(dsn string) (string, error) {
 	path, err := e.file(dsn)
 	switch {
 	case err != nil:
-		return "", usageError{err}
+		return "", asUsage(err)
 	case path == "":
 		return "", usagef("a database in memory is not durable and is gone when the command ends: name a file")
 	}
@@ -248,10 +248,7 @@ func (o *opened) close() { _ = o.DB().Close() }
 
 // inspect opens the outbox with its stored number of lanes, even if the database is not ready.
 func (t *target) inspect(ctx context.Context, p *process) (*opened, error) {
-	if err := t.fromEnv(p.getenv); err != nil {
-		return nil, err
-	}
-	e, err := engineOf(t.dsn)
+	e, err := t.engine(p)
 	if err != nil {
 		return nil, err
 	}
@@ -260,7 +257,7 @@ func (t *target) inspect(ctx context.Context, p *process) (*opened, error) {
 	}
 	db, err := e.open(t.dsn)
 	if err != nil {
-		return nil, usageError{err}
+		return nil, asUsage(err)
 	}
 	o, err := t.bind(ctx, db, e)
 	if err != nil {
@@ -302,7 +299,8 @@ func (t *target) open(ctx context.Context, p *process) (*opened, error) {
 
 // examine opens an outbox that exists, for commands that report its problems.
 func (t *target) examine(ctx context.Context, p *process) (*opened, error) {
-	if err := t.exists(p); err != nil {
+	e, err := t.engine(p)
+	if err = cmp.Or(err, e.exists(t.dsn)); err != nil {
 		return nil, err
 	}
 	o, err := t.inspect(ctx, p)
@@ -322,20 +320,21 @@ func (o *opened) checked(ctx context.Context) (*opened, error) {
 }
 
 // exists fails if an embedded database's file is missing, since opening would create it.
-func (t *target) exists(p *process) error {
-	if err := t.fromEnv(p.getenv); err != nil {
-		return err
-	}
-	e, err := engineOf(t.dsn)
-	if err != nil {
-		return err
-	}
-	path, err := e.path(t.dsn)
+func (e engine) exists(dsn string) error {
+	path, err := e.path(dsn)
 	if path == "" {
 		return err
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the database file does not exist: run `outbox migrate`, or check the path in the dsn")
+		return errors.New("the database file does not exist: run `outbox migrate`, or check the path in the dsn")
 	}
 	return nil
+}
+
+// engine fills in unset flags from the environment, and returns the engine of the DSN.
+func (t *target) engine(p *process) (engine, error) {
+	if err := t.fromEnv(p.getenv); err != nil {
+		return engine{}, err
+	}
+	return engineOf(t.dsn)
 }

@@ -9,23 +9,24 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 func TestDSNFormsNameOneFile(t *testing.T) {
-	s := migrated(t)
-	s.ok(order, "enqueue")
-	path := sqlitePath(s.env["OUTBOX_DSN"])
-	s.env["OUTBOX_PREFIX"], s.env["OUTBOX_LANES"], s.env["OUTBOX_PUBLISH"] = "outbox\r", "4\n", "discard:\r\n"
+	s := cmdtest.Migrated(t)
+	s.OK(order, "enqueue")
+	path := fileOf(s)
+	s.Env["OUTBOX_PREFIX"], s.Env["OUTBOX_LANES"], s.Env["OUTBOX_PUBLISH"] = "outbox\r", "4\n", "discard:\r\n"
 	for _, form := range []string{"sqlite:%s\n", "\ufeff sqlite://%s \r\n", "sqlite:%s?_pragma=foreign_keys(1)", "sqlite:file:%s?mode=rw", "file:%s?_txlock=immediate"} {
 		dsn := fmt.Sprintf(form, filepath.ToSlash(path))
-		s.env["OUTBOX_DSN"] = dsn
-		if out := s.ok("", "migrate", "--dsn", dsn); !strings.Contains(out, "up to date") || s.status("ready") != 1 {
+		s.Env["OUTBOX_DSN"] = dsn
+		if out := s.OK("", "migrate", "--dsn", dsn); !strings.Contains(out, "up to date") || s.Status("ready") != 1 {
 			t.Errorf("%q names another database: %s", dsn, out)
 		}
 	}
-	s.says(exitOK, "relay --until-empty", "published=1")
-	s.says(exitUsage, "status --dsn file:x?mode=memory", "name a file")
-	s.fails(exitUsage, "", []string{"migrate", "--dsn", "sqlite:" + path + "2?nonsense=1"}, "_pragma")
+	s.Says(exitOK, "relay --until-empty", "published=1")
+	s.Says(exitUsage, "status --dsn file:x?mode=memory", "name a file")
+	s.Fails(exitUsage, "", []string{"migrate", "--dsn", "sqlite:" + path + "2?nonsense=1"}, "_pragma")
 	if files, err := os.ReadDir(filepath.Dir(path)); err != nil || len(files) != 1 {
 		t.Errorf("the folder holds %v, %v", files, err)
 	}
@@ -33,15 +34,15 @@ func TestDSNFormsNameOneFile(t *testing.T) {
 
 // Version 0.1.0 made the line end part of the file's name.
 func TestFileNamedWithLineEndStaysInUse(t *testing.T) {
-	s := migrated(t)
-	s.ok(order, "enqueue")
-	path := sqlitePath(s.env["OUTBOX_DSN"])
+	s := cmdtest.Migrated(t)
+	s.OK(order, "enqueue")
+	path := fileOf(s)
 	if err := os.Rename(path, path+"\n"); err != nil {
 		t.Fatal(err)
 	}
-	s.env["OUTBOX_DSN"] += "\n"
-	s.ok("", "migrate", "--dsn", s.env["OUTBOX_DSN"])
-	if s.status("ready") != 1 {
+	s.Env["OUTBOX_DSN"] += "\n"
+	s.OK("", "migrate", "--dsn", s.Env["OUTBOX_DSN"])
+	if s.Status("ready") != 1 {
 		t.Error("the message was left behind")
 	}
 }
@@ -51,8 +52,8 @@ func TestTornDSNIsRefused(t *testing.T) {
 	for _, scheme := range []string{"postgres", "mysql", "mariadb", "sqlserver", "oracle"} {
 		for _, char := range "/?#" {
 			dsn := fmt.Sprintf("%s://app:x@%[2]s%c%s@%[2]s/shop", scheme, address, char, marker)
-			s := &shell{t, map[string]string{"OUTBOX_DSN": dsn}}
-			if text := s.says(exitUsage, "health", "percent-encode"); strings.Contains(text, marker) || strings.Contains(text, "127.0.0.1") {
+			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
+			if text := s.Says(exitUsage, "health", "percent-encode"); strings.Contains(text, marker) || strings.Contains(text, "127.0.0.1") {
 				t.Errorf("%s: the error shows part of the password: %s", dsn, text)
 			}
 		}
@@ -73,8 +74,8 @@ func TestMySQLDriverForm(t *testing.T) {
 			for _, server := range containers.Servers(t, engine) {
 				s, u := onServer(t, server), serverURL(t, server)
 				password, _ := u.User.Password()
-				s.env["OUTBOX_DSN"] = fmt.Sprintf("%s:%s@tcp(%s)%s?%s", u.User.Username(), password, u.Host, u.Path, u.RawQuery)
-				s.says(exitOK, "health")
+				s.Env["OUTBOX_DSN"] = fmt.Sprintf("%s:%s@tcp(%s)%s?%s", u.User.Username(), password, u.Host, u.Path, u.RawQuery)
+				s.Says(exitOK, "health")
 			}
 		})
 	}
@@ -93,8 +94,8 @@ func TestRefusedLoginNamesTheCause(t *testing.T) {
 	for _, server := range containers.Servers(t, "postgres") {
 		u := serverURL(t, server)
 		u.User, u.RawQuery = url.UserPassword("nobody", marker), "sslmode=prefer"
-		s := &shell{t, map[string]string{"OUTBOX_DSN": u.String()}}
-		if before, _, _ := strings.Cut(s.says(exitFailed, "status", `"nobody"`), `"nobody"`); strings.Contains(before, "tls error") {
+		s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()})
+		if before, _, _ := strings.Cut(s.Says(exitFailed, "status", `"nobody"`), `"nobody"`); strings.Contains(before, "tls error") {
 			t.Errorf("the error begins with %s", before)
 		}
 	}
@@ -110,7 +111,7 @@ func TestPoolFitsTheWork(t *testing.T) {
 			}
 			stop()
 		}
-		db, err := benchTargetOf(t, s).Open(t.Context())
+		db, err := targetOf(t, server.DSN).Open(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/demo"
 	"github.com/outbox-suite/outbox/internal/secret"
 )
@@ -89,7 +87,7 @@ func showMainJob(ctx context.Context, p *process, cfg demo.Config, dsns []string
 	if publish != "" {
 		b, err := demoBroker(p, publish)
 		if err != nil {
-			return usageError{err}
+			return asUsage(err)
 		}
 		defer b.close()
 		cfg.Broker = b
@@ -109,14 +107,7 @@ func showMainJob(ctx context.Context, p *process, cfg demo.Config, dsns []string
 		return err
 	}
 	cfg.Embedded = func(path string) string { return "sqlite:" + path }
-	cfg.Open = func(dsn string) (*sql.DB, dialect.Dialect, error) {
-		e, err := engineOf(dsn)
-		if err != nil {
-			return nil, nil, err
-		}
-		db, err := e.openUnbounded(dsn)
-		return db, e.dialect(), err
-	}
+	cfg.Open = reopen
 	cfg.Progress = io.Discard
 	if isTerminal(p.stderr) {
 		cfg.Progress = p.stderr
@@ -164,7 +155,7 @@ func endDemo[R any](ctx context.Context, p *process, r R, ok bool, err error, se
 		err = asText(p.stdout, r)
 	}
 	if err == nil && !ok {
-		return findingError{} // already printed
+		return errFinding // already printed
 	}
 	return err
 }

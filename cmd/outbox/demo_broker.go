@@ -11,32 +11,18 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/demo"
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/nats"
-	"github.com/outbox-suite/outbox/relay"
 )
 
-// closing is a demo broker that owns a connection.
-type closing interface {
-	demo.Broker
-	close()
-}
-
-// demoBroker maps a URL to the broker of a demo. No error shows the URL.
-func demoBroker(p *process, publish string) (closing, error) {
-	scheme, rest, _ := strings.Cut(publish, ":")
-	switch scheme = strings.ToLower(scheme); scheme {
-	case "nats", "tls":
-		b, err := parseBrokerURL(scheme, rest, "ca", "cert", "creds", "domain", "inbox_prefix", "key", "nkey", "password_file", "token_file")
-		if err != nil {
-			return nil, err
-		}
-		options, err := natsAccess(p, scheme, b)
-		return &demoNATS{url: publish, scheme: scheme, brokerURL: b, access: options}, err
+// demoBroker returns the broker for a URL. No error shows the URL.
+func demoBroker(p *process, publish string) (*demoNATS, error) {
+	if system(publish) != "nats" {
+		return nil, errors.New("publish: the demo must read messages back, and only knows how for nats:// and tls://")
 	}
-	return nil, errors.New("publish: the demo must read messages back, and only knows how for nats:// and tls://")
+	client, err := parseNATS(p, publish)
+	return &demoNATS{url: publish, client: client}, err
 }
 
 // demoAccess returns the environment that a relay needs to log in to the broker.
@@ -58,16 +44,10 @@ func withOptions(publish string, options url.Values) string {
 	return publish + separator + options.Encode()
 }
 
-// eventLine appends m in the file publisher's format, which the demo reads.
-func eventLine(lines []byte, m *relay.Message) []byte {
-	return append(cloudevents.Append(lines, cloudevents.DefaultSource, m), '\n')
-}
-
 // demoNATS is a stream that only the demo uses.
 type demoNATS struct {
-	brokerURL
-	url, scheme string
-	access      []natsgo.Option
+	url    string
+	client natsClient
 
 	conn   *natsgo.Conn
 	js     jetstream.JetStream
@@ -76,17 +56,13 @@ type demoNATS struct {
 }
 
 func (d *demoNATS) Make(ctx context.Context, name string) (string, error) {
-	servers := strings.Split(d.servers, ",")
-	for i := range servers {
-		servers[i] = d.scheme + "://" + servers[i]
-	}
 	var err error
 	// The demo retries its reads, so it survives an outage.
-	d.conn, err = natsgo.Connect(strings.Join(servers, ","), slices.Concat([]natsgo.Option{natsgo.Name("outbox demo"), natsgo.MaxReconnects(-1)}, d.access)...)
+	d.conn, err = natsgo.Connect(d.client.servers, slices.Concat([]natsgo.Option{natsgo.Name("outbox demo"), natsgo.MaxReconnects(-1)}, d.client.options)...)
 	if err != nil {
 		return "", fmt.Errorf("connect to the NATS server: %w", redact.URL(err))
 	}
-	if domain := d.options["domain"]; domain != "" {
+	if domain := d.client.domain; domain != "" {
 		d.js, err = jetstream.NewWithDomain(d.conn, domain)
 	} else {
 		d.js, err = jetstream.New(d.conn)
@@ -118,7 +94,7 @@ func (d *demoNATS) Read(ctx context.Context) (lines []byte, err error) {
 			return nil, err
 		}
 		d.read++
-		lines = eventLine(lines, &m)
+		lines = append(cloudevents.Append(lines, cloudevents.DefaultSource, &m), '\n') // as the file publisher writes it
 	}
 	return lines, nil
 }

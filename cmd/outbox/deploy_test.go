@@ -14,6 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -128,7 +130,7 @@ func decode[T any](t *testing.T, text string) (all []T) {
 
 func deployed(t *testing.T, path ...string) string {
 	t.Helper()
-	return readFile(t, filepath.Join(append([]string{"..", "..", "deploy"}, path...)...))
+	return cmdtest.ReadFile(t, filepath.Join(append([]string{"..", "..", "deploy"}, path...)...))
 }
 
 // kubernetes returns the manifests of a file by kind and name.
@@ -144,7 +146,7 @@ func kubernetes(t *testing.T, file string) map[string]manifest {
 // parses checks that a command accepts the arguments, without running it.
 func parses(t *testing.T, args []string) {
 	t.Helper()
-	c, ok := find(args[0])
+	c, ok := outboxProgram.find(args[0])
 	if !ok {
 		t.Fatalf("there is no command %s", args[0])
 	}
@@ -240,7 +242,7 @@ func TestKubernetes(t *testing.T) {
 		if least := 2 * defaultGrace(t); time.Duration(d.Spec.Template.Spec.TerminationGracePeriodSeconds)*time.Second < least {
 			t.Errorf("killed before %v", least)
 		}
-		if _, err := openPublisher(&process{getenv: func(string) string { return "" }}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
+		if _, err := openPublisher(&process{getenv: cmdtest.With(t, nil).Getenv}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -313,12 +315,9 @@ func TestSystemd(t *testing.T) {
 	if stop, err := time.ParseDuration(value("TimeoutStopSec")); err != nil || stop < 2*defaultGrace(t) {
 		t.Errorf("killed after %v, %v", stop, err)
 	}
-	required(t, "systemd-analyze")
-	path := filepath.Join(t.TempDir(), "outbox-relay.service")
+	long.Program(t, "systemd-analyze")
 	unit = strings.Replace(unit, command[0], os.Args[0], 1) // a program that exists
-	if err := os.WriteFile(path, []byte(unit), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := cmdtest.WriteFile(t, filepath.Join(t.TempDir(), "outbox-relay.service"), unit)
 	for _, args := range [][]string{
 		{"verify", "--man=no", path},
 		// 0 is perfect, 10 is open.

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,18 +44,8 @@ Example:
 	setup: func(fs *flag.FlagSet) action {
 		var e enqueuer
 		e.target.flags(fs)
-		number := func(p *int, name, usage string) {
-			fs.Func(name, usage, func(s string) error {
-				n, err := strconv.Atoi(s)
-				if err != nil || n < 1 {
-					return errors.New("give a number above 0")
-				}
-				*p = n
-				return nil
-			})
-		}
-		number(&e.txSize, "tx-size", "the number of `messages` per transaction; default: all of them")
-		number(&e.target.limits.Payload, "max-payload", "the maximum payload size in `bytes` (default 1048576)")
+		numberFlag(fs, &e.txSize, "tx-size", "the number of `messages` per transaction; default: all of them")
+		numberFlag(fs, &e.target.limits.Payload, "max-payload", "the maximum payload size in `bytes` (default 1048576)")
 		fs.BoolVar(&e.target.revisions, "revisions", false, "give each message the next revision of its key; all producers must agree on this")
 		fs.BoolVar(&e.printIDs, "print-ids", false, "print the messages' ids, one per line, when they are committed")
 		fs.BoolVar(&e.json, "json", false, "print a JSON object: enqueued, transactions")
@@ -91,7 +80,6 @@ type enqueuer struct {
 	last         position // committed
 	open         int      // messages in the open transaction
 	ids          []uuid.UUID
-	shown        time.Time
 }
 
 func (e *enqueuer) run(ctx context.Context, p *process) error {
@@ -112,7 +100,6 @@ func (e *enqueuer) run(ctx context.Context, p *process) error {
 	if e.tx != nil {
 		_ = e.tx.Rollback() // the original error matters more
 	}
-	e.clearProgress(p)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, e.kept())
 	}
@@ -195,6 +182,8 @@ func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan
 }
 
 func (e *enqueuer) write(ctx context.Context, p *process, chunks <-chan chunk) error {
+	line, shown := p.progress(), time.Time{}
+	defer line.clear()
 	for {
 		var c chunk
 		var ok bool
@@ -219,7 +208,10 @@ func (e *enqueuer) write(ctx context.Context, p *process, chunks <-chan chunk) e
 				return err
 			}
 		}
-		e.progress(p)
+		if time.Since(shown) >= 200*time.Millisecond {
+			shown = time.Now()
+			line.show("%s …", messages(e.enqueued+e.open))
+		}
 	}
 }
 
@@ -260,8 +252,8 @@ func named(c chunk, err error) error {
 	}
 	if wrong := (*outbox.RevisionError)(nil); errors.As(err, &wrong) {
 		line := c.at[wrong.Index]
-		wrong.Index = 0 // the position replaces the index
-		return inputError{line, wrong}
+		wrong.Index = 0                                    // the position replaces the index
+		return inputError{line, errors.New(wrong.Error())} // bad input is no usage error
 	}
 	return fmt.Errorf("%s: %w", c.last.from(c.at[0].number), err)
 }
@@ -306,21 +298,7 @@ func (e *enqueuer) commit(p *process, last position) error {
 	return w.Flush()
 }
 
-// progress shows the progress on a terminal.
-func (e *enqueuer) progress(p *process) {
-	if time.Since(e.shown) < 200*time.Millisecond || !isTerminal(p.stderr) {
-		return
-	}
-	e.shown = time.Now()
-	p.tell("\r%s …", messages(e.enqueued+e.open))
-}
-
-func (e *enqueuer) clearProgress(p *process) {
-	if !e.shown.IsZero() {
-		p.tell("\r\x1b[K")
-	}
-}
-
+// isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

@@ -8,18 +8,20 @@ import (
 	"io"
 	"math/rand/v2"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 const order = `{"topic":"orders","key":"42","type":"order.placed","data":{"total":7}}` + "\n"
 
 func TestEnqueueKeepsEverything(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	const id = "0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11"
 	in := "\ufeff" + strings.Join([]string{
 		`{"topic":"t","type":"all","key":"k","id":"` + id + `","data": {"b" : [1.0, "x\u00e9"], "b":2e3} ,"headers":{"tenant":"acme","X-A":"é"},"content_type":"application/vnd.x+json","revision":7}`,
@@ -31,11 +33,11 @@ func TestEnqueueKeepsEverything(t *testing.T) {
 		`{"topic":"t","type":"bytes","data_base64":"AP8=","content_type":"application/octet-stream"}`,
 		`{"data":"\ud83d\ude00","type":"any order","topic":"t","key":"\ufffd"}`,
 	}, "\n") // no final newline
-	if out := s.ok(in, "enqueue"); out != "6 messages enqueued\n" {
+	if out := s.OK(in, "enqueue"); out != "6 messages enqueued\n" {
 		t.Errorf("enqueue says %q", out)
 	}
-	byType := make(map[string]event)
-	for _, e := range s.deliver() {
+	byType := make(map[string]cmdtest.Event)
+	for _, e := range s.Deliver() {
 		byType[e.Type] = e
 	}
 	all := byType["all"]
@@ -61,26 +63,26 @@ func TestEnqueueKeepsEverything(t *testing.T) {
 }
 
 func TestEnqueueNothing(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	for _, in := range []string{"", "\n \n"} {
-		if out := s.ok(in, "enqueue", "--json"); !sameJSON(t, out, `{"enqueued":0,"transactions":0}`) {
+		if out := s.OK(in, "enqueue", "--json"); !sameJSON(t, out, `{"enqueued":0,"transactions":0}`) {
 			t.Errorf("enqueue of %q says %s", in, out)
 		}
 	}
 }
 
 func TestEnqueueDelays(t *testing.T) {
-	s := migrated(t)
-	s.ok(`{"topic":"t","type":"a","available_in":"1h"}`+"\n"+`{"topic":"t","type":"b","available_in":0.5e4}`+"\n"+
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"t","type":"a","available_in":"1h"}`+"\n"+`{"topic":"t","type":"b","available_in":0.5e4}`+"\n"+
 		`{"topic":"t","type":"c","available_in":0}`+"\n"+`{"topic":"t","type":"d","available_in":"0s"}`, "enqueue")
-	if ready, scheduled := s.status("ready"), s.status("scheduled"); ready != 2 || scheduled != 2 {
+	if ready, scheduled := s.Status("ready"), s.Status("scheduled"); ready != 2 || scheduled != 2 {
 		t.Errorf("%d ready and %d scheduled, want 2 and 2", ready, scheduled)
 	}
 }
 
 func TestEnqueueRefuses(t *testing.T) {
-	s := migrated(t)
-	s.ok(`{"topic":"t","type":"x","id":"0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11"}`, "enqueue")
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"t","type":"x","id":"0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11"}`, "enqueue")
 	for _, test := range []struct{ line, want string }{
 		{`x`, "is not a JSON object"},
 		{`[]`, "is not a JSON object"},
@@ -135,15 +137,15 @@ func TestEnqueueRefuses(t *testing.T) {
 			name = name[:80]
 		}
 		t.Run(name, func(t *testing.T) {
-			s.t = t
-			text := s.fails(exitFailed, order+"\n"+order+test.line+"\n"+order, []string{"enqueue"}, "line 4: ", test.want, "nothing was enqueued")
+			s.T = t
+			text := s.Fails(exitFailed, order+"\n"+order+test.line+"\n"+order, []string{"enqueue"}, "line 4: ", test.want, "nothing was enqueued")
 			if len(text) > 400 {
 				t.Errorf("the error has %d bytes", len(text))
 			}
 		})
 	}
-	s.t = t
-	if n := s.status("ready"); n != 1 {
+	s.T = t
+	if n := s.Status("ready"); n != 1 {
 		t.Errorf("%d messages are ready, want the one from before", n)
 	}
 }
@@ -191,16 +193,16 @@ func TestEnqueueTransactions(t *testing.T) {
 		{"larger than a chunk, one is bad", 100, 74, []string{"--tx-size", "24"}, "lines 1-72 are committed", 72},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := migrated(t)
+			s := cmdtest.Migrated(t)
 			args := append([]string{"enqueue"}, test.args...)
 			if test.bad == 0 {
-				if out := s.ok(in(test.lines, 0), append(args, "--json")...); !sameJSON(t, out, test.want) {
+				if out := s.OK(in(test.lines, 0), append(args, "--json")...); !sameJSON(t, out, test.want) {
 					t.Errorf("enqueue says %s", out)
 				}
 			} else {
-				s.fails(exitFailed, in(test.lines, test.bad), args, fmt.Sprintf("line %d: ", test.bad), test.want)
+				s.Fails(exitFailed, in(test.lines, test.bad), args, fmt.Sprintf("line %d: ", test.bad), test.want)
 			}
-			if n := s.status("ready"); n != test.committed {
+			if n := s.Status("ready"); n != test.committed {
 				t.Errorf("%d are ready, want %d", n, test.committed)
 			}
 		})
@@ -208,16 +210,16 @@ func TestEnqueueTransactions(t *testing.T) {
 }
 
 func TestEnqueueRevisions(t *testing.T) {
-	s := newShell(t)
-	s.ok("", "migrate")
+	s := cmdtest.New(t)
+	s.OK("", "migrate")
 	const line = `{"topic":"t","type":"y","key":"k"%s}` + "\n"
 	given := func(n int) string { return fmt.Sprintf(line, fmt.Sprint(`,"revision":`, n)) }
 	plain := fmt.Sprintf(line, "")
-	s.ok(plain+given(2)+plain, "enqueue", "--revisions")
-	s.fails(exitFailed, plain+given(6), []string{"enqueue", "--revisions"}, "line 2: revision is 6 and the next of its key is 5")
-	s.ok(given(4), "enqueue", "--revisions")
+	s.OK(plain+given(2)+plain, "enqueue", "--revisions")
+	s.Fails(exitFailed, plain+given(6), []string{"enqueue", "--revisions"}, "line 2: revision is 6 and the next of its key is 5")
+	s.OK(given(4), "enqueue", "--revisions")
 	var got []string
-	for _, e := range s.deliver() {
+	for _, e := range s.Deliver() {
 		got = append(got, e.Revision)
 	}
 	if strings.Join(got, " ") != "1 2 3 4" {
@@ -229,7 +231,7 @@ func TestEnqueueRevisions(t *testing.T) {
 // transactions. Engines differ in what an error does to an open transaction.
 func TestEnqueueNamesTheDuplicate(t *testing.T) {
 	smallChunks(t)
-	onEveryEngine(t, func(t *testing.T, s *shell) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
 		id := func(n int) string { return fmt.Sprintf("0199d3c5-6a4e-7c1e-9a53-%012d", n) }
 		for _, test := range []struct {
 			name        string
@@ -249,24 +251,24 @@ func TestEnqueueNamesTheDuplicate(t *testing.T) {
 				}
 				fmt.Fprintf(&in, `{"topic":"t","type":"x","id":"%s"}`+"\n", id(n))
 			}
-			s.fails(exitFailed, in.String(), append([]string{"enqueue"}, test.args...),
+			s.Fails(exitFailed, in.String(), append([]string{"enqueue"}, test.args...),
 				fmt.Sprintf("line %d: id %s is enqueued already", test.last, id(test.first)))
 			want := 0
 			if test.args != nil {
 				want = 40
 			}
-			if n := s.status("ready"); n != want {
+			if n := s.Status("ready"); n != want {
 				t.Errorf("%s: %d are ready, want %d", test.name, n, want)
 			}
-			s.ok("", "relay", "--publish", "discard:", "--until-empty")
+			s.OK("", "relay", "--publish", "discard:", "--until-empty")
 		}
 	})
 }
 
 // onEveryEngine runs f on fresh tables in SQLite and on every available server.
-func onEveryEngine(t *testing.T, f func(t *testing.T, s *shell)) {
+func onEveryEngine(t *testing.T, f func(t *testing.T, s *cmdtest.Shell)) {
 	t.Helper()
-	t.Run("sqlite", func(t *testing.T) { f(t, migrated(t)) })
+	t.Run("sqlite", func(t *testing.T) { f(t, cmdtest.Migrated(t)) })
 	for _, engine := range []string{"postgres", "mysql", "mariadb", "sqlserver", "oracle"} {
 		t.Run(engine, func(t *testing.T) {
 			for _, server := range containers.Servers(t, engine) {
@@ -277,88 +279,75 @@ func onEveryEngine(t *testing.T, f func(t *testing.T, s *shell)) {
 }
 
 // onServer creates tables with a random prefix and removes them after the test.
-func onServer(t *testing.T, server *containers.Server) *shell {
+func onServer(t *testing.T, server *containers.Server) *cmdtest.Shell {
 	t.Helper()
-	s := &shell{t, map[string]string{"OUTBOX_DSN": server.DSN, "OUTBOX_PREFIX": fmt.Sprintf("cli_%08x", rand.Uint32())}}
-	s.ok("", "migrate")
+	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": server.DSN, "OUTBOX_PREFIX": fmt.Sprintf("cli_%08x", rand.Uint32())})
+	s.OK("", "migrate")
 	t.Cleanup(func() {
-		e, err := engineOf(server.DSN)
-		if err != nil {
-			t.Fatal(err)
-		}
-		db, err := e.open(server.DSN)
-		if err != nil {
-			t.Fatal(err)
-		}
 		for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_meta"} {
-			if _, err := db.ExecContext(context.Background(), "DROP TABLE "+s.env["OUTBOX_PREFIX"]+suffix); err != nil {
-				t.Error(err)
-			}
+			execOn(t, server.DSN, "DROP TABLE "+s.Env["OUTBOX_PREFIX"]+suffix)
 		}
-		_ = db.Close()
 	})
 	return s
 }
 
 func TestEnqueuePrintsIDs(t *testing.T) {
 	smallChunks(t)
-	s := migrated(t)
-	r := s.run(strings.NewReader(strings.Repeat(order, 50)), "enqueue", "--print-ids")
-	printed := strings.Fields(r.out)
-	if r.code != exitOK || len(printed) != 50 || r.err != "50 messages enqueued\n" {
-		t.Fatalf("%d ids, exit code %d, %q", len(printed), r.code, r.err)
+	s := cmdtest.Migrated(t)
+	r := s.Run(strings.NewReader(strings.Repeat(order, 50)), "enqueue", "--print-ids")
+	printed := strings.Fields(r.Out)
+	if r.Code != exitOK || len(printed) != 50 || r.Err != "50 messages enqueued\n" {
+		t.Fatalf("%d ids, exit code %d, %q", len(printed), r.Code, r.Err)
 	}
-	for i, e := range s.deliver() { // one key, so in order
+	for i, e := range s.Deliver() { // one key, so in order
 		if e.ID != printed[i] {
 			t.Fatalf("message %d is %s, printed was %s", i, e.ID, printed[i])
 		}
 	}
 	// An id that is printed is committed.
-	if r := s.run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.code != exitFailed || r.out != "" {
-		t.Errorf("ids of a transaction that was rolled back: exit code %d, %d bytes", r.code, len(r.out))
+	if r := s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.Code != exitFailed || r.Out != "" {
+		t.Errorf("ids of a transaction that was rolled back: exit code %d, %d bytes", r.Code, len(r.Out))
 	}
-	r = s.run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids", "--tx-size", "25")
-	if r.code != exitFailed || len(strings.Fields(r.out)) != 25 {
-		t.Errorf("exit code %d, %d ids, want 25", r.code, len(strings.Fields(r.out)))
+	r = s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids", "--tx-size", "25")
+	if r.Code != exitFailed || len(strings.Fields(r.Out)) != 25 {
+		t.Errorf("exit code %d, %d ids, want 25", r.Code, len(strings.Fields(r.Out)))
 	}
-	s.fails(exitUsage, "", []string{"enqueue", "--print-ids", "--json"}, "choose one")
+	s.Fails(exitUsage, "", []string{"enqueue", "--print-ids", "--json"}, "choose one")
 }
 
 func TestEnqueueMaxPayload(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	big := `{"topic":"t","type":"x","data":"` + strings.Repeat("p", 3<<20) + `"}`
-	s.fails(exitFailed, big, []string{"enqueue"}, "line 1: has more than", "--max-payload")
-	s.ok(big, "enqueue", "--max-payload", "4000000")
-	s.fails(exitFailed, order, []string{"enqueue", "--max-payload", "5"}, "payload has 11 bytes, the limit is 5")
+	s.Fails(exitFailed, big, []string{"enqueue"}, "line 1: has more than", "--max-payload")
+	s.OK(big, "enqueue", "--max-payload", "4000000")
+	s.Fails(exitFailed, order, []string{"enqueue", "--max-payload", "5"}, "payload has 11 bytes, the limit is 5")
 	for _, args := range [][]string{{"--max-payload", "0"}, {"--tx-size", "0"}, {"--tx-size", "-1"}, {"--tx-size", "x"}} {
-		s.fails(exitUsage, "", append([]string{"enqueue"}, args...), "give a number above 0")
+		s.Fails(exitUsage, "", append([]string{"enqueue"}, args...), "give a number above 0")
 	}
 }
 
-// TestEnqueueInterrupted ends while the input is silent.
+// An interrupt ends the command even while the input is silent.
 func TestEnqueueInterrupted(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	in, feed := io.Pipe()
 	defer feed.Close()
 	ctx, cancel := context.WithCancelCause(t.Context())
-	done := make(chan result)
-	go func() { done <- s.runUntil(ctx, in, "enqueue", "--tx-size", "3") }()
+	done := make(chan cmdtest.Result)
+	go func() { done <- s.RunUntil(ctx, in, "enqueue", "--tx-size", "3") }()
 	if _, err := io.WriteString(feed, strings.Repeat(order, 5)); err != nil {
 		t.Fatal(err)
 	}
-	for s.status("ready") < 3 { // the first transaction is committed
-		time.Sleep(time.Millisecond)
-	}
-	cancel(interrupted{2})
-	if r := <-done; r.code != 130 || !strings.Contains(r.err, "lines 1-3 are committed") {
+	await.True(t, "the first commit", func() bool { return s.Status("ready") >= 3 })
+	cancel(interrupted{signal: syscall.SIGINT})
+	if r := <-done; r.Code != 130 || !strings.Contains(r.Err, "lines 1-3 are committed") {
 		t.Errorf("interrupted: %v", r)
 	}
-	if n := s.status("ready"); n != 3 {
+	if n := s.Status("ready"); n != 3 {
 		t.Errorf("%d are ready, want 3", n)
 	}
 }
 
-// failing is an input that breaks.
+// failing is an input that ends with an error.
 type failing struct{ io.Reader }
 
 func (f failing) Read(p []byte) (int, error) {
@@ -370,13 +359,13 @@ func (f failing) Read(p []byte) (int, error) {
 }
 
 func TestEnqueueInputBreaks(t *testing.T) {
-	s := migrated(t)
-	r := s.run(failing{strings.NewReader(strings.Repeat(order, 10))}, "enqueue")
-	if r.code != exitFailed || !strings.Contains(r.err, "disk on fire") || !strings.Contains(r.err, "nothing was enqueued") {
+	s := cmdtest.Migrated(t)
+	r := s.Run(failing{strings.NewReader(strings.Repeat(order, 10))}, "enqueue")
+	if r.Code != exitFailed || !strings.Contains(r.Err, "disk on fire") || !strings.Contains(r.Err, "nothing was enqueued") {
 		t.Errorf("an input that breaks: %v", r)
 	}
-	if n := s.status("ready"); n != 0 {
-		t.Errorf("%d are ready: a broken input is not the end of one", n)
+	if n := s.Status("ready"); n != 0 {
+		t.Errorf("%d are ready after a read error, want 0", n)
 	}
 }
 
@@ -390,13 +379,13 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if !utf8.Valid(line) {
-			t.Error("accepts what is not UTF-8")
+			t.Error("invalid UTF-8 is accepted")
 		}
 		if given != (m.ID != outbox.Message{}.ID) {
 			t.Errorf("id given %t, but it is %v", given, m.ID)
 		}
 		if m.Payload != nil && !bytes.Contains(line, []byte("data")) {
-			t.Errorf("a payload from nowhere: %q", m.Payload)
+			t.Errorf("the line has no data, but the payload is %q", m.Payload)
 		}
 		if !bytes.Contains(line, []byte("_base64")) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, m.Payload) {
 			t.Errorf("payload %q is not as in the line", m.Payload)

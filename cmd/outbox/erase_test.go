@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 const (
@@ -14,20 +16,20 @@ const (
 )
 
 // customerHistory returns a shell where customer has a published, a dead and a ready message.
-func customerHistory(t *testing.T) *shell {
+func customerHistory(t *testing.T) *cmdtest.Shell {
 	t.Helper()
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	enqueue := func(key, kind, id string) {
 		if id != "" {
 			id = `"id":"` + id + `",`
 		}
-		s.ok(`{`+id+`"topic":"orders","key":"`+key+`","type":"`+kind+`","data":"private","headers":{"name":"private"}}`, "enqueue")
+		s.OK(`{`+id+`"topic":"orders","key":"`+key+`","type":"`+kind+`","data":"private","headers":{"name":"private"}}`, "enqueue")
 	}
 	enqueue(customer, "first", sentID)
 	enqueue(strings.ToUpper(customer), "other", "")
-	s.deliver()
+	s.Deliver()
 	enqueue(customer, "second", refusedID)
-	s.refuse()
+	s.Refuse()
 	enqueue(customer, "third", "")
 	return s
 }
@@ -38,69 +40,69 @@ func TestFindKey(t *testing.T) {
 		Messages []struct{ Type, State, Data string }
 		Total    int
 	}
-	if err := json.Unmarshal([]byte(s.ok("", "find", "--key", customer, "--json", "--payload")), &found); err != nil ||
+	if err := json.Unmarshal([]byte(s.OK("", "find", "--key", customer, "--json", "--payload")), &found); err != nil ||
 		fmt.Sprint(found) != "{[{first published private} {second dead private} {third ready private}] 3}" {
 		t.Errorf("found %v, %v", found, err)
 	}
-	if out := s.says(exitOK, "find --limit 2 --key "+customer, refusedID+" dead", "third", "last 2 of 3 messages: --limit 0"); strings.Contains(out, sentID) {
+	if out := s.Says(exitOK, "find --limit 2 --key "+customer, refusedID+" dead", "third", "last 2 of 3 messages: --limit 0"); strings.Contains(out, sentID) {
 		t.Errorf("the limit is not kept:\n%s", out)
 	}
-	s.says(exitOK, "find --key jo", "this key is nowhere")
-	s.says(exitOK, "find --json --key jo", `"messages": []`)
+	s.Says(exitOK, "find --key jo", "this key is nowhere")
+	s.Says(exitOK, "find --json --key jo", `"messages": []`)
 	for _, line := range []string{"--key a --key b", "--key a --id " + sentID, "--key a --limit -1"} {
-		s.says(exitUsage, "find "+line)
+		s.Says(exitUsage, "find "+line)
 	}
 }
 
 func TestErase(t *testing.T) {
 	s := customerHistory(t)
-	s.says(exitUsage, "erase", "--key")
-	s.says(exitUsage, "erase --key a --key b", "once")
-	s.says(exitOK, "erase --dry-run --key "+customer, "2 messages would be erased, 1 left", "Erase again", "discard --id")
-	s.says(exitOK, "audit", "nothing is in the audit")
-	out := s.ok("", "erase", "--key", customer, "--reason", "asked by "+customer+".")
-	out += s.says(exitOK, "erase --json --key "+customer, `"erased": 0`, `"erased_earlier": 2`, `"left": 1`)
-	out += s.says(exitOK, "erase --key jo", "none has exactly this key")
-	out += s.says(exitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
+	s.Says(exitUsage, "erase", "--key")
+	s.Says(exitUsage, "erase --key a --key b", "once")
+	s.Says(exitOK, "erase --dry-run --key "+customer, "2 messages would be erased, 1 left", "Erase again", "discard --id")
+	s.Says(exitOK, "audit", "nothing is in the audit")
+	out := s.OK("", "erase", "--key", customer, "--reason", "asked by "+customer+".")
+	out += s.Says(exitOK, "erase --json --key "+customer, `"erased": 0`, `"erased_earlier": 2`, `"left": 1`)
+	out += s.Says(exitOK, "erase --key jo", "none has exactly this key")
+	out += s.Says(exitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
 	if strings.Contains(out, customer) {
 		t.Errorf("the key is repeated:\n%s", out)
 	}
 
 	for _, id := range []string{sentID, refusedID} {
-		out := s.says(exitOK, "show --payload --id "+id, "payload (erased)") + s.says(exitOK, "find --json --payload --id "+id, `"erased": true`)
+		out := s.Says(exitOK, "show --payload --id "+id, "payload (erased)") + s.Says(exitOK, "find --json --payload --id "+id, `"erased": true`)
 		if strings.Contains(out, "private") || strings.Contains(out, "422") || strings.Contains(out, "malformed") {
 			t.Errorf("after the erasure:\n%s", out)
 		}
-		s.says(exitFailed, "show --raw --id "+id, "was erased")
+		s.Says(exitFailed, "show --raw --id "+id, "was erased")
 	}
-	s.says(exitOK, "find --key "+customer, "(erased)", "name=private")
-	s.says(exitOK, "requeue --all --dry-run", "0 messages")
-	s.says(exitOK, "requeue --all", "0 messages", "erased")
-	s.says(exitOK, "replay --key "+customer, "0 messages")
+	s.Says(exitOK, "find --key "+customer, "(erased)", "name=private")
+	s.Says(exitOK, "requeue --all --dry-run", "0 messages")
+	s.Says(exitOK, "requeue --all", "0 messages", "erased")
+	s.Says(exitOK, "replay --key "+customer, "0 messages")
 
 	// Older programs do requeue and replay them, but no relay publishes them.
-	s.sql(`UPDATE outbox_parked SET state = 'retry', available_at = 0`,
+	execSQL(s, `UPDATE outbox_parked SET state = 'retry', available_at = 0`,
 		`INSERT INTO outbox (lane, id, topic, type, headers, payload) SELECT lane, id, topic, type, headers, payload FROM outbox_done WHERE reason = 'erased'`)
-	if events := s.deliver("--on-dead", "pass"); len(events) != 1 {
+	if events := s.Deliver("--on-dead", "pass"); len(events) != 1 {
 		t.Errorf("published %v, want only the third message", events)
 	}
 }
 
 func TestKeyInManyOutboxes(t *testing.T) {
 	s, _ := threeOutboxes(t, "gone: {dsn: 'sqlite:gone.db'}")
-	s.reports(exitFailed, "find --key k", "b sqlite", "c sqlite", "gone (sqlite): down")
-	s.reports(exitFailed, "find --key x", "none of the outboxes that answered")
-	s.reports(exitUsage, "erase --key k", "--all-outboxes")
-	s.reports(exitOK, "erase --key k --outbox ? --dry-run", "b sqlite ok 1 message would be erased")
-	s.reports(exitFailed, "erase --key k --all-outboxes", "gone sqlite down", "b sqlite ok 1 message erased", "c sqlite ok 1 message erased", "discard")
-	s.reports(exitOK, "find --key l --outbox c --payload", "hunter2")
+	reports(s, exitFailed, "find --key k", "b sqlite", "c sqlite", "gone (sqlite): down")
+	reports(s, exitFailed, "find --key x", "none of the outboxes that answered")
+	reports(s, exitUsage, "erase --key k", "--all-outboxes")
+	reports(s, exitOK, "erase --key k --outbox ? --dry-run", "b sqlite ok 1 message would be erased")
+	reports(s, exitFailed, "erase --key k --all-outboxes", "gone sqlite down", "b sqlite ok 1 message erased", "c sqlite ok 1 message erased", "discard")
+	reports(s, exitOK, "find --key l --outbox c --payload", "hunter2")
 }
 
 func TestEraseNoticesAnIgnoredUpdate(t *testing.T) {
 	t.Parallel()
-	s := migrated(t)
-	s.enqueueKeys("orders", 1, "k")
-	s.deliver()
-	s.sql(`CREATE TRIGGER frozen BEFORE UPDATE ON outbox_done BEGIN SELECT RAISE(IGNORE); END`)
-	s.says(exitFailed, "erase --key k", "ignored an update")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "k")
+	s.Deliver()
+	execSQL(s, `CREATE TRIGGER frozen BEFORE UPDATE ON outbox_done BEGIN SELECT RAISE(IGNORE); END`)
+	s.Says(exitFailed, "erase --key k", "ignored an update")
 }

@@ -75,8 +75,7 @@ func parseID(s string) (uuid.UUID, error) {
 
 // limitFlag bounds how many messages a command changes.
 func limitFlag(fs *flag.FlagSet) *int {
-	limit := fs.Int("limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
-	return limit
+	return fs.Int("limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
 }
 
 // since is a flag that takes an age, or a timestamp by the local clock.

@@ -1,26 +1,27 @@
 package main
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // TestFind looks up ready, dead, replayed and unknown messages.
 func TestFind(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	const (
 		dead    = "01890a5d-ac96-774b-bcce-b302099a8057"
 		done    = "01890a5d-ac96-774b-bcce-b302099a8058"
 		nowhere = "01890a5d-ac96-774b-bcce-b302099a8059"
 	)
-	s.ok(`{"id":"`+dead+`","topic":"orders","key":"a","type":"t"}`, "enqueue")
-	s.refuse()
-	s.ok(`{"id":"`+done+`","topic":"orders","key":"","type":"t"}`, "enqueue")
-	s.deliver()
-	s.ok("", "replay", "--id", done)
+	s.OK(`{"id":"`+dead+`","topic":"orders","key":"a","type":"t"}`, "enqueue")
+	s.Refuse()
+	s.OK(`{"id":"`+done+`","topic":"orders","key":"","type":"t"}`, "enqueue")
+	s.Deliver()
+	s.OK("", "replay", "--id", done)
 
-	out := s.ok("", "find", "--id", done, "--id", nowhere, "--id", dead)
+	out := s.OK("", "find", "--id", done, "--id", nowhere, "--id", dead)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	if len(lines) != 5 || !strings.HasPrefix(lines[0], "ID") || !strings.HasPrefix(lines[4], nowhere+" is nowhere") {
 		t.Fatalf("find says\n%s", out)
@@ -40,16 +41,14 @@ func TestFind(t *testing.T) {
 			SinceSeconds *float64 `json:"since_seconds"`
 		}
 	}
-	if err := json.Unmarshal([]byte(s.ok("", "find", "--json", "--id", nowhere, "--id", done)), &found); err != nil {
-		t.Fatal(err)
-	}
+	s.JSON(&found, "find", "--id", nowhere, "--id", done)
 	if m := found.Messages; len(m) != 2 || m[0].State != "ready" || m[0].Replay != 1 || m[1].State != "published" || m[1].ID != done ||
 		m[1].Key == nil || *m[1].Key != "" || m[1].SinceSeconds == nil {
 		t.Errorf("as JSON it is %+v", m)
 	}
-	if out := s.ok("", "find", "--json", "--id", nowhere); !strings.Contains(out, `"messages": []`) {
-		t.Errorf("nothing found is as JSON %s", out)
+	if out := s.OK("", "find", "--json", "--id", nowhere); !strings.Contains(out, `"messages": []`) {
+		t.Errorf("with nothing found, the JSON is %s", out)
 	}
-	s.fails(exitUsage, "", []string{"find"}, "--id")
-	s.fails(exitUsage, "", []string{"find", "--id", "7"}, "id")
+	s.Fails(exitUsage, "", []string{"find"}, "--id")
+	s.Fails(exitUsage, "", []string{"find", "--id", "7"}, "id")
 }

@@ -140,7 +140,7 @@ func health(ctx context.Context, o *opened, maxAge time.Duration, most map[strin
 	case len(problems) > 0:
 		err = fmt.Errorf("%w: %s", outbox.ErrNotReady, printable(strings.Join(problems, "; ")))
 	case len(findings) > 0:
-		r.state, err = "unhealthy", findingError{} // the reply names them
+		r.state, err = "unhealthy", errFinding // the reply names them
 	default:
 		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", age(max(s.OldestReady, 0)), s.text(s.Dead))}
 		if s.Dead > 0 {

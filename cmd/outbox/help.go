@@ -44,10 +44,10 @@ Environment, for settings without a flag:
 `
 
 // overview returns the text of `outbox help`.
-func overview() string {
+func (g *cliProgram) overview() string {
 	var b strings.Builder
 	b.WriteString("outbox operates a transactional outbox.\n\nUsage:\n  outbox COMMAND [flags]\n\nCommands:\n")
-	for _, c := range commands() {
+	for _, c := range g.all() {
 		fmt.Fprintf(&b, "  %-12s %s\n", c.name, c.summary)
 	}
 	b.WriteString("\nA first run:\n" +
@@ -55,16 +55,16 @@ func overview() string {
 		"  outbox migrate\n" +
 		"  echo '{\"topic\":\"orders\",\"key\":\"42\",\"type\":\"order.placed\",\"data\":{\"total\":7}}' | outbox enqueue\n" +
 		"  outbox relay --publish stdout: --until-empty\n\n")
-	fmt.Fprintf(&b, "DSNs:\n%s\n%s\n%s\n`outbox COMMAND --help` explains a command.\n", dsnForms(), environment, exitCodes)
+	fmt.Fprintf(&b, "DSNs:\n%s\n%s\n%s\n`outbox COMMAND --help` explains a command.\n", g.dsnForms, environment, exitCodes)
 	return b.String()
 }
 
-func help(ctx context.Context, p *process, args []string) int {
+func (g *cliProgram) help(ctx context.Context, p *process, args []string) int {
 	if len(args) == 0 {
-		_, err := fmt.Fprint(p.stdout, overview())
+		_, err := fmt.Fprint(p.stdout, g.overview())
 		return finish(ctx, p, "help", err)
 	}
-	return run(ctx, p, []string{args[0], "--help"})
+	return g.run(ctx, p, []string{args[0], "--help"})
 }
 
 // text returns the command's help, including its flags.

@@ -23,10 +23,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay"
-	"github.com/outbox-suite/outbox/telemetry"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // checkAddress refuses a flag's value that is not host:port.
@@ -53,64 +50,29 @@ func listen(ctx context.Context, flag, address string) (net.Listener, error) {
 	return l, nil
 }
 
-// site serves a relay's metrics and probes over HTTP.
+// A site serves a fleet's metrics, probes and page.
 type site struct {
-	// mux leaves "/" free for the operator's page.
-	mux      *http.ServeMux
-	observer relay.Observer
+	*webServer
 	provider *sdkmetric.MeterProvider
 	registry *prometheus.Registry
-	// more holds further registries as keys.
-	more sync.Map
-	http *http.Server
-	// interrupt cancels the requests' contexts.
-	interrupt context.CancelFunc
-	endWatch  func()
-	unwatch   func() error
+	more     sync.Map // its keys are further registries
+	unwatch  func() error
 }
 
-// newSite returns the site for a relay of o. The caller must pass its observer to the relay.
-func newSite(o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config, limits patience) (*site, error) {
-	s, err := newBareSite(log)
-	if err != nil {
-		return nil, err
-	}
-	s.registry.MustRegister(collectors.NewDBStatsCollector(o.DB(), "outbox"))
-	cfg.MeterProvider = s.provider
-	metrics, err := telemetry.New(cfg)
-	if err != nil {
-		return nil, err
-	}
-	if s.unwatch, err = telemetry.WatchTables(o, cfg); err != nil {
-		return nil, err
-	}
-	p := newPulse(limits, func(err error) bool { return o.Dialect().Classify(err) == dialect.Conflict })
-	c := &checks{pulse: p, check: withinLimits(o)}
-	s.observer = relay.Observers(p, metrics)
-	var tables laneHeads
-	s.watch(func(ctx context.Context) {
-		if b, err := tables.look(ctx, o); err == nil { // the check and the polls report errors
-			p.saw(b)
-		}
-	})
-	s.mux.HandleFunc("GET /healthz", c.alive)
-	s.mux.HandleFunc("GET /readyz", c.ready)
-	s.mux.HandleFunc("POST /wake", func(w http.ResponseWriter, _ *http.Request) {
-		o.Wake() //nolint:contextcheck // the wake-up outlives the request
-		answer(w, "")
-	})
-	return s, nil
-}
-
-// newBareSite returns a site that serves only the metrics of the process.
-func newBareSite(log *slog.Logger) (s *site, err error) {
-	s = &site{mux: http.NewServeMux(), registry: prometheus.NewRegistry(), endWatch: func() {}}
+// newSite returns the site of a fleet that runs until ctx ends. page may be nil.
+func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *site, err error) {
+	mux := http.NewServeMux()
+	s = &site{webServer: newWebServer(ctx, mux), registry: prometheus.NewRegistry()}
+	s.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	logTelemetryErrors(log)
 	if s.provider, err = meterProvider(s.registry); err != nil {
 		return nil, err
 	}
-	s.mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+	if err := f.measure(s); err != nil {
+		return nil, err
+	}
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{s.registry}
 		for registry := range s.more.Range {
 			all = append(all, registry.(prometheus.Gatherer))
@@ -119,20 +81,71 @@ func newBareSite(log *slog.Logger) (s *site, err error) {
 			ErrorHandling: promhttp.ContinueOnError, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		}).ServeHTTP(w, r)
 	})
-	requests, interrupt := context.WithCancel(context.Background())
-	s.interrupt = interrupt
-	s.http = newServer(requests, s.mux)
-	s.http.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, f.stuck()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if ctx.Err() != nil {
+			answer(w, "the relay is stopping")
+			return
+		}
+		answer(w, f.unready(r.Context(), r.URL.Query().Get("outbox")))
+	})
+	mux.HandleFunc("POST /wake", func(w http.ResponseWriter, r *http.Request) {
+		if !f.wake(r.URL.Query().Get("outbox")) {
+			http.Error(w, "no outbox has this name", http.StatusNotFound)
+			return
+		}
+		answer(w, "")
+	})
+	if page != nil {
+		go sample(ctx, page)
+		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+			if page.ServeHTTP(w, r); r.Method == http.MethodPost {
+				f.wake("") // an action may have made messages due
+			}
+		})
+	}
+	go watch(ctx, f)
 	return s, nil
 }
 
-// newServer returns a server whose base context is requests. It sets no ReadTimeout or
-// WriteTimeout, which would cancel a long action of the page or cut off its response.
-func newServer(requests context.Context, handler http.Handler) *http.Server {
-	return &http.Server{
+// watch looks at the backlogs until ctx ends, so that /readyz knows at its first request how
+// long they have stood still.
+func watch(ctx context.Context, f fleet) {
+	for backoff.Sleep(ctx, lookEvery) {
+		call, cancel := context.WithTimeout(ctx, lookEvery)
+		f.look(call)
+		cancel()
+	}
+}
+
+// A webServer is an HTTP server whose requests may outlive the program's context.
+type webServer struct {
+	*http.Server
+	interrupt context.CancelFunc // cancels the requests
+}
+
+// newWebServer sets no ReadTimeout or WriteTimeout, which would cancel a long action of the
+// page or cut off its response.
+func newWebServer(ctx context.Context, handler http.Handler) *webServer {
+	requests, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	return &webServer{&http.Server{
 		BaseContext: func(net.Listener) context.Context { return requests },
 		Handler:     withBody(handler), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+	}, interrupt}
+}
+
+// shutdown gives active requests a moment to finish, and then drops them.
+func (s *webServer) shutdown() error {
+	const grace = 10 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), grace)
+	defer cancel()
+	defer s.interrupt()
+	// A longer action stops between two steps and records that in the audit.
+	defer time.AfterFunc(grace/2, s.interrupt).Stop()
+	if err := s.Shutdown(ctx); err != nil {
+		return errors.Join(err, s.Close())
 	}
+	return nil
 }
 
 const (
@@ -181,43 +194,15 @@ func meterProvider(registry prometheus.Registerer, options ...exporter.Option) (
 func (s *site) serve(l net.Listener, log *slog.Logger) {
 	log.Info("http is served", "address", l.Addr().String())
 	go func() {
-		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("http is not served any more", "error", err)
 		}
 	}()
 }
 
-// watch calls look every lookEvery until close is called, so that /readyz knows at its first
-// request how long a backlog has stood.
-func (s *site) watch(look func(context.Context)) {
-	ctx, cancel := context.WithCancel(context.Background())
-	s.endWatch = cancel
-	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(lookEvery):
-			}
-			call, cancel := context.WithTimeout(ctx, lookEvery)
-			look(call)
-			cancel()
-		}
-	}()
-}
-
-// close shuts the site down, giving active requests a moment to finish.
+// close ignores errors, since the relay has ended and nothing is left to flush.
 func (s *site) close() {
-	s.endWatch()
-	ctx, cancel := context.WithTimeout(context.Background(), uiGrace)
-	defer cancel()
-	defer s.interrupt()
-	// A longer action stops between two steps and records that in the audit.
-	defer time.AfterFunc(uiGrace/2, s.interrupt).Stop()
-	if err := s.http.Shutdown(ctx); err != nil {
-		_ = s.http.Close() // drop the remaining requests
-	}
-	_, _ = s.unwatch(), s.provider.Shutdown(ctx) // nothing is left to flush
+	_, _, _ = s.shutdown(), s.unwatch(), s.provider.Shutdown(context.Background())
 }
 
 // system returns the messaging.system attribute for a publisher's URL.

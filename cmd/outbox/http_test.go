@@ -3,21 +3,25 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
-	"github.com/outbox-suite/outbox/telemetry"
 )
 
 func get(t *testing.T, url string) (status int, body string) {
@@ -38,68 +42,48 @@ func get(t *testing.T, url string) (status int, body string) {
 	return response.StatusCode, string(b)
 }
 
-// await polls url until it returns the wanted status.
-func await(t *testing.T, url string, want int) {
+// awaitStatus polls url until it returns the wanted status.
+func awaitStatus(t *testing.T, url string, want int) {
 	t.Helper()
-	for {
-		status, _ := get(t, url)
-		if status == want {
-			return
+	await.NoError(t, fmt.Sprint("status ", want, " from ", url), func(context.Context) error {
+		if status, body := get(t, url); status != want {
+			return fmt.Errorf("got %d: %s", status, body)
 		}
-		select {
-		case <-t.Context().Done():
-			t.Fatalf("%s answers %d, not %d", url, status, want)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+		return nil
+	})
 }
 
-// serving runs `outbox relay --http` and returns its URL and a function that stops it.
-func serving(t *testing.T, s *shell, args ...string) (base string, log *buffer, stop func()) {
+// metricsOf returns a function that scrapes a relay.
+func metricsOf(t *testing.T, base string) func() string {
+	return func() string { _, body := get(t, base+"/metrics"); return body }
+}
+
+// serving runs a relay that discards messages and serves HTTP, and returns its URL.
+func serving(t *testing.T, s *cmdtest.Shell, args ...string) (base string, log *cmdtest.Buffer, stop func()) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	log = &buffer{}
-	done := make(chan int, 1)
-	go func() {
-		done <- run(ctx, &process{stdout: io.Discard, stderr: log, getenv: func(name string) string { return s.env[name] }},
-			append([]string{"relay", "--publish", "discard:"}, args...))
-	}()
+	if !slices.Contains(args, "--config") {
+		args = append(args, "--publish", "discard:")
+	}
+	p := s.Go(append([]string{"relay"}, args...)...)
+	p.Logs("address=")
 	stop = sync.OnceFunc(func() {
-		cancel()
-		if code := <-done; code != exitOK {
-			t.Errorf("exit code %d: %s", code, log.String())
+		if r := p.Stop(); r.Code != exitOK {
+			t.Errorf("the relay ended with %v", r)
 		}
 	})
 	t.Cleanup(stop)
-	for base == "" {
-		if _, rest, ok := strings.Cut(log.String(), "address="); ok && strings.Contains(rest, "\n") {
-			address, _, _ := strings.Cut(rest, "\n")
-			_, port, err := net.SplitHostPort(strings.Trim(address, `"`))
-			if err != nil {
-				t.Fatal(err)
-			}
-			base = "http://127.0.0.1:" + port
-		}
-		if t.Context().Err() != nil || len(done) > 0 {
-			t.Fatalf("it is not served: %s", log.String())
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return base, log, stop
+	return "http://127.0.0.1:" + regexp.MustCompile(`address=\S*:(\d+)`).FindStringSubmatch(p.Err.String())[1], &p.Err, stop
 }
 
 func TestRelayHTTP(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 3, "key-of-ann")
-	s.env["OUTBOX_HTTP"] = "127.0.0.1:0"
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 3, "key-of-ann")
+	s.Env["OUTBOX_HTTP"] = "127.0.0.1:0"
 	base, _, stop := serving(t, s, "--metric-topics", "orders")
-	await(t, base+"/readyz", http.StatusOK)
-	await(t, base+"/healthz", http.StatusOK)
-	const published = `outbox_relay_messages_total{outcome="published"} 3`
-	var metrics string
-	for !strings.Contains(metrics, published) {
-		_, metrics = get(t, base+"/metrics")
-	}
+	awaitStatus(t, base+"/readyz", http.StatusOK)
+	awaitStatus(t, base+"/healthz", http.StatusOK)
+	awaitText(t, `outbox_relay_messages_total{outcome="published"} 3`, metricsOf(t, base))
+	_, metrics := get(t, base+"/metrics")
 	for _, want := range []string{
 		`messaging_client_sent_messages_total{messaging_destination_name="orders",messaging_operation_name="send",messaging_system="discard"} 3`,
 		`outbox_messages{state="dead"} 0`, "go_goroutines ", "go_gc_gogc_percent 400", `go_sql_open_connections{db_name="outbox"}`, `service_name="outbox"`,
@@ -126,8 +110,8 @@ func TestRelayHTTP(t *testing.T) {
 // The operator's page is not exposed to the network.
 func TestRelayHTTPOnAllAddresses(t *testing.T) {
 	for token, want := range map[string]int{"": http.StatusNotFound, "0123456789abcdef0123456789abcdef": http.StatusUnauthorized} {
-		s := migrated(t)
-		s.env["OUTBOX_UI_TOKEN"] = token
+		s := cmdtest.Migrated(t)
+		s.Env["OUTBOX_UI_TOKEN"] = token
 		base, _, _ := serving(t, s, "--http", "0.0.0.0:0")
 		if status, page := get(t, base+"/"); status != want {
 			t.Errorf("with the token %q / answers %d, not %d: %s", token, status, want, page)
@@ -139,21 +123,34 @@ func TestRelayHTTPOnAllAddresses(t *testing.T) {
 }
 
 func TestHTTPAddressCannotBeServed(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s.fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--http", l.Addr().String()}, "http: ", "choose another address")
-	s.fails(exitUsage, "", []string{"relay", "--publish", "discard:", "--http", "9464"}, "write host:port")
+	s.Fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--http", l.Addr().String()}, "http: ", "choose another address")
+	s.Fails(exitUsage, "", []string{"relay", "--publish", "discard:", "--http", "9464"}, "write host:port")
+}
+
+// testSite returns the site of a single relay on ob. The relay does not run, so the test feeds
+// the observer.
+func testSite(ctx context.Context, t *testing.T, ob *outbox.Outbox) (*site, relay.Observer) {
+	t.Helper()
+	f := &single{host: &host{relayRun: &relayRun{topics: "orders"}}, o: &opened{Outbox: ob}}
+	s, err := newSite(ctx, f, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.close)
+	return s, f.observer
 }
 
 // ask calls a site's handler without a listener.
 func ask(t *testing.T, s *site, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	s.mux.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, http.NoBody))
+	s.Handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, http.NoBody))
 	return w.Code, strings.TrimSpace(w.Body.String())
 }
 
@@ -161,11 +158,9 @@ func TestReady(t *testing.T) { bubble.Test(t, testReady) }
 
 func testReady(t *testing.T) {
 	ob := outboxtest.New(t, outbox.Config{})
-	s, err := newSite(ob, slog.New(slog.DiscardHandler), telemetry.Config{}, usualPatience)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	s, observer := testSite(ctx, t, ob)
 	want := func(status int, text string) {
 		t.Helper()
 		if code, body := ask(t, s, "/readyz"); code != status || body != text {
@@ -173,7 +168,7 @@ func testReady(t *testing.T) {
 		}
 	}
 	want(503, "the relay has not polled yet")
-	s.observer.Observe(relay.Polled{})
+	observer.Observe(relay.Polled{})
 	want(200, "ok")
 	if _, err := ob.DB().ExecContext(t.Context(), "DROP TABLE outbox_meta"); err != nil {
 		t.Fatal(err)
@@ -182,27 +177,22 @@ func testReady(t *testing.T) {
 	want(200, "ok") // the database is not asked again so soon
 	time.Sleep(time.Nanosecond)
 	want(503, "the database lacks something: see `outbox status`")
-	s.observer.Observe(relay.Stopping{})
+	stop()
 	want(503, "the relay is stopping")
 	if code, _ := ask(t, s, "/healthz"); code != 200 {
 		t.Errorf("/healthz is %d while the relay stops", code)
-	}
-	// The mux leaves "/" free.
-	s.mux.Handle("/", http.NotFoundHandler())
-	if code, _ := ask(t, s, "/metrics"); code != 200 {
-		t.Errorf("/metrics is %d beside another page", code)
 	}
 }
 
 // The response does not reveal the driver's error.
 func TestReadyHidesTheError(t *testing.T) {
-	c := &checks{pulse: newPulse(usualPatience, nil), check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
+	c := &checks{check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
 	if got := c.database(t.Context()); got != "the database does not answer" {
 		t.Errorf("got %q", got)
 	}
 }
 
-var usualPatience = new(relayRun).patience()
+var usualPatience = patienceOf(new(relayRun))
 
 // The pulse distinguishes a live relay from a stuck one.
 func TestPulse(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
@@ -22,7 +23,7 @@ func TestImage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the program once more")
 	}
-	required(t, "docker")
+	long.Program(t, "docker")
 	command := func(name string, args ...string) (string, error) {
 		cmd := exec.CommandContext(context.WithoutCancel(t.Context()), name, args...)
 		cmd.Dir = filepath.Join("..", "..")
@@ -39,10 +40,7 @@ func TestImage(t *testing.T) {
 		return strings.TrimSpace(out)
 	}
 	if out, err := command("docker", "info"); err != nil {
-		if strings.Contains(","+os.Getenv("OUTBOX_REQUIRE")+",", ",docker,") {
-			t.Fatalf("docker does not answer:\n%s", out)
-		}
-		t.Skip("docker does not answer")
+		long.Missing(t, "docker", out)
 	}
 	image, platform := t.TempDir(), "linux/"+runtime.GOARCH
 	must("go", "build", "-ldflags=-s", "-tags", "timetzdata", "-o", filepath.Join(image, platform, "outbox"), "./cmd/outbox")
@@ -51,10 +49,10 @@ func TestImage(t *testing.T) {
 	must("docker", "build", "--build-arg", "TARGETPLATFORM="+platform, "--file", "Dockerfile", "--tag", tag, image)
 	t.Cleanup(func() { must("docker", "rmi", "--force", tag) })
 
-	// The volume of an embedded database, which the user of the image may write.
+	// The image's user may write to this volume.
 	data := t.TempDir()
 	if err := os.Chown(data, 65532, 65532); err != nil {
-		t.Skipf("only root can give a folder away: %v", err)
+		t.Skipf("only root can change a folder's owner: %v", err)
 	}
 	given := []string{
 		"run", "--rm", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--network=none",
@@ -70,9 +68,9 @@ func TestImage(t *testing.T) {
 	if out := docker("migrate"); !strings.Contains(out, "schema version") {
 		t.Errorf("migrate says %s", out)
 	}
-	s := newShell(t)
-	s.env["OUTBOX_DSN"] = "sqlite:" + filepath.Join(data, "o.db")
-	s.ok(order, "enqueue")
+	s := cmdtest.New(t)
+	s.Env["OUTBOX_DSN"] = "sqlite:" + filepath.Join(data, "o.db")
+	s.OK(order, "enqueue")
 	if out := docker("relay", "--publish", "stdout:", "--until-empty"); !strings.Contains(out, `"type":"order.placed"`) {
 		t.Errorf("the relay published %s", out)
 	}

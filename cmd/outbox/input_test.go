@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"unicode/utf16"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // inUTF16 encodes text with each unit's high byte at index high.
@@ -20,12 +22,12 @@ func inUTF16(text string, high int) string {
 
 func TestEnqueueForms(t *testing.T) {
 	const fields = `"topic":"t","type":"x","key":"é😀�","data":[1.0, "上"]`
-	s, n := migrated(t), 0
+	s, n := cmdtest.Migrated(t), 0
 	for _, form := range []string{"{%}\r\n{%}", "{%}\n\ufeff{%}\n", "[{%},{%}]", "\n [\r\n {\r\n%\r\n },\r\n {%}\r\n]\r\n", "{\r\n%\r\n}\r\n{\n%\n}"} {
 		text := strings.ReplaceAll(form, "%", fields)
 		for _, text := range []string{text, "\ufeff" + text} {
 			for _, in := range []string{text, inUTF16(text, 0), inUTF16(text, 1)} {
-				if r := s.run(iotest.OneByteReader(strings.NewReader(in)), "enqueue"); r.out != "2 messages enqueued\n" {
+				if r := s.Run(iotest.OneByteReader(strings.NewReader(in)), "enqueue"); r.Out != "2 messages enqueued\n" {
 					t.Errorf("%q: %v", in, r)
 				}
 				n += 2
@@ -33,9 +35,9 @@ func TestEnqueueForms(t *testing.T) {
 		}
 	}
 	for _, empty := range []string{"[]", "[ ]\n", "\ufeff", "\xff\xfe"} {
-		s.ok(empty, "enqueue")
+		s.OK(empty, "enqueue")
 	}
-	got := s.deliver()
+	got := s.Deliver()
 	if len(got) != n {
 		t.Errorf("%d messages, want %d", len(got), n)
 	}
@@ -48,7 +50,7 @@ func TestEnqueueForms(t *testing.T) {
 
 func TestEnqueueRefusesBrokenForms(t *testing.T) {
 	const m = `{"topic":"t","type":"x"}`
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	for _, test := range [][2]string{
 		{"[", "object 1: is not valid JSON: it ends too early"},
 		{"[" + m, "object 2: is not valid JSON: it ends too early"},
@@ -66,12 +68,12 @@ func TestEnqueueRefusesBrokenForms(t *testing.T) {
 		{inUTF16(`[{"key":"`, 1) + "\x3d\xd8" + inUTF16(`"}]`, 1), "object 1: is not valid UTF-16"},
 		{"\xff\xfe\x00\x00{\x00\x00\x00", "UTF-32"},
 	} {
-		s.fails(exitFailed, test[0], []string{"enqueue", "--max-payload", "10"}, test[1], "nothing was enqueued")
+		s.Fails(exitFailed, test[0], []string{"enqueue", "--max-payload", "10"}, test[1], "nothing was enqueued")
 	}
 	// The bound holds for each element, not for the array.
 	in := "[" + strings.Repeat(m+strings.Repeat(" ", 50<<10)+",", 5) + "7]"
-	s.fails(exitFailed, inUTF16(in, 1), []string{"enqueue", "--max-payload", "10", "--tx-size", "2"}, "object 6: ", "objects 1-4 are committed")
-	if n := s.status("ready"); n != 4 {
+	s.Fails(exitFailed, inUTF16(in, 1), []string{"enqueue", "--max-payload", "10", "--tx-size", "2"}, "object 6: ", "objects 1-4 are committed")
+	if n := s.Status("ready"); n != 4 {
 		t.Errorf("%d messages are ready, want 4", n)
 	}
 }

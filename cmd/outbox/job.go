@@ -63,7 +63,7 @@ type outcome struct {
 }
 
 // failed reports whether the job failed. A finding is not a failure.
-func (o outcome) failed() bool { return o.err != nil && !errors.As(o.err, new(findingError)) }
+func (o outcome) failed() bool { return o.err != nil && !errors.Is(o.err, errFinding) }
 
 // run does the job and prints the result.
 func (s *scope) run(ctx context.Context, p *process, j job) error {
@@ -83,9 +83,9 @@ func (s *scope) run(ctx context.Context, p *process, j job) error {
 		return err
 	}
 	all := make([]outcome, len(members))
-	var line progressLine
-	if isTerminal(p.stderr) && len(members) > screenRows {
-		line.w = p.stderr
+	line := new(progressLine)
+	if len(members) > screenRows {
+		line = p.progress()
 	}
 	var mu sync.Mutex
 	done := 0
@@ -113,10 +113,7 @@ func (s *scope) run(ctx context.Context, p *process, j job) error {
 }
 
 func (s *scope) runOne(ctx context.Context, p *process, j job) error {
-	if err := s.fromEnv(p.getenv); err != nil {
-		return err
-	}
-	e, err := engineOf(s.dsn)
+	e, err := s.engine(p)
 	if err != nil {
 		return err
 	}
@@ -146,7 +143,7 @@ func (s *scope) visit(ctx context.Context, p *process, j job, m member, server *
 	if err := cmp.Or(m.err, context.Cause(ctx)); err != nil {
 		return reply{}, err
 	}
-	if err := j.refuses(m.server, m.tables); errors.As(err, new(usageError)) {
+	if err := j.refuses(m.server, m.tables); isUsage(err) {
 		return reply{state: "failed"}, err
 	} else if err != nil {
 		return reply{}, err

@@ -1,17 +1,22 @@
 package main
 
 import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 func TestRelayOnOneConnection(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 3, "a", "b", "c")
-	if got := s.deliver("--connections", "1"); len(got) != 9 {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 3, "a", "b", "c")
+	if got := s.Deliver("--connections", "1"); len(got) != 9 {
 		t.Errorf("%d messages were published, want 9", len(got))
 	}
 }
@@ -19,10 +24,10 @@ func TestRelayOnOneConnection(t *testing.T) {
 func TestConnectionsCountListenAndTail(t *testing.T) {
 	for _, server := range containers.Servers(t, "postgres") {
 		s := onServer(t, server)
-		s.says(exitUsage, "relay --publish discard: --connections 1 --listen", "needs 2", "--listen")
-		s.says(exitUsage, "relay --publish discard: --connections 2 --listen --tail", "needs 3", "--tail")
-		s.enqueueKeys("orders", 3, "a", "b", "c")
-		if got := s.deliver("--connections", "2", "--listen"); len(got) != 9 {
+		s.Says(exitUsage, "relay --publish discard: --connections 1 --listen", "needs 2", "--listen")
+		s.Says(exitUsage, "relay --publish discard: --connections 2 --listen --tail", "needs 3", "--tail")
+		s.EnqueueKeys("orders", 3, "a", "b", "c")
+		if got := s.Deliver("--connections", "2", "--listen"); len(got) != 9 {
 			t.Errorf("%d messages were published, want 9", len(got))
 		}
 		base, _, stop := serving(t, s, "--http", "127.0.0.1:0", "--connections", "3", "--workers", "32")
@@ -30,57 +35,58 @@ func TestConnectionsCountListenAndTail(t *testing.T) {
 			t.Error("the pool is not bounded at 3")
 		}
 		stop()
-		s.env["OUTBOX_TAIL_DSN"] = server.DSN
-		s.says(exitUsage, "relay --publish discard: --connections 2 --tail", "needs 3", "OUTBOX_TAIL_DSN")
+		s.Env["OUTBOX_TAIL_DSN"] = server.DSN
+		s.Says(exitUsage, "relay --publish discard: --connections 2 --tail", "needs 3", "OUTBOX_TAIL_DSN")
 	}
 }
 
+func serveMain(m *testing.M) { os.Exit(containers.Main(m)) }
+
 func TestServersTimeoutIsNoOutage(t *testing.T) {
 	for _, server := range containers.Servers(t, "postgres") {
-		s := onServer(t, server)
-		db, err := engines[0].open(server.DSN)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = db.Close() })
-		tx, err := db.BeginTx(t.Context(), nil)
-		if err == nil {
-			_, err = tx.ExecContext(t.Context(), "LOCK "+s.env["OUTBOX_PREFIX"]+"_meta")
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, limit := range []string{"lock_timeout", "statement_timeout"} {
-			u := serverURL(t, server)
-			options := u.Query()
-			options.Set(limit, "200")
-			u.RawQuery = options.Encode()
-			limited, err := engines[0].open(u.String())
+		ctx, cfg := t.Context(), outbox.Config{Schema: "s" + strings.ToLower(rand.Text()[:10])}
+		open := func(option string) *outbox.Outbox {
+			d, db, err := reopen(server.DSN + option)
 			if err != nil {
 				t.Fatal(err)
 			}
-			o, err := outbox.New(limited, engines[0].dialect(), outbox.Config{Prefix: s.env["OUTBOX_PREFIX"]})
+			t.Cleanup(func() { _ = db.Close() })
+			o, err := outbox.New(db, d, cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if plain, probe := o.Check(t.Context()), withinLimits(o)(t.Context()); plain == nil || probe != nil {
-				t.Errorf("%s: the check says %v, and the probe %v", limit, plain, probe)
-			}
-			_ = limited.Close()
+			return o
 		}
-		_ = tx.Rollback()
+		owner := open("")
+		if _, err := owner.Migrate(ctx); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = owner.DB().ExecContext(context.Background(), "DROP SCHEMA "+cfg.Schema+" CASCADE") })
+		err := owner.InTx(ctx, nil, func(_ context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "LOCK "+cfg.Schema+".outbox_meta")
+			for _, limit := range []string{"lock_timeout", "statement_timeout"} {
+				o := open(map[bool]string{true: "&", false: "?"}[strings.Contains(server.DSN, "?")] + limit + "=200")
+				if plain, probe := o.Check(ctx), withinLimits(o)(ctx); plain == nil || probe != nil {
+					t.Errorf("%s: the check says %v and the probe %v, want only the check to fail", limit, plain, probe)
+				}
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
 func TestHealthSaysWhatItDoesNotCount(t *testing.T) {
 	all, b := threeOutboxes(t)
-	b.enqueueKeys("orders", 15, "k")
-	b.deliver()
-	all.reports(exitOK, "health", "held 15", "3 ok", "not counted: 3 dead, 15 held; to count them, give --max-dead 0 --max-held 0")
-	all.reports(exitOK, "health --json", `"not_counted"`, `"--max-held"`)
-	b.reports(exitOK, "health --max-dead 1", "not counted: 15 held; to count them, give --max-held 0")
-	b.reports(exitFinding, "health --max-held 14", "15 held, the limit is 14", "not counted: 1 dead")
-	if out := b.ok("", "health", "--max-dead", "1", "--max-held", "15"); strings.Contains(out, "not counted") {
+	b.EnqueueKeys("orders", 15, "k")
+	b.Deliver()
+	reports(all, exitOK, "health", "held 15", "3 ok", "not counted: 3 dead, 15 held; to count them, give --max-dead 0 --max-held 0")
+	reports(all, exitOK, "health --json", `"not_counted"`, `"--max-held"`)
+	reports(b, exitOK, "health --max-dead 1", "not counted: 15 held; to count them, give --max-held 0")
+	reports(b, exitFinding, "health --max-held 14", "15 held, the limit is 14", "not counted: 1 dead")
+	if out := b.OK("", "health", "--max-dead", "1", "--max-held", "15"); strings.Contains(out, "not counted") {
 		t.Errorf("health says %q", out)
 	}
 }

@@ -12,15 +12,15 @@ import (
 // logFlags holds the flags that configure the log.
 type logFlags struct {
 	format, level string
-	keys          bool
 }
 
+// flags defines --log-format and --log-level.
 func (f *logFlags) flags(fs *flag.FlagSet) {
 	fs.StringVar(&f.format, "log-format", "text", "the log's `format`: text or json")
 	fs.StringVar(&f.level, "log-level", "info", "the lowest `level` to log: debug, info, warn or error")
-	fs.BoolVar(&f.keys, "log-keys", false, "log the keys of messages that failed, not only their hashes; they may be personal data")
 }
 
+// logger returns a logger that writes to w.
 func (f *logFlags) logger(w io.Writer) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.level)); err != nil {

@@ -12,9 +12,12 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	textpkg "github.com/outbox-suite/outbox/internal/text"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
@@ -23,10 +26,32 @@ import (
 
 func main() {
 	conformance.Child(reopen) // does not return in a child process of the suite
+	outboxProgram.main()
+}
+
+var outboxProgram = cliProgram{
+	commands: []command{
+		schemaCommand, migrateCommand, moveCommand,
+		enqueueCommand, relayCommand, configCommand,
+		statusCommand, healthCommand, parkedCommand, findCommand, showCommand,
+		requeueCommand, discardCommand, replayCommand, purgeCommand, eraseCommand, auditCommand, uiCommand,
+		conformanceCommand, benchCommand, demoCommand,
+	},
+	dsnForms: dsnForms(),
+	trimDSN:  trimDSN,
+}
+
+// A cliProgram is a set of commands. It adds help, completion, man and version.
+type cliProgram struct {
+	commands []command           // in the order of the help
+	dsnForms string              // for the help
+	trimDSN  func(string) string // for OUTBOX_DSN
+}
+
+// main runs the process's command line and exits.
+func (g *cliProgram) main() {
 	ctx, stop := signals(context.Background())
-	code := run(ctx, &process{
-		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, getenv: os.Getenv,
-	}, os.Args[1:])
+	code := g.run(ctx, &process{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, getenv: os.Getenv}, os.Args[1:])
 	stop()
 	os.Exit(code)
 }
@@ -55,11 +80,11 @@ func (p *process) tell(format string, args ...any) {
 
 // trimmed returns p with an environment whose values have no surrounding white space.
 // Values from secret stores and .env files often end in a line break.
-func (p *process) trimmed() *process {
+func (g *cliProgram) trimmed(p *process) *process {
 	q := *p
 	q.getenv = func(name string) string {
 		if name == "OUTBOX_DSN" {
-			return trimDSN(p.getenv(name))
+			return g.trimDSN(p.getenv(name))
 		}
 		return secret.Trim(p.getenv(name))
 	}
@@ -78,32 +103,41 @@ type command struct {
 	setup func(fs *flag.FlagSet) action
 }
 
+// An action does the work of a command.
 type action func(ctx context.Context, p *process) error
 
-// commands returns all commands in the order of the help.
-func commands() []command {
-	return []command{
-		schemaCommand, migrateCommand, moveCommand,
-		enqueueCommand, relayCommand, configCommand,
-		statusCommand, healthCommand, parkedCommand, findCommand, showCommand,
-		requeueCommand, discardCommand, replayCommand, purgeCommand, eraseCommand, auditCommand, uiCommand,
-		conformanceCommand, benchCommand, demoCommand,
-		completionCommand(), manCommand(), versionCommand,
-	}
+// all returns the program's commands and the built-in ones.
+func (g *cliProgram) all() []command {
+	return append(slices.Clip(g.commands), g.completionCommand(), g.manCommand(), versionCommand)
 }
 
 // usageError is a mistake in how the command was called.
 type usageError struct{ error }
 
+// usagef returns an error that ends the command with [exitUsage].
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// asUsage is like [usagef] for an existing error. It returns nil for nil.
+func asUsage(err error) error {
+	if err == nil {
+		return nil
+	}
+	return usageError{err}
+}
+
+// isUsage reports whether err is a mistake in how the command was called.
+func isUsage(err error) bool { return errors.As(err, new(usageError)) }
 
 func (e usageError) Unwrap() error { return e.error }
 
-// findingError reports that a check ran and failed. It is empty if the finding was already
-// printed.
-type findingError struct{ error }
-
-func (e findingError) Unwrap() error { return e.error }
+var (
+	// errFinding means that a check failed, and that the command has printed why.
+	errFinding = errors.New("a check failed")
+	// errInconclusive means that a check has no verdict.
+	errInconclusive = errors.New("no promise was broken, but some scenarios have no verdict; their lines say what to change")
+	// errClosed means that nobody reads standard output any more.
+	errClosed = errors.New("standard output was closed by its reader")
+)
 
 // interrupted is the cause of a context that a signal ended.
 type interrupted struct{ signal syscall.Signal }
@@ -135,22 +169,22 @@ func signals(parent context.Context) (context.Context, func()) {
 }
 
 // run runs a command line and returns the exit code.
-func run(ctx context.Context, p *process, args []string) int {
+func (g *cliProgram) run(ctx context.Context, p *process, args []string) int {
 	if len(args) == 0 {
-		p.tell("%s", overview())
+		p.tell("%s", g.overview())
 		return exitUsage
 	}
-	p = p.trimmed()
+	p = g.trimmed(p)
 	name, args := args[0], args[1:]
 	switch name {
 	case "help", "-h", "-help", "--help":
-		return help(ctx, p, args)
+		return g.help(ctx, p, args)
 	case "-v", "-version", "--version":
 		name = "version"
 	}
-	c, ok := find(name)
+	c, ok := g.find(name)
 	if !ok {
-		hint := suggestion(name, commandNames())
+		hint := suggestion(name, g.commandNames())
 		if strings.HasPrefix(name, "-") {
 			hint = ": flags go after the command"
 		}
@@ -164,20 +198,15 @@ func run(ctx context.Context, p *process, args []string) int {
 // finish prints err and returns the exit code.
 func finish(ctx context.Context, p *process, name string, err error) int {
 	stopped := interrupted{}
-	var usage usageError
-	var finding findingError
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &finding):
-		if finding.error != nil {
-			p.tell("outbox %s: %v\n", name, finding)
-		}
+	case errors.Is(err, errFinding):
 		return exitFinding
 	case errors.Is(err, errInconclusive):
 		p.tell("outbox %s: %v\n", name, err)
 		return exitInconclusive
-	case errors.As(err, &usage), errors.Is(err, outbox.ErrInvalid) && !errors.As(err, new(inputError)):
+	case isUsage(err), errors.Is(err, outbox.ErrInvalid):
 		p.tell("outbox %s: %v\nRun `outbox %s --help` for its flags and an example.\n", name, err, name)
 		return exitUsage
 	case errors.As(context.Cause(ctx), &stopped):
@@ -263,14 +292,12 @@ func shown(arg string) string {
 	if strings.ContainsAny(arg, "@=/") {
 		return "(not shown, it may hold a password)"
 	}
-	if len(arg) > 64 {
-		arg = arg[:64] + "…"
-	}
-	return fmt.Sprintf("%q", arg)
+	return fmt.Sprintf("%q", textpkg.Clip(arg, 65))
 }
 
-func find(name string) (command, bool) {
-	for _, c := range commands() {
+// find returns the command with the given name.
+func (g *cliProgram) find(name string) (command, bool) {
+	for _, c := range g.all() {
 		if c.name == name {
 			return c, true
 		}
@@ -314,4 +341,24 @@ func distance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// ignoreBrokenPipe makes a write to a closed standard output fail instead of ending the
+// process, until restore is called.
+func ignoreBrokenPipe() (restore func()) {
+	broken := make(chan os.Signal, 1)
+	signal.Notify(broken, syscall.SIGPIPE)
+	return func() { signal.Stop(broken) }
+}
+
+// numberFlag defines a flag that takes a number above 0.
+func numberFlag(fs *flag.FlagSet, p *int, name, usage string) {
+	fs.Func(name, usage, func(s string) error {
+		n, err := strconv.Atoi(s)
+		if err != nil || n < 1 {
+			return errors.New("give a number above 0")
+		}
+		*p = n
+		return nil
+	})
 }

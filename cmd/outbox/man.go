@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// manCommand is a function because its page lists all commands, including itself.
-func manCommand() command {
+func (g *cliProgram) manCommand() command {
 	return command{
 		name: "man", summary: "print the manual page",
 		help: `
@@ -19,13 +18,13 @@ Example:
   outbox man > /usr/local/share/man/man1/outbox.1
   outbox man | man -l -`,
 		setup: func(*flag.FlagSet) action {
-			return func(_ context.Context, p *process) error { return manual(p.stdout) }
+			return func(_ context.Context, p *process) error { return g.manual(p.stdout) }
 		},
 	}
 }
 
 // manual writes the page in the macros of man(7).
-func manual(w io.Writer) error {
+func (g *cliProgram) manual(w io.Writer) error {
 	var b strings.Builder
 	version, _ := build()
 	fmt.Fprintf(&b, ".TH OUTBOX 1 \"%s\" \"outbox %s\" \"User Commands\"\n", builtFrom(), roff(version))
@@ -35,9 +34,9 @@ func manual(w io.Writer) error {
 		".SH DESCRIPTION\n")
 	b.WriteString(roffText("Creates the tables of a transactional outbox, runs relays, shows what waits and what is\n" +
 		"stuck, and lets an operator act on it. One outbox needs no configuration file;\n" +
-		"for many, --config names a shop file.\n\nDSNs:\n" + dsnForms()))
+		"for many, --config names a shop file.\n\nDSNs:\n" + g.dsnForms))
 	b.WriteString(".SH COMMANDS\n")
-	for _, c := range commands() {
+	for _, c := range g.all() {
 		fs, _ := c.flags()
 		fmt.Fprintf(&b, ".SS %s\n%s.\n", roff(c.usage(fs)), roff(strings.ToUpper(c.summary[:1])+c.summary[1:]))
 		b.WriteString(".PP\n" + roffText(c.help))

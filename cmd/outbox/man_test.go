@@ -5,12 +5,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // TestMan renders the page and compares it with the help, ignoring line breaks.
 func TestMan(t *testing.T) {
-	required(t, "mandoc")
-	page := (&shell{t, nil}).ok("", "man")
+	long.Program(t, "mandoc")
+	page := cmdtest.With(t, nil).OK("", "man")
 	mandoc := func(args ...string) string {
 		cmd := exec.CommandContext(t.Context(), "mandoc", args...)
 		cmd.Stdin = strings.NewReader(page)
@@ -25,14 +28,15 @@ func TestMan(t *testing.T) {
 	blank := regexp.MustCompile(`\s+`)
 	plain := func(text string) string { return blank.ReplaceAllString(text, " ") }
 	set := plain(regexp.MustCompile(`.\x08`).ReplaceAllString(mandoc("-T", "utf8"), ""))
-	want := []string{dsnForms(), environment, exitCodes}
-	for _, c := range commands() {
-		fs, _ := c.flags()
-		want = append(want, c.usage(fs), c.summary[1:]+".", c.help)
-		for _, f := range described(fs) {
-			want = append(want, " "+f.form()+" "+f.usage)
-		}
+	s := cmdtest.With(t, nil)
+	_, help, _ := strings.Cut(s.OK("", "help"), "DSNs:")
+	help, _, _ = strings.Cut(help, "`outbox COMMAND --help`")
+	var want []string
+	for _, c := range outboxProgram.all() {
+		_, text, _ := strings.Cut(s.OK("", c.name, "--help"), "Usage:")
+		help, want = help+strings.Replace(text, "\nFlags:", "", 1), append(want, c.summary[1:]+".")
 	}
+	want = append(want, strings.Split(help, "\n")...)
 	for _, text := range want {
 		if !strings.Contains(set, strings.TrimSpace(plain(text))) {
 			t.Errorf("the page lacks %q", text)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 )
 
@@ -85,7 +84,7 @@ func migrate(ctx context.Context, o *opened, partition, renew bool) (reply, erro
 	// Outbox.Migrate only warns if it may not apply an optional step. The command must fail.
 	applied, err := o.Store().Migrate(ctx, o.DB())
 	if err != nil {
-		return reply{}, &outbox.Error{Op: "migrate", Engine: o.Dialect().Name(), Class: o.Dialect().Classify(err), Err: err}
+		return reply{}, o.failed("migrate", err)
 	}
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {

@@ -6,9 +6,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"log/slog"
-	"net/http"
-	"os"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -23,6 +21,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -31,7 +31,7 @@ import (
 	"github.com/outbox-suite/outbox/telemetry"
 )
 
-var deploy = filepath.Join("..", "..", "deploy")
+const deploy = "../../../../deploy"
 
 // alert is a rule of deploy/prometheus/rules.yml.
 type alert struct {
@@ -42,7 +42,7 @@ type alert struct {
 func alerts(t *testing.T) []alert {
 	t.Helper()
 	var file struct{ Groups []struct{ Rules []alert } }
-	if err := yaml.Unmarshal([]byte(readFile(t, filepath.Join(deploy, "prometheus", "rules.yml"))), &file); err != nil {
+	if err := yaml.Unmarshal([]byte(cmdtest.ReadFile(t, filepath.Join(deploy, "prometheus", "rules.yml"))), &file); err != nil {
 		t.Fatal(err)
 	}
 	var all []alert
@@ -61,7 +61,7 @@ func queries(t *testing.T) []string {
 	var file struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(deploy, "grafana", "outbox.json"))), &file); err != nil {
+	if err := json.Unmarshal([]byte(cmdtest.ReadFile(t, filepath.Join(deploy, "grafana", "outbox.json"))), &file); err != nil {
 		t.Fatal(err)
 	}
 	var all []string
@@ -79,7 +79,7 @@ func queries(t *testing.T) []string {
 // Every alert links to an existing section of the runbook.
 func TestAlertsHaveRunbook(t *testing.T) {
 	var sections []string
-	for _, m := range regexp.MustCompile(`(?m)^## (\w+)$`).FindAllStringSubmatch(readFile(t, filepath.Join("..", "..", "docs", "runbook.md")), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^## (\w+)$`).FindAllStringSubmatch(cmdtest.ReadFile(t, deploy+"/../docs/runbook.md"), -1) {
 		sections = append(sections, m[1])
 	}
 	var names []string
@@ -105,13 +105,7 @@ func TestAlertsHaveRunbook(t *testing.T) {
 // TestRules checks the alerts and runs their tests with promtool.
 func TestRules(t *testing.T) {
 	long.Skip(t)
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		if slices.Contains(strings.Split(os.Getenv("OUTBOX_REQUIRE"), ","), "promtool") {
-			t.Fatal("OUTBOX_REQUIRE asks for promtool, which is not installed")
-		}
-		t.Skip("promtool is not installed; it is in Debian's package prometheus")
-	}
+	promtool := long.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "rules.yml"}, {"test", "rules", "rules_test.yml"}} {
 		cmd := exec.CommandContext(t.Context(), promtool, args...)
 		cmd.Dir = filepath.Join(deploy, "prometheus")
@@ -180,18 +174,12 @@ func TestMetricsOfRulesAndDashboard(t *testing.T) {
 	}
 }
 
-// exportUnderLoad returns the values of every label of every metric that is exported
-// while a relay delivers, fails, retries, gives up, and while a consumer sees a message
-// twice.
+// exportUnderLoad returns the label values of all metrics. Meanwhile a relay delivers, fails,
+// retries and gives up, and a consumer sees a message twice.
 func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	t.Helper()
 	ob := outboxtest.New(t, outbox.Config{})
-	cfg := telemetry.Config{Topics: []string{"orders"}, System: "test", StatsEvery: time.Millisecond, StatsTimeout: time.Minute}
-	s, err := newSite(ob, slog.New(slog.DiscardHandler), cfg, usualPatience)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
+	s, observer := testSite(t.Context(), t, ob)
 	consume(t, ob, s)
 	if _, err := telemetry.WatchShop(func() []shop.Status { return []shop.Status{{Name: "orders"}} }, telemetry.Config{MeterProvider: s.provider}); err != nil {
 		t.Fatal(err)
@@ -206,8 +194,8 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 		topic := []string{"orders", "slow", "away", "poison"}[i%4]
 		messages = append(messages, outbox.Message{Topic: topic, Key: topic + key, Type: "order.placed", Payload: []byte("{}")})
 	}
-	r, err := relay.New(ob, broker{}, relay.Config{
-		Observer: s.observer, PublishTimeout: 50 * time.Millisecond, RetryMin: time.Millisecond, RetryMax: 2 * time.Millisecond,
+	r, err := relay.New(ob, moodyBroker{}, relay.Config{
+		Observer: observer, PublishTimeout: 50 * time.Millisecond, RetryMin: time.Millisecond, RetryMax: 2 * time.Millisecond,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -215,25 +203,20 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
-	enqueueMessages(t, ob, messages)
+	enqueueMessages(t, ob, messages...)
 	// Simulate events that a healthy database never causes.
-	s.observer.Observe(relay.Erred{Op: "poll", Err: errors.New("no")})
+	observer.Observe(relay.Erred{Op: "poll", Err: errors.New("no")})
 	want := []string{
 		`outbox_relay_messages_total{outcome="published"} 100`,
 		`destination="away"`, `topic="_OTHER"`, `error_type="unavailable"`, `error_type="timeout"`, `outcome="dead"`, `outcome="retry"`,
 	}
 	var text string
-	for slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w) }) {
-		if t.Context().Err() != nil {
-			t.Fatalf("the relay does not export all of %q:\n%s", want, text)
+	await.NoError(t, "all series", func(context.Context) error {
+		if _, text = ask(t, s, "/metrics"); slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w) }) {
+			return fmt.Errorf("got\n%s\nwant all of %q", text, want)
 		}
-		code, body := ask(t, s, "/metrics")
-		if code != http.StatusOK {
-			t.Fatalf("/metrics is %d: %s", code, body)
-		}
-		text = body
-		time.Sleep(10 * time.Millisecond)
-	}
+		return nil
+	})
 	stop()
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -259,12 +242,12 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	return exported
 }
 
-// broker accepts orders and fails every other topic.
-type broker struct{}
+// moodyBroker accepts orders and fails every other topic.
+type moodyBroker struct{}
 
-func (broker) Destination(topic string) string { return topic }
+func (moodyBroker) Destination(topic string) string { return topic }
 
-func (broker) Publish(ctx context.Context, messages []relay.Message) []error {
+func (moodyBroker) Publish(ctx context.Context, messages []relay.Message) []error {
 	errs := make([]error, len(messages))
 	for i, m := range messages {
 		switch m.Topic {
@@ -301,7 +284,7 @@ func consume(t *testing.T, ob *outbox.Outbox, s *site) {
 	}
 }
 
-func enqueueMessages(t *testing.T, ob *outbox.Outbox, messages []outbox.Message) {
+func enqueueMessages(t *testing.T, ob *outbox.Outbox, messages ...outbox.Message) {
 	t.Helper()
 	err := ob.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := ob.Enqueue(ctx, tx, messages...)

@@ -118,10 +118,7 @@ func (r *moveRun) run(ctx context.Context, p *process) error {
 	}
 	defer done()
 
-	progress := moveProgress{p: p}
-	if isTerminal(p.stderr) {
-		progress.line.w = p.stderr
-	}
+	progress := moveProgress{p: p, line: p.progress()}
 	r.cfg.OnProgress = func(at move.Progress) {
 		r.worked = r.worked || at.Stage != move.Checking
 		progress.show(at)
@@ -197,7 +194,7 @@ func (r *moveRun) openTarget(ctx context.Context) (box *outbox.Outbox, done func
 	}
 	db, err := e.open(to.dsn)
 	if err != nil {
-		return nil, nil, usageError{err}
+		return nil, nil, asUsage(err)
 	}
 	done = func() { _ = db.Close() }
 	switch o, failed := to.bind(ctx, db, e); {
@@ -267,7 +264,7 @@ func (r *moveRun) print(p *process, report move.Report) error {
 // stage, its first and last count, and one every ten seconds.
 type moveProgress struct {
 	p     *process
-	line  progressLine
+	line  *progressLine
 	stage move.Stage
 	last  time.Time
 	at    move.Progress // the stage's last count
@@ -290,7 +287,7 @@ func (s *moveProgress) show(at move.Progress) {
 		text += fmt.Sprintf(" %s: %d of %d rows in all", s.at.Table, s.at.Done, s.at.All)
 	}
 	s.line.show("%s …", text)
-	if s.stage = at.Stage; s.line.w == nil && due {
+	if s.stage = at.Stage; !s.line.visible() && due {
 		s.last = time.Now()
 		s.p.tell("%s\n", text)
 	}

@@ -5,33 +5,35 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 func TestMove(t *testing.T) {
-	from, path := migrated(t), filepath.Join(t.TempDir(), "new.db")
-	from.ok(order, "enqueue")
-	from.says(exitUsage, "move", "no target")
-	from.env["OUTBOX_TO_DSN"], from.env["OUTBOX_LANES"] = "sqlite:"+path, "4"
-	from.says(exitUsage, "move --done 3d", "such as 72h")
-	from.says(exitUsage, "move --dry-run --cancel", "exclude each other")
-	from.says(exitUsage, "move --dry-run --name password=x", "give no DSN")
-	from.says(exitOK, "move --dry-run", "would move to sqlite new.db", "ready 1 ")
-	from.says(exitOK, "move --cancel", "the source is open")
-	from.says(exitFailed, "move --abandon", "do not exist")
-	from.says(exitFailed, "move --cancel --from sqlite:"+path, "--abandon")
+	from, path := cmdtest.Migrated(t), filepath.Join(t.TempDir(), "new.db")
+	from.OK(order, "enqueue")
+	from.Says(exitUsage, "move", "no target")
+	from.Env["OUTBOX_TO_DSN"], from.Env["OUTBOX_LANES"] = "sqlite:"+path, "4"
+	from.Says(exitUsage, "move --done 3d", "such as 72h")
+	from.Says(exitUsage, "move --dry-run --cancel", "exclude each other")
+	from.Says(exitUsage, "move --dry-run --name password=x", "give no DSN")
+	from.Says(exitOK, "move --dry-run", "would move to sqlite new.db", "ready 1 ")
+	from.Says(exitOK, "move --cancel", "the source is open")
+	from.Says(exitFailed, "move --abandon", "do not exist")
+	from.Says(exitFailed, "move --cancel --from sqlite:"+path, "--abandon")
 	if _, err := os.Stat(path); err == nil {
 		t.Error("the target's file exists before the move")
 	}
 
-	from.says(exitOK, "move --to-lanes 3 --done 0 --forward 1ms", "copying ready: 1 of 1 rows", "the target is open", "ready 1 ")
-	from.says(exitOK, "move --abandon", "the target is open")
-	from.says(exitOK, "move", "nothing was copied")
-	from.says(exitOK, "move --json", `"ready"`)
-	from.says(exitFailed, "move --cancel", "too late")
-	from.fails(exitFailed, order, []string{"enqueue"}, "outbox moved to sqlite new.db")
-	to := newShell(t)
-	to.env["OUTBOX_DSN"] = "sqlite:" + path
-	if n := len(to.deliver()); n != 1 {
+	from.Says(exitOK, "move --to-lanes 3 --done 0 --forward 1ms", "copying ready: 1 of 1 rows", "the target is open", "ready 1 ")
+	from.Says(exitOK, "move --abandon", "the target is open")
+	from.Says(exitOK, "move", "nothing was copied")
+	from.Says(exitOK, "move --json", `"ready"`)
+	from.Says(exitFailed, "move --cancel", "too late")
+	from.Fails(exitFailed, order, []string{"enqueue"}, "outbox moved to sqlite new.db")
+	to := cmdtest.New(t)
+	to.Env["OUTBOX_DSN"] = "sqlite:" + path
+	if n := len(to.Deliver()); n != 1 {
 		t.Errorf("the target published %d messages, want 1", n)
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -12,83 +13,78 @@ import (
 )
 
 // openNATS returns a JetStream publisher. docs/publishers/nats.md lists the options.
-func openNATS(p *process, scheme, rest, source string) (relay.Publisher, error) {
-	b, err := parseBrokerURL(scheme, rest, "ca", "cert", "creds", "domain", "inbox_prefix", "key", "missing_grace", "nkey",
+func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
+	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "missing_grace", "nkey",
 		"password_file", "plain_headers", "prefix", "stream", "token_file", "window")
-	if err != nil {
-		return nil, err
-	}
 	prefix := b.options["prefix"]
 	cfg := nats.Config{
 		Source: source, Stream: b.options["stream"], Domain: b.options["domain"], PlainHeaders: b.list("plain_headers"),
 		Subject:      func(topic string) string { return prefix + topic },
 		ProbeSubject: prefix[:strings.LastIndex(prefix, ".")+1] + ">",
+		Window:       b.number("window"), MissingGrace: b.duration("missing_grace"),
 	}
-	if cfg.Window, err = b.number(scheme, "window"); err != nil {
-		return nil, err
+	options := natsOptions(b)
+	if b.err != nil {
+		return nil, b.err
 	}
-	if cfg.MissingGrace, err = b.duration(scheme, "missing_grace"); err != nil {
-		return nil, err
-	}
-	options, err := natsAccess(p, scheme, b)
-	if err != nil {
-		return nil, err
-	}
-	return nats.Connect(b.urls(scheme), cfg, options...)
+	return nats.Connect(b.urls(), cfg, options...)
 }
 
-// natsAccess returns a connection's options for login, inbox and TLS.
-func natsAccess(p *process, scheme string, b brokerURL) ([]natsgo.Option, error) {
-	login, err := natsLogin(p, scheme, b)
-	if err != nil {
-		return nil, err
-	}
-	options := []natsgo.Option{login}
+// A natsClient is what a connection to NATS needs.
+type natsClient struct {
+	servers, domain string
+	options         []natsgo.Option
+}
+
+// parseNATS reads a NATS URL that has only options of the connection.
+func parseNATS(p *process, url string) (natsClient, error) {
+	b := newURL(p, url)
+	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "nkey", "password_file", "token_file")
+	options := natsOptions(b)
+	return natsClient{b.urls(), b.options["domain"], options}, b.err
+}
+
+// natsOptions returns a connection's options for login, inbox and TLS.
+func natsOptions(b *brokerURL) []natsgo.Option {
+	options := []natsgo.Option{natsLogin(b)}
 	if prefix := b.options["inbox_prefix"]; prefix != "" {
 		if strings.ContainsAny(prefix, "*> \t\r\n") || strings.Contains("."+prefix+".", "..") {
-			return nil, fmt.Errorf("%s: option inbox_prefix: give a subject without wildcards, such as _INBOX_relay", scheme)
+			b.failf("option inbox_prefix: give a subject without wildcards, such as _INBOX_relay")
 		}
 		options = append(options, natsgo.CustomInboxPrefix(prefix))
 	}
-	roots, pair, err := b.tlsFiles(scheme)
-	if roots.read != nil || pair.read != nil {
+	if roots, pair := b.tlsFiles(); roots.read != nil || pair.read != nil {
 		options = append(options, natsgo.ClientTLSConfig(pair.read, roots.read))
 	}
-	return options, err
+	return options
 }
 
 // natsLogin returns how a connection logs in. Files are read at every connection. If one
 // cannot be read, the server refuses the login and the client tries again.
-func natsLogin(p *process, scheme string, b brokerURL) (natsgo.Option, error) {
-	access, err := b.access(p, scheme, "OUTBOX_NATS")
-	switch {
-	case err != nil:
-		return nil, err
-	case b.options["creds"] != "":
-		return natsSigner(p, scheme, b, "creds")
-	case b.options["nkey"] != "":
-		return natsSigner(p, scheme, b, "nkey")
+func natsLogin(b *brokerURL) natsgo.Option {
+	switch access := b.access("OUTBOX_NATS"); {
+	case b.has("creds"):
+		return natsSigner(b, "creds")
+	case b.has("nkey"):
+		return natsSigner(b, "nkey")
 	case access.user != "":
 		return natsgo.UserInfoHandler(func() (string, string) {
 			password, _ := access.read()
 			return access.user, password
-		}), nil
-	case access.file != "":
-		return nil, fmt.Errorf("%s: option password_file needs a user: give it in OUTBOX_NATS_USER or in the url", scheme)
+		})
+	case b.has("password_file"):
+		b.failf("option password_file needs a user: give it in OUTBOX_NATS_USER or in the url")
 	}
-	token, err := b.renewable(p, scheme, "token_file", "OUTBOX_NATS_TOKEN")
+	token := b.secret("token_file", "OUTBOX_NATS_TOKEN")
 	return natsgo.TokenHandler(func() string {
 		current, _ := token.read()
 		return current
-	}), err
+	})
 }
 
 // natsSigner logs in with the seed in the file of option creds or nkey.
-func natsSigner(p *process, scheme string, b brokerURL, option string) (natsgo.Option, error) {
-	file, err := b.renewable(p, scheme, option, "")
-	if err != nil {
-		return nil, err
-	}
+func natsSigner(b *brokerURL, option string) natsgo.Option {
+	file := b.secret(option, "")
 	key := func() (nkeys.KeyPair, error) {
 		text, err := file.read()
 		if err != nil {
@@ -96,7 +92,7 @@ func natsSigner(p *process, scheme string, b brokerURL, option string) (natsgo.O
 		}
 		pair, err := nkeys.ParseDecoratedUserNKey([]byte(text + "\n"))
 		if err != nil {
-			return nil, fmt.Errorf("%s: option %s: %w: give a file with a user's seed, which begins with SU", scheme, option, err)
+			return nil, fmt.Errorf("%s: option %s: %w: give a file with a user's seed, which begins with SU", b.scheme, option, err)
 		}
 		return pair, nil
 	}
@@ -114,12 +110,13 @@ func natsSigner(p *process, scheme string, b brokerURL, option string) (natsgo.O
 				return "", err
 			}
 			return nkeys.ParseDecoratedJWT([]byte(text + "\n"))
-		}, sign), nil
+		}, sign)
 	}
+	var public string
 	pair, err := key()
-	if err != nil {
-		return nil, err
+	if err == nil {
+		public, err = pair.PublicKey()
 	}
-	public, err := pair.PublicKey()
-	return natsgo.Nkey(public, sign), err
+	b.err = cmp.Or(b.err, err)
+	return natsgo.Nkey(public, sign)
 }

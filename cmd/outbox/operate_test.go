@@ -14,74 +14,46 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
-
-// enqueueKeys enqueues n messages of each key.
-func (s *shell) enqueueKeys(topic string, n int, keys ...string) {
-	s.t.Helper()
-	var in strings.Builder
-	for i := range n {
-		for _, key := range keys {
-			quoted, err := json.Marshal(key)
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			fmt.Fprintf(&in, `{"topic":%q,"key":%s,"type":"order.changed","revision":%d,"data":{"card":"hunter2"}}`+"\n", topic, quoted, i+1)
-		}
-	}
-	s.ok(in.String(), "enqueue")
-}
 
 // --timeout limits the wait for an unavailable broker.
 func TestUntilEmptyTimeout(t *testing.T) {
 	t.Parallel()
-	s := migrated(t)
-	s.enqueueKeys("orders", 1, "a")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
 	address := freeport.Address(freeport.For(t))
 	run := []string{"relay", "--publish", "http://" + address + "/#allow=127.0.0.1", "--until-empty", "--grace", "1m", "--timeout"}
 	ends, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // in case the relay hangs
 	defer cancel()
 	// The limit grows until the relay gets as far as the broker.
 	for limit := 250 * time.Millisecond; ; limit *= 2 {
-		r := s.runUntil(ends, nil, append(run, limit.String())...)
-		if !strings.Contains(r.err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
+		r := s.RunUntil(ends, nil, append(run, limit.String())...)
+		if !strings.Contains(r.Err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
 			continue
 		}
-		if r.code != exitFailed || !strings.Contains(r.err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.err, "relay stopped") {
+		if r.Code != exitFailed || !strings.Contains(r.Err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.Err, "relay stopped") {
 			t.Errorf("a broker that is away: %v", r)
 		}
 		break
 	}
-	if out := s.ok("", "status", "--json"); !strings.Contains(out, `"lanes_held": 0`) {
-		t.Errorf("a lane is held still: %s", out)
+	if out := s.OK("", "status", "--json"); !strings.Contains(out, `"lanes_held": 0`) {
+		t.Errorf("a lane is still held: %s", out)
 	}
-	if r := s.deliver(); r == nil {
+	if r := s.Deliver(); r == nil {
 		t.Error("nothing was delivered afterwards")
 	}
-	s.ok("", append(run, "1m")...) // nothing is left
+	s.OK("", append(run, "1m")...) // nothing is left
 	// It also limits the wait for a database that accepts connections but never answers.
 	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	s.env["OUTBOX_DSN"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
-	s.fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--until-empty", "--timeout", "300ms"}, "no answer from the database within 300ms")
-	s.fails(exitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
-}
-
-// refuse publishes to a refusing endpoint, so that each key's first message is dead.
-func (s *shell) refuse(args ...string) result {
-	s.t.Helper()
-	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusUnprocessableEntity)
-	}))
-	defer endpoint.Close()
-	r := s.run(nil, append([]string{"relay", "--publish", endpoint.URL + "/?token=hunter2#allow=127.0.0.1", "--until-empty"}, args...)...)
-	if r.code != exitOK {
-		s.t.Fatalf("relay: %v", r)
-	}
-	return r
+	s.Env["OUTBOX_DSN"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
+	s.Fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--until-empty", "--timeout", "300ms"}, "no answer from the database within 300ms")
+	s.Fails(exitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
 }
 
 // listed is the JSON of parked.
@@ -98,36 +70,34 @@ type listed struct {
 	NextAfter *int64 `json:"next_after"`
 }
 
-func (s *shell) parked(args ...string) listed {
-	s.t.Helper()
+func listParked(s *cmdtest.Shell, args ...string) listed {
+	s.T.Helper()
 	var l listed
-	if err := json.Unmarshal([]byte(s.ok("", append([]string{"parked", "--json"}, args...)...)), &l); err != nil {
-		s.t.Fatal(err)
-	}
+	s.JSON(&l, append([]string{"parked"}, args...)...)
 	return l
 }
 
-// A pipe gets the key, the topic and the reason, which names the topic, as they are.
+// A pipe gets the whole key, topic and reason. The reason repeats the topic.
 func TestParkedIsWholeInPipe(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	long := strings.Repeat("long", 50)
-	s.enqueueKeys(long, 1, long)
-	s.refuse()
-	if out := s.ok("", "parked"); strings.Count(out, long) != 3 || strings.Contains(out, "…") {
+	s.EnqueueKeys(long, 1, long)
+	s.Refuse()
+	if out := s.OK("", "parked"); strings.Count(out, long) != 3 || strings.Contains(out, "…") {
 		t.Errorf("parked prints:\n%s", out)
 	}
 }
 
 func TestParkedAndWhatToDo(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 3, "a", "b")
-	s.enqueueKeys("bills", 1, "", "c\x1b[31m")
-	s.refuse()
-	if dead, held, blocked := s.status("dead"), s.status("held"), s.status("blocked_keys"); dead != 4 || held != 4 || blocked != 4 {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 3, "a", "b")
+	s.EnqueueKeys("bills", 1, "", "c\x1b[31m")
+	s.Refuse()
+	if dead, held, blocked := s.Status("dead"), s.Status("held"), s.Status("blocked_keys"); dead != 4 || held != 4 || blocked != 4 {
 		t.Fatalf("%d dead, %d held, %d blocked keys, want 4 each", dead, held, blocked)
 	}
 
-	all := s.parked()
+	all := listParked(s)
 	if len(all.Messages) != 8 || all.NextAfter != nil {
 		t.Fatalf("parked lists %d messages, next after %v", len(all.Messages), all.NextAfter)
 	}
@@ -153,7 +123,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		{[]string{"--id", all.Messages[0].ID, "--id", all.Messages[1].ID}, 2},
 		{[]string{"--all"}, 8},
 	} {
-		if got := len(s.parked(test.args...).Messages); got != test.want {
+		if got := len(listParked(s, test.args...).Messages); got != test.want {
 			t.Errorf("parked %v lists %d, want %d", test.args, got, test.want)
 		}
 	}
@@ -162,7 +132,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 	var paged []int64
 	after := int64(0)
 	for {
-		l := s.parked("--limit", "3", "--after", fmt.Sprint(after))
+		l := listParked(s, "--limit", "3", "--after", fmt.Sprint(after))
 		for _, m := range l.Messages {
 			paged = append(paged, m.Pos)
 		}
@@ -176,19 +146,19 @@ func TestParkedAndWhatToDo(t *testing.T) {
 	}
 
 	// For people: aligned, escaped, no payload.
-	out := s.ok("", "parked", "--limit", "7")
+	out := s.OK("", "parked", "--limit", "7")
 	if !strings.HasPrefix(out, "POS") || !strings.Contains(out, "--after ") || strings.Contains(out, "hunter2") {
 		t.Errorf("parked prints:\n%s", out)
 	}
-	if out := s.ok("", "parked"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"c\x1b[31m"`) {
-		t.Errorf("parked lets a key move the cursor:\n%q", out)
+	if out := s.OK("", "parked"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"c\x1b[31m"`) {
+		t.Errorf("a control character in a key is not escaped:\n%q", out)
 	}
-	if out := s.ok("", "parked", "--type", "nothing"); !strings.Contains(out, "nothing is parked") {
+	if out := s.OK("", "parked", "--type", "nothing"); !strings.Contains(out, "nothing is parked") {
 		t.Errorf("parked prints %q", out)
 	}
 
 	// The default state is dead.
-	if out := s.ok("", "discard", "--key", "b", "--dry-run"); out != "1 message would be discarded\n" {
+	if out := s.OK("", "discard", "--key", "b", "--dry-run"); out != "1 message would be discarded\n" {
 		t.Errorf("discard --dry-run says %q", out)
 	}
 	// A dry run changes nothing and predicts the real result.
@@ -204,71 +174,71 @@ func TestParkedAndWhatToDo(t *testing.T) {
 	} {
 		done := map[string]string{"requeue": "requeued", "discard": "discarded"}[test.command]
 		args := append([]string{test.command, "--json"}, test.args...)
-		before := len(s.parked().Messages)
-		if out := s.ok("", append(args, "--dry-run")...); !sameJSON(t, out, fmt.Sprintf(`{"would_be_%s":%d}`, done, test.want)) {
+		before := len(listParked(s).Messages)
+		if out := s.OK("", append(args, "--dry-run")...); !sameJSON(t, out, fmt.Sprintf(`{"would_be_%s":%d}`, done, test.want)) {
 			t.Errorf("%v --dry-run says %s", args, out)
 		}
-		if n := len(s.parked().Messages); n != before {
+		if n := len(listParked(s).Messages); n != before {
 			t.Errorf("%v --dry-run changed something", args)
 		}
-		if out := s.ok("", args...); !sameJSON(t, out, fmt.Sprintf(`{%q:%d}`, done, test.want)) {
+		if out := s.OK("", args...); !sameJSON(t, out, fmt.Sprintf(`{%q:%d}`, done, test.want)) {
 			t.Errorf("%v says %s", args, out)
 		}
 	}
-	// a is requeued with what is held; b has its dead head; one bill is left.
-	if out := s.ok("", "discard", "--key", "b"); out != "1 message discarded\n" {
+	// Key a is requeued, key b still has its dead message, and one bill is left.
+	if out := s.OK("", "discard", "--key", "b"); out != "1 message discarded\n" {
 		t.Errorf("discard says %q", out)
 	}
-	got := s.deliver()
+	got := s.Deliver()
 	if len(got) != 3 || got[0].Subject != "a" || got[0].Revision != "1" || got[2].Revision != "3" {
 		t.Errorf("delivered %+v, want the three of key a", got)
 	}
-	if dead, held := s.status("dead"), s.status("held"); dead != 1 || held != 0 {
+	if dead, held := s.Status("dead"), s.Status("held"); dead != 1 || held != 0 {
 		t.Errorf("%d dead and %d held are left", dead, held)
 	}
-	if out := s.ok("", "requeue", "--all"); out != "1 message requeued\n" {
+	if out := s.OK("", "requeue", "--all"); out != "1 message requeued\n" {
 		t.Errorf("requeue says %q", out)
 	}
-	if n := len(s.deliver()); n != 1 {
+	if n := len(s.Deliver()); n != 1 {
 		t.Errorf("%d delivered, want the last bill", n)
 	}
 }
 
-// TestRequeueRetries shows that a retry is requeued once: it is due then.
+// A requeued retry is due, so a second requeue skips it.
 func TestRequeueRetries(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 1, "a", "b")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a", "b")
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 	}))
 	defer endpoint.Close()
-	s.ok("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty", "--retry-min", "10000h", "--retry-max", "10000h")
+	s.OK("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty", "--retry-min", "10000h", "--retry-max", "10000h")
 	for _, want := range []string{"2 messages", "0 messages"} {
-		if out := s.ok("", "requeue", "--all", "--state", "retry", "--dry-run"); out != want+" would be requeued\n" {
+		if out := s.OK("", "requeue", "--all", "--state", "retry", "--dry-run"); out != want+" would be requeued\n" {
 			t.Errorf("requeue --dry-run says %q, want %s", out, want)
 		}
-		if out := s.ok("", "requeue", "--all", "--state", "retry"); out != want+" requeued\n" {
+		if out := s.OK("", "requeue", "--all", "--state", "retry"); out != want+" requeued\n" {
 			t.Errorf("requeue says %q, want %s", out, want)
 		}
 	}
-	if n := len(s.deliver()); n != 2 {
+	if n := len(s.Deliver()); n != 2 {
 		t.Errorf("%d delivered, want 2", n)
 	}
 }
 
 func TestReplayAndPurge(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 2, "a", "b")
-	s.enqueueKeys("bills", 1, "c")
-	first := s.deliver()
-	if out := s.ok("", "replay", "--topic", "orders", "--since", "1h", "--json"); !sameJSON(t, out, `{"replayed":4}`) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 2, "a", "b")
+	s.EnqueueKeys("bills", 1, "c")
+	first := s.Deliver()
+	if out := s.OK("", "replay", "--topic", "orders", "--since", "1h", "--json"); !sameJSON(t, out, `{"replayed":4}`) {
 		t.Errorf("replay says %s", out)
 	}
 	ids := make(map[string]bool)
 	for _, e := range first {
 		ids[e.ID] = true
 	}
-	again := s.deliver()
+	again := s.Deliver()
 	for _, e := range again {
 		if !ids[e.ID] || e.Replay != 1 || e.Topic != "orders" {
 			t.Errorf("replayed as %+v", e)
@@ -286,30 +256,30 @@ func TestReplayAndPurge(t *testing.T) {
 		{[]string{"--all", "--until", time.Now().Add(-time.Hour).Format(time.RFC3339)}, "0 messages replayed\n"},
 		{[]string{"--id", first[0].ID, "--limit", "5"}, "1 message replayed\n"},
 	} {
-		if out := s.ok("", append([]string{"replay"}, test.args...)...); out != test.want {
+		if out := s.OK("", append([]string{"replay"}, test.args...)...); out != test.want {
 			t.Errorf("replay %v says %q, want %q", test.args, out, test.want)
 		}
-		s.deliver()
+		s.Deliver()
 	}
 
-	if out := s.ok("", "purge", "--older-than", "1h"); out != "0 messages purged\n" {
+	if out := s.OK("", "purge", "--older-than", "1h"); out != "0 messages purged\n" {
 		t.Errorf("purge says %q", out)
 	}
-	s.enqueueKeys("orders", 1, "d")
-	if out := s.ok("", "purge", "--older-than", "0", "--limit", "2", "--json"); !sameJSON(t, out, `{"purged":2}`) {
+	s.EnqueueKeys("orders", 1, "d")
+	if out := s.OK("", "purge", "--older-than", "0", "--limit", "2", "--json"); !sameJSON(t, out, `{"purged":2}`) {
 		t.Errorf("purge says %s", out)
 	}
-	s.ok("", "purge", "--older-than", "0s")
-	if out := s.ok("", "replay", "--all"); out != "0 messages replayed\n" {
+	s.OK("", "purge", "--older-than", "0s")
+	if out := s.OK("", "replay", "--all"); out != "0 messages replayed\n" {
 		t.Errorf("replay after the purge says %q", out)
 	}
-	if n := s.status("ready"); n != 1 {
+	if n := s.Status("ready"); n != 1 {
 		t.Errorf("%d ready after the purge, want the new one", n)
 	}
 }
 
 func TestOperatorsMistakes(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	for _, test := range []struct{ args, want string }{
 		{"requeue", "nothing is selected"},
 		{"requeue --limit 5", "nothing is selected"},
@@ -336,51 +306,49 @@ func TestOperatorsMistakes(t *testing.T) {
 		{"health --max-age -1s", "above 0"},
 		{"health --timeout x", "invalid value"},
 	} {
-		s.fails(exitUsage, "", strings.Fields(test.args), test.want)
+		s.Fails(exitUsage, "", strings.Fields(test.args), test.want)
 	}
 }
 
 func TestHealth(t *testing.T) {
-	s := migrated(t)
-	if out := s.ok("", "health"); !strings.HasPrefix(out, "healthy: ") {
+	s := cmdtest.Migrated(t)
+	if out := s.OK("", "health"); !strings.HasPrefix(out, "healthy: ") {
 		t.Errorf("health says %q", out)
 	}
-	s.enqueueKeys("orders", 2, "a")
-	s.ok("", "health", "--max-age", "1h")
-	for s.run(nil, "health", "--max-age", "1ms").code != exitFinding {
-		time.Sleep(time.Millisecond) // until it is old enough
-	}
-	r := s.run(nil, "health", "--max-age", "1ms")
-	if !strings.Contains(r.out, "unhealthy: the message that has waited longest, ready or overdue, has waited") || r.err != "" {
+	s.EnqueueKeys("orders", 2, "a")
+	s.OK("", "health", "--max-age", "1h")
+	await.True(t, "the message to age", func() bool { return s.Run(nil, "health", "--max-age", "1ms").Code == exitFinding })
+	r := s.Run(nil, "health", "--max-age", "1ms")
+	if !strings.Contains(r.Out, "unhealthy: the message that has waited longest, ready or overdue, has waited") || r.Err != "" {
 		t.Errorf("health says %v", r)
 	}
-	s.refuse()
-	s.ok("", "health", "--max-dead", "1")
-	r = s.run(nil, "health", "--max-dead", "0", "--json")
+	s.Refuse()
+	s.OK("", "health", "--max-dead", "1")
+	r = s.Run(nil, "health", "--max-dead", "0", "--json")
 	var report struct {
 		Healthy  bool
 		Dead     int
 		Findings []string
 	}
-	if err := json.Unmarshal([]byte(r.out), &report); err != nil || r.code != exitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
+	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != exitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
 		t.Errorf("%v: health says %v", err, r)
 	}
-	s.ok("", "health") // any number by default
-	s.env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
-	s.fails(exitFailed, "", []string{"health"})
+	s.OK("", "health") // any number by default
+	s.Env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
+	s.Fails(exitFailed, "", []string{"health"})
 }
 
 func TestRelayPublishers(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 2, "a", "b")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 2, "a", "b")
 	path := t.TempDir() + "/out.ndjson"
-	s.ok("", "relay", "--publish", "file:"+path, "--until-empty", "--source", "/shop")
-	s.enqueueKeys("orders", 2, "a")
-	s.env["OUTBOX_PUBLISH"] = "file://" + path
-	s.ok("", "relay", "--until-empty", "--source", "/shop")
-	delete(s.env, "OUTBOX_PUBLISH")
-	text := readFile(t, path)
-	if n := len(events(t, text)); n != 6 || strings.Count(text, `"source":"/shop"`) != 6 {
+	s.OK("", "relay", "--publish", "file:"+path, "--until-empty", "--source", "/shop")
+	s.EnqueueKeys("orders", 2, "a")
+	s.Env["OUTBOX_PUBLISH"] = "file://" + path
+	s.OK("", "relay", "--until-empty", "--source", "/shop")
+	delete(s.Env, "OUTBOX_PUBLISH")
+	text := cmdtest.ReadFile(t, path)
+	if n := len(cmdtest.Events(t, text)); n != 6 || strings.Count(text, `"source":"/shop"`) != 6 {
 		t.Errorf("the file has %d events:\n%s", n, text)
 	}
 
@@ -393,44 +361,44 @@ func TestRelayPublishers(t *testing.T) {
 		posts.Add(1)
 	}))
 	defer endpoint.Close()
-	s.env["OUTBOX_WEBHOOK_AUTHORIZATION"] = "Bearer hunter2"
-	s.enqueueKeys("orders", 3, "a", "b", "c")
-	s.ok("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty")
-	if n := posts.Load(); n != 9 || s.status("dead") != 0 {
+	s.Env["OUTBOX_WEBHOOK_AUTHORIZATION"] = "Bearer hunter2"
+	s.EnqueueKeys("orders", 3, "a", "b", "c")
+	s.OK("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty")
+	if n := posts.Load(); n != 9 || s.Status("dead") != 0 {
 		t.Errorf("%d posts, want 9", n)
 	}
 
-	s.enqueueKeys("orders", 1, "a")
-	s.ok("", "purge", "--older-than", "0")
-	s.ok("", "relay", "--publish", "discard:", "--until-empty", "--retention", "0")
-	if out := s.ok("", "replay", "--all"); out != "0 messages replayed\n" {
+	s.EnqueueKeys("orders", 1, "a")
+	s.OK("", "purge", "--older-than", "0")
+	s.OK("", "relay", "--publish", "discard:", "--until-empty", "--retention", "0")
+	if out := s.OK("", "replay", "--all"); out != "0 messages replayed\n" {
 		t.Errorf("retention 0 kept messages: %s", out)
 	}
-	if n := s.status("ready"); n != 0 {
+	if n := s.Status("ready"); n != 0 {
 		t.Errorf("%d ready, want 0", n)
 	}
 }
 
 func TestRelayOnDead(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 3, "a")
-	s.refuse("--on-dead", "pass")
-	if dead, held := s.status("dead"), s.status("held"); dead != 3 || held != 0 {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 3, "a")
+	s.Refuse("--on-dead", "pass")
+	if dead, held := s.Status("dead"), s.Status("held"); dead != 3 || held != 0 {
 		t.Errorf("%d dead and %d held, want 3 and 0", dead, held)
 	}
 }
 
 func TestRelayMaxAttempts(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 1, "a")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
 	var posts atomic.Int64
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		posts.Add(1)
 		w.WriteHeader(http.StatusInternalServerError)
 	}))
 	defer endpoint.Close()
-	for s.status("dead") == 0 { // the relay does not wait for messages that are not due
-		s.ok("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty", "--max-attempts", "3", "--retry-min", "1ms", "--retry-max", "1ms")
+	for s.Status("dead") == 0 { // the relay does not wait for messages that are not due
+		s.OK("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty", "--max-attempts", "3", "--retry-min", "1ms", "--retry-max", "1ms")
 	}
 	if n := posts.Load(); n != 3 {
 		t.Errorf("%d attempts, want 3", n)
@@ -438,7 +406,7 @@ func TestRelayMaxAttempts(t *testing.T) {
 }
 
 func TestRelayMistakes(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	for _, test := range []struct{ args, want string }{
 		{"", "no publisher"},
 		{"--publish pigeon://u:secret@host", "publisher is unknown"},
@@ -471,7 +439,7 @@ func TestRelayMistakes(t *testing.T) {
 		if test.args == "" {
 			args = args[:2]
 		}
-		text := s.fails(exitUsage, "", args, test.want)
+		text := s.Fails(exitUsage, "", args, test.want)
 		if strings.Contains(text, "secret") {
 			t.Errorf("%q shows a secret: %s", test.args, text)
 		}
@@ -480,11 +448,11 @@ func TestRelayMistakes(t *testing.T) {
 
 // TestRelayLog checks what the log shows and what it must hide.
 func TestRelayLog(t *testing.T) {
-	s := migrated(t)
-	s.enqueueKeys("orders", 2, "key-of-ann")
-	r := s.refuse("--log-format", "json", "--log-level", "debug")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 2, "key-of-ann")
+	r := s.Refuse("--log-format", "json", "--log-level", "debug")
 	messages := make(map[string]int)
-	for line := range strings.Lines(r.err) {
+	for line := range strings.Lines(r.Err) {
 		var entry struct{ Level, Msg string }
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
 			t.Fatalf("%v in %q", err, line)
@@ -497,15 +465,15 @@ func TestRelayLog(t *testing.T) {
 		}
 	}
 	for _, secret := range []string{"hunter2", "key-of-ann"} {
-		if strings.Contains(r.err, secret) {
-			t.Errorf("the log shows %q:\n%s", secret, r.err)
+		if strings.Contains(r.Err, secret) {
+			t.Errorf("the log shows %q:\n%s", secret, r.Err)
 		}
 	}
 	// A line about one message identifies it.
-	s.ok(`{"topic":"orders","key":"key-of-bob","type":"order.changed","headers":{"traceparent":"00-trace","Correlation-ID":"c1","cookie":"c00kie"}}`, "enqueue")
-	r = s.refuse("--log-format", "json")
+	s.OK(`{"topic":"orders","key":"key-of-bob","type":"order.changed","headers":{"traceparent":"00-trace","Correlation-ID":"c1","cookie":"c00kie"}}`, "enqueue")
+	r = s.Refuse("--log-format", "json")
 	var dead map[string]any
-	for line := range strings.Lines(r.err) {
+	for line := range strings.Lines(r.Err) {
 		if strings.Contains(line, "message is dead") {
 			if err := json.Unmarshal([]byte(line), &dead); err != nil {
 				t.Fatal(err)
@@ -526,29 +494,29 @@ func TestRelayLog(t *testing.T) {
 		}
 	}
 	for _, secret := range []string{"key-of-bob", "c00kie"} {
-		if strings.Contains(r.err, secret) {
-			t.Errorf("the log shows %q:\n%s", secret, r.err)
+		if strings.Contains(r.Err, secret) {
+			t.Errorf("the log shows %q:\n%s", secret, r.Err)
 		}
 	}
-	s.ok("", "requeue", "--all")
-	r = s.refuse("--log-keys")
-	if !strings.Contains(r.err, "key=key-of-ann") || strings.Contains(r.err, "hunter2") {
-		t.Errorf("with --log-keys:\n%s", r.err)
+	s.OK("", "requeue", "--all")
+	r = s.Refuse("--log-keys")
+	if !strings.Contains(r.Err, "key=key-of-ann") || strings.Contains(r.Err, "hunter2") {
+		t.Errorf("with --log-keys:\n%s", r.Err)
 	}
-	s.ok("", "requeue", "--all")
-	if r = s.refuse("--log-level", "error"); strings.Contains(r.err, "INFO") || !strings.Contains(r.err, "message is dead") {
-		t.Errorf("with --log-level error:\n%s", r.err)
+	s.OK("", "requeue", "--all")
+	if r = s.Refuse("--log-level", "error"); strings.Contains(r.Err, "INFO") || !strings.Contains(r.Err, "message is dead") {
+		t.Errorf("with --log-level error:\n%s", r.Err)
 	}
 }
 
 func TestRelayProbesItsBroker(t *testing.T) {
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	endpoint := httptest.NewServer(nil)
 	defer endpoint.Close()
 	probe := func(publish, want string) {
 		t.Helper()
-		r := s.runUntilSaid("broker is", "relay", "--publish", publish)
-		if r.code != exitOK || strings.Count(r.err, want) != 1 || strings.Contains(r.err, marker) {
+		r := s.RunUntilSaid("broker is", "relay", "--publish", publish)
+		if r.Code != exitOK || strings.Count(r.Err, want) != 1 || strings.Contains(r.Err, marker) {
 			t.Errorf("%s: want one %q, got %v", publish, want, r)
 		}
 	}

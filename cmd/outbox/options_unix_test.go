@@ -7,12 +7,15 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 func TestEndlessFilesAreRefused(t *testing.T) {
 	const want = "larger than 1024 KiB"
 	pem := []string{"ca=FILE", "cert=FILE&key=CA", "cert=CA&key=FILE"}
-	files := strings.NewReplacer("FILE", "/dev/zero", "CA", caFile(t))
+	ca, _ := cmdtest.Authority(t)
+	files := strings.NewReplacer("FILE", "/dev/zero", "CA", ca)
 	for url, options := range map[string][]string{
 		"kafka://u@127.0.0.1:1?": append(pem, "password_file=FILE"),
 		"kafka://127.0.0.1:1?":   {"sasl=oauthbearer&token_file=FILE"},
@@ -25,12 +28,6 @@ func TestEndlessFilesAreRefused(t *testing.T) {
 			refusesURL(t, nil, url+files.Replace(option), want)
 		}
 	}
-	s := migrated(t)
-	for _, flags := range []string{"--token-file FILE", "--password-file FILE", "--cert FILE --key CA", "--cert CA --key FILE"} {
-		if r := s.run(nil, strings.Fields("ui --listen 127.0.0.1:0 "+files.Replace(flags))...); r.code == exitOK || !strings.Contains(r.err, want) {
-			t.Errorf("%s: %v", flags, r)
-		}
-	}
 }
 
 func TestPasswordFromPipeIsKept(t *testing.T) {
@@ -41,11 +38,7 @@ func TestPasswordFromPipeIsKept(t *testing.T) {
 	defer r.Close()
 	_, _ = fmt.Fprintln(w, "hunter2")
 	w.Close()
-	b := brokerURL{options: map[string]string{"password_file": fmt.Sprint("/dev/fd/", r.Fd())}}
-	a, err := b.access(&process{getenv: func(string) string { return "" }}, "kafka", "OUTBOX_KAFKA")
-	if err != nil {
-		t.Fatal(err)
-	}
+	a := (&brokerURL{options: map[string]string{"password_file": fmt.Sprint("/dev/fd/", r.Fd())}, getenv: os.Getenv}).access("OUTBOX_KAFKA")
 	if got, err := a.read(); err != nil || got != "hunter2" {
 		t.Errorf("a connection gets %q, %v", got, err)
 	}

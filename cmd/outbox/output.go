@@ -8,6 +8,8 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+
+	textpkg "github.com/outbox-suite/outbox/internal/text"
 )
 
 // writeJSON writes v as an indented JSON document.
@@ -40,18 +42,10 @@ func printable(s string) string {
 	return s
 }
 
-// clip shortens text to n characters.
-func clip(s string, n int) string {
-	if r := []rune(s); len(r) > n {
-		return string(r[:n-1]) + "…"
-	}
-	return s
-}
-
 // clipFor returns a function that shortens text only if w is a terminal.
 func clipFor(w io.Writer) func(s string, n int) string {
 	if isTerminal(w) {
-		return clip
+		return textpkg.Clip
 	}
 	return func(s string, _ int) string { return s }
 }

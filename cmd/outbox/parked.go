@@ -3,10 +3,11 @@ package main
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"flag"
 	"fmt"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 )
@@ -95,7 +96,7 @@ func parked(ctx context.Context, p *process, o *opened, f outbox.Filter, after i
 	short := clipFor(p.stdout)
 	for _, m := range list {
 		r.rows = append(r.rows, []string{
-			fmt.Sprint(m.Pos), formatID(m.ID), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+			fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
 			fmt.Sprint(m.Attempts), dueText(m.DueIn), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
 		})
 	}
@@ -151,16 +152,10 @@ func forJSON(list []outbox.Parked, payload bool) []parkedMessage {
 			c.Payload = m.Payload
 		}
 		all[i] = parkedMessage{
-			Pos: m.Pos, ID: formatID(m.ID), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
+			Pos: m.Pos, ID: uuid.UUID(m.ID).String(), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
 			Revision: m.Revision, Attempts: m.Attempts, Blocking: m.Blocking, CreatedAt: m.CreatedAt, ParkedAt: m.ParkedAt, Reason: m.Reason,
 			Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: contentOf(c),
 		}
 	}
 	return all
-}
-
-// formatID writes an id as a UUID.
-func formatID(id [16]byte) string {
-	h := hex.EncodeToString(id[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	textpkg "github.com/outbox-suite/outbox/internal/text"
+
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
@@ -207,4 +209,4 @@ func delay(raw json.RawMessage) (time.Duration, error) {
 }
 
 // quoted formats a name from the input for an error message.
-func quoted(name string) string { return fmt.Sprintf("%q", clip(name, 40)) }
+func quoted(name string) string { return fmt.Sprintf("%q", textpkg.Clip(name, 40)) }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,14 +29,13 @@ type pulse struct {
 	patience
 	waits func(error) bool // reports whether an error is a wait for an open transaction
 
-	mu       sync.Mutex
-	polled   bool
-	stopping bool
-	last     time.Time         // of a poll, failed or not
-	lanes    int               // that the relay holds
-	failing  map[string]streak // the steps that have failed since their last success
-	away     bool              // the broker is unavailable, or does not answer
-	since    time.Time         // when the backlog was first seen to stand; zero if it moves
+	mu      sync.Mutex
+	polled  bool
+	last    time.Time         // of a poll, failed or not
+	lanes   int               // that the relay holds
+	failing map[string]streak // the steps that have failed since their last success
+	away    bool              // the broker is unavailable, or does not answer
+	since   time.Time         // when the backlog was first seen to stand; zero if it moves
 }
 
 // streak is a period of repeated failures.
@@ -49,6 +48,22 @@ const (
 	// pause after an error, or the next try, extend it.
 	failsEvery = 2 * time.Minute
 )
+
+// patienceOf returns the limits of a [pulse] for a relay with these flags.
+func patienceOf(c *relayRun) patience {
+	// Allow for database calls (a lease or a minute each), a dead relay's lease, a publish
+	// timeout, and the configured pauses.
+	return patience{
+		quiet:   5*time.Minute + 3*c.cfg.Lease + 2*c.cfg.PollMax,
+		between: failsEvery + c.cfg.Lease + 2*c.cfg.PollMax,
+		still:   survey.TooOld + c.cfg.Lease + c.cfg.PublishTimeout + c.cfg.PollMax,
+	}
+}
+
+// lockWaits returns a function that reports whether an error of d is a wait for a lock.
+func lockWaits(d dialect.Dialect) func(error) bool {
+	return func(err error) bool { return d.Classify(err) == dialect.Conflict }
+}
 
 func newPulse(limits patience, waits func(error) bool) *pulse {
 	return &pulse{patience: limits, waits: waits, last: time.Now(), failing: make(map[string]streak)}
@@ -95,8 +110,6 @@ func (p *pulse) Observe(e relay.Event) {
 		p.away = p.away || e.Topic == "" || relay.ErrorKind(e.Err) == relay.KindTimeout
 	case relay.BreakerClosed:
 		p.away = p.away && e.Topic != ""
-	case relay.Stopping:
-		p.stopping = true
 	}
 }
 
@@ -152,16 +165,15 @@ func (p *pulse) stuck(inShop bool) string {
 	return ""
 }
 
-func (p *pulse) state() (polled, stopping bool) {
+func (p *pulse) hasPolled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.polled, p.stopping
+	return p.polled
 }
 
-// checks answers the probes.
+// checks limits how often the probes ask the database.
 type checks struct {
-	pulse *pulse
-	check func(context.Context) error // checks the database
+	check func(context.Context) error
 
 	mu   sync.Mutex
 	last string
@@ -174,8 +186,8 @@ const (
 	checkTimeout = 3 * time.Second
 )
 
-// withinLimits returns o's check, except that a timeout of the server passes: the server has
-// answered. If that also stops delivery, the pulse says so.
+// withinLimits returns o's check. It ignores the server's own timeouts, since they show that
+// the server answers. If they also stop delivery, the pulse reports that.
 func withinLimits(o *outbox.Outbox) func(context.Context) error {
 	return func(ctx context.Context) error {
 		err := o.Check(ctx)
@@ -183,23 +195,6 @@ func withinLimits(o *outbox.Outbox) func(context.Context) error {
 			return nil
 		}
 		return err
-	}
-}
-
-// alive serves the liveness probe, which fails if the process needs a restart.
-func (c *checks) alive(w http.ResponseWriter, _ *http.Request) { answer(w, c.pulse.stuck(false)) }
-
-// ready serves the readiness probe. It passes if the relay is running, the database is
-// reachable and ready, the relay's statements succeed, and waiting messages move.
-func (c *checks) ready(w http.ResponseWriter, r *http.Request) {
-	polled, stopping := c.pulse.state()
-	switch {
-	case stopping:
-		answer(w, "the relay is stopping")
-	case !polled:
-		answer(w, "the relay has not polled yet")
-	default:
-		answer(w, cmp.Or(c.database(r.Context()), c.pulse.failure()))
 	}
 }
 

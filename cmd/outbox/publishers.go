@@ -1,6 +1,11 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/outbox-suite/outbox/internal/secret"
@@ -11,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/shop"
 )
 
+// publisherForms lists the schemes for the help.
 const publisherForms = `  stdout:              one CloudEvent per line; accepted when written
   file:path            the same, appended to a file that several relays may share;
                        accepted when it is on disk
@@ -32,60 +38,74 @@ const publisherForms = `  stdout:              one CloudEvent per line; accepted
 // cfg. Errors never show the URL, which may hold a secret.
 func openPublisher(p *process, url, source string, cfg *relay.Config) (relay.Publisher, error) {
 	url = secret.Trim(url)
-	scheme, rest, found := strings.Cut(url, ":")
-	if url == "" {
+	switch err := cloudevents.CheckSource(source); {
+	case url == "":
 		return nil, usagef("no publisher: set OUTBOX_PUBLISH or give --publish, one of\n%s", publisherForms)
-	}
-	if hasSchemaName(url) || hasSchemaName(source) {
+	case hasSchemaName(url) || hasSchemaName(source):
 		return nil, usagef("%s works only in a shop file, in source and in a broker's option prefix: write the name here", shop.SchemaName)
-	}
-	if err := cloudevents.CheckSource(source); err != nil {
-		return nil, usageError{err}
-	}
-	scheme = strings.ToLower(scheme)
-	switch {
-	case !found:
+	case err != nil:
+		return nil, asUsage(err)
+	case !strings.Contains(url, ":"):
 		return nil, usagef("publisher has no colon: write it as one of\n%s", publisherForms)
-	case rest != "" && (scheme == "stdout" || scheme == "discard"):
-		return nil, usagef("publisher %s: takes nothing after its colon", scheme)
-	case scheme == "stdout":
-		s, err := file.NewStream(p.stdout, file.Config{Source: source})
-		return s, asUsage(err)
-	case scheme == "file":
-		if path := strings.TrimPrefix(rest, "//"); path != "" {
-			f, err := file.New(path, file.Config{Source: source})
-			return f, asUsage(err)
-		}
-		return nil, usagef("file: needs a path, for example file:out.ndjson")
-	case scheme == "http" || scheme == "https":
-		if cfg.PublishSize == 0 {
-			cfg.PublishSize = 1 // so that the publish timeout bounds one request
-		}
-		w, err := openWebhook(p, scheme, url, source)
-		return w, asUsage(err)
-	case scheme == "nats" || scheme == "tls":
-		n, err := openNATS(p, scheme, rest, source)
-		return n, asUsage(err)
-	case scheme == "kafka":
-		k, err := openKafka(p, scheme, rest, source)
-		return k, asUsage(err)
-	case scheme == "redis" || scheme == "rediss":
-		r, err := openRedis(p, scheme, rest, source)
-		return r, asUsage(err)
-	case scheme == "amqp" || scheme == "amqps":
-		a, err := openRabbitMQ(p, scheme, rest, source)
-		return a, asUsage(err)
-	case scheme == "discard":
-		return discard.New(), nil
 	}
-	return nil, usagef("publisher is unknown: use one of\n%s", publisherForms)
+	if system(url) == "webhook" {
+		cfg.PublishSize = cmp.Or(cfg.PublishSize, 1) // so that the publish timeout bounds one request
+	}
+	publisher, err := openByScheme(p, url, source)
+	return publisher, asUsage(err)
 }
 
+func openByScheme(p *process, url, source string) (relay.Publisher, error) {
+	b := newURL(p, url)
+	if b.rest != "" && (b.scheme == "stdout" || b.scheme == "discard") {
+		return nil, fmt.Errorf("publisher %s: takes nothing after its colon", b.scheme)
+	}
+	switch b.scheme {
+	case "stdout":
+		return file.NewStream(p.stdout, file.Config{Source: source})
+	case "file":
+		if path := strings.TrimPrefix(b.rest, "//"); path != "" {
+			return file.New(path, file.Config{Source: source})
+		}
+		return nil, errors.New("file: needs a path, for example file:out.ndjson")
+	case "http", "https":
+		return openWebhook(b, url, source)
+	case "nats", "tls":
+		return openNATS(b, source)
+	case "kafka":
+		return openKafka(b, source)
+	case "redis", "rediss":
+		return openRedis(b, source)
+	case "amqp", "amqps":
+		return openRabbitMQ(b, source)
+	case "discard":
+		return discard.New(), nil
+	}
+	return nil, fmt.Errorf("publisher is unknown: use one of\n%s", publisherForms)
+}
+
+// hasSchemaName reports whether text has the placeholder for a tenant's schema.
 func hasSchemaName(text string) bool { return strings.Contains(text, shop.SchemaName) }
 
-func asUsage(err error) error {
-	if err == nil {
-		return nil
+// fixedDestination holds each broker's option that sends all topics to one destination.
+var fixedDestination = map[string]string{"kafka": "topic", "nats": "", "rabbitmq": "routing_key", "redis": "stream"}
+
+// optionsOf returns the options of a broker's URL. It returns none for other publishers, and
+// for options that cannot be read.
+func optionsOf(publish string) url.Values {
+	_, query, _ := strings.Cut(publish, "?")
+	options, err := url.ParseQuery(query)
+	if _, broker := fixedDestination[system(publish)]; !broker || err != nil {
+		return url.Values{}
 	}
-	return usageError{err}
+	return options
+}
+
+// stopWhenClosed wraps a publisher to standard output so that it calls stop once the reader is
+// gone. It returns any other publisher as it is.
+func stopWhenClosed(publisher relay.Publisher, stop context.CancelCauseFunc) relay.Publisher {
+	if s, ok := publisher.(*file.Stream); ok {
+		return untilClosed{s, stop}
+	}
+	return publisher
 }

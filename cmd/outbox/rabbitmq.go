@@ -1,7 +1,7 @@
 package main
 
 import (
-	"fmt"
+	"cmp"
 	"net/url"
 	"strings"
 
@@ -12,76 +12,49 @@ import (
 )
 
 // openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.
-func openRabbitMQ(p *process, scheme, rest, source string) (relay.Publisher, error) {
-	b, path, err := parseBrokerPath(scheme, rest, "ca", "cert", "channels", "create", "exchange", "key", "max_bytes", "missing_grace",
+func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
+	path := b.parsePath("ca", "cert", "channels", "create", "exchange", "key", "max_bytes", "missing_grace",
 		"password_file", "plain_headers", "prefix", "routing_key", "sasl", "token_file")
-	if err != nil {
-		return nil, err
+	vhost, err := url.PathUnescape(path)
+	if err != nil || strings.Contains(path, "/") {
+		b.failf("the path is not a valid virtual host: percent-encode it")
 	}
-	options := amqp.Config{Vhost: "/"}
-	if path != "" {
-		if options.Vhost, err = url.PathUnescape(path); err != nil || strings.Contains(path, "/") {
-			return nil, fmt.Errorf("%s: the path is not a valid virtual host: percent-encode it", scheme)
-		}
-	}
-	cfg := rabbitmq.Config{Source: source, PlainHeaders: b.list("plain_headers")}
-	if cfg.MissingGrace, err = b.duration(scheme, "missing_grace"); err != nil {
-		return nil, err
-	}
-	key, err := b.destination(scheme, "routing_key")
-	if err != nil {
-		return nil, err
-	}
-	exchange := b.options["exchange"]
-	cfg.Route = func(topic string) (string, string) {
-		if key == nil {
-			return exchange, topic
-		}
-		return exchange, key(topic)
-	}
-	if cfg.CreateQueues, err = b.boolean(scheme, "create"); err != nil {
-		return nil, err
+	exchange, key := b.options["exchange"], b.destination("routing_key")
+	cfg := rabbitmq.Config{
+		Source: source, PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"),
+		CreateQueues: b.boolean("create", false), Channels: b.number("channels"), MaxBytes: b.number("max_bytes"),
+		Route: func(topic string) (string, string) {
+			if key == nil {
+				return exchange, topic
+			}
+			return exchange, key(topic)
+		},
 	}
 	if cfg.CreateQueues && exchange != "" {
-		return nil, fmt.Errorf("%s: options create and exchange exclude each other: bind queues to the exchange yourself", scheme)
+		b.failf("options create and exchange exclude each other: bind queues to the exchange yourself")
 	}
-	for name, n := range map[string]*int{"channels": &cfg.Channels, "max_bytes": &cfg.MaxBytes} {
-		if *n, err = b.number(scheme, name); err != nil {
-			return nil, err
-		}
+	options := amqp.Config{Vhost: cmp.Or(vhost, "/"), TLSClientConfig: b.tlsUnless("amqp"), SASL: rabbitLogin(b)}
+	if b.err != nil {
+		return nil, b.err
 	}
-	if options.TLSClientConfig, err = b.tls(scheme); err != nil {
-		return nil, err
-	}
-	if scheme == "amqp" && options.TLSClientConfig != nil {
-		return nil, fmt.Errorf("%s: options ca, cert and key are for TLS: write amqps://", scheme)
-	}
-	if options.SASL, err = rabbitAccess(p, scheme, b); err != nil {
-		return nil, err
-	}
-	return rabbitmq.Connect(b.urls(scheme), cfg, options)
+	return rabbitmq.Connect(b.urls(), cfg, options)
 }
 
-// rabbitAccess returns how a connection logs in, or nil for the default guest user.
-func rabbitAccess(p *process, scheme string, b brokerURL) ([]amqp.Authentication, error) {
-	access, err := b.access(p, scheme, "OUTBOX_RABBITMQ")
-	if err != nil {
-		return nil, err
-	}
-	switch how := b.options["sasl"]; {
+// rabbitLogin returns how a connection logs in, or nil for the default guest user.
+func rabbitLogin(b *brokerURL) []amqp.Authentication {
+	switch access, how := b.access("OUTBOX_RABBITMQ"), b.options["sasl"]; {
 	case how == "external":
-		return []amqp.Authentication{&amqp.ExternalAuth{}}, nil
+		return []amqp.Authentication{&amqp.ExternalAuth{}}
 	case how != "" && how != "plain":
-		return nil, fmt.Errorf("%s: option sasl: use plain or external", scheme)
-	case b.options["token_file"] != "": // the server takes a token as a password
-		token, err := b.renewable(p, scheme, "token_file", "")
-		return []amqp.Authentication{plainAccess{access.user, token.read}}, err
+		b.failf("option sasl: use plain or external")
+	case b.has("token_file"): // the server takes a token as a password
+		return []amqp.Authentication{plainAccess{access.user, b.secret("token_file", "").read}}
 	case access.user != "":
-		return []amqp.Authentication{plainAccess{access.user, access.read}}, nil
-	case access.password != "" || access.file != "":
-		return nil, fmt.Errorf("%s: a password needs a user: give it in OUTBOX_RABBITMQ_USER or in the url", scheme)
+		return []amqp.Authentication{plainAccess{access.user, access.read}}
+	case access.hasPassword:
+		b.failf("a password needs a user: give it in OUTBOX_RABBITMQ_USER or in the url")
 	}
-	return nil, nil
+	return nil
 }
 
 // plainAccess reads its password at every connection.

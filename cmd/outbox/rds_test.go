@@ -6,24 +6,22 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http/httptest"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // checkToken verifies a token by the rules of Signature Version 4, without the SDK, for the
-// credentials of madeUpAWS. The token must be signed between from and now.
+// credentials of MadeUpAWS. The token must be signed between from and now.
 func checkToken(token, address, user, region string, from time.Time) error {
 	u, err := url.Parse("https://" + token)
 	if err != nil {
@@ -52,7 +50,7 @@ func checkToken(token, address, user, region string, from time.Time) error {
 	return nil
 }
 
-// rdsPostgres speaks a login as RDS for PostgreSQL does, and returns the password.
+// rdsPostgres answers a login like RDS for PostgreSQL, and returns the password.
 func rdsPostgres(plain net.Conn, config *tls.Config) (string, error) {
 	if _, err := pgproto3.NewBackend(plain, plain).ReceiveStartupMessage(); err != nil {
 		return "", err
@@ -74,7 +72,7 @@ func rdsPostgres(plain net.Conn, config *tls.Config) (string, error) {
 	return password.Password, b.Flush()
 }
 
-// rdsMySQL speaks a login as RDS for MySQL does, and returns the password.
+// rdsMySQL answers a login like RDS for MySQL, and returns the password.
 func rdsMySQL(conn net.Conn, config *tls.Config) (string, error) {
 	var failed error
 	send := func(sequence byte, text string) {
@@ -100,21 +98,9 @@ func rdsMySQL(conn net.Conn, config *tls.Config) (string, error) {
 	return string(password), failed
 }
 
-// authority returns the settings of a server on 127.0.0.1, and a file with its certificate.
-func authority(t *testing.T) (*tls.Config, string) {
-	t.Helper()
-	server := httptest.NewTLSServer(nil)
-	server.Close()
-	file := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return &tls.Config{Certificates: server.TLS.Certificates, MinVersion: tls.VersionTLS12}, file
-}
-
 func TestRDSSignsEachConnection(t *testing.T) {
-	madeUpAWS(t)
-	config, ca := authority(t)
+	cmdtest.MadeUpAWS(t)
+	ca, config := cmdtest.Authority(t)
 	for _, c := range []struct {
 		dsn, region string
 		serve       func(net.Conn, *tls.Config) (string, error)
@@ -159,7 +145,7 @@ func TestRDSSignsEachConnection(t *testing.T) {
 }
 
 func TestRDSRegion(t *testing.T) {
-	madeUpAWS(t)
+	cmdtest.MadeUpAWS(t)
 	for _, c := range []struct{ host, option, want string }{
 		{"shop.abc.us-east-2.rds.amazonaws.com", "", "us-east-2"},
 		{"shop.abc.us-east-2.rds.amazonaws.com", "sa-east-1", "sa-east-1"},
@@ -175,19 +161,15 @@ func TestRDSRegion(t *testing.T) {
 }
 
 func TestAWSFilesAreBounded(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "large")
-	if err := os.WriteFile(file, bytes.Repeat([]byte("\n"), 2<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	madeUpAWS(t)
-	t.Setenv("AWS_CONFIG_FILE", file)
+	cmdtest.MadeUpAWS(t)
+	t.Setenv("AWS_CONFIG_FILE", cmdtest.File(t, strings.Repeat("\n", 2<<20)))
 	if _, err := loadAWS(""); err == nil || !strings.Contains(err.Error(), "larger than") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestRDSMistakes(t *testing.T) {
-	madeUpAWS(t)
+	cmdtest.MadeUpAWS(t)
 	t.Setenv("AWS_REGION", "")
 	t.Setenv("AWS_DEFAULT_REGION", "")
 	const iam = "/db?auth=aws-rds-iam&"

@@ -7,16 +7,14 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"os"
-	"os/signal"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/outbox-suite/outbox"
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/outbox-suite/outbox/internal/secret"
-	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
@@ -61,10 +59,11 @@ Example:
 	setup: func(fs *flag.FlagSet) action {
 		var c relayRun
 		c.flags(fs)
-		return c.run
+		return func(ctx context.Context, p *process) error { return (&host{relayRun: &c, p: p}).run(ctx) }
 	},
 }
 
+// relayRun holds the values of the flags.
 type relayRun struct {
 	target  target
 	cfg     relay.Config
@@ -75,6 +74,7 @@ type relayRun struct {
 	tail    bool
 	timeout time.Duration
 	log     logFlags
+	logKeys bool
 
 	given            *flag.FlagSet
 	config           string
@@ -82,19 +82,10 @@ type relayRun struct {
 	sleep, wakeEvery time.Duration
 }
 
+// flags defines the flags in fs.
 func (c *relayRun) flags(fs *flag.FlagSet) {
 	c.given = fs
 	c.target.flags(fs)
-	number := func(p *int, name, usage string) {
-		fs.Func(name, usage, func(s string) error {
-			n, err := strconv.Atoi(s)
-			if err != nil || n < 1 {
-				return errors.New("give a number above 0")
-			}
-			*p = n
-			return nil
-		})
-	}
 	duration := func(p *time.Duration, name, usage string) {
 		fs.Func(name, usage, func(s string) error {
 			d, err := time.ParseDuration(s)
@@ -121,8 +112,8 @@ func (c *relayRun) flags(fs *flag.FlagSet) {
 	fs.BoolVar(&c.cfg.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
 	fs.StringVar(&c.cfg.Owner, "owner", "", "the `name` of this relay, unique among running ones; default: host, process and a random suffix")
-	number(&c.cfg.Workers, "workers", "the `number` of lanes with a backlog served at a time (default 4)")
-	number(&c.cfg.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
+	numberFlag(fs, &c.cfg.Workers, "workers", "the `number` of lanes with a backlog served at a time (default 4)")
+	numberFlag(fs, &c.cfg.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
 	fs.Func("batch-bytes", "the maximum `bytes` of payload and headers per batch (default 16777216)", func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 1 {
@@ -138,9 +129,9 @@ func (c *relayRun) flags(fs *flag.FlagSet) {
 	fs.BoolVar(&c.cfg.Listen, "listen", false, "also wake up on the engine's notifications, if it has any")
 	fs.BoolVar(&c.tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/tail.md")
 	duration(&c.cfg.PublishTimeout, "publish-timeout", "the longest `duration` of one call of the publisher (default 10s)")
-	number(&c.cfg.PublishConcurrency, "publish-concurrency", "the maximum `number` of concurrent publish calls per worker (default 32)")
-	number(&c.cfg.PublishSize, "publish-size", "the maximum `number` of messages per publish call (default 500, webhooks 1)")
-	number(&c.cfg.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message is dead (default 20; webhooks 160, about three days)")
+	numberFlag(fs, &c.cfg.PublishConcurrency, "publish-concurrency", "the maximum `number` of concurrent publish calls per worker (default 32)")
+	numberFlag(fs, &c.cfg.PublishSize, "publish-size", "the maximum `number` of messages per publish call (default 500, webhooks 1)")
+	numberFlag(fs, &c.cfg.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message is dead (default 20; webhooks 160, about three days)")
 	duration(&c.cfg.RetryMin, "retry-min", "the maximum `duration` of the first retry's random delay; doubles with each retry (default 1s)")
 	duration(&c.cfg.RetryMax, "retry-max", "the `duration` at which the retry delay stops doubling (default 5m, webhooks 1h)")
 	duration(&c.cfg.BreakerMin, "breaker-min", "the `duration` of the first pause after the publisher was unavailable (default 500ms)")
@@ -168,206 +159,153 @@ func (c *relayRun) flags(fs *flag.FlagSet) {
 		"let the database sleep after this `duration` without work: no statement and no connection until a wake-up; default: never")
 	optional(&c.wakeEvery, 0, "wake-every", "1h, or 0 for no schedule", "with --sleep, also wake at each multiple of this `duration` on the clock; default: never")
 	fs.StringVar(&c.config, "config", "", "the shop `file` whose outboxes to serve; default: OUTBOX_CONFIG, if no DSN is given")
-	number(&c.connections, "connections", "the maximum `number` of connections per database, those of --listen and --tail included (default 20 or more; with --config or --sleep 10)")
+	numberFlag(fs, &c.connections, "connections", "the maximum `number` of connections per database, those of --listen and --tail included (default 20 or more; with --config or --sleep 10)")
 	fs.StringVar(&c.http, "http", "", "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none")
 	fs.StringVar(&c.topics, "metric-topics", "", "the comma-separated `topics` that get their own metric label; default: none")
+	fs.BoolVar(&c.logKeys, "log-keys", false, "log the keys of messages that failed, not only their hashes; they may be personal data")
 	c.log.flags(fs)
 }
 
-func (c *relayRun) run(ctx context.Context, p *process) error {
-	log, err := c.log.logger(p.stderr)
-	if err != nil {
-		return err
-	}
-	if c.publish == "" {
-		c.publish = p.getenv("OUTBOX_PUBLISH")
-	}
-	if c.http == "" {
-		c.http = p.getenv("OUTBOX_HTTP")
-	}
-	c.publish, c.target.log = secret.Trim(c.publish), log
-	if c.timeout > 0 && !c.cfg.UntilEmpty {
-		return usagef("timeout is for --until-empty: leave it out, or give both")
-	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	if c.timeout > 0 {
-		defer time.AfterFunc(c.timeout, func() { stop(errNotEmpty) }).Stop()
-	}
-	if c.config == "" && c.target.dsn == "" && p.getenv("OUTBOX_DSN") == "" {
-		c.config = p.getenv("OUTBOX_CONFIG")
-	} else if c.config == "" && c.target.dsn == "" && p.getenv("OUTBOX_CONFIG") != "" {
-		log.WarnContext(ctx, ignoredConfig)
-	}
-	if c.config != "" || c.sleep > 0 {
-		return (&shopRun{relayRun: c, p: p, logger: log, stop: stop}).run(ctx)
-	}
-	if c.wakeEvery > 0 {
-		return usagef("wake-every is for --sleep or --config: leave it out")
-	}
-	o, err := c.target.open(ctx, p)
-	switch {
-	case err != nil && errors.Is(context.Cause(ctx), errNotEmpty):
-		return fmt.Errorf("no answer from the database within %v: %w", c.timeout, err)
-	case err != nil:
-		return err
-	}
-	defer o.close()
-	if err := c.bound(p, o); err != nil {
-		return err
-	}
-	publisher, err := openPublisher(p, c.publish, c.source, &c.cfg) //nolint:contextcheck // it reads only files
-	if err != nil {
-		return err
-	}
+// A fleet is the relays of a process: a [single] one, or a [shopRun].
+type fleet interface {
+	// open prepares databases and publishers. The caller calls close even if it fails.
+	open(ctx context.Context) error
+	close()
+	// measure adds the fleet's metrics to the site.
+	measure(s *site) error
+	// page returns the operator's page.
+	page(ctx context.Context, cfg ui.Config) (webPage, error)
+	// run delivers messages until ctx ends or, with --until-empty, none are left.
+	run(ctx context.Context) error
 
-	// If the reader of our output goes away, stop gracefully and release the lanes.
-	if s, ok := publisher.(*file.Stream); ok {
-		publisher = untilClosed{s, stop}
-	}
-	broken := make(chan os.Signal, 1)
-	signal.Notify(broken, syscall.SIGPIPE)
-	defer signal.Stop(broken)
+	// wake wakes the named outbox, or all for "". It reports whether the name is known.
+	wake(name string) bool
+	// stuck says why the process needs a restart, or returns "".
+	stuck() string
+	// unready says why the named outbox, or any for "", is not delivering, or returns "".
+	unready(ctx context.Context, name string) string
+	// look tells the pulses how their backlogs move.
+	look(ctx context.Context)
+}
 
-	tally := new(tally)
-	events := relay.NewLog(o.Outbox, relay.LogConfig{Logger: log, Keys: c.log.keys})
-	told := relay.Observers(tally, events)
-	c.cfg.Observer = told
-	var gauges tailGauges
-	export := telemetryOf(c.publish)
-	traces, flush, err := tracesTo(ctx, p, log)
+// A host gives a fleet what every relay process has: log, traces, HTTP site and signals.
+type host struct {
+	*relayRun
+	p      *process
+	logger *slog.Logger
+	stop   context.CancelCauseFunc
+	tally  tally
+	traces trace.TracerProvider // nil without tracing
+	site   *site                // nil without --http
+}
+
+var errNotEmpty = errors.New("the outbox is not empty")
+
+func (h *host) run(ctx context.Context) (err error) {
+	if h.logger, err = h.log.logger(h.p.stderr); err != nil {
+		return err
+	}
+	f, err := h.choose()
 	if err != nil {
+		return err
+	}
+	ctx, h.stop = context.WithCancelCause(ctx)
+	defer h.stop(nil)
+	if h.timeout > 0 {
+		defer time.AfterFunc(h.timeout, func() { h.stop(errNotEmpty) }).Stop()
+	}
+	defer f.close()
+	if err := f.open(ctx); err != nil {
+		return err
+	}
+	var flush func()
+	if h.traces, flush, err = tracesTo(ctx, h.p, h.logger); err != nil {
 		return err
 	}
 	defer flush()
-	if traces != nil {
-		export.TracerProvider = traces
+	if h.http != "" {
+		if err := h.serve(ctx, f); err != nil {
+			return err
+		}
+		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
+	}
+	defer ignoreBrokenPipe()() // so that the relay can release its lanes first
+	defer onWakeSignal(func() { f.wake("") })()
+	return f.run(ctx)
+}
+
+// choose completes the flags from the environment, and returns the fleet that they describe.
+func (h *host) choose() (fleet, error) {
+	h.publish = secret.Trim(cmp.Or(h.publish, h.p.getenv("OUTBOX_PUBLISH")))
+	h.http, h.target.log = cmp.Or(h.http, h.p.getenv("OUTBOX_HTTP")), h.logger
+	switch file := h.p.getenv("OUTBOX_CONFIG"); {
+	case h.timeout > 0 && !h.cfg.UntilEmpty:
+		return nil, usagef("timeout is for --until-empty: leave it out, or give both")
+	case file == "" || h.config != "" || h.target.dsn != "":
+	case h.p.getenv("OUTBOX_DSN") == "":
+		h.config = file
+	default:
+		h.logger.Warn(ignoredConfig)
 	}
 	switch {
-	case c.http != "":
-		s, err := c.listen(ctx, p, o.Outbox, log, export)
-		if err != nil {
-			return err
-		}
-		defer s.close() //nolint:contextcheck // runs after the relay has ended
-		c.cfg.Observer = relay.Observers(told, s.observer)
-		if c.tail {
-			if err := gauges.export(s.provider); err != nil {
-				return err
-			}
-		}
-	case traces != nil:
-		t, err := telemetry.New(export) //nolint:contextcheck // metrics belong to no request
-		if err != nil {
-			return err
-		}
-		c.cfg.Observer = relay.Observers(told, t)
+	case h.config != "" || h.sleep > 0:
+		return &shopRun{host: h}, nil
+	case h.wakeEvery > 0:
+		return nil, usagef("wake-every is for --sleep or --config: leave it out")
 	}
-	r, err := relay.New(o.Outbox, publisher, c.cfg)
+	return &single{host: h}, nil
+}
+
+// serve starts the HTTP site, with the operator's page if that has a password or stays on
+// this machine.
+func (h *host) serve(ctx context.Context, f fleet) error {
+	cfg, err := new(uiAccess).config(h.p)
 	if err != nil {
 		return err
 	}
-	if c.tail {
-		stop, err := tailFrom(ctx, p, o, r.Wake, log, gauges.observe)
-		if err != nil {
-			return err
-		}
-		defer stop()
-	}
-	defer onWakeSignal(r.Wake)()
-	defer tuneCollector(p.getenv, c.cfg.Workers, c.cfg.BatchBytes)()
-	began := time.Now()
-	log.Info("database is ready", "engine", o.Dialect().Name(), "server", o.found.Server, "schema", o.found.Schema, "lanes", o.Tables().Lanes)
-	if err := r.Run(ctx); err != nil {
+	cfg.Path, cfg.Log = "/", h.logger
+	page, err := f.page(ctx, cfg)
+	if err != nil {
 		return err
 	}
-	events.Flush() //nolint:contextcheck // it only logs
-	return c.stopped(ctx, log, tally, began)
+	if isExposed(page, h.http) {
+		h.logger.InfoContext(ctx, "the operator's page is not served, since others than this machine could read messages: set OUTBOX_UI_TOKEN")
+		page = nil
+	}
+	l, err := listen(ctx, "http", h.http)
+	if err != nil {
+		return err
+	}
+	if h.site, err = newSite(ctx, f, page, h.logger); err != nil {
+		return errors.Join(err, l.Close())
+	}
+	h.site.serve(l, h.logger)
+	return nil
+}
+
+// telemetry returns the settings of the metrics and spans for one publisher.
+func (h *host) telemetry(publish string) telemetry.Config {
+	cfg := telemetryOf(publish)
+	if cfg.TracerProvider = h.traces; h.topics != "" {
+		cfg.Topics = strings.Split(h.topics, ",")
+	}
+	return cfg
 }
 
 // stopped logs the end of a run, and returns its cause if that is an error.
-func (c *relayRun) stopped(ctx context.Context, log *slog.Logger, tally *tally, began time.Time) error {
-	log.Info("relay stopped", slog.Int64("published", tally.published.Load()), slog.Int64("failed", tally.failed.Load()),
-		slog.Int64("dead", tally.died.Load()), slog.Duration("took", time.Since(began).Round(time.Millisecond)))
+func (h *host) stopped(ctx context.Context, began time.Time) error {
+	h.logger.InfoContext(ctx, "relay stopped", slog.Int64("published", h.tally.published.Load()), slog.Int64("failed", h.tally.failed.Load()),
+		slog.Int64("dead", h.tally.died.Load()), slog.Duration("took", time.Since(began).Round(time.Millisecond)))
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errClosed):
 		return errClosed
 	case errors.Is(cause, errNotEmpty):
-		return fmt.Errorf("%w after %v: the log says what failed, `outbox status` what is left", errNotEmpty, c.timeout)
+		return fmt.Errorf("%w after %v: the log says what failed, `outbox status` what is left", errNotEmpty, h.timeout)
 	}
 	return nil
 }
 
-// listen starts the relay's HTTP site. The caller closes it after the relay has ended.
-func (c *relayRun) listen(ctx context.Context, p *process, o *outbox.Outbox, log *slog.Logger, cfg telemetry.Config) (*site, error) {
-	page, err := c.page(p, o, log)
-	if err != nil {
-		return nil, err
-	}
-	l, err := listen(ctx, "http", c.http)
-	if err != nil {
-		return nil, err
-	}
-	if c.topics != "" {
-		cfg.Topics = strings.Split(c.topics, ",")
-	}
-	s, err := newSite(o, log, cfg, c.patience()) //nolint:contextcheck // metrics belong to no request
-	if err != nil {
-		_ = l.Close()
-		return nil, err
-	}
-	if page != nil {
-		s.mux.Handle("/", page)
-		go page.Run(ctx)
-	}
-	s.serve(l, log)
-	return s, nil
-}
-
-// patience returns the limits of a [pulse].
-func (c *relayRun) patience() patience {
-	// Allow for database calls (a lease or a minute each), a dead relay's lease, a publish
-	// timeout, and the configured pauses.
-	return patience{
-		quiet:   5*time.Minute + 3*c.cfg.Lease + 2*c.cfg.PollMax,
-		between: failsEvery + c.cfg.Lease + 2*c.cfg.PollMax,
-		still:   survey.TooOld + c.cfg.Lease + c.cfg.PublishTimeout + c.cfg.PollMax,
-	}
-}
-
-// page returns the operator's page, or nil if other machines could see it without a password.
-func (c *relayRun) page(p *process, o *outbox.Outbox, log *slog.Logger) (*ui.Page, error) {
-	cfg, err := new(uiAccess).config(p)
-	if err != nil {
-		return nil, err
-	}
-	cfg.Path, cfg.Log = "/", log
-	page, err := ui.New(o, cfg)
-	if err != nil {
-		return nil, usageError{err}
-	}
-	if !c.mayShow(page.Acts(), log) {
-		return nil, nil //nolint:nilnil // metrics and probes need no password
-	}
-	return page, nil
-}
-
-// mayShow reports whether the page has a password or stays on this machine, and logs a refusal.
-func (c *relayRun) mayShow(password bool, log *slog.Logger) bool {
-	if !password && !ui.Loopback(c.http) {
-		log.Info("the operator's page is not served, since others than this machine could read messages: set OUTBOX_UI_TOKEN")
-		return false
-	}
-	return true
-}
-
-var (
-	errClosed   = errors.New("standard output was closed by its reader")
-	errNotEmpty = errors.New("the outbox is not empty")
-)
-
-// untilClosed stops the relay when the stream it writes to is closed for good. It
-// embeds the concrete type, so the relay still finds the optional interfaces.
+// untilClosed embeds the concrete type, so that the relay still finds the optional interfaces.
 type untilClosed struct {
 	*file.Stream
 	stop context.CancelCauseFunc

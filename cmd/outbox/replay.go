@@ -75,12 +75,8 @@ Example:
 // replay runs a replay and shows its progress on a terminal. After the first step it prints how
 // to resume, in case the process is killed.
 func replay(ctx context.Context, p *process, o *outbox.Operator, f outbox.Filter, opts outbox.ReplayOptions, selector string) (reply, error) {
-	var line progressLine
-	if isTerminal(p.stderr) {
-		line.w = p.stderr
-	}
-	total := 0
-	if line.w != nil && !opts.DryRun {
+	line, total := p.progress(), 0
+	if line.visible() && !opts.DryRun {
 		count := opts
 		count.DryRun = true
 		count.Progress = func(n int, _ string) { line.show("counting: %s …", messages(n)) }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // rotating is a database user whose password is in a file.
@@ -82,9 +83,7 @@ func (r *rotating) alter(n int) {
 
 func (r *rotating) save(password string) {
 	r.t.Helper()
-	if err := os.WriteFile(r.file, []byte("\ufeff"+password+"\r\n"), 0o600); err != nil {
-		r.t.Fatal(err)
-	}
+	cmdtest.WriteFile(r.t, r.file, "\ufeff"+password+"\r\n")
 }
 
 // kill ends the user's sessions. On PostgreSQL, only is a condition on them.
@@ -118,8 +117,8 @@ func (r *rotating) kill(only string) {
 	}
 }
 
-// produce enqueues until stop is called, which returns the ids that were committed. Latest
-// returns the last of them.
+// produce enqueues until stop is called. stop returns the committed ids, and latest returns
+// the newest one so far.
 func produce(t *testing.T, dsn, prefix string) (latest func() string, stop func() []string) {
 	t.Helper()
 	d, db, err := reopen(dsn)
@@ -190,9 +189,9 @@ func TestRotationUnderLoad(t *testing.T) {
 
 func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	s := onServer(t, server)
-	prefix := s.env["OUTBOX_PREFIX"]
+	prefix := s.Env["OUTBOX_PREFIX"]
 	r := newRotating(t, server, prefix)
-	s.env["OUTBOX_DSN"] = r.dsn
+	s.Env["OUTBOX_DSN"] = r.dsn
 	args := []string{"relay", "--publish", "stdout:", "--lease", "2s", "--poll-max", "100ms"}
 	if r.postgres {
 		args = append(args, "--listen")
@@ -200,24 +199,24 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	if shop {
 		path := saveShop(t, filepath.Dir(r.file), fmt.Sprintf("outboxes:\n  a: {dsn: %q, prefix: %s, publish: 'stdout:', lease: 2s, poll-max: 100ms}\n",
 			strings.Replace(r.dsn, url.QueryEscape(r.file), "password", 1), prefix)) // beside the shop file
-		s, args = &shell{t, nil}, []string{"relay", "--config", path}
+		s, args = cmdtest.With(t, nil), []string{"relay", "--config", path}
 	}
-	p := s.start(nil, nil, append(args, "--log-level", "debug")...) // it has every failure
-	p.logs("polled")
+	p := s.Start(nil, nil, append(args, "--log-level", "debug")...) // it has every failure
+	p.Logs("polled")
 	latest, stop := produce(t, r.dsn, prefix)
 	flows := func() {
 		t.Helper()
 		for range 3 { // each producer may have had one commit under way
 			before := latest()
-			awaitText(t, "true", func() string { return fmt.Sprint(latest() != before) })
+			p.Await("a commit", func() bool { return latest() != before })
 		}
-		awaitText(t, latest(), p.out.String)
+		awaitText(t, latest(), p.Out.String)
 	}
 	flows()
 
 	r.alter(1) // the server first
 	r.kill("")
-	p.logs(map[bool]string{true: "password authentication failed", false: "Access denied"}[r.postgres])
+	p.Logs(map[bool]string{true: "password authentication failed", false: "Access denied"}[r.postgres])
 	r.save(r.password(1))
 	flows()
 
@@ -226,7 +225,7 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	}
 	r.alter(2)
 	r.kill("")
-	p.logs("password_file")
+	p.Logs("password_file")
 	r.save(r.password(2))
 	flows()
 
@@ -236,27 +235,27 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	flows()
 
 	for _, id := range stop() {
-		awaitText(t, id, p.out.String)
+		awaitText(t, id, p.Out.String)
 	}
-	if p.signal(os.Interrupt); p.exit() != 0 || strings.Contains(p.err.String(), "hunter2") {
-		t.Errorf("exit code %d, want 0 and no password:\n%s", p.exit(), p.err.String())
+	if p.Signal(os.Interrupt); p.Wait().Code != 0 || strings.Contains(p.Err.String(), "hunter2") {
+		t.Errorf("exit code %d, want 0 and no password:\n%s", p.Wait().Code, p.Err.String())
 	}
 }
 
-// TestTailAfterRotation ends only the replication connection, so the pool's have the old password.
+// TestTailAfterRotation ends only the replication connection, so the pool keeps the old password.
 func TestTailAfterRotation(t *testing.T) {
 	server := containers.Servers(t, "postgres")[0]
 	s := onServer(t, server)
-	r := newRotating(t, server, s.env["OUTBOX_PREFIX"])
-	s.env["OUTBOX_TAIL_DSN"] = r.dsn
+	r := newRotating(t, server, s.Env["OUTBOX_PREFIX"])
+	s.Env["OUTBOX_TAIL_DSN"] = r.dsn
 	t.Cleanup(func() { r.exec("DROP PUBLICATION " + r.user + "_tail") })
-	p := s.start(nil, nil, "relay", "--tail", "--publish", "stdout:")
-	p.logs("log is read")
+	p := s.Start(nil, nil, "relay", "--tail", "--publish", "stdout:")
+	p.Logs("log is read")
 	r.alter(1)
 	r.save(r.password(1))
 	r.kill("backend_type = 'walsender'")
-	awaitText(t, "true", func() string { return fmt.Sprint(strings.Count(p.err.String(), "log is read") > 1) })
-	if strings.Contains(p.err.String(), "authentication failed") {
-		t.Errorf("the tail tried the old password:\n%s", p.err.String())
+	p.Await("a new connection", func() bool { return strings.Count(p.Err.String(), "log is read") > 1 })
+	if strings.Contains(p.Err.String(), "authentication failed") {
+		t.Errorf("the tail tried the old password:\n%s", p.Err.String())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
@@ -60,19 +62,19 @@ func quietOn(t *testing.T, dsn string) {
 		t.Fatal("the DSN lacks the marker")
 	}
 	failed := 0
-	for _, c := range commands() {
+	for _, c := range outboxProgram.all() {
 		for _, given := range []string{"environment", "flag"} {
-			s := &shell{t, map[string]string{"OUTBOX_DSN": dsn}}
+			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
 			args := append([]string{c.name}, reach[c.name]...)
 			if fs, _ := c.flags(); given == "flag" && fs.Lookup("dsn") != nil {
-				s.env = nil
+				s.Env = nil
 				args = append(args, "--dsn", dsn)
 			}
-			r := s.runUntil(ctx, strings.NewReader(order), args...)
-			if strings.Contains(r.out+r.err, marker) {
+			r := s.RunUntil(ctx, strings.NewReader(order), args...)
+			if strings.Contains(r.Out+r.Err, marker) {
 				t.Errorf("outbox %s shows the secret given by %s: %v", c.name, given, r)
 			}
-			if r.code != exitOK {
+			if r.Code != exitOK {
 				failed++
 			}
 		}
@@ -115,13 +117,10 @@ func TestNoSecretIsShown(t *testing.T) {
 		t.Run(engine, func(t *testing.T) {
 			for _, server := range containers.Servers(t, engine) {
 				kind, _, _ := strings.Cut(user, " ")
-				query(t, engine, server.DSN, "DROP "+kind+" IF EXISTS outbox_marked")
-				query(t, engine, server.DSN, "CREATE "+user)
-				t.Cleanup(func() { query(t, engine, server.DSN, "DROP "+kind+" outbox_marked") })
-				u, err := url.Parse(server.DSN)
-				if err != nil {
-					t.Fatal("the server's DSN is not a URL") // err may hold a password
-				}
+				execOn(t, server.DSN, "DROP "+kind+" IF EXISTS outbox_marked")
+				execOn(t, server.DSN, "CREATE "+user)
+				t.Cleanup(func() { execOn(t, server.DSN, "DROP "+kind+" outbox_marked") })
+				u := serverURL(t, server)
 				u.User = url.UserPassword("nobody", marker)
 				t.Run(server.Version+"/WrongUser", func(t *testing.T) { quietOn(t, u.String()) })
 				u.User = url.UserPassword("outbox_marked", marker+"x")
@@ -130,23 +129,6 @@ func TestNoSecretIsShown(t *testing.T) {
 				t.Run(server.Version+"/WrongDatabase", func(t *testing.T) { quietOn(t, u.String()) })
 			}
 		})
-	}
-}
-
-// query runs a statement as the owner of a server.
-func query(t *testing.T, engine, dsn, statement string) {
-	t.Helper()
-	e, err := engineNamed(engine)
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := e.open(dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }()
-	if _, err := db.ExecContext(context.WithoutCancel(t.Context()), statement); err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -163,31 +145,14 @@ func TestNoPayloadIsLogged(t *testing.T) {
 		scheme, _, _ := strings.Cut(publish, ":")
 		t.Run(scheme, func(t *testing.T) {
 			t.Parallel()
-			s, address := migrated(t), hangsUp(t)
-			s.ok(`{"topic":"orders","key":"`+marker+`","type":"order.placed","data":{"card":"`+marker+`"},"headers":{"token":"`+marker+`"}}`+"\n", "enqueue")
-			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-			defer stop()
-			var out, errs buffer
-			ended := make(chan int, 1)
-			go func() {
-				ended <- run(ctx, &process{stdin: strings.NewReader(""), stdout: &out, stderr: &errs, getenv: func(name string) string { return s.env[name] }},
-					[]string{"relay", "--publish", strings.Replace(publish, "127.0.0.1:1", address, 1), "--log-level", "debug", "--breaker-min", "1ms", "--retry-min", "1ms", "--publish-timeout", "2s", "--grace", "1s"})
-			}()
-			failed := func() bool {
-				return strings.Contains(errs.String(), "destination is left alone") || strings.Contains(errs.String(), "message failed") ||
-					strings.Contains(errs.String(), "message is dead")
-			}
-			for !failed() && len(ended) == 0 && ctx.Err() == nil {
-				time.Sleep(time.Millisecond)
-			}
-			refused := !failed()
-			stop()
-			code := <-ended
-			if strings.Contains(out.String()+errs.String(), marker) {
-				t.Errorf("the output shows the secret:\n%s%s", out.String(), errs.String())
-			}
-			if refused && code != exitUsage {
-				t.Errorf("nothing failed, and the exit code is %d:\n%s", code, errs.String())
+			s, address := cmdtest.Migrated(t), hangsUp(t)
+			s.OK(`{"topic":"orders","key":"`+marker+`","type":"order.placed","data":{"card":"`+marker+`"},"headers":{"token":"`+marker+`"}}`+"\n", "enqueue")
+			p := s.Go("relay", "--publish", strings.Replace(publish, "127.0.0.1:1", address, 1), "--log-level", "debug",
+				"--breaker-min", "1ms", "--retry-min", "1ms", "--publish-timeout", "2s", "--grace", "1s")
+			failure := regexp.MustCompile("destination is left alone|message failed|message is dead")
+			p.Await("a failure", func() bool { return failure.MatchString(p.Err.String()) || p.Ended() && p.Wait().Code == exitUsage })
+			if r := p.Stop(); strings.Contains(r.Out+r.Err, marker) {
+				t.Errorf("the output shows the secret: %v", r)
 			}
 		})
 	}
@@ -199,16 +164,11 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("there is no /proc")
 	}
-	s := newShell(t)
-	s.env["OUTBOX_DSN"] = "sqlite:" + filepath.Join(t.TempDir(), marker+".db")
-	p := s.start(nil, nil, "conformance", "--short", "--scenario", "^Relay/KilledRelayIsTakenOver$")
+	s := cmdtest.New(t)
+	s.Env["OUTBOX_DSN"] = "sqlite:" + filepath.Join(t.TempDir(), marker+".db")
+	p := s.Start(nil, nil, "conformance", "--short", "--scenario", "^Relay/KilledRelayIsTakenOver$")
 	children, strangers := map[string]bool{}, map[string]bool{}
-	for running := true; running; {
-		select {
-		case <-p.done:
-			running = false
-		case <-time.After(5 * time.Millisecond):
-		}
+	for ; !p.Ended(); time.Sleep(5 * time.Millisecond) {
 		processes, err := filepath.Glob("/proc/[0-9]*")
 		if err != nil {
 			t.Fatal(err)
@@ -222,11 +182,11 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 				continue // it has ended
 			}
 			if strings.Contains(string(args), marker) {
-				t.Fatalf("%q", strings.Split(string(args), "\x00"))
+				t.Fatalf("the process list shows the secret: %q", strings.Split(string(args), "\x00"))
 			}
 			if status, err := os.ReadFile(filepath.Join(path, "stat")); err == nil {
 				_, rest, _ := strings.Cut(string(status), ") ")
-				if fields := strings.Fields(rest); len(fields) > 1 && fields[1] == strconv.Itoa(p.cmd.Process.Pid) {
+				if fields := strings.Fields(rest); len(fields) > 1 && fields[1] == strconv.Itoa(p.Process.Pid) {
 					children[path] = true
 				} else {
 					strangers[path] = true // one look is enough
@@ -234,23 +194,23 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 			}
 		}
 	}
-	if code := p.exit(); code != exitOK || len(children) < 2 {
-		t.Errorf("exit code %d, %d child processes:\n%s%s", code, len(children), p.out.String(), p.err.String())
+	if code := p.Wait().Code; code != exitOK || len(children) < 2 {
+		t.Errorf("exit code %d, %d child processes:\n%s%s", code, len(children), p.Out.String(), p.Err.String())
 	}
-	if strings.Contains(p.out.String()+p.err.String(), marker) {
-		t.Errorf("the output shows the secret:\n%s%s", p.out.String(), p.err.String())
+	if strings.Contains(p.Out.String()+p.Err.String(), marker) {
+		t.Errorf("the output shows the secret:\n%s%s", p.Out.String(), p.Err.String())
 	}
 }
 
 // An unescaped character can end a password early, so that the rest is parsed as a host, path
 // or option. It must still not be shown.
 func TestUnescapedPasswordIsNotShown(t *testing.T) {
-	try := func(t *testing.T, url string, s *shell, args ...string) result {
+	try := func(t *testing.T, url string, s *cmdtest.Shell, args ...string) cmdtest.Result {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		r := s.runUntil(ctx, nil, args...)
-		if strings.Contains(r.out+r.err, marker) {
+		r := s.RunUntil(ctx, nil, args...)
+		if strings.Contains(r.Out+r.Err, marker) {
 			t.Errorf("%s: %v", url, r)
 		}
 		return r
@@ -262,20 +222,20 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 	for char := range strings.SplitSeq("@ / # ? : % & = + \\ [ ] ; , ' \" `", " ") {
 		t.Run(char, func(t *testing.T) {
 			t.Parallel()
-			s := migrated(t)
+			s := cmdtest.Migrated(t)
 			for _, password := range passwords(char) {
 				for _, scheme := range []string{"postgres", "postgresql", "mysql", "mariadb", "sqlserver", "oracle"} {
 					url := scheme + "://app:" + password + "@" + address + "/shop"
 					if scheme == "sqlserver" {
 						url += "?dial+timeout=1"
 					}
-					if r := try(t, url, &shell{t, map[string]string{"OUTBOX_DSN": url}}, "status"); r.code == exitOK {
+					if r := try(t, url, cmdtest.With(t, map[string]string{"OUTBOX_DSN": url}), "status"); r.Code == exitOK {
 						t.Errorf("status succeeded on %s, want an error", url)
 					}
 				}
 				for _, scheme := range []string{"nats", "tls", "kafka", "redis", "rediss", "amqp", "amqps", "http", "https"} {
 					url := scheme + "://app:" + password + "@" + address + "/shop"
-					s.env["OUTBOX_PUBLISH"] = url
+					s.Env["OUTBOX_PUBLISH"] = url
 					try(t, url, s, "relay", "--until-empty") // nothing is there to publish
 				}
 			}

@@ -4,13 +4,31 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/secret"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 )
+
+// A loader turns a shop file into entries that a shop can serve. It is not safe for concurrent use.
+type loader struct {
+	p     *process
+	flags *relayRun // of the process; without --config they describe the only entry
+	dry   bool      // only check the file
+
+	stop     context.CancelCauseFunc // called when standard output is closed
+	observer relay.Observer          // of all relays
+	// attach becomes [shop.Entry.Attach], and also gets the entry's flags, database and publisher.
+	attach func(ctx context.Context, m *shop.Member, flags *relayRun, server shopServer, publish string) relay.Observer
+
+	served  []*servedEntry // the entries in use, which the caller sets
+	pools   shopPools
+	clients []*shopClient
+}
 
 // servedEntry is an entry of a shop file with its pool and publisher.
 type servedEntry struct {
@@ -21,6 +39,7 @@ type servedEntry struct {
 	site    dsnSite
 }
 
+// entriesOf returns the entries for package shop.
 func entriesOf(list []*servedEntry) (entries []*shop.Entry) {
 	for _, e := range list {
 		entries = append(entries, &e.Entry)
@@ -29,25 +48,25 @@ func entriesOf(list []*servedEntry) (entries []*shop.Entry) {
 }
 
 // read returns the entries of the shop file, or the one that the flags describe.
-func (r *shopRun) read() ([]*shopEntry, error) {
-	if r.config != "" {
-		return readShopFile(r.config)
+func (l *loader) read() ([]*shopEntry, error) {
+	if l.flags.config != "" {
+		return readShopFile(l.flags.config)
 	}
-	return []*shopEntry{{name: "default", flags: *r.relayRun, settings: map[string]shopSetting{
-		"dsn": {key: "dsn", value: r.target.dsn}, "publish": {key: "publish", value: r.publish},
+	return []*shopEntry{{name: "default", flags: *l.flags, settings: map[string]shopSetting{
+		"dsn": {key: "dsn", value: l.flags.target.dsn}, "publish": {key: "publish", value: l.flags.publish},
 	}}}, nil
 }
 
 // load reads and checks the entries, and connects to nothing. It reuses the entries, pools
 // and publishers that have not changed.
-func (r *shopRun) load() (list []*servedEntry, err error) {
-	entries, err := r.read()
+func (l *loader) load() (list []*servedEntry, err error) {
+	entries, err := l.read()
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
 	for _, e := range entries {
-		served, err := r.loadEntry(e, entries)
+		served, err := l.loadEntry(e, entries)
 		if err == nil {
 			err = served.checkSharing(list)
 		}
@@ -67,19 +86,19 @@ func (r *shopRun) load() (list []*servedEntry, err error) {
 	return list, errors.Join(errs...)
 }
 
-func (r *shopRun) loadEntry(e *shopEntry, all []*shopEntry) (*servedEntry, error) {
-	server, err := r.pool(e)
+func (l *loader) loadEntry(e *shopEntry, all []*shopEntry) (*servedEntry, error) {
+	server, err := l.pool(e)
 	if err != nil {
 		return nil, err
 	}
 	s := &servedEntry{Entry: e.on(server), file: e, site: server.site()}
 	s.Relay = e.flags.cfg
 	s.nameSchema(all)
-	if err := r.connect(s); err != nil {
+	if err := l.connect(s); err != nil {
 		return nil, err
 	}
 	client := s.client
-	for _, old := range r.served {
+	for _, old := range l.served {
 		if old.Name == e.name && old.DB == server.db && old.client == client && old.publish == s.publish && old.Schema == s.Schema &&
 			maps.EqualFunc(old.file.settings, e.settings, func(a, b shopSetting) bool { return a.value == b.value }) {
 			old.file = e // its lines may have moved
@@ -88,10 +107,10 @@ func (r *shopRun) loadEntry(e *shopEntry, all []*shopEntry) (*servedEntry, error
 	}
 	s.Lanes, s.Sleep, s.WakeEvery = e.flags.target.lanes, e.flags.sleep, e.flags.wakeEvery
 	s.Publisher = client.publisher
-	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = r.cfg.Owner, false, &r.tally
+	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = l.flags.cfg.Owner, false, l.observer
 	s.Relay.PublishSize = cmp.Or(s.Relay.PublishSize, client.defaults.PublishSize)
 	s.Attach = func(ctx context.Context, m *shop.Member) relay.Observer {
-		return r.attach(ctx, m, &e.flags, server, s.publishOf(m.Schema()))
+		return l.attach(ctx, m, &e.flags, server, s.publishOf(m.Schema()))
 	}
 	switch {
 	case !e.flags.tail:
@@ -112,13 +131,13 @@ func (r *shopRun) loadEntry(e *shopEntry, all []*shopEntry) (*servedEntry, error
 }
 
 // pool returns the database of e.
-func (r *shopRun) pool(e *shopEntry) (shopServer, error) {
-	if r.pools == nil {
-		r.pools = make(shopPools)
+func (l *loader) pool(e *shopEntry) (shopServer, error) {
+	if l.pools == nil {
+		l.pools = make(shopPools)
 	}
-	known := len(r.pools)
-	s, err := r.pools.open(r.p, e)
-	if err != nil || len(r.pools) == known {
+	known := len(l.pools)
+	s, err := l.pools.open(l.p, e)
+	if err != nil || len(l.pools) == known {
 		return s, err
 	}
 	if s.exists() != nil { // wait for the file, and do not create it
@@ -128,28 +147,39 @@ func (r *shopRun) pool(e *shopEntry) (shopServer, error) {
 		}
 		if db, err := s.engine.open(s.dsn + option); err == nil {
 			_ = s.db.Close()
-			s.db, r.pools[s.dsn] = db, db
+			s.db, l.pools[s.dsn] = db, db
 		}
 	}
-	s.db.SetMaxOpenConns(cmp.Or(r.connections, 10))
-	s.db.SetMaxIdleConns(cmp.Or(r.connections, 10))
+	s.db.SetMaxOpenConns(cmp.Or(l.flags.connections, 10))
+	s.db.SetMaxIdleConns(cmp.Or(l.flags.connections, 10))
 	return s, nil
 }
 
 // closeUnused closes the pools and publishers that no entry of list uses. Nothing is pending
 // in them, so it ignores errors.
-func (r *shopRun) closeUnused(list []*servedEntry) {
-	for dsn, db := range r.pools {
+func (l *loader) closeUnused(list []*servedEntry) {
+	for dsn, db := range l.pools {
 		if !slices.ContainsFunc(list, func(e *servedEntry) bool { return e.DB == db }) {
 			_ = db.Close()
-			delete(r.pools, dsn)
+			delete(l.pools, dsn)
 		}
 	}
-	r.clients = slices.DeleteFunc(r.clients, func(c *shopClient) bool {
+	l.clients = slices.DeleteFunc(l.clients, func(c *shopClient) bool {
 		unused := !slices.ContainsFunc(list, func(e *servedEntry) bool { return e.client == c })
 		if unused {
 			c.close()
 		}
 		return unused
 	})
+}
+
+// fingerprint returns the text of the shop file and of the files with its URLs.
+func (l *loader) fingerprint() string {
+	text, _ := secret.ReadBytes(l.flags.config, maxShopFile) // load reports errors
+	for _, e := range l.served {
+		dsn, _ := e.file.url(l.p, "dsn")
+		publish, _ := e.file.url(l.p, "publish")
+		text = fmt.Appendln(text, dsn, publish)
+	}
+	return string(text)
 }

@@ -81,9 +81,7 @@ func (pools shopPools) open(p *process, e *shopEntry) (s shopServer, err error) 
 }
 
 // exists fails if an embedded database's file is missing, since connecting would create it.
-func (s shopServer) exists() error {
-	return (&target{dsn: s.dsn}).exists(&process{getenv: func(string) string { return "" }})
-}
+func (s shopServer) exists() error { return s.engine.exists(s.dsn) }
 
 // on returns the entry for package shop, without publisher and relay.
 func (e *shopEntry) on(s shopServer) shop.Entry {

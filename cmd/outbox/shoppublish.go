@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
-	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 )
@@ -22,10 +21,16 @@ type shopClient struct {
 }
 
 // transactionalID returns Kafka's option of that name, or "".
-func (c *shopClient) transactionalID() string {
-	_, query, _ := strings.Cut(c.url, "?")
-	options, _ := url.ParseQuery(query)
-	return options.Get("transactional_id")
+func (c *shopClient) transactionalID() string { return optionsOf(c.url).Get("transactional_id") }
+
+// unprobed returns the entry's publisher if it can probe its broker, once for all entries that
+// share it. Otherwise it returns nil.
+func (s *servedEntry) unprobed() (prober relay.Prober) {
+	if !s.client.probed {
+		prober, _ = s.Publisher.(relay.Prober)
+	}
+	s.client.probed = true
+	return prober
 }
 
 func (c *shopClient) close() {
@@ -36,9 +41,9 @@ func (c *shopClient) close() {
 
 // connect gives s its publisher. The parts of source and prefix that depend on the schema go to
 // the relay, so that all tenants share one client.
-func (r *shopRun) connect(s *servedEntry) (err error) {
+func (l *loader) connect(s *servedEntry) (err error) {
 	e := s.file
-	if s.publish, err = e.url(r.p, "publish"); err != nil {
+	if s.publish, err = e.url(l.p, "publish"); err != nil {
 		return err
 	}
 	source := e.flags.source
@@ -51,12 +56,12 @@ func (r *shopRun) connect(s *servedEntry) (err error) {
 	var shared string
 	if shared, s.Relay.Prefix = cutSchemaPrefix(s.publish); s.Relay.Prefix != "" {
 		var trial shopClient // some options exclude any prefix
-		if trial.publisher, err = openPublisher(r.p, s.publishOf("tenant"), source, &trial.defaults); err != nil {
+		if trial.publisher, err = openPublisher(l.p, s.publishOf("tenant"), source, &trial.defaults); err != nil {
 			return e.at("publish").errorf("%w", err)
 		}
 		trial.close()
 	}
-	s.client, err = r.client(e, shared, source)
+	s.client, err = l.client(e, shared, source)
 	return err
 }
 
@@ -65,30 +70,25 @@ func withSchema(text, schema string) string { return strings.ReplaceAll(text, sh
 // cutSchemaPrefix cuts the option prefix of a broker's URL before the schema's name. It returns
 // the URL with the first part, and the second part.
 func cutSchemaPrefix(publish string) (shared, rest string) {
-	switch system(publish) {
-	case "kafka", "nats", "rabbitmq", "redis":
-		_, query, _ := strings.Cut(publish, "?")
-		options, err := url.ParseQuery(query)
-		if i := strings.Index(options.Get("prefix"), shop.SchemaName); i >= 0 && err == nil && len(options["prefix"]) == 1 {
-			return withPrefix(publish, options.Get("prefix")[:i]), options.Get("prefix")[i:]
-		}
+	if prefix := optionsOf(publish)["prefix"]; len(prefix) == 1 && hasSchemaName(prefix[0]) {
+		i := strings.Index(prefix[0], shop.SchemaName)
+		return withPrefix(publish, prefix[0][:i]), prefix[0][i:]
 	}
 	return publish, ""
 }
 
 // publishOf returns the publisher's URL for one schema.
 func (s *servedEntry) publishOf(schema string) string {
-	_, query, _ := strings.Cut(s.publish, "?")
-	if options, _ := url.ParseQuery(query); s.Relay.Prefix != "" {
-		return withPrefix(s.publish, withSchema(options.Get("prefix"), schema))
+	if s.Relay.Prefix != "" {
+		return withPrefix(s.publish, withSchema(optionsOf(s.publish).Get("prefix"), schema))
 	}
 	return s.publish
 }
 
 // withPrefix replaces the option prefix of a broker's URL.
 func withPrefix(publish, prefix string) string {
-	base, query, _ := strings.Cut(publish, "?")
-	options, _ := url.ParseQuery(query)
+	base, _, _ := strings.Cut(publish, "?")
+	options := optionsOf(publish)
 	if options.Del("prefix"); prefix != "" {
 		options.Set("prefix", prefix)
 	}
@@ -97,26 +97,24 @@ func withPrefix(publish, prefix string) string {
 }
 
 // client returns the publisher for a URL and a source.
-func (r *shopRun) client(e *shopEntry, url, source string) (_ *shopClient, err error) {
-	for _, c := range r.clients {
+func (l *loader) client(e *shopEntry, url, source string) (_ *shopClient, err error) {
+	for _, c := range l.clients {
 		if c.url == url && c.source == source {
 			return c, nil
 		}
 	}
 	c := &shopClient{url: url, source: source}
-	if _, path, _ := strings.Cut(url, ":"); r.dry && system(url) == "file" && path != "" && !hasSchemaName(url) {
+	if _, path, _ := strings.Cut(url, ":"); l.dry && system(url) == "file" && path != "" && !hasSchemaName(url) {
 		url, err = "discard:", couldBeFile(strings.TrimPrefix(path, "//")) // opening would create it, perhaps for the wrong user
 	}
 	if err == nil {
-		c.publisher, err = openPublisher(r.p, url, c.source, &c.defaults)
+		c.publisher, err = openPublisher(l.p, url, c.source, &c.defaults)
 	}
 	if err != nil {
 		return nil, e.at("publish").errorf("%w", err)
 	}
-	if s, ok := c.publisher.(*file.Stream); ok {
-		c.publisher = untilClosed{s, r.stop}
-	}
-	r.clients = append(r.clients, c)
+	c.publisher = stopWhenClosed(c.publisher, l.stop)
+	l.clients = append(l.clients, c)
 	return c, nil
 }
 

@@ -1,79 +1,56 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
-	"log/slog"
-	"os"
-	"os/signal"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/secret"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 )
 
-// shopRun is a relay with --config or --sleep.
+// shopRun is the fleet of a relay with --config or --sleep.
 type shopRun struct {
-	*relayRun
-	p      *process
-	logger *slog.Logger
-	stop   context.CancelCauseFunc
-	dry    bool // only check the file
-
-	pools   shopPools
-	clients []*shopClient
-	served  []*servedEntry
-	refused atomic.Bool // the file is not the one in use
-
-	shop   *shop.Shop
-	tally  tally
-	traces trace.TracerProvider // may be nil
-	site   *site                // may be nil
-	views  sync.Map             // a *memberView by name
-	beside sync.WaitGroup
+	*host
+	file      *loader
+	refused   atomic.Bool // the file has a mistake, so an earlier one is in use
+	shop      *shop.Shop
+	views     sync.Map // a *memberView by name
+	beside    sync.WaitGroup
+	closePage func()
 }
 
-func (r *shopRun) run(ctx context.Context) (err error) {
+func (r *shopRun) open(ctx context.Context) (err error) {
+	r.file = &loader{p: r.p, flags: r.relayRun, stop: r.stop, observer: &r.tally, attach: r.attach}
 	if err := r.checkFlags(ctx); err != nil {
 		return err
 	}
-	defer r.closeUnused(nil)
-	if r.served, err = r.load(); err != nil { //nolint:contextcheck // it reads only files
+	if r.file.served, err = r.file.load(); err != nil { //nolint:contextcheck // it reads only files
 		return err
 	}
-	cfg := shop.Config{Connections: r.connections, Stats: r.http != "", Logger: r.logger, LogKeys: r.log.keys}
-	if r.shop, err = shop.New(cfg, entriesOf(r.served)...); err != nil {
-		return err
-	}
-	traces, flush, err := tracesTo(ctx, r.p, r.logger)
-	if err != nil {
-		return err
-	}
-	defer flush()
-	if traces != nil {
-		r.traces = traces
-	}
-	if r.http != "" {
-		closeSite, err := r.serve(ctx)
-		if err != nil {
-			return err
-		}
-		defer closeSite()
-	}
-	broken := make(chan os.Signal, 1) // see untilClosed
-	signal.Notify(broken, syscall.SIGPIPE)
-	defer signal.Stop(broken)
-	defer onWakeSignal(func() { r.shop.Wake("") })()
+	cfg := shop.Config{Connections: r.connections, Stats: r.http != "", Logger: r.logger, LogKeys: r.logKeys}
+	r.shop, err = shop.New(cfg, entriesOf(r.file.served)...)
+	return err
+}
 
+func (r *shopRun) close() {
+	if r.closePage != nil {
+		r.closePage()
+	}
+	r.file.closeUnused(nil)
+}
+
+func (r *shopRun) wake(name string) bool { return r.shop.Wake(name) || name == "" }
+
+func (r *shopRun) run(ctx context.Context) error {
 	began := time.Now()
 	r.probe(ctx)
 	var unserved error
@@ -84,15 +61,12 @@ func (r *shopRun) run(ctx context.Context) (err error) {
 			}
 			r.stop(nil)
 		})
-	} else if rereadable(r.config) {
+	} else if secret.Rereadable(r.config) {
 		r.beside.Go(func() { r.follow(ctx) })
 	}
 	_ = r.shop.Run(ctx) // the first run cannot fail
 	r.beside.Wait()
-	if err := r.stopped(ctx, r.logger, &r.tally, began); err != nil {
-		return err
-	}
-	return unserved
+	return cmp.Or(r.stopped(ctx, began), unserved)
 }
 
 // checkFlags refuses flags that belong in the file. Without a file, it checks the database as
@@ -116,21 +90,16 @@ func (r *shopRun) checkFlags(ctx context.Context) (err error) {
 // reloadEvery is the time between reads of the shop file.
 const reloadEvery = time.Second
 
-// follow takes over changes of the file and of its secrets, until ctx ends.
+// follow applies changes to the file and its secrets, until ctx ends.
 func (r *shopRun) follow(ctx context.Context) {
 	var last, loaded, refused string
-	for tick := time.Tick(reloadEvery); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-		}
-		// Half a file may be valid too, so wait until it stays the same.
+	for backoff.Sleep(ctx, reloadEvery) {
+		// A half-written file may be valid too, so wait until it stays the same.
 		before := last
-		if last = r.fingerprint(); last != before || last == loaded && refused == "" {
+		if last = r.file.fingerprint(); last != before || last == loaded && refused == "" {
 			continue
 		}
-		list, err := r.load() //nolint:contextcheck // it reads only files
+		list, err := r.file.load() //nolint:contextcheck // it reads only files
 		if err == nil {
 			err = r.shop.Update(entriesOf(list)...)
 		}
@@ -139,34 +108,22 @@ func (r *shopRun) follow(ctx context.Context) {
 		case err != nil && err.Error() != refused:
 			refused = err.Error()
 			r.logger.Error("shop file is refused, the previous one stays", "error", err)
-		case err == nil && (refused != "" || !slices.Equal(list, r.served)):
-			r.served, refused = list, ""
+		case err == nil && (refused != "" || !slices.Equal(list, r.file.served)):
+			r.file.served, refused = list, ""
 			r.logger.Info("shop file is reloaded", "entries", len(list))
 			r.probe(ctx)
 		}
-		r.closeUnused(r.served)
+		r.file.closeUnused(r.file.served)
 	}
-}
-
-// fingerprint returns the text of the shop file and of the files with its URLs.
-func (r *shopRun) fingerprint() string {
-	text, _ := secret.ReadBytes(r.config, maxShopFile) // load reports errors
-	for _, e := range r.served {
-		dsn, _ := e.file.url(r.p, "dsn")
-		publish, _ := e.file.url(r.p, "publish")
-		text = fmt.Appendln(text, dsn, publish)
-	}
-	return string(text)
 }
 
 // probe logs what each new publisher finds at its broker.
 func (r *shopRun) probe(ctx context.Context) {
-	for _, e := range r.served {
-		prober, ok := e.Publisher.(relay.Prober)
-		if !ok || e.client.probed {
+	for _, e := range r.file.served {
+		prober := e.unprobed()
+		if prober == nil {
 			continue
 		}
-		e.client.probed = true
 		r.beside.Go(func() {
 			call, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
@@ -178,8 +135,8 @@ func (r *shopRun) probe(ctx context.Context) {
 	}
 }
 
-// tail wakes m from the write-ahead log until ctx ends.
-func (r *shopRun) tail(ctx context.Context, m *shop.Member, t target, server shopServer, gauges *tailGauges) {
+// readLog wakes m from the write-ahead log until ctx ends.
+func (r *shopRun) readLog(ctx context.Context, m *shop.Member, t target, server shopServer, gauges *tailGauges) {
 	log, p := r.logger.With("outbox", m.Name()), *r.p
 	if p.getenv("OUTBOX_TAIL_DSN") != "" {
 		log.Warn("OUTBOX_TAIL_DSN is ignored with a shop file, the tail uses the entry's DSN")
@@ -197,9 +154,6 @@ func (r *shopRun) tail(ctx context.Context, m *shop.Member, t target, server sho
 			return
 		}
 		log.Warn("log is not read, polling goes on", "error", err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Minute):
-		}
+		backoff.Sleep(ctx, time.Minute)
 	}
 }

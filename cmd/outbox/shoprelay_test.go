@@ -1,41 +1,33 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // saveShop replaces dir/shop.yaml in one step.
 func saveShop(t *testing.T, dir, text string) string {
 	t.Helper()
-	path := filepath.Join(dir, "shop.yaml")
-	if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return cmdtest.WriteFile(t, filepath.Join(dir, "shop.yaml"), text)
 }
 
 func TestConfigCheck(t *testing.T) {
-	s, dir := &shell{t, map[string]string{"ORDERS_DSN": "mysql://db.invalid/a", "TENANTS_DSN": "postgres://db.invalid/b"}}, t.TempDir()
-	example := s.ok("", "config", "example")
-	want := s.ok("", "config", "check", "--config", saveShop(t, dir, example))
+	s, dir := cmdtest.With(t, map[string]string{"ORDERS_DSN": "mysql://db.invalid/a", "TENANTS_DSN": "postgres://db.invalid/b"}), t.TempDir()
+	example := s.OK("", "config", "example")
+	want := s.OK("", "config", "check", "--config", saveShop(t, dir, example))
 	for _, text := range []string{
 		"\ufeff" + strings.ReplaceAll(example, "\n", "\r\n"),
 		"\xff\xfe" + strings.Join(strings.Split(example, ""), "\x00") + "\x00",
 		"x-a: &a {schema: tenant_*}\nx-b: &b {schema: b}\n" + strings.Replace(example, `schema: "tenant_*"`, "<<: [*a, *b]", 1),
 		"---\nx-eu: &eu {schema: tenant_*, listen: yes}\n" + strings.Replace(example, `schema: "tenant_*"`, "<<: *eu", 1) + "---\n",
 	} {
-		if got := s.ok("", "config", "check", "--config", saveShop(t, dir, text)); got != want || !strings.Contains(got, "tenant_*") {
+		if got := s.OK("", "config", "check", "--config", saveShop(t, dir, text)); got != want || !strings.Contains(got, "tenant_*") {
 			t.Errorf("%.20q gives\n%s\nwant\n%s", text, got, want)
 		}
 	}
@@ -77,17 +69,17 @@ func TestConfigCheck(t *testing.T) {
 		"    publish: 'file:{schema}.ndjson'":          ":4: {schema} works only",
 		"    {dsn-env: TENANTS_DSN, schema: t*, publish: 'kafka://k.invalid?topic=x&prefix={schema}.'}": ":4: kafka: options prefix and topic exclude",
 		"    publish: 'nats://n.invalid?stream={schema}&prefix={schema}.'":                              ":4: {schema} works only",
-		"    &self {<<: *self}":                         ":4: these settings merge themselves",
-		"    source: /" + strings.Repeat("x", maxValue): ":4: a name or value has more than 16 KiB",
-		"    #" + strings.Repeat("x", maxShopFile):      "larger than 4096 KiB",
+		"    &self {<<: *self}":                       ":4: these settings merge themselves",
+		"    source: /" + strings.Repeat("x", 16<<10): ":4: a name or value has more than 16 KiB",
+		"    #" + strings.Repeat("x", 4<<20):          "larger than 4096 KiB",
 	} {
-		got := s.fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, head+text+"\n")}, want)
+		got := s.Fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, head+text+"\n")}, want)
 		if strings.Contains(got, "hunter2") {
 			t.Errorf("the error shows a password: %s", got)
 		}
 	}
 	for _, dsn := range []string{"postgres://u:hunter2@db.invalid/x", "password=hunter2"} {
-		if got := s.fails(exitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"); strings.Contains(got, "hunter2") {
+		if got := s.Fails(exitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"); strings.Contains(got, "hunter2") {
 			t.Errorf("the error shows a password: %s", got)
 		}
 	}
@@ -99,38 +91,38 @@ func TestConfigCheck(t *testing.T) {
 // Without limits, these files would take longer than any test may.
 func TestConfigCheckEnds(t *testing.T) {
 	t.Parallel()
-	s, dir := &shell{t: t}, t.TempDir()
+	s, dir := cmdtest.With(t, nil), t.TempDir()
 	var text strings.Builder
 	text.WriteString("x-0: &a0 {dsn: 'sqlite:a.db', publish: 'discard:'}\n")
 	for i := range 40 {
 		fmt.Fprintf(&text, "x-%d: &a%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*a%d,", i), 10))
 	}
 	text.WriteString("outboxes:\n  a: {<<: *a40}\n")
-	if got := s.ok("", "config", "check", "--config", saveShop(t, dir, text.String())); !strings.Contains(got, "sqlite") {
+	if got := s.OK("", "config", "check", "--config", saveShop(t, dir, text.String())); !strings.Contains(got, "sqlite") {
 		t.Errorf("the merges give %s", got)
 	}
-	for i := range maxEntries {
+	for i := range 10_000 {
 		fmt.Fprintf(&text, "  b%d: *a40\n", i)
 	}
-	s.fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, text.String())}, "more than 10000 entries")
+	s.Fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, text.String())}, "more than 10000 entries")
 }
 
 func TestOverlapsThatAreDecided(t *testing.T) {
 	t.Parallel()
-	s, dir := &shell{t: t}, t.TempDir()
+	s, dir := cmdtest.With(t, nil), t.TempDir()
 	for _, entries := range []string{
 		"{a: {schema: t_*}, b: {schema: t_eu_*, source: /b}}",
 		"{a: {schema: t_*}, b: {schema: '*_eu'}}",
 		"{a: {schema: t_*}, b: {schema: '*_eu', source: /b, prefix: b}}",
 		"{a: {schema: t*}, b: {schema: '*u', source: /b}, c: {schema: t*u}}",
 	} {
-		s.ok("", "config", "check", "--config", saveShop(t, dir, "defaults: {dsn: 'postgres://db.invalid/x', publish: 'discard:'}\noutboxes: "+entries))
+		s.OK("", "config", "check", "--config", saveShop(t, dir, "defaults: {dsn: 'postgres://db.invalid/x', publish: 'discard:'}\noutboxes: "+entries))
 	}
 }
 
 func TestSchemaInPrefix(t *testing.T) {
 	t.Parallel()
-	r := &shopRun{p: &process{getenv: func(string) string { return "" }}, relayRun: &relayRun{config: saveShop(t, t.TempDir(), `
+	r := &loader{p: &process{getenv: func(string) string { return "" }}, flags: &relayRun{config: cmdtest.File(t, `
 defaults: {dsn: 'postgres://db.invalid/x', publish: 'kafka://k.invalid?prefix=app.{schema}.', source: '/t/{schema}'}
 outboxes: {tenants: {schema: t*}, own: {schema: own}}`)}}
 	defer r.closeUnused(nil)
@@ -156,7 +148,7 @@ func TestSchemaFromDSN(t *testing.T) {
 		"mysql://b.invalid/t1":                         "t1",
 	} {
 		path := saveShop(t, t.TempDir(), "defaults: {publish: 'discard:'}\noutboxes: {a: {dsn: 'postgres://a.invalid/x', schema: t*}, b: {dsn: '"+dsn+"'}}")
-		if fields := strings.Fields((&shell{t: t}).ok("", "config", "check", "--config", path)); fields[len(fields)-2] != want {
+		if fields := strings.Fields(cmdtest.With(t, nil).OK("", "config", "check", "--config", path)); fields[len(fields)-2] != want {
 			t.Errorf("%s: got %v, want schema %s", dsn, fields, want)
 		}
 	}
@@ -164,15 +156,15 @@ func TestSchemaFromDSN(t *testing.T) {
 
 func TestEnqueueConfig(t *testing.T) {
 	t.Parallel()
-	a, b := migrated(t), migrated(t)
-	s := &shell{t, map[string]string{"A": a.env["OUTBOX_DSN"], "B": b.env["OUTBOX_DSN"], "OUTBOX_PREFIX": "other"}}
+	a, b := cmdtest.Migrated(t), cmdtest.Migrated(t)
+	s := cmdtest.With(t, map[string]string{"A": a.Env["OUTBOX_DSN"], "B": b.Env["OUTBOX_DSN"], "OUTBOX_PREFIX": "other"})
 	path := saveShop(t, t.TempDir(), "outboxes: {a: {dsn-env: A}, b: {dsn-env: B}}")
 	const line = `{"topic":"orders","type":"placed"}`
-	s.fails(exitUsage, line, []string{"enqueue", "--config", path}, "name one outbox")
-	s.fails(exitUsage, line, []string{"enqueue", "--config", path, "--outbox", "c"}, "no outbox matches")
-	s.ok(line, "enqueue", "--config", path, "--outbox", "b")
-	for one, want := range map[*shell]int{a: 0, b: 1} {
-		if got := one.ok("", "relay", "--publish", "stdout:", "--until-empty"); strings.Count(got, "placed") != want {
+	s.Fails(exitUsage, line, []string{"enqueue", "--config", path}, "name one outbox")
+	s.Fails(exitUsage, line, []string{"enqueue", "--config", path, "--outbox", "c"}, "no outbox matches")
+	s.OK(line, "enqueue", "--config", path, "--outbox", "b")
+	for one, want := range map[*cmdtest.Shell]int{a: 0, b: 1} {
+		if got := one.OK("", "relay", "--publish", "stdout:", "--until-empty"); strings.Count(got, "placed") != want {
 			t.Errorf("want %d messages, got %s", want, got)
 		}
 	}
@@ -180,56 +172,43 @@ func TestEnqueueConfig(t *testing.T) {
 
 func TestCommandsMeetAnOutboxOnce(t *testing.T) {
 	t.Parallel()
-	dsn := migrated(t).env["OUTBOX_DSN"]
-	s := &shell{t, map[string]string{"A": dsn, "B": strings.Replace(dsn, "sqlite:", "file:", 1)}}
+	dsn := cmdtest.Migrated(t).Env["OUTBOX_DSN"]
+	s := cmdtest.With(t, map[string]string{"A": dsn, "B": strings.Replace(dsn, "sqlite:", "file:", 1)})
 	path := saveShop(t, t.TempDir(), "outboxes: {a: {dsn-env: A}, b: {dsn-env: B}}")
-	if got := s.run(nil, "status", "--config", path); !strings.Contains(fmt.Sprint(got), "same outbox as a") || !strings.Contains(fmt.Sprint(got), "same outbox as b") {
+	if got := s.Run(nil, "status", "--config", path); !strings.Contains(fmt.Sprint(got), "same outbox as a") || !strings.Contains(fmt.Sprint(got), "same outbox as b") {
 		t.Errorf("status counts the outbox twice: %v", got)
 	}
 }
 
 func TestRelayConfig(t *testing.T) {
 	t.Parallel()
-	a, b, dir := migrated(t), migrated(t), t.TempDir()
-	s := &shell{t, map[string]string{"A": a.env["OUTBOX_DSN"], "B": b.env["OUTBOX_DSN"]}}
+	a, b, dir := cmdtest.Migrated(t), cmdtest.Migrated(t), t.TempDir()
+	s := cmdtest.With(t, map[string]string{"A": a.Env["OUTBOX_DSN"], "B": b.Env["OUTBOX_DSN"]})
 	const head = "defaults: {publish: 'discard:'}\noutboxes:\n  a: {dsn-env: A}\n"
 	path := saveShop(t, dir, head+"  gone: {dsn: 'sqlite:gone.db'}\n")
-	s.fails(exitUsage, "", []string{"relay", "--config", path, "--workers", "2"}, "set workers there")
-	a.enqueueKeys("orders", 3, "k")
-	s.fails(exitFailed, "", []string{"relay", "--config", path, "--until-empty"}, "published=3", "not served:\ngone: ")
+	s.Fails(exitUsage, "", []string{"relay", "--config", path, "--workers", "2"}, "set workers there")
+	a.EnqueueKeys("orders", 3, "k")
+	s.Fails(exitFailed, "", []string{"relay", "--config", path, "--until-empty"}, "published=3", "not served:\ngone: ")
 	if _, err := os.Stat(filepath.Join(dir, "gone.db")); err == nil {
 		t.Error("the relay created a database")
 	}
 
-	var log buffer
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan int)
-	go func() {
-		done <- run(ctx, &process{stdout: io.Discard, stderr: &log, getenv: func(name string) string { return s.env[name] }},
-			[]string{"relay", "--config", path, "--http", "127.0.0.1:0"})
-	}()
-	defer func() {
-		if stop(); <-done != exitOK {
-			t.Errorf("the relay failed: %s", log.String())
-		}
-	}()
-	awaitText(t, "address=", log.String)
-	base := "http://" + regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(log.String())[1]
-	metrics := func() string { _, body := get(t, base+"/metrics"); return body }
-	await(t, base+"/readyz", http.StatusOK)
-	await(t, base+"/readyz?outbox=gone", http.StatusServiceUnavailable)
+	base, log, _ := serving(t, s, "--config", path, "--http", "127.0.0.1:0")
+	metrics := metricsOf(t, base)
+	awaitStatus(t, base+"/readyz", http.StatusOK)
+	awaitStatus(t, base+"/readyz?outbox=gone", http.StatusServiceUnavailable)
 	awaitText(t, `outbox_relay_serving{outbox="gone"} 0`, metrics)
 	awaitText(t, `outbox_messages{outbox="a",state="dead"} 0`, metrics)
 
 	saveShop(t, dir, head+"  b: {workers: none}\n")
 	awaitText(t, "shop.yaml:4: workers", log.String)
 	awaitText(t, "outbox_config_refused 1", metrics)
-	a.enqueueKeys("orders", 2, "k")
+	a.EnqueueKeys("orders", 2, "k")
 	const counted = `outbox_relay_messages_total{outbox="a",outcome="published"} 2`
 	awaitText(t, counted, metrics)
 
 	saveShop(t, dir, head+"  b: {dsn-env: B}\n")
-	b.enqueueKeys("orders", 1, "k")
+	b.EnqueueKeys("orders", 1, "k")
 	awaitText(t, `outbox_relay_messages_total{outbox="b",outcome="published"} 1`, metrics)
 	awaitText(t, counted, func() string {
 		if text := metrics(); !strings.Contains(text, `"gone"`) {
@@ -241,12 +220,12 @@ func TestRelayConfig(t *testing.T) {
 
 func TestRelaySleeps(t *testing.T) {
 	t.Parallel()
-	s := migrated(t)
+	s := cmdtest.Migrated(t)
 	base, log, _ := serving(t, s, "--sleep", "50ms", "--http", "127.0.0.1:0")
-	metrics := func() string { _, body := get(t, base+"/metrics"); return body }
+	metrics := metricsOf(t, base)
 	awaitText(t, "database may sleep", log.String)
-	s.enqueueKeys("orders", 1, "k")
-	await(t, base+"/readyz", http.StatusOK)
+	s.EnqueueKeys("orders", 1, "k")
+	awaitStatus(t, base+"/readyz", http.StatusOK)
 	awaitText(t, `outbox_messages{outbox="default",state="ready"} 0`, metrics) // a scrape does not count
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+"/wake", nil)
 	if err != nil {

@@ -6,47 +6,48 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 const someID = "01890a5d-ac96-774b-bcce-b302099a8057"
 
 // TestContentIsShown follows a message from ready through dead to published.
 func TestContentIsShown(t *testing.T) {
-	onEveryEngine(t, func(t *testing.T, s *shell) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
 		const payload = `{"card" :  "` + marker + `"}`
 		show, find := "show --id "+someID, "find --id "+someID
 		check := func(state string, more ...string) {
 			t.Helper()
 			for _, line := range append(more, show, find, show+" --json", find+" --json") {
-				if out := s.says(exitOK, line, state, "tenant", "acme"); strings.Contains(out, marker) || strings.Contains(out, "data_base64") {
+				if out := s.Says(exitOK, line, state, "tenant", "acme"); strings.Contains(out, marker) || strings.Contains(out, "data_base64") {
 					t.Errorf("%s shows the payload unasked: %s", line, out)
 				}
-				s.says(exitOK, line+" --payload", marker)
+				s.Says(exitOK, line+" --payload", marker)
 			}
-			if raw := s.ok("", "show", "--id", someID, "--raw"); raw != payload {
+			if raw := s.OK("", "show", "--id", someID, "--raw"); raw != payload {
 				t.Errorf("%s: the raw payload is %q", state, raw)
 			}
 		}
-		s.says(exitFailed, show, "is nowhere")
-		s.ok(`{"id":"`+someID+`","topic":"t","type":"x","headers":{"tenant":"acme"},"data":`+payload+`}`, "enqueue")
+		s.Says(exitFailed, show, "is nowhere")
+		s.OK(`{"id":"`+someID+`","topic":"t","type":"x","headers":{"tenant":"acme"},"data":`+payload+`}`, "enqueue")
 		check("ready")
-		s.refuse()
+		s.Refuse()
 		check("dead", "parked --json")
-		s.ok("", "requeue", "--all")
-		s.deliver()
+		s.OK("", "requeue", "--all")
+		s.Deliver()
 		check("published")
-		s.says(exitOK, find+" --json", `"reason": ""`, `"payload_bytes": 28`)
+		s.Says(exitOK, find+" --json", `"reason": ""`, `"payload_bytes": 28`)
 	})
 }
 
 func TestShowEscapesControlCharacters(t *testing.T) {
-	s := migrated(t)
-	s.ok(`{"id":"`+someID+`","topic":"t","type":"x","headers":{"h":"\u001b[1m"},"data_base64":"G1sySg=="}`, "enqueue")
-	s.says(exitOK, "show --payload --id "+someID, `\x1b[1m`, `\x1b[2J`)
-	s.says(exitOK, "find --payload --id "+someID, `\x1b[1m`, `\x1b[2J`)
-	s.says(exitUsage, "show", "--id")
-	s.says(exitUsage, "show --raw --json --id "+someID, "choose one")
-	s.says(exitUsage, "parked --payload", "--json")
+	s := cmdtest.Migrated(t)
+	s.OK(`{"id":"`+someID+`","topic":"t","type":"x","headers":{"h":"\u001b[1m"},"data_base64":"G1sySg=="}`, "enqueue")
+	s.Says(exitOK, "show --payload --id "+someID, `\x1b[1m`, `\x1b[2J`)
+	s.Says(exitOK, "find --payload --id "+someID, `\x1b[1m`, `\x1b[2J`)
+	s.Says(exitUsage, "show", "--id")
+	s.Says(exitUsage, "show --raw --json --id "+someID, "choose one")
+	s.Says(exitUsage, "parked --payload", "--json")
 }
 
 func TestContentAsJSON(t *testing.T) {

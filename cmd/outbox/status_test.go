@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,16 +8,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
 func TestStatusNamesOwners(t *testing.T) {
-	s := migrated(t)
-	db, err := sqlite.Open(sqlitePath(s.env["OUTBOX_DSN"]))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }()
+	s := cmdtest.Migrated(t)
+	db := openDB(t, s.Env["OUTBOX_DSN"])
 	o, err := outbox.New(db, sqlite.New(), outbox.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +28,7 @@ func TestStatusNamesOwners(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 	}
-	out := s.ok("", "status")
+	out := s.OK("", "status")
 	var tail []string
 	for line := range strings.Lines(out) {
 		if strings.HasPrefix(line, "lanes") {
@@ -43,12 +39,13 @@ func TestStatusNamesOwners(t *testing.T) {
 		t.Errorf("status says %q, want %q", tail, want)
 	}
 	var report struct {
-		Owners   []laneOwner
+		Owners []struct {
+			Owner string
+			Lanes []int
+		}
 		Problems []string
 	}
-	if err := json.Unmarshal([]byte(s.ok("", "status", "--json")), &report); err != nil {
-		t.Fatal(err)
-	}
+	s.JSON(&report, "status")
 	if len(report.Owners) != 2 || report.Owners[1].Owner != "relay b" || !slices.Equal(report.Owners[1].Lanes, []int{0, 3}) {
 		t.Errorf("status says %+v", report.Owners)
 	}
@@ -57,36 +54,34 @@ func TestStatusNamesOwners(t *testing.T) {
 	if _, err := db.ExecContext(t.Context(), `UPDATE outbox_meta SET version = 2, step = NULL`); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal([]byte(s.ok("", "status", "--json")), &report); err != nil {
-		t.Fatal(err)
-	}
+	s.JSON(&report, "status")
 	if len(report.Problems) != 1 || !strings.Contains(report.Problems[0], "run `outbox migrate`") {
-		t.Errorf("of an old schema status says %q", report.Problems)
+		t.Errorf("on an old schema, status says %q", report.Problems)
 	}
 }
 
 func TestStatusShowsIdleRelays(t *testing.T) {
-	onEveryEngine(t, func(t *testing.T, s *shell) {
-		s.says(exitOK, "status", "relays 0", "published none")
-		s.enqueueKeys("orders", 3, "k")
-		s.deliver()
-		s.says(exitOK, "status", "version 5", "published 3 in the last hour, the latest")
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+		s.Says(exitOK, "status", "relays 0", "published none")
+		s.EnqueueKeys("orders", 3, "k")
+		s.Deliver()
+		s.Says(exitOK, "status", "version 5", "published 3 in the last hour, the latest")
 		silent, _, _ := serving(t, s, "--http", "127.0.0.1:0", "--owner", "silent", "--heartbeat", "0")
-		await(t, silent+"/readyz", http.StatusOK)
+		awaitStatus(t, silent+"/readyz", http.StatusOK)
 		_, _, stop := serving(t, s, "--http", "127.0.0.1:0", "--owner", "east")
-		awaitText(t, "relays 1 with a heartbeat relay east idle, seen", func() string { return s.says(exitOK, "status") })
-		s.says(exitOK, "status --json", `"owner": "east", "idle": true`, `"messages": 3, "within_seconds": 3600`)
+		awaitText(t, "relays 1 with a heartbeat relay east idle, seen", func() string { return s.Says(exitOK, "status") })
+		s.Says(exitOK, "status --json", `"owner": "east", "idle": true`, `"messages": 3, "within_seconds": 3600`)
 		stop()
-		s.says(exitOK, "status --json", `"relays": []`)
+		s.Says(exitOK, "status --json", `"relays": []`)
 	})
 }
 
 func TestStatusOnSchema3(t *testing.T) {
-	s := migrated(t)
-	s.sql("DROP TABLE outbox_relay", "ALTER TABLE outbox_meta DROP COLUMN step")
-	s.says(exitOK, "status", "o.db ready 0", "relays unknown", "no list of relays", "WARNING the schema is version 3")
-	s.says(exitOK, "status --json", `"relays": null`, `"problems": []`)
-	s.says(exitOK, "health", "healthy")
-	s.says(exitOK, "relay --publish discard: --until-empty --log-format json", `"finding":"the schema is version 3`)
-	s.says(exitOK, "migrate", "applied 4")
+	s := cmdtest.Migrated(t)
+	execSQL(s, "DROP TABLE outbox_relay", "ALTER TABLE outbox_meta DROP COLUMN step")
+	s.Says(exitOK, "status", "o.db ready 0", "relays unknown", "no list of relays", "WARNING the schema is version 3")
+	s.Says(exitOK, "status --json", `"relays": null`, `"problems": []`)
+	s.Says(exitOK, "health", "healthy")
+	s.Says(exitOK, "relay --publish discard: --until-empty --log-format json", `"finding":"the schema is version 3`)
+	s.Says(exitOK, "migrate", "applied 4")
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -22,7 +24,7 @@ const traceGrace = 5 * time.Second
 
 // tracesTo returns a provider configured by OpenTelemetry's environment variables, or nil if
 // they do not enable tracing. flush exports the remaining spans.
-func tracesTo(ctx context.Context, p *process, log *slog.Logger) (provider *sdktrace.TracerProvider, flush func(), err error) {
+func tracesTo(ctx context.Context, p *process, log *slog.Logger) (_ trace.TracerProvider, flush func(), err error) {
 	const endpoint, ofTraces = "OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
 	if p.getenv(endpoint) == "" && p.getenv(ofTraces) == "" || strings.EqualFold(p.getenv("OTEL_SDK_DISABLED"), "true") {
 		return nil, func() {}, nil
@@ -49,7 +51,7 @@ func tracesTo(ctx context.Context, p *process, log *slog.Logger) (provider *sdkt
 	if err != nil {
 		log.Warn("traces lack some attributes: write OTEL_RESOURCE_ATTRIBUTES as name=value,name=value")
 	}
-	provider = sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(r))
+	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(r))
 	return provider, func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), traceGrace)
 		defer cancel()

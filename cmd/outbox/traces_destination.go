@@ -18,12 +18,7 @@ func telemetryOf(publish string) telemetry.Config {
 		cfg.ServerAddress = u.Hostname()
 		cfg.ServerPort, _ = strconv.Atoi(u.Port())
 	}
-	var options url.Values
-	// The option that sends all topics to one destination.
-	fixed, broker := map[string]string{"kafka": "topic", "nats": "", "rabbitmq": "routing_key", "redis": "stream"}[cfg.System]
-	if _, query, _ := strings.Cut(publish, "?"); broker {
-		options, _ = url.ParseQuery(query)
-	}
+	options, fixed := optionsOf(publish), fixedDestination[cfg.System]
 	cfg.Destination = func(topic string) string {
 		name := cmp.Or(options.Get(fixed), options.Get("prefix")+topic)
 		if exchange := options.Get("exchange"); exchange != "" {

@@ -12,6 +12,8 @@ import (
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // collected starts a trace collector and returns its URL and access to its spans.
@@ -49,22 +51,22 @@ func collected(t *testing.T) (url string, spans func() []*tracepb.Span) {
 	}
 }
 
-// set sets a variable for both the command and OpenTelemetry.
-func (s *shell) set(name, value string) {
-	s.env[name] = value
-	s.t.Setenv(name, value)
+// setenv sets a variable for both the command and OpenTelemetry.
+func setenv(s *cmdtest.Shell, name, value string) {
+	s.Env[name] = value
+	s.T.Setenv(name, value)
 }
 
 // The relay's span joins the producer's trace, with and without --http.
 func TestRelaySendsTraces(t *testing.T) {
 	for _, extra := range [][]string{nil, {"--http", "127.0.0.1:0"}} {
 		t.Run(strings.Join(extra, " "), func(t *testing.T) {
-			s := migrated(t)
+			s := cmdtest.Migrated(t)
 			url, spans := collected(t)
-			s.set("OTEL_EXPORTER_OTLP_ENDPOINT", url)
-			s.set("OTEL_SERVICE_NAME", "shop-relay")
-			s.ok(`{"topic":"orders","key":"a","type":"order.changed","headers":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}`, "enqueue")
-			s.deliver(extra...)
+			setenv(s, "OTEL_EXPORTER_OTLP_ENDPOINT", url)
+			setenv(s, "OTEL_SERVICE_NAME", "shop-relay")
+			s.OK(`{"topic":"orders","key":"a","type":"order.changed","headers":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}`, "enqueue")
+			s.Deliver(extra...)
 			var child bool
 			for _, span := range spans() {
 				if string(span.GetTraceId()) == "\x0a\xf7\x65\x19\x16\xcd\x43\xdd\x84\x48\xeb\x21\x1c\x80\x31\x9c" &&
@@ -81,23 +83,23 @@ func TestRelaySendsTraces(t *testing.T) {
 
 func TestRelayTraceOptions(t *testing.T) {
 	url, spans := collected(t)
-	s := migrated(t)
-	s.set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", url)
+	s := cmdtest.Migrated(t)
+	setenv(s, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", url)
 	relay := []string{"relay", "--publish", "stdout:", "--until-empty"}
 	for name, value := range map[string]string{
 		"OTEL_TRACES_EXPORTER": "zipkin", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL": "grpc", "OTEL_RESOURCE_ATTRIBUTES": "a",
 	} {
-		s.set(name, value)
-		if r := s.run(nil, relay...); r.code != exitOK || !strings.Contains(r.err, "OTEL_") {
+		setenv(s, name, value)
+		if r := s.Run(nil, relay...); r.Code != exitOK || !strings.Contains(r.Err, "OTEL_") {
 			t.Errorf("%s=%s: %v, want a warning", name, value, r)
 		}
-		s.set(name, "")
+		setenv(s, name, "")
 	}
-	s.enqueueKeys("orders", 1, "a")
+	s.EnqueueKeys("orders", 1, "a")
 	for name, value := range map[string]string{"OTEL_TRACES_EXPORTER": "none", "OTEL_SDK_DISABLED": "true"} {
-		s.env[name] = value
-		s.ok("", relay...)
-		delete(s.env, name)
+		s.Env[name] = value
+		s.OK("", relay...)
+		delete(s.Env, name)
 	}
 	if n := len(spans()); n > 0 {
 		t.Errorf("%d spans were sent", n)

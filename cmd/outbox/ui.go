@@ -3,11 +3,9 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"flag"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/outbox-suite/outbox/internal/secret"
 	"github.com/outbox-suite/outbox/ui"
@@ -39,8 +37,7 @@ Example:
 		fs.StringVar(&s.path, "path", "/", "the `path` of the page, behind a proxy that keeps it")
 		fs.StringVar(&s.cert, "cert", "", "a `file` with the certificate, for TLS")
 		fs.StringVar(&s.key, "key", "", "a `file` with the certificate's key")
-		fs.StringVar(&s.log.format, "log-format", "text", "the log's `format`: text or json")
-		fs.StringVar(&s.log.level, "log-level", "info", "the lowest `level` to log: debug, info, warn or error")
+		s.log.flags(fs)
 		return s.run
 	},
 }
@@ -91,13 +88,14 @@ type webPage interface {
 	Acts() bool
 }
 
-// mayServe refuses to expose the page to other machines without credentials.
-func mayServe(page webPage, address string) error {
-	if !page.Acts() && !ui.Loopback(address) {
-		return usagef("listen is not on loopback, so anyone on the network could read messages: " +
-			"set OUTBOX_UI_TOKEN, for example to the output of `openssl rand -hex 32`, or listen on 127.0.0.1")
+// isExposed reports whether other machines could read the page without credentials.
+func isExposed(page webPage, address string) bool { return !page.Acts() && !ui.Loopback(address) }
+
+// sample feeds the charts of one outbox's page until ctx ends. A shop's page has none.
+func sample(ctx context.Context, page webPage) {
+	if one, ok := page.(*ui.Page); ok {
+		one.Run(ctx)
 	}
-	return nil
 }
 
 type uiServer struct {
@@ -108,9 +106,6 @@ type uiServer struct {
 	cert, key string
 	log       logFlags
 }
-
-// uiGrace is how long a shutdown waits for active requests.
-const uiGrace = 10 * time.Second
 
 func (s *uiServer) run(ctx context.Context, p *process) error {
 	log, err := s.log.logger(p.stderr)
@@ -141,16 +136,15 @@ func (s *uiServer) run(ctx context.Context, p *process) error {
 		return err
 	}
 	defer closePools()
-	if err := mayServe(page, s.listen); err != nil {
-		return err
+	if isExposed(page, s.listen) {
+		return usagef("listen is not on loopback, so anyone on the network could read messages: " +
+			"set OUTBOX_UI_TOKEN, for example to the output of `openssl rand -hex 32`, or listen on 127.0.0.1")
 	}
 	l, err := listen(ctx, "listen", s.listen)
 	if err != nil {
 		return err
 	}
-	acting, interrupt := context.WithCancel(context.WithoutCancel(ctx))
-	defer interrupt()
-	server := newServer(acting, page)
+	server := newWebServer(ctx, page)
 	scheme, served := "http", make(chan error, 1)
 	if s.cert != "" {
 		scheme, server.TLSConfig = "https", secure
@@ -167,9 +161,7 @@ func (s *uiServer) run(ctx context.Context, p *process) error {
 	}
 	sampling, stop := context.WithCancel(ctx)
 	defer stop()
-	if one, ok := page.(*ui.Page); ok {
-		go one.Run(sampling)
-	}
+	go sample(sampling, page)
 	go func() {
 		if s.cert != "" {
 			served <- server.ServeTLS(l, "", "")
@@ -181,15 +173,8 @@ func (s *uiServer) run(ctx context.Context, p *process) error {
 	case err := <-served:
 		return err
 	case <-ctx.Done():
+		return server.shutdown() //nolint:contextcheck // ctx has ended
 	}
-	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), uiGrace)
-	defer cancel()
-	// A longer action stops between two steps and records that in the audit.
-	defer time.AfterFunc(uiGrace/2, interrupt).Stop()
-	if err := server.Shutdown(grace); err != nil {
-		return errors.Join(err, server.Close())
-	}
-	return nil
 }
 
 func (s *uiServer) page(ctx context.Context, p *process, cfg ui.Config) (_ webPage, closePools func(), _ error) {
@@ -206,7 +191,7 @@ func (s *uiServer) page(ctx context.Context, p *process, cfg ui.Config) (_ webPa
 	page, err := ui.New(o.Outbox, cfg)
 	if err != nil {
 		o.close()
-		return nil, nil, usageError{err}
+		return nil, nil, asUsage(err)
 	}
 	return page, o.close, nil
 }

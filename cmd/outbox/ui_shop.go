@@ -27,7 +27,7 @@ func shopPage(ctx context.Context, p *process, path string, cfg ui.Config, names
 	}
 	if err != nil {
 		l.close()
-		return nil, nil, usageError{err}
+		return nil, nil, asUsage(err)
 	}
 	return page, l.close, nil
 }

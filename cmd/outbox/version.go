@@ -31,6 +31,7 @@ Example:
 	},
 }
 
+// versionLine describes this program and its platform.
 func versionLine() string {
 	version, commit := build()
 	return fmt.Sprintf("outbox %s (commit %s, %s, %s/%s)", version, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)

@@ -3,21 +3,36 @@
 package main
 
 import (
+	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 func TestSignalWakesRelay(t *testing.T) {
 	t.Parallel()
-	s := migrated(t)
-	var out buffer
-	p := s.start(nil, &out, "relay", "--publish", "stdout:", "--sleep", "50ms")
-	p.logs("database may sleep")
-	s.enqueueKeys("orders", 1, "k")
-	p.signal(syscall.SIGUSR1)
+	s := cmdtest.Migrated(t)
+	var out cmdtest.Buffer
+	p := s.Start(nil, &out, "relay", "--publish", "stdout:", "--sleep", "50ms")
+	p.Logs("database may sleep")
+	s.EnqueueKeys("orders", 1, "k")
+	p.Signal(syscall.SIGUSR1)
 	awaitText(t, "orders", out.String)
-	p.signal(syscall.SIGTERM)
-	if code := p.exit(); code != exitOK {
+	p.Signal(syscall.SIGTERM)
+	if code := p.Wait().Code; code != exitOK {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestUIRefusesEndlessFiles(t *testing.T) {
+	const want = "larger than 1024 KiB"
+	ca, _ := cmdtest.Authority(t)
+	files := strings.NewReplacer("FILE", "/dev/zero", "CA", ca)
+	s := cmdtest.Migrated(t)
+	for _, flags := range []string{"--token-file FILE", "--password-file FILE", "--cert FILE --key CA", "--cert CA --key FILE"} {
+		if r := s.Run(nil, strings.Fields("ui --listen 127.0.0.1:0 "+files.Replace(flags))...); r.Code == exitOK || !strings.Contains(r.Err, want) {
+			t.Errorf("%s: %v", flags, r)
+		}
 	}
 }

@@ -33,7 +33,7 @@ type Config struct {
 	// Embedded is the DSN of an embedded database at a path.
 	Embedded func(path string) string
 	// Open opens the database of a DSN.
-	Open func(dsn string) (*sql.DB, dialect.Dialect, error)
+	Open func(dsn string) (dialect.Dialect, *sql.DB, error)
 	// Broker is where the relays publish to; nil is a file that they share.
 	Broker Broker
 	// Environ are settings for the relays, as in NAME=value.
@@ -147,7 +147,7 @@ func (d *demo) open() error {
 // bind opens the producer's database and the consumer's.
 func (d *demo) bind(farDSN string) error {
 	bind := func(dsn string) (*outbox.Outbox, error) {
-		db, engine, err := d.Open(dsn)
+		engine, db, err := d.Open(dsn)
 		if err != nil {
 			return nil, err
 		}

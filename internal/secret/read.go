@@ -58,6 +58,12 @@ func ReadBytes(name string, limit int64) ([]byte, error) {
 	}
 }
 
+// Rereadable reports whether name is a regular file. A pipe yields its text only once.
+func Rereadable(name string) bool {
+	file, err := os.Stat(name)
+	return err == nil && file.Mode().IsRegular()
+}
+
 // FromShell reports whether name stands for a file that the program has inherited.
 func FromShell(name string) bool {
 	return name == "/dev/stdin" || strings.HasPrefix(name, "/dev/fd/") || strings.HasPrefix(name, "/proc/self/fd/")

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"bufio"
@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/nats"
 )
 
+
 // natsServer is a server with a stream for the subjects shop.>.
 func natsServer(t *testing.T) (addr string, js jetstream.JetStream) {
 	t.Helper()
@@ -33,7 +34,7 @@ func natsServerWith(t *testing.T, o *server.Options, login ...natsgo.Option) (ad
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
 	if !s.ReadyForConnections(time.Minute) {
-		t.Fatal("the server does not get ready")
+		t.Fatal("the server did not start")
 	}
 	nc, err := natsgo.Connect(s.ClientURL(), login...)
 	if err != nil {
@@ -51,23 +52,23 @@ func natsServerWith(t *testing.T, o *server.Options, login ...natsgo.Option) (ad
 
 func TestRelayToNATS(t *testing.T) {
 	addr, js := natsServer(t)
-	s := migrated(t)
-	s.enqueueKeys("orders", 3, "a", "b")
-	s.env["OUTBOX_NATS_USER"], s.env["OUTBOX_NATS_PASSWORD"] = "app", "hunter2"
-	s.ok("", "relay", "--publish", "nats://"+addr+"/?prefix=shop.&stream=SHOP&window=10", "--until-empty", "--source", "/shop")
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 3, "a", "b")
+	s.Env["OUTBOX_NATS_USER"], s.Env["OUTBOX_NATS_PASSWORD"] = "app", "hunter2"
+	s.OK("", "relay", "--publish", "nats://"+addr+"/?prefix=shop.&stream=SHOP&window=10", "--until-empty", "--source", "/shop")
 
-	s.env["OUTBOX_NATS_PASSWORD"] = "wrong"
-	path := passwordFile(t)
-	s.enqueueKeys("orders", 1, "a")
-	s.enqueueKeys("nowhere", 1, "lost")
-	r := s.run(nil, "relay", "--publish", "nats://127.0.0.1:1,"+addr+"?prefix=shop.&password_file="+path, "--until-empty")
-	if r.code != exitOK || s.status("dead") != 0 {
+	s.Env["OUTBOX_NATS_PASSWORD"] = "wrong"
+	path := cmdtest.PasswordFile(t)
+	s.EnqueueKeys("orders", 1, "a")
+	s.EnqueueKeys("nowhere", 1, "lost")
+	r := s.Run(nil, "relay", "--publish", "nats://127.0.0.1:1,"+addr+"?prefix=shop.&password_file="+path, "--until-empty")
+	if r.Code != 0 || s.Status("dead") != 0 {
 		t.Errorf("%v", r)
 	}
-	s.enqueueKeys("nowhere", 1, "lost")
-	r = s.run(nil, "relay", "--publish", "nats://app:hunter2@"+addr+"?missing_grace=1ms", "--until-empty")
-	if r.code != exitOK || s.status("dead") != 1 || !strings.Contains(r.err, "no stream takes subject") || strings.Contains(r.err, "hunter2") {
-		t.Errorf("%d dead: %v", s.status("dead"), r)
+	s.EnqueueKeys("nowhere", 1, "lost")
+	r = s.Run(nil, "relay", "--publish", "nats://app:hunter2@"+addr+"?missing_grace=1ms", "--until-empty")
+	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "no stream takes subject") || strings.Contains(r.Err, "hunter2") {
+		t.Errorf("%d dead: %v", s.Status("dead"), r)
 	}
 
 	stream, err := js.Stream(t.Context(), "SHOP")
@@ -91,10 +92,10 @@ func TestRelayToNATS(t *testing.T) {
 // The relay waits for a server that refuses its login, and logs why without the password.
 func TestRelayToNATSWithoutAccess(t *testing.T) {
 	addr, _ := natsServer(t)
-	s := migrated(t)
-	s.enqueueKeys("shop.orders", 1, "a")
-	r := s.runUntilSaid("Authorization Violation", "relay", "--publish", "nats://app:sesame@"+addr)
-	if !strings.Contains(r.err, "Authorization Violation") || strings.Contains(r.err, "sesame") || s.status("dead") != 0 {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("shop.orders", 1, "a")
+	r := s.RunUntilSaid("Authorization Violation", "relay", "--publish", "nats://app:sesame@"+addr)
+	if !strings.Contains(r.Err, "Authorization Violation") || strings.Contains(r.Err, "sesame") || s.Status("dead") != 0 {
 		t.Errorf("%v", r)
 	}
 }
@@ -132,11 +133,11 @@ func TestNATSLogins(t *testing.T) {
 	} {
 		t.Run(option, func(t *testing.T) {
 			addr, _ := natsServerWith(t, c.server, c.login, natsgo.CustomInboxPrefix("mine"))
-			file := savedFile(t, "\ufeff"+strings.ReplaceAll(c.file+"\n", "\n", "\r\n"))
-			s := migrated(t)
-			s.enqueueKeys("shop.orders", 1, "a")
-			s.ok("", "relay", "--publish", "nats://"+addr+"?inbox_prefix=mine&"+option+"="+file, "--until-empty")
-			if n := s.status("dead"); n != 0 {
+			file := cmdtest.File(t, "\ufeff"+strings.ReplaceAll(c.file+"\n", "\n", "\r\n"))
+			s := cmdtest.Migrated(t)
+			s.EnqueueKeys("shop.orders", 1, "a")
+			s.OK("", "relay", "--publish", "nats://"+addr+"?inbox_prefix=mine&"+option+"="+file, "--until-empty")
+			if n := s.Status("dead"); n != 0 {
 				t.Errorf("%d messages are dead", n)
 			}
 		})
@@ -149,8 +150,8 @@ func TestRelayWarnsOfInterestStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "NEWS has interest retention"
-	r := migrated(t).runUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+addr+"?prefix=news.")
-	if !strings.Contains(r.err, want) || !strings.Contains(r.err, addr+", stream NEWS") {
+	r := cmdtest.Migrated(t).RunUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+addr+"?prefix=news.")
+	if !strings.Contains(r.Err, want) || !strings.Contains(r.Err, addr+", stream NEWS") {
 		t.Errorf("%v", r)
 	}
 }
@@ -186,35 +187,8 @@ func TestRelayWarnsOfOldNATS(t *testing.T) {
 		_, _ = io.Copy(broker, client)
 	}()
 	const want = "NATS 2.10.27 is older than 2.11, so a cluster can acknowledge"
-	if r := migrated(t).runUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+l.Addr().String()); !strings.Contains(r.err, want) {
+	if r := cmdtest.Migrated(t).RunUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+l.Addr().String()); !strings.Contains(r.Err, want) {
 		t.Errorf("%v", r)
 	}
 }
 
-func TestNATSOptionsAreRefused(t *testing.T) {
-	s := migrated(t)
-	for url, want := range map[string]string{
-		"nats:":                                      "write it as nats://",
-		"nats://":                                    "write it as nats://",
-		"nats://h/path":                              "write it as nats://",
-		"nats://u:hunter2%zz@h":                      "percent-encode them",
-		"nats://u:hunter2@h:port":                    "address cannot be used",
-		"nats://h/?hunter=2":                         `option "hunter" is unknown: use ca, cert`,
-		"nats://h/?stream=":                          `option "stream" is empty`,
-		"nats://h/?stream=hunter2&stream":            `option "stream" is given twice`,
-		"nats://h/?%zz=hunter2":                      "options cannot be read",
-		"nats://h/?window=hunter2":                   "give a number above 0",
-		"nats://h/?creds=/no/file":                   "option creds: open /no/file",
-		"nats://u@h/?password_file=/no/f":            "option password_file: open /no/f",
-		"nats://h/?password_file=" + passwordFile(t): "needs a user",
-		"nats://h/?inbox_prefix=a.*":                 "without wildcards",
-		"nats://h/?nkey=" + passwordFile(t):          "begins with SU",
-		"nats://h/?cert=a":                           "cert and key go together",
-		"nats://h/?cert=/no/a&key=/no/b":             "/no/a",
-		"tls://h/?ca=/no/ca":                         "/no/ca",
-	} {
-		if text := s.fails(exitUsage, "", []string{"relay", "--publish", url}, want); strings.Contains(text, "hunter2") {
-			t.Errorf("%s: the error shows a value: %s", url, text)
-		}
-	}
-}
