@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
 	"database/sql"
 	"encoding/base64"
 	"encoding/json"
@@ -13,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -38,33 +37,6 @@ func importQueries(t *testing.T, heading string) []string {
 		t.Fatalf("%d queries for %s", len(all), heading)
 	}
 	return all
-}
-
-// everyDatabase runs a test on a new database of each available server.
-func everyDatabase(t *testing.T, test func(t *testing.T, engine string, s *cmdtest.Shell, db *sql.DB)) {
-	t.Helper()
-	t.Run("sqlite", func(t *testing.T) {
-		s := cmdtest.New(t)
-		test(t, "SQLite", s, openDB(t, s.Env["OUTBOX_DSN"]))
-	})
-	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
-		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
-				t.Run(server.Version, func(t *testing.T) {
-					name := "shop_" + strings.ToLower(rand.Text()[:10])
-					execOn(t, server.DSN, "CREATE DATABASE "+name)
-					t.Cleanup(func() { execOn(t, server.DSN, "DROP DATABASE "+name) })
-					u := serverURL(t, server)
-					u.Path = "/" + name
-					heading := "MySQL and MariaDB"
-					if engine == "postgres" {
-						heading = "PostgreSQL"
-					}
-					test(t, heading, cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()}), openDB(t, u.String()))
-				})
-			}
-		})
-	}
 }
 
 // linesOf returns a query's rows as lines.
@@ -119,7 +91,7 @@ func TestImport(t *testing.T) {
 			}
 			// The first run fails after two transactions of five lines, which get published.
 			// The second run completes.
-			s.Fails(exitFailed, strings.Join(all[:12], "\n")+"\n{", []string{"enqueue", "--tx-size", "5"}, "lines 1-10 are committed")
+			s.Fails(cli.ExitFailed, strings.Join(all[:12], "\n")+"\n{", []string{"enqueue", "--tx-size", "5"}, "lines 1-10 are committed")
 			got := s.Deliver()
 			s.OK(strings.Join(lines(), "\n"), "enqueue", "--tx-size", "5")
 			if left := lines(); len(left) > 0 {

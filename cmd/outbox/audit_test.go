@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -24,7 +25,7 @@ func TestAudit(t *testing.T) {
 	s.OK("", "replay", "--key", "b", "--reason", "none was given up")
 	s.OK("", "replay", "--key", "b", "--state", "discarded", "--reason", "they were none")
 	s.OK("", "purge", "--older-than", "0s")
-	s.Fails(exitUsage, "", []string{"discard", "--all", "--by", strings.Repeat("x", 300)}, "limit is 255")
+	s.Fails(cli.ExitUsage, "", []string{"discard", "--all", "--by", strings.Repeat("x", 300)}, "limit is 255")
 
 	var list struct {
 		Actions []struct {

@@ -13,8 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/bench"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/prove"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/bench"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
@@ -122,33 +123,6 @@ func processorRows(t *testing.T, report bench.Report) {
 		if machine, own := of[what+"processor time of the machine"], of[what+"of this process"]; machine < own || own == 0 && runtime.GOOS == "linux" {
 			t.Errorf("retention %s: the machine used %v ms, this process %v", keep, machine, own)
 		}
-	}
-}
-
-// A relay process's log reveals its first poll.
-func TestBenchRelayLog(t *testing.T) {
-	polled := make(chan struct{})
-	l := relayLog{polled: polled}
-	say := func(text string) {
-		t.Helper()
-		if n, err := l.Write([]byte(text)); n != len(text) || err != nil {
-			t.Fatalf("Write = %d, %v", n, err)
-		}
-	}
-	say("time=1 level=INFO msg=\"relay started\" engine=x\ntime=2 level=DEBUG msg=pol")
-	select {
-	case <-polled:
-		t.Fatal("a poll is reported before its line is complete")
-	default:
-	}
-	say("led lanes=0\n")
-	<-polled
-	for range 1000 {
-		say("time=3 level=DEBUG msg=polled lanes=0\n")
-	}
-	say("the end")
-	if n := len(l.last); n > 4<<10 || !strings.HasSuffix(string(l.last), "the end") {
-		t.Errorf("%d bytes are kept: …%s", n, l.last[max(0, n-20):])
 	}
 }
 
@@ -306,7 +280,7 @@ func TestBenchMistakes(t *testing.T) {
 
 func targetOf(tb testing.TB, dsn string) bench.Target {
 	tb.Helper()
-	target, err := benchTarget(tb.Context(), dsn)
+	target, err := prove.BenchTarget(tb.Context(), dsn)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
@@ -33,15 +34,15 @@ func asked(t *testing.T) (lines []string, want [][]string) {
 	t.Helper()
 	add := func(line string, words ...string) { lines, want = append(lines, line), append(want, words) }
 	var all []string
-	for _, c := range outboxProgram.all() {
-		all = append(all, c.name)
+	for _, c := range program.All() {
+		all = append(all, c.Name)
 		var flags []string
-		for line := range strings.Lines(cmdtest.With(t, nil).OK("", c.name, "--help")) {
+		for line := range strings.Lines(cmdtest.With(t, nil).OK("", c.Name, "--help")) {
 			if strings.HasPrefix(line, "  --") {
 				flags = append(flags, strings.Fields(line)[0])
 			}
 		}
-		add(c.name+" --", flags...)
+		add(c.Name+" --", flags...)
 	}
 	add("", append(all, "help")...)
 	add("help ", all...)
@@ -117,6 +118,6 @@ func TestCompletionZsh(t *testing.T) {
 func TestCompletionMistakes(t *testing.T) {
 	s := cmdtest.New(t)
 	for _, args := range [][]string{{"completion"}, {"completion", "tcsh"}, {"completion", "bash", "zsh"}} {
-		s.Fails(exitUsage, "", args, "takes one argument: bash, zsh, fish")
+		s.Fails(cli.ExitUsage, "", args, "takes one argument: bash, zsh, fish")
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
@@ -23,7 +22,7 @@ func TestConformanceReports(t *testing.T) {
 	markdown, asJSON := filepath.Join(dir, "report.md"), filepath.Join(dir, "report.json")
 	out := s.OK("", "conformance", "--short", "--seed", "7", "--scenario", "^(Enqueue/RollbackLeavesNothing|Restore/)",
 		"--report", markdown, "--report", asJSON)
-	if _, last, _ := strings.Cut(out, "(seed 7)\n"); !strings.HasPrefix(last, versionLine()+" on SQLite 3.") {
+	if _, last, _ := strings.Cut(out, "(seed 7)\n"); !strings.HasPrefix(last, cli.VersionLine()+" on SQLite 3.") {
 		t.Errorf("the report ends with %q, want the versions", last)
 	}
 	if !strings.Contains(out, "1 passed, 0 failed, 1 skipped") || !strings.Contains(out, "(seed 7)") {
@@ -58,11 +57,11 @@ func TestConformanceInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancelCause(t.Context())
 	var said cmdtest.Buffer
 	firstResult := writerFunc(func(p []byte) (int, error) {
-		interrupt(interrupted{signal: syscall.SIGINT})
+		interrupt(cli.Interrupted{Signal: syscall.SIGINT})
 		return len(p), nil
 	})
 	code := cmdtest.InProcess(ctx, nil, firstResult, &said, s.Getenv, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
-	if code != exitSignal+int(syscall.SIGINT) {
+	if code != cli.ExitSignal+int(syscall.SIGINT) {
 		t.Errorf("it exits with %d: %s", code, said.String())
 	}
 	var report conformance.Report
@@ -100,44 +99,6 @@ func TestConformanceInconclusive(t *testing.T) {
 	noTables(t, s)
 }
 
-// A longer --timeout does not help a scenario that the server has refused.
-func TestConformanceAdvice(t *testing.T) {
-	for _, timedOut := range []bool{false, true} {
-		got := advised(conformance.Result{Status: conformance.Inconclusive, TimedOut: timedOut}, engine{}, 4).Reason
-		if strings.Contains(got, "--timeout") != timedOut || !strings.Contains(got, "--parallel") {
-			t.Errorf("timed out %v: the advice is %q", timedOut, got)
-		}
-	}
-	if got := advised(conformance.Result{Status: conformance.Inconclusive}, engine{}, 1).Reason; strings.Contains(got, "--parallel") {
-		t.Errorf("with one scenario at a time the advice is %q", got)
-	}
-}
-
-func TestConformanceBreaksSilence(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		var out, said cmdtest.Buffer
-		s := newSuitePrinter(&process{stdout: &out, stderr: &said}, []string{"A/Quick", "B/Slow", "C/Soak"}, true)
-		for _, name := range []string{"A/Quick", "B/Slow", "C/Soak"} {
-			s.start(name)
-		}
-		time.Sleep(20 * time.Second)
-		s.progress("C/Soak", "halfway")
-		if err := s.result(conformance.Result{Name: "A/Quick", Status: conformance.Passed, Took: 20 * time.Second}); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(61 * time.Second)
-		s.close()
-		time.Sleep(time.Hour)
-		const want = `passed        A/Quick        20s  1 of 3
-1 of 3 done; running B/Slow for 50s, C/Soak for 50s (halfway)
-1 of 3 done; running B/Slow for 1m20s, C/Soak for 1m20s (halfway)
-`
-		if said.String() != want || out.String() != "" {
-			t.Errorf("standard error is\n%s\nwant\n%s\nand with --json, standard output is %q", said.String(), want, out.String())
-		}
-	})
-}
-
 // writerFunc is a function as an [io.Writer].
 type writerFunc func(p []byte) (int, error)
 
@@ -170,25 +131,6 @@ func TestConformanceMistakes(t *testing.T) {
 	s.Fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
 	if text := cmdtest.ReadFile(t, report); text != "of another run" {
 		t.Errorf("a run that could not start changed the report to %q", text)
-	}
-}
-
-// The rerun command repeats every option that affected the run.
-func TestConformanceRerun(t *testing.T) {
-	for _, c := range []struct {
-		conformanceRun
-		schema, dsn, want string
-	}{
-		{conformanceRun{}, "", "of the environment", "outbox conformance --seed 5 --scenario '^Relay/A\\+B$'"},
-		{conformanceRun{short: true, patience: 90e9}, "it's", "of the environment", `outbox conformance --seed 5 --short --schema 'it'\''s' --patience 1m30s --scenario '^Relay/A\+B$'`},
-		{conformanceRun{timeout: 1200e9}, "", "of the environment", `outbox conformance --seed 5 --timeout 20m0s --scenario '^Relay/A\+B$'`},
-		{conformanceRun{soak: 600e9}, "", "of the environment", "outbox conformance --seed 5 --soak 10m0s"},
-		{conformanceRun{soak: 600e9}, "", "of a flag", "OUTBOX_DSN=… outbox conformance --seed 5 --soak 10m0s"},
-	} {
-		getenv := func(string) string { return "of the environment" }
-		if got := c.rerun(target{schema: c.schema, dsn: c.dsn}, getenv)("Relay/A+B", 5); got != c.want {
-			t.Errorf("got  %s\nwant %s", got, c.want)
-		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -24,9 +26,9 @@ func TestDSNFormsNameOneFile(t *testing.T) {
 			t.Errorf("%q names another database: %s", dsn, out)
 		}
 	}
-	s.Says(exitOK, "relay --until-empty", "published=1")
-	s.Says(exitUsage, "status --dsn file:x?mode=memory", "name a file")
-	s.Fails(exitUsage, "", []string{"migrate", "--dsn", "sqlite:" + path + "2?nonsense=1"}, "_pragma")
+	s.Says(cli.ExitOK, "relay --until-empty", "published=1")
+	s.Says(cli.ExitUsage, "status --dsn file:x?mode=memory", "name a file")
+	s.Fails(cli.ExitUsage, "", []string{"migrate", "--dsn", "sqlite:" + path + "2?nonsense=1"}, "_pragma")
 	if files, err := os.ReadDir(filepath.Dir(path)); err != nil || len(files) != 1 {
 		t.Errorf("the folder holds %v, %v", files, err)
 	}
@@ -53,7 +55,7 @@ func TestTornDSNIsRefused(t *testing.T) {
 		for _, char := range "/?#" {
 			dsn := fmt.Sprintf("%s://app:x@%[2]s%c%s@%[2]s/shop", scheme, address, char, marker)
 			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
-			if text := s.Says(exitUsage, "health", "percent-encode"); strings.Contains(text, marker) || strings.Contains(text, "127.0.0.1") {
+			if text := s.Says(cli.ExitUsage, "health", "percent-encode"); strings.Contains(text, marker) || strings.Contains(text, "127.0.0.1") {
 				t.Errorf("%s: the error shows part of the password: %s", dsn, text)
 			}
 		}
@@ -65,8 +67,8 @@ func TestMySQLDriverForm(t *testing.T) {
 		"App:pw@tcp(db:3306)/shop": "mysql", "postgres:pw@tcp(db)/shop": "mysql", "app@unix(/run/my.sock)/shop": "mysql",
 		"sqlite:a@tcp(b)/c.db": "sqlite", "postgres://a@tcp(b)/c": "postgres",
 	} {
-		if e, err := engineOf(dsn); e.name != want {
-			t.Errorf("%s: engine %q, %v; want %s", dsn, e.name, err, want)
+		if e, err := database.EngineOf(dsn); e.Name != want {
+			t.Errorf("%s: engine %q, %v; want %s", dsn, e.Name, err, want)
 		}
 	}
 	for _, engine := range []string{"mysql", "mariadb"} {
@@ -75,19 +77,10 @@ func TestMySQLDriverForm(t *testing.T) {
 				s, u := onServer(t, server), serverURL(t, server)
 				password, _ := u.User.Password()
 				s.Env["OUTBOX_DSN"] = fmt.Sprintf("%s:%s@tcp(%s)%s?%s", u.User.Username(), password, u.Host, u.Path, u.RawQuery)
-				s.Says(exitOK, "health")
+				s.Says(cli.ExitOK, "health")
 			}
 		})
 	}
-}
-
-func serverURL(t *testing.T, server *containers.Server) *url.URL {
-	t.Helper()
-	u, err := url.Parse(server.DSN)
-	if err != nil {
-		t.Fatal("the server's DSN is not a URL") // err may hold a password
-	}
-	return u
 }
 
 func TestRefusedLoginNamesTheCause(t *testing.T) {
@@ -95,7 +88,7 @@ func TestRefusedLoginNamesTheCause(t *testing.T) {
 		u := serverURL(t, server)
 		u.User, u.RawQuery = url.UserPassword("nobody", marker), "sslmode=prefer"
 		s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()})
-		if before, _, _ := strings.Cut(s.Says(exitFailed, "status", `"nobody"`), `"nobody"`); strings.Contains(before, "tls error") {
+		if before, _, _ := strings.Cut(s.Says(cli.ExitFailed, "status", `"nobody"`), `"nobody"`); strings.Contains(before, "tls error") {
 			t.Errorf("the error begins with %s", before)
 		}
 	}

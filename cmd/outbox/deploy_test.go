@@ -12,11 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/serve"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
+	"go.yaml.in/yaml/v3"
 )
 
 // These types cover only the Kubernetes fields that the manifests use, so a misspelled field is
@@ -146,11 +149,11 @@ func kubernetes(t *testing.T, file string) map[string]manifest {
 // parses checks that a command accepts the arguments, without running it.
 func parses(t *testing.T, args []string) {
 	t.Helper()
-	c, ok := outboxProgram.find(args[0])
+	c, ok := program.Find(args[0])
 	if !ok {
 		t.Fatalf("there is no command %s", args[0])
 	}
-	fs, _ := c.flags()
+	fs, _ := c.Flags()
 	if err := fs.Parse(args[1:]); err != nil || fs.NArg() > 0 {
 		t.Errorf("outbox %s: %v, %q", strings.Join(args, " "), err, fs.Args())
 	}
@@ -178,7 +181,7 @@ func TestKubernetes(t *testing.T) {
 				t.Errorf("%s has %s, which the docs do not name", name, variable)
 			}
 		}
-		if _, err := engineOf(s.StringData["OUTBOX_DSN"]); err != nil {
+		if _, err := database.EngineOf(s.StringData["OUTBOX_DSN"]); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -242,7 +245,7 @@ func TestKubernetes(t *testing.T) {
 		if least := 2 * defaultGrace(t); time.Duration(d.Spec.Template.Spec.TerminationGracePeriodSeconds)*time.Second < least {
 			t.Errorf("killed before %v", least)
 		}
-		if _, err := openPublisher(&process{getenv: cmdtest.With(t, nil).Getenv}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
+		if _, err := broker.Open(&cli.Process{Getenv: cmdtest.With(t, nil).Getenv}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -285,7 +288,7 @@ func TestRelease(t *testing.T) {
 // defaultGrace reads the default of --grace from the help.
 func defaultGrace(t *testing.T) time.Duration {
 	t.Helper()
-	fs, _ := relayCommand.flags()
+	fs, _ := serve.Relay.Flags()
 	m := regexp.MustCompile(`\(default (.+)\)`).FindStringSubmatch(fs.Lookup("grace").Usage)
 	if m == nil {
 		t.Fatal("the help of --grace names no default")

@@ -1,19 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
-	"unicode/utf8"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/operate"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -138,7 +135,7 @@ func TestEnqueueRefuses(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			s.T = t
-			text := s.Fails(exitFailed, order+"\n"+order+test.line+"\n"+order, []string{"enqueue"}, "line 4: ", test.want, "nothing was enqueued")
+			text := s.Fails(cli.ExitFailed, order+"\n"+order+test.line+"\n"+order, []string{"enqueue"}, "line 4: ", test.want, "nothing was enqueued")
 			if len(text) > 400 {
 				t.Errorf("the error has %d bytes", len(text))
 			}
@@ -153,9 +150,9 @@ func TestEnqueueRefuses(t *testing.T) {
 // smallChunks lets few lines make several chunks.
 func smallChunks(t *testing.T) {
 	t.Helper()
-	before := chunkMessages
-	chunkMessages = 20
-	t.Cleanup(func() { chunkMessages = before })
+	before := operate.ChunkMessages
+	operate.ChunkMessages = 20
+	t.Cleanup(func() { operate.ChunkMessages = before })
 }
 
 func TestEnqueueTransactions(t *testing.T) {
@@ -200,7 +197,7 @@ func TestEnqueueTransactions(t *testing.T) {
 					t.Errorf("enqueue says %s", out)
 				}
 			} else {
-				s.Fails(exitFailed, in(test.lines, test.bad), args, fmt.Sprintf("line %d: ", test.bad), test.want)
+				s.Fails(cli.ExitFailed, in(test.lines, test.bad), args, fmt.Sprintf("line %d: ", test.bad), test.want)
 			}
 			if n := s.Status("ready"); n != test.committed {
 				t.Errorf("%d are ready, want %d", n, test.committed)
@@ -216,7 +213,7 @@ func TestEnqueueRevisions(t *testing.T) {
 	given := func(n int) string { return fmt.Sprintf(line, fmt.Sprint(`,"revision":`, n)) }
 	plain := fmt.Sprintf(line, "")
 	s.OK(plain+given(2)+plain, "enqueue", "--revisions")
-	s.Fails(exitFailed, plain+given(6), []string{"enqueue", "--revisions"}, "line 2: revision is 6 and the next of its key is 5")
+	s.Fails(cli.ExitFailed, plain+given(6), []string{"enqueue", "--revisions"}, "line 2: revision is 6 and the next of its key is 5")
 	s.OK(given(4), "enqueue", "--revisions")
 	var got []string
 	for _, e := range s.Deliver() {
@@ -251,7 +248,7 @@ func TestEnqueueNamesTheDuplicate(t *testing.T) {
 				}
 				fmt.Fprintf(&in, `{"topic":"t","type":"x","id":"%s"}`+"\n", id(n))
 			}
-			s.Fails(exitFailed, in.String(), append([]string{"enqueue"}, test.args...),
+			s.Fails(cli.ExitFailed, in.String(), append([]string{"enqueue"}, test.args...),
 				fmt.Sprintf("line %d: id %s is enqueued already", test.last, id(test.first)))
 			want := 0
 			if test.args != nil {
@@ -265,38 +262,12 @@ func TestEnqueueNamesTheDuplicate(t *testing.T) {
 	})
 }
 
-// onEveryEngine runs f on fresh tables in SQLite and on every available server.
-func onEveryEngine(t *testing.T, f func(t *testing.T, s *cmdtest.Shell)) {
-	t.Helper()
-	t.Run("sqlite", func(t *testing.T) { f(t, cmdtest.Migrated(t)) })
-	for _, engine := range []string{"postgres", "mysql", "mariadb", "sqlserver", "oracle"} {
-		t.Run(engine, func(t *testing.T) {
-			for _, server := range containers.Servers(t, engine) {
-				t.Run(server.Version, func(t *testing.T) { f(t, onServer(t, server)) })
-			}
-		})
-	}
-}
-
-// onServer creates tables with a random prefix and removes them after the test.
-func onServer(t *testing.T, server *containers.Server) *cmdtest.Shell {
-	t.Helper()
-	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": server.DSN, "OUTBOX_PREFIX": fmt.Sprintf("cli_%08x", rand.Uint32())})
-	s.OK("", "migrate")
-	t.Cleanup(func() {
-		for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_meta"} {
-			execOn(t, server.DSN, "DROP TABLE "+s.Env["OUTBOX_PREFIX"]+suffix)
-		}
-	})
-	return s
-}
-
 func TestEnqueuePrintsIDs(t *testing.T) {
 	smallChunks(t)
 	s := cmdtest.Migrated(t)
 	r := s.Run(strings.NewReader(strings.Repeat(order, 50)), "enqueue", "--print-ids")
 	printed := strings.Fields(r.Out)
-	if r.Code != exitOK || len(printed) != 50 || r.Err != "50 messages enqueued\n" {
+	if r.Code != cli.ExitOK || len(printed) != 50 || r.Err != "50 messages enqueued\n" {
 		t.Fatalf("%d ids, exit code %d, %q", len(printed), r.Code, r.Err)
 	}
 	for i, e := range s.Deliver() { // one key, so in order
@@ -305,24 +276,24 @@ func TestEnqueuePrintsIDs(t *testing.T) {
 		}
 	}
 	// An id that is printed is committed.
-	if r := s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.Code != exitFailed || r.Out != "" {
+	if r := s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.Code != cli.ExitFailed || r.Out != "" {
 		t.Errorf("ids of a transaction that was rolled back: exit code %d, %d bytes", r.Code, len(r.Out))
 	}
 	r = s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids", "--tx-size", "25")
-	if r.Code != exitFailed || len(strings.Fields(r.Out)) != 25 {
+	if r.Code != cli.ExitFailed || len(strings.Fields(r.Out)) != 25 {
 		t.Errorf("exit code %d, %d ids, want 25", r.Code, len(strings.Fields(r.Out)))
 	}
-	s.Fails(exitUsage, "", []string{"enqueue", "--print-ids", "--json"}, "choose one")
+	s.Fails(cli.ExitUsage, "", []string{"enqueue", "--print-ids", "--json"}, "choose one")
 }
 
 func TestEnqueueMaxPayload(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	big := `{"topic":"t","type":"x","data":"` + strings.Repeat("p", 3<<20) + `"}`
-	s.Fails(exitFailed, big, []string{"enqueue"}, "line 1: has more than", "--max-payload")
+	s.Fails(cli.ExitFailed, big, []string{"enqueue"}, "line 1: has more than", "--max-payload")
 	s.OK(big, "enqueue", "--max-payload", "4000000")
-	s.Fails(exitFailed, order, []string{"enqueue", "--max-payload", "5"}, "payload has 11 bytes, the limit is 5")
+	s.Fails(cli.ExitFailed, order, []string{"enqueue", "--max-payload", "5"}, "payload has 11 bytes, the limit is 5")
 	for _, args := range [][]string{{"--max-payload", "0"}, {"--tx-size", "0"}, {"--tx-size", "-1"}, {"--tx-size", "x"}} {
-		s.Fails(exitUsage, "", append([]string{"enqueue"}, args...), "give a number above 0")
+		s.Fails(cli.ExitUsage, "", append([]string{"enqueue"}, args...), "give a number above 0")
 	}
 }
 
@@ -338,7 +309,7 @@ func TestEnqueueInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	await.True(t, "the first commit", func() bool { return s.Status("ready") >= 3 })
-	cancel(interrupted{signal: syscall.SIGINT})
+	cancel(cli.Interrupted{Signal: syscall.SIGINT})
 	if r := <-done; r.Code != 130 || !strings.Contains(r.Err, "lines 1-3 are committed") {
 		t.Errorf("interrupted: %v", r)
 	}
@@ -361,37 +332,10 @@ func (f failing) Read(p []byte) (int, error) {
 func TestEnqueueInputBreaks(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	r := s.Run(failing{strings.NewReader(strings.Repeat(order, 10))}, "enqueue")
-	if r.Code != exitFailed || !strings.Contains(r.Err, "disk on fire") || !strings.Contains(r.Err, "nothing was enqueued") {
+	if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "disk on fire") || !strings.Contains(r.Err, "nothing was enqueued") {
 		t.Errorf("an input that breaks: %v", r)
 	}
 	if n := s.Status("ready"); n != 0 {
 		t.Errorf("%d are ready after a read error, want 0", n)
 	}
-}
-
-func FuzzParse(f *testing.F) {
-	f.Add([]byte(order))
-	f.Add([]byte(`{"topic":"t","key":"","data":[1 , 2],"headers":{"a":"\ud800"},"available_in":1e300,"revision":9223372036854775808}`))
-	f.Add([]byte(`{"data_base64":"AA==","id":"0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11","type":"\ufffd"}`))
-	f.Fuzz(func(t *testing.T, line []byte) {
-		m, given, err := parse(line)
-		if err != nil {
-			return
-		}
-		if !utf8.Valid(line) {
-			t.Error("invalid UTF-8 is accepted")
-		}
-		if given != (m.ID != outbox.Message{}.ID) {
-			t.Errorf("id given %t, but it is %v", given, m.ID)
-		}
-		if m.Payload != nil && !bytes.Contains(line, []byte("data")) {
-			t.Errorf("the line has no data, but the payload is %q", m.Payload)
-		}
-		if !bytes.Contains(line, []byte("_base64")) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, m.Payload) {
-			t.Errorf("payload %q is not as in the line", m.Payload)
-		}
-		if m.Delay < 0 {
-			t.Errorf("delay is %v", m.Delay)
-		}
-	})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -44,41 +45,41 @@ func TestFindKey(t *testing.T) {
 		fmt.Sprint(found) != "{[{first published private} {second dead private} {third ready private}] 3}" {
 		t.Errorf("found %v, %v", found, err)
 	}
-	if out := s.Says(exitOK, "find --limit 2 --key "+customer, refusedID+" dead", "third", "last 2 of 3 messages: --limit 0"); strings.Contains(out, sentID) {
+	if out := s.Says(cli.ExitOK, "find --limit 2 --key "+customer, refusedID+" dead", "third", "last 2 of 3 messages: --limit 0"); strings.Contains(out, sentID) {
 		t.Errorf("the limit is not kept:\n%s", out)
 	}
-	s.Says(exitOK, "find --key jo", "this key is nowhere")
-	s.Says(exitOK, "find --json --key jo", `"messages": []`)
+	s.Says(cli.ExitOK, "find --key jo", "this key is nowhere")
+	s.Says(cli.ExitOK, "find --json --key jo", `"messages": []`)
 	for _, line := range []string{"--key a --key b", "--key a --id " + sentID, "--key a --limit -1"} {
-		s.Says(exitUsage, "find "+line)
+		s.Says(cli.ExitUsage, "find "+line)
 	}
 }
 
 func TestErase(t *testing.T) {
 	s := customerHistory(t)
-	s.Says(exitUsage, "erase", "--key")
-	s.Says(exitUsage, "erase --key a --key b", "once")
-	s.Says(exitOK, "erase --dry-run --key "+customer, "2 messages would be erased, 1 left", "Erase again", "discard --id")
-	s.Says(exitOK, "audit", "nothing is in the audit")
+	s.Says(cli.ExitUsage, "erase", "--key")
+	s.Says(cli.ExitUsage, "erase --key a --key b", "once")
+	s.Says(cli.ExitOK, "erase --dry-run --key "+customer, "2 messages would be erased, 1 left", "Erase again", "discard --id")
+	s.Says(cli.ExitOK, "audit", "nothing is in the audit")
 	out := s.OK("", "erase", "--key", customer, "--reason", "asked by "+customer+".")
-	out += s.Says(exitOK, "erase --json --key "+customer, `"erased": 0`, `"erased_earlier": 2`, `"left": 1`)
-	out += s.Says(exitOK, "erase --key jo", "none has exactly this key")
-	out += s.Says(exitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
+	out += s.Says(cli.ExitOK, "erase --json --key "+customer, `"erased": 0`, `"erased_earlier": 2`, `"left": 1`)
+	out += s.Says(cli.ExitOK, "erase --key jo", "none has exactly this key")
+	out += s.Says(cli.ExitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
 	if strings.Contains(out, customer) {
 		t.Errorf("the key is repeated:\n%s", out)
 	}
 
 	for _, id := range []string{sentID, refusedID} {
-		out := s.Says(exitOK, "show --payload --id "+id, "payload (erased)") + s.Says(exitOK, "find --json --payload --id "+id, `"erased": true`)
+		out := s.Says(cli.ExitOK, "show --payload --id "+id, "payload (erased)") + s.Says(cli.ExitOK, "find --json --payload --id "+id, `"erased": true`)
 		if strings.Contains(out, "private") || strings.Contains(out, "422") || strings.Contains(out, "malformed") {
 			t.Errorf("after the erasure:\n%s", out)
 		}
-		s.Says(exitFailed, "show --raw --id "+id, "was erased")
+		s.Says(cli.ExitFailed, "show --raw --id "+id, "was erased")
 	}
-	s.Says(exitOK, "find --key "+customer, "(erased)", "name=private")
-	s.Says(exitOK, "requeue --all --dry-run", "0 messages")
-	s.Says(exitOK, "requeue --all", "0 messages", "erased")
-	s.Says(exitOK, "replay --key "+customer, "0 messages")
+	s.Says(cli.ExitOK, "find --key "+customer, "(erased)", "name=private")
+	s.Says(cli.ExitOK, "requeue --all --dry-run", "0 messages")
+	s.Says(cli.ExitOK, "requeue --all", "0 messages", "erased")
+	s.Says(cli.ExitOK, "replay --key "+customer, "0 messages")
 
 	// Older programs do requeue and replay them, but no relay publishes them.
 	execSQL(s, `UPDATE outbox_parked SET state = 'retry', available_at = 0`,
@@ -90,12 +91,12 @@ func TestErase(t *testing.T) {
 
 func TestKeyInManyOutboxes(t *testing.T) {
 	s, _ := threeOutboxes(t, "gone: {dsn: 'sqlite:gone.db'}")
-	reports(s, exitFailed, "find --key k", "b sqlite", "c sqlite", "gone (sqlite): down")
-	reports(s, exitFailed, "find --key x", "none of the outboxes that answered")
-	reports(s, exitUsage, "erase --key k", "--all-outboxes")
-	reports(s, exitOK, "erase --key k --outbox ? --dry-run", "b sqlite ok 1 message would be erased")
-	reports(s, exitFailed, "erase --key k --all-outboxes", "gone sqlite down", "b sqlite ok 1 message erased", "c sqlite ok 1 message erased", "discard")
-	reports(s, exitOK, "find --key l --outbox c --payload", "hunter2")
+	reports(s, cli.ExitFailed, "find --key k", "b sqlite", "c sqlite", "gone (sqlite): down")
+	reports(s, cli.ExitFailed, "find --key x", "none of the outboxes that answered")
+	reports(s, cli.ExitUsage, "erase --key k", "--all-outboxes")
+	reports(s, cli.ExitOK, "erase --key k --outbox ? --dry-run", "b sqlite ok 1 message would be erased")
+	reports(s, cli.ExitFailed, "erase --key k --all-outboxes", "gone sqlite down", "b sqlite ok 1 message erased", "c sqlite ok 1 message erased", "discard")
+	reports(s, cli.ExitOK, "find --key l --outbox c --payload", "hunter2")
 }
 
 func TestEraseNoticesAnIgnoredUpdate(t *testing.T) {
@@ -104,5 +105,5 @@ func TestEraseNoticesAnIgnoredUpdate(t *testing.T) {
 	s.EnqueueKeys("orders", 1, "k")
 	s.Deliver()
 	execSQL(s, `CREATE TRIGGER frozen BEFORE UPDATE ON outbox_done BEGIN SELECT RAISE(IGNORE); END`)
-	s.Says(exitFailed, "erase --key k", "ignored an update")
+	s.Says(cli.ExitFailed, "erase --key k", "ignored an update")
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -49,6 +50,6 @@ func TestFind(t *testing.T) {
 	if out := s.OK("", "find", "--json", "--id", nowhere); !strings.Contains(out, `"messages": []`) {
 		t.Errorf("with nothing found, the JSON is %s", out)
 	}
-	s.Fails(exitUsage, "", []string{"find"}, "--id")
-	s.Fails(exitUsage, "", []string{"find", "--id", "7"}, "id")
+	s.Fails(cli.ExitUsage, "", []string{"find"}, "--id")
+	s.Fails(cli.ExitUsage, "", []string{"find", "--id", "7"}, "id")
 }

@@ -6,6 +6,7 @@ import (
 	"testing/iotest"
 	"unicode/utf16"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -68,11 +69,11 @@ func TestEnqueueRefusesBrokenForms(t *testing.T) {
 		{inUTF16(`[{"key":"`, 1) + "\x3d\xd8" + inUTF16(`"}]`, 1), "object 1: is not valid UTF-16"},
 		{"\xff\xfe\x00\x00{\x00\x00\x00", "UTF-32"},
 	} {
-		s.Fails(exitFailed, test[0], []string{"enqueue", "--max-payload", "10"}, test[1], "nothing was enqueued")
+		s.Fails(cli.ExitFailed, test[0], []string{"enqueue", "--max-payload", "10"}, test[1], "nothing was enqueued")
 	}
 	// The bound holds for each element, not for the array.
 	in := "[" + strings.Repeat(m+strings.Repeat(" ", 50<<10)+",", 5) + "7]"
-	s.Fails(exitFailed, inUTF16(in, 1), []string{"enqueue", "--max-payload", "10", "--tx-size", "2"}, "object 6: ", "objects 1-4 are committed")
+	s.Fails(cli.ExitFailed, inUTF16(in, 1), []string{"enqueue", "--max-payload", "10", "--tx-size", "2"}, "object 6: ", "objects 1-4 are committed")
 	if n := s.Status("ready"); n != 4 {
 		t.Errorf("%d messages are ready, want 4", n)
 	}

@@ -5,17 +5,16 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/uuid"
-
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
-	"github.com/outbox-suite/outbox/ui"
 )
 
 // shellOver returns a shell whose OUTBOX_CONFIG has the given lines under outboxes.
@@ -38,7 +37,7 @@ func threeOutboxes(t *testing.T, more ...string) (all, b *cmdtest.Shell) {
 	all = shellOver(t, append(more, "a: {dsn: 'sqlite:a.db', lanes: 2}", "b: {dsn-env: B}", "c: {dsn-env: C}")...)
 	b, c := cmdtest.New(t), cmdtest.New(t)
 	all.Env["B"], all.Env["C"] = b.Env["OUTBOX_DSN"], c.Env["OUTBOX_DSN"]
-	reports(all, exitOK, "migrate --outbox ? --all-outboxes", "2 lanes: applied", "3 outboxes: 3 ok")
+	reports(all, cli.ExitOK, "migrate --outbox ? --all-outboxes", "2 lanes: applied", "3 outboxes: 3 ok")
 	b.EnqueueKeys("orders", 1, "k")
 	c.EnqueueKeys("orders", 1, "k", "l")
 	b.Refuse()
@@ -49,16 +48,16 @@ func threeOutboxes(t *testing.T, more ...string) (all, b *cmdtest.Shell) {
 func TestReadingManyOutboxes(t *testing.T) {
 	s, b := threeOutboxes(t, "gone: {dsn: 'sqlite:gone.db'}", "bare: {dsn-env: B, prefix: other}", "unset: {dsn-env: UNSET}")
 	id := listParked(b).Messages[0].ID
-	reports(s, exitFailed, "status", "NOTE gone sqlite down", "UNSET is empty: set it bare sqlite problem",
+	reports(s, cli.ExitFailed, "status", "NOTE gone sqlite down", "UNSET is empty: set it bare sqlite problem",
 		"c sqlite stuck 0 0s 0 0 0 2 0 - b sqlite stuck 0 0s 0 0 0 1 0 - a sqlite ok", "6 outboxes: 2 down, 1 problem, 2 stuck, 1 ok")
-	reports(s, exitFailed, "health --max-dead 1", "the database file does not exist", "failed for 3 of 6")
-	reports(s, exitFinding, "health --outbox ? --max-dead 1", "NOTE c sqlite unhealthy 2 dead", "b sqlite ok")
-	reports(s, exitOK, "parked --outbox ? --limit 1", "REASON c sqlite 1", "b sqlite 1 "+id, "--outbox c --after 1")
-	reports(s, exitOK, "parked --outbox c --after 1", "REASON c sqlite 2")
-	reports(s, exitFailed, "find --id "+id, "b sqlite "+id+" dead", "gone (sqlite): down")
-	reports(s, exitFailed, "find --outbox a --outbox gone --id "+id, "none of the outboxes that answered")
-	reports(s, exitOK, "show --outbox ? --id "+id, "b sqlite topic orders")
-	reports(s, exitFailed, "show --outbox a --id "+id, "is nowhere")
+	reports(s, cli.ExitFailed, "health --max-dead 1", "the database file does not exist", "failed for 3 of 6")
+	reports(s, cli.ExitFinding, "health --outbox ? --max-dead 1", "NOTE c sqlite unhealthy 2 dead", "b sqlite ok")
+	reports(s, cli.ExitOK, "parked --outbox ? --limit 1", "REASON c sqlite 1", "b sqlite 1 "+id, "--outbox c --after 1")
+	reports(s, cli.ExitOK, "parked --outbox c --after 1", "REASON c sqlite 2")
+	reports(s, cli.ExitFailed, "find --id "+id, "b sqlite "+id+" dead", "gone (sqlite): down")
+	reports(s, cli.ExitFailed, "find --outbox a --outbox gone --id "+id, "none of the outboxes that answered")
+	reports(s, cli.ExitOK, "show --outbox ? --id "+id, "b sqlite topic orders")
+	reports(s, cli.ExitFailed, "show --outbox a --id "+id, "is nowhere")
 	if got := s.OK("", "show", "--outbox", "?", "--timeout=5m", "--raw", "--id", id); got != `{"card":"hunter2"}` {
 		t.Errorf("the payload is %q", got)
 	}
@@ -79,34 +78,34 @@ func TestReadingManyOutboxes(t *testing.T) {
 func TestChangingManyOutboxes(t *testing.T) {
 	s, b := threeOutboxes(t, "gone: {dsn: 'sqlite:gone.db'}")
 	for _, change := range []string{"requeue --all", "discard --all", "replay --all", "purge --older-than 0", "migrate"} {
-		reports(s, exitUsage, change, "could change 4 outboxes")
-		reports(s, exitUsage, change+" --outbox b --outbox *", "--all-outboxes")
-		reports(s, exitUsage, change+" --outbox b --outbox typo", "no outbox matches typo")
-		reports(s, exitUsage, change+" --outbox= --all-outboxes", "give a name")
-		reports(s, exitUsage, change+" --all-outboxes --prefix p", "select with --outbox")
-		b.Says(exitUsage, change+" --outbox a", "give --config")
-		b.Says(exitUsage, change+" --config=", "it is empty")
+		reports(s, cli.ExitUsage, change, "could change 4 outboxes")
+		reports(s, cli.ExitUsage, change+" --outbox b --outbox *", "--all-outboxes")
+		reports(s, cli.ExitUsage, change+" --outbox b --outbox typo", "no outbox matches typo")
+		reports(s, cli.ExitUsage, change+" --outbox= --all-outboxes", "give a name")
+		reports(s, cli.ExitUsage, change+" --all-outboxes --prefix p", "select with --outbox")
+		b.Says(cli.ExitUsage, change+" --outbox a", "give --config")
+		b.Says(cli.ExitUsage, change+" --config=", "it is empty")
 	}
 	for _, line := range []string{"parked --after 1", "audit --before 1", "replay --all --all-outboxes --resume x"} {
-		reports(s, exitUsage, line, "a position in one outbox")
+		reports(s, cli.ExitUsage, line, "a position in one outbox")
 	}
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if r := s.RunUntil(stopped, nil, "discard", "--all", "--all-outboxes"); r.Code == exitOK || !strings.Contains(r.Out, "4 skipped") {
+	if r := s.RunUntil(stopped, nil, "discard", "--all", "--all-outboxes"); r.Code == cli.ExitOK || !strings.Contains(r.Out, "4 skipped") {
 		t.Errorf("after an interrupt: %v", r)
 	}
-	reports(s, exitOK, "requeue --all --dry-run --outbox ?", "c sqlite ok 2 messages would be requeued b sqlite ok 1 message")
-	reports(s, exitOK, "requeue --all --outbox c --limit 1 --by jo", "1 message requeued 1 outbox")
-	reports(s, exitFailed, "discard --all --all-outboxes", "gone sqlite down", "b sqlite ok 1 message discarded c sqlite ok 1 message discarded")
-	reports(s, exitOK, "replay --state discarded --outbox b", "1 message replayed")
-	reports(s, exitOK, "purge --older-than 0 --outbox a --outbox c", "c sqlite ok 1 message purged a sqlite ok 0")
-	reports(s, exitOK, "audit --outbox ?", "OUTBOX ENGINE BEGUN", "jo requeue 1", "replay 1")
-	reports(s, exitFailed, "migrate --outbox a --partition-done day", "a sqlite failed")
+	reports(s, cli.ExitOK, "requeue --all --dry-run --outbox ?", "c sqlite ok 2 messages would be requeued b sqlite ok 1 message")
+	reports(s, cli.ExitOK, "requeue --all --outbox c --limit 1 --by jo", "1 message requeued 1 outbox")
+	reports(s, cli.ExitFailed, "discard --all --all-outboxes", "gone sqlite down", "b sqlite ok 1 message discarded c sqlite ok 1 message discarded")
+	reports(s, cli.ExitOK, "replay --state discarded --outbox b", "1 message replayed")
+	reports(s, cli.ExitOK, "purge --older-than 0 --outbox a --outbox c", "c sqlite ok 1 message purged a sqlite ok 0")
+	reports(s, cli.ExitOK, "audit --outbox ?", "OUTBOX ENGINE BEGUN", "jo requeue 1", "replay 1")
+	reports(s, cli.ExitFailed, "migrate --outbox a --partition-done day", "a sqlite failed")
 
 	s.Env["OUTBOX_DSN"] = b.Env["OUTBOX_DSN"]
-	reports(s, exitOK, "status", "server SQLite", ignoredConfig)
-	s.Says(exitUsage, "relay", ignoredConfig)
-	reports(s, exitOK, "status --outbox a", "outbox a state ok server SQLite")
+	reports(s, cli.ExitOK, "status", "server SQLite", scope.IgnoredConfig)
+	s.Says(cli.ExitUsage, "relay", scope.IgnoredConfig)
+	reports(s, cli.ExitOK, "status --outbox a", "outbox a state ok server SQLite")
 }
 
 // pageSays waits until the shop's page shows each text.
@@ -120,24 +119,6 @@ func pageSays(s *cmdtest.Shell, path string, want ...string) {
 	}
 }
 
-func TestPageFollowsShopFile(t *testing.T) {
-	env := map[string]string{"OUTBOX_DSN": "sqlite:" + cmdtest.File(t, "")}
-	file := filepath.Join(t.TempDir(), "shop.yaml")
-	l := &pageList{
-		scope: scope{config: file}, p: &process{getenv: func(name string) string { return env[name] }},
-		pools: make(shopPools), lists: make(map[string][]ui.Member), log: slog.New(slog.DiscardHandler),
-	}
-	defer l.close()
-	for _, step := range [][2]string{{"prefix: one", "one"}, {"prefix: two", "two"}, {"unknown: key", "two"}} {
-		cmdtest.WriteFile(t, file, "outboxes: {a: {dsn-env: OUTBOX_DSN, "+step[0]+"}}")
-		l.refresh(t.Context())
-		<-l.done
-		if got := l.members(t.Context()); len(got) != 1 || got[0].Outbox.Tables().Prefix != step[1] {
-			t.Errorf("after %q: %+v", step[0], got)
-		}
-	}
-}
-
 func TestManyOutboxesOnSilentServer(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
@@ -147,12 +128,12 @@ func TestManyOutboxesOnSilentServer(t *testing.T) {
 	defer silent.Close()
 	s := shellOver(t, "one: {dsn-env: SILENT}", "tenants: {dsn-env: SILENT, schema: 't_*'}", "a: {dsn: 'sqlite:a.db'}")
 	s.Env["SILENT"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
-	reports(s, exitOK, "migrate --outbox a")
-	if text := s.Says(exitFailed, "health --timeout 100ms", "one postgres down", "tenants postgres down", "a sqlite"); strings.Contains(text, "hunter2") {
+	reports(s, cli.ExitOK, "migrate --outbox a")
+	if text := s.Says(cli.ExitFailed, "health --timeout 100ms", "one postgres down", "tenants postgres down", "a sqlite"); strings.Contains(text, "hunter2") {
 		t.Errorf("it shows the password: %s", text)
 	}
-	s.Says(exitFailed, "requeue --all --outbox tenants/t_1 --timeout 100ms", "tenants postgres down")
-	s.Says(exitUsage, "ui --listen 0.0.0.0:0", "OUTBOX_UI_TOKEN")
+	s.Says(cli.ExitFailed, "requeue --all --outbox tenants/t_1 --timeout 100ms", "tenants postgres down")
+	s.Says(cli.ExitUsage, "ui --listen 0.0.0.0:0", "OUTBOX_UI_TOKEN")
 	pageSays(s, "/", "3 outboxes", ">1 ok<")
 }
 
@@ -162,21 +143,21 @@ func TestManyOutboxesByPattern(t *testing.T) {
 		one := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn, "OUTBOX_SCHEMA": schema})
 		execSQL(one, "CREATE SCHEMA "+schema)
 		t.Cleanup(func() { execSQL(one, "DROP SCHEMA "+schema+" CASCADE") })
-		one.Says(exitOK, "migrate --lanes 2")
+		one.Says(cli.ExitOK, "migrate --lanes 2")
 	}
 	s := shellOver(t, "tenants: {dsn-env: PG, schema: '"+name+"_*'}")
 	s.Env["PG"] = dsn
-	reports(s, exitOK, "status --outbox tenants", "tenants/"+name+"_1 postgres", "2 outboxes")
-	reports(s, exitOK, "health --outbox *_2", "_2 postgres ok", "1 outbox:")
-	reports(s, exitUsage, "discard --all --outbox tenants", "could change 2 outboxes")
-	reports(s, exitOK, "discard --all --outbox tenants/"+name+"_1", "1 outbox:")
+	reports(s, cli.ExitOK, "status --outbox tenants", "tenants/"+name+"_1 postgres", "2 outboxes")
+	reports(s, cli.ExitOK, "health --outbox *_2", "_2 postgres ok", "1 outbox:")
+	reports(s, cli.ExitUsage, "discard --all --outbox tenants", "could change 2 outboxes")
+	reports(s, cli.ExitOK, "discard --all --outbox tenants/"+name+"_1", "1 outbox:")
 	pageSays(s, "/outboxes/tenants:"+name+"_2/", "All 2 lanes")
-	reports(s, exitUsage, "migrate --outbox tenants/new", "shop.yaml", "create a new tenant's tables")
+	reports(s, cli.ExitUsage, "migrate --outbox tenants/new", "shop.yaml", "create a new tenant's tables")
 
 	s = shellOver(t, "typo: {dsn-env: PG, schema: '"+name+"x_*'}")
 	s.Env["PG"] = dsn
-	reports(s, exitFailed, "health", "typo postgres problem", "matches no schema")
-	reports(s, exitOK, "migrate --all-outboxes", "typo postgres warning")
+	reports(s, cli.ExitFailed, "health", "typo postgres problem", "matches no schema")
+	reports(s, cli.ExitOK, "migrate --all-outboxes", "typo postgres warning")
 	pageSays(s, "/", "matches no schema")
 }
 
@@ -186,26 +167,12 @@ func TestMovedOutboxAmongMany(t *testing.T) {
 	c.OK("", "move", "--to", "sqlite:"+filepath.Join(t.TempDir(), "new.db"))
 	id := listParked(b).Messages[0].ID
 	for _, line := range []string{"status", "health --max-dead 1", "find --id " + id, "show --id " + id, "parked", "audit"} {
-		reports(s, exitOK, line, "outbox moved to sqlite new.db")
+		reports(s, cli.ExitOK, line, "outbox moved to sqlite new.db")
 	}
-	reports(s, exitOK, "find --id "+uuid.NewString(), "look where the moved ones went")
+	reports(s, cli.ExitOK, "find --id "+uuid.NewString(), "look where the moved ones went")
 	pageSays(s, "/", ">1 moved<")
-	reports(s, exitOK, "requeue --all --all-outboxes", "c sqlite moved", "without --state")
-	reports(s, exitFailed, "requeue --all --outbox c", "outbox moved to")
-	s.Says(exitUsage, "move --outbox c", "with --from, --schema")
-	s.Says(exitFailed, "enqueue --outbox c", "outbox moved to")
-}
-
-func TestTerminalLeavesOutQuietOutboxes(t *testing.T) {
-	all := make([]outcome, 1000)
-	for i := range all {
-		all[i].state = "ok"
-	}
-	all[500].state, all[501].weight = "stuck", 1
-	if rows, text := (job{}).summary(all, true); len(rows) != 1+22 || !strings.Contains(text, "978 more") {
-		t.Errorf("a terminal gets %d rows and %q", len(rows), text)
-	}
-	if rows, _ := (job{}).summary(all, false); len(rows) != 1+1000 {
-		t.Errorf("a pipe gets %d rows", len(rows))
-	}
+	reports(s, cli.ExitOK, "requeue --all --all-outboxes", "c sqlite moved", "without --state")
+	reports(s, cli.ExitFailed, "requeue --all --outbox c", "outbox moved to")
+	s.Says(cli.ExitUsage, "move --outbox c", "with --from, --schema")
+	s.Says(cli.ExitFailed, "enqueue --outbox c", "outbox moved to")
 }

@@ -1,74 +1,17 @@
 package main
 
 import (
-	"context"
-	"database/sql"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
-
-func TestMain(m *testing.M) {
-	if os.Getenv(cmdtest.MainVariable) != "" {
-		main()
-	}
-	cmdtest.InProcess = func(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, getenv func(string) string, args []string) int {
-		return outboxProgram.run(ctx, &process{stdin: stdin, stdout: stdout, stderr: stderr, getenv: getenv}, args)
-	}
-	os.Exit(containers.Main(m))
-}
-
-// awaitText waits until read returns a text that holds want.
-func awaitText(t *testing.T, want string, read func() string) {
-	t.Helper()
-	await.NoError(t, fmt.Sprintf("%q", want), func(context.Context) error {
-		if text := read(); !strings.Contains(text, want) {
-			return fmt.Errorf("got\n%s", text)
-		}
-		return nil
-	})
-}
-
-// openDB opens a database until the test ends.
-func openDB(tb testing.TB, dsn string) *sql.DB {
-	tb.Helper()
-	_, db, err := reopen(dsn)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = db.Close() })
-	return db
-}
-
-// execOn runs statements on a database. It also works in a test's clean-up.
-func execOn(t *testing.T, dsn string, statements ...string) {
-	t.Helper()
-	db := openDB(t, dsn)
-	defer db.Close()
-	for _, statement := range statements {
-		if _, err := db.ExecContext(context.Background(), statement); err != nil {
-			t.Fatalf("%v\n%s", err, statement)
-		}
-	}
-}
-
-// execSQL runs statements on the shell's database.
-func execSQL(s *cmdtest.Shell, statements ...string) {
-	s.T.Helper()
-	execOn(s.T, s.Env["OUTBOX_DSN"], statements...)
-}
-
-// fileOf returns the path of the shell's SQLite database.
-func fileOf(s *cmdtest.Shell) string { return strings.TrimPrefix(s.Env["OUTBOX_DSN"], "sqlite:") }
 
 func TestHelp(t *testing.T) {
 	s := cmdtest.With(t, nil)
@@ -78,7 +21,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("outbox %v differs from outbox help", args)
 		}
 	}
-	if r := s.Run(nil); r.Code != exitUsage || r.Err != overview || r.Out != "" {
+	if r := s.Run(nil); r.Code != cli.ExitUsage || r.Err != overview || r.Out != "" {
 		t.Errorf("without a command: %v", r)
 	}
 	for _, want := range []string{"OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://"} {
@@ -91,26 +34,26 @@ func TestHelp(t *testing.T) {
 			t.Errorf("help lacks %s, which docs/cli.md has", name)
 		}
 	}
-	for _, c := range outboxProgram.all() {
-		if !strings.Contains(overview, "\n  "+c.name+" ") {
-			t.Errorf("help does not list %s", c.name)
+	for _, c := range program.All() {
+		if !strings.Contains(overview, "\n  "+c.Name+" ") {
+			t.Errorf("help does not list %s", c.Name)
 		}
-		text := s.OK("", c.name, "--help")
-		for _, want := range []string{"outbox " + c.name + ": ", "Usage:\n  outbox " + c.name, "Example:\n  ", "outbox " + c.name + " "} {
+		text := s.OK("", c.Name, "--help")
+		for _, want := range []string{"outbox " + c.Name + ": ", "Usage:\n  outbox " + c.Name, "Example:\n  ", "outbox " + c.Name + " "} {
 			if !strings.Contains(text, want) {
-				t.Errorf("help of %s lacks %q:\n%s", c.name, want, text)
+				t.Errorf("help of %s lacks %q:\n%s", c.Name, want, text)
 			}
 		}
 		for line := range strings.Lines(text) {
 			if len(line) > 100 {
-				t.Errorf("help of %s has a line of %d bytes: %s", c.name, len(line), line)
+				t.Errorf("help of %s has a line of %d bytes: %s", c.Name, len(line), line)
 			}
 		}
-		if text != s.OK("", "help", c.name) || text != s.OK("", c.name, "-h") {
-			t.Errorf("--help, -h and help differ for %s", c.name)
+		if text != s.OK("", "help", c.Name) || text != s.OK("", c.Name, "-h") {
+			t.Errorf("--help, -h and help differ for %s", c.Name)
 		}
 	}
-	s.Fails(exitUsage, "", []string{"help", "nothing"}, `unknown command "nothing"`)
+	s.Fails(cli.ExitUsage, "", []string{"help", "nothing"}, `unknown command "nothing"`)
 }
 
 func TestMistakes(t *testing.T) {
@@ -137,7 +80,7 @@ func TestMistakes(t *testing.T) {
 		{[]string{"parked", "--limit", "99999999999999999999"}, "for flag --limit: the number is too large"},
 		{[]string{"status", "--dsn", ""}, "for flag --dsn: it is empty"},
 	} {
-		text := s.Fails(exitUsage, "", test.args, test.want)
+		text := s.Fails(cli.ExitUsage, "", test.args, test.want)
 		if strings.Contains(text, "secret") {
 			t.Errorf("%v: the error shows a password: %s", test.args, text)
 		}
@@ -150,22 +93,22 @@ func TestDSN(t *testing.T) {
 		code int
 		want string
 	}{
-		{"", exitUsage, "set OUTBOX_DSN"},
-		{"app:secret@db", exitUsage, "does not begin with a scheme"},
-		{"secret", exitUsage, "dsn has no scheme"},
-		{"orders.db", exitUsage, "write a file as sqlite:"},
-		{"mysql://app:secret@db:port/shop", exitUsage, "dsn cannot be parsed"},
-		{"MariaDB://app:sec%ret@db/secret", exitUsage, "dsn cannot be parsed"},
-		{"sqlserver://app:secret@db:port", exitUsage, "dsn cannot be parsed"},
-		{"sqlserver://app:secret@127.0.0.1:1?database=x&dial+timeout=2", exitFailed, ""},
-		{"oracle://app:secret@db:port/x", exitUsage, "dsn cannot be parsed"},
-		{"oracle://app:secret@127.0.0.1:1/x", exitFailed, ""},
-		{"postgres://app:secret@db:port/x", exitUsage, "dsn cannot be parsed"},
-		{"postgres://app:sec%ret@db/secret", exitUsage, "dsn cannot be parsed"},
-		{"postgres://app:secret@127.0.0.1:1/shop?sslmode=disable", exitFailed, ""},
-		{"sqlite:", exitUsage, "path is empty"},
-		{"sqlite:/no/such/secret/folder/o.db", exitFailed, ""},
-		{"sqlite::memory:", exitUsage, "is gone"},
+		{"", cli.ExitUsage, "set OUTBOX_DSN"},
+		{"app:secret@db", cli.ExitUsage, "does not begin with a scheme"},
+		{"secret", cli.ExitUsage, "dsn has no scheme"},
+		{"orders.db", cli.ExitUsage, "write a file as sqlite:"},
+		{"mysql://app:secret@db:port/shop", cli.ExitUsage, "dsn cannot be parsed"},
+		{"MariaDB://app:sec%ret@db/secret", cli.ExitUsage, "dsn cannot be parsed"},
+		{"sqlserver://app:secret@db:port", cli.ExitUsage, "dsn cannot be parsed"},
+		{"sqlserver://app:secret@127.0.0.1:1?database=x&dial+timeout=2", cli.ExitFailed, ""},
+		{"oracle://app:secret@db:port/x", cli.ExitUsage, "dsn cannot be parsed"},
+		{"oracle://app:secret@127.0.0.1:1/x", cli.ExitFailed, ""},
+		{"postgres://app:secret@db:port/x", cli.ExitUsage, "dsn cannot be parsed"},
+		{"postgres://app:sec%ret@db/secret", cli.ExitUsage, "dsn cannot be parsed"},
+		{"postgres://app:secret@127.0.0.1:1/shop?sslmode=disable", cli.ExitFailed, ""},
+		{"sqlite:", cli.ExitUsage, "path is empty"},
+		{"sqlite:/no/such/secret/folder/o.db", cli.ExitFailed, ""},
+		{"sqlite::memory:", cli.ExitUsage, "is gone"},
 	} {
 		t.Run(test.dsn, func(t *testing.T) {
 			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": test.dsn})
@@ -193,7 +136,7 @@ func TestFlagValues(t *testing.T) {
 		"conformance --seed x":      "for flag --seed: give a number",
 		"bench --rounds for -seed:": "for flag --rounds: give a number",
 	} {
-		s.Fails(exitUsage, "", strings.SplitN(args, " ", 3), want)
+		s.Fails(cli.ExitUsage, "", strings.SplitN(args, " ", 3), want)
 	}
 }
 
@@ -206,9 +149,9 @@ func TestTargetFromEnvironment(t *testing.T) {
 	if out := s.OK("", "status"); !strings.Contains(out, "prefix from_env, 5 lanes") {
 		t.Errorf("status says %q", out)
 	}
-	s.Fails(exitFailed, "", []string{"status", "--prefix", "other"}, "outbox migrate")
+	s.Fails(cli.ExitFailed, "", []string{"status", "--prefix", "other"}, "outbox migrate")
 	s.Env["OUTBOX_LANES"] = "-1"
-	s.Fails(exitUsage, "", []string{"status"}, "OUTBOX_LANES: give a number")
+	s.Fails(cli.ExitUsage, "", []string{"status"}, "OUTBOX_LANES: give a number")
 	s.OK("", "status", "--lanes", "5") // the flag wins
 }
 
@@ -232,21 +175,9 @@ func TestMigrate(t *testing.T) {
 	if out := s.OK("", "status", "--lanes", "8"); !strings.Contains(out, "the schema has 4 lanes and lanes is set to 8: set it to 4") {
 		t.Errorf("status with another number of lanes says %s", out)
 	}
-	s.Fails(exitFailed, "", []string{"migrate", "--lanes", "8"}, "4 lanes")
-	s.Fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--lanes", "8"}, "4 lanes")
-	s.Fails(exitUsage, "", []string{"migrate", "--schema", "other"}, "schema")
-}
-
-func sameJSON(t *testing.T, a, b string) bool {
-	t.Helper()
-	var x, y any
-	if err := json.Unmarshal([]byte(a), &x); err != nil {
-		t.Fatalf("%v in %q", err, a)
-	}
-	if err := json.Unmarshal([]byte(b), &y); err != nil {
-		t.Fatalf("%v in %q", err, b)
-	}
-	return fmt.Sprint(x) == fmt.Sprint(y)
+	s.Fails(cli.ExitFailed, "", []string{"migrate", "--lanes", "8"}, "4 lanes")
+	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--lanes", "8"}, "4 lanes")
+	s.Fails(cli.ExitUsage, "", []string{"migrate", "--schema", "other"}, "schema")
 }
 
 func TestNoDatabaseFile(t *testing.T) {
@@ -262,7 +193,7 @@ func TestNoDatabaseFile(t *testing.T) {
 		{"replay", "--all"},
 		{"purge", "--older-than", "1h"},
 	} {
-		s.Fails(exitFailed, "", args, "does not exist", "outbox migrate")
+		s.Fails(cli.ExitFailed, "", args, "does not exist", "outbox migrate")
 	}
 	path := fileOf(s)
 	if _, err := os.Stat(path); err == nil {
@@ -271,8 +202,8 @@ func TestNoDatabaseFile(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.Fails(exitFailed, "", []string{"status"}, "do not exist", "outbox migrate")
-	s.Fails(exitFailed, "", []string{"enqueue"}, "do not exist", "outbox migrate")
+	s.Fails(cli.ExitFailed, "", []string{"status"}, "do not exist", "outbox migrate")
+	s.Fails(cli.ExitFailed, "", []string{"enqueue"}, "do not exist", "outbox migrate")
 }
 
 func TestSchema(t *testing.T) {
@@ -295,18 +226,18 @@ func TestSchema(t *testing.T) {
 		strings.Contains(text, steps[0].Name) {
 		t.Errorf("the last step is %s", text)
 	}
-	s.Fails(exitUsage, "", []string{"schema", "--engine", "sqlite", "--from", "99"}, "give a version from 0 to")
+	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "sqlite", "--from", "99"}, "give a version from 0 to")
 	if _, err := os.Stat("never-made.db"); err == nil {
 		t.Error("schema made a database")
 	}
-	s.Fails(exitUsage, "", []string{"schema"}, "give --engine postgres, ")
-	s.Fails(exitUsage, "", []string{"schema", "--engine", "db2"}, `engine "db2" is unknown`)
+	s.Fails(cli.ExitUsage, "", []string{"schema"}, "give --engine postgres, ")
+	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "db2"}, `engine "db2" is unknown`)
 	for _, engine := range []string{"mysql", "sqlserver", "oracle"} {
 		if text := s.OK("", "schema", "--engine", engine); !strings.Contains(text, "CREATE TABLE") {
 			t.Errorf("%s: no table in %s", engine, text)
 		}
 	}
-	s.Fails(exitUsage, "", []string{"schema", "--engine", "postgres", "--prefix", strings.Repeat("x", 60)}, "prefix has 60 bytes")
+	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "postgres", "--prefix", strings.Repeat("x", 60)}, "prefix has 60 bytes")
 }
 
 func TestSchemaGrants(t *testing.T) {
@@ -340,21 +271,21 @@ func TestVersion(t *testing.T) {
 func TestManualHasEverything(t *testing.T) {
 	manual := cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "cli.md"))
 	s := cmdtest.With(t, nil)
-	for _, c := range outboxProgram.all() {
-		if !strings.Contains(manual, "| `"+c.name+"` |") {
-			t.Errorf("docs/cli.md lacks the command %s", c.name)
+	for _, c := range program.All() {
+		if !strings.Contains(manual, "| `"+c.Name+"` |") {
+			t.Errorf("docs/cli.md lacks the command %s", c.Name)
 		}
-		if c.name == "conformance" || c.name == "bench" || c.name == "demo" {
+		if c.Name == "conformance" || c.Name == "bench" || c.Name == "demo" {
 			continue // the manual sends the reader to --help
 		}
-		for line := range strings.Lines(s.OK("", c.name, "--help")) {
+		for line := range strings.Lines(s.OK("", c.Name, "--help")) {
 			name, isFlag := strings.CutPrefix(line, "  --")
 			if !isFlag {
 				continue
 			}
 			name, _, _ = strings.Cut(strings.TrimSpace(name), " ")
 			if !strings.Contains(manual, "`--"+name+"`") {
-				t.Errorf("docs/cli.md lacks the flag --%s of %s", name, c.name)
+				t.Errorf("docs/cli.md lacks the flag --%s of %s", name, c.Name)
 			}
 		}
 	}

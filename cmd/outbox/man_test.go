@@ -32,9 +32,9 @@ func TestMan(t *testing.T) {
 	_, help, _ := strings.Cut(s.OK("", "help"), "DSNs:")
 	help, _, _ = strings.Cut(help, "`outbox COMMAND --help`")
 	var want []string
-	for _, c := range outboxProgram.all() {
-		_, text, _ := strings.Cut(s.OK("", c.name, "--help"), "Usage:")
-		help, want = help+strings.Replace(text, "\nFlags:", "", 1), append(want, c.summary[1:]+".")
+	for _, c := range program.All() {
+		_, text, _ := strings.Cut(s.OK("", c.Name, "--help"), "Usage:")
+		help, want = help+strings.Replace(text, "\nFlags:", "", 1), append(want, c.Summary[1:]+".")
 	}
 	want = append(want, strings.Split(help, "\n")...)
 	for _, text := range want {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -33,7 +34,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 		if !strings.Contains(r.Err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
 			continue
 		}
-		if r.Code != exitFailed || !strings.Contains(r.Err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.Err, "relay stopped") {
+		if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.Err, "relay stopped") {
 			t.Errorf("a broker that is away: %v", r)
 		}
 		break
@@ -52,8 +53,8 @@ func TestUntilEmptyTimeout(t *testing.T) {
 	}
 	defer silent.Close()
 	s.Env["OUTBOX_DSN"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
-	s.Fails(exitFailed, "", []string{"relay", "--publish", "discard:", "--until-empty", "--timeout", "300ms"}, "no answer from the database within 300ms")
-	s.Fails(exitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
+	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--until-empty", "--timeout", "300ms"}, "no answer from the database within 300ms")
+	s.Fails(cli.ExitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
 }
 
 // listed is the JSON of parked.
@@ -306,7 +307,7 @@ func TestOperatorsMistakes(t *testing.T) {
 		{"health --max-age -1s", "above 0"},
 		{"health --timeout x", "invalid value"},
 	} {
-		s.Fails(exitUsage, "", strings.Fields(test.args), test.want)
+		s.Fails(cli.ExitUsage, "", strings.Fields(test.args), test.want)
 	}
 }
 
@@ -317,7 +318,7 @@ func TestHealth(t *testing.T) {
 	}
 	s.EnqueueKeys("orders", 2, "a")
 	s.OK("", "health", "--max-age", "1h")
-	await.True(t, "the message to age", func() bool { return s.Run(nil, "health", "--max-age", "1ms").Code == exitFinding })
+	await.True(t, "the message to age", func() bool { return s.Run(nil, "health", "--max-age", "1ms").Code == cli.ExitFinding })
 	r := s.Run(nil, "health", "--max-age", "1ms")
 	if !strings.Contains(r.Out, "unhealthy: the message that has waited longest, ready or overdue, has waited") || r.Err != "" {
 		t.Errorf("health says %v", r)
@@ -330,12 +331,12 @@ func TestHealth(t *testing.T) {
 		Dead     int
 		Findings []string
 	}
-	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != exitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
+	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != cli.ExitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
 		t.Errorf("%v: health says %v", err, r)
 	}
 	s.OK("", "health") // any number by default
 	s.Env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
-	s.Fails(exitFailed, "", []string{"health"})
+	s.Fails(cli.ExitFailed, "", []string{"health"})
 }
 
 func TestRelayPublishers(t *testing.T) {
@@ -439,7 +440,7 @@ func TestRelayMistakes(t *testing.T) {
 		if test.args == "" {
 			args = args[:2]
 		}
-		text := s.Fails(exitUsage, "", args, test.want)
+		text := s.Fails(cli.ExitUsage, "", args, test.want)
 		if strings.Contains(text, "secret") {
 			t.Errorf("%q shows a secret: %s", test.args, text)
 		}
@@ -516,7 +517,7 @@ func TestRelayProbesItsBroker(t *testing.T) {
 	probe := func(publish, want string) {
 		t.Helper()
 		r := s.RunUntilSaid("broker is", "relay", "--publish", publish)
-		if r.Code != exitOK || strings.Count(r.Err, want) != 1 || strings.Contains(r.Err, marker) {
+		if r.Code != cli.ExitOK || strings.Count(r.Err, want) != 1 || strings.Contains(r.Err, marker) {
 			t.Errorf("%s: want one %q, got %v", publish, want, r)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -15,9 +16,9 @@ import (
 // reportsProblem checks that status and health name a problem and that no relay starts.
 func reportsProblem(s *cmdtest.Shell, text string) {
 	s.T.Helper()
-	s.Says(exitOK, "status", "PROBLEM", text)
-	s.Says(exitFailed, "health", "unhealthy", "outbox health: ", text)
-	s.Says(exitFailed, "relay --publish discard: --until-empty", text)
+	s.Says(cli.ExitOK, "status", "PROBLEM", text)
+	s.Says(cli.ExitFailed, "health", "unhealthy", "outbox health: ", text)
+	s.Says(cli.ExitFailed, "relay --publish discard: --until-empty", text)
 }
 
 func TestRowSecurityIsReported(t *testing.T) {
@@ -45,7 +46,7 @@ func TestRowSecurityIsReported(t *testing.T) {
 
 		// Grants from before schema 4 cost only the list of relays.
 		execSQL(owner, "REVOKE ALL ON "+name+"_relay FROM "+name)
-		s.Says(exitOK, "status", "ready 0", "relays unknown", "--grants")
+		s.Says(cli.ExitOK, "status", "ready 0", "relays unknown", "--grants")
 	}
 }
 
@@ -55,7 +56,7 @@ func TestMigrateRaisesCounters(t *testing.T) {
 		s.OK(strings.Repeat(`{"topic":"t","key":"42","type":"old"}`+"\n", 3), "enqueue")
 		execSQL(s, "SELECT setval(pg_get_serial_sequence('"+s.Env["OUTBOX_PREFIX"]+"', 'seq'), 1, false)")
 		reportsProblem(s, "outbox migrate")
-		if out := s.Says(exitOK, "migrate", "repaired: "); strings.Contains(out, "outbox migrate") {
+		if out := s.Says(cli.ExitOK, "migrate", "repaired: "); strings.Contains(out, "outbox migrate") {
 			t.Errorf("migrate recommends itself: %s", out)
 		}
 		s.OK(`{"topic":"t","key":"42","type":"new"}`, "enqueue")
@@ -72,14 +73,14 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 		awaitStatus(t, base+"/readyz", http.StatusOK)
 		execSQL(s, "DELETE FROM outbox_lane", "DELETE FROM outbox_meta")
 		awaitStatus(t, base+"/readyz", http.StatusServiceUnavailable)
-		if r := s.Run(nil, "health"); r.Code != exitFailed || !strings.Contains(r.String(), "outbox migrate") || strings.Contains(r.String(), "do not exist") {
+		if r := s.Run(nil, "health"); r.Code != cli.ExitFailed || !strings.Contains(r.String(), "outbox migrate") || strings.Contains(r.String(), "do not exist") {
 			t.Errorf("health: %v", r)
 		}
-		if out := s.Says(exitOK, "migrate", "5 lanes", "repaired: "); strings.Contains(out, "outbox migrate") {
+		if out := s.Says(cli.ExitOK, "migrate", "5 lanes", "repaired: "); strings.Contains(out, "outbox migrate") {
 			t.Errorf("migrate recommends itself: %s", out)
 		}
 		s.OK(order, "enqueue")
-		awaitText(t, "published 1 ", func() string { return s.Says(exitOK, "status") })
+		awaitText(t, "published 1 ", func() string { return s.Says(cli.ExitOK, "status") })
 		awaitStatus(t, base+"/readyz", http.StatusOK)
 	})
 }
@@ -98,10 +99,10 @@ func TestForeignKeyIsReported(t *testing.T) {
 		execSQL(s, "CREATE TABLE order_event (message_id "+column+", FOREIGN KEY (message_id) REFERENCES outbox (id))",
 			"INSERT INTO order_event SELECT id FROM outbox")
 		s.EnqueueKeys("orders", 1, "free")
-		s.Says(exitOK, "status", "WARNING", "order_event")
-		s.Says(exitOK, "migrate", "warning: ", "order_event")
+		s.Says(cli.ExitOK, "status", "WARNING", "order_event")
+		s.Says(cli.ExitOK, "migrate", "warning: ", "order_event")
 		_, log, _ := serving(t, s, "--http", "127.0.0.1:0")
 		awaitText(t, "order_event", log.String)
-		awaitText(t, "published 1 ", func() string { return s.Says(exitOK, "status") })
+		awaitText(t, "published 1 ", func() string { return s.Says(cli.ExitOK, "status") })
 	})
 }

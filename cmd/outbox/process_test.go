@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
@@ -293,7 +294,7 @@ func TestRelayWithoutCollector(t *testing.T) {
 	s.OK(`{"topic":"orders","key":"a","type":"order.changed","headers":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}`, "enqueue")
 	p := s.Start(nil, nil, "relay", "--publish", "stdout:", "--until-empty")
 	code, out, errs := p.Wait().Code, p.Out.String(), p.Err.String()
-	if code != exitOK || !strings.Contains(out, "order.changed") || strings.Contains(errs, "hunter2") ||
+	if code != cli.ExitOK || !strings.Contains(out, "order.changed") || strings.Contains(errs, "hunter2") ||
 		!strings.Contains(errs, "traces are lost") && !strings.Contains(errs, "telemetry is incomplete") {
 		t.Errorf("exit code %d\n%s\n%s", code, out, errs)
 	}

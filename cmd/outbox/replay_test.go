@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
@@ -38,17 +39,17 @@ func TestReplayInterrupted(t *testing.T) {
 	ended := make(chan cmdtest.Result)
 	go func() { ended <- s.RunUntil(ctx, nil, "replay", "--all", "--rate", "2") }() // half a minute, if it is not interrupted
 	await.True(t, "three replayed messages", func() bool { return s.Status("ready") >= 3 })
-	interrupt(interrupted{signal: syscall.SIGINT})
+	interrupt(cli.Interrupted{Signal: syscall.SIGINT})
 	r := <-ended
 	ready := s.Status("ready")
 	places := resumeAt.FindAllStringSubmatch(r.Err, -1)
-	if r.Code != exitSignal+int(syscall.SIGINT) || ready == 60 || len(places) != 2 ||
+	if r.Code != cli.ExitSignal+int(syscall.SIGINT) || ready == 60 || len(places) != 2 ||
 		!strings.Contains(r.Err, fmt.Sprintf("\n%d messages replayed before; continue with", ready)) {
 		t.Fatalf("interrupted with %d messages ready: %v", ready, r)
 	}
 	s.Deliver() // these messages are now done again
-	s.Fails(exitUsage, "", []string{"replay", "--topic", "orders", "--resume", places[0][1]}, "resume belongs to a replay of other messages")
-	s.Fails(exitUsage, "", []string{"replay", "--all", "--resume", "x"}, "resume is not a replay position")
+	s.Fails(cli.ExitUsage, "", []string{"replay", "--topic", "orders", "--resume", places[0][1]}, "resume belongs to a replay of other messages")
+	s.Fails(cli.ExitUsage, "", []string{"replay", "--all", "--resume", "x"}, "resume is not a replay position")
 	if out := s.OK("", "audit", "--json"); strings.Count(out, `"action"`) != 1 {
 		t.Errorf("the audit has more than the replay that was interrupted: %s", out)
 	}
@@ -62,19 +63,6 @@ func TestReplayInterrupted(t *testing.T) {
 	for _, e := range s.Deliver() {
 		if e.Replay != 1 {
 			t.Errorf("%s was marked %d times", e.ID, e.Replay)
-		}
-	}
-}
-
-func TestBar(t *testing.T) {
-	for want, got := range map[string]string{
-		"5 messages …": bar(5, 0),
-		"[..............................] 0 of 60 messages":  bar(0, 60),
-		"[###############...............] 30 of 60 messages": bar(30, 60),
-		"[##############################] 61 of 60 messages": bar(61, 60),
-	} {
-		if got != want {
-			t.Errorf("a bar is %q, want %q", got, want)
 		}
 	}
 }
@@ -102,13 +90,13 @@ func TestPurgeDryRun(t *testing.T) {
 
 func TestPartitionsRefused(t *testing.T) {
 	s := cmdtest.New(t)
-	s.Fails(exitUsage, "", []string{"migrate", "--partition-done", "day"}, "done is one table on sqlite")
+	s.Fails(cli.ExitUsage, "", []string{"migrate", "--partition-done", "day"}, "done is one table on sqlite")
 	if _, err := os.Stat(fileOf(s)); err == nil {
 		t.Error("the refused command created a database")
 	}
-	s.Fails(exitUsage, "", []string{"migrate", "--partition-done", "hour"}, "use day")
+	s.Fails(cli.ExitUsage, "", []string{"migrate", "--partition-done", "hour"}, "use day")
 	for _, e := range []string{"sqlite", "oracle", "sqlserver"} {
-		s.Fails(exitUsage, "", []string{"schema", "--engine", e, "--partition-done", "day"}, "done is one table on "+e)
+		s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", e, "--partition-done", "day"}, "done is one table on "+e)
 	}
 	for _, e := range []string{"postgres", "mysql"} {
 		if out := s.OK("", "schema", "--engine", e, "--partition-done", "day"); !strings.Contains(out, ": done in partitions\n") || !strings.Contains(out, "PARTITION BY RANGE") {

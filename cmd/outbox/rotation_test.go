@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -29,7 +30,7 @@ type rotating struct {
 
 func newRotating(t *testing.T, server *containers.Server, user string) *rotating {
 	t.Helper()
-	d, admin, err := reopen(server.DSN)
+	d, admin, err := database.Reopen(server.DSN)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +55,7 @@ func newRotating(t *testing.T, server *containers.Server, user string) *rotating
 	r.dsn = u.String()
 	r.save("hunter2 wrong")
 	r.alter(0)
-	if _, db, err := reopen(r.dsn); err != nil {
+	if _, db, err := database.Reopen(r.dsn); err != nil {
 		t.Fatal(err)
 	} else if accepted := db.PingContext(t.Context()) == nil; db.Close() == nil && accepted {
 		t.Skip("the server accepts any password")
@@ -121,7 +122,7 @@ func (r *rotating) kill(only string) {
 // the newest one so far.
 func produce(t *testing.T, dsn, prefix string) (latest func() string, stop func() []string) {
 	t.Helper()
-	d, db, err := reopen(dsn)
+	d, db, err := database.Reopen(dsn)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
@@ -36,22 +36,6 @@ var reach = map[string][]string{
 	"completion":  {"bash"},
 }
 
-// hangsUp returns the address of a listener that closes every connection.
-func hangsUp(t *testing.T) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			_ = conn.Close()
-		}
-	}()
-	return l.Addr().String()
-}
-
 // quietOn runs every command with a DSN that holds the marker, from the environment and as a
 // flag, and checks that no output shows it.
 func quietOn(t *testing.T, dsn string) {
@@ -62,19 +46,19 @@ func quietOn(t *testing.T, dsn string) {
 		t.Fatal("the DSN lacks the marker")
 	}
 	failed := 0
-	for _, c := range outboxProgram.all() {
+	for _, c := range program.All() {
 		for _, given := range []string{"environment", "flag"} {
 			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
-			args := append([]string{c.name}, reach[c.name]...)
-			if fs, _ := c.flags(); given == "flag" && fs.Lookup("dsn") != nil {
+			args := append([]string{c.Name}, reach[c.Name]...)
+			if fs, _ := c.Flags(); given == "flag" && fs.Lookup("dsn") != nil {
 				s.Env = nil
 				args = append(args, "--dsn", dsn)
 			}
 			r := s.RunUntil(ctx, strings.NewReader(order), args...)
 			if strings.Contains(r.Out+r.Err, marker) {
-				t.Errorf("outbox %s shows the secret given by %s: %v", c.name, given, r)
+				t.Errorf("outbox %s shows the secret given by %s: %v", c.Name, given, r)
 			}
-			if r.Code != exitOK {
+			if r.Code != cli.ExitOK {
 				failed++
 			}
 		}
@@ -150,7 +134,7 @@ func TestNoPayloadIsLogged(t *testing.T) {
 			p := s.Go("relay", "--publish", strings.Replace(publish, "127.0.0.1:1", address, 1), "--log-level", "debug",
 				"--breaker-min", "1ms", "--retry-min", "1ms", "--publish-timeout", "2s", "--grace", "1s")
 			failure := regexp.MustCompile("destination is left alone|message failed|message is dead")
-			p.Await("a failure", func() bool { return failure.MatchString(p.Err.String()) || p.Ended() && p.Wait().Code == exitUsage })
+			p.Await("a failure", func() bool { return failure.MatchString(p.Err.String()) || p.Ended() && p.Wait().Code == cli.ExitUsage })
 			if r := p.Stop(); strings.Contains(r.Out+r.Err, marker) {
 				t.Errorf("the output shows the secret: %v", r)
 			}
@@ -194,7 +178,7 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 			}
 		}
 	}
-	if code := p.Wait().Code; code != exitOK || len(children) < 2 {
+	if code := p.Wait().Code; code != cli.ExitOK || len(children) < 2 {
 		t.Errorf("exit code %d, %d child processes:\n%s%s", code, len(children), p.Out.String(), p.Err.String())
 	}
 	if strings.Contains(p.Out.String()+p.Err.String(), marker) {
@@ -229,7 +213,7 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 					if scheme == "sqlserver" {
 						url += "?dial+timeout=1"
 					}
-					if r := try(t, url, cmdtest.With(t, map[string]string{"OUTBOX_DSN": url}), "status"); r.Code == exitOK {
+					if r := try(t, url, cmdtest.With(t, map[string]string{"OUTBOX_DSN": url}), "status"); r.Code == cli.ExitOK {
 						t.Errorf("status succeeded on %s, want an error", url)
 					}
 				}

@@ -8,14 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
-
-// saveShop replaces dir/shop.yaml in one step.
-func saveShop(t *testing.T, dir, text string) string {
-	t.Helper()
-	return cmdtest.WriteFile(t, filepath.Join(dir, "shop.yaml"), text)
-}
 
 func TestConfigCheck(t *testing.T) {
 	s, dir := cmdtest.With(t, map[string]string{"ORDERS_DSN": "mysql://db.invalid/a", "TENANTS_DSN": "postgres://db.invalid/b"}), t.TempDir()
@@ -73,13 +68,13 @@ func TestConfigCheck(t *testing.T) {
 		"    source: /" + strings.Repeat("x", 16<<10): ":4: a name or value has more than 16 KiB",
 		"    #" + strings.Repeat("x", 4<<20):          "larger than 4096 KiB",
 	} {
-		got := s.Fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, head+text+"\n")}, want)
+		got := s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, head+text+"\n")}, want)
 		if strings.Contains(got, "hunter2") {
 			t.Errorf("the error shows a password: %s", got)
 		}
 	}
 	for _, dsn := range []string{"postgres://u:hunter2@db.invalid/x", "password=hunter2"} {
-		if got := s.Fails(exitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"); strings.Contains(got, "hunter2") {
+		if got := s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"); strings.Contains(got, "hunter2") {
 			t.Errorf("the error shows a password: %s", got)
 		}
 	}
@@ -104,7 +99,7 @@ func TestConfigCheckEnds(t *testing.T) {
 	for i := range 10_000 {
 		fmt.Fprintf(&text, "  b%d: *a40\n", i)
 	}
-	s.Fails(exitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, text.String())}, "more than 10000 entries")
+	s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, text.String())}, "more than 10000 entries")
 }
 
 func TestOverlapsThatAreDecided(t *testing.T) {
@@ -117,25 +112,6 @@ func TestOverlapsThatAreDecided(t *testing.T) {
 		"{a: {schema: t*}, b: {schema: '*u', source: /b}, c: {schema: t*u}}",
 	} {
 		s.OK("", "config", "check", "--config", saveShop(t, dir, "defaults: {dsn: 'postgres://db.invalid/x', publish: 'discard:'}\noutboxes: "+entries))
-	}
-}
-
-func TestSchemaInPrefix(t *testing.T) {
-	t.Parallel()
-	r := &loader{p: &process{getenv: func(string) string { return "" }}, flags: &relayRun{config: cmdtest.File(t, `
-defaults: {dsn: 'postgres://db.invalid/x', publish: 'kafka://k.invalid?prefix=app.{schema}.', source: '/t/{schema}'}
-outboxes: {tenants: {schema: t*}, own: {schema: own}}`)}}
-	defer r.closeUnused(nil)
-	list, err := r.load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := list[0]
-	if len(r.clients) != 1 || e.client.url != "kafka://k.invalid?prefix=app." || e.Relay.Prefix != "{schema}." || e.Relay.Source != "/t/{schema}" {
-		t.Errorf("%d clients, URL %s, prefix %s, source %s", len(r.clients), e.client.url, e.Relay.Prefix, e.Relay.Source)
-	}
-	if got := telemetryOf(e.publishOf("t1")).Destination("orders"); got != "app.t1.orders" {
-		t.Errorf("spans name the destination %s", got)
 	}
 }
 
@@ -160,8 +136,8 @@ func TestEnqueueConfig(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{"A": a.Env["OUTBOX_DSN"], "B": b.Env["OUTBOX_DSN"], "OUTBOX_PREFIX": "other"})
 	path := saveShop(t, t.TempDir(), "outboxes: {a: {dsn-env: A}, b: {dsn-env: B}}")
 	const line = `{"topic":"orders","type":"placed"}`
-	s.Fails(exitUsage, line, []string{"enqueue", "--config", path}, "name one outbox")
-	s.Fails(exitUsage, line, []string{"enqueue", "--config", path, "--outbox", "c"}, "no outbox matches")
+	s.Fails(cli.ExitUsage, line, []string{"enqueue", "--config", path}, "name one outbox")
+	s.Fails(cli.ExitUsage, line, []string{"enqueue", "--config", path, "--outbox", "c"}, "no outbox matches")
 	s.OK(line, "enqueue", "--config", path, "--outbox", "b")
 	for one, want := range map[*cmdtest.Shell]int{a: 0, b: 1} {
 		if got := one.OK("", "relay", "--publish", "stdout:", "--until-empty"); strings.Count(got, "placed") != want {
@@ -186,9 +162,9 @@ func TestRelayConfig(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{"A": a.Env["OUTBOX_DSN"], "B": b.Env["OUTBOX_DSN"]})
 	const head = "defaults: {publish: 'discard:'}\noutboxes:\n  a: {dsn-env: A}\n"
 	path := saveShop(t, dir, head+"  gone: {dsn: 'sqlite:gone.db'}\n")
-	s.Fails(exitUsage, "", []string{"relay", "--config", path, "--workers", "2"}, "set workers there")
+	s.Fails(cli.ExitUsage, "", []string{"relay", "--config", path, "--workers", "2"}, "set workers there")
 	a.EnqueueKeys("orders", 3, "k")
-	s.Fails(exitFailed, "", []string{"relay", "--config", path, "--until-empty"}, "published=3", "not served:\ngone: ")
+	s.Fails(cli.ExitFailed, "", []string{"relay", "--config", path, "--until-empty"}, "published=3", "not served:\ngone: ")
 	if _, err := os.Stat(filepath.Join(dir, "gone.db")); err == nil {
 		t.Error("the relay created a database")
 	}

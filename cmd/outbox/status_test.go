@@ -8,9 +8,50 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
+
+func TestHealthTellsStandstillFromBacklog(t *testing.T) {
+	const (
+		day       = "86400000000"
+		old       = "UPDATE outbox SET ready_at = ready_at - " + day + ";"
+		future    = "UPDATE outbox SET ready_at = ready_at + " + day + ";"
+		oldDone   = "UPDATE outbox_done SET done_at = done_at - " + day + ";"
+		laterDone = "UPDATE outbox_done SET done_at = done_at + " + day + ";"
+		oldLane   = "UPDATE outbox_lane SET served_at = served_at - " + day + " WHERE served_at > 0;"
+		laterLane = "UPDATE outbox_lane SET served_at = served_at + " + day + " WHERE served_at > 0;"
+	)
+	for name, test := range map[string]struct {
+		sql  string
+		code int
+		want string
+	}{
+		"fresh":                   {oldLane, cli.ExitOK, "healthy"},
+		"drains":                  {old, cli.ExitFinding, "a message was published in the last minute"},
+		"no relay":                {old + oldDone + oldLane, cli.ExitFinding, "stands still, and no relay works"},
+		"no broker":               {old + oldDone, cli.ExitFinding, "stands still, though a relay takes lanes"},
+		"no retention":            {old + "DELETE FROM outbox_done", cli.ExitFinding, "no publish is on record"},
+		"set back":                {future + laterDone + laterLane, cli.ExitFinding, "before the database's clock was set back"},
+		"set back, long idle":     {future + oldLane, cli.ExitFinding, "before the database's clock was set back"},
+		"set back, relay at work": {future, cli.ExitOK, "healthy: the oldest waits 0"},
+		"enqueued after the step": {old + laterDone + laterLane, cli.ExitFinding, "stands still, and no relay works"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, began := cmdtest.Migrated(t), time.Now()
+			s.EnqueueKeys("orders", 1, "k")
+			s.Deliver()
+			s.EnqueueKeys("orders", 1, "k")
+			execSQL(s, test.sql)
+			if test.code == cli.ExitFinding && time.Since(began) > survey.TooOld/2 {
+				test.want = "unhealthy" // the machine froze, which changes the cause
+			}
+			s.Says(test.code, "health --max-age 1h", test.want)
+		})
+	}
+}
 
 func TestStatusNamesOwners(t *testing.T) {
 	s := cmdtest.Migrated(t)
@@ -62,26 +103,26 @@ func TestStatusNamesOwners(t *testing.T) {
 
 func TestStatusShowsIdleRelays(t *testing.T) {
 	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
-		s.Says(exitOK, "status", "relays 0", "published none")
+		s.Says(cli.ExitOK, "status", "relays 0", "published none")
 		s.EnqueueKeys("orders", 3, "k")
 		s.Deliver()
-		s.Says(exitOK, "status", "version 5", "published 3 in the last hour, the latest")
+		s.Says(cli.ExitOK, "status", "version 5", "published 3 in the last hour, the latest")
 		silent, _, _ := serving(t, s, "--http", "127.0.0.1:0", "--owner", "silent", "--heartbeat", "0")
 		awaitStatus(t, silent+"/readyz", http.StatusOK)
 		_, _, stop := serving(t, s, "--http", "127.0.0.1:0", "--owner", "east")
-		awaitText(t, "relays 1 with a heartbeat relay east idle, seen", func() string { return s.Says(exitOK, "status") })
-		s.Says(exitOK, "status --json", `"owner": "east", "idle": true`, `"messages": 3, "within_seconds": 3600`)
+		awaitText(t, "relays 1 with a heartbeat relay east idle, seen", func() string { return s.Says(cli.ExitOK, "status") })
+		s.Says(cli.ExitOK, "status --json", `"owner": "east", "idle": true`, `"messages": 3, "within_seconds": 3600`)
 		stop()
-		s.Says(exitOK, "status --json", `"relays": []`)
+		s.Says(cli.ExitOK, "status --json", `"relays": []`)
 	})
 }
 
 func TestStatusOnSchema3(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	execSQL(s, "DROP TABLE outbox_relay", "ALTER TABLE outbox_meta DROP COLUMN step")
-	s.Says(exitOK, "status", "o.db ready 0", "relays unknown", "no list of relays", "WARNING the schema is version 3")
-	s.Says(exitOK, "status --json", `"relays": null`, `"problems": []`)
-	s.Says(exitOK, "health", "healthy")
-	s.Says(exitOK, "relay --publish discard: --until-empty --log-format json", `"finding":"the schema is version 3`)
-	s.Says(exitOK, "migrate", "applied 4")
+	s.Says(cli.ExitOK, "status", "o.db ready 0", "relays unknown", "no list of relays", "WARNING the schema is version 3")
+	s.Says(cli.ExitOK, "status --json", `"relays": null`, `"problems": []`)
+	s.Says(cli.ExitOK, "health", "healthy")
+	s.Says(cli.ExitOK, "relay --publish discard: --until-empty --log-format json", `"finding":"the schema is version 3`)
+	s.Says(cli.ExitOK, "migrate", "applied 4")
 }

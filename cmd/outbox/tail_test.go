@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -11,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
-	"github.com/outbox-suite/outbox/postgres/tail"
 )
 
 // TestRelayTail kills a relay that polls hourly and stops the next one gracefully. Neither
@@ -80,40 +79,21 @@ func awaitArrival(t *testing.T, s *cmdtest.Shell, arrived <-chan struct{}) {
 // TestRelayTailMistakes checks the errors when there is no log to read.
 func TestRelayTailMistakes(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	s.Fails(exitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "tail is set, but sqlite has no log")
+	s.Fails(cli.ExitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "tail is set, but sqlite has no log")
 	for settings, want := range map[string]string{
 		"dsn: 'sqlite:a.db'":                             "tail needs PostgreSQL",
 		"dsn: 'postgres://127.0.0.1:1/a', sleep: 1m":     "tail does not work with sleep",
 		"dsn: 'postgres://127.0.0.1:1/a', schema: 't_*'": "tail does not work with a pattern",
 	} {
 		path := saveShop(t, t.TempDir(), "outboxes:\n  a: {publish: 'discard:', tail: true, "+settings+"}\n")
-		s.Fails(exitUsage, "", []string{"config", "check", "--config", path}, want)
+		s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", path}, want)
 	}
 
 	server := containers.Servers(t, "postgres")[0]
 	s = onServer(t, server)
 	s.Env["OUTBOX_TAIL_DSN"] = "postgres://app:secret@localhost:nowhere/"
-	text := s.Fails(exitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "OUTBOX_TAIL_DSN: dsn cannot be parsed")
+	text := s.Fails(cli.ExitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "OUTBOX_TAIL_DSN: dsn cannot be parsed")
 	if strings.Contains(text, "secret") {
 		t.Errorf("the password is shown: %s", text)
-	}
-}
-
-func TestTailGauges(t *testing.T) {
-	var g tailGauges
-	for _, step := range []struct {
-		event tail.Event
-		want  [3]int64
-	}{
-		{tail.Streaming{Slot: "s"}, [3]int64{1, 0, 0}},
-		{tail.Watched{Slot: "s", Behind: 7, Retained: 9}, [3]int64{1, 7, 9}},
-		{tail.Unwatched{Err: context.Canceled}, [3]int64{1, 7, 9}},
-		{tail.Lost{Err: context.Canceled}, [3]int64{0, 0, 0}},
-		{tail.Streaming{Slot: "t"}, [3]int64{1, 0, 0}},
-	} {
-		g.observe(step.event)
-		if got := [3]int64{g.streaming.Load(), g.behind.Load(), g.retained.Load()}; got != step.want {
-			t.Errorf("after %T %v, want %v", step.event, got, step.want)
-		}
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -9,11 +8,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // collected starts a trace collector and returns its URL and access to its spans.
@@ -90,7 +89,7 @@ func TestRelayTraceOptions(t *testing.T) {
 		"OTEL_TRACES_EXPORTER": "zipkin", "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL": "grpc", "OTEL_RESOURCE_ATTRIBUTES": "a",
 	} {
 		setenv(s, name, value)
-		if r := s.Run(nil, relay...); r.Code != exitOK || !strings.Contains(r.Err, "OTEL_") {
+		if r := s.Run(nil, relay...); r.Code != cli.ExitOK || !strings.Contains(r.Err, "OTEL_") {
 			t.Errorf("%s=%s: %v, want a warning", name, value, r)
 		}
 		setenv(s, name, "")
@@ -103,23 +102,5 @@ func TestRelayTraceOptions(t *testing.T) {
 	}
 	if n := len(spans()); n > 0 {
 		t.Errorf("%d spans were sent", n)
-	}
-}
-
-func TestTelemetryOf(t *testing.T) {
-	for url, want := range map[string]string{
-		"kafka://u:hunter2@a:9092/?prefix=shop.\n": "shop.orders a 9092",
-		"kafka://a:1,b:2?topic=all":                "all  0",
-		"nats://a?stream=S&prefix=shop.":           "shop.orders a 0",
-		"rediss://[::1]:6379/0?stream=all":         "all ::1 6379",
-		"amqp://a/?exchange=x&prefix=shop.":        "x:shop.orders a 0",
-		"amqp://a/?routing_key=all":                "all a 0",
-		"https://a/?prefix=hunter2":                "orders a 0",
-		"file://a?prefix=b":                        "orders  0",
-	} {
-		c := telemetryOf(url)
-		if got := fmt.Sprintf("%s %s %d", c.Destination("orders"), c.ServerAddress, c.ServerPort); got != want {
-			t.Errorf("%s: got %q, want %q", url, got, want)
-		}
 	}
 }

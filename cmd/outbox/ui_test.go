@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -39,7 +40,7 @@ func TestUI(t *testing.T) {
 			t.Errorf("%d, want %d:\n%s", answer.StatusCode, want, text)
 		}
 	}
-	if r := p.Stop(); r.Code != exitOK || strings.Contains(r.Out+r.Err, "token-of-a-file") {
+	if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Out+r.Err, "token-of-a-file") {
 		t.Errorf("got %v, want exit code 0 and no token", r)
 	}
 }
@@ -47,13 +48,13 @@ func TestUI(t *testing.T) {
 // The command refuses invalid settings and those that would expose messages.
 func TestUIRefuses(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	s.Fails(exitUsage, "", []string{"ui", "--listen", "0.0.0.0:0"}, "OUTBOX_UI_TOKEN", "127.0.0.1")
-	s.Says(exitUsage, "ui --listen 28464", "host:port", "127.0.0.1:28464")
-	s.Fails(exitUsage, "", []string{"ui", "--cert", "x"}, "go together")
-	s.Fails(exitFailed, "", []string{"ui", "--token-file", filepath.Join(t.TempDir(), "none")}, "token-file")
-	s.Fails(exitUsage, "", []string{"ui", "--path", "x"}, "slash")
+	s.Fails(cli.ExitUsage, "", []string{"ui", "--listen", "0.0.0.0:0"}, "OUTBOX_UI_TOKEN", "127.0.0.1")
+	s.Says(cli.ExitUsage, "ui --listen 28464", "host:port", "127.0.0.1:28464")
+	s.Fails(cli.ExitUsage, "", []string{"ui", "--cert", "x"}, "go together")
+	s.Fails(cli.ExitFailed, "", []string{"ui", "--token-file", filepath.Join(t.TempDir(), "none")}, "token-file")
+	s.Fails(cli.ExitUsage, "", []string{"ui", "--path", "x"}, "slash")
 	s.Env["OUTBOX_UI_TOKEN"] = "hunter2"
-	if text := s.Fails(exitUsage, "", []string{"ui"}, "at least 16"); strings.Contains(text, "hunter2") {
+	if text := s.Fails(cli.ExitUsage, "", []string{"ui"}, "at least 16"); strings.Contains(text, "hunter2") {
 		t.Errorf("the error shows the token: %s", text)
 	}
 }

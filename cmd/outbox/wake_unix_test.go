@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
@@ -20,7 +21,7 @@ func TestSignalWakesRelay(t *testing.T) {
 	p.Signal(syscall.SIGUSR1)
 	awaitText(t, "orders", out.String)
 	p.Signal(syscall.SIGTERM)
-	if code := p.Wait().Code; code != exitOK {
+	if code := p.Wait().Code; code != cli.ExitOK {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -31,7 +32,7 @@ func TestUIRefusesEndlessFiles(t *testing.T) {
 	files := strings.NewReplacer("FILE", "/dev/zero", "CA", ca)
 	s := cmdtest.Migrated(t)
 	for _, flags := range []string{"--token-file FILE", "--password-file FILE", "--cert FILE --key CA", "--cert CA --key FILE"} {
-		if r := s.Run(nil, strings.Fields("ui --listen 127.0.0.1:0 "+files.Replace(flags))...); r.Code == exitOK || !strings.Contains(r.Err, want) {
+		if r := s.Run(nil, strings.Fields("ui --listen 127.0.0.1:0 "+files.Replace(flags))...); r.Code == cli.ExitOK || !strings.Contains(r.Err, want) {
 			t.Errorf("%s: %v", flags, r)
 		}
 	}

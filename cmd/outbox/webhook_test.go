@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/publish/webhook"
 )
@@ -57,7 +58,7 @@ func TestRelayToWebhook(t *testing.T) {
 	s.EnqueueKeys("orders", 1, "a")
 	r := s.Run(nil, "relay", "--publish", endpoint.URL+"/?token=t#allow=127.0.0.0/8&min_concurrency=1&plain_headers=*&ca="+ca+
 		"&secrets_file="+cmdtest.File(t, webhookSecretOld)+"&authorization_file="+expired, "--until-empty", "--max-attempts", "1", "--timeout", "1m")
-	if r.Code != exitOK || accepted.Load() != 8 || !strings.Contains(r.Err, "401 Unauthorized: correct the authorization") || strings.Contains(r.Err, "token") {
+	if r.Code != cli.ExitOK || accepted.Load() != 8 || !strings.Contains(r.Err, "401 Unauthorized: correct the authorization") || strings.Contains(r.Err, "token") {
 		t.Errorf("%d accepted: %v", accepted.Load(), r)
 	}
 }
@@ -81,7 +82,7 @@ func TestRelayPausesGoneWebhook(t *testing.T) {
 	if r := s.RunUntilSaid(want, relay...); !strings.Contains(r.Err, want) || s.Status("dead") != 0 {
 		t.Fatalf("%v", r)
 	}
-	s.Says(exitOK, "parked", "410 Gone")
+	s.Says(cli.ExitOK, "parked", "410 Gone")
 	back.Store(true)
 	s.OK("", append(relay, "--until-empty")...)
 	if n := accepted.Load(); n != 6 {

@@ -1,0 +1,36 @@
+// Package awsconfig loads the AWS SDK's configuration, for IAM logins to databases and brokers.
+package awsconfig
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/outbox-suite/outbox/internal/secret"
+)
+
+// Load returns the AWS SDK's default configuration. If that names no region, it has region.
+func Load(region string) (aws.Config, error) {
+	// The SDK reads these without a limit. A pipe yields its text only once, so it is left to the SDK.
+	for _, name := range []string{
+		cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()),
+		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()),
+		os.Getenv("AWS_CA_BUNDLE"), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"),
+	} {
+		info, err := os.Stat(name) //nolint:gosec // the operator names it
+		if err == nil && (info.Size() > secret.MaxSize || info.Mode()&fs.ModeDevice != 0) {
+			if _, err := secret.ReadBytes(name, secret.MaxSize); err != nil {
+				return aws.Config{}, err
+			}
+		}
+	}
+	cfg, err := config.LoadDefaultConfig(context.Background(), config.WithDefaultRegion(region))
+	if err != nil {
+		return cfg, fmt.Errorf("%w: check AWS_PROFILE and the AWS configuration files", err)
+	}
+	return cfg, nil
+}

@@ -1,0 +1,53 @@
+package broker
+
+import (
+	"cmp"
+	"crypto/tls"
+
+	"github.com/outbox-suite/outbox/publish/kafka"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// openKafka returns a Kafka publisher. docs/publishers/kafka.md lists the options.
+func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
+	b.parse("ca", "cert", "clients", "compression", "create", "key", "max_bytes", "missing_grace",
+		"partitioner", "password_file", "plain_headers", "prefix", "sasl", "sasl_extensions", "tls", "token_file", "topic", "transactional_id")
+	cfg := kafka.Config{
+		Source: source, TransactionalID: b.options["transactional_id"],
+		Partitioner: kafka.Partitioner(b.options["partitioner"]), PlainHeaders: b.list("plain_headers"),
+		MissingGrace: b.duration("missing_grace"), Topic: b.destination("topic"), CreateTopics: b.boolean("create", false),
+		Clients: b.number("clients"), MaxBytes: b.number("max_bytes"),
+	}
+	options := kafkaClient(b)
+	if b.err != nil {
+		return nil, b.err
+	}
+	return kafka.Connect(b.servers, cfg, options...)
+}
+
+var kafkaCodecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+// kafkaClient returns the client's options for TLS, login and compression.
+func kafkaClient(b *brokerURL) (options []kgo.Opt) {
+	config, how := b.tls(), b.options["sasl"]
+	// Anyone who reads an OAuth or IAM login can repeat it, so these use TLS by default.
+	switch encrypted := b.boolean("tls", config != nil || how == saslOAuth || how == saslIAM); {
+	case encrypted:
+		options = append(options, kgo.DialTLSConfig(cmp.Or(config, &tls.Config{MinVersion: tls.VersionTLS12})))
+	case config != nil:
+		b.failf("options ca, cert and key make the connection TLS: leave tls out")
+	}
+	if mechanism := kafkaLogin(b); mechanism != nil {
+		options = append(options, kgo.SASL(mechanism))
+	}
+	if codec, ok := kafkaCodecs[b.options["compression"]]; ok {
+		options = append(options, kgo.ProducerBatchCompression(codec))
+	} else if b.has("compression") {
+		b.failf("option compression: use none, gzip, snappy, lz4 or zstd")
+	}
+	return options
+}

@@ -1,0 +1,122 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/publish/nats"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// openNATS returns a JetStream publisher. docs/publishers/nats.md lists the options.
+func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
+	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "missing_grace", "nkey",
+		"password_file", "plain_headers", "prefix", "stream", "token_file", "window")
+	prefix := b.options["prefix"]
+	cfg := nats.Config{
+		Source: source, Stream: b.options["stream"], Domain: b.options["domain"], PlainHeaders: b.list("plain_headers"),
+		Subject:      func(topic string) string { return prefix + topic },
+		ProbeSubject: prefix[:strings.LastIndex(prefix, ".")+1] + ">",
+		Window:       b.number("window"), MissingGrace: b.duration("missing_grace"),
+	}
+	options := natsOptions(b)
+	if b.err != nil {
+		return nil, b.err
+	}
+	return nats.Connect(b.urls(), cfg, options...)
+}
+
+// A NATSClient is what a connection to NATS needs.
+type NATSClient struct {
+	Servers, Domain string
+	Options         []natsgo.Option
+}
+
+// ParseNATS reads a NATS URL that has only options of the connection.
+func ParseNATS(p *cli.Process, url string) (NATSClient, error) {
+	b := newURL(p, url)
+	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "nkey", "password_file", "token_file")
+	options := natsOptions(b)
+	return NATSClient{b.urls(), b.options["domain"], options}, b.err
+}
+
+// natsOptions returns a connection's options for login, inbox and TLS.
+func natsOptions(b *brokerURL) []natsgo.Option {
+	options := []natsgo.Option{natsLogin(b)}
+	if prefix := b.options["inbox_prefix"]; prefix != "" {
+		if strings.ContainsAny(prefix, "*> \t\r\n") || strings.Contains("."+prefix+".", "..") {
+			b.failf("option inbox_prefix: give a subject without wildcards, such as _INBOX_relay")
+		}
+		options = append(options, natsgo.CustomInboxPrefix(prefix))
+	}
+	if roots, pair := b.tlsFiles(); roots.read != nil || pair.read != nil {
+		options = append(options, natsgo.ClientTLSConfig(pair.read, roots.read))
+	}
+	return options
+}
+
+// natsLogin returns how a connection logs in. Files are read at every connection. If one
+// cannot be read, the server refuses the login and the client tries again.
+func natsLogin(b *brokerURL) natsgo.Option {
+	switch access := b.access("OUTBOX_NATS"); {
+	case b.has("creds"):
+		return natsSigner(b, "creds")
+	case b.has("nkey"):
+		return natsSigner(b, "nkey")
+	case access.user != "":
+		return natsgo.UserInfoHandler(func() (string, string) {
+			password, _ := access.read()
+			return access.user, password
+		})
+	case b.has("password_file"):
+		b.failf("option password_file needs a user: give it in OUTBOX_NATS_USER or in the url")
+	}
+	token := b.secret("token_file", "OUTBOX_NATS_TOKEN")
+	return natsgo.TokenHandler(func() string {
+		current, _ := token.read()
+		return current
+	})
+}
+
+// natsSigner logs in with the seed in the file of option creds or nkey.
+func natsSigner(b *brokerURL, option string) natsgo.Option {
+	file := b.secret(option, "")
+	key := func() (nkeys.KeyPair, error) {
+		text, err := file.read()
+		if err != nil {
+			return nil, err
+		}
+		pair, err := nkeys.ParseDecoratedUserNKey([]byte(text + "\n"))
+		if err != nil {
+			return nil, fmt.Errorf("%s: option %s: %w: give a file with a user's seed, which begins with SU", b.scheme, option, err)
+		}
+		return pair, nil
+	}
+	sign := func(nonce []byte) ([]byte, error) {
+		pair, err := key()
+		if err != nil {
+			return nil, err
+		}
+		return pair.Sign(nonce)
+	}
+	if option == "creds" {
+		return natsgo.UserJWT(func() (string, error) {
+			text, err := file.read()
+			if err != nil {
+				return "", err
+			}
+			return nkeys.ParseDecoratedJWT([]byte(text + "\n"))
+		}, sign)
+	}
+	var public string
+	pair, err := key()
+	if err == nil {
+		public, err = pair.PublicKey()
+	}
+	b.err = cmp.Or(b.err, err)
+	return natsgo.Nkey(public, sign)
+}

@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"cmp"
+	"net/url"
+	"strings"
+
+	"github.com/outbox-suite/outbox/publish/rabbitmq"
+	"github.com/outbox-suite/outbox/relay"
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.
+func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
+	path := b.parsePath("ca", "cert", "channels", "create", "exchange", "key", "max_bytes", "missing_grace",
+		"password_file", "plain_headers", "prefix", "routing_key", "sasl", "token_file")
+	vhost, err := url.PathUnescape(path)
+	if err != nil || strings.Contains(path, "/") {
+		b.failf("the path is not a valid virtual host: percent-encode it")
+	}
+	exchange, key := b.options["exchange"], b.destination("routing_key")
+	cfg := rabbitmq.Config{
+		Source: source, PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"),
+		CreateQueues: b.boolean("create", false), Channels: b.number("channels"), MaxBytes: b.number("max_bytes"),
+		Route: func(topic string) (string, string) {
+			if key == nil {
+				return exchange, topic
+			}
+			return exchange, key(topic)
+		},
+	}
+	if cfg.CreateQueues && exchange != "" {
+		b.failf("options create and exchange exclude each other: bind queues to the exchange yourself")
+	}
+	options := amqp.Config{Vhost: cmp.Or(vhost, "/"), TLSClientConfig: b.tlsUnless("amqp"), SASL: rabbitLogin(b)}
+	if b.err != nil {
+		return nil, b.err
+	}
+	return rabbitmq.Connect(b.urls(), cfg, options)
+}
+
+// rabbitLogin returns how a connection logs in, or nil for the default guest user.
+func rabbitLogin(b *brokerURL) []amqp.Authentication {
+	switch access, how := b.access("OUTBOX_RABBITMQ"), b.options["sasl"]; {
+	case how == "external":
+		return []amqp.Authentication{&amqp.ExternalAuth{}}
+	case how != "" && how != "plain":
+		b.failf("option sasl: use plain or external")
+	case b.has("token_file"): // the server takes a token as a password
+		return []amqp.Authentication{plainAccess{access.user, b.secret("token_file", "").read}}
+	case access.user != "":
+		return []amqp.Authentication{plainAccess{access.user, access.read}}
+	case access.hasPassword:
+		b.failf("a password needs a user: give it in OUTBOX_RABBITMQ_USER or in the url")
+	}
+	return nil
+}
+
+// plainAccess reads its password at every connection.
+type plainAccess struct {
+	user string
+	read func() (string, error)
+}
+
+func (plainAccess) Mechanism() string { return "PLAIN" }
+
+func (a plainAccess) Response() string {
+	password, err := a.read()
+	if err != nil {
+		password = "" // the server refuses, and the publisher retries
+	}
+	return "\x00" + a.user + "\x00" + password
+}

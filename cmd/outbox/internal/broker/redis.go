@@ -1,0 +1,93 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/outbox-suite/outbox/publish/redis"
+	"github.com/outbox-suite/outbox/relay"
+	goredis "github.com/redis/go-redis/v9"
+)
+
+// openRedis returns a Redis publisher. docs/publishers/redis.md lists the options.
+func openRedis(b *brokerURL, source string) (relay.Publisher, error) {
+	path := b.parsePath("ca", "cert", "cluster", "create", "deduplicate", "key", "maxlen", "missing_grace", "password_file",
+		"plain_headers", "prefix", "replica_timeout", "replicas", "sentinel", "sentinel_password_file", "sentinel_user", "stream")
+	cfg := redis.Config{
+		Source: source, PlainHeaders: b.list("plain_headers"), Stream: b.destination("stream"), Replicas: b.number("replicas"),
+		MissingGrace: b.duration("missing_grace"), ReplicaTimeout: b.duration("replica_timeout"),
+		NoCreate: !b.boolean("create", true), NoDeduplicate: !b.boolean("deduplicate", true), MaxLen: int64(b.number("maxlen")),
+	}
+	options, cluster := redisClient(b, path), b.boolean("cluster", false)
+	silence()
+	switch sentinel := options.MasterName != ""; {
+	case b.err != nil:
+	case cluster && sentinel:
+		b.failf("options cluster and sentinel exclude each other: give one")
+	case sentinel:
+		return redis.ConnectSentinel(options.Failover(), cfg)
+	case options.SentinelUsername != "" || options.SentinelPassword != "":
+		b.failf("a login for sentinels needs the master's name: add sentinel=NAME")
+	case cluster && options.DB != 0:
+		b.failf("a cluster has only database 0: leave the number out")
+	case cluster:
+		return redis.ConnectCluster(options.Cluster(), cfg)
+	case len(options.Addrs) > 1:
+		b.failf("several servers are given: name one, or add cluster=true or sentinel=NAME")
+	default:
+		return redis.Connect(options.Simple(), cfg)
+	}
+	return nil, b.err
+}
+
+// redisClient returns the client's options for servers, database, TLS and login.
+func redisClient(b *brokerURL, database string) *goredis.UniversalOptions {
+	options := &goredis.UniversalOptions{MasterName: b.options["sentinel"], SentinelUsername: b.options["sentinel_user"]}
+	port := "6379"
+	if options.MasterName != "" {
+		port = "26379"
+	}
+	for server := range strings.SplitSeq(b.servers, ",") {
+		if server == "" {
+			b.malformed()
+		}
+		options.Addrs = append(options.Addrs, withPort(server, port))
+	}
+	var err error
+	if options.DB, err = strconv.Atoi(cmp.Or(database, "0")); err != nil || options.DB < 0 {
+		b.failf("the path is not a database number")
+	}
+	options.SentinelPassword = b.secret("sentinel_password_file", "").first
+	if options.TLSConfig = b.tlsUnless("redis"); b.scheme == "rediss" && options.TLSConfig == nil {
+		options.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
+	}
+	if access := b.access("OUTBOX_REDIS"); access.hasPassword {
+		options.CredentialsProviderContext = func(context.Context) (string, string, error) {
+			password, err := access.read()
+			return access.user, password, err
+		}
+	}
+	return options
+}
+
+// silence turns off the log of go-redis, which repeats what the relay logs. That logger is
+// global and running clients read it, so it is set once, before the first client.
+var silence = sync.OnceFunc(func() { goredis.SetLogger(silent{}) })
+
+// silent is a go-redis logger that discards everything.
+type silent struct{}
+
+func (silent) Printf(context.Context, string, ...any) {}
+
+// withPort adds the port to a server that has none.
+func withPort(server, port string) string {
+	if _, given, err := net.SplitHostPort(server); err == nil && given != "" {
+		return server
+	}
+	return net.JoinHostPort(strings.Trim(strings.TrimSuffix(server, ":"), "[]"), port)
+}

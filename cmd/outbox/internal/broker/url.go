@@ -1,0 +1,146 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/redact"
+)
+
+// A brokerURL is a publisher's URL. It may list several servers, which package net/url cannot
+// parse. Its methods record the first mistake in err, which never shows a value.
+type brokerURL struct {
+	scheme, rest string // before and after the colon
+	getenv       func(string) string
+
+	servers string // host:port,host:port
+	user    *url.Userinfo
+	options map[string]string
+	err     error
+}
+
+func newURL(p *cli.Process, publish string) *brokerURL {
+	scheme, rest, _ := strings.Cut(publish, ":")
+	return &brokerURL{scheme: strings.ToLower(scheme), rest: rest, getenv: p.Getenv}
+}
+
+// failf records a mistake, unless there is one already.
+func (b *brokerURL) failf(format string, args ...any) {
+	if b.err == nil {
+		b.err = fmt.Errorf("%s: %w", b.scheme, fmt.Errorf(format, args...))
+	}
+}
+
+func (b *brokerURL) malformed() {
+	b.failf("url cannot be used: write it as %s://host:port,host:port/?option=value", b.scheme)
+}
+
+// parse reads a URL without a path, and refuses options that are not in known.
+func (b *brokerURL) parse(known ...string) {
+	if b.parsePath(known...) != "" {
+		b.malformed()
+	}
+}
+
+// parsePath is like parse, but returns the URL's path.
+func (b *brokerURL) parsePath(known ...string) (path string) {
+	rest := strings.TrimPrefix(b.rest, "//")
+	torn := redact.TornAfterHost("://" + rest)
+	rest, query, _ := strings.Cut(rest, "?")
+	b.servers, path, _ = strings.Cut(rest, "/")
+	if at := strings.LastIndex(b.servers, "@"); at >= 0 {
+		u, err := url.Parse("//" + b.servers[:at+1] + "host")
+		if torn = torn || err != nil; !torn {
+			b.user, b.servers = u.User, b.servers[at+1:]
+		}
+	}
+	switch {
+	case torn:
+		b.failf("user and password cannot be read: percent-encode them and any other @, or give them in the environment")
+	case b.servers == "":
+		b.malformed()
+	default:
+		b.parseOptions(query, known...)
+	}
+	return path
+}
+
+// parseOptions reads what follows the ? of a broker or the # of a webhook.
+func (b *brokerURL) parseOptions(query string, known ...string) {
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		b.failf("options cannot be read: write them as option=value&option=value, percent-encoded")
+	}
+	b.options = make(map[string]string)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch {
+		case !slices.Contains(known, name):
+			b.failf("option %s is unknown: use %s", cli.Shown(name), strings.Join(known, ", "))
+		case len(values[name]) > 1:
+			b.failf("option %q is given twice", name)
+		case values[name][0] == "":
+			b.failf("option %q is empty: give it a value, or leave it out", name)
+		}
+		b.options[name] = values[name][0]
+	}
+}
+
+// urls returns one URL for each server, separated by commas.
+func (b *brokerURL) urls() string {
+	return b.scheme + "://" + strings.ReplaceAll(b.servers, ",", ","+b.scheme+"://")
+}
+
+// destination returns the topic mapping. The option prefix is prepended to each topic; the
+// option named by one sends all topics to one destination.
+func (b *brokerURL) destination(one string) func(topic string) string {
+	switch prefix, all := b.options["prefix"], b.options[one]; {
+	case prefix != "" && all != "":
+		b.failf("options prefix and %s exclude each other: give one", one)
+	case all != "":
+		return func(string) string { return all }
+	case prefix != "":
+		return func(topic string) string { return prefix + topic }
+	}
+	return nil
+}
+
+// number returns a numeric option, or 0 if it is absent.
+func (b *brokerURL) number(name string) int {
+	n, err := strconv.Atoi(b.options[name])
+	if b.has(name) && (err != nil || n < 1) {
+		b.failf("option %s: give a number above 0", name)
+	}
+	return n
+}
+
+// duration returns a duration option, or 0 if it is absent.
+func (b *brokerURL) duration(name string) time.Duration {
+	d, err := time.ParseDuration(b.options[name])
+	if b.has(name) && (err != nil || d <= 0) {
+		b.failf("option %s: give a duration above 0, for example 500ms or 2m", name)
+	}
+	return d
+}
+
+// boolean returns a boolean option, or absent.
+func (b *brokerURL) boolean(name string, absent bool) bool {
+	yes, err := strconv.ParseBool(cmp.Or(b.options[name], strconv.FormatBool(absent)))
+	if err != nil {
+		b.failf("option %s: give true or false", name)
+	}
+	return yes
+}
+
+// list returns the comma-separated values of an option.
+func (b *brokerURL) list(name string) []string {
+	return strings.Fields(strings.ReplaceAll(b.options[name], ",", " "))
+}
+
+func (b *brokerURL) has(name string) bool { return b.options[name] != "" }

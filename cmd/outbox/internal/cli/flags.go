@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox/internal/text"
+)
+
+func ParseID(s string) (uuid.UUID, error) {
+	id, err := uuid.Parse(s)
+	if err != nil || len(s) != 36 {
+		return uuid.UUID{}, errors.New("give a UUID, for example 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11")
+	}
+	return id, nil
+}
+
+// flagError rewrites err to spell flags as the help does and to suggest a similar flag.
+func flagError(err error, fs *flag.FlagSet) error {
+	meant := ""
+	if name, unknown := strings.CutPrefix(err.Error(), "flag provided but not defined: -"); unknown {
+		var names []string
+		fs.VisitAll(func(f *flag.Flag) { names = append(names, "--"+f.Name) })
+		meant = Suggestion("--"+strings.TrimPrefix(name, "-"), names)
+		if name == "outbox" && fs.Lookup("schema") != nil {
+			dsn := "--dsn"
+			if fs.Lookup("from") != nil {
+				dsn = "--from"
+			}
+			meant = "; choose one outbox with " + dsn + ", --schema and --prefix"
+		}
+	}
+	number := "give a number"
+	if _, name, ok := strings.Cut(err.Error(), "for flag -"); ok {
+		name, _, _ = strings.Cut(name, ":")
+		if f := fs.Lookup(name); f != nil && isDuration(f.Value) {
+			number = "give a duration, for example 500ms or 15s"
+		}
+	}
+	return errors.New(strings.NewReplacer(
+		"provided but not defined: -", "is not known: --",
+		"for flag -", "for flag --",
+		": parse error", ": "+number,
+		": value out of range", ": the number is too large",
+		"needs an argument: -", "needs an argument: --",
+	).Replace(err.Error()) + meant)
+}
+
+func isDuration(v flag.Value) bool {
+	getter, ok := v.(flag.Getter)
+	if !ok {
+		return false
+	}
+	_, ok = getter.Get().(time.Duration)
+	return ok
+}
+
+// Shown quotes an argument for an error text, unless it may hold a password.
+func Shown(arg string) string {
+	if strings.ContainsAny(arg, "@=/") {
+		return "(not shown, it may hold a password)"
+	}
+	return fmt.Sprintf("%q", text.Clip(arg, 65))
+}
+
+// Suggestion proposes the entry of names that is closest to name.
+func Suggestion(name string, names []string) string {
+	best, least := "", 3
+	for _, n := range names {
+		if d := distance(name, n); d < least || (len(strings.Trim(name, "-")) >= 3 && strings.HasPrefix(n, name)) {
+			best, least = n, d
+		}
+	}
+	if best == "" {
+		return ""
+	}
+	return fmt.Sprintf(", did you mean %q?", best)
+}
+
+// distance returns the edit distance between a and b.
+func distance(a, b string) int {
+	if len(a) > 32 {
+		return len(a)
+	}
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			change := diagonal
+			if a[i] != b[j] {
+				change++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(change, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
+
+// NumberFlag defines a flag that takes a number above 0.
+func NumberFlag(fs *flag.FlagSet, p *int, name, usage string) {
+	fs.Func(name, usage, func(s string) error {
+		n, err := strconv.Atoi(s)
+		if err != nil || n < 1 {
+			return errors.New("give a number above 0")
+		}
+		*p = n
+		return nil
+	})
+}
+
+// VariableName matches the name of an environment variable.
+var VariableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)

@@ -1,0 +1,109 @@
+package database
+
+import (
+	"database/sql"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/secret"
+)
+
+// A driverFile is a file that a driver reads by itself, without any limit.
+type driverFile struct {
+	option   string
+	variable string // stands in for a missing option
+	inside   string // the file's name, if the option names a folder
+}
+
+var (
+	postgresFiles = []driverFile{
+		{option: "sslrootcert", variable: "PGSSLROOTCERT"},
+		{option: "sslcert", variable: "PGSSLCERT"},
+		{option: "sslkey", variable: "PGSSLKEY"},
+		{option: "passfile", variable: "PGPASSFILE"},
+		{option: "servicefile", variable: "PGSERVICEFILE"},
+	}
+	sqlserverFiles = []driverFile{{option: "certificate"}, {option: "servercertificate"}}
+	oracleFiles    = []driverFile{{option: "wallet", inside: "cwallet.sso"}, {option: "wallet", inside: "ewallet.p12"}}
+)
+
+// paths returns what a DSN or the environment may mean by f, and which of the two names it.
+func (f driverFile) paths(dsn string) (source string, paths []string) {
+	_, query, _ := strings.Cut(dsn, "?")
+	for pair := range strings.SplitSeq(query, "&") {
+		name, value, _ := strings.Cut(pair, "=")
+		if name, _ = url.QueryUnescape(name); strings.EqualFold(name, f.option) {
+			plus, _ := url.PathUnescape(value) // only some drivers read + as a space
+			space, _ := url.QueryUnescape(value)
+			paths = append(paths, plus, space)
+		}
+	}
+	if paths == nil {
+		return f.variable, []string{os.Getenv(f.variable)}
+	}
+	return "dsn option " + f.option, paths
+}
+
+// checkFiles refuses devices and large files. It returns the sources of named pipes, which
+// only the driver may read.
+func checkFiles(dsn string, files []driverFile) (pipes string, err error) {
+	null, _ := os.Stat(os.DevNull)
+	for _, f := range files {
+		source, paths := f.paths(dsn)
+		for _, path := range paths {
+			file, err := os.Stat(filepath.Join(path, f.inside))
+			switch {
+			case path == "", err != nil: // the driver reports it
+			case file.Mode().IsRegular() && file.Size() > secret.MaxSize:
+				return "", fmt.Errorf("%s: the file is larger than %d KiB: check its name", source, secret.MaxSize>>10)
+			case secret.FromShell(path), os.SameFile(file, null):
+			case file.Mode()&fs.ModeDevice != 0:
+				return "", fmt.Errorf("%s: the file is a device: name a regular file", source)
+			case file.Mode()&fs.ModeNamedPipe != 0 && !strings.HasSuffix(pipes, source):
+				pipes += " or " + source
+			}
+		}
+	}
+	return strings.TrimPrefix(pipes, " or "), nil
+}
+
+// bounded wraps open to hold the driver's files to the limits of all others. It waits this
+// long for named pipes.
+func bounded(open func(dsn string) (*sql.DB, error), files []driverFile, wait time.Duration) func(dsn string) (*sql.DB, error) {
+	type result struct {
+		db  *sql.DB
+		err error
+	}
+	return func(dsn string) (*sql.DB, error) {
+		pipes, err := checkFiles(dsn, files)
+		if err != nil {
+			return nil, err
+		}
+		if pipes == "" {
+			return open(dsn)
+		}
+		done, late := make(chan result), make(chan struct{})
+		go func() {
+			db, err := open(dsn)
+			select {
+			case done <- result{db, err}:
+			case <-late:
+				if err == nil {
+					_ = db.Close()
+				}
+			}
+		}()
+		select {
+		case r := <-done:
+			return r.db, r.err
+		case <-time.After(wait):
+			close(late)
+			return nil, fmt.Errorf("%s: the file did not end within %v: name a regular file", pipes, wait)
+		}
+	}
+}

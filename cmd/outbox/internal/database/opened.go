@@ -1,0 +1,64 @@
+package database
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/dialect"
+	shellword "github.com/outbox-suite/outbox/internal/shell"
+)
+
+// Head returns a lane's first ready message, or nil.
+func Head(ctx context.Context, o *outbox.Outbox, lane int) (*dialect.Row, error) {
+	rows, err := o.Store().Ready(ctx, o.DB(), lane, 0, dialect.Limit{Rows: 1})
+	if err != nil {
+		return nil, fmt.Errorf("read lane %d: %w", lane, err)
+	}
+	if len(rows) == 0 {
+		return nil, nil //nolint:nilnil // an empty lane is no error
+	}
+	return &rows[0], nil
+}
+
+// Opened is an outbox with the result of inspecting its database.
+type Opened struct {
+	*outbox.Outbox
+	Engine Engine
+	Found  dialect.Inspection
+	Name   string // in its shop, if it has one
+}
+
+// Reserve raises the bound of a server's pool to n connections.
+func (o *Opened) Reserve(n int) {
+	if bound := o.DB().Stats().MaxOpenConnections; o.Engine.File == nil && 0 < bound && bound < n {
+		o.DB().SetMaxOpenConns(n)
+		o.DB().SetMaxIdleConns(n)
+	}
+}
+
+// Close closes the database. It ignores the error because no write is pending.
+func (o *Opened) Close() { _ = o.DB().Close() }
+
+// checked returns o if its database is ready, and closes it otherwise.
+func (o *Opened) checked(ctx context.Context) (*Opened, error) {
+	if err := o.Check(ctx); err != nil {
+		o.Close()
+		return nil, err
+	}
+	return o, nil
+}
+
+// Selector returns the flag that selects o in its shop, followed by a space, or "".
+func (o *Opened) Selector() string {
+	if o.Name == "" {
+		return ""
+	}
+	return "--outbox " + cli.Printable(shellword.Quote(o.Name)) + " "
+}
+
+// Failed describes an error of the store.
+func (o *Opened) Failed(op string, err error) error {
+	return &outbox.Error{Op: op, Engine: o.Dialect().Name(), Class: o.Dialect().Classify(err), Err: err}
+}

@@ -1,0 +1,44 @@
+package database
+
+import (
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// Site is where a DSN says that its sessions are.
+type Site struct {
+	Server string // all that sessions need in common to see the same schemas; "" if unknown
+	Schema string // the session's; "" if unknown
+	Only   bool   // the session has no other schema, and its name needs no quotes
+}
+
+var (
+	// searchPath finds the first schema of PostgreSQL's setting, also within the option options.
+	searchPath = regexp.MustCompile(`search_path="?([^",& ]+)(.?)`)
+	mysqlSite  = regexp.MustCompile(`(?:^|@)tcp[46]?\(([^()]+)\)(/[^?]*)`)
+	plainName  = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
+)
+
+// Site reads the DSN.
+func (s Server) Site() Site {
+	dsn := s.DSN
+	if m := mysqlSite.FindStringSubmatch(dsn); m != nil && mysqlDriverForm(dsn) {
+		dsn = "mysql://" + m[1] + m[2]
+	}
+	u, err := url.Parse(dsn)
+	switch {
+	case err != nil || u.Host == "":
+		return Site{}
+	case s.Engine.Name == "mysql":
+		return Site{strings.ToLower(u.Host), strings.TrimPrefix(u.Path, "/"), len(u.Path) > 1 && !strings.ContainsAny(u.Path, "*?[")}
+	case u.Path == "":
+		return Site{}
+	}
+	site := Site{Server: strings.ToLower(u.Host) + u.Path}
+	query, _ := url.QueryUnescape(u.RawQuery)
+	if m := searchPath.FindStringSubmatch(query); m != nil {
+		site.Schema, site.Only = m[1], plainName.MatchString(m[1]) && (m[2] == "" || m[2] == "&")
+	}
+	return site
+}

@@ -1,0 +1,152 @@
+package database
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"strconv"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// Target holds the flags that identify an outbox.
+type Target struct {
+	DSN, Schema, Prefix string
+	Lanes               int
+	Limits              outbox.Limits
+	Revisions           bool
+	Log                 *slog.Logger // gets the warnings of Check; nil drops them
+}
+
+func (t *Target) Flags(fs *flag.FlagSet) {
+	fs.Func("dsn", "the database, for example `sqlite:orders.db`; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
+		if t.DSN = TrimDSN(s); t.DSN == "" {
+			return errors.New("it is empty: give a database, or leave the flag out and set OUTBOX_DSN")
+		}
+		return nil
+	})
+	fs.StringVar(&t.Schema, "schema", "", "the `name` of the schema that holds the tables; default: the session's")
+	fs.StringVar(&t.Prefix, "prefix", "", "the `name` that the tables begin with; default: outbox")
+	fs.Func("lanes", "the `number` of lanes of the schema; default: read from the database; a new schema has 8, on SQLite 4", func(s string) error {
+		var err error
+		t.Lanes, err = ParseLanes(s)
+		return err
+	})
+}
+
+func ParseLanes(s string) (int, error) {
+	n, err := strconv.Atoi(s)
+	if err != nil || n < 1 || n > dialect.MaxLanes {
+		return 0, fmt.Errorf("give a number from 1 to %d", dialect.MaxLanes)
+	}
+	return n, nil
+}
+
+// FromEnv fills in unset flags from the environment.
+func (t *Target) FromEnv(getenv func(string) string) error {
+	for _, v := range []struct {
+		name  string
+		value *string
+	}{{"OUTBOX_DSN", &t.DSN}, {"OUTBOX_SCHEMA", &t.Schema}, {"OUTBOX_PREFIX", &t.Prefix}} {
+		if *v.value == "" {
+			*v.value = getenv(v.name)
+		}
+	}
+	t.DSN = TrimDSN(t.DSN)
+	if s := getenv("OUTBOX_LANES"); t.Lanes == 0 && s != "" {
+		n, err := ParseLanes(s)
+		if err != nil {
+			return cli.Usagef("OUTBOX_LANES: %w", err)
+		}
+		t.Lanes = n
+	}
+	return nil
+}
+
+// Inspect opens the outbox with its stored number of lanes, even if the database is not ready.
+func (t *Target) Inspect(ctx context.Context, p *cli.Process) (*Opened, error) {
+	e, err := t.Engine(p)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := e.Path(t.DSN); err != nil {
+		return nil, err
+	}
+	db, err := e.Open(t.DSN)
+	if err != nil {
+		return nil, cli.Usage(err)
+	}
+	o, err := t.Bind(ctx, db, e)
+	if err != nil {
+		_ = db.Close()
+		return nil, err
+	}
+	return o, nil
+}
+
+// Bind creates the outbox and inspects the database.
+func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error) {
+	cfg := outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes, Limits: t.Limits, Revisions: t.Revisions}
+	cfg.Logger = cmp.Or(t.Log, slog.New(slog.DiscardHandler))
+	o, err := outbox.New(db, e.Dialect(), cfg)
+	if err != nil {
+		return nil, err
+	}
+	found, err := o.Inspect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if t.Lanes == 0 && found.Lanes > 0 && found.Lanes != o.Tables().Lanes {
+		// Inspect again: with the wrong number of lanes, an engine may look no further.
+		right := *t
+		right.Lanes = found.Lanes
+		return right.Bind(ctx, db, e)
+	}
+	return &Opened{Outbox: o, Engine: e, Found: found}, nil
+}
+
+// Open opens an outbox whose database is ready.
+func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
+	o, err := t.Examine(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	return o.checked(ctx)
+}
+
+// Examine opens an outbox that exists, for commands that report its problems.
+func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
+	e, err := t.Engine(p)
+	if err = cmp.Or(err, e.exists(t.DSN)); err != nil {
+		return nil, err
+	}
+	o, err := t.Inspect(ctx, p)
+	if err != nil || o.Found.Version > 0 {
+		return o, err
+	}
+	return o.checked(ctx) // names what is missing
+}
+
+// Engine fills in unset flags from the environment, and returns the engine of the DSN.
+func (t *Target) Engine(p *cli.Process) (Engine, error) {
+	if err := t.FromEnv(p.Getenv); err != nil {
+		return Engine{}, err
+	}
+	return EngineOf(t.DSN)
+}
+
+// SetDSN refuses an empty flag, which would otherwise fall back on the environment.
+func SetDSN(dsn *string) func(string) error {
+	return func(s string) error {
+		if *dsn = TrimDSN(s); *dsn == "" {
+			return errors.New("it is empty: give a database")
+		}
+		return nil
+	}
+}

@@ -1,0 +1,94 @@
+package operate
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"flag"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/outbox-suite/outbox"
+)
+
+// content is a message's content in the JSON output of find, parked and show.
+type content struct {
+	ContentType string            `json:"content_type"`
+	Headers     map[string]string `json:"headers"`
+	// RawHeaders is the stored text if that is not an object of strings.
+	RawHeaders   string `json:"raw_headers,omitempty"`
+	PayloadBytes int64  `json:"payload_bytes"`
+	Erased       bool   `json:"erased,omitempty"`
+	// DataBase64 is the exact payload. Data repeats it, indented, if it is JSON.
+	DataBase64 []byte          `json:"data_base64,omitzero"`
+	Data       json.RawMessage `json:"data,omitempty"`
+}
+
+func contentOf(c outbox.Content) content {
+	out := content{ContentType: c.ContentType, Headers: map[string]string{}, PayloadBytes: c.Size, DataBase64: c.Payload}
+	if outbox.IsErased(c.Headers) {
+		out.Erased = true
+	} else if c.Headers != "" && json.Unmarshal([]byte(c.Headers), &out.Headers) != nil || out.Headers == nil {
+		out.Headers, out.RawHeaders = map[string]string{}, c.Headers
+	}
+	if readableJSON(c.Payload) {
+		out.Data = c.Payload
+	}
+	return out
+}
+
+// readableJSON reports whether b is JSON that can go into an indented document.
+// Indentation grows with the square of the depth, and parsers refuse deep documents.
+func readableJSON(b []byte) bool {
+	if !utf8.Valid(b) || !json.Valid(b) {
+		return false
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	for depth := 0; depth <= 50; {
+		switch t, err := d.Token(); {
+		case err != nil: // the end
+			return true
+		case t == json.Delim('['), t == json.Delim('{'):
+			depth++
+		case t == json.Delim(']'), t == json.Delim('}'):
+			depth--
+		}
+	}
+	return false
+}
+
+// erasedText stands for the content of an erased message.
+const erasedText = "(erased)"
+
+// headerText returns the headers on one line.
+func (c content) headerText() string {
+	if c.Erased {
+		return erasedText
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(c.Headers)) {
+		pairs = append(pairs, name+"="+c.Headers[name])
+	}
+	return cmp.Or(strings.Join(pairs, ", "), c.RawHeaders, "-")
+}
+
+// payloadText returns the payload as text, or in base64 if it is not text.
+func (c content) payloadText() string {
+	switch {
+	case c.Erased:
+		return erasedText
+	case c.DataBase64 == nil:
+		return "-"
+	case utf8.Valid(c.DataBase64):
+		return string(c.DataBase64)
+	}
+	return "base64:" + base64.StdEncoding.EncodeToString(c.DataBase64)
+}
+
+func payloadFlag(fs *flag.FlagSet) *bool {
+	return fs.Bool("payload", false, "also print the payload, which may hold personal data")
+}

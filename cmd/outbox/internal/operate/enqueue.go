@@ -1,0 +1,301 @@
+package operate
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+var Enqueue = cli.Command{
+	Name: "enqueue", Summary: "write messages from JSON on standard input", Args: " < messages.ndjson",
+	Help: `
+Reads JSON objects, one per line or as an array, in UTF-8 or UTF-16, and writes them as
+messages: all in one transaction, or --tx-size in each. An error names the refused line
+or object, and its transaction is rolled back. Use --tx-size with a slow input, which
+would keep one transaction open and on SQLite block other writers.
+
+  topic         where it goes; required
+  type          what happened; required
+  key           the scope of ordering; absent or null: no key; "" is a key
+  data          the payload, any JSON, kept byte for byte as in the input
+  data_base64   the payload, any bytes; omit both for no payload
+  id            a UUID; default: a new one
+  headers       an object of strings
+  content_type  of the payload; default: application/json
+  available_in  a delay before publishing: "90s", or a number of seconds
+  revision      the version of the aggregate, a whole number
+
+Example:
+  echo '{"topic":"orders","key":"42","type":"order.placed","data":{"total":7}}' |
+    outbox enqueue --dsn sqlite:orders.db
+  outbox enqueue --config shop.yaml --outbox tenants/tenant_1 < messages.ndjson`,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var e enqueuer
+		e.target.Flags(fs)
+		cli.NumberFlag(fs, &e.txSize, "tx-size", "the number of `messages` per transaction; default: all of them")
+		cli.NumberFlag(fs, &e.target.Limits.Payload, "max-payload", "the maximum payload size in `bytes` (default 1048576)")
+		fs.BoolVar(&e.target.Revisions, "revisions", false, "give each message the next revision of its key; all producers must agree on this")
+		fs.BoolVar(&e.printIDs, "print-ids", false, "print the messages' ids, one per line, when they are committed")
+		fs.BoolVar(&e.json, "json", false, "print a JSON object: enqueued, transactions")
+		return e.run
+	},
+}
+
+// One insert writes one chunk. Limits on its messages and bytes bound memory for any input.
+var ChunkMessages = 1000 // smaller in tests
+
+const chunkBytes = 4 << 20
+
+// chunk is a part of a transaction.
+type chunk struct {
+	messages []outbox.Message
+	at       []input.Position // of the messages
+	given    bool             // the input set an id, which may be a duplicate
+	last     input.Position   // of the transaction's last message so far
+	end      bool             // the transaction is complete; messages may be empty
+	err      error            // the input ended with an error; nothing else is set
+}
+
+type enqueuer struct {
+	target         scope.Scope
+	txSize         int
+	printIDs, json bool
+
+	out          *database.Opened
+	tx           *sql.Tx
+	enqueued     int // committed
+	transactions int
+	last         input.Position // committed
+	open         int            // messages in the open transaction
+	ids          []uuid.UUID
+}
+
+func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
+	if e.printIDs && e.json {
+		return cli.Usagef("print-ids and json are both set: choose one")
+	}
+	var err error
+	if e.out, err = e.target.Only(ctx, p); err != nil {
+		return err
+	}
+	defer e.out.Close()
+
+	chunks := make(chan chunk) // parse and write concurrently
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	go e.read(reading, p.Stdin, ChunkMessages, chunks) // may outlive this call: stdin may be silent
+	err = e.write(ctx, p, chunks)
+	if e.tx != nil {
+		_ = e.tx.Rollback() // the original error matters more
+	}
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, e.kept())
+	}
+	switch {
+	case e.json:
+		return cli.WriteJSON(p.Stdout, map[string]int{"enqueued": e.enqueued, "transactions": e.transactions})
+	case e.printIDs:
+		_, err = fmt.Fprintf(p.Stderr, "%s enqueued\n", cli.Messages(e.enqueued))
+	default:
+		_, err = fmt.Fprintf(p.Stdout, "%s enqueued\n", cli.Messages(e.enqueued))
+	}
+	return err
+}
+
+// kept describes what was committed before an error.
+func (e *enqueuer) kept() string {
+	if e.transactions == 0 {
+		return "nothing was enqueued"
+	}
+	return fmt.Sprintf("%s are committed (%s), nothing after them", e.last.From(1), cli.Messages(e.enqueued))
+}
+
+// read parses the input into chunks of up to most messages, until the input or ctx ends.
+func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan<- chunk) {
+	defer close(chunks)
+	payload := e.target.Limits.Payload
+	if payload == 0 {
+		payload = 1 << 20
+	}
+	var c chunk
+	size, inTx := 0, 0
+	send := func(end bool) bool {
+		c.end = end
+		select {
+		case chunks <- c:
+		case <-ctx.Done():
+			return false
+		}
+		c, size = chunk{last: c.last}, 0
+		return true
+	}
+	source, err := input.New(in, 2*payload+128<<10)
+	if err != nil {
+		if c.err = err; !errors.Is(err, io.EOF) {
+			send(false)
+		}
+		return
+	}
+	for {
+		line, at, err := source.Next()
+		if errors.Is(err, io.EOF) {
+			if inTx > 0 {
+				send(true)
+			}
+			return
+		}
+		var m outbox.Message
+		var given bool
+		if err == nil {
+			m, given, err = input.Parse(line)
+		}
+		if err != nil {
+			c = chunk{err: at.Wrap(err)}
+			send(false)
+			return
+		}
+		c.messages = append(c.messages, m)
+		c.at, c.last = append(c.at, at), at
+		c.given = c.given || given
+		size += len(line)
+		inTx++
+		end := inTx == e.txSize
+		if end {
+			inTx = 0
+		}
+		if (end || len(c.messages) == most || size >= chunkBytes) && !send(end) {
+			return
+		}
+	}
+}
+
+func (e *enqueuer) write(ctx context.Context, p *cli.Process, chunks <-chan chunk) error {
+	line, shown := p.Progress(), time.Time{}
+	defer line.Clear()
+	for {
+		var c chunk
+		var ok bool
+		select {
+		case c, ok = <-chunks:
+		case <-ctx.Done(): // the input may be silent
+			return context.Cause(ctx)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !ok:
+			return nil
+		case c.err != nil:
+			return c.err
+		}
+		if err := e.insert(ctx, c); err != nil {
+			return err
+		}
+		if c.end {
+			if err := e.commit(p, c.last); err != nil {
+				return err
+			}
+		}
+		if time.Since(shown) >= 200*time.Millisecond {
+			shown = time.Now()
+			line.Show("%s …", cli.Messages(e.enqueued+e.open))
+		}
+	}
+}
+
+func (e *enqueuer) insert(ctx context.Context, c chunk) error {
+	if len(c.messages) == 0 {
+		return nil
+	}
+	if e.tx == nil {
+		tx, err := e.out.DB().BeginTx(ctx, nil)
+		if err != nil {
+			return fmt.Errorf("begin: %w", err)
+		}
+		e.tx = tx
+	}
+	if c.given {
+		if _, err := e.tx.ExecContext(ctx, cmp.Or(e.out.Engine.Savepoint, "SAVEPOINT")+" before_chunk"); err != nil {
+			return fmt.Errorf("savepoint: %w", err)
+		}
+	}
+	ids, err := e.out.Enqueue(ctx, e.tx, c.messages...)
+	if c.given && errors.Is(err, outbox.ErrDuplicateID) {
+		return e.duplicate(ctx, c, err)
+	}
+	if err != nil {
+		return named(c, err)
+	}
+	e.open += len(c.messages)
+	if e.printIDs {
+		e.ids = append(e.ids, ids...)
+	}
+	return nil
+}
+
+// named adds the input position to an error from Enqueue.
+func named(c chunk, err error) error {
+	if invalid := (*outbox.InvalidError)(nil); errors.As(err, &invalid) {
+		return c.at[invalid.Index].Wrap(fmt.Errorf("%s %s", invalid.Field, invalid.Reason))
+	}
+	if wrong := (*outbox.RevisionError)(nil); errors.As(err, &wrong) {
+		line := c.at[wrong.Index]
+		wrong.Index = 0                             // the position replaces the index
+		return line.Wrap(errors.New(wrong.Error())) // bad input is no usage error
+	}
+	return fmt.Errorf("%s: %w", c.last.From(c.at[0].Number), err)
+}
+
+// duplicate finds the line with the duplicate id by writing the chunk again, one message at a
+// time. The transaction will be rolled back anyway.
+func (e *enqueuer) duplicate(ctx context.Context, c chunk, found error) error {
+	if _, err := e.tx.ExecContext(ctx, cmp.Or(e.out.Engine.RollbackTo, "ROLLBACK TO SAVEPOINT")+" before_chunk"); err != nil {
+		return named(c, found)
+	}
+	for i, m := range c.messages {
+		if _, err := e.out.Enqueue(ctx, e.tx, m); errors.Is(err, outbox.ErrDuplicateID) {
+			return c.at[i].Wrap(fmt.Errorf("id %s is enqueued already", m.ID))
+		} else if err != nil {
+			break
+		}
+	}
+	return named(c, found)
+}
+
+func (e *enqueuer) commit(p *cli.Process, last input.Position) error {
+	err := e.tx.Commit()
+	e.tx = nil
+	if err != nil {
+		if e.out.Dialect().Classify(err) == dialect.OutcomeUnknown {
+			return fmt.Errorf("commit of %s: it is not known whether it took effect: %w", last.From(e.last.Number+1), err)
+		}
+		return fmt.Errorf("commit of %s: %w", last.From(e.last.Number+1), err)
+	}
+	e.enqueued += e.open
+	e.open = 0
+	e.transactions++
+	e.last = last
+	if len(e.ids) == 0 {
+		return nil
+	}
+	w := bufio.NewWriter(p.Stdout)
+	for _, id := range e.ids {
+		_, _ = w.WriteString(id.String() + "\n") // Flush returns the error
+	}
+	e.ids = e.ids[:0]
+	return w.Flush()
+}

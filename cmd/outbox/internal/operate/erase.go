@@ -1,0 +1,110 @@
+package operate
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+var Erase = cli.Command{
+	Name: "erase", Summary: "remove the payloads and headers of a key's done and dead messages",
+	Help: `
+Removes the payload, headers and failure reason of a key's published, discarded and
+dead messages, for good. They keep their id, key, topic and type, and are never
+published again. Messages that are still to be delivered are left and counted. The
+audit does not record the key. It reads all parked and done messages in short steps,
+and is safe while relays run. docs/cli.md says what else may hold the data.
+
+Example:
+  outbox erase --key customer-42 --dry-run
+  outbox erase --key customer-42 --reason 'request 1187'` + scope.ChangeHelp,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var key keyFlag
+		var by actor
+		s.ChangeFlags(fs)
+		by.flags(fs)
+		fs.Var(&key, "key", "the exact `key`; '' is the empty key; required")
+		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
+		asJSON := fs.Bool("json", false, "print a JSON object with the numbers")
+		return func(ctx context.Context, p *cli.Process) error {
+			if key.given != 1 {
+				return cli.Usagef("give --key once")
+			}
+			j := scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, End: eraseAdvice}
+			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+				if *dryRun {
+					n, err := o.Erasable(ctx, key.text)
+					if err != nil {
+						return scope.Reply{}, err
+					}
+					return erasure{n, "would be erased"}.reply(), nil
+				}
+				operator, err := by.as(o)
+				if err != nil {
+					return scope.Reply{}, err
+				}
+				n, err := operator.Erase(ctx, key.text)
+				if err != nil {
+					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: %s)", err, cli.Messages(n.Erased))
+				}
+				return erasure{n, "erased"}.reply(), nil
+			}
+			return s.Run(ctx, p, j)
+		}
+	},
+}
+
+// erasure is the result for one outbox.
+type erasure struct {
+	outbox.Erasure
+	done string
+}
+
+func (e erasure) reply() scope.Reply {
+	text := cli.Messages(e.Erased) + " " + e.done
+	if e.Erasure == (outbox.Erasure{}) {
+		text += ": none has exactly this key"
+	}
+	if e.Earlier > 0 {
+		text += fmt.Sprintf(", %d erased earlier", e.Earlier)
+	}
+	if e.Left > 0 {
+		text += fmt.Sprintf(", %d left because still to be delivered", e.Left)
+	}
+	return scope.Reply{
+		JSON: map[string]int{strings.ReplaceAll(e.done, " ", "_"): e.Erased, "erased_earlier": e.Earlier, "dead": e.Dead, "left": e.Left},
+		Text: text + "\n", Weight: e.Erased + e.Left,
+	}
+}
+
+// eraseAdvice says what remains to do. It advises ids, because the audit would record a key.
+func eraseAdvice(all []scope.Outcome) (text string, _ error) {
+	some := func(field string) bool {
+		return slices.ContainsFunc(all, func(o scope.Outcome) bool {
+			n, _ := o.JSON.(map[string]int)
+			return n[field] > 0
+		})
+	}
+	if some("left") {
+		text += "Messages that are left keep their content. Erase again when they are published, or discard the parked ones first.\n"
+	}
+	if some("dead") {
+		text += "An erased dead message cannot be requeued, and may hold its key back until you discard it.\n"
+	}
+	if text != "" {
+		text += "`outbox find --key` lists the ids for `outbox discard --id`.\n"
+	}
+	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == survey.Moved }) {
+		text += "A moved outbox is not erased: erase where it went, and drop its old tables.\n"
+	}
+	return text, nil
+}

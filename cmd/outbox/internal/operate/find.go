@@ -1,0 +1,233 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+var Find = cli.Command{
+	Name: "find", Summary: "look up the state of messages by id or key",
+	Help: `
+Looks up messages among the ready, parked and done ones, and prints each state and
+its age. A replayed message has an entry for each time it was done. A message that
+is not found was never committed here, was published without retention, or was
+purged. Payloads are shown only with --payload.
+
+With --id, the latest state comes first. With --key, which must match exactly, it
+lists the key's last messages in their order. That reads all parked and done
+messages, in short steps and without a time limit.
+
+Example:
+  outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
+  outbox find --key order-42` + scope.Help,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var f filterFlags
+		var key keyFlag
+		s.ReadFlags(fs)
+		f.ids(fs)
+		fs.Var(&key, "key", "the messages of this `key`; '' is the empty key")
+		limit := fs.Int("limit", 100, "with --key: list the last `number` of messages per outbox; 0: all")
+		payload := payloadFlag(fs)
+		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key also total")
+		return func(ctx context.Context, p *cli.Process) error {
+			switch {
+			case key.given > 1 || key.given == 1 && len(f.IDs) > 0:
+				return cli.Usagef("give one --key, or ids")
+			case *limit < 0:
+				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
+			case key.given == 1:
+				return s.Run(ctx, p, findKeyJob(key.text, *limit, *payload, *asJSON))
+			case len(f.IDs) == 0:
+				return cli.Usagef("nothing is selected: give --id or --key")
+			}
+			return s.Run(ctx, p, findJob(f.IDs, *payload, *asJSON))
+		}
+	},
+}
+
+// keyFlag holds a key. It refuses nothing, because package flag would quote the key in its error.
+type keyFlag struct {
+	text  string
+	given int
+}
+
+func (k *keyFlag) String() string { return "" }
+
+func (k *keyFlag) Set(text string) error {
+	k.text = text
+	k.given++
+	return nil
+}
+
+type foundMessage struct {
+	ID           string   `json:"id"`
+	State        string   `json:"state"`
+	SinceSeconds float64  `json:"since_seconds"`
+	AgeSeconds   float64  `json:"age_seconds"`
+	Key          *string  `json:"key"`
+	Topic        string   `json:"topic"`
+	Type         string   `json:"type"`
+	Lane         int      `json:"lane"`
+	Seq          int64    `json:"seq"`
+	Attempts     int      `json:"attempts"`
+	Replay       int      `json:"replay"`
+	DueInSeconds *float64 `json:"due_in_seconds"`
+	Reason       string   `json:"reason"`
+	// EarlierFailure is the last error of a message that was eventually published.
+	EarlierFailure string `json:"earlier_failure"`
+	content
+
+	standing outbox.Standing
+}
+
+// nowhere explains why a message was not found.
+func nowhere(all []scope.Outcome) string {
+	if slices.ContainsFunc(all, scope.Outcome.Failed) {
+		return "is in none of the outboxes that answered"
+	}
+	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == survey.Moved }) {
+		return "is in none of the outboxes searched: look where the moved ones went"
+	}
+	return "is nowhere: never committed here, or published or discarded and then purged"
+}
+
+// listJob returns a job that lists found messages.
+func listJob(payload, asJSON bool) scope.Job {
+	j := scope.Job{AsJSON: asJSON, List: []string{"ID", "STATE", "SINCE", "AGE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "REPLAY", "DUE IN", "REASON", "HEADERS"}}
+	if payload {
+		j.List = append(j.List, "PAYLOAD")
+	}
+	return j
+}
+
+func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
+	j := listJob(payload, asJSON)
+	j.Long = true
+	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+		list, total, err := o.FindKey(ctx, key, limit)
+		if err != nil {
+			return scope.Reply{}, err
+		}
+		found := make([]foundMessage, len(list))
+		for i, m := range list {
+			c, _, err := o.Content(ctx, m.ID, payload && !m.Erased) // empty if it was purged meanwhile
+			if err != nil {
+				return scope.Reply{}, err
+			}
+			own := contentOf(c)
+			if m.Erased { // a later copy may not be
+				own = content{ContentType: c.ContentType, Headers: map[string]string{}, Erased: true}
+			}
+			found[i] = foundOf(m.ID, m.Standing, own)
+		}
+		r := scope.Reply{JSON: map[string]any{"messages": found, "total": total}, Rows: foundRows(p, found, payload), Weight: total}
+		if total > len(list) {
+			r.Text = fmt.Sprintf("\nthese are the last %d of %s: %s--limit 0 lists all\n", len(list), cli.Messages(total), o.Selector())
+		}
+		return r, nil
+	}
+	j.End = func(all []scope.Outcome) (string, error) {
+		switch {
+		case slices.ContainsFunc(all, func(o scope.Outcome) bool { return len(o.Rows) > 0 }):
+			return "", nil
+		case !slices.ContainsFunc(all, func(o scope.Outcome) bool { return !o.Failed() }):
+			return "", nil // nothing was searched
+		}
+		return "this key " + nowhere(all) + "\nA key must match exactly, with its prefix and case.\n", nil
+	}
+	return j
+}
+
+func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
+	j := listJob(payload, asJSON)
+	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+		return findMessages(ctx, p, o, ids, payload)
+	}
+	j.End = func(all []scope.Outcome) (string, error) {
+		found := make(map[string]bool)
+		for _, o := range all {
+			for _, row := range o.Rows {
+				found[row[0]] = true
+			}
+		}
+		var b strings.Builder
+		for _, id := range ids {
+			if !found[id.String()] {
+				fmt.Fprintln(&b, id, nowhere(all))
+			}
+		}
+		return b.String(), nil
+	}
+	return j
+}
+
+func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids []uuid.UUID, payload bool) (scope.Reply, error) {
+	found := []foundMessage{}
+	for _, id := range ids {
+		list, err := lookUp(ctx, o, id, payload)
+		if err != nil {
+			return scope.Reply{}, err
+		}
+		found = append(found, list...)
+	}
+	return scope.Reply{JSON: map[string]any{"messages": found}, Rows: foundRows(p, found, payload), Weight: len(found)}, nil
+}
+
+// foundRows returns the rows of a [listJob].
+func foundRows(p *cli.Process, found []foundMessage, payload bool) (rows [][]string) {
+	short := cli.ClipFor(p.Stdout)
+	for _, m := range found {
+		row := []string{
+			m.ID, m.State, cli.Age(m.standing.Since), cli.Age(m.standing.Age), short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn), short(cmp.Or(m.Reason, "-"), 80), short(m.headerText(), 80),
+		}
+		if payload {
+			row = append(row, short(m.payloadText(), 80))
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// lookUp returns the states of a message, latest first, each with its content.
+func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool) ([]foundMessage, error) {
+	places, err := o.Find(ctx, id)
+	if err != nil || len(places) == 0 {
+		return nil, err
+	}
+	c, ok, err := o.Content(ctx, id, payload)
+	if err != nil || !ok { // deleted meanwhile
+		return nil, err
+	}
+	found := make([]foundMessage, len(places))
+	for i, m := range places {
+		found[i] = foundOf(id, m, contentOf(c))
+	}
+	return found, nil
+}
+
+func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
+	found := foundMessage{
+		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
+		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason,
+		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, standing: m,
+	}
+	if m.State == outbox.Published {
+		if found.Reason = ""; !c.Erased {
+			found.EarlierFailure = m.Reason
+		}
+	}
+	return found
+}

@@ -1,0 +1,243 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+var Health = cli.Command{
+	Name: "health", Summary: "exit with 3 when messages have waited too long",
+	Help: `
+For alarms and probes. It reads only the tables, so it works when no relay is
+running. It exits with 3 if a ready message or an overdue retry has waited longer
+than --max-age. Dead, held and retrying messages count only with --max-dead,
+--max-held and --max-retry; without them, it lists what it left out. It says whether
+the backlog drains or stands still. If the database's clock was set back, a message
+has no age; it is late if no relay has worked on its lane within --max-age.
+
+It exits with 1 if it cannot read the tables or finds a problem that status would
+report. Run it as the relay's user: row security differs between users.
+
+Example:
+  outbox health --max-age 1m --max-dead 0 || page-somebody` + scope.Help,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		s.ReadFlags(fs)
+		maxAge := fs.Duration("max-age", time.Minute, "the longest `duration` that a ready message may have waited")
+		most := make(map[string]*int64)
+		for _, state := range troubled {
+			most[state] = fs.Int64("max-"+state, -1, "the maximum `number` of "+state+" messages; -1: no limit")
+		}
+		fs.Lookup("timeout").Usage = "exit with 1 if an outbox does not answer within this `duration`"
+		asJSON := fs.Bool("json", false, "print a JSON object: healthy, oldest_ready_seconds, dead, counted_up_to, findings, not_counted")
+		return func(ctx context.Context, p *cli.Process) error {
+			if *maxAge <= 0 || s.Timeout <= 0 {
+				return cli.Usagef("max-age and timeout must be durations above 0, for example 1m")
+			}
+			j := scope.Job{Needs: scope.NeedsTables, AsJSON: *asJSON, End: notCountedInAll, Do: func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+				return health(ctx, o, *maxAge, most)
+			}}
+			if err := s.Resolve(p); err != nil {
+				return err
+			}
+			if s.IsShop() { // each outbox has its own timeout
+				return s.Run(ctx, p, j)
+			}
+			ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("no answer from the database within %v", s.Timeout))
+			defer cancel()
+			err := s.Run(ctx, p, j)
+			if cause := context.Cause(ctx); err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return cause
+			}
+			return err
+		}
+	},
+}
+
+// troubled lists the states that have a limit of their own.
+var troubled = []string{outbox.Dead, outbox.Held, outbox.Retry}
+
+type healthReport struct {
+	Healthy            bool         `json:"healthy"`
+	OldestReadySeconds float64      `json:"oldest_ready_seconds"`
+	Dead               int64        `json:"dead"`
+	CountedUpTo        int64        `json:"counted_up_to"`
+	Findings           []string     `json:"findings"`
+	NotCounted         []notCounted `json:"not_counted"`
+}
+
+// notCounted is messages that are no finding only because their state has no limit.
+type notCounted struct {
+	State    string `json:"state"`
+	Messages int64  `json:"messages"`
+	Flag     string `json:"flag"`
+}
+
+// notCountedInAll returns a line on what the verdict leaves out, or "".
+func notCountedInAll(all []scope.Outcome) (string, error) {
+	sums, more := make(map[string]int64), make(map[string]string)
+	for _, o := range all {
+		report, _ := o.JSON.(healthReport)
+		for _, n := range report.NotCounted {
+			if sums[n.State] += n.Messages; n.Messages >= report.CountedUpTo {
+				more[n.State] = " or more"
+			}
+		}
+	}
+	var counts, flags []string
+	for _, state := range troubled {
+		if sums[state] > 0 {
+			counts, flags = append(counts, fmt.Sprintf("%d%s %s", sums[state], more[state], state)), append(flags, "--max-"+state+" 0")
+		}
+	}
+	if counts == nil {
+		return "", nil
+	}
+	return fmt.Sprintf("not counted: %s; to count them, give %s\n", strings.Join(counts, ", "), strings.Join(flags, " ")), nil
+}
+
+func health(ctx context.Context, o *database.Opened, maxAge time.Duration, most map[string]*int64) (scope.Reply, error) {
+	s, err := count(ctx, o)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	problems := o.Problems(o.Found)
+	findings := append([]string{}, problems...)
+	late, err := lateness(ctx, o.Outbox, s.Stats, maxAge)
+	if err != nil && len(problems) == 0 {
+		return scope.Reply{}, err
+	}
+	if late != "" {
+		findings = append(findings, late)
+	}
+	left := []notCounted{}
+	for _, state := range troubled {
+		switch n, limit := map[string]int64{outbox.Dead: s.Dead, outbox.Held: s.Held, outbox.Retry: s.Retry}[state], *most[state]; {
+		case limit < 0 && n > 0:
+			left = append(left, notCounted{state, n, "--max-" + state})
+		case limit >= 0 && n <= limit && n >= s.limit && s.limit < outbox.DefaultCount:
+			findings = append(findings, fmt.Sprintf("the server's time limit stopped the count of %s messages at %d, so they may exceed %d: "+
+				"raise that limit for this user, or lower --max-%s", state, n, limit, state))
+		case limit >= 0 && n > limit:
+			findings = append(findings, fmt.Sprintf("%s %s, the limit is %d: see `outbox parked --state %s`", s.text(n), state, limit, state))
+		}
+	}
+	r := scope.Reply{
+		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left},
+		Condition: survey.Condition{Stats: s.Stats}, Weight: len(findings),
+	}
+	word, lines := "unhealthy: ", slices.Clone(findings)
+	switch {
+	case len(problems) > 0:
+		err = fmt.Errorf("%w: %s", outbox.ErrNotReady, cli.Printable(strings.Join(problems, "; ")))
+	case len(findings) > 0:
+		r.State, err = "unhealthy", cli.ErrFinding // the reply names them
+	default:
+		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", cli.Age(max(s.OldestReady, 0)), s.text(s.Dead))}
+		if s.Dead > 0 {
+			lines[0] += ", which need a person: see `outbox parked --state dead`; --max-dead 0 makes them a finding"
+		}
+		if s.Held > 0 {
+			lines[0] += "; held " + s.text(s.Held)
+		}
+		if s.Retry > 0 {
+			lines[0] += "; retry " + s.text(s.Retry)
+		}
+	}
+	for i, line := range lines {
+		lines[i] = cli.Printable(line)
+	}
+	r.Text, r.Cells = word+strings.Join(lines, "\n"+word)+"\n", []string{strings.Join(lines, "; ")}
+	return r, err
+}
+
+// lateness describes messages that have waited longer than maxAge, or returns "".
+func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time.Duration) (string, error) {
+	viewer, sees := dialect.As[dialect.Viewer](o.Store())
+	switch {
+	case s.OldestReady > maxAge:
+		cause, err := "is a relay running, and does it reach the broker?", error(nil)
+		if sees {
+			cause, err = movement(ctx, o, viewer)
+		}
+		return fmt.Sprintf("the message that has waited longest, ready or overdue, has waited %s, the limit is %v; %s", cli.Age(s.OldestReady), maxAge, cause), err
+	case s.Ready == 0 || !sees:
+		return "", nil
+	}
+	idle, err := idleLanes(ctx, o, viewer, maxAge)
+	if err != nil {
+		return "", err
+	}
+	if found, err := hasAgeless(ctx, o, idle); !found {
+		return "", err
+	}
+	return fmt.Sprintf("ready messages stand still: they date from before the database's clock was set back, and no relay has worked on their lane within %v: "+
+		"start a relay, or see its log", maxAge), nil
+}
+
+// movement says whether a backlog drains, and what to do.
+func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (string, error) {
+	idle, err := idleLanes(ctx, o, viewer, survey.TooOld)
+	if err != nil {
+		return "", err
+	}
+	switch done, err := viewer.ViewDone(ctx, o.DB(), 1); {
+	case err != nil:
+		return "", fmt.Errorf("done: %w", err)
+	case len(idle) == o.Tables().Lanes:
+		return "the backlog stands still, and no relay works on it: start a relay, or see its log", nil
+	case len(done) == 0: // relays may keep nothing
+		return "no publish is on record: see the relay's log, and check that it reaches the broker", nil
+	case within(done[0].Ago, survey.TooOld):
+		return "a message was published in the last minute: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
+	}
+	return "the backlog stands still, though a relay takes lanes: see its log, and check that it reaches the broker", nil
+}
+
+// within reports whether something happened in the last d. A time that is well ahead is from
+// before a step of the clock.
+func within(ago, d time.Duration) bool { return ago > -time.Second && ago <= d }
+
+// idleLanes returns the lanes that no relay has claimed or settled within d.
+func idleLanes(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer, d time.Duration) (idle []int, err error) {
+	lanes, err := viewer.ViewLanes(ctx, o.DB())
+	if err != nil {
+		return nil, fmt.Errorf("lanes: %w", err)
+	}
+	for _, l := range lanes {
+		if !l.Served.Valid || !within(l.Served.V, d) {
+			idle = append(idle, l.Lane)
+		}
+	}
+	return idle, nil
+}
+
+// hasAgeless reports whether one of the lanes starts with a message that does not age.
+func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error) {
+	for _, lane := range lanes {
+		first, err := database.Head(ctx, o, lane)
+		if err != nil {
+			return false, err
+		}
+		if first == nil || first.Age > 0 {
+			continue
+		}
+		time.Sleep(50 * time.Millisecond) // it may be as new as the clock's last tick
+		if again, err := database.Head(ctx, o, lane); err != nil || again != nil && again.ID == first.ID && again.Age <= 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,160 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+var Migrate = cli.Command{
+	Name: "migrate", Summary: "create or upgrade the tables",
+	Help: `
+Creates the tables or upgrades them to this version's schema, and checks the result.
+It is safe to run at every start and from several processes at once. The number of
+lanes is fixed when the tables are created, and limits how much relays do in
+parallel.
+
+It also makes and reports two repairs: it raises counters that lag after a copy of
+the database, and restores the lane and meta rows after all tables were truncated.
+
+--partition-done day partitions the done table by UTC day and keeps its rows. Relays
+then drop whole days after the retention, which frees their space. See
+docs/retention.md for the requirements.
+
+--new-identity gives the outbox a new id. Run it on a copy or a restored backup that
+is used beside its original under the same names, or the two count as one outbox.
+
+Example:
+  OUTBOX_DSN=postgres://app:secret@db/shop outbox migrate --lanes 32
+  outbox migrate --config shop.yaml --all-outboxes` + scope.ChangeHelp,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		s.ChangeFlags(fs)
+		partition := partitionFlag(fs)
+		renew := fs.Bool("new-identity", false, "give the outbox a new id, to tell a copy from its original")
+		asJSON := fs.Bool("json", false, "print a JSON object: schema, prefix, applied, version, lanes, repaired, warnings, and with --partition-done partitioned")
+		return func(ctx context.Context, p *cli.Process) error {
+			j := scope.Job{Needs: scope.NeedsNothing, Changes: true, Long: true, AsJSON: *asJSON}
+			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+				return migrate(ctx, o, *partition, *renew)
+			}
+			if *partition {
+				j.Admit = canPartition
+			}
+			return s.Run(ctx, p, j)
+		}
+	},
+}
+
+// partitionFlag defines --partition-done.
+func partitionFlag(fs *flag.FlagSet) *bool {
+	partition := new(bool)
+	fs.Func("partition-done", "`day`: partition the done table by day, if the engine supports it", func(s string) error {
+		if *partition = s == "day"; !*partition {
+			return errors.New("use day")
+		}
+		return nil
+	})
+	return partition
+}
+
+// errNoPartitions refuses --partition-done.
+func errNoPartitions(e string) error {
+	return cli.Usagef("partition-done: done is one table on %s: leave it out, old messages are deleted in small steps", e)
+}
+
+// canPartition fails if e cannot partition the done table.
+func canPartition(e database.Engine, t database.Target) error {
+	store, err := bound(e, dialect.Tables{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes})
+	if err != nil {
+		return err
+	}
+	if _, ok := dialect.As[dialect.Partitioner](store); !ok {
+		return errNoPartitions(e.Name)
+	}
+	return nil
+}
+
+func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (scope.Reply, error) {
+	// Outbox.Migrate only warns if it may not apply an optional step. The command must fail.
+	applied, err := o.Store().Migrate(ctx, o.DB())
+	if err != nil {
+		return scope.Reply{}, o.Failed("migrate", err)
+	}
+	if renew {
+		if err := o.NewIdentity(ctx); err != nil {
+			return scope.Reply{}, err
+		}
+	}
+	partitioned := false
+	if partition {
+		if partitioned, err = o.PartitionDone(ctx); err != nil {
+			return scope.Reply{}, err
+		}
+	}
+	if err := o.Check(ctx); err != nil {
+		return scope.Reply{}, err
+	}
+	now, err := o.Inspect(ctx)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	version, lanes := now.Version, now.Lanes
+	gone := slices.DeleteFunc(slices.Concat(o.Found.Problems, o.Found.Warnings), func(f string) bool { return slices.Contains(now.Warnings, f) })
+	repaired, warnings := withoutRemedies(gone), append([]string{}, o.Warnings(now)...)
+	if applied == nil {
+		applied = []int{}
+	}
+	result := map[string]any{
+		"schema": now.Schema, "prefix": o.Tables().Prefix, "applied": applied, "version": version, "lanes": lanes,
+		"repaired": repaired, "warnings": warnings,
+	}
+	if partition {
+		result["partitioned"] = partitioned
+	}
+	what := "up to date already"
+	if len(applied) > 0 {
+		what = "applied " + strings.Trim(fmt.Sprint(applied), "[]")
+	} else if len(repaired) > 0 {
+		what = "repaired"
+	}
+	switch {
+	case partitioned:
+		what += "; done is in partitions now, one a day"
+	case partition:
+		what += "; done was in partitions"
+	}
+	if renew {
+		what += "; the outbox has a new identity"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "schema version %d, %d lanes: %s\n", version, lanes, what)
+	fmt.Fprintf(&b, "the tables are in %s, with prefix %s\n", cli.Printable(now.Schema), cli.Printable(o.Tables().Prefix))
+	for _, problem := range repaired {
+		fmt.Fprintf(&b, "repaired: %s\n", cli.Printable(problem))
+	}
+	for _, warning := range warnings {
+		fmt.Fprintf(&b, "warning: %s\n", cli.Printable(warning))
+	}
+	return scope.Reply{JSON: result, Text: b.String(), Weight: len(applied) + len(repaired) + len(warnings)}, nil
+}
+
+// withoutRemedies cuts the remedy, which follows the last colon, off each problem.
+func withoutRemedies(problems []string) []string {
+	causes := []string{}
+	for _, problem := range problems {
+		if i := strings.LastIndex(problem, ": "); i >= 0 {
+			problem = problem[:i]
+		}
+		causes = append(causes, problem)
+	}
+	return causes
+}

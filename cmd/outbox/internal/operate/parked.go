@@ -1,0 +1,163 @@
+package operate
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+)
+
+var Parked = cli.Command{
+	Name: "parked", Summary: "list messages that wait or need a person",
+	Help: `
+Lists parked messages and their reasons, in the order they were parked, a page at a
+time. All filters must match; without any, it lists everything. Long keys and
+reasons are shortened on a terminal, but not in a pipe. --json includes the headers,
+and with --payload the payloads.
+
+Example:
+  outbox parked --state dead --topic orders --limit 20` + scope.Help,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var f filterFlags
+		s.ReadFlags(fs)
+		f.flags(fs)
+		f.states(fs, "messages in this `state`: scheduled, retry, held or dead; may be repeated")
+		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
+		after := fs.Int64("after", 0, "list the page after this `pos`")
+		payload := payloadFlag(fs)
+		asJSON := fs.Bool("json", false, "print a JSON object: messages, and next_after if there are more")
+		return func(ctx context.Context, p *cli.Process) error {
+			if *limit < 1 || *limit > maxListed {
+				return cli.Usagef("limit is %d: give 1 to %d, and page with --after", *limit, maxListed)
+			}
+			if *payload && !*asJSON {
+				return cli.Usagef("payload needs --json: give both, or use `outbox show` for one message")
+			}
+			j := scope.Job{
+				List:   []string{"POS", "ID", "STATE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "DUE IN", "PARKED AT", "REASON"},
+				AsJSON: *asJSON, End: scope.IfNoRows("nothing is parked that matches"),
+				Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+					return parked(ctx, p, o, f.Filter, *after, *limit, *payload)
+				},
+			}
+			if *after != 0 {
+				j.Position = "after"
+			}
+			return s.Run(ctx, p, j)
+		}
+	},
+}
+
+// maxListed bounds what one page keeps in memory.
+const maxListed = 10_000
+
+type parkedMessage struct {
+	Pos          int64     `json:"pos"`
+	ID           string    `json:"id"`
+	State        string    `json:"state"`
+	Key          *string   `json:"key"`
+	Topic        string    `json:"topic"`
+	Type         string    `json:"type"`
+	Lane         int       `json:"lane"`
+	Seq          int64     `json:"seq"`
+	Revision     int64     `json:"revision"`
+	Attempts     int       `json:"attempts"`
+	Blocking     bool      `json:"blocking"`
+	DueInSeconds *float64  `json:"due_in_seconds"`
+	CreatedAt    time.Time `json:"created_at"`
+	ParkedAt     time.Time `json:"parked_at"`
+	Reason       string    `json:"reason"`
+	content
+}
+
+func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, after int64, limit int, payload bool) (scope.Reply, error) {
+	list, err := o.Parked(ctx, f, after, limit+1) // an extra row reveals a next page
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	more := len(list) > limit
+	list = list[:min(limit, len(list))]
+	var next *int64
+	if more {
+		next = &list[len(list)-1].Pos
+	}
+	r := scope.Reply{JSON: map[string]any{"messages": forJSON(list, payload), "next_after": next}}
+	if o.Name != "" && len(list) > 0 { // to rank it in its shop
+		if r.Condition.Stats, err = o.Stats(ctx); err != nil {
+			return scope.Reply{}, err
+		}
+	}
+	short := cli.ClipFor(p.Stdout)
+	for _, m := range list {
+		r.Rows = append(r.Rows, []string{
+			fmt.Sprint(m.Pos), uuid.UUID(m.ID).String(), m.State, short(keyText(m.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+			fmt.Sprint(m.Attempts), dueText(m.DueIn), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
+		})
+	}
+	if next != nil {
+		r.Text = fmt.Sprintf("\nMore: the same with %s--after %d\n", o.Selector(), *next)
+	}
+	return r, nil
+}
+
+// keyText formats a key for a table. A dash means no key.
+func keyText(key sql.Null[string]) string {
+	switch {
+	case !key.Valid:
+		return "-"
+	case key.V == "" || key.V == "-":
+		return fmt.Sprintf("%q", key.V)
+	}
+	return key.V
+}
+
+// dueText formats a due time for a table. A dash means none.
+func dueText(in sql.Null[time.Duration]) string {
+	switch {
+	case !in.Valid:
+		return "-"
+	case in.V <= 0:
+		return "now"
+	}
+	return cli.Age(in.V)
+}
+
+// keyJSON returns the key, or nil if there is none.
+func keyJSON(key sql.Null[string]) *string {
+	if !key.Valid {
+		return nil
+	}
+	return &key.V
+}
+
+func secondsJSON(in sql.Null[time.Duration]) *float64 {
+	if !in.Valid {
+		return nil
+	}
+	seconds := in.V.Seconds()
+	return &seconds
+}
+
+func forJSON(list []outbox.Parked, payload bool) []parkedMessage {
+	all := make([]parkedMessage, len(list))
+	for i, m := range list {
+		c := outbox.Content{ContentType: m.ContentType, Headers: m.Headers, Size: int64(len(m.Payload))}
+		if payload {
+			c.Payload = m.Payload
+		}
+		all[i] = parkedMessage{
+			Pos: m.Pos, ID: uuid.UUID(m.ID).String(), State: m.State, Topic: m.Topic, Type: m.Type, Lane: m.Lane, Seq: m.Seq,
+			Revision: m.Revision, Attempts: m.Attempts, Blocking: m.Blocking, CreatedAt: m.CreatedAt, ParkedAt: m.ParkedAt, Reason: m.Reason,
+			Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: contentOf(c),
+		}
+	}
+	return all
+}

@@ -1,0 +1,133 @@
+package operate
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/step"
+)
+
+var Purge = cli.Command{
+	Name: "purge", Summary: "delete done messages, or old inbox entries",
+	Help: `
+Deletes messages that were published or discarded at least --older-than ago, in
+small transactions. If done is partitioned, it first drops expired partitions and
+creates those for the coming days. It never touches ready or parked messages. Relays
+purge automatically after their --retention.
+
+With --inbox it deletes the inbox entries of all consumers instead. A message that comes
+again after its entry is gone is handled twice. So --older-than must be 168h or more, and
+longer than any redelivery, replay or consumer outage.
+
+Example:
+  outbox purge --older-than 72h --dry-run
+  outbox purge --older-than 72h
+  outbox purge --inbox --older-than 720h` + scope.ChangeHelp,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var by actor
+		s.ChangeFlags(fs)
+		by.flags(fs)
+		olderThan := time.Duration(-1)
+		fs.Func("older-than", "the minimum age, as a `duration`; 0 deletes everything; required", func(s string) error {
+			d, err := time.ParseDuration(s)
+			if err != nil || d < 0 {
+				return fmt.Errorf("give a duration of 0 or more, for example 72h; there is no unit for days")
+			}
+			olderThan = d
+			return nil
+		})
+		limit := limitFlag(fs)
+		inbox := fs.Bool("inbox", false, "delete inbox entries instead of done messages; needs the consumer's grants too")
+		dryRun := fs.Bool("dry-run", false, "count the messages without deleting them")
+		asJSON := fs.Bool("json", false, "print a JSON object with the number")
+		return func(ctx context.Context, p *cli.Process) error {
+			switch {
+			case olderThan < 0:
+				return cli.Usagef("older-than is missing: say how old, for example --older-than 72h")
+			case *inbox && *dryRun:
+				return cli.Usagef("dry-run cannot count inbox entries: leave it out, and try a small --limit first")
+			case *limit < 0:
+				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
+			}
+			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				if *dryRun {
+					return wouldPurge(ctx, o, olderThan, *limit)
+				}
+				operator, err := by.as(o)
+				if err != nil {
+					return scope.Reply{}, err
+				}
+				if *inbox {
+					return purgeInbox(ctx, operator, olderThan, *limit)
+				}
+				return purge(ctx, p, o.Store(), operator, olderThan, *limit)
+			}})
+		}
+	},
+}
+
+// purge drops expired partitions, unless there is a limit, and deletes the remaining old rows.
+func purge(ctx context.Context, p *cli.Process, store dialect.Store, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
+	var kept dialect.Partitions
+	if limit == 0 {
+		var err error
+		switch kept, err = o.KeepPartitions(ctx, olderThan); {
+		case step.OverLimit(ctx, store, err): // rows can go in smaller steps
+			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
+		case err != nil && kept.Dropped > 0:
+			return scope.Reply{}, fmt.Errorf("%w (%d partitions dropped before)", err, kept.Dropped)
+		case err != nil:
+			return scope.Reply{}, err
+		}
+	}
+	if kept.Denied {
+		p.Tell("the partitions of done are left alone: this user may not change the table; run outbox purge as its owner, once a day\n")
+	}
+	n, err := o.Purge(ctx, olderThan, limit)
+	if err != nil || !kept.Partitioned {
+		return changed("purged", n, err, "")
+	}
+	return scope.Reply{
+		JSON:   map[string]any{"purged": n, "partitions_dropped": kept.Dropped, "partitions_made": kept.Made, "partitions_denied": kept.Denied},
+		Text:   fmt.Sprintf("%s purged, %d partitions dropped, %d made\n", cli.Messages(n), kept.Dropped, kept.Made),
+		Weight: n + kept.Dropped,
+	}, nil
+}
+
+func wouldPurge(ctx context.Context, o *database.Opened, olderThan time.Duration, limit int) (scope.Reply, error) {
+	var n, most int
+	if err := new(step.Size).Do(ctx, o.Store(), outbox.DefaultCount, func(size int) (err error) {
+		most = size
+		n, err = o.Store().Purgeable(ctx, o.DB(), olderThan, most)
+		return err
+	}); err != nil {
+		return scope.Reply{}, o.Failed("purge", err)
+	}
+	what := cli.Messages(n)
+	switch {
+	case limit > 0 && limit <= n:
+		n, what = limit, cli.Messages(limit)
+	case n >= most:
+		what = fmt.Sprintf("%d or more messages", n)
+	}
+	return scope.Reply{JSON: map[string]int{"would_be_purged": n}, Text: what + " would be purged\n", Weight: n}, nil
+}
+
+func purgeInbox(ctx context.Context, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
+	n, err := o.PurgeInbox(ctx, olderThan, limit)
+	switch {
+	case err != nil && n > 0:
+		return scope.Reply{}, fmt.Errorf("%w (inbox entries purged before: %d)", err, n)
+	case err != nil:
+		return scope.Reply{}, err
+	}
+	return scope.Reply{JSON: map[string]int{"purged": n}, Text: fmt.Sprintf("inbox entries purged: %d\n", n), Weight: n}, nil
+}

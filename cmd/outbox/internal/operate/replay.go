@@ -1,0 +1,130 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+)
+
+var Replay = cli.Command{
+	Name: "replay", Summary: "publish done messages again",
+	Help: `
+Publishes messages from done again, oldest first, with the same ids and marked as a
+replay. Consumers that remove duplicates by id will skip them. Discarded messages
+are replayed only with --id or --state discarded. Give a filter, or --all.
+
+--since and --until select by the time a message was done. Give an age, measured by
+the database's clock, or a timestamp, which the local clock converts to an age.
+
+A replay runs in small transactions. If interrupted, it prints how to continue: the
+same command with --resume replays no message twice. --limit applies to each run.
+
+Example:
+  outbox replay --topic orders --since 2h --until 30m --dry-run
+  outbox replay --topic orders --since 2h --until 30m --rate 200` + scope.ChangeHelp,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var f filterFlags
+		var from, to since
+		var by actor
+		var opts outbox.ReplayOptions
+		s.ChangeFlags(fs)
+		by.flags(fs)
+		f.flags(fs)
+		f.stateOf(fs, "messages with this `outcome`: published or discarded; may be repeated; default: published, with --id both",
+			outbox.Published, outbox.Discarded)
+		fs.Var(&from, "since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z")
+		fs.Var(&to, "until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z")
+		fs.IntVar(&opts.Limit, "limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
+		fs.IntVar(&opts.Rate, "rate", 0, "replay at most this `number` of messages per second and outbox; 0: no limit")
+		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
+		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
+		asJSON := fs.Bool("json", false, "print a JSON object with the number")
+		return func(ctx context.Context, p *cli.Process) error {
+			f.Since, f.Until = from.age, to.age
+			switch {
+			case opts.Limit < 0:
+				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", opts.Limit)
+			case opts.Rate < 0:
+				return cli.Usagef("rate is %d: give a number above 0, or 0 for no bound", opts.Rate)
+			case f.Since > 0 && f.Until >= f.Since:
+				return cli.Usagef("since is not before until: nothing could match")
+			case f.IsEmpty():
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --since or --until, or --all")
+			}
+			j := scope.Job{Changes: !opts.DryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				operator, err := by.as(o)
+				if err != nil {
+					return scope.Reply{}, err
+				}
+				return replay(ctx, p, operator, f.Filter, opts, o.Selector())
+			}}
+			if opts.Resume != "" {
+				j.Position = "resume"
+			}
+			return s.Run(ctx, p, j)
+		}
+	},
+}
+
+// replay runs a replay and shows its progress on a terminal. After the first step it prints how
+// to resume, in case the process is killed.
+func replay(ctx context.Context, p *cli.Process, o *outbox.Operator, f outbox.Filter, opts outbox.ReplayOptions, selector string) (scope.Reply, error) {
+	line, total := p.Progress(), 0
+	if line.Visible() && !opts.DryRun {
+		count := opts
+		count.DryRun = true
+		count.Progress = func(n int, _ string) { line.Show("counting: %s …", cli.Messages(n)) }
+		var err error
+		if total, err = o.ReplayWith(ctx, f, count); err != nil {
+			line.Clear()
+			return scope.Reply{}, err
+		}
+	}
+	first, steps, shown := "", 0, time.Time{}
+	opts.Progress = func(n int, resume string) {
+		switch steps++; {
+		case steps == 1:
+			first = resume
+		case steps == 2 && !opts.DryRun:
+			line.Clear()
+			p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", selector, first)
+		}
+		if time.Since(shown) > 200*time.Millisecond {
+			shown = time.Now()
+			line.Show("%s", bar(n, total))
+		}
+	}
+	n, err := o.ReplayWith(ctx, f, opts)
+	line.Clear()
+	done := "replayed"
+	if opts.DryRun {
+		done = "would be replayed"
+	}
+	if broken := (*outbox.ReplayError)(nil); errors.As(err, &broken) && !opts.DryRun {
+		rest := selector
+		if opts.Limit > 0 {
+			rest += fmt.Sprintf("--limit %d ", opts.Limit-n)
+		}
+		return scope.Reply{}, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", err, cli.Messages(n), rest, broken.Resume)
+	}
+	return changed(done, n, err, "")
+}
+
+// bar returns a progress bar, or just the count if total is 0.
+func bar(n, total int) string {
+	if total == 0 {
+		return cli.Messages(n) + " …"
+	}
+	const width = 30
+	part := min(width, width*n/total)
+	return fmt.Sprintf("[%s%s] %d of %s", strings.Repeat("#", part), strings.Repeat(".", width-part), n, cli.Messages(total))
+}

@@ -1,0 +1,115 @@
+package operate
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+)
+
+var Requeue = cli.Command{
+	Name: "requeue", Summary: "try parked messages again now",
+	Help: `
+Makes dead messages due now and resets their attempts. With --state or --id it also
+applies to scheduled messages and to retries, which keep their attempts. Held
+messages follow automatically. Messages keep their order, ahead of newer ones of
+their key. Erased messages are skipped. It is safe while relays run. Give a filter,
+or --all.
+
+Example:
+  outbox requeue --topic orders --dry-run
+  outbox requeue --topic orders
+  outbox requeue --config shop.yaml --outbox billing --all` + scope.ChangeHelp,
+	Setup: changeSetup("requeued", (*outbox.Operator).Requeue, (*outbox.Outbox).Requeueable),
+}
+
+var Discard = cli.Command{
+	Name: "discard", Summary: "give up on parked messages",
+	Help: `
+Moves parked messages to done without publishing them, which releases the messages
+they held back. You can replay them until the retention ends. Without --state or
+--id it selects only dead messages. It is safe while relays run. Give a filter, or
+--all. Consumers that track revisions will wait for the discarded one; see
+docs/runbook.md.
+
+Example:
+  outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11` + scope.ChangeHelp,
+	Setup: changeSetup("discarded", (*outbox.Operator).Discard, (*outbox.Outbox).Discardable),
+}
+
+// changeSetup returns the setup for a command that changes parked messages. A dry run calls
+// count instead of change.
+func changeSetup(
+	done string,
+	change func(*outbox.Operator, context.Context, outbox.Filter, int) (int, error),
+	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error),
+) func(*flag.FlagSet) cli.Action {
+	return func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var f filterFlags
+		var by actor
+		s.ChangeFlags(fs)
+		f.flags(fs)
+		by.flags(fs)
+		f.states(fs, "messages in this `state`: scheduled, retry, held or dead; may be repeated; default: dead, and any with --id")
+		limit := limitFlag(fs)
+		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
+		asJSON := fs.Bool("json", false, "print a JSON object with the number")
+		return func(ctx context.Context, p *cli.Process) error {
+			if *limit < 0 {
+				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
+			}
+			if f.IsEmpty() {
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type or --state, or --all")
+			}
+			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+				if *dryRun {
+					n, err := count(o.Outbox, ctx, f.Filter, *limit)
+					if err != nil {
+						return scope.Reply{}, err
+					}
+					return changed("would be "+done, n, nil, whyNone(n, f.Filter, done))
+				}
+				operator, err := by.as(o)
+				if err != nil {
+					return scope.Reply{}, err
+				}
+				n, err := change(operator, ctx, f.Filter, *limit)
+				return changed(done, n, err, whyNone(n, f.Filter, done))
+			}})
+		}
+	}
+}
+
+// whyNone explains why nothing matched, if the filter is narrower than it looks.
+func whyNone(n int, f outbox.Filter, done string) string {
+	switch {
+	case n > 0:
+		return ""
+	case len(f.IDs) > 0:
+		return ": due messages are published automatically; outbox find --id ID shows a message's state"
+	case len(f.States) == 0 && done == "requeued":
+		return ": without --state only dead ones are selected, and never erased ones"
+	case len(f.States) == 0:
+		return ": without --state only dead ones are selected"
+	case !slices.ContainsFunc(f.States, func(s string) bool { return s != outbox.Held }):
+		return ": a held one follows when its key is unblocked; outbox parked --state dead --state retry lists the blockers"
+	}
+	return ""
+}
+
+// changed reports how many messages were changed, even after an error. Text output ends with
+// why.
+func changed(done string, n int, err error, why string) (scope.Reply, error) {
+	if err != nil {
+		return scope.Reply{}, fmt.Errorf("%w (%s %s before)", err, cli.Messages(n), done)
+	}
+	text := cli.Messages(n) + " " + done
+	return scope.Reply{JSON: map[string]any{strings.ReplaceAll(done, " ", "_"): n}, Text: text + why + "\n", Cells: []string{text + why}, Weight: n}, nil
+}

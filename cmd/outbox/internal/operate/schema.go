@@ -1,0 +1,130 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+var Schema = cli.Command{
+	Name: "schema", Summary: "print the DDL of the tables",
+	Help: `
+Prints the SQL that migrate runs, one step per schema version, for a DBA to read or
+run. It does not connect. The engine comes from --engine or the DSN's scheme, and
+the number of lanes from --lanes or the default. To upgrade, pass the current
+version, which outbox status shows, as --from.
+
+With --grants it instead prints the least privileges for four roles: producer,
+relay, operator and consumer. --partition-done day adds a final step that partitions
+done.
+
+Example:
+  outbox schema --engine postgres --schema shop --lanes 32 > outbox.sql
+  outbox schema --engine postgres --schema shop --lanes 32 --from 2 > upgrade.sql
+  outbox schema --engine mysql --grants`,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var t database.Target
+		t.Flags(fs)
+		name := fs.String("engine", "", "the `engine`: "+strings.Join(database.EngineNames(), ", ")+"; default: that of the DSN")
+		grants := fs.Bool("grants", false, "print the GRANT statements instead")
+		from := fs.Int("from", 0, "only the steps after this `version` of the schema")
+		partition := partitionFlag(fs)
+		asJSON := fs.Bool("json", false, "print a JSON array of steps: version, name, sql")
+		return func(_ context.Context, p *cli.Process) error {
+			return schema(p, t, *name, *from, *grants, *partition, *asJSON)
+		}
+	},
+}
+
+func schema(p *cli.Process, t database.Target, name string, from int, grants, partition, asJSON bool) error {
+	if err := t.FromEnv(p.Getenv); err != nil {
+		return err
+	}
+	if name == "" && t.DSN == "" {
+		return cli.Usagef("no engine: give --engine %s, or a DSN", strings.Join(database.EngineNames(), ", "))
+	}
+	e, err := database.EngineNamed(name)
+	if name == "" {
+		e, err = database.EngineOf(t.DSN)
+	}
+	if err != nil {
+		return err
+	}
+	store, err := bound(e, dialect.Tables{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes})
+	if err != nil {
+		return err
+	}
+	if grants {
+		return printGrants(p, e, store, asJSON)
+	}
+	steps := store.Steps()
+	newest := steps[len(steps)-1].Version
+	if from < 0 || from > newest {
+		return cli.Usagef("from is %d: give a version from 0 to %d", from, newest)
+	}
+	steps = slices.DeleteFunc(steps, func(s dialect.Step) bool { return s.Version <= from })
+	if partition {
+		partitioner, ok := dialect.As[dialect.Partitioner](store)
+		if !ok {
+			return errNoPartitions(e.Name)
+		}
+		steps = append(steps, dialect.Step{Version: newest, Name: "done in partitions", SQL: partitioner.PartitionSQL()})
+	}
+	if asJSON {
+		type step struct {
+			Version int    `json:"version"`
+			Name    string `json:"name"`
+			SQL     string `json:"sql"`
+		}
+		all := make([]step, len(steps))
+		for i, s := range steps {
+			all[i] = step{s.Version, s.Name, s.SQL}
+		}
+		return cli.WriteJSON(p.Stdout, all)
+	}
+	for i, s := range steps {
+		title := fmt.Sprintf("version %d", s.Version)
+		if i > 0 && s.Version == steps[i-1].Version {
+			title = "behind " + title
+		}
+		if _, err := fmt.Fprintf(p.Stdout, "-- %s: %s\n\n%s\n", title, s.Name, s.SQL); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON bool) error {
+	granter, ok := dialect.As[dialect.Granter](store)
+	if !ok {
+		return cli.Usagef("%s has no users to grant anything to: use file permissions instead", e.Name)
+	}
+	if asJSON {
+		return cli.WriteJSON(p.Stdout, map[string]string{"sql": granter.Grants()})
+	}
+	_, err := fmt.Fprint(p.Stdout, granter.Grants())
+	return err
+}
+
+// bound binds an engine to tables without a database.
+func bound(e database.Engine, tables dialect.Tables) (dialect.Store, error) {
+	if tables.Prefix == "" {
+		tables.Prefix = "outbox"
+	}
+	if tables.Lanes == 0 {
+		tables.Lanes = cmp.Or(e.Dialect().Capabilities().Lanes, dialect.DefaultLanes)
+	}
+	store, err := e.Dialect().Bind(tables)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", outbox.ErrInvalid, err)
+	}
+	return store, nil
+}

@@ -1,0 +1,111 @@
+package operate
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+)
+
+var Show = cli.Command{
+	Name: "show", Summary: "print one message with its headers and, on request, its payload",
+	Help: `
+Prints a ready, parked or done message. It exits with 1 if there is no such message.
+
+Example:
+  outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --payload
+  outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin` + scope.Help,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		var f filterFlags
+		s.ReadFlags(fs)
+		fs.Func("id", "the message's `id`; required", f.addID)
+		payload := payloadFlag(fs)
+		raw := fs.Bool("raw", false, "print only the payload, byte for byte")
+		asJSON := fs.Bool("json", false, "print a JSON object")
+		return func(ctx context.Context, p *cli.Process) error {
+			switch {
+			case len(f.IDs) != 1:
+				return cli.Usagef("give --id once; `outbox find` takes several")
+			case *raw && *asJSON:
+				return cli.Usagef("raw and json are both set: choose one")
+			}
+			return s.Run(ctx, p, showJob(f.IDs[0], *payload, *raw, *asJSON))
+		}
+	},
+}
+
+func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
+	j := scope.Job{AsJSON: asJSON, List: []string{}}
+	j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+		found, err := lookUp(ctx, o, id, payload || raw)
+		if len(found) == 0 {
+			return scope.Reply{}, err
+		}
+		r := scope.Reply{JSON: found[0], Weight: 1}
+		if !raw {
+			r.Rows = found[0].details()
+		}
+		return r, nil
+	}
+	j.End = func(all []scope.Outcome) (string, error) {
+		var found []foundMessage
+		for _, o := range all {
+			if m, ok := o.JSON.(foundMessage); ok {
+				found = append(found, m)
+			}
+		}
+		switch {
+		case len(found) == 0:
+			return "", fmt.Errorf("%s %s", id, nowhere(all))
+		case !raw:
+			return "", nil
+		case len(found) > 1:
+			return "", cli.Usagef("%s have this id, and raw prints one payload: choose with --outbox", cli.Outboxes(len(found)))
+		case found[0].Erased:
+			return "", fmt.Errorf("%s has no payload to print: it was erased", id)
+		}
+		return string(found[0].DataBase64), nil
+	}
+	return j
+}
+
+// details returns a row for each fact of the message.
+func (m *foundMessage) details() [][]string {
+	rows := [][]string{
+		{"id", m.ID},
+		{"state", m.State + " for " + cli.Age(m.standing.Since)},
+		{"enqueued", cli.Age(m.standing.Age) + " ago"},
+		{"topic", m.Topic},
+		{"key", keyText(m.standing.Key)},
+		{"type", m.Type},
+		{"lane", fmt.Sprint(m.Lane)},
+		{"attempts", fmt.Sprint(m.Attempts)},
+		{"replays", fmt.Sprint(m.Replay)},
+	}
+	if m.standing.DueIn.Valid {
+		rows = append(rows, []string{"due in", dueText(m.standing.DueIn)})
+	}
+	for _, row := range [][]string{{"reason", m.Reason}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
+		if row[1] != "" {
+			rows = append(rows, row)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+		rows = append(rows, []string{"header " + cli.Printable(name), m.Headers[name]})
+	}
+	rows = append(rows, []string{"content type", m.ContentType}, []string{"payload bytes", fmt.Sprint(m.PayloadBytes)})
+	if m.Erased {
+		rows = append(rows, []string{"headers", erasedText})
+	}
+	if m.DataBase64 != nil || m.Erased {
+		rows = append(rows, []string{"payload", m.payloadText()})
+	}
+	return rows
+}

@@ -1,0 +1,240 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+var Status = cli.Command{
+	Name: "status", Summary: "show what waits, what is stuck, and which relays run",
+	Help: `
+Shows the server, the schema, messages by state, what was published lately, and the
+running relays. A PROBLEM breaks a promise of the outbox; a WARNING deserves a look.
+Counting stops at a million, or sooner to fit the server's time limit, so it is cheap
+with any backlog. It needs no relay.
+
+  ready      will be published next
+  scheduled  wait for their time
+  retry      failed, will be tried again
+  held       wait behind a failed message of their key
+  dead       need a person: see parked, requeue and discard
+
+A relay holds a lane only while working on it, so an idle outbox usually has no held
+lanes. A lane is expired if its relay did not release it; any relay can take it
+over.
+
+Example:
+  outbox status --json | jq .oldest_ready_seconds
+  outbox status --config shop.yaml` + scope.Help,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var s scope.Scope
+		s.ReadFlags(fs)
+		asJSON := fs.Bool("json", false, "print a JSON object")
+		return func(ctx context.Context, p *cli.Process) error {
+			return s.Run(ctx, p, scope.Job{
+				Do: status, Needs: scope.NeedsTables, AsJSON: *asJSON,
+				Columns: []string{"READY", "OLDEST", "SCHEDULED", "RETRY", "HELD", "DEAD", "RELAYS"},
+			})
+		}
+	},
+}
+
+type statusReport struct {
+	Engine             string      `json:"engine"`
+	Server             string      `json:"server"`
+	Schema             string      `json:"schema"`
+	Prefix             string      `json:"prefix"`
+	SchemaVersion      int         `json:"schema_version"`
+	Ready              int64       `json:"ready"`
+	Scheduled          int64       `json:"scheduled"`
+	Retry              int64       `json:"retry"`
+	Held               int64       `json:"held"`
+	Dead               int64       `json:"dead"`
+	BlockedKeys        int64       `json:"blocked_keys"`
+	CountedUpTo        int64       `json:"counted_up_to"`
+	OldestReadySeconds float64     `json:"oldest_ready_seconds"`
+	Lanes              int         `json:"lanes"`
+	LanesHeld          int         `json:"lanes_held"`
+	LanesExpired       int         `json:"lanes_expired"`
+	Owners             []laneOwner `json:"owners"`
+	Problems           []string    `json:"problems"`
+	Warnings           []string    `json:"warnings"`
+	Published          published   `json:"published"`
+	// Relays is nil if the list cannot be read. RelaysError then says why.
+	Relays      []runningRelay `json:"relays"`
+	RelaysError string         `json:"relays_error,omitempty"`
+}
+
+// published is [outbox.Recent] as JSON.
+type published struct {
+	Messages      int      `json:"messages"`
+	WithinSeconds float64  `json:"within_seconds"`
+	LastSeconds   *float64 `json:"last_seconds"`
+}
+
+func publishedText(r outbox.Recent) string {
+	if !r.Last.Valid {
+		return "none on record"
+	}
+	within := "hour"
+	if r.Within < time.Hour {
+		within = cli.Age(r.Within)
+	}
+	return fmt.Sprintf("%d in the last %s, the latest %s ago", r.Published, within, cli.Age(r.Last.V))
+}
+
+// runningRelay is a relay that sends heartbeats. An idle one holds no lane.
+type runningRelay struct {
+	Owner       string  `json:"owner"`
+	Idle        bool    `json:"idle"`
+	SeenSeconds float64 `json:"seen_seconds"`
+}
+
+// addRelays adds the running relays to the report and returns their table rows. An older
+// schema or older grants lack the list, which must not cost the rest of the report.
+func (r *statusReport) addRelays(ctx context.Context, o *database.Opened) [][]string {
+	list, err := o.Relays(ctx)
+	if err != nil {
+		r.RelaysError = err.Error()
+		return [][]string{{"relays", "unknown: " + r.RelaysError}}
+	}
+	r.Relays = []runningRelay{}
+	rows := [][]string{{"relays", fmt.Sprintf("%d with a heartbeat", len(list))}}
+	for _, relay := range list {
+		state := "idle"
+		if slices.ContainsFunc(r.Owners, func(h laneOwner) bool { return h.Owner == relay.Owner }) {
+			state = "working"
+		}
+		r.Relays = append(r.Relays, runningRelay{relay.Owner, state == "idle", relay.Seen.Seconds()})
+		rows = append(rows, []string{"relay " + cli.Printable(relay.Owner), fmt.Sprintf("%s, seen %s ago", state, cli.Age(relay.Seen))})
+	}
+	return rows
+}
+
+// laneOwner is a relay with the lanes that it holds.
+type laneOwner struct {
+	Owner string `json:"owner"`
+	Lanes []int  `json:"lanes"`
+}
+
+// owners returns the holders of lanes, sorted by name.
+func owners(ctx context.Context, o *database.Opened) ([]laneOwner, error) {
+	list := []laneOwner{}
+	viewer, ok := dialect.As[dialect.Viewer](o.Store())
+	if !ok {
+		return list, nil
+	}
+	lanes, err := viewer.ViewLanes(ctx, o.DB())
+	if err != nil {
+		return nil, fmt.Errorf("lanes: %w", err)
+	}
+	held := make(map[string][]int)
+	for _, l := range lanes {
+		if l.Owner != "" && l.Left > 0 {
+			held[l.Owner] = append(held[l.Owner], l.Lane)
+		}
+	}
+	for _, owner := range slices.Sorted(maps.Keys(held)) {
+		slices.Sort(held[owner])
+		list = append(list, laneOwner{owner, held[owner]})
+	}
+	return list, nil
+}
+
+// counted is counts that stop at limit.
+type counted struct {
+	outbox.Stats
+	limit int64
+}
+
+// count counts messages. If that fails, it prefers the error of Check, which has a remedy.
+func count(ctx context.Context, o *database.Opened) (counted, error) {
+	s, limit, err := new(step.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
+	if err != nil {
+		err = cmp.Or(o.Check(ctx), o.Failed("stats", err))
+	}
+	return counted{s, limit}, err
+}
+
+// text formats n and notes if counting stopped there.
+func (c counted) text(n int64) string {
+	if n >= c.limit {
+		return fmt.Sprintf("%d or more", n)
+	}
+	return fmt.Sprint(n)
+}
+
+func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+	s, err := count(ctx, o)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	recent, err := o.Recent(ctx)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	holders, err := owners(ctx, o)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	r := statusReport{
+		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
+		Ready: s.Ready, Scheduled: s.Scheduled, Retry: s.Retry, Held: s.Held, Dead: s.Dead,
+		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(),
+		Lanes: s.LanesTotal, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
+		Problems:  append([]string{}, o.Problems(o.Found)...),
+		Warnings:  append([]string{}, o.Warnings(o.Found)...),
+		Published: published{recent.Published, recent.Within.Seconds(), secondsJSON(recent.Last)},
+	}
+	relays := r.addRelays(ctx, o)
+	rows := [][]string{
+		{"server", r.Server},
+		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, r.Schema)},
+		{"ready", s.text(r.Ready)},
+		{"oldest waits", cli.Age(s.OldestReady.Truncate(time.Millisecond))},
+		{"scheduled", s.text(r.Scheduled)},
+		{"retry", s.text(r.Retry)},
+		{"held", s.text(r.Held)},
+		{"dead", s.text(r.Dead)},
+		{"blocked keys", s.text(r.BlockedKeys)},
+		{"published", publishedText(recent)},
+		{"lanes held", fmt.Sprint(r.LanesHeld)},
+		{"lanes expired", fmt.Sprint(r.LanesExpired)},
+	}
+	for _, h := range r.Owners {
+		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
+	}
+	rows = append(rows, relays...)
+	for _, problem := range r.Problems {
+		rows = append(rows, []string{"PROBLEM", problem})
+	}
+	for _, warning := range r.Warnings {
+		rows = append(rows, []string{"WARNING", warning})
+	}
+	c := survey.Condition{Stats: s.Stats, Problems: r.Problems, Warnings: r.Warnings}
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s), Condition: c}, nil
+}
+
+// cells returns the outbox's line in the table of a shop.
+func (r *statusReport) cells(s counted) []string {
+	relays := "?"
+	if r.Relays != nil {
+		relays = fmt.Sprint(len(r.Relays))
+	}
+	note := cmp.Or(strings.Join(slices.Concat(r.Problems, r.Warnings), "; "), "-")
+	return []string{s.text(r.Ready), cli.Age(s.OldestReady), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
+}

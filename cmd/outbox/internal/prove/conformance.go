@@ -1,0 +1,299 @@
+// Package prove has the commands that test and measure a server: conformance, bench and demo.
+package prove
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/conformance"
+)
+
+var Conformance = cli.Command{
+	Name: "conformance", Summary: "test the promises on your server",
+	Help: `
+Runs the conformance suite, which tests every promise of the outbox on the server
+that --dsn names. It kills relays, cuts connections and makes brokers misbehave.
+Each scenario creates and removes its own randomly named tables, and touches no
+others. A missing --schema is created and stays. The user needs the right to create
+tables, and about 80 connections; a lower --parallel needs fewer. A run keeps the
+server busy, for under five minutes if it is idle and near. When interrupted, it
+removes its tables and writes a partial --report; a second signal skips that.
+
+It prints a line as each scenario ends. Without a terminal, it also says what is
+running after 30 silent seconds.
+
+--soak runs only the soak, for the given time: all faults at once, from one seed.
+The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full run.
+
+It exits with 3 when a promise is broken. Each failure shows the promise, what
+happened instead, and the command to repeat it. --report writes a file that you can
+attach to a ticket; it has no password, but errors in it may name the host and user.
+
+A slow server breaks no promise. A scenario that reaches --timeout or loses its
+connection is inconclusive. The command then exits with 4, unless another one failed.
+
+Example:
+  OUTBOX_DSN=postgres://user@host/test outbox conformance --short
+  outbox conformance --dsn sqlite:/tmp/try.db --scenario '^Relay/'
+  outbox conformance --soak 10m --report soak.md`,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var t database.Target
+		var c conformanceRun
+		fs.StringVar(&t.DSN, "dsn", "", "the database, for example `sqlite:try.db`; prefer OUTBOX_DSN, which the process list does not show")
+		fs.StringVar(&t.Schema, "schema", "", "the `name` of the schema for the tables; default: the session's")
+		fs.Func("move-to", "a second database for the Move scenarios, for example `sqlite:new.db`; prefer OUTBOX_TO_DSN", database.SetDSN(&c.moveTo))
+		scenario := fs.String("scenario", "", "only scenarios whose name matches this regular `expression`")
+		fs.Uint64Var(&c.seed, "seed", 0, "the `number` that seeds all random choices; default: OUTBOX_SEED, or a random one")
+		fs.BoolVar(&c.short, "short", false, "small loads")
+		fs.DurationVar(&c.soak, "soak", 0, "run only the soak, for this `time`")
+		fs.DurationVar(&c.patience, "patience", 0, "the `time` that a scenario may stand still on a working server before it fails; default 1m")
+		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive, not counting --soak; raise it for a slow server; default 10m, or ten times a longer --patience")
+		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 4, and 1 for a file")
+		list := fs.Bool("list", false, "list the scenarios and their promises, and exit")
+		fs.BoolVar(&c.asJSON, "json", false, "print the report as a JSON object at the end")
+		fs.Func("report", "write the report to this `file`, as Markdown (.md) or JSON (.json); may be repeated", func(path string) error {
+			if ending := filepath.Ext(path); ending != ".md" && ending != ".json" {
+				return errors.New("the name must end in .md or .json")
+			}
+			c.reports = append(c.reports, path)
+			return nil
+		})
+		return func(ctx context.Context, p *cli.Process) error {
+			var err error
+			if c.match, err = regexp.Compile(*scenario); err != nil {
+				return cli.Usagef("scenario is not a regular expression: %w", err)
+			}
+			switch {
+			case c.soak < 0 || c.patience < 0 || c.timeout < 0 || c.parallel < 0:
+				return cli.Usagef("soak, patience, timeout and parallel must be 0 or more")
+			case c.soak > 0 && *scenario != "":
+				return cli.Usagef("soak and scenario exclude each other: --soak runs the soak and nothing else")
+			case c.soak > 0:
+				c.match = regexp.MustCompile("^Soak/")
+			case onlySoaks(c.match):
+				c.soak = conformance.DefaultSoak
+			}
+			if *list {
+				return listScenarios(p, c.match, c.asJSON)
+			}
+			return conform(ctx, p, t, c)
+		}
+	},
+}
+
+// conformanceRun holds the options of the conformance command.
+type conformanceRun struct {
+	match          *regexp.Regexp
+	seed           uint64
+	short, asJSON  bool
+	soak, patience time.Duration
+	timeout        time.Duration
+	parallel       int
+	reports        []string
+	moveTo         string
+}
+
+// onlySoaks reports whether match selects only soak scenarios.
+func onlySoaks(match *regexp.Regexp) bool {
+	soaks := 0
+	for _, s := range conformance.Scenarios() {
+		if match.MatchString(s.Name) {
+			if !s.Soak {
+				return false
+			}
+			soaks++
+		}
+	}
+	return soaks > 0
+}
+
+// rerun returns a function that formats the command to repeat one scenario. The command takes
+// the DSN from the environment, and says so if this run used --dsn.
+func (c conformanceRun) rerun(t database.Target, getenv func(string) string) func(scenario string, seed uint64) string {
+	return func(scenario string, seed uint64) string {
+		var b strings.Builder
+		if t.DSN != getenv("OUTBOX_DSN") {
+			b.WriteString("OUTBOX_DSN=… ")
+		}
+		if c.moveTo != "" {
+			b.WriteString("OUTBOX_TO_DSN=… ")
+		}
+		fmt.Fprintf(&b, "outbox conformance --seed %d", seed)
+		if c.short {
+			b.WriteString(" --short")
+		}
+		if t.Schema != "" {
+			fmt.Fprintf(&b, " --schema %s", cli.InShell(t.Schema))
+		}
+		if c.patience > 0 {
+			fmt.Fprintf(&b, " --patience %v", c.patience)
+		}
+		if c.timeout > 10*time.Minute { // a short one would end the rerun too
+			fmt.Fprintf(&b, " --timeout %v", c.timeout)
+		}
+		if c.soak > 0 {
+			fmt.Fprintf(&b, " --soak %v", c.soak)
+			return b.String()
+		}
+		fmt.Fprintf(&b, " --scenario %s", cli.InShell("^"+regexp.QuoteMeta(scenario)+"$"))
+		return b.String()
+	}
+}
+
+func listScenarios(p *cli.Process, match *regexp.Regexp, asJSON bool) error {
+	type entry struct {
+		Name    string             `json:"name"`
+		Promise string             `json:"promise"`
+		Needs   []conformance.Need `json:"needs,omitempty"`
+	}
+	var entries []entry
+	rows := [][]string{{"SCENARIO", "PROMISE"}}
+	for _, s := range conformance.Scenarios() {
+		if match.MatchString(s.Name) {
+			entries = append(entries, entry{s.Name, s.Promise, s.Needs})
+			rows = append(rows, []string{s.Name, s.Promise})
+		}
+	}
+	if asJSON {
+		return cli.WriteJSON(p.Stdout, entries)
+	}
+	return cli.Table(p.Stdout, rows)
+}
+
+func conform(ctx context.Context, p *cli.Process, t database.Target, c conformanceRun) error {
+	e, err := t.Engine(p)
+	if err != nil {
+		return err
+	}
+	// Remove the tables even if the reader of our output goes away.
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	defer cli.IgnoreBrokenPipe()()
+	var names []string
+	for _, s := range conformance.Scenarios() {
+		if c.match.MatchString(s.Name) {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		return cli.Usagef("no scenario matches %q: --list names them", c.match)
+	}
+	for _, path := range c.reports { // fail before the long run
+		if err := writable(path); err != nil {
+			return cli.Usagef("report: %w", err)
+		}
+	}
+	target := conformance.Target{
+		Dialect: e.Dialect(), Schema: t.Schema, Seed: c.seed, Short: c.short, Soak: c.soak,
+		Patience: c.patience, Timeout: c.timeout,
+		Open:    func(context.Context) (*sql.DB, error) { return e.OpenUnbounded(t.DSN) },
+		Source:  t.DSN,
+		Network: network(e, t.DSN),
+	}
+	if dsn := cmp.Or(c.moveTo, p.Getenv("OUTBOX_TO_DSN")); dsn != "" {
+		to, err := database.EngineOf(dsn)
+		if err != nil {
+			return fmt.Errorf("move-to: %w", err)
+		}
+		target.MoveTo = &conformance.Target{
+			Dialect: to.Dialect(), Source: dsn,
+			Open: func(context.Context) (*sql.DB, error) { return to.OpenUnbounded(dsn) },
+		}
+		if to.File != nil {
+			c.parallel = cmp.Or(c.parallel, 1)
+		}
+	}
+	opts := conformance.Options{Match: c.match, Parallel: c.parallel, Rerun: c.rerun(t, p.Getenv)}
+	if e.File != nil && opts.Parallel == 0 {
+		opts.Parallel = 1 // writers of one file wait for each other
+	}
+	printer := newSuitePrinter(p, names, c.asJSON)
+	opts.OnStart, opts.OnProgress = printer.start, printer.progress
+	opts.OnResult = func(r conformance.Result) {
+		if err := printer.result(advised(r, e, opts.Parallel)); err != nil && !c.asJSON {
+			stop(fmt.Errorf("%w: %w", cli.ErrClosed, err))
+		}
+	}
+	report, err := conformance.Check(ctx, target, opts)
+	printer.close()
+	for i, r := range report.Results {
+		report.Results[i] = advised(r, e, opts.Parallel)
+	}
+	if err != nil {
+		if ctx.Err() != nil && report.Chosen > 0 { // it was interrupted
+			p.Tell("ended early, with %d of %d scenarios done (seed %d)\n", len(report.Results), report.Chosen, report.Seed)
+			err = errors.Join(err, writeReports(c.reports, report))
+		}
+		return err
+	}
+	if c.asJSON {
+		err = cli.WriteJSON(p.Stdout, report)
+	} else {
+		_, err = fmt.Fprint(p.Stdout, summary(report))
+	}
+	switch n, err := report.Counts(), errors.Join(err, writeReports(c.reports, report)); {
+	case err != nil:
+		return err
+	case n[conformance.Failed] > 0:
+		return cli.ErrFinding // already printed
+	case n[conformance.Inconclusive] > 0:
+		return cli.ErrInconclusive
+	default:
+		return nil
+	}
+}
+
+// writeReports overwrites each file with the report.
+func writeReports(paths []string, report conformance.Report) error {
+	var errs []error
+	for _, path := range paths {
+		var b bytes.Buffer
+		write := report.WriteMarkdown
+		if filepath.Ext(path) == ".json" {
+			write = func(w io.Writer) error { return cli.WriteJSON(w, report) }
+		}
+		err := write(&b)
+		if err == nil {
+			err = os.WriteFile(path, b.Bytes(), 0o666) //nolint:gosec // reports are not secret; the umask applies
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// network returns the route to the server in a URL-style DSN. It returns nil if there is none,
+// or if TLS or a token is bound to the host name.
+func network(e database.Engine, dsn string) *conformance.Network {
+	u, err := url.Parse(dsn)
+	if e.File != nil || err != nil || u.Hostname() == "" || u.Port() == "" {
+		return nil
+	}
+	if q := u.Query(); q.Get("sslmode") == "verify-full" || q.Get("tls") == "true" || q.Has("ca") || q.Get("auth") == database.RDSIAM {
+		return nil
+	}
+	through := func(addr string) string {
+		other := *u
+		other.Host = addr
+		return other.String()
+	}
+	return &conformance.Network{
+		Address: net.JoinHostPort(u.Hostname(), u.Port()),
+		Open:    func(_ context.Context, addr string) (*sql.DB, error) { return e.OpenUnbounded(through(addr)) },
+		Source:  through,
+	}
+}

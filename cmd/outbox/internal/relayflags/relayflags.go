@@ -1,0 +1,128 @@
+// Package relayflags defines the flags of outbox relay. A shop file has the same as its settings.
+package relayflags
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"strconv"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// Flags holds the values of the flags.
+type Flags struct {
+	Target  database.Target
+	Relay   relay.Config
+	Publish string
+	Source  string
+	HTTP    string
+	Topics  string
+	Tail    bool
+	Timeout time.Duration
+	Log     cli.LogFlags
+	LogKeys bool
+
+	Given            *flag.FlagSet
+	ShopFile         string
+	Connections      int
+	Sleep, WakeEvery time.Duration
+}
+
+// Define defines the flags in fs.
+func (c *Flags) Define(fs *flag.FlagSet) {
+	c.Given = fs
+	c.Target.Flags(fs)
+	duration := func(p *time.Duration, name, usage string) {
+		fs.Func(name, usage, func(s string) error {
+			d, err := time.ParseDuration(s)
+			if err != nil || d <= 0 {
+				return errors.New("give a duration above 0, for example 500ms or 15s")
+			}
+			*p = d
+			return nil
+		})
+	}
+	// optional is a duration that 0 turns off.
+	optional := func(p *time.Duration, off time.Duration, name, advice, usage string) {
+		fs.Func(name, usage, func(s string) error {
+			d, err := time.ParseDuration(s)
+			if err != nil || d < 0 {
+				return errors.New("give a duration, for example " + advice)
+			}
+			*p = cmp.Or(d, off)
+			return nil
+		})
+	}
+	fs.StringVar(&c.Publish, "publish", "", "the publisher's `URL`: stdout:, file:, discard:, http(s): or a broker; see docs/publishers.md for options")
+	fs.StringVar(&c.Source, "source", cloudevents.DefaultSource, "the `URI` reference that every CloudEvent has as its source")
+	fs.BoolVar(&c.Relay.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
+	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
+	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this relay, unique among running ones; default: host, process and a random suffix")
+	cli.NumberFlag(fs, &c.Relay.Workers, "workers", "the `number` of lanes with a backlog served at a time (default 4)")
+	cli.NumberFlag(fs, &c.Relay.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
+	fs.Func("batch-bytes", "the maximum `bytes` of payload and headers per batch (default 16777216)", func(s string) error {
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || n < 1 {
+			return errors.New("give a number of bytes above 0")
+		}
+		c.Relay.BatchBytes = n
+		return nil
+	})
+	duration(&c.Relay.Lease, "lease", "the `duration`, 1s or more, after which other relays take over a dead relay's lanes (default 15s)")
+	duration(&c.Relay.Turn, "turn", "the `duration` of one turn in a busy lane (default 2s)")
+	duration(&c.Relay.PollMin, "poll-min", "the `duration` of the first pause after a poll that found nothing (default 25ms)")
+	duration(&c.Relay.PollMax, "poll-max", "the `duration` of the longest pause between polls (default 1s)")
+	fs.BoolVar(&c.Relay.Listen, "listen", false, "also wake up on the engine's notifications, if it has any")
+	fs.BoolVar(&c.Tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/tail.md")
+	duration(&c.Relay.PublishTimeout, "publish-timeout", "the longest `duration` of one call of the publisher (default 10s)")
+	cli.NumberFlag(fs, &c.Relay.PublishConcurrency, "publish-concurrency", "the maximum `number` of concurrent publish calls per worker (default 32)")
+	cli.NumberFlag(fs, &c.Relay.PublishSize, "publish-size", "the maximum `number` of messages per publish call (default 500, webhooks 1)")
+	cli.NumberFlag(fs, &c.Relay.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message is dead (default 20; webhooks 160, about three days)")
+	duration(&c.Relay.RetryMin, "retry-min", "the maximum `duration` of the first retry's random delay; doubles with each retry (default 1s)")
+	duration(&c.Relay.RetryMax, "retry-max", "the `duration` at which the retry delay stops doubling (default 5m, webhooks 1h)")
+	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` of the first pause after the publisher was unavailable (default 500ms)")
+	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the longest pause for an unavailable publisher; a webhook's Retry-After may be longer (default 30s)")
+	fs.Func("on-dead", "`hold or pass`: whether newer messages of a dead message's key wait (default hold)", func(s string) error {
+		switch s {
+		case "hold":
+			c.Relay.OnDead = relay.HoldKey
+		case "pass":
+			c.Relay.OnDead = relay.PassKey
+		default:
+			return errors.New("use hold or pass")
+		}
+		return nil
+	})
+	optional(&c.Relay.Retention, relay.NoRetention, "retention", "72h, or 0 to keep nothing",
+		"the `duration` to keep published messages in done; 0 deletes them at once (default 24h)")
+	optional(&c.Relay.InboxRetention, 0, "inbox-retention", "720h, or 0 to keep all entries",
+		"purge all consumers' inbox entries after this `duration`, 168h or more, starting an hour after the relay; default: keep them")
+	optional(&c.Relay.Heartbeat, relay.NoHeartbeat, "heartbeat", "30s, or 0 for none",
+		"the `duration` between the heartbeats that show this relay in status; 0 sends none (default 10s)")
+	duration(&c.Relay.PurgeEvery, "purge-every", "the `duration`, 1s or more, between purges of expired messages (default 1m)")
+	duration(&c.Relay.Grace, "grace", "the `duration` that a stop waits for publishes under way (default 10s)")
+	optional(&c.Sleep, 0, "sleep", "1m, or 0 to keep polling",
+		"let the database sleep after this `duration` without work: no statement and no connection until a wake-up; default: never")
+	optional(&c.WakeEvery, 0, "wake-every", "1h, or 0 for no schedule", "with --sleep, also wake at each multiple of this `duration` on the clock; default: never")
+	fs.StringVar(&c.ShopFile, "config", "", "the shop `file` whose outboxes to serve; default: OUTBOX_CONFIG, if no DSN is given")
+	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections per database, those of --listen and --tail included (default 20 or more; with --config or --sleep 10)")
+	fs.StringVar(&c.HTTP, "http", "", "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none")
+	fs.StringVar(&c.Topics, "metric-topics", "", "the comma-separated `topics` that get their own metric label; default: none")
+	fs.BoolVar(&c.LogKeys, "log-keys", false, "log the keys of messages that failed, not only their hashes; they may be personal data")
+	c.Log.Flags(fs)
+}
+
+// OfProcess are the flags of relay that concern the whole process.
+var OfProcess = []string{"config", "connections", "http", "log-format", "log-keys", "log-level", "metric-topics", "owner", "timeout", "until-empty"}
+
+// ForFile returns the flags that parse the values of a shop file.
+func (c *Flags) ForFile() *flag.FlagSet {
+	fs := flag.NewFlagSet("", flag.ContinueOnError)
+	c.Define(fs)
+	return fs
+}

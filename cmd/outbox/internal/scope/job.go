@@ -1,0 +1,216 @@
+package scope
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+// Job is what a command does with an outbox. [scope.run] applies it to one outbox or to a shop.
+type Job struct {
+	// Do may return a reply together with an error. In a shop, calls are concurrent.
+	Do    func(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error)
+	Needs need
+	// Admit, if set, may refuse an outbox before its database is touched.
+	Admit func(database.Engine, database.Target) error
+
+	Changes  bool   // it needs consent to reach outboxes that are not named
+	Long     bool   // the timeout covers only the opening
+	Position string // a given flag that makes sense for one outbox only
+
+	AsJSON bool
+	// List is the heading of a job that lists rows, and may be empty. If it is nil, each outbox
+	// of a shop gets one line, under columns.
+	List, Columns []string
+	ByTime        bool // the first column of list is a time; the newest row goes first
+	// end, if set, returns the text that follows the output, or an error that replaces it.
+	End func([]Outcome) (string, error)
+}
+
+// need is what a job requires of an outbox.
+type need int
+
+const (
+	needsReady  need = iota
+	NeedsTables      // they may have problems
+	NeedsNothing
+)
+
+// Reply is the result of a job for one outbox.
+type Reply struct {
+	JSON any
+	Rows [][]string
+	Text string // follows the rows
+
+	// The rest matters only in a shop.
+	State     string   // default: ok
+	Cells     []string // under the job's columns; default: text
+	Weight    int      // the heavier outbox goes first, then the one in worse condition
+	Condition survey.Condition
+}
+
+// Outcome is a reply with its origin.
+type Outcome struct {
+	Reply
+	name, engine string
+	err          error
+}
+
+// Failed reports whether the job failed. A finding is not a failure.
+func (o Outcome) Failed() bool { return o.err != nil && !errors.Is(o.err, cli.ErrFinding) }
+
+// Run does the job and prints the result.
+func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
+	if err := s.Resolve(p); err != nil {
+		return err
+	}
+	if s.Timeout <= 0 {
+		return cli.Usagef("timeout must be a duration above 0, for example 10s")
+	}
+	if !s.IsShop() {
+		return s.runOne(ctx, p, j)
+	}
+	pools := make(shopfile.Pools)
+	defer pools.Close()
+	members, err := s.members(ctx, p, pools)
+	if err = cmp.Or(err, s.Check(members, j)); err != nil {
+		return err
+	}
+	all := make([]Outcome, len(members))
+	line := new(cli.ProgressLine)
+	if len(members) > screenRows {
+		line = p.Progress()
+	}
+	var mu sync.Mutex
+	done := 0
+	survey.Each(poolsOf(members), func(i int, server *survey.Server) {
+		m := members[i]
+		r, err := s.visit(ctx, p, j, m, server)
+		switch {
+		case r.State != "":
+		case err != nil && ctx.Err() != nil:
+			r.State = "skipped"
+		default:
+			r.State = survey.Condition{Err: err}.State()
+		}
+		all[i] = Outcome{r, m.Name, m.Server.Engine.Name, err}
+		mu.Lock()
+		defer mu.Unlock()
+		done++
+		line.Show("%d of %s …", done, cli.Outboxes(len(all)))
+	})
+	line.Clear()
+	if !j.Changes {
+		s.markTwins(all)
+	}
+	return j.printShop(p, all)
+}
+
+func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
+	e, err := s.Engine(p)
+	if err != nil {
+		return err
+	}
+	if err := j.refuses(database.Server{DSN: s.DSN, Engine: e}, s.Target); err != nil {
+		return err
+	}
+	o, err := s.Inspect(ctx, p)
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+	if err := j.Needs.check(ctx, o); err != nil {
+		return err
+	}
+	r, err := j.Do(ctx, p, o)
+	if err != nil && r.JSON == nil {
+		return err
+	}
+	return cmp.Or(j.print(p.Stdout, r, []Outcome{{Reply: r}}), err)
+}
+
+// visit does the job for one outbox of a shop.
+func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, server *survey.Server) (Reply, error) {
+	if errors.Is(m.Err, errNoSchema) && j.Changes && len(s.Names) == 0 { // a new shop has no tenants yet
+		return Reply{State: survey.Warning, Text: m.Err.Error()}, nil
+	}
+	if err := cmp.Or(m.Err, context.Cause(ctx)); err != nil {
+		return Reply{}, err
+	}
+	if err := j.refuses(m.Server, m.Tables); cli.IsUsage(err) {
+		return Reply{State: "failed"}, err
+	} else if err != nil {
+		return Reply{}, err
+	}
+	o, err := survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (*database.Opened, error) {
+		o, err := m.Tables.Bind(ctx, m.Server.DB, m.Server.Engine)
+		if err != nil {
+			return nil, err
+		}
+		if o.Name = m.Name; s.passesOver(o, j) {
+			return o, nil
+		}
+		return o, cmp.Or(s.once(o), j.Needs.check(ctx, o))
+	})
+	if err != nil {
+		return Reply{}, err
+	}
+	own := *p
+	own.Stderr = labeled{p.Stderr, cli.Printable(m.Name)}
+	if s.passesOver(o, j) {
+		note := cli.Printable(o.Found.Problems[0])
+		if j.List != nil {
+			own.Tell("%s\n", note)
+			return Reply{State: survey.Moved}, nil
+		}
+		return Reply{State: survey.Moved, Text: note, Condition: survey.Condition{Problems: o.Found.Problems}}, nil
+	}
+	if !j.Long {
+		return survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (Reply, error) { return j.Do(ctx, &own, o) })
+	}
+	defer time.AfterFunc(s.Timeout, func() { own.Tell("still working; an interrupt stops it and prints all results\n") }).Stop()
+	r, err := j.Do(ctx, &own, o)
+	if err != nil {
+		r.State = "failed"
+	}
+	return r, err
+}
+
+// refuses makes the checks that must precede a connection, which creates an embedded database.
+func (j Job) refuses(server database.Server, t database.Target) (err error) {
+	if j.Admit != nil {
+		err = j.Admit(server.Engine, t)
+	}
+	if err == nil && j.Needs != NeedsNothing {
+		err = server.Exists()
+	}
+	return err
+}
+
+// check names what o lacks.
+func (n need) check(ctx context.Context, o *database.Opened) error {
+	if n == needsReady && len(o.Problems(o.Found)) > 0 || n == NeedsTables && o.Found.Version == 0 {
+		return o.Check(ctx)
+	}
+	return nil
+}
+
+// labeled begins each write with a name.
+type labeled struct {
+	w    io.Writer
+	name string
+}
+
+func (l labeled) Write(line []byte) (int, error) {
+	_, err := fmt.Fprintf(l.w, "%s: %s", l.name, line)
+	return len(line), err
+}

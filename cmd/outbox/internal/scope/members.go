@@ -1,0 +1,108 @@
+package scope
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/shop"
+)
+
+const newTenantHint = "create a new tenant's tables with `outbox migrate --dsn DSN --schema NAME`"
+
+var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tables: correct it, or %s", outbox.ErrNotReady, newTenantHint)
+
+// Member is an outbox of a shop file, before it is opened.
+type Member struct {
+	Name   string
+	Server database.Server
+	Tables database.Target
+	Err    error // why it cannot be opened
+	// expand is set if the member is a schema pattern. It returns the selected outboxes.
+	expand func(context.Context) ([]Member, error)
+}
+
+// Entries returns the selected entries of the shop file. It does not connect.
+func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) {
+	file, err := shopfile.Read(s.Config)
+	if err != nil {
+		return nil, err
+	}
+	var list []Member
+	entries := make([]shop.Entry, len(file))
+	for i, e := range file {
+		m := Member{Name: e.Name, Tables: e.Flags.Target}
+		if m.Server, m.Err = pools.Open(p, e); m.Err == nil {
+			entries[i] = e.On(m.Server)
+		}
+		if pattern.Is(entries[i].Dialect, m.Tables.Schema) {
+			m.expand = func(ctx context.Context) (selected []Member, _ error) {
+				found, err := shop.Expand(ctx, entries, i)
+				if err == nil && s.explains && len(s.Names) == 0 {
+					prefix := cmp.Or(m.Tables.Prefix, outbox.DefaultPrefix)
+					if text, _ := pattern.LeftOut(ctx, entries[i].Dialect, m.Server.DB, m.Tables.Schema, prefix); text != "" {
+						p.Tell("%s: %s\n", m.Name, text)
+					}
+				}
+				if err == nil && len(found) == 0 {
+					if found, err = shop.Expand(ctx, entries[i:i+1], 0); err == nil && len(found) == 0 {
+						err = errNoSchema
+					}
+					return nil, err // or narrower entries have them all
+				}
+				for _, f := range found {
+					one := Member{Name: f.Name, Server: m.Server, Tables: m.Tables}
+					if one.Tables.Schema = f.Schema; s.selects(one) {
+						selected = append(selected, one)
+					}
+				}
+				return selected, err
+			}
+		}
+		if s.selects(m) {
+			list = append(list, m)
+		}
+	}
+	return list, nil
+}
+
+// Expand calls got with the outboxes of each entry, concurrently. A pattern that cannot be
+// expanded stays one member, with the error.
+func (s *Scope) Expand(ctx context.Context, entries []Member, got func(i int, list []Member)) {
+	survey.Each(poolsOf(entries), func(i int, server *survey.Server) {
+		m := entries[i]
+		if m.Err == nil && m.expand != nil {
+			var list []Member
+			if list, m.Err = survey.Ask(ctx, server, s.Timeout, m.expand); m.Err == nil {
+				got(i, list)
+				return
+			}
+		}
+		got(i, []Member{m})
+	})
+}
+
+// members returns the selected outboxes in the file's order.
+func (s *Scope) members(ctx context.Context, p *cli.Process, pools shopfile.Pools) ([]Member, error) {
+	s.explains = true
+	entries, err := s.Entries(p, pools)
+	lists := make([][]Member, len(entries))
+	s.Expand(ctx, entries, func(i int, list []Member) { lists[i] = list })
+	return slices.Concat(lists...), err
+}
+
+func poolsOf(members []Member) []*sql.DB {
+	pools := make([]*sql.DB, len(members))
+	for i, m := range members {
+		pools[i] = m.Server.DB
+	}
+	return pools
+}

@@ -1,0 +1,59 @@
+package serve
+
+import (
+	"context"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+// lookEvery is the time between two looks at a backlog.
+const lookEvery = 10 * time.Second
+
+// backlog is the result of a look at an outbox.
+type backlog struct {
+	waits  bool // messages are ready or due
+	stands bool // messages are ready, and no relay has moved any since the previous look
+}
+
+// laneHeads holds the id of each lane's first ready message. Unlike ages, these show progress
+// whatever the database's clock does.
+type laneHeads map[int][16]byte
+
+func (h *laneHeads) look(ctx context.Context, o *outbox.Outbox) (b backlog, err error) {
+	if b.waits, _, err = o.Store().Pending(ctx, o.DB(), ""); err != nil {
+		return b, err
+	}
+	now, moved := make(laneHeads), false
+	for lane := 0; b.waits && lane < o.Tables().Lanes; lane++ {
+		first, err := database.Head(ctx, o, lane)
+		if err != nil {
+			return b, err
+		}
+		if first != nil {
+			now[lane] = first.ID
+		}
+		if before, ok := (*h)[lane]; ok && (first == nil || first.ID != before) {
+			moved = true
+		}
+	}
+	*h, b.stands = now, len(now) > 0 && !moved
+	return b, nil
+}
+
+// counts follows a backlog through the counts of a shop, whose probes send no statements.
+type counts struct{ ready int64 }
+
+// look takes nil for counts that are unknown.
+func (c *counts) look(s *outbox.Stats) backlog {
+	if s == nil {
+		return backlog{}
+	}
+	moved := s.Ready < c.ready
+	c.ready = s.Ready
+	// An age that is not above 0 is from before a step of the clock.
+	young := s.OldestReady > 0 && s.OldestReady < survey.TooOld
+	return backlog{waits: s.Ready > 0 || s.OldestReady > 0, stands: s.Ready > 0 && !moved && !young}
+}

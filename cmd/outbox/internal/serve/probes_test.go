@@ -1,0 +1,211 @@
+package serve
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// testSite returns the site of a single relay on ob. The relay does not run, so the test feeds
+// the observer.
+func testSite(ctx context.Context, t *testing.T, ob *outbox.Outbox) (*site, relay.Observer) {
+	t.Helper()
+	f := &single{host: &host{Flags: &relayflags.Flags{Topics: "orders"}}, o: &database.Opened{Outbox: ob}}
+	s, err := newSite(ctx, f, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.close)
+	return s, f.observer
+}
+
+// ask calls a site's handler without a listener.
+func ask(t *testing.T, s *site, path string) (int, string) {
+	t.Helper()
+	w := httptest.NewRecorder()
+	s.Handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, http.NoBody))
+	return w.Code, strings.TrimSpace(w.Body.String())
+}
+
+func TestReady(t *testing.T) { bubble.Test(t, testReady) }
+
+func testReady(t *testing.T) {
+	ob := outboxtest.New(t, outbox.Config{})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	s, observer := testSite(ctx, t, ob)
+	want := func(status int, text string) {
+		t.Helper()
+		if code, body := ask(t, s, "/readyz"); code != status || body != text {
+			t.Errorf("/readyz is %d %q, want %d %q", code, body, status, text)
+		}
+	}
+	want(503, "the relay has not polled yet")
+	observer.Observe(relay.Polled{})
+	want(200, "ok")
+	if _, err := ob.DB().ExecContext(t.Context(), "DROP TABLE outbox_meta"); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(checkEvery - time.Nanosecond)
+	want(200, "ok") // the database is not asked again so soon
+	time.Sleep(time.Nanosecond)
+	want(503, "the database lacks something: see `outbox status`")
+	stop()
+	want(503, "the relay is stopping")
+	if code, _ := ask(t, s, "/healthz"); code != 200 {
+		t.Errorf("/healthz is %d while the relay stops", code)
+	}
+}
+
+// The response does not reveal the driver's error.
+func TestReadyHidesTheError(t *testing.T) {
+	c := &checks{check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
+	if got := c.database(t.Context()); got != "the database does not answer" {
+		t.Errorf("got %q", got)
+	}
+}
+
+var usualPatience = patienceOf(new(relayflags.Flags))
+
+// The pulse distinguishes a live relay from a stuck one.
+func TestPulse(t *testing.T) {
+	type events = []relay.Event // nil is a long silence
+	for name, test := range map[string]struct {
+		events        events
+		alone, inShop bool // it is stuck
+	}{
+		"no poll":          {events{nil}, true, false},
+		"idle":             {events{nil, relay.Polled{}}, false, false},
+		"database away":    {events{relay.Claimed{}, nil, relay.Erred{Op: "poll"}}, false, false},
+		"only purges":      {events{nil, relay.Purged{}, relay.Erred{Op: "purge"}}, true, false},
+		"a silent lane":    {events{relay.Claimed{}, nil, relay.Polled{}}, false, false},
+		"only calls":       {events{relay.Claimed{}, nil, relay.Attempted{}}, true, true},
+		"a long pause":     {events{relay.Claimed{}, relay.BreakerOpened{Wait: time.Hour}, nil}, true, true},
+		"lanes given back": {events{relay.Claimed{}, relay.Claimed{Lane: 1}, relay.Released{}, relay.LeaseLost{Lane: 1}, nil}, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := newPulse(usualPatience, nil)
+				for _, e := range test.events {
+					if e == nil {
+						time.Sleep(p.quiet)
+					}
+					p.Observe(e)
+				}
+				time.Sleep(p.quiet / 2)
+				if alone, inShop := p.stuck(false), p.stuck(true); (alone != "") != test.alone || (inShop != "") != test.inShop {
+					t.Errorf("stuck: %q, and in a shop %q", alone, inShop)
+				}
+			})
+		})
+	}
+}
+
+// Repeated failures make the relay unready, even though it polls.
+func TestPulseFailure(t *testing.T) {
+	denied, waiting := errors.New("permission denied"), errors.New("lock timeout")
+	type events = []relay.Event // 20 s apart
+	claim, settle := relay.Erred{Op: "claim", Err: denied}, relay.SettleRetried{Lane: 1, Err: denied}
+	surface, waits := relay.Erred{Op: "surface", Err: denied}, relay.Erred{Op: "surface", Err: waiting}
+	for name, test := range map[string]struct {
+		events events
+		want   string
+	}{
+		"none":             {events{relay.Polled{}, relay.Polled{}, relay.Polled{}}, ""},
+		"claims":           {events{claim, relay.Polled{}, claim, relay.Polled{}, claim}, "failed to claim for"},
+		"settles":          {events{settle, settle, relay.Polled{}, settle}, "failed to settle for"},
+		"reads":            {events{relay.Erred{Op: "read ready"}, relay.Claimed{}, relay.Erred{Op: "read ready"}}, "failed to read ready for"},
+		"not for long":     {events{claim, relay.Polled{}}, ""},
+		"a lane is had":    {events{claim, claim, relay.Claimed{}, claim}, ""},
+		"settled again":    {events{settle, settle, relay.Settled{Lane: 2}, settle}, ""},
+		"others' business": {events{waits, waits, waits}, ""},
+		"surfacing":        {events{surface, relay.Claimed{}, surface, waits}, "failed to surface for"},
+		"surfaced again":   {events{surface, surface, relay.Surfaced{}, surface}, ""},
+		"purges":           {events{relay.Erred{Op: "purge", Err: denied}, relay.Erred{Op: "purge", Err: denied}, relay.Polled{}}, ""},
+		"long ago":         {events{claim, claim, claim, nil, nil, nil, nil, nil, nil, nil}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				p := newPulse(usualPatience, func(err error) bool { return errors.Is(err, waiting) })
+				for _, e := range test.events {
+					if e != nil {
+						p.Observe(e)
+					}
+					time.Sleep(20 * time.Second)
+				}
+				if got := p.failure(); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+					t.Errorf("failure: %q, want %q", got, test.want)
+				}
+			})
+		})
+	}
+}
+
+// Failures that each take a long lease still form one streak.
+func TestPulseFailsSlowly(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const lease = 5 * time.Minute
+		p := newPulse(patience{between: failsEvery + lease}, nil)
+		for range 3 {
+			p.Observe(relay.Erred{Op: "read ready"})
+			time.Sleep(lease)
+		}
+		if got := p.failure(); !strings.Contains(got, "failed to read ready for 15m") {
+			t.Errorf("failure: %q", got)
+		}
+	})
+}
+
+func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
+
+func TestServersTimeoutIsNoOutage(t *testing.T) {
+	for _, server := range containers.Servers(t, "postgres") {
+		ctx, cfg := t.Context(), outbox.Config{Schema: "s" + strings.ToLower(rand.Text()[:10])}
+		open := func(option string) *outbox.Outbox {
+			d, db, err := database.Reopen(server.DSN + option)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = db.Close() })
+			o, err := outbox.New(db, d, cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return o
+		}
+		owner := open("")
+		if _, err := owner.Migrate(ctx); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = owner.DB().ExecContext(context.Background(), "DROP SCHEMA "+cfg.Schema+" CASCADE") })
+		err := owner.InTx(ctx, nil, func(_ context.Context, tx *sql.Tx) error {
+			_, err := tx.ExecContext(ctx, "LOCK "+cfg.Schema+".outbox_meta")
+			for _, limit := range []string{"lock_timeout", "statement_timeout"} {
+				o := open(map[bool]string{true: "&", false: "?"}[strings.Contains(server.DSN, "?")] + limit + "=200")
+				if plain, probe := o.Check(ctx), withinLimits(o)(ctx); plain == nil || probe != nil {
+					t.Errorf("%s: the check says %v and the probe %v, want only the check to fail", limit, plain, probe)
+				}
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,163 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/shop"
+)
+
+// shopFleet is the fleet of a relay with --config or --sleep.
+type shopFleet struct {
+	*host
+	file      *shopfile.Loader
+	refused   atomic.Bool // the file has a mistake, so an earlier one is in use
+	shop      *shop.Shop
+	views     sync.Map // a *memberView by name
+	beside    sync.WaitGroup
+	closePage func()
+}
+
+func (r *shopFleet) open(ctx context.Context) (err error) {
+	r.file = &shopfile.Loader{P: r.p, Flags: r.Flags, Stop: r.stop, Observer: &r.tally, Attach: r.attach}
+	if err := r.checkFlags(ctx); err != nil {
+		return err
+	}
+	if r.file.Served, err = r.file.Load(); err != nil { //nolint:contextcheck // it reads only files
+		return err
+	}
+	cfg := shop.Config{Connections: r.Connections, Stats: r.HTTP != "", Logger: r.logger, LogKeys: r.LogKeys}
+	r.shop, err = shop.New(cfg, shopfile.EntriesOf(r.file.Served)...)
+	return err
+}
+
+func (r *shopFleet) close() {
+	if r.closePage != nil {
+		r.closePage()
+	}
+	r.file.CloseUnused(nil)
+}
+
+func (r *shopFleet) wake(name string) bool { return r.shop.Wake(name) || name == "" }
+
+func (r *shopFleet) run(ctx context.Context) error {
+	began := time.Now()
+	r.probe(ctx)
+	var unserved error
+	if r.Relay.UntilEmpty {
+		r.beside.Go(func() {
+			if err := r.shop.AwaitEmpty(ctx); err != nil && ctx.Err() == nil {
+				unserved = fmt.Errorf("some outboxes were not served:\n%w", err)
+			}
+			r.stop(nil)
+		})
+	} else if secret.Rereadable(r.ShopFile) {
+		r.beside.Go(func() { r.follow(ctx) })
+	}
+	_ = r.shop.Run(ctx) // the first run cannot fail
+	r.beside.Wait()
+	return cmp.Or(r.stopped(ctx, began), unserved)
+}
+
+// checkFlags refuses flags that belong in the file. Without a file, it checks the database as
+// any relay does at its start.
+func (r *shopFleet) checkFlags(ctx context.Context) (err error) {
+	if r.ShopFile == "" {
+		o, err := r.Target.Open(ctx, r.p)
+		if err == nil {
+			o.Close()
+		}
+		return err
+	}
+	r.Given.Visit(func(f *flag.Flag) {
+		if !slices.Contains(relayflags.OfProcess, f.Name) {
+			err = cli.Usagef("--%s does not go with a shop file: set %[1]s there, under defaults or an outbox", f.Name)
+		}
+	})
+	return err
+}
+
+// reloadEvery is the time between reads of the shop file.
+const reloadEvery = time.Second
+
+// follow applies changes to the file and its secrets, until ctx ends.
+func (r *shopFleet) follow(ctx context.Context) {
+	var last, loaded, refused string
+	for backoff.Sleep(ctx, reloadEvery) {
+		// A half-written file may be valid too, so wait until it stays the same.
+		before := last
+		if last = r.file.Fingerprint(); last != before || last == loaded && refused == "" {
+			continue
+		}
+		list, err := r.file.Load() //nolint:contextcheck // it reads only files
+		if err == nil {
+			err = r.shop.Update(shopfile.EntriesOf(list)...)
+		}
+		r.refused.Store(err != nil)
+		switch loaded = last; {
+		case err != nil && err.Error() != refused:
+			refused = err.Error()
+			r.logger.Error("shop file is refused, the previous one stays", "error", err)
+		case err == nil && (refused != "" || !slices.Equal(list, r.file.Served)):
+			r.file.Served, refused = list, ""
+			r.logger.Info("shop file is reloaded", "entries", len(list))
+			r.probe(ctx)
+		}
+		r.file.CloseUnused(r.file.Served)
+	}
+}
+
+// probe logs what each new publisher finds at its broker.
+func (r *shopFleet) probe(ctx context.Context) {
+	for _, e := range r.file.Served {
+		prober := e.Unprobed()
+		if prober == nil {
+			continue
+		}
+		r.beside.Go(func() {
+			call, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
+			found, failure := prober.Probe(call)
+			if o, err := outbox.New(e.DB, e.Dialect, outbox.Config{}); err == nil && ctx.Err() == nil {
+				relay.NewLog(o, relay.LogConfig{Logger: r.logger.With("broker_of", e.Name)}).Observe(relay.Probed{Broker: found, Err: failure}) //nolint:contextcheck // observers take no context
+			}
+		})
+	}
+}
+
+// readLog wakes m from the write-ahead log until ctx ends.
+func (r *shopFleet) readLog(ctx context.Context, m *shop.Member, t database.Target, server database.Server, gauges *tailGauges) {
+	log, p := r.logger.With("outbox", m.Name()), *r.p
+	if p.Getenv("OUTBOX_TAIL_DSN") != "" {
+		log.Warn("OUTBOX_TAIL_DSN is ignored with a shop file, the tail uses the entry's DSN")
+	}
+	p.Getenv = func(string) string { return "" } // OUTBOX_TAIL_DSN names one server
+	for ctx.Err() == nil {
+		var stop func()
+		o, err := t.Bind(ctx, server.DB, server.Engine)
+		if err == nil {
+			stop, err = tailFrom(ctx, &p, o, m.Wake, log, gauges.observe)
+		}
+		if err == nil {
+			<-ctx.Done()
+			stop()
+			return
+		}
+		log.Warn("log is not read, polling goes on", "error", err)
+		backoff.Sleep(ctx, time.Minute)
+	}
+}

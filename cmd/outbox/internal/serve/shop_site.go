@@ -1,0 +1,134 @@
+package serve
+
+import (
+	"context"
+	"errors"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/shop"
+	"github.com/outbox-suite/outbox/telemetry"
+	"github.com/outbox-suite/outbox/ui"
+	"github.com/prometheus/client_golang/prometheus"
+	exporter "go.opentelemetry.io/otel/exporters/prometheus"
+)
+
+// memberView is what the site keeps for one outbox. A registry of its own lets its series
+// disappear with it.
+type memberView struct {
+	pulse    *pulse
+	registry *prometheus.Registry
+	counts   counts // only the site's watch uses it
+}
+
+func (r *shopFleet) measure(s *site) (err error) {
+	s.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "outbox_config_refused", Help: "Whether the shop file is wrong, so that the relay runs on an earlier one: 1 or 0.",
+	}, func() float64 { return map[bool]float64{true: 1}[r.refused.Load()] }))
+	s.unwatch, err = telemetry.WatchShop(r.shop.Status, telemetry.Config{MeterProvider: s.provider})
+	return err
+}
+
+// page returns a page that reads only while somebody looks. Metrics and probes send no statements.
+func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err error) {
+	if r.ShopFile != "" {
+		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
+		return page, err
+	}
+	o, err := r.Target.Inspect(ctx, r.p)
+	if err != nil {
+		return nil, err
+	}
+	r.closePage = o.Close
+	o.DB().SetMaxIdleConns(0) // so that the database can sleep
+	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: o.Engine.Name, Outbox: o.Outbox}}
+	page, err = ui.NewShop(func(context.Context) []ui.Member { return only }, cfg)
+	return page, cli.Usage(err)
+}
+
+// look tells each outbox's pulse what the shop has counted.
+func (r *shopFleet) look(context.Context) {
+	for _, s := range r.shop.Status() {
+		if found, ok := r.views.Load(s.Name); ok {
+			view := found.(*memberView)
+			view.pulse.saw(view.counts.look(s.Stats))
+		}
+	}
+}
+
+// stuck ignores a database that is down, since a restart would not help.
+func (r *shopFleet) stuck() string {
+	for name, view := range r.views.Range {
+		if problem := view.(*memberView).pulse.stuck(true); problem != "" {
+			return name.(string) + ": " + problem
+		}
+	}
+	return ""
+}
+
+// unready returns "" without a name if at least one outbox delivers. Errors stay in the log,
+// since they may name servers and users.
+func (r *shopFleet) unready(_ context.Context, name string) (problem string) {
+	if name != "" {
+		problem = "no outbox has this name"
+	}
+	for _, s := range r.shop.Status() {
+		if name != "" && name != s.Name || name == "" && errors.Is(s.Err, shop.ErrNoMatch) {
+			continue
+		}
+		problem = "it is not served: see the relay's log"
+		if view, ok := r.views.Load(s.Name); ok && s.Err == nil {
+			if problem = view.(*memberView).pulse.failure(); problem == "" {
+				return ""
+			}
+		}
+		problem = s.Name + ": " + problem
+	}
+	return problem
+}
+
+// attach gives an outbox its metrics, spans, probes and tail, until ctx ends.
+func (r *shopFleet) attach(ctx context.Context, m *shop.Member, flags *relayflags.Flags, server database.Server, publish string) relay.Observer {
+	view := &memberView{pulse: newPulse(patienceOf(flags), lockWaits(server.Engine.Dialect())), registry: prometheus.NewRegistry()}
+	var gauges *tailGauges
+	if flags.Tail {
+		gauges = new(tailGauges)
+		r.beside.Go(func() { r.readLog(ctx, m, flags.Target, server, gauges) })
+	}
+	if r.site == nil && r.traces == nil {
+		return nil
+	}
+	metrics, err := view.measure(ctx, m, r.telemetry(publish), gauges)
+	if err != nil {
+		r.logger.Error("outbox has no metrics", "outbox", m.Name(), "error", err)
+		return nil
+	}
+	if r.site != nil {
+		r.views.Store(m.Name(), view)
+		r.site.more.Store(view.registry, nil)
+		context.AfterFunc(ctx, func() {
+			r.site.more.Delete(view.registry)
+			r.views.CompareAndDelete(m.Name(), view)
+		})
+	}
+	return relay.Observers(view.pulse, metrics)
+}
+
+// measure puts the metrics of m into the view's registry. gauges may be nil.
+func (v *memberView) measure(ctx context.Context, m *shop.Member, cfg telemetry.Config, gauges *tailGauges) (_ relay.Observer, err error) {
+	if gauges != nil {
+		named, err := meterProvider(prometheus.WrapRegistererWith(prometheus.Labels{"outbox": m.Name()}, v.registry), exporter.WithoutTargetInfo())
+		if err == nil {
+			err = gauges.export(named)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if cfg.MeterProvider, err = meterProvider(v.registry, exporter.WithoutTargetInfo()); err != nil {
+		return nil, err
+	}
+	return telemetry.Attach(ctx, m, cfg)
+}

@@ -1,0 +1,154 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/telemetry"
+	"github.com/outbox-suite/outbox/ui"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+)
+
+// single is a fleet of one relay.
+type single struct {
+	*host
+	o         *database.Opened
+	publisher relay.Publisher
+	gauges    tailGauges
+
+	// The rest is set only with --http.
+	observer relay.Observer // feeds the pulse and the metrics
+	pulse    *pulse
+	checks   checks
+	heads    laneHeads
+}
+
+func (s *single) open(ctx context.Context) (err error) {
+	if s.o, err = s.Target.Open(ctx, s.p); err != nil {
+		if errors.Is(context.Cause(ctx), errNotEmpty) {
+			err = fmt.Errorf("no answer from the database within %v: %w", s.Timeout, err)
+		}
+		return err
+	}
+	if err := s.bound(); err != nil {
+		return err
+	}
+	s.publisher, err = broker.Open(s.p, s.Publish, s.Source, &s.Relay) //nolint:contextcheck // it reads only files
+	return err
+}
+
+// bound sizes the pool so that the relay opens at most --connections, those outside the pool
+// included.
+func (s *single) bound() error {
+	if s.Connections == 0 {
+		// A worker renews its lease while it reads or settles. The rest is for polls, purges and HTTP.
+		s.o.Reserve(2*s.Relay.Workers + 12)
+		return nil
+	}
+	pool, least, uses := s.Connections, 1, "one to deliver"
+	if s.Relay.Listen { // it keeps one of the pool's
+		least, uses = least+1, uses+", one for --listen"
+	}
+	if s.Tail {
+		pool, least, uses = pool-1, least+1, uses+", one for --tail"
+	}
+	if s.Tail && s.p.Getenv("OUTBOX_TAIL_DSN") != "" {
+		pool, least, uses = pool-1, least+1, uses+", one more for OUTBOX_TAIL_DSN"
+	}
+	if s.Connections < least {
+		return cli.Usagef("connections is %d, but this relay needs %d (%s): give more, or leave out an option", s.Connections, least, uses)
+	}
+	if s.o.Engine.File != nil { // more would only wait for the file's lock
+		pool = min(pool, cmp.Or(s.o.DB().Stats().MaxOpenConnections, pool))
+	}
+	s.o.DB().SetMaxOpenConns(pool)
+	s.o.DB().SetMaxIdleConns(pool)
+	return nil
+}
+
+func (s *single) close() {
+	if s.o != nil {
+		s.o.Close()
+	}
+}
+
+func (s *single) measure(site *site) error {
+	site.registry.MustRegister(collectors.NewDBStatsCollector(s.o.DB(), "outbox"))
+	cfg := s.telemetry(s.Publish)
+	cfg.MeterProvider = site.provider
+	metrics, err := telemetry.New(cfg)
+	if err != nil {
+		return err
+	}
+	s.pulse = newPulse(patienceOf(s.Flags), lockWaits(s.o.Dialect()))
+	s.observer, s.checks.check = relay.Observers(s.pulse, metrics), withinLimits(s.o.Outbox)
+	if site.unwatch, err = telemetry.WatchTables(s.o.Outbox, cfg); err != nil || !s.Tail {
+		return err
+	}
+	return s.gauges.export(site.provider)
+}
+
+func (s *single) page(_ context.Context, cfg ui.Config) (webPage, error) {
+	page, err := ui.New(s.o.Outbox, cfg)
+	return page, cli.Usage(err)
+}
+
+func (s *single) run(ctx context.Context) (err error) {
+	events := relay.NewLog(s.o.Outbox, relay.LogConfig{Logger: s.logger, Keys: s.LogKeys})
+	if s.site == nil && s.traces != nil {
+		if s.observer, err = telemetry.New(s.telemetry(s.Publish)); err != nil { //nolint:contextcheck // metrics belong to no request
+			return err
+		}
+	}
+	if s.Relay.Observer = relay.Observers(&s.tally, events); s.observer != nil {
+		s.Relay.Observer = relay.Observers(&s.tally, events, s.observer)
+	}
+	r, err := relay.New(s.o.Outbox, broker.StopWhenClosed(s.publisher, s.stop), s.Relay)
+	if err != nil {
+		return err
+	}
+	if s.Tail {
+		stop, err := tailFrom(ctx, s.p, s.o, r.Wake, s.logger, s.gauges.observe)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	defer TuneCollector(s.p.Getenv, s.Relay.Workers, s.Relay.BatchBytes)()
+	began := time.Now()
+	s.logger.InfoContext(ctx, "database is ready", "engine", s.o.Dialect().Name(), "server", s.o.Found.Server, "schema", s.o.Found.Schema, "lanes", s.o.Tables().Lanes)
+	if err := r.Run(ctx); err != nil {
+		return err
+	}
+	events.Flush() //nolint:contextcheck // it only logs
+	return s.stopped(ctx, began)
+}
+
+func (s *single) wake(string) bool {
+	s.o.Wake()
+	return true
+}
+
+func (s *single) stuck() string { return s.pulse.stuck(false) }
+
+// unready returns "" if the database is ready, the relay's statements succeed, and waiting
+// messages move.
+func (s *single) unready(ctx context.Context, _ string) string {
+	if !s.pulse.hasPolled() {
+		return "the relay has not polled yet"
+	}
+	return cmp.Or(s.checks.database(ctx), s.pulse.failure())
+}
+
+func (s *single) look(ctx context.Context) {
+	if b, err := s.heads.look(ctx, s.o.Outbox); err == nil { // the check and the polls report errors
+		s.pulse.saw(b)
+	}
+}

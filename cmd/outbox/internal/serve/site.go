@@ -1,0 +1,128 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/otlptranslator"
+	exporter "go.opentelemetry.io/otel/exporters/prometheus"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/resource"
+	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
+)
+
+// A site serves a fleet's metrics, probes and page.
+type site struct {
+	*webServer
+	provider *sdkmetric.MeterProvider
+	registry *prometheus.Registry
+	more     sync.Map // its keys are further registries
+	unwatch  func() error
+}
+
+// newSite returns the site of a fleet that runs until ctx ends. page may be nil.
+func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *site, err error) {
+	mux := http.NewServeMux()
+	s = &site{webServer: newWebServer(ctx, mux), registry: prometheus.NewRegistry()}
+	s.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
+	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	logTelemetryErrors(log)
+	if s.provider, err = meterProvider(s.registry); err != nil {
+		return nil, err
+	}
+	if err := f.measure(s); err != nil {
+		return nil, err
+	}
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		all := prometheus.Gatherers{s.registry}
+		for registry := range s.more.Range {
+			all = append(all, registry.(prometheus.Gatherer))
+		}
+		promhttp.HandlerFor(all, promhttp.HandlerOpts{
+			ErrorHandling: promhttp.ContinueOnError, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		}).ServeHTTP(w, r)
+	})
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, f.stuck()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if ctx.Err() != nil {
+			answer(w, "the relay is stopping")
+			return
+		}
+		answer(w, f.unready(r.Context(), r.URL.Query().Get("outbox")))
+	})
+	mux.HandleFunc("POST /wake", func(w http.ResponseWriter, r *http.Request) {
+		if !f.wake(r.URL.Query().Get("outbox")) {
+			http.Error(w, "no outbox has this name", http.StatusNotFound)
+			return
+		}
+		answer(w, "")
+	})
+	if page != nil {
+		go sample(ctx, page)
+		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+			if page.ServeHTTP(w, r); r.Method == http.MethodPost {
+				f.wake("") // an action may have made messages due
+			}
+		})
+	}
+	go watch(ctx, f)
+	return s, nil
+}
+
+// watch looks at the backlogs until ctx ends, so that /readyz knows at its first request how
+// long they have stood still.
+func watch(ctx context.Context, f fleet) {
+	for backoff.Sleep(ctx, lookEvery) {
+		call, cancel := context.WithTimeout(ctx, lookEvery)
+		f.look(call)
+		cancel()
+	}
+}
+
+func meterProvider(registry prometheus.Registerer, options ...exporter.Option) (*sdkmetric.MeterProvider, error) {
+	e, err := exporter.New(append(options, exporter.WithRegisterer(registry), exporter.WithoutScopeInfo(),
+		exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes))...)
+	if err != nil {
+		return nil, fmt.Errorf("prometheus exporter: %w", err)
+	}
+	version, _ := cli.Build()
+	r := resource.NewSchemaless(semconv.ServiceName("outbox"), semconv.ServiceVersion(version))
+	// The attributes are bounded, and a shop may have more outboxes than the default limit.
+	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(e), sdkmetric.WithCardinalityLimit(0), sdkmetric.WithResource(r)), nil
+}
+
+// serve serves in the background until close is called.
+func (s *site) serve(l net.Listener, log *slog.Logger) {
+	log.Info("http is served", "address", l.Addr().String())
+	go func() {
+		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("http is not served any more", "error", err)
+		}
+	}()
+}
+
+// close ignores errors, since the relay has ended and nothing is left to flush.
+func (s *site) close() {
+	_, _, _ = s.shutdown(), s.unwatch(), s.provider.Shutdown(context.Background())
+}
+
+func answer(w http.ResponseWriter, problem string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("Cache-Control", "no-store")
+	if problem != "" {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	} else {
+		problem = "ok"
+	}
+	_, _ = fmt.Fprintln(w, problem) // fails only if the prober is gone
+}

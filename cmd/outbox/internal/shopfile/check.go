@@ -1,0 +1,103 @@
+package shopfile
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/pattern"
+)
+
+func (s *Served) isPattern() bool { return pattern.Is(s.Dialect, s.Schema) }
+
+func (s *Served) samePrefix(other *Served) bool {
+	return cmp.Or(s.Prefix, outbox.DefaultPrefix) == cmp.Or(other.Prefix, outbox.DefaultPrefix)
+}
+
+// checkSharing refuses settings that cannot work beside the others.
+func (s *Served) checkSharing(others []*Served) error {
+	id := s.client.transactionalID()
+	if id != "" && (s.isPattern() || slices.ContainsFunc(others, func(other *Served) bool { return other.client.transactionalID() == id })) {
+		return s.file.at("publish").errorf("outboxes with the same transactional_id would fence each other: name each outbox, with an id of its own")
+	}
+	for _, other := range others {
+		if other.DB == s.DB && (other.Sleep == 0) != (s.Sleep == 0) {
+			return s.file.errorf("%s and %s share a database, so one keeps the other awake: give sleep to both or neither", other.Name, s.Name)
+		}
+		if s.finds(other) || other.finds(s) {
+			return s.file.errorf("%s and %s would both serve one outbox, because their DSNs differ: give them the same DSN, and name the tenants in schema", other.Name, s.Name)
+		}
+	}
+	return nil
+}
+
+// finds reports whether the DSNs show that the pattern of s matches an outbox that other serves
+// through another DSN. The running shop notices the cases that they do not show.
+func (s *Served) finds(other *Served) bool {
+	switch {
+	case s.DB == other.DB || s.site.Server == "" || s.site.Server != other.site.Server || !s.samePrefix(other) || !s.isPattern():
+		return false
+	case !other.isPattern():
+		return pattern.Match(s.Schema, cmp.Or(other.Schema, other.site.Schema))
+	}
+	// Some poolers choose the database by the user, so equal patterns may be shards.
+	schema, _ := pattern.Example([]string{s.Schema, other.Schema}, nil)
+	return schema != "" && s.Schema != other.Schema
+}
+
+// nameSchema gives s the schema that its DSN implies, if a pattern of the file matches that. The
+// pattern then leaves the schema alone even while s cannot log in.
+func (s *Served) nameSchema(entries []*Entry) {
+	if s.Schema == "" && s.site.Only && slices.ContainsFunc(entries, func(e *Entry) bool { return pattern.Match(e.Flags.Target.Schema, s.site.Schema) }) {
+		s.Schema = s.site.Schema
+	}
+}
+
+// checkOverlaps refuses two patterns that send a schema to different places if neither is narrower.
+func checkOverlaps(list []*Served) error {
+	patterns := slices.DeleteFunc(slices.Clone(list), func(e *Served) bool { return !e.isPattern() })
+	for i, b := range patterns {
+		for _, a := range patterns[:i] {
+			if a.DB != b.DB || !a.samePrefix(b) || a.publish == b.publish && a.file.Flags.Source == b.file.Flags.Source {
+				continue
+			}
+			switch schema, err := undecided(a, b, list); {
+			case err != nil:
+				return b.file.at("schema").errorf("%s and %s: %w", a.Name, b.Name, err)
+			case schema != "":
+				return b.file.at("schema").errorf("%s and %s both match a schema such as %s, and neither is narrower: change one so that it is, or add an entry for the overlap",
+					a.Name, b.Name, cli.Printable(schema))
+			}
+		}
+	}
+	return nil
+}
+
+// undecided returns a schema that both patterns match and that no narrower entry takes, or "".
+func undecided(a, b *Served, list []*Served) (string, error) {
+	both := []string{a.Schema, b.Schema}
+	if schema, err := pattern.Example(both, nil); schema == "" || pattern.Narrower(a.Schema, b.Schema) || pattern.Narrower(b.Schema, a.Schema) {
+		return "", err
+	}
+	var taken []string
+	for _, e := range list {
+		if e.DB == a.DB && e.samePrefix(a) && e.isPattern() && pattern.Narrower(e.Schema, a.Schema) && pattern.Narrower(e.Schema, b.Schema) {
+			taken = append(taken, e.Schema)
+		}
+	}
+	return pattern.Example(both, taken)
+}
+
+// blame returns the line of the setting that err is about, or else the entry's.
+func (e *Entry) blame(err error) place {
+	for _, key := range slices.Sorted(maps.Keys(e.settings)) {
+		name := ": " + strings.ReplaceAll(key, "-", " ")
+		if strings.Contains(err.Error(), name+" is ") || strings.Contains(err.Error(), name+" has ") {
+			return e.at(key)
+		}
+	}
+	return e.place
+}

@@ -1,0 +1,67 @@
+package shopfile
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+)
+
+//go:embed shop.example.yaml
+var exampleShopFile string
+
+var Command = cli.Command{
+	Name: "config", Summary: "print an example of a shop file, or check one",
+	Args: "example|check", Words: []string{"example", "check"},
+	Help: `
+A shop file names many outboxes, for the flag --config of relay, status and other
+commands. See docs/shop.md.
+
+example prints a file to start from.
+
+check reads a file and its secrets as a relay does, but connects to nothing. It
+lists the entries, or names each mistake with its line and exits with 2.
+
+Example:
+  outbox config example > shop.yaml
+  outbox config check --config shop.yaml`,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		path := fs.String("config", "", "the shop `file` to check; default: OUTBOX_CONFIG")
+		return func(_ context.Context, p *cli.Process) error {
+			if fs.Arg(0) == "example" {
+				_, err := io.WriteString(p.Stdout, exampleShopFile)
+				return err
+			}
+			return checkShopFile(p, cmp.Or(*path, p.Getenv("OUTBOX_CONFIG")))
+		}
+	},
+}
+
+func checkShopFile(p *cli.Process, path string) error {
+	if path == "" {
+		return cli.Usagef("no file: give --config or set OUTBOX_CONFIG")
+	}
+	r := &Loader{Flags: &relayflags.Flags{ShopFile: path}, P: p, dry: true}
+	defer r.CloseUnused(nil)
+	list, err := r.Load()
+	if err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(p.Stdout, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(w, "OUTBOX\tENGINE\tSCHEMA\tPUBLISHER") // Flush reports errors
+	for _, e := range list {
+		if strings.Contains(e.Schema, "%") {
+			p.Tell("%v\n", e.file.at("schema").errorf("%% is taken as part of the schema's name: write * for a pattern"))
+		}
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Name, e.Dialect.Name(), cmp.Or(e.Schema, "-"), broker.System(e.client.url))
+	}
+	return w.Flush()
+}

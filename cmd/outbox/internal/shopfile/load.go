@@ -1,0 +1,188 @@
+package shopfile
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/shop"
+)
+
+// A Loader turns a shop file into entries that a shop can serve. It is not safe for concurrent use.
+type Loader struct {
+	P     *cli.Process
+	Flags *relayflags.Flags // of the process; without --config they describe the only entry
+	dry   bool              // only check the file
+
+	Stop     context.CancelCauseFunc // called when standard output is closed
+	Observer relay.Observer          // of all relays
+	// attach becomes [shop.Entry.Attach], and also gets the entry's flags, database and publisher.
+	Attach func(ctx context.Context, m *shop.Member, flags *relayflags.Flags, server database.Server, publish string) relay.Observer
+
+	Served  []*Served // the entries in use, which the caller sets
+	pools   Pools
+	clients []*client
+}
+
+// Served is an entry of a shop file with its pool and publisher.
+type Served struct {
+	shop.Entry
+	file    *Entry
+	client  *client
+	publish string // as given
+	site    database.Site
+}
+
+// EntriesOf returns the entries for package shop.
+func EntriesOf(list []*Served) (entries []*shop.Entry) {
+	for _, e := range list {
+		entries = append(entries, &e.Entry)
+	}
+	return entries
+}
+
+// read returns the entries of the shop file, or the one that the flags describe.
+func (l *Loader) read() ([]*Entry, error) {
+	if l.Flags.ShopFile != "" {
+		return Read(l.Flags.ShopFile)
+	}
+	return []*Entry{{Name: "default", Flags: *l.Flags, settings: map[string]setting{
+		"dsn": {key: "dsn", value: l.Flags.Target.DSN}, "publish": {key: "publish", value: l.Flags.Publish},
+	}}}, nil
+}
+
+// Load reads and checks the entries, and connects to nothing. It reuses the entries, pools
+// and publishers that have not changed.
+func (l *Loader) Load() (list []*Served, err error) {
+	entries, err := l.read()
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, e := range entries {
+		served, err := l.loadEntry(e, entries)
+		if err == nil {
+			err = served.checkSharing(list)
+		}
+		if err != nil {
+			if errs = appendNew(errs, err); len(errs) > maxMistakes {
+				break
+			}
+			continue
+		}
+		list = append(list, served)
+	}
+	errs = append(errs, checkOverlaps(list))
+	_, err = shop.New(shop.Config{}, EntriesOf(list)...)
+	if wrong, ok := errors.AsType[*shop.EntryError](err); ok {
+		errs = append(errs, list[wrong.Index].file.errorf("%w", err))
+	}
+	return list, errors.Join(errs...)
+}
+
+func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
+	server, err := l.pool(e)
+	if err != nil {
+		return nil, err
+	}
+	s := &Served{Entry: e.On(server), file: e, site: server.Site()}
+	s.Relay = e.Flags.Relay
+	s.nameSchema(all)
+	if err := l.connect(s); err != nil {
+		return nil, err
+	}
+	client := s.client
+	for _, old := range l.Served {
+		if old.Name == e.Name && old.DB == server.DB && old.client == client && old.publish == s.publish && old.Schema == s.Schema &&
+			maps.EqualFunc(old.file.settings, e.settings, func(a, b setting) bool { return a.value == b.value }) {
+			old.file = e // its lines may have moved
+			return old, nil
+		}
+	}
+	s.Lanes, s.Sleep, s.WakeEvery = e.Flags.Target.Lanes, e.Flags.Sleep, e.Flags.WakeEvery
+	s.Publisher = client.publisher
+	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = l.Flags.Relay.Owner, false, l.Observer
+	s.Relay.PublishSize = cmp.Or(s.Relay.PublishSize, client.defaults.PublishSize)
+	s.Attach = func(ctx context.Context, m *shop.Member) relay.Observer {
+		return l.Attach(ctx, m, &e.Flags, server, s.publishOf(m.Schema()))
+	}
+	switch {
+	case !e.Flags.Tail:
+	case server.Engine.Name != "postgres":
+		return nil, e.at("tail").errorf("tail needs PostgreSQL: remove it")
+	case s.Sleep > 0:
+		return nil, e.at("tail").errorf("tail does not work with sleep: remove one")
+	case s.isPattern():
+		return nil, e.at("tail").errorf("tail does not work with a pattern: name one schema, or use listen")
+	}
+	if server.Engine.Name == "mysql" && s.site.Server != "" && s.site.Schema == "" {
+		return nil, e.at("dsn").errorf("dsn names no database: add one that the user may use, even with schema")
+	}
+	if err := s.Check(); err != nil {
+		return nil, e.blame(err).errorf("%w", err)
+	}
+	return s, nil
+}
+
+// pool returns the database of e.
+func (l *Loader) pool(e *Entry) (database.Server, error) {
+	if l.pools == nil {
+		l.pools = make(Pools)
+	}
+	known := len(l.pools)
+	s, err := l.pools.Open(l.P, e)
+	if err != nil || len(l.pools) == known {
+		return s, err
+	}
+	if s.Exists() != nil { // wait for the file, and do not create it
+		option := "?mode=rw"
+		if strings.Contains(s.DSN, "?") {
+			option = "&mode=rw"
+		}
+		if db, err := s.Engine.Open(s.DSN + option); err == nil {
+			_ = s.DB.Close()
+			s.DB, l.pools[s.DSN] = db, db
+		}
+	}
+	s.DB.SetMaxOpenConns(cmp.Or(l.Flags.Connections, 10))
+	s.DB.SetMaxIdleConns(cmp.Or(l.Flags.Connections, 10))
+	return s, nil
+}
+
+// CloseUnused closes the pools and publishers that no entry of list uses. Nothing is pending
+// in them, so it ignores errors.
+func (l *Loader) CloseUnused(list []*Served) {
+	for dsn, db := range l.pools {
+		if !slices.ContainsFunc(list, func(e *Served) bool { return e.DB == db }) {
+			_ = db.Close()
+			delete(l.pools, dsn)
+		}
+	}
+	l.clients = slices.DeleteFunc(l.clients, func(c *client) bool {
+		unused := !slices.ContainsFunc(list, func(e *Served) bool { return e.client == c })
+		if unused {
+			c.close()
+		}
+		return unused
+	})
+}
+
+// Fingerprint returns the text of the shop file and of the files with its URLs.
+func (l *Loader) Fingerprint() string {
+	text, _ := secret.ReadBytes(l.Flags.ShopFile, maxSize) // load reports errors
+	for _, e := range l.Served {
+		dsn, _ := e.file.url(l.P, "dsn")
+		publish, _ := e.file.url(l.P, "publish")
+		text = fmt.Appendln(text, dsn, publish)
+	}
+	return string(text)
+}

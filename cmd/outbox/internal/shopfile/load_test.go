@@ -1,0 +1,29 @@
+package shopfile
+
+import (
+	"testing"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+)
+
+func TestSchemaInPrefix(t *testing.T) {
+	t.Parallel()
+	r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: cmdtest.File(t, `
+defaults: {dsn: 'postgres://db.invalid/x', publish: 'kafka://k.invalid?prefix=app.{schema}.', source: '/t/{schema}'}
+outboxes: {tenants: {schema: t*}, own: {schema: own}}`)}}
+	defer r.CloseUnused(nil)
+	list, err := r.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := list[0]
+	if len(r.clients) != 1 || e.client.url != "kafka://k.invalid?prefix=app." || e.Relay.Prefix != "{schema}." || e.Relay.Source != "/t/{schema}" {
+		t.Errorf("%d clients, URL %s, prefix %s, source %s", len(r.clients), e.client.url, e.Relay.Prefix, e.Relay.Source)
+	}
+	if got := broker.Telemetry(e.publishOf("t1")).Destination("orders"); got != "app.t1.orders" {
+		t.Errorf("spans name the destination %s", got)
+	}
+}

@@ -1,0 +1,227 @@
+package shopfile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"go.yaml.in/yaml/v3"
+)
+
+// reader collects the mistakes in a shop file.
+type reader struct {
+	path  string
+	errs  []error
+	flags *flag.FlagSet // for trying values
+	// read holds the settings of each node, so that aliases cost no more than their text. The
+	// value is nil while the node is being read.
+	read map[*yaml.Node]map[string]setting
+}
+
+func (r *reader) failf(line int, format string, args ...any) {
+	if !r.gaveUp() {
+		r.errs = appendNew(r.errs, place{r.path, max(line, 1)}.errorf(format, args...))
+	}
+}
+
+func (r *reader) gaveUp() bool { return len(r.errs) >= maxMistakes }
+
+// appendNew adds err unless errs has it. A mistake in the defaults shows in every entry.
+func appendNew(errs []error, err error) []error {
+	if slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
+		return errs
+	}
+	return append(errs, err)
+}
+
+// parse returns the root of the only document, or nil.
+func (r *reader) parse(data []byte) (root *yaml.Node) {
+	for d := yaml.NewDecoder(bytes.NewReader(data)); ; {
+		var document yaml.Node
+		switch err := d.Decode(&document); {
+		case errors.Is(err, io.EOF):
+			if root == nil {
+				r.failf(1, "the file is empty: `outbox config example` prints one to start from")
+			}
+			return root
+		case err != nil:
+			line := 0
+			if m := yamlError.FindStringSubmatch(err.Error()); m != nil {
+				line, _ = strconv.Atoi(m[1])
+			}
+			r.failf(line, `not valid YAML: %s: save it as UTF-8, indent with spaces, and quote values such as "stdout:" and "*_eu"`, yamlError.ReplaceAllString(err.Error(), ""))
+			return nil
+		case document.Content[0].Tag == "!!null":
+		case root != nil:
+			r.failf(document.Line, "a second document begins: put all outboxes in one")
+			return nil
+		default:
+			root = document.Content[0]
+		}
+	}
+}
+
+// yamlPair is an item of a mapping.
+type yamlPair struct{ key, value *yaml.Node }
+
+// pairs returns the items of a mapping, with aliases resolved.
+func (r *reader) pairs(n *yaml.Node, form string) (pairs []yamlPair) {
+	if n.Kind != yaml.MappingNode && n.Tag != "!!null" {
+		r.failf(n.Line, "expected lines of the form %s", form)
+		return nil
+	}
+	seen := make(map[string]int)
+	for item := range slices.Chunk(n.Content, 2) {
+		key, value := item[0], item[1]
+		if len(key.Value) > maxValue || len(cmp.Or(value.Alias, value).Value) > maxValue {
+			r.failf(key.Line, "a name or value has more than %d KiB: shorten it", maxValue>>10)
+			continue
+		}
+		if value.Alias != nil {
+			value = value.Alias
+		}
+		if first, twice := seen[key.Value]; twice {
+			r.failf(key.Line, "%s is also in line %d: give it once", cli.Shown(key.Value), first)
+			continue
+		}
+		seen[key.Value] = key.Line
+		pairs = append(pairs, yamlPair{key, value})
+	}
+	return pairs
+}
+
+func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
+	defaults := make(map[string]setting)
+	var outboxes []yamlPair
+	for _, p := range r.pairs(root, "`defaults:` and `outboxes:`") {
+		switch key := p.key.Value; {
+		case key == "defaults":
+			maps.Copy(defaults, r.once(p.value, r.settings))
+		case key == "outboxes":
+			outboxes = r.pairs(p.value, "`name:`, without a dash, each with its settings below")
+		case !strings.HasPrefix(key, "x-"): // a place for anchors
+			r.failf(p.key.Line, "section %s is unknown: use defaults and outboxes, and indent what belongs to them", cli.Shown(key))
+		}
+	}
+	if len(outboxes) > maxEntries {
+		r.failf(outboxes[maxEntries].key.Line, "the file has more than %d entries: use a pattern, or split the file", maxEntries)
+		return nil
+	}
+	for _, p := range outboxes {
+		e := &Entry{place: place{r.path, p.key.Line}, Name: p.key.Value, settings: maps.Clone(defaults)}
+		if !outboxName.MatchString(e.Name) {
+			r.failf(e.line, "%s cannot be a name: use up to 64 letters, digits, dots, dashes and underscores", cli.Shown(e.Name))
+		}
+		maps.Copy(e.settings, r.once(p.value, r.settings))
+		fs := e.Flags.ForFile()
+		for key, s := range e.settings {
+			if !slices.Contains(secretKeys, key) {
+				_ = fs.Set(key, s.value) // settings has tried it
+			}
+		}
+		entries = append(entries, e)
+	}
+	if len(entries) == 0 && len(r.errs) == 0 {
+		r.failf(root.Line, "the file names no outbox: add one under `outboxes:`")
+	}
+	return entries
+}
+
+// once returns what read makes of n, and calls it only the first time. The caller must not change the result.
+func (r *reader) once(n *yaml.Node, read func(*yaml.Node) map[string]setting) map[string]setting {
+	settings, met := r.read[n]
+	if met && settings == nil {
+		r.failf(n.Line, "these settings merge themselves: remove the alias")
+	} else if !met && !r.gaveUp() {
+		r.read[n] = nil
+		settings = read(n)
+		r.read[n] = settings
+	}
+	return settings
+}
+
+// merge returns the settings of a mapping, or of a list of mappings in which the first one wins.
+func (r *reader) merge(n *yaml.Node) map[string]setting {
+	if n.Kind != yaml.SequenceNode {
+		return r.settings(n)
+	}
+	merged := make(map[string]setting)
+	for _, from := range slices.Backward(n.Content) {
+		maps.Copy(merged, r.once(cmp.Or(from.Alias, from), r.settings))
+	}
+	return merged
+}
+
+// settings returns the settings of a mapping.
+func (r *reader) settings(n *yaml.Node) map[string]setting {
+	merged, own := make(map[string]setting), make(map[string]setting)
+	for _, p := range r.pairs(n, "`setting: value`") {
+		if r.gaveUp() {
+			break
+		}
+		if p.key.Tag == "!!merge" {
+			maps.Copy(merged, r.once(p.value, r.merge))
+			continue
+		}
+		s := setting{place{r.path, p.key.Line}, p.key.Value, strings.TrimSpace(p.value.Value)}
+		if p.value.Tag == "!!null" {
+			s.value = ""
+		}
+		slot := s.key
+		if slices.Contains(secretKeys, s.key) {
+			slot, _, _ = strings.Cut(s.key, "-")
+		}
+		if err := s.check(r.flags); err != nil {
+			r.failf(s.line, "%w", err)
+		} else if other, both := own[slot]; both {
+			r.failf(s.line, "%s and %s exclude each other: give one", other.key, s.key)
+		}
+		own[slot] = s
+	}
+	maps.Copy(merged, own)
+	return merged
+}
+
+// check tries the setting on fs, and spells a boolean as flags do.
+func (s *setting) check(fs *flag.FlagSet) error {
+	f, isSecret := fs.Lookup(s.key), slices.Contains(secretKeys, s.key)
+	switch {
+	case slices.Contains(relayflags.OfProcess, s.key):
+		return fmt.Errorf("%s concerns the whole process: give it as --%[1]s", s.key)
+	case f == nil && !isSecret:
+		keys := slices.Clone(secretKeys)
+		fs.VisitAll(func(f *flag.Flag) { keys = append(keys, f.Name) })
+		if meant := cli.Suggestion(strings.ToLower(s.key), keys); meant != "" {
+			return fmt.Errorf("setting %s is unknown%s", cli.Shown(s.key), meant)
+		}
+		return fmt.Errorf("setting %s is unknown: use the flags of `outbox relay --help`, without dashes in front", cli.Shown(s.key))
+	case s.value == "":
+		return fmt.Errorf("%s needs one value: give it, or remove the line", s.key)
+	case strings.HasSuffix(s.key, "-env") && !cli.VariableName.MatchString(s.value):
+		return fmt.Errorf("%s takes the name of an environment variable, without a $", s.key)
+	case strings.Contains(s.value, "${"):
+		return fmt.Errorf("%s has a variable, which is not expanded: write the value, or use dsn-env or publish-env", s.key)
+	case isSecret:
+		return nil
+	}
+	if _, ok := f.Value.(interface{ IsBoolFlag() bool }); ok {
+		var yes bool
+		if yaml.Unmarshal([]byte(s.value), &yes) != nil {
+			return fmt.Errorf("%s: give true or false", s.key)
+		}
+		s.value = strconv.FormatBool(yes)
+	}
+	if err := f.Value.Set(s.value); err != nil {
+		return fmt.Errorf("%s: %w", s.key, err)
+	}
+	return nil
+}

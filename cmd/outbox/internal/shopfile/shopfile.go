@@ -1,0 +1,127 @@
+// Package shopfile reads and checks a shop file, and opens its databases and publishers.
+package shopfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/secret"
+	"go.yaml.in/yaml/v3"
+)
+
+// place is a line of a shop file. The zero place is the command line.
+type place struct {
+	path string
+	line int
+}
+
+func (at place) errorf(format string, args ...any) error {
+	if at.path == "" {
+		return cli.Usagef(format, args...)
+	}
+	return cli.Usagef("%s:%d: %w", at.path, at.line, fmt.Errorf(format, args...))
+}
+
+// beside resolves a path that the file names.
+func (at place) beside(path string) string {
+	if at.path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	path = filepath.Join(filepath.Dir(at.path), path)
+	abs, _ := filepath.Abs(path) // so that one file has one name
+	return cmp.Or(abs, path)
+}
+
+// setting is a key of a shop file with its value.
+type setting struct {
+	place
+	key, value string
+}
+
+// Entry is one outbox of a shop file, or a pattern, with the defaults applied.
+type Entry struct {
+	place
+	Name     string
+	settings map[string]setting // dsn-env and the like are under dsn and publish
+	Flags    relayflags.Flags
+}
+
+// secretKeys are the keys that hold a URL or say where it is.
+var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "publish", "publish-env", "publish-file"}
+
+var (
+	outboxName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_.-]{0,63}$`)
+	yamlError  = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
+)
+
+// The limits of a shop file.
+const (
+	maxSize     = 4 << 20 // bytes
+	maxEntries  = 10_000
+	maxValue    = 16 << 10 // bytes
+	maxMistakes = 50       // that are reported
+)
+
+// Read reads a shop file and reports every mistake with its line. It reads no secrets.
+func Read(path string) ([]*Entry, error) {
+	data, err := secret.ReadBytes(path, maxSize)
+	if failed, ok := errors.AsType[*os.PathError](err); ok && strings.ContainsAny(path, "@=") {
+		failed.Path = cli.Shown(path) // it may be a DSN
+	}
+	if err != nil {
+		return nil, cli.Usagef("config: %w: `outbox config example` prints a file to start from", err)
+	}
+	r := reader{path: path, flags: new(relayflags.Flags).ForFile(), read: make(map[*yaml.Node]map[string]setting)}
+	var entries []*Entry
+	if root := r.parse(data); root != nil {
+		entries = r.entries(root)
+	}
+	return entries, errors.Join(r.errs...)
+}
+
+// at returns the line of a setting, or else the entry's.
+func (e *Entry) at(key string) place {
+	if s, ok := e.settings[key]; ok {
+		return s.place
+	}
+	return e.place
+}
+
+// url returns the entry's dsn or publish, from wherever the file says it is.
+func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
+	switch s := e.settings[key]; s.key {
+	case "":
+		return "", e.errorf("%s has no %s: give %[2]s-env, %[2]s-file or %[2]s", e.Name, key)
+	case key + "-env":
+		if url = p.Getenv(s.value); url == "" {
+			return "", s.errorf("%s: the environment variable %s is empty: set it", s.key, s.value)
+		}
+	case key + "-file":
+		url, err = secret.ReadFile(s.beside(s.value))
+		if err != nil { // without the path, which may be a misplaced URL
+			return "", s.errorf("%s: %w: name a readable file", s.key, errors.Unwrap(err))
+		}
+		if url == "" {
+			return "", s.errorf("%s: the file is empty: write the URL into it", s.key)
+		}
+	default:
+		url = s.value
+		scheme, path, _ := strings.Cut(url, ":")
+		local := strings.EqualFold(scheme, "sqlite") || strings.EqualFold(scheme, "file") && key == "publish"
+		if local && path != "" && !strings.HasPrefix(path, ":") && !strings.HasPrefix(path, "file:") {
+			url = scheme + ":" + s.beside(strings.TrimPrefix(path, "//"))
+		}
+	}
+	if key == "dsn" && e.path != "" {
+		url = login.Beside(url, e.beside("."))
+	}
+	return url, nil
+}
