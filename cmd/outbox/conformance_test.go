@@ -57,7 +57,7 @@ func TestConformanceInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancelCause(t.Context())
 	var said cmdtest.Buffer
 	firstResult := writerFunc(func(p []byte) (int, error) {
-		interrupt(cli.Interrupted{Signal: syscall.SIGINT})
+		interrupt(cli.SignalError{Signal: syscall.SIGINT})
 		return len(p), nil
 	})
 	code := cmdtest.InProcess(ctx, nil, firstResult, &said, s.Getenv, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})

@@ -309,7 +309,7 @@ func TestEnqueueInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	await.True(t, "the first commit", func() bool { return s.Status("ready") >= 3 })
-	cancel(cli.Interrupted{Signal: syscall.SIGINT})
+	cancel(cli.SignalError{Signal: syscall.SIGINT})
 	if r := <-done; r.Code != 130 || !strings.Contains(r.Err, "lines 1-3 are committed") {
 		t.Errorf("interrupted: %v", r)
 	}

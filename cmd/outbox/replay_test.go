@@ -39,7 +39,7 @@ func TestReplayInterrupted(t *testing.T) {
 	ended := make(chan cmdtest.Result)
 	go func() { ended <- s.RunUntil(ctx, nil, "replay", "--all", "--rate", "2") }() // half a minute, if it is not interrupted
 	await.True(t, "three replayed messages", func() bool { return s.Status("ready") >= 3 })
-	interrupt(cli.Interrupted{Signal: syscall.SIGINT})
+	interrupt(cli.SignalError{Signal: syscall.SIGINT})
 	r := <-ended
 	ready := s.Status("ready")
 	places := resumeAt.FindAllStringSubmatch(r.Err, -1)

@@ -8,11 +8,12 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
 // collected starts a trace collector and returns its URL and access to its spans.

@@ -2,11 +2,8 @@ package command
 
 import (
 	"context"
-	"encoding/pem"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,24 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/publish/kafka"
-	"context"
-	"os"
-	"strings"
-	"sync/atomic"
-	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/publish/kafka"
-	"github.com/outbox-suite/outbox/relay"
 )
-
 
 func TestRelayToKafka(t *testing.T) {
 	t.Parallel()
@@ -80,8 +65,6 @@ func TestRelayToKafka(t *testing.T) {
 		t.Errorf("got %v", n)
 	}
 }
-
-
 
 // kafkaWithLogin starts kfake with a SASL mechanism that it lacks, and returns its URL.
 func kafkaWithLogin(t *testing.T, mechanism, reply string, valid func(login string) bool) string {
@@ -181,4 +164,3 @@ func TestKafkaRecordOptions(t *testing.T) {
 		}
 	}
 }
-

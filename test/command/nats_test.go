@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/publish/nats"
 )
-
 
 // natsServer is a server with a stream for the subjects shop.>.
 func natsServer(t *testing.T) (addr string, js jetstream.JetStream) {
@@ -191,4 +191,3 @@ func TestRelayWarnsOfOldNATS(t *testing.T) {
 		t.Errorf("%v", r)
 	}
 }
-

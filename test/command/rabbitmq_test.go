@@ -6,10 +6,10 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/rabbittest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 )
-
 
 // rabbitServer starts RabbitMQ in a container, or skips the test.
 func rabbitServer(t *testing.T) (addr string, ch *amqp.Channel) {
@@ -69,4 +69,3 @@ func TestRelayToRabbitMQ(t *testing.T) {
 		t.Errorf("%v", r)
 	}
 }
-

@@ -3,23 +3,18 @@ package command
 import (
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/redis"
-	"github.com/outbox-suite/outbox/relay"
 )
-
 
 // redisServer starts redis-server, or skips the test.
 func redisServer(t *testing.T, config string, args ...string) string {

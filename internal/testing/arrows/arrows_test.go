@@ -27,6 +27,9 @@ type rule struct {
 	others []string // third-party modules or packages, or "*" for any that linkBans allows
 }
 
+// room is the folder of the command's packages.
+const room = "cmd/outbox/internal/"
+
 // rules are in order: the first whose folder holds a package is the package's. A
 // package without a rule fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
@@ -64,7 +67,44 @@ var rules = []rule{
 		own:    []string{".", "dialect", "relay", "inbox", "move", "outboxtest", "publish/publishtest", "internal"},
 		others: []string{"github.com/google/uuid"},
 	},
-	{folder: "cmd", own: []string{"*"}, others: []string{"*"}},
+
+	// The command's packages, from the bottom up. Each may import only some of those before it.
+	{folder: room + "cli", own: []string{".", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: room + "awsconfig", own: []string{"internal"}, others: []string{"github.com/aws"}},
+	{folder: room + "input", own: []string{".", "internal", room + "cli"}, others: []string{"github.com/google/uuid"}},
+	{
+		folder: room + "database",
+		own:    []string{".", "dialect", "postgres", "mysql", "sqlserver", "oracle", "sqlite", "internal", room + "cli", room + "awsconfig"},
+		others: []string{"github.com/aws", "github.com/jackc/pgx/v5"},
+	},
+	{folder: room + "broker", own: []string{"relay", "publish", "shop", "telemetry", "internal", room + "cli", room + "awsconfig"}, others: []string{"*"}},
+	{folder: room + "relayflags", own: []string{"relay", "publish/cloudevents", room + "cli", room + "database"}},
+	{
+		folder: room + "shopfile",
+		own:    []string{".", "relay", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},
+		others: []string{"go.yaml.in/yaml/v3"},
+	},
+	{folder: room + "scope", own: []string{".", "shop", "internal", room + "cli", room + "database", room + "shopfile"}},
+	{
+		folder: room + "operate",
+		own:    []string{".", "dialect", "move", "internal", room + "cli", room + "input", room + "database", room + "scope"},
+		others: []string{"github.com/google/uuid"},
+	},
+	{
+		folder: room + "serve",
+		own: []string{
+			".", "dialect", "relay", "shop", "telemetry", "ui", "postgres/tail", "internal",
+			room + "cli", room + "database", room + "broker", room + "relayflags", room + "shopfile", room + "scope",
+		},
+		others: []string{"*"},
+	},
+	{
+		folder: room + "prove",
+		own:    []string{".", "dialect", "conformance", "postgres", "publish", "internal", room + "cli", room + "database", room + "broker", room + "serve"},
+		others: []string{"*"},
+	},
+	{folder: "cmd/outbox", own: []string{"conformance"}, others: []string{"golang.org/x/crypto/x509roots/fallback"}},
+
 	{folder: "docs"}, // only tests
 	{folder: "examples", own: []string{"*"}, others: []string{"*"}},
 	{folder: "bench", own: []string{"internal/bench"}},
@@ -293,7 +333,9 @@ func TestViolations(t *testing.T) {
 		{"conformance", module + "/relay", ""},
 		{"conformance", module + "/conformance/containers", "conformance links github.com/testcontainers/testcontainers-go, which is testcontainers"},
 		{"conformance/containers", "github.com/testcontainers/testcontainers-go", ""},
-		{"cmd/outbox", module + "/postgres", ""},
+		{"cmd/outbox", module + "/postgres", "cmd/outbox imports postgres"},
+		{room + "database", module + "/postgres", ""},
+		{room + "database", module + "/" + room + "serve", room + "database imports " + room + "serve"},
 		{"cmd/outbox", "github.com/testcontainers/testcontainers-go", "cmd/outbox links github.com/testcontainers/testcontainers-go, which is testcontainers"},
 		{"util", "context", "util has no rule in internal/testing/arrows: say there what it may import"},
 	} {

@@ -10,10 +10,11 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
+
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
-// Load returns the AWS SDK's default configuration. If that names no region, it has region.
+// Load returns the AWS SDK's default configuration. It uses region if that names none.
 func Load(region string) (aws.Config, error) {
 	// The SDK reads these without a limit. A pipe yields its text only once, so it is left to the SDK.
 	for _, name := range []string{

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"crypto/tls"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/relay"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // openKafka returns a Kafka publisher. docs/publishers/kafka.md lists the options.

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/awsconfig"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/aws"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/awsconfig"
 )
 
 const (

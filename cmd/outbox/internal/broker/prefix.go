@@ -10,6 +10,7 @@ import (
 // HasSchemaName reports whether text has the placeholder for a tenant's schema.
 func HasSchemaName(text string) bool { return strings.Contains(text, shop.SchemaName) }
 
+// WithSchema replaces the placeholder in text with a tenant's schema.
 func WithSchema(text, schema string) string { return strings.ReplaceAll(text, shop.SchemaName, schema) }
 
 // CutSchemaPrefix cuts the option prefix of a broker's URL before the schema's name. It returns

@@ -5,9 +5,10 @@ import (
 	"net/url"
 	"strings"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
 	"github.com/outbox-suite/outbox/relay"
-	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 // openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.

@@ -9,9 +9,10 @@ import (
 	"strings"
 	"sync"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/outbox-suite/outbox/publish/redis"
 	"github.com/outbox-suite/outbox/relay"
-	goredis "github.com/redis/go-redis/v9"
 )
 
 // openRedis returns a Redis publisher. docs/publishers/redis.md lists the options.

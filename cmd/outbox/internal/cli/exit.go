@@ -48,7 +48,7 @@ var (
 
 // finish prints err and returns the exit code.
 func finish(ctx context.Context, p *Process, name string, err error) int {
-	stopped := Interrupted{}
+	stopped := SignalError{}
 	switch {
 	case err == nil:
 		return ExitOK

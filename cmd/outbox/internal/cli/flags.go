@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
+// ParseID parses a message id. It accepts only the form with hyphens.
 func ParseID(s string) (uuid.UUID, error) {
 	id, err := uuid.Parse(s)
 	if err != nil || len(s) != 36 {

@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// Interrupted is the cause of a context that a signal ended.
-type Interrupted struct{ Signal syscall.Signal }
+// SignalError is the cause of a context that a signal ended.
+type SignalError struct{ Signal syscall.Signal }
 
-func (i Interrupted) Error() string { return "interrupted by signal " + i.Signal.String() }
+func (i SignalError) Error() string { return "interrupted by signal " + i.Signal.String() }
 
 // signals returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP. A second
 // signal ends the process.
@@ -24,7 +24,7 @@ func signals(parent context.Context) (context.Context, func()) {
 			return
 		}
 		number, _ := s.(syscall.Signal)
-		cancel(Interrupted{number})
+		cancel(SignalError{number})
 		if _, ok := <-caught; ok {
 			os.Exit(ExitSignal + int(number))
 		}

@@ -32,7 +32,7 @@ var (
 	oracleFiles    = []driverFile{{option: "wallet", inside: "cwallet.sso"}, {option: "wallet", inside: "ewallet.p12"}}
 )
 
-// paths returns what a DSN or the environment may mean by f, and which of the two names it.
+// paths returns the possible paths of f, and the option or variable that names them.
 func (f driverFile) paths(dsn string) (source string, paths []string) {
 	_, query, _ := strings.Cut(dsn, "?")
 	for pair := range strings.SplitSeq(query, "&") {
@@ -72,8 +72,8 @@ func checkFiles(dsn string, files []driverFile) (pipes string, err error) {
 	return strings.TrimPrefix(pipes, " or "), nil
 }
 
-// bounded wraps open to hold the driver's files to the limits of all others. It waits this
-// long for named pipes.
+// bounded wraps open to limit the files that the driver reads, as package secret limits
+// all others. wait bounds the wait for a named pipe.
 func bounded(open func(dsn string) (*sql.DB, error), files []driverFile, wait time.Duration) func(dsn string) (*sql.DB, error) {
 	type result struct {
 		db  *sql.DB

@@ -123,6 +123,7 @@ func TrimDSN(dsn string) string {
 	return secret.Trim(dsn)
 }
 
+// DSNForms returns the syntax of each DSN, one on a line.
 func DSNForms() string {
 	var b strings.Builder
 	for _, e := range engines {
@@ -153,6 +154,7 @@ func EngineOf(dsn string) (Engine, error) {
 	return Engine{}, cli.Usagef("dsn does not begin with a scheme this program knows: write it as one of\n%s", DSNForms())
 }
 
+// EngineNamed finds an engine by its name or by a scheme.
 func EngineNamed(name string) (Engine, error) {
 	for _, e := range engines {
 		if e.Name == name || slices.Contains(e.schemes, name) {
@@ -162,6 +164,7 @@ func EngineNamed(name string) (Engine, error) {
 	return Engine{}, cli.Usagef("engine %s is unknown: use one of %s", cli.Shown(name), strings.Join(EngineNames(), ", "))
 }
 
+// EngineNames returns the names of all engines.
 func EngineNames() (names []string) {
 	for _, e := range engines {
 		names = append(names, e.Name)

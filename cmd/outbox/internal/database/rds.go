@@ -20,12 +20,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/jackc/pgx/v5"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/awsconfig"
 	"github.com/outbox-suite/outbox/internal/login"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
+// RDSIAM is the value of a DSN's option auth that selects RDS IAM.
 const RDSIAM = "aws-rds-iam"
 
 // cutIAM removes auth=aws-rds-iam and aws_region from a DSN. It leaves any other DSN to the
@@ -108,7 +110,7 @@ func openRDS(dsn, region string, open func(string, passwordFunc) (*sql.DB, error
 	return db, nil
 }
 
-// rdsLogin is a database user who logs in with the AWS SDK's default credentials, which the
+// rdsLogin is a database user that logs in with the AWS SDK's default credentials, which the
 // SDK renews.
 type rdsLogin struct {
 	address, user, region string

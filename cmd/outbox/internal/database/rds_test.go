@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 

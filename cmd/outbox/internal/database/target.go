@@ -24,6 +24,7 @@ type Target struct {
 	Log                 *slog.Logger // gets the warnings of Check; nil drops them
 }
 
+// Flags defines --dsn, --schema, --prefix and --lanes.
 func (t *Target) Flags(fs *flag.FlagSet) {
 	fs.Func("dsn", "the database, for example `sqlite:orders.db`; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
 		if t.DSN = TrimDSN(s); t.DSN == "" {
@@ -40,6 +41,7 @@ func (t *Target) Flags(fs *flag.FlagSet) {
 	})
 }
 
+// ParseLanes parses a number of lanes.
 func ParseLanes(s string) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > dialect.MaxLanes {

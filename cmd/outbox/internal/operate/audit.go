@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
@@ -18,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
+// Audit is the command outbox audit.
 var Audit = cli.Command{
 	Name: "audit", Summary: "list what operators did: who, when, to what, and why",
 	Help: `

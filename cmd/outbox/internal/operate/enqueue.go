@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
@@ -20,6 +21,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// Enqueue is the command outbox enqueue.
 var Enqueue = cli.Command{
 	Name: "enqueue", Summary: "write messages from JSON on standard input", Args: " < messages.ndjson",
 	Help: `
@@ -55,7 +57,7 @@ Example:
 	},
 }
 
-// One insert writes one chunk. Limits on its messages and bytes bound memory for any input.
+// ChunkMessages and chunkBytes limit one insert, and so bound the memory for any input.
 var ChunkMessages = 1000 // smaller in tests
 
 const chunkBytes = 4 << 20

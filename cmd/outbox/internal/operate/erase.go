@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
+// Erase is the command outbox erase.
 var Erase = cli.Command{
 	Name: "erase", Summary: "remove the payloads and headers of a key's done and dead messages",
 	Help: `

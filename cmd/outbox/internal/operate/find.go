@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
@@ -16,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
+// Find is the command outbox find.
 var Find = cli.Command{
 	Name: "find", Summary: "look up the state of messages by id or key",
 	Help: `

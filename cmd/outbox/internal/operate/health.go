@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
+// Health is the command outbox health.
 var Health = cli.Command{
 	Name: "health", Summary: "exit with 3 when messages have waited too long",
 	Help: `
@@ -78,7 +79,7 @@ type healthReport struct {
 	NotCounted         []notCounted `json:"not_counted"`
 }
 
-// notCounted is messages that are no finding only because their state has no limit.
+// notCounted holds the messages of a state that has no limit, and so cannot be a finding.
 type notCounted struct {
 	State    string `json:"state"`
 	Messages int64  `json:"messages"`
@@ -206,8 +207,8 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 	return "the backlog stands still, though a relay takes lanes: see its log, and check that it reaches the broker", nil
 }
 
-// within reports whether something happened in the last d. A time that is well ahead is from
-// before a step of the clock.
+// within reports whether something happened in the last d. A time in the future means
+// that the clock was set back.
 func within(ago, d time.Duration) bool { return ago > -time.Second && ago <= d }
 
 // idleLanes returns the lanes that no relay has claimed or settled within d.

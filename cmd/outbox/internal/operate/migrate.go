@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// Migrate is the command outbox migrate.
 var Migrate = cli.Command{
 	Name: "migrate", Summary: "create or upgrade the tables",
 	Help: `

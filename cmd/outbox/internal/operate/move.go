@@ -21,6 +21,7 @@ import (
 	"github.com/outbox-suite/outbox/move"
 )
 
+// Move is the command outbox move.
 var Move = cli.Command{
 	Name: "move", Summary: "carry an outbox to another database",
 	Help: `

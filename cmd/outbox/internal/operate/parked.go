@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 )
 
+// Parked is the command outbox parked.
 var Parked = cli.Command{
 	Name: "parked", Summary: "list messages that wait or need a person",
 	Help: `

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
+// Purge is the command outbox purge.
 var Purge = cli.Command{
 	Name: "purge", Summary: "delete done messages, or old inbox entries",
 	Help: `

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 )
 
+// Replay is the command outbox replay.
 var Replay = cli.Command{
 	Name: "replay", Summary: "publish done messages again",
 	Help: `

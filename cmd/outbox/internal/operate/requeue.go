@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 )
 
+// Requeue is the command outbox requeue.
 var Requeue = cli.Command{
 	Name: "requeue", Summary: "try parked messages again now",
 	Help: `
@@ -29,6 +30,7 @@ Example:
 	Setup: changeSetup("requeued", (*outbox.Operator).Requeue, (*outbox.Outbox).Requeueable),
 }
 
+// Discard is the command outbox discard.
 var Discard = cli.Command{
 	Name: "discard", Summary: "give up on parked messages",
 	Help: `

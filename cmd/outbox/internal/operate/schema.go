@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// Schema is the command outbox schema.
 var Schema = cli.Command{
 	Name: "schema", Summary: "print the DDL of the tables",
 	Help: `

@@ -8,11 +8,13 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 )
 
+// Show is the command outbox show.
 var Show = cli.Command{
 	Name: "show", Summary: "print one message with its headers and, on request, its payload",
 	Help: `

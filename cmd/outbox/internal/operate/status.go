@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
+// Status is the command outbox status.
 var Status = cli.Command{
 	Name: "status", Summary: "show what waits, what is stuck, and which relays run",
 	Help: `
@@ -105,7 +106,7 @@ type runningRelay struct {
 }
 
 // addRelays adds the running relays to the report and returns their table rows. An older
-// schema or older grants lack the list, which must not cost the rest of the report.
+// schema or older grants lack the list, and the rest of the report must still appear.
 func (r *statusReport) addRelays(ctx context.Context, o *database.Opened) [][]string {
 	list, err := o.Relays(ctx)
 	if err != nil {
@@ -155,7 +156,7 @@ func owners(ctx context.Context, o *database.Opened) ([]laneOwner, error) {
 	return list, nil
 }
 
-// counted is counts that stop at limit.
+// counted holds counts that stop at limit.
 type counted struct {
 	outbox.Stats
 	limit int64

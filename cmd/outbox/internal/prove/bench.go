@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
+// Bench is the command outbox bench.
 var Bench = cli.Command{
 	Name: "bench", Summary: "measure speed on your server, against handwritten SQL",
 	Help: `

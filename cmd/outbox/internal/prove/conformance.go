@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 )
 
+// Conformance is the command outbox conformance.
 var Conformance = cli.Command{
 	Name: "conformance", Summary: "test the promises on your server",
 	Help: `

@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
+// Demo is the command outbox demo.
 var Demo = cli.Command{
 	Name: "demo", Summary: "run an example shop and kill a relay midway",
 	Help: `

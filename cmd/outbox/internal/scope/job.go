@@ -39,6 +39,7 @@ type Job struct {
 // need is what a job requires of an outbox.
 type need int
 
+// A job needs a ready outbox unless it asks for less.
 const (
 	needsReady  need = iota
 	NeedsTables      // they may have problems
@@ -54,7 +55,7 @@ type Reply struct {
 	// The rest matters only in a shop.
 	State     string   // default: ok
 	Cells     []string // under the job's columns; default: text
-	Weight    int      // the heavier outbox goes first, then the one in worse condition
+	Weight    int      // outboxes are sorted by falling weight, then by condition
 	Condition survey.Condition
 }
 

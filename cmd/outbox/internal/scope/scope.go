@@ -29,13 +29,14 @@ type Scope struct {
 	Names   []string // patterns; none selects all
 	all     bool     // consent to change outboxes that are not named in full
 	Timeout time.Duration
-	told    bool // that OUTBOX_CONFIG is ignored
+	told    bool // the warning about OUTBOX_CONFIG is printed
 	// explains makes patterns say which schemas they leave out.
 	explains bool
-	// seen holds the first name of each identity, and twins another name for such a first one.
+	// seen maps each identity to the first name it had. twins maps that name to a second one.
 	seen, twins sync.Map
 }
 
+// DefaultTimeout is how long an outbox of a shop may take to answer.
 const DefaultTimeout = 10 * time.Second
 
 // Help and shopChangeHelp end the examples of the commands that take a scope.
@@ -50,6 +51,7 @@ With --config, name each outbox to change with --outbox, or give --all-outboxes.
 one fails, the others go on and the command exits with 1.`
 )
 
+// Flags defines --config, --outbox and the flags of a single outbox.
 func (s *Scope) Flags(fs *flag.FlagSet) {
 	s.Target.Flags(fs)
 	fs.Func("config", "a shop `file` that names many outboxes, in place of --dsn", func(file string) error {
@@ -99,6 +101,7 @@ func (s *Scope) Resolve(p *cli.Process) error {
 	return nil
 }
 
+// IgnoredConfig is the warning for an environment that names both an outbox and a shop.
 const IgnoredConfig = "OUTBOX_DSN is set, so OUTBOX_CONFIG is ignored: give --config to use the shop file"
 
 // passesOver reports whether j skips o because it has moved. A change that names o must fail.
@@ -115,7 +118,7 @@ func (s *Scope) once(o *database.Opened) error {
 	return nil
 }
 
-// markTwins also flags the entries that were met first, since chance decides which those are.
+// markTwins flags the first name of an outbox too, since chance decides which one comes first.
 func (s *Scope) markTwins(all []Outcome) {
 	for i := range all {
 		if twin, ok := s.twins.Load(all[i].name); ok && all[i].err == nil {

@@ -46,14 +46,14 @@ func (h *laneHeads) look(ctx context.Context, o *outbox.Outbox) (b backlog, err 
 // counts follows a backlog through the counts of a shop, whose probes send no statements.
 type counts struct{ ready int64 }
 
-// look takes nil for counts that are unknown.
+// look compares s with the previous counts. s is nil if the counts are unknown.
 func (c *counts) look(s *outbox.Stats) backlog {
 	if s == nil {
 		return backlog{}
 	}
 	moved := s.Ready < c.ready
 	c.ready = s.Ready
-	// An age that is not above 0 is from before a step of the clock.
+	// An age of 0 or less means that the database's clock was set back.
 	young := s.OldestReady > 0 && s.OldestReady < survey.TooOld
 	return backlog{waits: s.Ready > 0 || s.OldestReady > 0, stands: s.Ready > 0 && !moved && !young}
 }

@@ -15,6 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+	"go.yaml.in/yaml/v3"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -25,9 +29,6 @@ import (
 	"github.com/outbox-suite/outbox/shop"
 	"github.com/outbox-suite/outbox/sqlite"
 	"github.com/outbox-suite/outbox/telemetry"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-	"go.yaml.in/yaml/v3"
 )
 
 const deploy = "../../../../deploy"

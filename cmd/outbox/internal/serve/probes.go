@@ -31,8 +31,8 @@ type pulse struct {
 
 	mu      sync.Mutex
 	polled  bool
-	last    time.Time         // of a poll, failed or not
-	lanes   int               // that the relay holds
+	last    time.Time         // the latest poll, failed or not
+	lanes   int               // the number that the relay holds
 	failing map[string]streak // the steps that have failed since their last success
 	away    bool              // the broker is unavailable, or does not answer
 	since   time.Time         // when the backlog was first seen to stand; zero if it moves
@@ -113,7 +113,7 @@ func (p *pulse) Observe(e relay.Event) {
 	}
 }
 
-// saw records a look at the tables. Parking messages for a broker that is away is no progress.
+// saw records a look at the tables. Parking messages for an unavailable broker does not count as progress.
 func (p *pulse) saw(b backlog) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

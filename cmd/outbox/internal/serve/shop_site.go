@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/prometheus/client_golang/prometheus"
+	exporter "go.opentelemetry.io/otel/exporters/prometheus"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
@@ -11,8 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/shop"
 	"github.com/outbox-suite/outbox/telemetry"
 	"github.com/outbox-suite/outbox/ui"
-	"github.com/prometheus/client_golang/prometheus"
-	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 )
 
 // memberView is what the site keeps for one outbox. A registry of its own lets its series

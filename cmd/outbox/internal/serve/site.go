@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -19,6 +17,9 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
 	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // A site serves a fleet's metrics, probes and page.
@@ -58,7 +59,7 @@ func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *s
 			answer(w, "the relay is stopping")
 			return
 		}
-		answer(w, f.unready(r.Context(), r.URL.Query().Get("outbox")))
+		answer(w, f.unready(r.Context(), r.URL.Query().Get("outbox"))) //nolint:contextcheck // the check belongs to the request
 	})
 	mux.HandleFunc("POST /wake", func(w http.ResponseWriter, r *http.Request) {
 		if !f.wake(r.URL.Query().Get("outbox")) {
@@ -124,5 +125,5 @@ func answer(w http.ResponseWriter, problem string) {
 	} else {
 		problem = "ok"
 	}
-	_, _ = fmt.Fprintln(w, problem) // fails only if the prober is gone
+	_, _ = fmt.Fprintln(w, problem) //nolint:gosec // it is plain text, and fails only if the prober is gone
 }

@@ -8,10 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"go.opentelemetry.io/otel/metric"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/postgres/tail"
-	"go.opentelemetry.io/otel/metric"
 )
 
 // tailFrom wakes a relay from the write-ahead log until stop is called. It passes events to

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 )
 
 // traceGrace is how long a stopping relay waits to export its last spans.

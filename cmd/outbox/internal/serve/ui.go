@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/ui"
 )
 
+// UI is the command outbox ui.
 var UI = cli.Command{
 	Name: "ui", Summary: "serve the operator's web page",
 	Help: `

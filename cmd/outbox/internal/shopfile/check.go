@@ -34,8 +34,8 @@ func (s *Served) checkSharing(others []*Served) error {
 	return nil
 }
 
-// finds reports whether the DSNs show that the pattern of s matches an outbox that other serves
-// through another DSN. The running shop notices the cases that they do not show.
+// finds reports whether the pattern of s matches an outbox that other serves through another
+// DSN. It compares only the DSNs' text; the running shop catches the other cases.
 func (s *Served) finds(other *Served) bool {
 	switch {
 	case s.DB == other.DB || s.site.Server == "" || s.site.Server != other.site.Server || !s.samePrefix(other) || !s.isPattern():

@@ -18,6 +18,7 @@ import (
 //go:embed shop.example.yaml
 var exampleShopFile string
 
+// Command is the command outbox config.
 var Command = cli.Command{
 	Name: "config", Summary: "print an example of a shop file, or check one",
 	Args: "example|check", Words: []string{"example", "check"},

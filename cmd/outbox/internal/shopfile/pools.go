@@ -11,6 +11,7 @@ import (
 // Pools holds one pool for each DSN.
 type Pools map[string]*sql.DB
 
+// Close closes all pools.
 func (pools Pools) Close() {
 	for _, db := range pools {
 		_ = db.Close() // no write is pending

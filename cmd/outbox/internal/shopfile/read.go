@@ -12,9 +12,10 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
-	"go.yaml.in/yaml/v3"
 )
 
 // reader collects the mistakes in a shop file.
@@ -136,7 +137,7 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 	return entries
 }
 
-// once returns what read makes of n, and calls it only the first time. The caller must not change the result.
+// once returns read(n), which it calls only once for each node. The caller must not change the result.
 func (r *reader) once(n *yaml.Node, read func(*yaml.Node) map[string]setting) map[string]setting {
 	settings, met := r.read[n]
 	if met && settings == nil {

@@ -10,11 +10,12 @@ import (
 	"regexp"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/internal/login"
 	"github.com/outbox-suite/outbox/internal/secret"
-	"go.yaml.in/yaml/v3"
 )
 
 // place is a line of a shop file. The zero place is the command line.
@@ -67,7 +68,7 @@ const (
 	maxSize     = 4 << 20 // bytes
 	maxEntries  = 10_000
 	maxValue    = 16 << 10 // bytes
-	maxMistakes = 50       // that are reported
+	maxMistakes = 50       // the most that are reported
 )
 
 // Read reads a shop file and reports every mistake with its line. It reads no secrets.
