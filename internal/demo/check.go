@@ -35,7 +35,7 @@ type change struct {
 	order, revision int
 }
 
-// event is what the demo reads of a published line.
+// event holds the fields that the demo reads from a published line.
 type event struct {
 	ID       string `json:"id"`
 	Subject  string `json:"subject"`
@@ -196,8 +196,8 @@ func checkBusiness(e evidence, r *Report) map[string]change {
 	return committed
 }
 
-// first is the first line of a message, and the leases it was published under. They may come
-// in any order: a relay that stood still finishes its call after its successor.
+// first holds a message's first line and the leases under which it was published. These come
+// in any order, since a stalled relay may finish its call after its successor.
 type first struct {
 	line   string
 	epochs []int64
@@ -275,7 +275,7 @@ func checkFile(file []byte, moved bool, committed map[string]change, r *Report) 
 	return all
 }
 
-// content is what must be the same at every attempt.
+// content returns the fields that must be the same at every attempt.
 func content(e event) string {
 	return fmt.Sprint(e.Subject, e.Type, e.Topic, e.Sequence, e.Lane, e.Data)
 }
@@ -300,7 +300,7 @@ func parse(line []byte) (e event, epoch, sequence int64, err error) {
 	return e, epoch, sequence, nil
 }
 
-// checkEffects compares what the consumer did with what it was told.
+// checkEffects compares the consumer's effects with the published messages.
 func checkEffects(effects []change, committed map[string]change, published map[string]bool, r *Report) {
 	lost := finding{promise: "the consumer applies every published message"}
 	repeated := finding{promise: "the consumer applies no message twice"}

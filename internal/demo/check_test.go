@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// sound is evidence of a run in which all went well: two orders with three changes
+// sound returns the evidence of a good run: two orders with three changes
 // each, one transaction rolled back, and one line published again by the next
 // owner of its lane.
 func sound() evidence {
@@ -55,8 +55,7 @@ func TestSoundEvidencePasses(t *testing.T) {
 	}
 }
 
-// TestSabotageIsFound breaks one thing at a time and expects it, and nothing else,
-// to be found.
+// TestSabotageIsFound breaks one thing at a time. The check must find exactly that.
 func TestSabotageIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // consumer reads the file and applies each message once.
@@ -66,7 +67,7 @@ func (c *consumer) run(ctx context.Context) error {
 		if last {
 			return nil
 		}
-		if len(lines) == 0 && !pause(ctx, 5*time.Millisecond) {
+		if len(lines) == 0 && !backoff.Sleep(ctx, 5*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // Config says what the demo runs on. Program, Embedded, Open and Progress are required.
@@ -30,7 +31,7 @@ type Config struct {
 	Program string
 	// DSN is the database; empty is an embedded one in a temporary folder.
 	DSN string
-	// Embedded is the DSN of an embedded database at a path.
+	// Embedded returns the DSN of an embedded database at a path.
 	Embedded func(path string) string
 	// Open opens the database of a DSN.
 	Open func(dsn string) (dialect.Dialect, *sql.DB, error)
@@ -49,7 +50,7 @@ type Config struct {
 	Progress io.Writer
 }
 
-// Broker is what the demo needs of a broker. Its methods are called one at a time.
+// A Broker gives the demo a destination that it can read back. Its methods are called one at a time.
 type Broker interface {
 	// Make creates a destination with the given unique name and returns the relays' URL.
 	Make(ctx context.Context, name string) (url string, err error)
@@ -167,7 +168,7 @@ func (d *demo) bind(farDSN string) error {
 	return nil
 }
 
-// close closes the databases, when nothing is pending on them.
+// close closes the databases. It ignores errors, since no write is pending.
 func (d *demo) close() {
 	_ = d.shop.DB().Close()
 	_ = d.far.DB().Close()
@@ -224,7 +225,7 @@ func (d *demo) dropTables(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// makeTopic makes what the relays publish to.
+// makeTopic creates the relays' destination.
 func (d *demo) makeTopic(ctx context.Context) (err error) {
 	d.publish = "file:" + d.file()
 	if d.Broker != nil {
@@ -270,7 +271,7 @@ func (d *demo) copyEvents(ctx context.Context, finished <-chan struct{}) error {
 		if last {
 			return nil
 		}
-		if len(lines) == 0 && !pause(ctx, 5*time.Millisecond) {
+		if len(lines) == 0 && !backoff.Sleep(ctx, 5*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}
@@ -434,20 +435,8 @@ func (d *demo) await(ctx context.Context, what string, ask func() (done bool, pr
 		case time.Since(since) > patience:
 			return fmt.Errorf("waited for %s, and nothing has moved for %v", what, patience)
 		}
-		if !pause(ctx, 2*time.Millisecond) {
+		if !backoff.Sleep(ctx, 2*time.Millisecond) {
 			return context.Cause(ctx)
 		}
-	}
-}
-
-// pause waits and reports whether the context is still alive.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
 	}
 }

@@ -24,7 +24,7 @@ type MoveReport struct {
 	Refused bool `json:"refused"`
 }
 
-// move ports v, whose writers rest, to the target. The command carries the outbox, and the
+// move carries v to the target while its writers are stopped. The command carries the outbox, and the
 // service carries its own tables.
 func (s *shopDemo) move(ctx context.Context, v *service) (MoveReport, error) {
 	from, to := v.demo, s.target

@@ -41,7 +41,7 @@ func (s *shopDemo) play(ctx context.Context, r *ShopReport) error {
 	return context.Cause(ctx)
 }
 
-// story kills the relay and moves the first service. write starts the writers of an act, and
+// story kills the relay and moves the first service. write starts the writers of a phase, and
 // returns a channel that is closed when they are done.
 func (s *shopDemo) story(ctx context.Context, fail context.CancelCauseFunc, write func(int, ...*service) <-chan struct{}, r *ShopReport) error {
 	mover, others := s.services[0], s.services[1:]

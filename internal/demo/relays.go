@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// lease is short, so that the lanes of the relay that is killed are soon taken
-// over. The publish timeout is long, since a call that times out repeats its messages.
+// lease is short, so that another relay soon takes over the killed one's
+// lanes. The publish timeout is long, since a call that times out repeats its messages.
 const lease = 2 * time.Second
 
 // relays are the running relay processes.
@@ -173,7 +173,7 @@ func (r *relays) stop() error {
 	return errors.Join(errs...)
 }
 
-// kill ends what still runs.
+// kill ends the remaining processes.
 func (r *relays) kill() {
 	for _, p := range r.running {
 		select {

@@ -17,10 +17,11 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// The statements here are the application's. They hold numbers and ids only, in
-// the text, so that they are the same on every engine.
+// The statements here are the application's. They have only numbers and ids as
+// literals, and no parameters, so they are the same on every engine.
 
 // table is one of the application's tables.
 type table struct {
@@ -42,7 +43,7 @@ func (d *demo) tables() []table {
 	}
 }
 
-// fate is what becomes of a writer's transaction.
+// fate says how a writer's transaction ends.
 type fate string
 
 const (
@@ -86,13 +87,13 @@ func (d *demo) plan() []planned {
 	}
 	// Some changes of one order end up adjacent, so writers contend for it.
 	random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
-	// At least one of each, however few there are.
+	// Even a small run has each fate once.
 	add(1, rollsBack)
 	add(1, late)
 	return plan
 }
 
-// fill writes the plan down and makes the orders.
+// fill stores the plan and creates the orders.
 func (d *demo) fill(ctx context.Context, plan []planned) error {
 	tx, err := d.shop.DB().BeginTx(ctx, nil)
 	if err != nil {
@@ -143,12 +144,12 @@ func (d *demo) write(ctx context.Context, items <-chan planned) error {
 			if err == nil || errors.Is(err, errRollsBack) && item.fate == rollsBack {
 				break
 			}
-			if try == 20 || d.shop.Dialect().Classify(err) != dialect.Conflict || !pause(ctx, rand.N(time.Duration(try)*10*time.Millisecond)) {
+			if try == 20 || d.shop.Dialect().Classify(err) != dialect.Conflict || !backoff.Sleep(ctx, rand.N(time.Duration(try)*10*time.Millisecond)) {
 				return err
 			}
 		}
 		// Pause like a real customer, which gives the relays time.
-		if !pause(ctx, rand.N(10*time.Millisecond)) {
+		if !backoff.Sleep(ctx, rand.N(10*time.Millisecond)) {
 			return context.Cause(ctx)
 		}
 	}
@@ -182,7 +183,7 @@ func (d *demo) change(ctx context.Context, tx *sql.Tx, item planned) error {
 	case rollsBack:
 		return errRollsBack
 	case late:
-		pause(ctx, 20*time.Millisecond)
+		backoff.Sleep(ctx, 20*time.Millisecond)
 	case commits:
 	}
 	return nil
@@ -253,7 +254,7 @@ func each(ctx context.Context, db *sql.DB, query string, row func(scan func(...a
 	return rows.Err()
 }
 
-// file is where the relays publish to.
+// file returns the path of the relays' output.
 func (d *demo) file() string { return filepath.Join(d.folder, "messages.ndjson") }
 
 // clean makes an id that came from outside safe inside a statement.

@@ -20,7 +20,7 @@ const (
 	TokenFile    = "token_file"
 )
 
-// ErrUnavailable marks a connection that failed for want of its secret. Nothing was sent,
+// ErrUnavailable marks a connection that failed because its secret was missing. Nothing was sent,
 // so the failure is transient.
 var ErrUnavailable = errors.New("login is not available")
 
@@ -46,7 +46,7 @@ func (s Source) Within(ctx context.Context, timeout time.Duration) (string, erro
 	return s.Get(ctx)
 }
 
-// Choose returns the source of a pool's passwords, or nil if the DSN's password stands. The
+// Choose returns the source of a pool's passwords, or nil if the DSN's password applies. The
 // arguments are the program's source, the values of password_file, and whether the DSN has a
 // password.
 func Choose(given Source, files []string, password bool) (Source, error) {

@@ -20,7 +20,7 @@ func find(dsn, name string) (start, end int, found bool) {
 }
 
 // Cut removes an option from a DSN that ends in ?name=value&name=value, and returns its
-// decoded value. It leaves the rest as it is, and an option with a malformed value too.
+// decoded value. It changes nothing else, and keeps an option whose value is malformed.
 func Cut(dsn, name string) (rest, value string, found bool) {
 	start, end, found := find(dsn, name)
 	if !found {

@@ -13,7 +13,7 @@ var ErrTooComplex = errors.New("the patterns are too complex to compare: use few
 // maxStates bounds the search, which can take exponential time.
 const maxStates = 2000
 
-// token is a star, or what matches one character.
+// A token is a star or matches one character.
 var token = regexp.MustCompile(`(?s)\\.|\[(?:\\.|[^\]])*\]|.`)
 
 // Example returns a shortest name that matches every pattern of all and no pattern of none.
