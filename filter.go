@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // Filter selects messages for an operator. All fields that are set must match. Methods that
@@ -37,7 +38,7 @@ func (f Filter) toDialect() (dialect.Filter, error) {
 	d.States = f.States
 	for _, s := range f.States {
 		if !slices.Contains([]string{Scheduled, Retry, Held, Dead}, s) {
-			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, held or dead", clip(s))}
+			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, held or dead", text.Clip(s, longestShown))}
 		}
 	}
 	return d, err
@@ -48,7 +49,7 @@ func (f Filter) forReplay() (dialect.Filter, error) {
 	d, err := f.withoutStates()
 	for _, s := range f.States {
 		if s != Published && s != Discarded {
-			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is not a state of a done message: use published or discarded, and Requeue for parked ones", clip(s))}
+			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is not a state of a done message: use published or discarded, and Requeue for parked ones", text.Clip(s, longestShown))}
 		}
 	}
 	d.All = d.All || len(f.States) > 0 // an outcome alone selects nothing

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // Message is an event to publish. Topic and Type are required; all other fields are
@@ -169,20 +170,20 @@ func (o *Outbox) headers(ctx context.Context, own map[string]string) (string, er
 	}
 	for name, value := range all {
 		if !validHeaderName(name) {
-			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("name %q: use visible ASCII characters other than the colon", clip(name))}
+			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("name %q: use visible ASCII characters other than the colon", text.Clip(name, longestShown))}
 		}
 		if !utf8.ValidString(value) || strings.ContainsAny(value, "\r\n\x00") {
-			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("value of %q: use UTF-8 without CR, LF and NUL, for example by encoding it as base64", clip(name))}
+			return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("value of %q: use UTF-8 without CR, LF and NUL, for example by encoding it as base64", text.Clip(name, longestShown))}
 		}
 	}
-	text, err := json.Marshal(all)
+	encoded, err := json.Marshal(all)
 	if err != nil {
 		return "", &InvalidError{Field: "headers", Reason: err.Error()}
 	}
-	if len(text) > o.limits.Headers {
-		return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("have %d bytes as JSON, the limit is %d: shorten them or raise Limits.Headers", len(text), o.limits.Headers)}
+	if len(encoded) > o.limits.Headers {
+		return "", &InvalidError{Field: "headers", Reason: fmt.Sprintf("have %d bytes as JSON, the limit is %d: shorten them or raise Limits.Headers", len(encoded), o.limits.Headers)}
 	}
-	return string(text), nil
+	return string(encoded), nil
 }
 
 func validHeaderName(name string) bool {
@@ -206,10 +207,5 @@ func checkText(field, value string, most int) error {
 	return nil
 }
 
-// clip keeps a hostile name from flooding an error text.
-func clip(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "…"
-	}
-	return s
-}
+// longestShown keeps a very long name from flooding an error text.
+const longestShown = 65

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
@@ -209,9 +210,7 @@ func (p *Operator) end(ctx context.Context, auditor dialect.Auditor, entry diale
 		case try == auditTries || class != dialect.Conflict && class != dialect.Transient && class != dialect.OutcomeUnknown:
 			return p.o.wrap("audit", err)
 		}
-		select {
-		case <-time.After(auditPause):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, auditPause) {
 			return p.o.wrap("audit", ctx.Err())
 		}
 	}

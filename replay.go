@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
@@ -144,14 +145,10 @@ func (r *replay) wait(ctx context.Context) error {
 	if late := time.Since(due); late > replayLate { //nolint:forbidigo // pacing uses the local clock
 		r.began = r.began.Add(late) // do not catch up after a stall
 	}
-	timer := time.NewTimer(time.Until(due)) //nolint:forbidigo // pacing uses the local clock
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, time.Until(due)) { //nolint:forbidigo // pacing uses the local clock
 		return ctx.Err()
-	case <-timer.C:
-		return nil
 	}
+	return nil
 }
 
 // replayLate is how late a step may be before pacing restarts.
@@ -165,11 +162,7 @@ func (r *replay) step(ctx context.Context, do func(context.Context) (int, *diale
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		timer := time.NewTimer(replayGrace)
-		defer timer.Stop()
-		select {
-		case <-own.Done():
-		case <-timer.C:
+		if backoff.Sleep(own, replayGrace) {
 			cancel()
 		}
 	})()

@@ -16,11 +16,10 @@ func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEn
 	if e.Failure != "" {
 		failure = []byte(e.Failure)
 	}
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		return true, sqlstore.Exec(ctx, tx, s.sql.writeAudit, e.ID[:], e.Ended,
+	return write(ctx, db, func(tx *sql.Tx) error {
+		return sqlstore.Exec(ctx, tx, s.sql.writeAudit, e.ID[:], e.Ended,
 			[]byte(e.Who), []byte(e.Action), []byte(e.Selection), []byte(e.Why), changed, failure)
 	})
-	return err
 }
 
 func (s *store) Audit(ctx context.Context, db dialect.DB, before int64, limit int) ([]dialect.Audited, error) {

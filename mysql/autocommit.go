@@ -79,10 +79,10 @@ func lastInsertID(ctx context.Context, e executor, statement string, args ...any
 	return result.LastInsertId()
 }
 
-// write runs and commits a statement that changes one row, and reports whether it found the
+// writeOne runs and commits a statement that changes one row, and reports whether it found the
 // row. The statement's last insert id must be 0 if the row is missing or locked, odd with
 // autocommit, and even otherwise.
-func write(ctx context.Context, db dialect.DB, statement string, args ...any) (found bool, err error) {
+func writeOne(ctx context.Context, db dialect.DB, statement string, args ...any) (found bool, err error) {
 	var id int64
 	ran, err := withoutTx(ctx, db, func(c *sql.Conn) (ended bool, err error) {
 		if id, err = lastInsertID(ctx, c, statement, args...); err != nil || id == 0 {

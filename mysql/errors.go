@@ -1,13 +1,10 @@
 package mysql
 
 import (
-	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +13,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Classify returns the [dialect.Class] of err. The numbers are from the servers' error
@@ -30,19 +28,14 @@ func (engine) Classify(err error) dialect.Class {
 	if server := new(mysql.MySQLError); errors.As(err, &server) {
 		return classifyServer(server)
 	}
-	dial := new(net.OpError)
 	switch {
 	// The driver returns ErrBadConn only if nothing was sent or, with rejectReadOnly, if
 	// the server refused to write.
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
+	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone), sqlstore.DialFailed(err):
 		return dialect.Transient
-	case errors.As(err, &dial) && dial.Op == "dial":
-		return dialect.Transient // no connection, so nothing was sent
 	case errors.Is(err, mysql.ErrInvalidConn), errors.Is(err, mysql.ErrMalformPkt),
 		errors.Is(err, mysql.ErrPktSync), errors.Is(err, mysql.ErrPktSyncMul), errors.Is(err, mysql.ErrBusyBuffer),
-		errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.As(err, new(net.Error)):
+		sqlstore.Interrupted(err):
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other

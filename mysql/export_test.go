@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Rendered returns every statement of a store, for the golden files.
@@ -23,7 +24,7 @@ func Rendered(s dialect.Store) string {
 	all := dialect.Filter{
 		IDs: make([][16]byte, 1), Key: sql.Null[string]{Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead}, Outcome: dialect.Published,
 	}
-	parked, done := store.parkedFilter(all), store.doneFilter(all)
+	parked, done := store.filters().Parked(all), store.filters().Done(all)
 	v := reflect.ValueOf(store.sql)
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
@@ -36,22 +37,22 @@ func Rendered(s dialect.Store) string {
 		case v.Field(i).Kind() == reflect.String:
 			write(name, v.Field(i).String())
 		default:
-			q := filtered{v.Field(i).Field(0).String(), v.Field(i).Field(1).String()}
+			q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
 			switch name {
 			case "chooseReplay":
-				write(name, q.with(&done))
+				write(name, q.With(done))
 			case "fenceRound":
-				write(name, q.with(leased(make([]dialect.Delivered, 2))))
+				write(name, q.With(leased(make([]dialect.Delivered, 2))))
 			case "renewRound":
-				write(name, q.with(among("lane", []int{0, 2})))
+				write(name, q.With(among("lane", []int{0, 2})))
 			case "readRound":
-				write(name, q.with(wanted(dialect.Round{Lanes: []int{0, 2}, Skip: []dialect.Ref{{Place: 7}, {Place: 42}}})))
+				write(name, q.With(wanted(dialect.Round{Lanes: []int{0, 2}, Skip: []dialect.Ref{{Place: 7}, {Place: 42}}})))
 			case "dueHeads":
-				write(name, q.with(dueFilter(dialect.Limit{Except: []int64{-1, 2}, Paused: []string{"a", "b"}})))
+				write(name, q.With(dueFilter(dialect.Limit{Except: []int64{-1, 2}, Paused: []string{"a", "b"}})))
 			case "readyExcept":
-				write(name, q.with(except(dialect.Limit{Except: []int64{-1, 2}})))
+				write(name, q.With(except(dialect.Limit{Except: []int64{-1, 2}})))
 			default:
-				write(name, q.with(&parked))
+				write(name, q.With(parked))
 			}
 		}
 	}
@@ -60,7 +61,7 @@ func Rendered(s dialect.Store) string {
 }
 
 // SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = surfacedTwice
+const SurfacedTwice = sqlstore.SurfacedTwice
 
 // TooOld says what is wrong with a server's version.
 var TooOld = tooOld

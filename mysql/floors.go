@@ -43,7 +43,7 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 		if all || err != nil {
 			return err
 		}
-		lanes, err = query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), limit)
+		lanes, err = sqlstore.Query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), limit)
 		return err
 	})
 	s.polled.set(err == nil && autocommit)
@@ -69,7 +69,7 @@ type seen struct {
 // quickPoll polls using the first ready rows above a floor. all reports that it saw every such
 // row, and so missed no lane.
 func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all, autocommit bool, err error) {
-	list, err := query(ctx, on, func(l *seen) []any {
+	list, err := sqlstore.Query(ctx, on, func(l *seen) []any {
 		return []any{&l.autocommit, &l.lane, &l.epoch, &l.due, &l.served}
 	}, s.sql.look, floor, readyAboveRows, []byte(owner))
 	if err != nil {
@@ -126,10 +126,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	if err != nil || multiPrimary {
 		return dialect.Horizon{}, err
 	}
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{new(int), &there}, s.sql.readyAbove, floor, 1)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{new(int), &there}, s.sql.readyAbove, floor, 1)
 	if err != nil {
 		return dialect.Horizon{}, err
 	}

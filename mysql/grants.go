@@ -1,10 +1,6 @@
 package mysql
 
+import "github.com/outbox-suite/outbox/internal/sqlstore"
+
 // Grants implements [dialect.Granter].
-func (s *store) Grants() string {
-	text, err := files.ReadFile("schema/grants.sql")
-	if err != nil {
-		panic(err) // embedded
-	}
-	return s.name(string(text))
-}
+func (s *store) Grants() string { return s.name(sqlstore.Script(files, "schema/grants.sql")) }

@@ -20,28 +20,17 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 }
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&recorded}, s.sql.recorded, []byte(consumer), []byte(messageID))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, []byte(consumer), []byte(messageID))
 	return recorded, err
 }
 
-func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		old, err := query(ctx, tx, func(e *[2]string) []any { return []any{&e[0], &e[1]} },
-			s.sql.choosePurgeInbox, sqlstore.Micros(olderThan), limit)
-		if err != nil || len(old) == 0 {
-			return false, err
-		}
-		n = len(old)
+func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return sqlstore.ChooseAndChange(ctx, db, inTx, func(tx *sql.Tx) ([][2]string, error) {
+		return sqlstore.Query(ctx, tx, func(e *[2]string) []any { return []any{&e[0], &e[1]} }, s.sql.choosePurgeInbox, sqlstore.Micros(olderThan), limit)
+	}, func(tx *sql.Tx, old [][2]string) error {
 		for i, e := range old {
 			old[i] = [2]string{sqlstore.Hex(e[0]), sqlstore.Hex(e[1])}
 		}
-		return true, execList(ctx, tx, s.sql.purgeInbox, old)
+		return execList(ctx, tx, s.sql.purgeInbox, old)
 	})
-	if err != nil {
-		return 0, err
-	}
-	return n, nil
 }

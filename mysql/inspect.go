@@ -21,7 +21,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	}
 	var unseen []string
 	// A snapshot cannot read a table that a migration has altered since (error 1412).
-	err = readAt(ctx, db, sql.LevelReadCommitted, func(tx *sql.Tx) error {
+	err = readCommitted(ctx, db, func(tx *sql.Tx) error {
 		st, err := s.standing(ctx, tx)
 		found.Server, found.Schema = serverName(st.server), st.schema
 		if text := tooOld(st.server); text != "" {
@@ -37,7 +37,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if err := s.inspectSession(ctx, tx, st.server, problem); err != nil {
 			return err
 		}
-		if len(st.strangers) > 0 && st.version < required {
+		if len(st.strangers) > 0 && st.version < sqlstore.Required {
 			problem("%s", sqlstore.NotOurs(st.strangers...))
 			return nil
 		}
@@ -56,7 +56,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if len(st.strangers) > 0 { // only an optional step needs their names
 			found.Warnings = append(found.Warnings, sqlstore.NotOurs(st.strangers...))
 		}
-		if st.version >= identified && len(st.id) == 0 {
+		if st.version >= sqlstore.Identified && len(st.id) == 0 {
 			found.Warnings = append(found.Warnings, sqlstore.NoID(s.name("{meta}")))
 		}
 		c, err := s.counter(ctx, tx, sampledRows)
@@ -77,10 +77,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	}
 	// The information schema hides tables that the user has no grant on.
 	for _, name := range unseen {
-		err := read(ctx, db, func(tx *sql.Tx) error {
-			_, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+name+" LIMIT 0")
-			return err
-		})
+		err := sqlstore.Row(ctx, db, read, []any{new(int)}, "SELECT 1 FROM "+name+" LIMIT 0")
 		switch {
 		case isDenied(err):
 		case err != nil && !isMissing(err):
@@ -135,7 +132,7 @@ func tooOld(version string) string {
 
 // inspectSession checks the server's and the session's settings.
 func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, problem func(string, ...any)) error {
-	variables, err := query(ctx, tx, func(v *[2]string) []any { return []any{&v[0], &v[1]} }, variablesSQL)
+	variables, err := sqlstore.Query(ctx, tx, func(v *[2]string) []any { return []any{&v[0], &v[1]} }, variablesSQL)
 	if err != nil {
 		return err
 	}
@@ -177,7 +174,7 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, p
 // inspectTables checks the tables, their indexes and the lanes.
 func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, problem func(string, ...any)) error {
 	type index struct{ table, name string }
-	list, err := query(ctx, tx, func(i *index) []any { return []any{&i.table, &i.name} }, indexesSQL, s.names()...)
+	list, err := sqlstore.Query(ctx, tx, func(i *index) []any { return []any{&i.table, &i.name} }, indexesSQL, s.names()...)
 	if err != nil {
 		return err
 	}
@@ -185,7 +182,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 	for _, i := range list {
 		has[strings.ToLower(i.name)] = true
 	}
-	for _, placeholder := range slices.Concat(tableNames...) {
+	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		engine, ok := st.engines[placeholder]
 		if !ok || slices.Contains(st.strangers, s.name(placeholder)) {
 			continue
@@ -213,8 +210,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 				st.lanes-there, st.lanes, st.lanes-1, s.name("{lane}"))
 		}
 		if beyond > 0 {
-			problem("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d",
-				beyond, s.name("{lane}"), st.lanes, st.lanes-1)
+			problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), st.lanes))
 		}
 	}
 	return nil
@@ -237,7 +233,7 @@ func (s *store) wrongEngine(placeholder, engine string) string {
 func (s *store) foreignKeys(ctx context.Context, tx *sql.Tx, st standing) (warnings []string, err error) {
 	type key struct{ name, from, to string }
 	for _, schema := range slices.Compact([]string{st.schema, st.current}) {
-		keys, err := query(ctx, tx, func(k *key) []any { return []any{&k.name, &k.from, &k.to} }, foreignKeysSQL, append(s.names(), schema)...)
+		keys, err := sqlstore.Query(ctx, tx, func(k *key) []any { return []any{&k.name, &k.from, &k.to} }, foreignKeysSQL, append(s.names(), schema)...)
 		if err != nil {
 			return nil, err
 		}

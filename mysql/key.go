@@ -1,11 +1,7 @@
 package mysql
 
 import (
-	"context"
-	"database/sql"
-
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -19,17 +15,7 @@ const (
 func (s *store) Keys() sqlkey.Engine {
 	const primary = " FORCE INDEX (PRIMARY)"
 	return sqlkey.Engine{
-		Expand: s.name, Classify: engine{}.Classify, Read: read,
-		Write: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-			_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
-			return err
-		},
-		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error {
-			if err := sqlstore.Exec(ctx, tx, s.sql.lockLane, lane); err != nil {
-				return err
-			}
-			return sqlstore.Exec(ctx, tx, s.sql.keepOwner, lane)
-		},
+		Expand: s.name, Classify: engine{}.Classify, Read: read, Write: write, LockLane: s.lockLane,
 		ID: "t.id", Key: "t.{key}", State: "t.state",
 		Now:    "UTC_TIMESTAMP(6)",
 		Micros: func(time string) string { return "TIMESTAMPDIFF(MICROSECOND, " + epoch + ", " + time + ")" },

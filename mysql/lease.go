@@ -16,10 +16,7 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 
 // Pending reports whether there is work, and whether other relays hold some.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&work, &held}, s.sql.pending, []byte(owner))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&work, &held}, s.sql.pending, []byte(owner))
 	return work, held, err
 }
 
@@ -49,7 +46,7 @@ func (s *store) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 
 // Release ends a lease in one statement. If that skips the row, it waits at the fence.
 func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease) error {
-	done, err := write(ctx, db, s.sql.release, lease.Lane, []byte(lease.Owner), lease.Epoch)
+	done, err := writeOne(ctx, db, s.sql.release, lease.Lane, []byte(lease.Owner), lease.Epoch)
 	if done || err != nil && !isOvertaken(err) {
 		return err
 	}
@@ -70,4 +67,12 @@ func (s *store) fenced(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		}
 		return true, do(tx)
 	})
+}
+
+// lockLane takes the lane row's lock for the rest of the transaction.
+func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
+	if err := sqlstore.Exec(ctx, tx, s.sql.lockLane, lane); err != nil {
+		return err
+	}
+	return sqlstore.Exec(ctx, tx, s.sql.keepOwner, lane)
 }

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -73,8 +72,8 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 	if len(found.strangers) > 0 {
 		return nil, errors.New(sqlstore.NotOurs(found.strangers...))
 	}
-	if found.serves > len(versions) {
-		return nil, fmt.Errorf("schema has version %d, this library knows %d: update the library", found.version, len(versions))
+	if found.serves > sqlstore.Newest {
+		return nil, sqlstore.TooNew(found.version)
 	}
 	restored, err := s.restore(ctx, tx, found)
 	if err == nil && restored {
@@ -104,7 +103,7 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 	if err := s.restoreID(ctx, tx, found); err != nil {
 		return nil, err
 	}
-	for version := found.version + 1; version <= len(versions); version++ {
+	for version := found.version + 1; version <= sqlstore.Newest; version++ {
 		for _, statement := range s.statementsOf(version) {
 			if err := s.apply(ctx, tx, statement, found); err != nil {
 				return applied, fmt.Errorf("schema version %d: %w", version, err)
@@ -122,14 +121,13 @@ func (s *store) check(st standing) error {
 	switch {
 	case meta && !st.described && !isInnoDB(engine):
 		return errors.New(s.wrongEngine("{meta}", engine))
-	case len(missing) == len(tableNames[0]) && st.version == 0:
+	case len(missing) == len(sqlstore.TableNames[0]) && st.version == 0:
 		return nil
-	case !meta, !st.described && len(missing) < len(tableNames[0])-1, st.version > 0 && len(missing) > 0:
+	case !meta, !st.described && len(missing) < len(sqlstore.TableNames[0])-1, st.version > 0 && len(missing) > 0:
 		if len(missing) == 0 {
 			return fmt.Errorf("%s is empty and the message tables are not: empty them too, or insert its row with the schema's version and number of lanes", s.name("{meta}"))
 		}
-		return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
-			strings.Join(missing, ", "))
+		return sqlstore.Incomplete(missing)
 	case st.described && st.lanes != s.tables.Lanes:
 		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
 	}

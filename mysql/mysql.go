@@ -31,7 +31,6 @@
 package mysql
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -72,7 +71,7 @@ func (engine) Bind(tables dialect.Tables) (dialect.Store, error) {
 	if err := errors.Join(checkName("schema", tables.Schema), checkName("prefix", tables.Prefix)); err != nil {
 		return nil, err
 	}
-	return &store{tables: tables, sql: render(tables), beforeSwap: func(ctx context.Context) error { return awaitChecks(ctx) }}, nil
+	return &store{tables: tables, sql: render(tables), beforeSwap: awaitChecks}, nil
 }
 
 func checkName(field, name string) error {

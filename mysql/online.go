@@ -24,7 +24,7 @@ const (
 )
 
 // awaitChecks waits long enough for a program that has just started to finish its Check.
-var awaitChecks = func(ctx context.Context) error {
+func awaitChecks(ctx context.Context) error {
 	backoff.Sleep(ctx, time.Second)
 	return ctx.Err()
 }

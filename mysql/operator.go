@@ -9,159 +9,71 @@ import (
 )
 
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, sqlstore.StatsColumns(&stats), s.sql.stats, limit, limit, limit, limit, limit, limit)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, sqlstore.StatsColumns(&stats), s.sql.stats, limit, limit, limit, limit, limit, limit)
 	return stats, err
 }
 
 func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) (list []dialect.Parked, err error) {
-	f := s.parkedFilter(filter)
+	f := s.filters().Parked(filter)
 	if f.Empty() {
 		return nil, nil
 	}
-	return sqlstore.List(ctx, db, read, sqlstore.ParkedColumns, s.sql.parked.with(&f), f.Between([]any{after}, limit)...)
+	return sqlstore.List(ctx, db, read, sqlstore.ParkedColumns, s.sql.parked.With(f), f.Between([]any{after}, limit)...)
 }
 
-// Requeue uses one transaction per lane.
 func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	f := s.parkedFilter(filter)
-	return s.laneByLane(ctx, db, f.Narrow(notErased), limit, s.sql.requeueLanes, s.sql.chooseRequeue, s.requeue)
+	change := s.change(s.filters().Requeue(filter), s.sql.requeueLanes, s.sql.chooseRequeue)
+	return change.Requeue(ctx, db, limit, func(tx *sql.Tx, _ int, groups [4][]dialect.Ref) error {
+		for i, text := range [...]string{s.sql.requeueWaiting, s.sql.requeueUnplaced, s.sql.requeueKeyless, s.sql.requeueKeyed} {
+			if err := execList(ctx, tx, text, sqlstore.Places(groups[i])); err != nil {
+				return err
+			}
+		}
+		return s.markScheduled(ctx, tx, sqlstore.Places(groups[1]))
+	})
 }
 
-func (s *store) requeue(ctx context.Context, tx *sql.Tx, lane int, rows []sqlstore.Chosen) error {
-	groups, keys := sqlstore.PlanRequeue(rows)
-	for i, text := range [...]string{s.sql.requeueWaiting, s.sql.requeueUnplaced, s.sql.requeueKeyless, s.sql.requeueKeyed} {
-		if err := execList(ctx, tx, text, sqlstore.Places(groups[i])); err != nil {
+func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
+	change := s.change(s.filters().Parked(filter), s.sql.discardLanes, s.sql.chooseDiscard)
+	return change.Discard(ctx, db, limit, func(tx *sql.Tx, lane int, rows []dialect.Ref) error {
+		if err := execList(ctx, tx, s.sql.discard, sqlstore.Places(rows), lane); err != nil {
 			return err
 		}
-	}
-	if err := s.markScheduled(ctx, tx, sqlstore.Places(groups[1])); err != nil {
-		return err
-	}
-	return s.promote(ctx, tx, lane, keys)
-}
-
-// Discard uses one transaction per lane.
-func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	return s.laneByLane(ctx, db, s.parkedFilter(filter), limit, s.sql.discardLanes, s.sql.chooseDiscard, s.discard)
-}
-
-func (s *store) discard(ctx context.Context, tx *sql.Tx, lane int, rows []sqlstore.Chosen) error {
-	gone, keys := sqlstore.PlanDiscard(rows)
-	if err := execList(ctx, tx, s.sql.discard, sqlstore.Places(gone), lane); err != nil {
-		return err
-	}
-	if err := execRefs(ctx, tx, s.sql.deleteParked, gone, lane); err != nil {
-		return err
-	}
-	return s.promote(ctx, tx, lane, keys)
-}
-
-// laneByLane runs change on the matching rows of each lane, in one transaction that holds
-// the lane row's lock, until limit rows have changed. If a lane fails, changes to earlier
-// lanes remain and are counted.
-func (s *store) laneByLane(
-	ctx context.Context, db dialect.DB, f sqlstore.Where, limit int, find, choose filtered,
-	change func(ctx context.Context, tx *sql.Tx, lane int, rows []sqlstore.Chosen) error,
-) (total int, err error) {
-	if f.Empty() {
-		return 0, nil
-	}
-	lanes, err := sqlstore.List(ctx, db, read, sqlstore.One[int], find.with(&f), f.Between(nil)...)
-	if err != nil {
-		return 0, err
-	}
-	for _, lane := range lanes {
-		if total >= limit {
-			break
-		}
-		var rows []sqlstore.Chosen
-		_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-			for _, statement := range []string{s.sql.lockLane, s.sql.keepOwner} {
-				if err := sqlstore.Exec(ctx, tx, statement, lane); err != nil {
-					return false, err
-				}
-			}
-			rows, err = query(ctx, tx, func(r *sqlstore.Chosen) []any { return []any{&r.Place, sqlstore.ID(&r.ID), &r.Placed, &r.Key, &r.Dead} },
-				choose.with(&f), f.Between([]any{lane}, limit-total)...)
-			if err != nil || len(rows) == 0 {
-				return false, err
-			}
-			return true, change(ctx, tx, lane, rows)
-		})
-		if err != nil {
-			return total, err
-		}
-		total += len(rows)
-	}
-	return total, nil
-}
-
-// Replay chooses and copies done rows in one transaction. A message with several done rows
-// is replayed once, from the newest. A concurrent insert of the same id causes a
-// [dialect.Duplicate] error, and a retry skips that id.
-func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (replayed int, next *dialect.Cursor, err error) {
-	f := s.doneFilter(filter)
-	if f.Empty() {
-		return 0, nil, nil
-	}
-	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		var list []doneRow
-		list, next, err = s.chooseReplay(ctx, tx, filter, cursor, limit)
-		if err != nil || len(list) == 0 {
-			return false, err
-		}
-		replayed = len(list)
-		return true, execList(ctx, tx, s.sql.replay, list)
+		return execRefs(ctx, tx, s.sql.deleteParked, rows, lane)
 	})
-	if err != nil {
-		return 0, nil, err
-	}
-	return replayed, next, nil
 }
 
-// Replayable counts the rows that Replay would choose.
-func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (replayable int, next *dialect.Cursor, err error) {
-	f := s.doneFilter(filter)
-	if f.Empty() {
-		return 0, nil, nil
+// change returns a requeue or a discard. find selects its lanes, and choose a lane's rows.
+func (s *store) change(f *sqlstore.Where, find, choose sqlstore.Filtered) *sqlstore.Change {
+	return &sqlstore.Change{
+		Where: f, Read: read, InTx: inTx, LockLane: s.lockLane, Promote: s.promote, Lanes: find.With(f),
+		Choose: func(ctx context.Context, tx *sql.Tx, lane, limit int) ([]sqlstore.Chosen, error) {
+			return sqlstore.Query(ctx, tx, sqlstore.ChosenColumns, choose.With(f), f.Between([]any{lane}, limit)...)
+		},
 	}
-	err = readAt(ctx, db, sql.LevelReadCommitted, func(tx *sql.Tx) error {
-		var list []doneRow
-		list, next, err = s.chooseReplay(ctx, tx, filter, cursor, limit)
-		replayable = len(list)
-		return err
-	})
-	if err != nil {
-		return 0, nil, err
-	}
-	return replayable, next, nil
 }
 
-// doneRow identifies a done row by done_at, in Unix microseconds, and pos.
-type doneRow [2]int64
+func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
+	return s.replay().Run(ctx, db, filter, cursor, limit)
+}
 
-// chooseReplay reads up to limit done rows after the cursor. It returns those whose
-// messages are not already waiting, and the next cursor.
-func (s *store) chooseReplay(ctx context.Context, tx *sql.Tx, filter dialect.Filter, cursor *dialect.Cursor, limit int) (list []doneRow, next *dialect.Cursor, err error) {
-	var at dialect.Cursor
-	if cursor != nil {
-		at = *cursor
-	} else {
-		var now int64
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&now}, clockSQL); err != nil {
-			return nil, nil, err
-		}
-		at = dialect.FirstCursor(filter, now, sqlstore.Micros)
+func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
+	return s.replay().Count(ctx, db, filter, cursor, limit)
+}
+
+func (s *store) replay() *sqlstore.Replay {
+	return &sqlstore.Replay{
+		Filters: s.filters(), Read: readCommitted, InTx: inTx, Clock: clockSQL, Micros: sqlstore.Micros,
+		Page: func(ctx context.Context, tx *sql.Tx, f *sqlstore.Where, at dialect.Cursor, limit int) ([]sqlstore.Done, error) {
+			return sqlstore.Query(ctx, tx, sqlstore.DoneColumns,
+				s.sql.chooseReplay.With(f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, at.Until, at.Until, at.Begun}, limit)...)
+		},
+		Copy: func(ctx context.Context, tx *sql.Tx, rows []sqlstore.Done) error {
+			list := make([][2]int64, len(rows))
+			for i, row := range rows {
+				list[i] = [2]int64{row.DoneAt, row.Pos}
+			}
+			return execList(ctx, tx, s.sql.replay, list)
+		},
 	}
-	f := s.doneFilter(filter)
-	rows, err := query(ctx, tx, sqlstore.DoneColumns,
-		s.sql.chooseReplay.with(&f), f.Between([]any{at.DoneAt, at.DoneAt, at.Pos, at.Until, at.Until, at.Begun}, limit)...)
-	if err != nil {
-		return nil, nil, err
-	}
-	list, next = sqlstore.ReplayPage(at, rows, limit, func(_ int, d sqlstore.Done) doneRow { return doneRow{d.DoneAt, d.Pos} })
-	return list, next, nil
 }

@@ -27,11 +27,7 @@ const movedRows = 1000
 
 // PartitionSQL returns a single statement.
 func (s *store) PartitionSQL() string {
-	text, err := files.ReadFile("schema/partition_done.sql")
-	if err != nil {
-		panic(err) // embedded
-	}
-	return s.name(string(text))
+	return s.name(sqlstore.Script(files, "schema/partition_done.sql"))
 }
 
 // doneSibling returns the qualified and the bare name of a sibling table of done.
@@ -140,7 +136,7 @@ func (s *store) schema() sql.Null[string] {
 // partitions returns done's partitions in order. It returns none if done is unpartitioned,
 // is partitioned differently, or has no catch-all.
 func (s *store) partitions(ctx context.Context, tx *sql.Tx, olderThan time.Duration) ([]partition, error) {
-	list, err := query(ctx, tx, func(p *partition) []any { return []any{&p.name, &p.end, &p.old, &p.next} },
+	list, err := sqlstore.Query(ctx, tx, func(p *partition) []any { return []any{&p.name, &p.end, &p.old, &p.next} },
 		partitionsSQL, sqlstore.Micros(olderThan), s.schema(), s.bare("{done}"))
 	if err != nil || len(list) == 0 || !list[len(list)-1].rest() {
 		return nil, err

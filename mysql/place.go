@@ -13,7 +13,7 @@ import (
 // columns. It trusts those that the recorded version has made, and those that the user may
 // not read.
 func (s *store) strangers(ctx context.Context, tx *sql.Tx, st standing) (names []string, err error) {
-	for _, tables := range tableNames[min(max(st.version, 0), len(tableNames)):] {
+	for _, tables := range sqlstore.TableNames[min(max(st.version, 0), len(sqlstore.TableNames)):] {
 		for _, table := range tables {
 			engine, ok := st.engines[table]
 			if !ok {

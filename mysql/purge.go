@@ -9,26 +9,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		old, err := query(ctx, tx, func(r *[2]int64) []any { return []any{&r[0], &r[1]} }, s.sql.choosePurge, sqlstore.Micros(olderThan), limit)
-		if err != nil || len(old) == 0 {
-			return false, err
-		}
-		n = len(old)
-		return true, execList(ctx, tx, s.sql.purge, old)
-	})
-	if err != nil {
-		return 0, err
-	}
-	return n, nil
+func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return sqlstore.ChooseAndChange(ctx, db, inTx, func(tx *sql.Tx) ([][2]int64, error) {
+		return sqlstore.Query(ctx, tx, func(r *[2]int64) []any { return []any{&r[0], &r[1]} }, s.sql.choosePurge, sqlstore.Micros(olderThan), limit)
+	}, func(tx *sql.Tx, old [][2]int64) error { return execList(ctx, tx, s.sql.purge, old) })
 }
 
 func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.purgeable, sqlstore.Micros(olderThan), limit)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&n}, s.sql.purgeable, sqlstore.Micros(olderThan), limit)
 	return n, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // All statements follow these rules:
@@ -587,7 +588,7 @@ SELECT
     (SELECT COUNT(*) FROM {lane})`
 
 // In the operators' statements, {filter} stands for the conditions of a [dialect.Filter];
-// see filtered.
+// see [sqlstore.Filtered].
 
 // parkedColumns selects a parked row.
 const parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.{key}, p.key_hash, p.type, p.content_type,
@@ -1003,17 +1004,14 @@ type statements struct {
 	failBefore5, holdBefore5                                 string
 	restoreLanes, restoreMeta, setID                         string
 	createSchema, meta, lanes                                string
-	readRound, fenceRound, renewRound, readyExcept, dueHeads filtered
-	parked, requeueLanes, discardLanes                       filtered
-	chooseRequeue, chooseDiscard, chooseReplay               filtered
+	readRound, fenceRound, renewRound, readyExcept, dueHeads sqlstore.Filtered
+	parked, requeueLanes, discardLanes                       sqlstore.Filtered
+	chooseRequeue, chooseDiscard, chooseReplay               sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
 	x := func(text string) string { return expand(text, t) }
-	f := func(text string) filtered {
-		head, tail, _ := strings.Cut(text, "{filter}")
-		return filtered{x(head), x(tail)}
-	}
+	f := func(text string) sqlstore.Filtered { return sqlstore.Split(text, x) }
 	return statements{
 		poll: x(pollSQL), look: x(lookSQL), readyAbove: x(readyAboveSQL), newest: x(newestSQL),
 		pending: x(pendingSQL), lease: x(leaseSQL), claim: x(claimSQL), own: x(ownSQL),

@@ -96,7 +96,7 @@ func (s *store) readExcept(ctx context.Context, tx *sql.Tx, u *unpacker, b *sqls
 	if s.backlog[u.lane].Load() {
 		margins = []int{dialect.MaxExcepted / 10, dialect.MaxExcepted}
 	}
-	statement, fits, last := s.sql.readyExcept.with(except(limit)), inlined(limit), after
+	statement, fits, last := s.sql.readyExcept.With(except(limit)), inlined(limit), after
 	for _, margin := range margins {
 		err := u.read(ctx, tx, b, statement, u.lane, fits, fits, fits, u.lane, after, limit.Rows+margin, last, b.Rows, u.lane)
 		if err != nil || !b.Left() {
@@ -133,7 +133,7 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	}
 	w := except(limit)
 	if len(topics) > 0 {
-		w.Add("p.topic NOT IN (?"+strings.Repeat(", ?", len(topics)-1)+")", topics...)
+		w.Add("p.topic NOT IN ("+sqlstore.Marks(len(topics))+")", topics...)
 	}
 	return w
 }
@@ -145,7 +145,7 @@ func dueColumns(p *sqlstore.Due) []any { return []any{&p.Place, &p.Seq, &p.Key, 
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) (rows []dialect.Row, err error) {
 	filter := dueFilter(limit)
 	err = read(ctx, db, func(tx *sql.Tx) error {
-		heads, err := query(ctx, tx, dueColumns, s.sql.dueHeads.with(filter), filter.Between([]any{lane}, limit.Rows)...)
+		heads, err := sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads.With(filter), filter.Between([]any{lane}, limit.Rows)...)
 		if err != nil || len(heads) == 0 {
 			return err
 		}
@@ -155,12 +155,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil {
 			return err
 		}
-		var list []int64
-		for _, run := range runs {
-			for _, p := range run {
-				list = append(list, p.Place)
-			}
-		}
+		list := sqlstore.Places(sqlstore.DueRefs(runs))
 		u := unpacker{lane: lane, parked: true, rows: slices.Grow(limit.Room[:0], len(list))}
 		fits := inlined(limit)
 		b := sqlstore.NewBudget(dialect.Limit{Rows: len(list)})
@@ -179,5 +174,5 @@ func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, head sqlsto
 	if _, err := sqlstore.QueryRow(ctx, tx, []any{&barrier}, s.sql.dueBarrier, lane, head.Key, head.Seq); err != nil {
 		return nil, err
 	}
-	return query(ctx, tx, dueColumns, s.sql.dueHeld, lane, head.Key, barrier, limit)
+	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, lane, head.Key, barrier, limit)
 }

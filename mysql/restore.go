@@ -35,7 +35,7 @@ func (s *store) restore(ctx context.Context, tx *sql.Tx, st standing) (bool, err
 		return false, err
 	}
 	if !st.described {
-		if err := sqlstore.Exec(ctx, tx, s.sql.restoreMeta, min(st.complete(), required)); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.restoreMeta, min(st.complete(), sqlstore.Required)); err != nil {
 			return false, err
 		}
 	}
@@ -44,7 +44,7 @@ func (s *store) restore(ctx context.Context, tx *sql.Tx, st standing) (bool, err
 
 // restoreID gives meta a new id if it has lost its own.
 func (s *store) restoreID(ctx context.Context, tx *sql.Tx, st standing) error {
-	if st.version < identified || len(st.id) > 0 {
+	if st.version < sqlstore.Identified || len(st.id) > 0 {
 		return nil
 	}
 	id := make([]byte, 16)

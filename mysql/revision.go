@@ -138,10 +138,7 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 }
 
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))
 	return last, err
 }
 

@@ -13,29 +13,26 @@ var _ dialect.Roster = (*store)(nil)
 
 // Announce waits only for the owner's row, so relays cannot deadlock.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	err := write(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.announce, []byte(owner), sqlstore.Micros(ttl), sqlstore.Micros(ttl)); err != nil {
-			return false, err
+			return err
 		}
-		expired, err := query(ctx, tx, sqlstore.One[[]byte], s.sql.expiredRelays)
+		expired, err := sqlstore.Query(ctx, tx, sqlstore.One[[]byte], s.sql.expiredRelays)
 		if err != nil {
-			return false, err
+			return err
 		}
 		for _, other := range expired {
 			if err := sqlstore.Exec(ctx, tx, s.sql.withdraw, other); err != nil {
-				return false, err
+				return err
 			}
 		}
-		return true, nil
+		return nil
 	})
 	return rosterError(err)
 }
 
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
-	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		return true, sqlstore.Exec(ctx, tx, s.sql.withdraw, []byte(owner))
-	})
-	return rosterError(err)
+	return rosterError(write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.withdraw, []byte(owner)) }))
 }
 
 // Relays lists the rows that have not expired.

@@ -46,7 +46,7 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 			}
 			u.lane = int(lane.Int64)
 			return shares[u.lane].take(&u, &p)
-		}, s.sql.readRound.with(wanted(r)), fits, fits, fits, slices.Min(floors), slices.Min(floors), window)
+		}, s.sql.readRound.With(wanted(r)), fits, fits, fits, slices.Min(floors), slices.Min(floors), window)
 	})
 	if err != nil {
 		return nil, nil, err
@@ -132,11 +132,11 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	}
 	fence := leased(lanes)
 	ok, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
-		if settled, err = query(ctx, tx, sqlstore.One[int], s.sql.fenceRound.with(fence), fence.After()...); err != nil || len(settled) == 0 {
+		if settled, err = sqlstore.Query(ctx, tx, sqlstore.One[int], s.sql.fenceRound.With(fence), fence.After()...); err != nil || len(settled) == 0 {
 			return false, err
 		}
 		micros := sqlstore.Micros(ttl)
-		if err := sqlstore.Exec(ctx, tx, s.sql.renewRound.with(among("lane", settled)), micros, micros, micros); err != nil {
+		if err := sqlstore.Exec(ctx, tx, s.sql.renewRound.With(among("lane", settled)), micros, micros, micros); err != nil {
 			return false, err
 		}
 		var places [][2]int64

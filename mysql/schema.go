@@ -7,6 +7,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -16,46 +17,16 @@ import (
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions are the schema's steps. A step's version is its index plus one.
-var versions = []struct{ name, file string }{
-	{"the outbox", "schema/001_outbox.sql"},
-	{"revisions", "schema/002_revisions.sql"},
-	{"the audit", "schema/003_audit.sql"},
-	{"running relays", "schema/004_relays.sql"},
-	{"identity", "schema/005_identity.sql"},
-}
-
-// required is the last version that a program needs. Later steps are optional.
-const required = 3
-
-// text returns a version's schema file.
-func text(version int) string { return sqlstore.Script(files, versions[version-1].file) }
-
 // Steps returns the DDL. A named schema is not part of it: it must exist.
-func (s *store) Steps() []dialect.Step {
-	steps := make([]dialect.Step, len(versions))
-	for i, v := range versions {
-		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: s.name(text(i + 1)), Optional: i >= required}
-	}
-	return steps
-}
+func (s *store) Steps() []dialect.Step { return sqlstore.Steps(files, s.name) }
 
 // statementsOf returns the statements of a version.
 func (s *store) statementsOf(version int) (list []string) {
-	return sqlstore.Statements(text(version), s.name)
+	return sqlstore.Statements(sqlstore.StepScript(files, version), s.name)
 }
 
 // name fills names into a text.
 func (s *store) name(text string) string { return expand(text, s.tables) }
-
-// tableNames lists the placeholders of the tables that each version adds. The meta table is
-// created first but listed last.
-var tableNames = [][]string{
-	{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"},
-	{"{revision}", "{progress}"},
-	{"{audit}"},
-	{"{relay}"},
-}
 
 // indexNames are the placeholders of the indexes that statements force, by table.
 var indexNames = map[string][]string{
@@ -86,14 +57,14 @@ type standing struct {
 
 // complete returns the newest version whose tables all exist.
 func (st standing) complete() int {
-	for i, tables := range tableNames {
+	for i, tables := range sqlstore.TableNames {
 		for _, table := range tables {
 			if _, ok := st.engines[table]; !ok {
 				return i
 			}
 		}
 	}
-	return len(tableNames)
+	return len(sqlstore.TableNames)
 }
 
 // standing reads the state of the schema.
@@ -110,11 +81,11 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (standing, error) {
 		return st, errNoDatabase
 	}
 	type table struct{ name, engine string }
-	tables, err := query(ctx, tx, func(t *table) []any { return []any{&t.name, &t.engine} }, tablesSQL, s.names()...)
+	tables, err := sqlstore.Query(ctx, tx, func(t *table) []any { return []any{&t.name, &t.engine} }, tablesSQL, s.names()...)
 	if err != nil {
 		return st, err
 	}
-	for _, placeholder := range sqlstore.UpTo(len(tableNames), tableNames) {
+	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		name := s.bare(placeholder)
 		for _, t := range tables {
 			// A server may keep table names in lower case.
@@ -129,7 +100,7 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (standing, error) {
 	if err != nil && !isMissing(err) {
 		return st, err
 	}
-	if st.serves < required || st.version < st.serves {
+	if st.serves < sqlstore.Required || st.version < st.serves {
 		st.version = st.serves
 	}
 	if st.strangers, err = s.strangers(ctx, tx, st); err == nil && len(st.strangers) == 0 && !st.described && st.complete() > 0 {
@@ -143,15 +114,12 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx) (standing, error) {
 var errNoDatabase = errors.New("no database is selected: name one in the DSN, the schema's or another")
 
 // bare returns the unquoted, unqualified name of a placeholder.
-func (s *store) bare(placeholder string) string {
-	return dialect.Expand(placeholder, dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes},
-		func(name string) string { return name })
-}
+func (s *store) bare(placeholder string) string { return sqlstore.Bare(placeholder, s.tables) }
 
 // names returns the schema, or NULL for the session's, followed by the table names.
 func (s *store) names() []any {
 	args := []any{sql.Null[string]{V: s.tables.Schema, Valid: s.tables.Schema != ""}}
-	for _, placeholder := range sqlstore.UpTo(len(tableNames), tableNames) {
+	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		args = append(args, s.bare(placeholder))
 	}
 	return args
@@ -159,7 +127,7 @@ func (s *store) names() []any {
 
 // missing returns the quoted names of the required tables that the user cannot see.
 func (s *store) missing(st standing) (names []string) {
-	for _, placeholder := range sqlstore.UpTo(min(st.version, required), tableNames) {
+	for _, placeholder := range sqlstore.UpTo(min(st.version, sqlstore.Required), sqlstore.TableNames) {
 		if _, ok := st.engines[placeholder]; !ok {
 			names = append(names, s.name(placeholder))
 		}
@@ -168,9 +136,6 @@ func (s *store) missing(st standing) (names []string) {
 }
 
 var _ sqlstore.Identifier = (*store)(nil)
-
-// identified is the version that brings the id.
-const identified = 5
 
 // identity returns the value of [dialect.Inspection.Identity].
 func (s *store) identity(st standing) string {

@@ -99,7 +99,7 @@ func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Sett
 		{s.sql.keysOfParked, slices.Concat(t.PublishedParked, sqlstore.Refs(t.FailedParked))},
 	} {
 		for part := range slices.Chunk(step.refs, maxRows) {
-			more, err := query(ctx, tx, sqlstore.One[int64], step.text, refArgs(part, lane)...)
+			more, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], step.text, refArgs(part, lane)...)
 			if err != nil {
 				return nil, err
 			}

@@ -51,26 +51,3 @@ func execList[T any](ctx context.Context, tx *sql.Tx, statement string, list []T
 	}
 	return execList(ctx, tx, statement, list[len(list)/2:], args...)
 }
-
-// query returns every row of a query. It reuses one T, so each scan must overwrite every
-// field.
-func query[T any](ctx context.Context, on sqlstore.Querier, into func(*T) []any, statement string, args ...any) (list []T, err error) {
-	rows, err := on.QueryContext(ctx, statement, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if closing := rows.Close(); err == nil {
-			err = closing
-		}
-	}()
-	var row T
-	columns := into(&row)
-	for rows.Next() {
-		if err := rows.Scan(columns...); err != nil {
-			return nil, err
-		}
-		list = append(list, row)
-	}
-	return list, rows.Err()
-}

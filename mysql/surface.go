@@ -8,9 +8,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
-const surfacedTwice = "a message with this id is ready already"
-
 // due is a scheduled message that Surface may move.
 type due struct {
 	pos   int64
@@ -20,7 +17,7 @@ type due struct {
 
 // dueScheduled returns the scheduled messages that are due.
 func (s *store) dueScheduled(ctx context.Context, tx *sql.Tx, lane, limit int) ([]due, error) {
-	return query(ctx, tx, func(d *due) []any { return []any{&d.pos, sqlstore.ID(&d.id), &d.taken} }, s.sql.dueScheduled, lane, limit)
+	return sqlstore.Query(ctx, tx, func(d *due) []any { return []any{&d.pos, sqlstore.ID(&d.id), &d.taken} }, s.sql.dueScheduled, lane, limit)
 }
 
 // Surface locks nothing unless a message is due. It moves due messages after the fence.
@@ -67,7 +64,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 			}
 		}
 		if len(twice) > 0 {
-			if err := execList(ctx, tx, s.sql.surfacedTwice, twice, []byte(surfacedTwice)); err != nil {
+			if err := execList(ctx, tx, s.sql.surfacedTwice, twice, []byte(sqlstore.SurfacedTwice)); err != nil {
 				return err
 			}
 			if err := s.markScheduled(ctx, tx, twice); err != nil {

@@ -15,6 +15,11 @@ func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	return readAt(ctx, db, sql.LevelRepeatableRead, do)
 }
 
+// readCommitted is read with a new snapshot for each statement.
+func readCommitted(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	return readAt(ctx, db, sql.LevelReadCommitted, do)
+}
+
 // readAt is read at another isolation level.
 func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
@@ -33,6 +38,12 @@ func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do fun
 // commits it if do returns true.
 func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
 	return sqlstore.InTx(ctx, db, explain, do)
+}
+
+// write runs do in a transaction and commits it.
+func write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
+	return err
 }
 
 // explain adds the remedy for a missing privilege, or ctx's error if ctx ended the

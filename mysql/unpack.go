@@ -219,7 +219,7 @@ func (u *unpacker) readBodies(ctx context.Context, tx *sql.Tx, statement string)
 		headers string
 		payload []byte
 	}
-	bodies, err := query(ctx, tx, func(b *body) []any { return []any{&b.place, &b.headers, &b.payload} }, statement, sqlstore.JSON(list), u.lane)
+	bodies, err := sqlstore.Query(ctx, tx, func(b *body) []any { return []any{&b.place, &b.headers, &b.payload} }, statement, sqlstore.JSON(list), u.lane)
 	if err != nil {
 		return err
 	}

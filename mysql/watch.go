@@ -39,9 +39,7 @@ WHERE FALSE AND EXISTS (SELECT 1 FROM {meta}) FOR UPDATE`
 
 // SessionSchema implements [dialect.Finder].
 func (engine) SessionSchema(ctx context.Context, db dialect.DB, _ string) (schema string, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT COALESCE(DATABASE(), '')`).Scan(&schema)
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&schema}, `SELECT COALESCE(DATABASE(), '')`)
 	return schema, err
 }
 
@@ -83,7 +81,7 @@ func limitedUnion(rows []string) string {
 // Locked asks twice, because a busy server may spend the time limit on opening the tables.
 func (w *watch) Locked(ctx context.Context, t dialect.Tables) bool {
 	for range 2 {
-		_, err := query(ctx, w.Session, sqlstore.One[int], expand(watchLockedSQL, t))
+		_, err := sqlstore.Query(ctx, w.Session, sqlstore.One[int], expand(watchLockedSQL, t))
 		server, ok := errors.AsType[*mysql.MySQLError](err)
 		if !ok || server.Number != 1205 && server.Number != 3024 { // ER_LOCK_WAIT_TIMEOUT, ER_QUERY_TIMEOUT
 			return false

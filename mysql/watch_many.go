@@ -62,7 +62,7 @@ func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 			w.readings[outboxes[i]] = reading{now, true} // in case the read fails
 			rows = append(rows, expand(fmt.Sprintf(readOneSQL, i, sqlstore.LaneList(outboxes[i].Lanes), readAhead), outboxes[i]))
 		}
-		results, err := query(ctx, w.Session, func(r *result) []any { return []any{&r.i, &r.work, &r.soon} }, limitedUnion(rows))
+		results, err := sqlstore.Query(ctx, w.Session, func(r *result) []any { return []any{&r.i, &r.work, &r.soon} }, limitedUnion(rows))
 		if err != nil {
 			return nil, err
 		}
@@ -87,7 +87,7 @@ func (w *watch) commitTimes(ctx context.Context, outboxes []dialect.Tables) (com
 		table [2]string
 		at    int64
 	}
-	rows, err := query(ctx, w.Session, func(r *row) []any { return []any{&r.table[0], &r.table[1], &r.at, &now} },
+	rows, err := sqlstore.Query(ctx, w.Session, func(r *row) []any { return []any{&r.table[0], &r.table[1], &r.at, &now} },
 		fmt.Sprintf(commitTimesSQL, strings.Repeat(", ?", len(schemas)-1), strings.Repeat(", ?", len(tables)-1)), append(schemas, tables...)...)
 	commits = make(map[[2]string]int64, len(rows))
 	for _, r := range rows {

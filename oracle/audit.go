@@ -11,7 +11,7 @@ import (
 var _ dialect.Auditor = (*store)(nil)
 
 func (s *store) WriteAudit(ctx context.Context, db dialect.DB, e dialect.AuditEntry) error {
-	return s.write(ctx, db, s.sql.writeAudit, e.ID[:], bit(e.Ended), raw(e.Who), raw(e.Action), raw(e.Selection), raw(e.Why),
+	return s.exec(ctx, db, s.sql.writeAudit, e.ID[:], bit(e.Ended), raw(e.Who), raw(e.Action), raw(e.Selection), raw(e.Why),
 		sql.NullInt64{Int64: e.Changed, Valid: e.Ended}, raw(e.Failure))
 }
 

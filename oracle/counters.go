@@ -38,12 +38,8 @@ func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorou
 		table, sequence, options string
 		cacheEnd                 int64
 	}
-	var identities []identity
-	err = read(ctx, db, func(tx *sql.Tx) (err error) {
-		identities, err = sqlstore.Query(ctx, tx, func(i *identity) []any { return []any{&i.table, &i.sequence, &i.options, &i.cacheEnd} },
-			s.sql.identities, s.ownerAndTables(st.owner)...)
-		return err
-	})
+	identities, err := sqlstore.List(ctx, db, read, func(i *identity) []any { return []any{&i.table, &i.sequence, &i.options, &i.cacheEnd} },
+		s.sql.identities, s.ownerAndTables(st.owner)...)
 	if err != nil {
 		return nil, err
 	}

@@ -1,13 +1,10 @@
 package oracle
 
 import (
-	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Classify returns the [dialect.Class] of err. The numbers are from Oracle's error
@@ -36,17 +34,12 @@ func (engine) Classify(err error) dialect.Class {
 	if server := new(network.OracleError); errors.As(err, &server) {
 		return classifyServer(server.ErrCode)
 	}
-	dial := new(net.OpError)
 	switch {
-	case errors.Is(err, sql.ErrConnDone):
+	case errors.Is(err, sql.ErrConnDone), sqlstore.DialFailed(err):
 		return dialect.Transient
-	case errors.As(err, &dial) && dial.Op == "dial":
-		return dialect.Transient // no connection, so nothing was sent
 	// The driver may return ErrBadConn even after it sent a commit or a query.
 	case errors.Is(err, driver.ErrBadConn), errors.Is(err, network.ErrConnReset),
-		errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.As(err, new(net.Error)):
+		sqlstore.Interrupted(err):
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Rendered returns every statement of a store, for the golden files.
@@ -43,7 +44,7 @@ func Statements(s dialect.Store) []Text { return StatementsFor(s, 1, 10) }
 // StatementsFor is Statements for numbers of ids in a filter and of elements in a list.
 func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 	store := s.(*store)
-	parked, done := store.parkedFilter(everyCondition(ids)), store.doneFilter(everyCondition(ids))
+	parked, done := store.filters().Parked(everyCondition(ids)), store.filters().Done(everyCondition(ids))
 	v := reflect.ValueOf(&store.sql).Elem()
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
@@ -56,14 +57,13 @@ func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 			case "chooseReplay":
 				where = done
 			case "requeueLanes", "chooseRequeue":
-				where = store.parkedFilter(everyCondition(ids))
-				where = where.Narrow(notErased)
+				where = store.filters().Requeue(everyCondition(ids))
 			case "chooseExcept", "ready":
-				where = exceptKeys(make([]int64, ids))
+				where = new(exceptKeys(make([]int64, ids)))
 			case "dueHeads":
-				where = exceptTopics(slices.Repeat([]string{"t"}, ids))
+				where = new(exceptTopics(slices.Repeat([]string{"t"}, ids)))
 			}
-			list = append(list, Text{name, filteredOf(store, name).with(&where)})
+			list = append(list, Text{name, filteredOf(store, name).with(where)})
 		case reflect.TypeFor[listed]():
 			q := listedOf(store, name)
 			text, _ := q.with(min(elements, q.most()))
@@ -89,7 +89,7 @@ func listedOf(s *store, name string) listed {
 }
 
 // SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = surfacedTwice
+const SurfacedTwice = sqlstore.SurfacedTwice
 
 // ErrSurfaceWaits is what Surface fails with when it has waited too long.
 var ErrSurfaceWaits = errSurfaceWaits

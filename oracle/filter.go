@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -37,64 +36,44 @@ func (q filtered) with(f *sqlstore.Where) string {
 	return b.String()
 }
 
-// content returns the conditions on content columns.
-func (s *store) content(filter dialect.Filter, table string) sqlstore.Where {
-	f := sqlstore.Where{All: filter.All}
-	if len(filter.IDs) > 0 {
+// filters returns the engine's conditions for operators' filters.
+func (s *store) filters() sqlstore.Filters {
+	return sqlstore.Filters{Lanes: s.tables.Lanes, Match: match, NotErased: sqlstore.Condition{Text: notErased}}
+}
+
+// match implements [sqlstore.Filters.Match].
+func match(w *sqlstore.Where, column string, value any) {
+	switch v := value.(type) {
+	case [][16]byte:
 		var lists []string
 		var args []any
-		for ids := range slices.Chunk(filter.IDs, mostInList) {
-			lists = append(lists, table+".id IN (?"+strings.Repeat(", ?", len(ids)-1)+")")
+		for ids := range slices.Chunk(v, mostInList) {
+			lists = append(lists, column+" IN ("+sqlstore.Marks(len(ids))+")")
 			for i := range ids {
 				args = append(args, ids[i][:])
 			}
 		}
-		f.Add("("+strings.Join(lists, " OR ")+")", args...)
-	}
-	if filter.Key.Valid {
-		// Lane and hash let the query use parked_key.
-		hash := dialect.KeyHash(filter.Key.V)
-		f.Add(table+".lane = ?", dialect.LaneOfKey(hash, s.tables.Lanes))
-		f.Add(table+".key_hash = ?", hash)
-		if filter.Key.V == "" {
-			f.Add(table + ".key IS NULL") // an empty string is NULL
-		} else {
-			f.Add(table+".key = ?", raw(filter.Key.V))
-		}
-	}
-	if filter.Topic != "" {
-		f.Add(table+".topic = ?", raw(filter.Topic))
-	}
-	if filter.Type != "" {
-		f.Add(table+".type = ?", raw(filter.Type))
-	}
-	return f
-}
-
-// parkedFilter returns the conditions on parked messages. It ignores the time bounds.
-func (s *store) parkedFilter(filter dialect.Filter) sqlstore.Where {
-	f := s.content(filter, "p")
-	if len(filter.States) > 0 {
-		args := make([]any, len(filter.States))
-		for i, state := range filter.States {
+		w.Add("("+strings.Join(lists, " OR ")+")", args...)
+	case []string:
+		args := make([]any, len(v))
+		for i, state := range v {
 			// An unknown state becomes -1, which matches nothing.
 			args[i] = slices.Index(states[:], state)
 			if state == "" {
 				args[i] = -1
 			}
 		}
-		f.Add("p.state IN (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
+		w.Add(column+" IN ("+sqlstore.Marks(len(args))+")", args...)
+	case string:
+		switch {
+		case column == "d.outcome":
+			w.Add(column+" = ?", v)
+		case v == "":
+			w.Add(column + " IS NULL") // an empty string is NULL
+		default:
+			w.Add(column+" = ?", raw(v))
+		}
+	default:
+		w.Add(column+" = ?", v)
 	}
-	return f
-}
-
-// doneFilter returns the conditions on done messages. It ignores states, and leaves the
-// time bounds to the cursor.
-func (s *store) doneFilter(filter dialect.Filter) sqlstore.Where {
-	f := s.content(filter, "d")
-	f.All = f.All || filter.DoneWithin > 0 || filter.DoneBefore > 0
-	if filter.Outcome != "" {
-		f.Add("d.outcome = ?", filter.Outcome)
-	}
-	return f.Narrow(notErased)
 }

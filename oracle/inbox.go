@@ -21,37 +21,26 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 }
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&recorded}, s.sql.recorded, raw(consumer), raw(messageID))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&recorded}, s.sql.recorded, raw(consumer), raw(messageID))
 	return recorded, err
 }
 
 // PurgeInbox deletes a batch in one transaction, skipping locked rows.
-func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
+func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
 	type entry struct{ consumer, messageID []byte }
 	columns := func(e *entry) []any { return []any{&e.consumer, &e.messageID} }
-	_, err = s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	return sqlstore.ChooseAndChange(ctx, db, s.inTx, func(tx *sql.Tx) ([]entry, error) {
 		old, err := sqlstore.Query(ctx, tx, columns, s.sql.choosePurgeInbox, micros(olderThan), limit)
-		if err != nil || len(old) == 0 {
-			return false, err
+		if err != nil {
+			return nil, err
 		}
-		free, err := queryList(ctx, tx, columns, s.sql.lockPurgeInbox, nil, old,
-			func(e entry) []any { return []any{e.consumer, e.messageID} })
-		if err != nil || len(free) == 0 {
-			return false, err
-		}
-		n = len(free)
+		return queryList(ctx, tx, columns, s.sql.lockPurgeInbox, nil, old, func(e entry) []any { return []any{e.consumer, e.messageID} })
+	}, func(tx *sql.Tx, free []entry) error {
 		var consumers, messageIDs [][]byte
 		for _, e := range free {
 			consumers = append(consumers, e.consumer)
 			messageIDs = append(messageIDs, e.messageID)
 		}
-		return true, array(ctx, tx, s.sql.purgeInbox, consumers, messageIDs)
+		return array(ctx, tx, s.sql.purgeInbox, consumers, messageIDs)
 	})
-	if err != nil {
-		return 0, err
-	}
-	return n, nil
 }

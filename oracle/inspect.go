@@ -34,7 +34,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	found.Server = strings.TrimSpace(strings.TrimSpace(st.product) + " " + st.release)
 	found.Version, found.Serves, found.Lanes, found.Schema = st.version, st.serves, st.lanes, st.owner
 	found.Identity = sqlstore.Identity(hex.EncodeToString(st.id), st.database, st.owner, s.bare("{ready}"))
-	if st.version >= identified && found.Identity == "" {
+	if st.version >= sqlstore.Identified && found.Identity == "" {
 		warn("%s", sqlstore.NoID(s.name("{meta}")))
 	}
 	if text := tooOld(st.release); text != "" {
@@ -150,7 +150,7 @@ func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
 	for _, placeholder := range sqlstore.UpTo(st.needed(), indexNames) {
 		// Skip the indexes of a missing table, which is reported already.
 		table := "{ready}"
-		for _, t := range sqlstore.UpTo(st.needed(), tableNames) {
+		for _, t := range sqlstore.UpTo(st.needed(), sqlstore.TableNames) {
 			if prefix := "{name:" + strings.Trim(t, "{}") + "_"; strings.HasPrefix(placeholder, prefix) {
 				table = t
 			}
@@ -179,17 +179,13 @@ func (s *store) inspectLanes(ctx context.Context, db dialect.DB, lanes int, prob
 			lanes-there, lanes, lanes-1, s.name("{lane}"))
 	}
 	if beyond > 0 {
-		problem("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d",
-			beyond, s.name("{lane}"), lanes, lanes-1)
+		problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), lanes))
 	}
 	return nil
 }
 
 // countLanes counts the lane rows in range and out of range.
 func (s *store) countLanes(ctx context.Context, db dialect.DB, lanes int) (there, beyond int, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&there, &beyond}, s.sql.lanes, lanes, lanes)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&there, &beyond}, s.sql.lanes, lanes, lanes)
 	return there, beyond, err
 }

@@ -1,12 +1,9 @@
 package oracle
 
 import (
-	"context"
-	"database/sql"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -19,15 +16,7 @@ const (
 // Keys implements [sqlkey.Store].
 func (s *store) Keys() sqlkey.Engine {
 	return sqlkey.Engine{
-		Expand: s.name, Classify: engine{}.Classify, Read: read,
-		Write: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-			_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
-			return err
-		},
-		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error {
-			_, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.lockLane, lane)
-			return err
-		},
+		Expand: s.name, Classify: engine{}.Classify, Read: read, Write: s.write, LockLane: s.lockLane,
 		Mark: ":", ID: "t.id", Key: "t.key",
 		State:  "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",
 		Now:    now,

@@ -10,20 +10,13 @@ import (
 )
 
 // Poll returns lanes to claim. It locks nothing.
-func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) (lanes []dialect.Candidate, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		lanes, err = sqlstore.Query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, raw(owner), limit)
-		return err
-	})
-	return lanes, err
+func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
+	return sqlstore.List(ctx, db, read, sqlstore.CandidateColumns, s.sql.poll, raw(owner), limit)
 }
 
 // Pending reports whether there is work, and whether other relays hold some.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&work, &held}, s.sql.pending, raw(owner))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&work, &held}, s.sql.pending, raw(owner))
 	return work, held, err
 }
 
@@ -70,4 +63,10 @@ func (s *store) fenced(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 		}
 		return true, do(tx)
 	})
+}
+
+// lockLane takes the lane row's lock for the rest of the transaction.
+func (s *store) lockLane(ctx context.Context, tx *sql.Tx, lane int) error {
+	_, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.lockLane, lane)
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -32,15 +33,15 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	if err := s.restore(ctx, db, st); err != nil {
 		return nil, st.explain(err)
 	}
-	for version := st.version + 1; version <= len(versions); version++ {
+	for version := st.version + 1; version <= sqlstore.Newest; version++ {
 		did, err := s.apply(ctx, db, version)
 		if err != nil {
 			return applied, fmt.Errorf("schema version %d: %w", version, st.explain(err))
 		}
 		// After meta was emptied, the steps that were there only record themselves again.
 		there := st.hasID
-		if version != identified {
-			there = st.tables[s.bare(tableNames[version-1][0])]
+		if version != sqlstore.Identified {
+			there = st.tables[s.bare(sqlstore.TableNames[version-1][0])]
 		}
 		if did && (st.described || !there) {
 			applied = append(applied, version)
@@ -64,13 +65,12 @@ func (s *store) check(st standing) error {
 	switch {
 	case st.taken() != "":
 		return errors.New(st.taken())
-	case len(missing) == len(tableNames[0]) && st.version == 0:
+	case len(missing) == len(sqlstore.TableNames[0]) && st.version == 0:
 		return nil
-	case len(missing) > 0 && (st.version > 0 || !st.tables[s.bare("{meta}")] || !st.described && len(missing) < len(tableNames[0])-1):
-		return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
-			strings.Join(missing, ", "))
-	case st.serves > len(versions):
-		return fmt.Errorf("schema has version %d, this library knows %d: update the library", st.version, len(versions))
+	case len(missing) > 0 && (st.version > 0 || !st.tables[s.bare("{meta}")] || !st.described && len(missing) < len(sqlstore.TableNames[0])-1):
+		return sqlstore.Incomplete(missing)
+	case st.serves > sqlstore.Newest:
+		return sqlstore.TooNew(st.version)
 	case st.lanes != 0 && st.lanes != s.tables.Lanes:
 		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
 	}
@@ -99,10 +99,7 @@ func (s *store) restore(ctx context.Context, db dialect.DB, st standing) error {
 		return err
 	}
 	var empty bool
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&empty}, s.sql.empty)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&empty}, s.sql.empty)
 	switch {
 	case err != nil, !empty && st.described:
 		return err
@@ -163,17 +160,15 @@ const (
 // make runs a statement of the schema until its object exists.
 func (s *store) make(ctx context.Context, db dialect.DB, statement string) error {
 	for try := 1; ; try++ {
-		err := s.write(ctx, db, statement)
+		err := s.exec(ctx, db, statement)
 		switch {
 		case err == nil, hasCode(err, 1, 955, 1408, 1430): // the row, name, index or column exists
 			return nil
 		case engine{}.Classify(err) != dialect.Conflict || try == migrateTries:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, migratePause) {
 			return err
-		case <-time.After(migratePause):
 		}
 	}
 }

@@ -17,16 +17,12 @@ import (
 
 // Move implements [dialect.Mover].
 func (s *store) Move(db dialect.DB) dialect.Move {
-	write := func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
-		_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
-		return err
-	}
 	empty := []sqlmove.Column{{Name: "payload_empty", Kind: sqlmove.Flag, Field: func(r *dialect.Record) any {
 		return new(r.HasPayload && len(r.Payload) == 0)
 	}}}
 	e := sqlmove.Engine{
 		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
-		Read: read, Write: write, Alter: write,
+		Read: read, Write: s.write, Alter: s.write,
 
 		Create: []string{`CREATE TABLE {object:move} (one NUMBER(1) NOT NULL PRIMARY KEY, mover NUMBER(19) NOT NULL, pass NUMBER(1) NOT NULL, state BLOB) SEGMENT CREATION IMMEDIATE`},
 		Drop:   []string{`DROP TABLE {object:move}`},

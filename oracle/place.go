@@ -47,7 +47,7 @@ func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) err
 	for _, c := range list {
 		columns[c[0]] = append(columns[c[0]], strings.ToLower(c[1]))
 	}
-	for _, table := range slices.Concat(tableNames...) {
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
 		if has := columns[s.bare(table)]; has != nil && (!st.tables[s.bare(table)] || !sqlstore.Resembles(table, has)) {
 			st.foreign = append(st.foreign, s.name(table))
 		}

@@ -11,49 +11,28 @@ import (
 
 // Purge deletes a batch in one transaction. It chooses rows, locks the free ones, and reads
 // on to replace those it could not lock.
-func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	_, err = s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		type doneRow struct{ doneAt, pos int64 }
-		var last doneRow
-		var list []int64
+func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
+	return sqlstore.ChooseAndChange(ctx, db, s.inTx, func(tx *sql.Tx) (list []int64, err error) {
+		var last sqlstore.Done
 		for more := true; more && len(list) < limit; {
-			old, err := sqlstore.Query(ctx, tx, func(r *doneRow) []any { return []any{&r.doneAt, &r.pos} },
-				s.sql.choosePurge, last.doneAt, last.doneAt, last.pos, micros(olderThan), limit-len(list))
+			old, err := sqlstore.Query(ctx, tx, func(r *sqlstore.Done) []any { return []any{&r.DoneAt, &r.Pos} },
+				s.sql.choosePurge, last.DoneAt, last.DoneAt, last.Pos, micros(olderThan), limit-len(list))
+			if err != nil || len(old) == 0 {
+				return list, err
+			}
+			more, last = len(old) == limit-len(list), old[len(old)-1]
+			free, err := queryList(ctx, tx, sqlstore.One[int64], s.sql.lockPurge, nil, sqlstore.Positions(old), numberTuple)
 			if err != nil {
-				return false, err
-			}
-			more = len(old) == limit-len(list)
-			if len(old) == 0 {
-				break
-			}
-			last = old[len(old)-1]
-			chosen := make([]int64, len(old))
-			for i, r := range old {
-				chosen[i] = r.pos
-			}
-			free, err := queryList(ctx, tx, sqlstore.One[int64], s.sql.lockPurge, nil, chosen, numberTuple)
-			if err != nil {
-				return false, err
+				return nil, err
 			}
 			list = append(list, free...)
 		}
-		n = len(list)
-		if n == 0 {
-			return false, nil
-		}
-		return true, array(ctx, tx, s.sql.purge, list)
-	})
-	if err != nil {
-		return 0, err
-	}
-	return n, nil
+		return list, nil
+	}, func(tx *sql.Tx, list []int64) error { return array(ctx, tx, s.sql.purge, list) })
 }
 
 func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&n}, s.sql.purgeable, micros(olderThan), limit)
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&n}, s.sql.purgeable, micros(olderThan), limit)
 	return n, err
 }
 

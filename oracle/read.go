@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -71,7 +70,7 @@ func notIn[T any](format string, values []T) (w sqlstore.Where) {
 		for i := range args {
 			args[i] = part[min(i, len(part)-1)]
 		}
-		w.Add(fmt.Sprintf(format, "?"+strings.Repeat(", ?", len(args)-1)), args...)
+		w.Add(fmt.Sprintf(format, sqlstore.Marks(len(args))), args...)
 	}
 	return w
 }
@@ -87,12 +86,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil {
 			return err
 		}
-		var list []int64
-		for _, run := range chosen {
-			for _, p := range run {
-				list = append(list, p.Place)
-			}
-		}
+		list := sqlstore.Places(sqlstore.DueRefs(chosen))
 		found, err := queryList(ctx, tx, parkedOf, s.sql.readParked, nil, list, numberTuple)
 		if err != nil {
 			return err

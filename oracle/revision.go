@@ -2,7 +2,6 @@ package oracle
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"slices"
 
@@ -13,44 +12,17 @@ import (
 var _ dialect.Reviser = (*store)(nil)
 
 // Revise takes two statements per key, to create and raise its row, and usually one to
-// insert. If any run has a first revision, it locks and reads all rows before it raises
-// any, so tx must be able to read.
+// insert. If any run has a first revision, tx must be able to read.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
-	given := false
-	for i := range runs {
-		given = given || runs[i].First > 0
-	}
+	create := func(run *dialect.Run) error { return begin(ctx, tx, s.sql.beginRevision, run.KeyHash, raw(run.Key)) }
 	raise := func(run *dialect.Run) error {
 		return execOne(ctx, tx, s.sql.raiseRevision, int64(len(run.Messages)), run.KeyHash, raw(run.Key), raw(run.Key))
 	}
-	for i := range runs {
-		run := &runs[i]
-		if err := begin(ctx, tx, s.sql.beginRevision, run.KeyHash, raw(run.Key)); err != nil {
-			return nil, err
-		}
-		if !given {
-			if err := raise(run); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		last, err := dialect.LookUp(ctx, tx, s.sql.lastRevision, run.KeyHash, raw(run.Key), raw(run.Key))
-		if err == nil && !last.Valid {
-			err = errUnseen
-		}
-		if err != nil {
-			return nil, err
-		}
-		if run.First > 0 && run.First != last.V+1 {
-			return &dialect.Refusal{Run: i, Last: sql.Null[int64]{V: last.V, Valid: true}}, nil
-		}
+	last := func(run *dialect.Run) (int64, error) {
+		return lookUpOne(ctx, tx, s.sql.lastRevision, run.KeyHash, raw(run.Key), raw(run.Key))
 	}
-	for i := range runs {
-		if given {
-			if err := raise(&runs[i]); err != nil {
-				return nil, err
-			}
-		}
+	if refusal, err := sqlstore.RaiseRevisions(runs, create, raise, last); refusal != nil || err != nil {
+		return refusal, err
 	}
 	behind := dialect.Behind(len(messages), runs)
 	var b batch
@@ -82,21 +54,15 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 	if err := begin(ctx, tx, s.sql.beginProgress, row...); err != nil {
 		return 0, err
 	}
-	last, err := dialect.LookUp(ctx, tx, s.sql.lastProgress, append(row, raw(at.Key))...)
-	if err == nil && !last.Valid {
-		err = errUnseen
-	}
-	if err == nil && last.V == at.Number-1 {
+	last, err := lookUpOne(ctx, tx, s.sql.lastProgress, append(row, raw(at.Key))...)
+	if err == nil && last == at.Number-1 {
 		err = sqlstore.Exec(ctx, tx, s.sql.setProgress, at.Number, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))
 	}
-	return last.V, err
+	return last, err
 }
 
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&last}, s.sql.progress, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))
-		return err
-	})
+	err = sqlstore.Row(ctx, db, read, []any{&last}, s.sql.progress, raw(consumer), at.KeyHash, raw(at.Key), raw(at.Key))
 	return last, err
 }
 
@@ -112,6 +78,15 @@ func (s *store) SetProgress(ctx context.Context, tx dialect.Tx, consumer string,
 // errUnseen is a [dialect.Conflict]. At SERIALIZABLE, a row created after the snapshot
 // cannot be inserted again (ORA-00001), and reads and updates silently miss it.
 var errUnseen = errors.New("the key's row was created after the transaction's snapshot: run the transaction again")
+
+// lookUpOne reads a key's row, which must exist.
+func lookUpOne(ctx context.Context, tx dialect.Tx, statement string, args ...any) (int64, error) {
+	n, err := dialect.LookUp(ctx, tx, statement, args...)
+	if err == nil && !n.Valid {
+		err = errUnseen
+	}
+	return n.V, err
+}
 
 // execOne updates a key's row, which must exist.
 func execOne(ctx context.Context, tx dialect.Tx, statement string, args ...any) error {

@@ -13,36 +13,34 @@ var _ dialect.Roster = (*store)(nil)
 
 // Announce replaces the owner's entry and deletes the expired ones that nobody has locked.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
-	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	return s.write(ctx, db, func(tx *sql.Tx) error {
 		own, err := s.placed(ctx, tx)
 		if err != nil {
-			return false, err
+			return err
 		}
 		if err := sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner)); err != nil {
-			return false, err
+			return err
 		}
 		// A duplicate means that a concurrent call has just announced this owner.
 		if err := sqlstore.Exec(ctx, tx, own.sql.announce, raw(owner), micros(ttl)); err != nil && !isDuplicate(err) {
-			return false, err
+			return err
 		}
 		expired, err := sqlstore.Query(ctx, tx, sqlstore.One[[]byte], own.sql.lockExpired)
 		if err != nil {
-			return false, err
+			return err
 		}
-		return true, array(ctx, tx, own.sql.withdraw, expired)
+		return array(ctx, tx, own.sql.withdraw, expired)
 	})
-	return err
 }
 
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
-	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	return s.write(ctx, db, func(tx *sql.Tx) error {
 		own, err := s.placed(ctx, tx)
 		if err != nil {
-			return false, err
+			return err
 		}
-		return true, sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner))
+		return sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner))
 	})
-	return err
 }
 
 // Relays lists the entries that have not expired.

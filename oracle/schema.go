@@ -16,38 +16,14 @@ import (
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions are the schema's steps. A step's version is its index plus one.
-var versions = []struct{ name, file string }{
-	{"the outbox", "schema/001_outbox.sql"},
-	{"revisions", "schema/002_revisions.sql"},
-	{"the audit", "schema/003_audit.sql"},
-	{"running relays", "schema/004_relays.sql"},
-	{"identity", "schema/005_identity.sql"},
-}
-
-// required is the newest version that a program needs. Later steps are optional.
-const required = 3
-
-// identified is the version that brings the id.
-const identified = 5
-
-// text returns a version's schema file.
-func text(version int) string { return sqlstore.Script(files, versions[version-1].file) }
-
 // Steps returns the DDL. The schema's user is not part of it: it must exist.
-func (s *store) Steps() []dialect.Step {
-	steps := make([]dialect.Step, len(versions))
-	for i, v := range versions {
-		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: s.name(text(i + 1)), Optional: i >= required}
-	}
-	return steps
-}
+func (s *store) Steps() []dialect.Step { return sqlstore.Steps(files, s.name) }
 
 // statementsOf returns the statements of a version, without comments. It splits the text
 // before filling in names, which may contain anything.
 func (s *store) statementsOf(version int) (list []string) {
 	var b strings.Builder
-	for line := range strings.Lines(text(version)) {
+	for line := range strings.Lines(sqlstore.StepScript(files, version)) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "--") {
 			b.WriteString(line)
 		}
@@ -62,15 +38,6 @@ func (s *store) statementsOf(version int) (list []string) {
 
 // name fills names into a text.
 func (s *store) name(text string) string { return expand(text, s.tables) }
-
-// tableNames lists the placeholders of the tables that each version adds. The meta table is
-// created first but listed last.
-var tableNames = [][]string{
-	{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"},
-	{"{revision}", "{progress}"},
-	{"{audit}"},
-	{"{relay}"},
-}
 
 // indexNames are the placeholders of the indexes that statements rely on, and of unique
 // keys, by the version that brings them.
@@ -117,7 +84,7 @@ func (st standing) standby() bool { return isStandby(st.role) }
 func isStandby(role string) bool { return role != "" && role != "PRIMARY" }
 
 // needed returns the version whose tables must exist.
-func (st standing) needed() int { return min(st.version, required) }
+func (st standing) needed() int { return min(st.version, sqlstore.Required) }
 
 // standing reads the state of the schema. Another process may be migrating, so it reads
 // meta before the tables that its version implies, and again if other tables already exist.
@@ -165,7 +132,7 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) (err
 		return err
 	}
 	var step int
-	if st.serves >= required {
+	if st.serves >= sqlstore.Required {
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&step}, s.sql.step); err != nil && !hasCode(err, 904) {
 			return err
 		}
@@ -176,13 +143,13 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) (err
 
 // SetID implements [sqlstore.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
-	return s.write(ctx, db, s.sql.setID, id[:])
+	return s.exec(ctx, db, s.sql.setID, id[:])
 }
 
 // ownerAndTables returns the arguments of a dictionary query.
 func (s *store) ownerAndTables(owner string) []any {
 	args := []any{owner}
-	for _, placeholder := range slices.Concat(tableNames...) {
+	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		args = append(args, s.bare(placeholder))
 	}
 	return args
@@ -222,7 +189,7 @@ func (s *store) missing(st standing, version int) (names []string) {
 	if !st.sees && st.described && st.version > 0 {
 		return nil
 	}
-	for _, placeholder := range sqlstore.UpTo(version, tableNames) {
+	for _, placeholder := range sqlstore.UpTo(version, sqlstore.TableNames) {
 		if !st.tables[s.bare(placeholder)] {
 			names = append(names, s.name(placeholder))
 		}

@@ -13,7 +13,7 @@ import (
 
 // marked returns the quoted names of the tables that set has.
 func (s *store) marked(set map[string]bool) (names []string) {
-	for _, table := range slices.Concat(tableNames...) {
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
 		if set[s.bare(table)] {
 			names = append(names, s.name(table))
 		}

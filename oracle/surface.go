@@ -12,9 +12,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
-const surfacedTwice = "a message with this id is ready already"
-
 // An insert waits without limit for an open transaction that has inserted the same id, and
 // Surface holds the lane's lock meanwhile. So it inserts surfaceRows at a time and sends a
 // break when they take surfaceWait. The server may not notice the break, or a closed
@@ -58,7 +55,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 				ids = append(ids, due[i].id[:])
 			}
 		}
-		if err := array(limited, tx, s.sql.surfacedTwice, repeat(raw(surfacedTwice), len(twice)), twice); err != nil {
+		if err := array(limited, tx, s.sql.surfacedTwice, repeat(raw(sqlstore.SurfacedTwice), len(twice)), twice); err != nil {
 			return err
 		}
 		giveUp := time.AfterFunc(surfaceWait, func() { cancel(errSurfaceWaits) })

@@ -156,8 +156,13 @@ func (s *store) readCurrent(ctx context.Context, db dialect.DB, do func(tx *sql.
 // errStandby is a [dialect.ReadOnly] error.
 var errStandby = errors.New("connect to the primary, through a service that runs only there")
 
-// write runs one statement in a transaction of its own.
-func (s *store) write(ctx context.Context, db dialect.DB, statement string, args ...any) error {
-	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, sqlstore.Exec(ctx, tx, statement, args...) })
+// write runs do in a transaction and commits it.
+func (s *store) write(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
+	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return true, do(tx) })
 	return err
+}
+
+// exec runs one statement in a transaction of its own.
+func (s *store) exec(ctx context.Context, db dialect.DB, statement string, args ...any) error {
+	return s.write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, statement, args...) })
 }

@@ -57,7 +57,7 @@ func (s *store) read(ctx context.Context, on querier, c counter) (r reading, err
 
 // raiseCounters sets each counter that is behind to the highest number in use.
 func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
-	for _, c := range counters(len(versions), highestSeqSQL) {
+	for _, c := range counters(sqlstore.Newest, highestSeqSQL) {
 		var r reading
 		_, err := migrating(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
 			if r, err = s.read(ctx, tx, c); err != nil || !r.behind() {

@@ -1,19 +1,17 @@
 package postgres
 
 import (
-	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Classify returns the [dialect.Class] of err. The codes are from appendix A of the
@@ -32,7 +30,7 @@ func (engine) Classify(err error) dialect.Class {
 	if pg := serverError(err); pg.Code != "" {
 		return classifyServer(pg)
 	}
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+	if sqlstore.DialFailed(err) {
 		return dialect.Transient
 	}
 	switch {
@@ -47,9 +45,7 @@ func (engine) Classify(err error) dialect.Class {
 		return dialect.OutcomeUnknown
 	case pgconn.SafeToRetry(err), errors.Is(err, sql.ErrConnDone):
 		return dialect.Transient // nothing was sent
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.As(err, new(net.Error)):
+	case sqlstore.Interrupted(err):
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Rendered returns every statement of a store, for the golden files.
@@ -23,7 +24,7 @@ func Rendered(s dialect.Store) string {
 	all := dialect.Filter{
 		IDs: make([][16]byte, 1), Key: sql.Null[string]{Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead}, Outcome: dialect.Published,
 	}
-	parked, done := store.parkedFilter(all), store.doneFilter(all)
+	parked, done := store.filters().Parked(all), store.filters().Done(all)
 	v, plain := reflect.ValueOf(store.sql), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}))
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
@@ -31,23 +32,23 @@ func Rendered(s dialect.Store) string {
 			write(name, v.Field(i).String())
 			continue
 		}
-		q := filtered{v.Field(i).Field(0).String(), v.Field(i).Field(1).String()}
+		q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
 		text := plain.Field(i).Field(0).String() + plain.Field(i).Field(1).String()
 		own := 0
 		for strings.Contains(text, fmt.Sprint("$", own+1)) {
 			own++
 		}
 		if name == "replay" || name == "replayable" {
-			write(name, q.with(&done, own))
+			write(name, q.Numbered(done, "$", own))
 		} else {
-			write(name, q.with(&parked, own))
+			write(name, q.Numbered(parked, "$", own))
 		}
 	}
 	return b.String()
 }
 
 // SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = surfacedTwice
+const SurfacedTwice = sqlstore.SurfacedTwice
 
 // Channel is the channel on which relays of the tables are woken.
 var Channel = channel

@@ -1,13 +1,14 @@
 package postgres
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
 
 // Grants implements [dialect.Granter].
 func (s *store) Grants() string {
-	text, err := files.ReadFile("schema/grants.sql")
-	if err != nil {
-		panic(err) // embedded
-	}
+	text := sqlstore.Script(files, "schema/grants.sql")
 	schema, usage := "", ""
 	if s.tables.Schema != "" {
 		schema = "{schema}."
@@ -15,5 +16,5 @@ func (s *store) Grants() string {
 			"GRANT USAGE ON SCHEMA {schema} TO outbox_producer, outbox_relay, outbox_operator, outbox_consumer;\n"
 	}
 	// The server names the sequence of an identity after its table and column.
-	return s.name(strings.ReplaceAll(string(text), "{sequence:", schema+"{name:") + usage)
+	return s.name(strings.ReplaceAll(text, "{sequence:", schema+"{name:") + usage)
 }

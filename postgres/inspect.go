@@ -126,11 +126,11 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 	if in.found.lacksID() {
 		in.warnf("%s", sqlstore.NoID(in.store.name("{meta}")))
 	}
-	if problem := in.found.obstacle(needed); problem != "" {
+	if problem := in.found.obstacle(sqlstore.Required); problem != "" {
 		in.problemf("%s", problem)
 		return nil
 	}
-	if warning := in.found.obstacle(len(versions)); warning != "" {
+	if warning := in.found.obstacle(sqlstore.Newest); warning != "" {
 		in.warnf("%s", warning)
 	}
 	for _, name := range in.found.missing {
@@ -206,7 +206,7 @@ func (in *inspector) rows(ctx context.Context, on querier) error {
 			without, in.Lanes, remedy, in.Lanes-1, lane)
 	}
 	if beyond > 0 {
-		in.problemf("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d", beyond, lane, in.Lanes, in.Lanes-1)
+		in.problemf("%s", sqlstore.ExtraLanes(beyond, lane, in.Lanes))
 	}
 	return nil
 }

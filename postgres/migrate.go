@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -79,13 +78,12 @@ func (s *store) usable(ctx context.Context, on querier, version int) (schema, er
 	found, err := s.schema(ctx, on)
 	switch obstacle := found.obstacle(version); {
 	case err != nil:
-	case found.serves > len(versions):
-		err = fmt.Errorf("schema has version %d, this library knows %d: update the library", found.version, len(versions))
+	case found.serves > sqlstore.Newest:
+		err = sqlstore.TooNew(found.version)
 	case obstacle != "":
 		err = errors.New(obstacle)
 	case len(found.missing) > 0:
-		err = fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
-			strings.Join(found.missing, ", "))
+		err = sqlstore.Incomplete(found.missing)
 	case found.version > 0 && found.lanes != s.tables.Lanes:
 		err = &dialect.LanesError{Schema: found.lanes, Set: s.tables.Lanes}
 	}
@@ -94,7 +92,7 @@ func (s *store) usable(ctx context.Context, on querier, version int) (schema, er
 
 // restore puts back the id, and the rows of the lane and meta tables if no message waits.
 func (s *store) restore(ctx context.Context, tx *sql.Tx) error {
-	found, err := s.usable(ctx, tx, needed)
+	found, err := s.usable(ctx, tx, sqlstore.Required)
 	if err != nil || found.version == 0 {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
@@ -15,52 +14,44 @@ func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats di
 }
 
 func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
-	f := s.parkedFilter(filter)
+	f := s.filters().Parked(filter)
 	if f.Empty() {
 		return nil, nil
 	}
 	return query(ctx, s.on(db), func(p *dialect.Parked) []any {
 		return append(parkedColumns(&p.Row), &p.Lane, &p.State, &p.Blocking, &p.Reason, sqlstore.NullDuration(&p.DueIn), utcColumn{&p.ParkedAt})
-	}, s.sql.parked.with(&f, 2), f.After(after, limit)...)
+	}, s.sql.parked.Numbered(f, "$", 2), f.After(after, limit)...)
 }
 
-// Requeue uses one transaction per lane.
 func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	f := s.parkedFilter(filter)
-	return s.laneByLane(ctx, db, f.Narrow(notErased, sqlkey.Erased), limit, s.sql.requeueLanes, s.sql.requeue)
+	return s.change(ctx, db, s.filters().Requeue(filter), limit, s.sql.requeueLanes, s.sql.requeue)
 }
 
-// Discard uses one transaction per lane.
 func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
-	return s.laneByLane(ctx, db, s.parkedFilter(filter), limit, s.sql.discardLanes, s.sql.discard)
+	return s.change(ctx, db, s.filters().Parked(filter), limit, s.sql.discardLanes, s.sql.discard)
 }
 
-// laneByLane runs change in each lane that has matching rows, under the lane row's lock,
-// until limit rows have changed.
-func (s *store) laneByLane(ctx context.Context, db dialect.DB, f sqlstore.Where, limit int, find, change filtered) (int, error) {
+// change runs a statement in each lane that find selects, under the lane row's lock, until limit
+// rows have changed.
+func (s *store) change(ctx context.Context, db dialect.DB, f *sqlstore.Where, limit int, find, statement sqlstore.Filtered) (int, error) {
 	if f.Empty() {
 		return 0, nil
 	}
-	lanes, err := query(ctx, s.on(db), sqlstore.One[int], find.with(&f, 0), f.After()...)
+	lanes, err := query(ctx, s.on(db), sqlstore.One[int], find.Numbered(f, "$", 0), f.After()...)
 	if err != nil {
 		return 0, err
 	}
-	total := 0
-	for _, lane := range lanes {
-		if total >= limit {
-			break
-		}
-		n := 0
-		_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+	return sqlstore.LaneByLane(lanes, limit, func(lane, most int) (n int, err error) {
+		_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 			if _, err := exec(ctx, tx, s.sql.lockLane, lane); err != nil {
 				return false, err
 			}
-			var keys []int64
 			counts, err := query(ctx, tx, func(k *keyCount) []any { return []any{&k.key, &k.rows} },
-				change.with(&f, 2), f.After(lane, limit-total)...)
+				statement.Numbered(f, "$", 2), f.After(lane, most)...)
 			if err != nil {
 				return false, err
 			}
+			var keys []int64
 			for _, k := range counts {
 				n += k.rows
 				if k.key.Valid {
@@ -69,12 +60,8 @@ func (s *store) laneByLane(ctx context.Context, db dialect.DB, f sqlstore.Where,
 			}
 			return true, s.promote(ctx, tx, lane, keys)
 		})
-		if err != nil {
-			return total, err
-		}
-		total += n
-	}
-	return total, nil
+		return n, err
+	})
 }
 
 // keyCount is how many rows of a key were changed.
@@ -93,25 +80,22 @@ func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Fi
 	return s.replay(ctx, db, s.sql.replayable, filter, cursor, limit)
 }
 
-func (s *store) replay(ctx context.Context, db dialect.DB, statement filtered, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
-	f := s.doneFilter(filter)
+func (s *store) replay(ctx context.Context, db dialect.DB, statement sqlstore.Filtered, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
+	f := s.filters().Done(filter)
 	if f.Empty() {
 		return 0, nil, nil
 	}
-	var next dialect.Cursor
-	if cursor != nil {
-		next = *cursor
-	} else {
-		var now int64
-		if _, err := query1(ctx, s.on(db), []any{&now}, s.sql.clock); err != nil {
-			return 0, nil, err
-		}
-		next = dialect.FirstCursor(filter, now, sqlstore.Micros)
+	next, err := sqlstore.ReplayStart(filter, cursor, sqlstore.Micros, func(now *int64) error {
+		_, err := query1(ctx, s.on(db), []any{now}, s.sql.clock)
+		return err
+	})
+	if err != nil {
+		return 0, nil, err
 	}
 	var messages, read int
 	var last dialect.Cursor
-	_, err := query1(ctx, s.on(db), []any{&messages, &read, &last.DoneAt, &last.Pos},
-		statement.with(&f, 5), f.After(next.DoneAt, next.Pos, next.Until, limit, next.Begun)...)
+	_, err = query1(ctx, s.on(db), []any{&messages, &read, &last.DoneAt, &last.Pos},
+		statement.Numbered(f, "$", 5), f.After(next.DoneAt, next.Pos, next.Until, limit, next.Begun)...)
 	if err != nil || read < limit {
 		return messages, nil, err
 	}

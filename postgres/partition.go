@@ -19,16 +19,13 @@ const daysAhead = 3
 
 // PartitionSQL returns a script that must run in one transaction.
 func (s *store) PartitionSQL() string {
-	text, err := files.ReadFile("schema/partition_done.sql")
-	if err != nil {
-		panic(err) // embedded
-	}
+	text := sqlstore.Script(files, "schema/partition_done.sql")
 	// Replace all names in one pass, because a name may look like a placeholder.
 	schema := ""
 	if s.tables.Schema != "" {
 		schema = "{schema}."
 	}
-	return s.name(strings.NewReplacer("{before}", schema+"{name:done_before}", "{rest}", schema+"{name:done_rest}").Replace(string(text)))
+	return s.name(strings.NewReplacer("{before}", schema+"{name:done_before}", "{rest}", schema+"{name:done_rest}").Replace(text))
 }
 
 // partition returns the qualified name of a partition of done.

@@ -60,7 +60,7 @@ func (s *store) locate(ctx context.Context, on querier) (place, error) {
 	p.own = append([]string{path[home]}, path[:home]...)
 	for _, schema := range path[home+1:] {
 		moved := func(table string) bool { return p.get(table) == nil && p.ours(p.in(schema, table), table) }
-		if !hasOutbox(schema) && slices.ContainsFunc(tablesOf(needed), moved) {
+		if !hasOutbox(schema) && slices.ContainsFunc(tablesOf(sqlstore.Required), moved) {
 			p.own = append(p.own, schema)
 		}
 	}
@@ -108,7 +108,7 @@ func (p place) ours(r *relation, table string) bool {
 
 // shadows returns what the server finds in place of the outbox's tables.
 func (p place) shadows() (list []*relation) {
-	for _, table := range tablesOf(len(versions)) {
+	for _, table := range tablesOf(sqlstore.Newest) {
 		if first, own := p.in("", table), p.get(table); first != own && (own != nil || first.temporary) {
 			list = append(list, first)
 		}
@@ -175,7 +175,7 @@ func (s *store) confined(db dialect.DB) querier {
 
 // direct reports whether no name leads to a table of another outbox.
 func (p place) direct() bool {
-	return !slices.ContainsFunc(tablesOf(len(versions)), func(table string) bool { return p.in("", table) != p.get(table) })
+	return !slices.ContainsFunc(tablesOf(sqlstore.Newest), func(table string) bool { return p.in("", table) != p.get(table) })
 }
 
 var pathEntry = regexp.MustCompile(`(?:"[^"]*")+|[^",\s]+`)

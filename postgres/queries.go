@@ -1,6 +1,9 @@
 package postgres
 
-import "github.com/outbox-suite/outbox/dialect"
+import (
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
 
 // All statements follow these rules:
 //
@@ -543,7 +546,7 @@ SELECT
     (SELECT count(*) FROM {lane})`
 
 // In the operators' statements, {filter} stands for the conditions of a [dialect.Filter];
-// see filtered.
+// see [sqlstore.Filtered].
 
 const parkedSQL = `
 -- Along parked's primary key, or the index that serves the filter.
@@ -1069,13 +1072,13 @@ type statements struct {
 	session, locate, checkedLanes               string
 	waiting, restoreLanes, renumber             string
 	sequence, counter, rowSecurity, foreignKeys string
-	parked, requeueLanes, requeue, discardLanes filtered
-	discard, replay, replayable                 filtered
+	parked, requeueLanes, requeue, discardLanes sqlstore.Filtered
+	discard, replay, replayable                 sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
 	x := func(text string) string { return statement(text, t) }
-	f := func(text string) filtered { return split(text, x) }
+	f := func(text string) sqlstore.Filtered { return sqlstore.Split(text, x) }
 	return statements{
 		poll: x(pollSQL), lastSeq: x(lastSeqSQL), horizon: x(horizonSQL), pending: x(pendingSQL), claim: x(claimSQL), extend: x(extendSQL), release: x(releaseSQL),
 		insert: x(insertSQL), insertMany: x(insertManySQL), schedule: x(scheduleSQL),

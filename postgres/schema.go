@@ -14,37 +14,27 @@ import (
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions are the schema's steps. A step's version is its index plus one.
-var versions = []struct {
-	name, file string
+// versions describes the schema's steps. A step's version is its index plus one.
+var versions = [sqlstore.Newest]struct {
 	// tables and indexes are what it creates, apart from those that the server names.
 	tables, indexes []string
 	serves          int // the oldest version a program may know and still run after it
 }{
-	{"the outbox", "schema/001_outbox.sql", []string{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"}, []string{
+	{[]string{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"}, []string{
 		"{name:id}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
 		"{name:done_id}", "{name:inbox_recorded_at}",
 	}, 1},
-	{"revisions", "schema/002_revisions.sql", []string{"{revision}", "{progress}"}, nil, 2},
-	{"the audit", "schema/003_audit.sql", []string{"{audit}"}, []string{"{name:audit_id}"}, 3},
-	{"running relays", "schema/004_relays.sql", []string{"{relay}"}, nil, 3},
-	{"identity", "schema/005_identity.sql", nil, nil, 3},
+	{[]string{"{revision}", "{progress}"}, nil, 2},
+	{[]string{"{audit}"}, []string{"{name:audit_id}"}, 3},
+	{[]string{"{relay}"}, nil, 3},
+	{nil, nil, 3},
 }
-
-// needed is the oldest schema this program runs on.
-const needed = 3
-
-// identified is the version that brings the id.
-const identified = 5
 
 // Steps returns the DDL. A named schema is not part of it: it must exist.
 func (s *store) Steps() []dialect.Step {
-	steps := make([]dialect.Step, len(versions))
-	for i, v := range versions {
-		text := sqlstore.Script(files, v.file)
-		whole := strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes))
-		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: s.name(whole), Optional: i+1 > needed}
-	}
+	steps := sqlstore.Steps(files, func(text string) string {
+		return s.name(strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes)))
+	})
 	// The names stand inside dollar quotes here.
 	steps[0].SQL += dialect.Expand(sqlstore.Script(files, "schema/compression.sql"), s.tables, escape)
 	return steps
@@ -75,7 +65,7 @@ func (s *store) names(texts []string) []string {
 
 // tablesOf returns the tables of a schema version, as placeholders.
 func tablesOf(version int) (tables []string) {
-	for _, v := range versions[:min(version, len(versions))] {
+	for _, v := range versions[:min(version, sqlstore.Newest)] {
 		tables = append(tables, v.tables...)
 	}
 	return tables
@@ -94,7 +84,7 @@ type schema struct {
 }
 
 // lacksID reports whether the row of meta should have an id and has none.
-func (s schema) lacksID() bool { return s.version >= identified && s.id == "" && !s.emptied }
+func (s schema) lacksID() bool { return s.version >= sqlstore.Identified && s.id == "" && !s.emptied }
 
 // obstacle returns what keeps a schema from being used or raised to a version, if anything.
 func (s schema) obstacle(version int) string {
@@ -102,7 +92,7 @@ func (s schema) obstacle(version int) string {
 		return shadows[0].hides()
 	}
 	if s.version == 0 {
-		version = len(versions) // create nothing unless all fits
+		version = sqlstore.Newest // create nothing unless all fits
 	}
 	if taken := s.taken(s.version, version); len(taken) > 0 {
 		return sqlstore.NotOurs(taken...)
@@ -143,7 +133,7 @@ func (s *store) infer(ctx context.Context, on querier, found *schema) error {
 	found.emptied, found.lanes = true, s.tables.Lanes
 	hasID := slices.Contains(strings.Split(found.get("{meta}").columns, ","), "outbox_id")
 	for i, v := range versions {
-		if i+1 == identified && hasID && found.version == i || v.tables != nil && found.ours(found.get(v.tables[0]), v.tables[0]) {
+		if i+1 == sqlstore.Identified && hasID && found.version == i || v.tables != nil && found.ours(found.get(v.tables[0]), v.tables[0]) {
 			found.version, found.serves = i+1, v.serves
 		}
 	}

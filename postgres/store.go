@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // store is the dialect bound to its tables.
@@ -78,30 +79,13 @@ func query1(ctx context.Context, on querier, into []any, query string, args ...a
 	return err == nil, ended(ctx, hint(err))
 }
 
-// query returns every row of a query. It reuses one T, so each scan must overwrite every
-// field.
+// query returns every row of a query.
 func query[T any](ctx context.Context, on querier, into func(*T) []any, text string, args ...any) (list []T, err error) {
 	if db, ok := on.(readCommitted); ok {
 		return isolated(ctx, db, func(tx *sql.Tx) ([]T, error) { return query(ctx, tx, into, text, args...) })
 	}
-	rows, err := on.QueryContext(ctx, toPrimary(text), portable(args)...)
-	if err != nil {
-		return nil, ended(ctx, hint(err))
-	}
-	defer func() {
-		if closing := rows.Close(); err == nil {
-			err = hint(closing)
-		}
-	}()
-	var row T
-	columns := into(&row)
-	for rows.Next() {
-		if err := rows.Scan(columns...); err != nil {
-			return nil, hint(err)
-		}
-		list = append(list, row)
-	}
-	return list, ended(ctx, hint(rows.Err()))
+	list, err = sqlstore.Query(ctx, on, into, toPrimary(text), portable(args)...)
+	return list, ended(ctx, hint(err))
 }
 
 // uuidText formats an id as an argument. Not every pgx mode infers that 16 bytes are a

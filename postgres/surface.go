@@ -5,10 +5,8 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
-
-// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
-const surfacedTwice = "a message with this id is ready already"
 
 // Surface locks nothing unless a message is due. It then moves the due messages in one
 // fenced statement. A long lock wait fails with a [dialect.Conflict].
@@ -23,7 +21,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		}
 		var held bool
 		_, err := query1(ctx, tx, []any{&moved, &held}, s.sql.surface,
-			lease.Lane, lease.Owner, lease.Epoch, limit, s.name("{ready}"), surfacedTwice)
+			lease.Lane, lease.Owner, lease.Epoch, limit, s.name("{ready}"), sqlstore.SurfacedTwice)
 		return held, err
 	})
 	if err != nil || !ok {

@@ -126,7 +126,7 @@ func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *dialect.Inspe
 	if st.version == 0 && st.none {
 		return nil
 	}
-	if st.serves > len(versions) || st.version > 0 && st.lanes != s.tables.Lanes {
+	if st.serves > sqlstore.Newest || st.version > 0 && st.lanes != s.tables.Lanes {
 		return nil // the caller reports the mismatch
 	}
 	if err := s.check(st); err != nil {

@@ -6,19 +6,12 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Poll implements [dialect.Lanes]. It is one read and never waits for a writer.
-func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) (lanes []dialect.Candidate, err error) {
-	err = query(ctx, db, func(rows *sql.Rows) (bool, error) {
-		var c dialect.Candidate
-		if err := rows.Scan(&c.Lane, &c.Epoch, &c.Due); err != nil {
-			return false, err
-		}
-		lanes = append(lanes, c)
-		return true, nil
-	}, s.sql.poll, owner, limit)
-	return lanes, err
+func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
+	return sqlstore.Query(ctx, db, sqlstore.CandidateColumns, s.sql.poll, owner, limit)
 }
 
 // Pending implements [dialect.Lanes].

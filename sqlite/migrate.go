@@ -69,18 +69,17 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (repairs []repair, steps [
 	}
 	steps = s.Steps()
 	if st.hasID { // an older program restored the row of meta, and SQLite cannot add a column twice
-		steps[identified-1].SQL = s.sql.restoreID + "; " + s.sql.recordID
+		steps[sqlstore.Identified-1].SQL = s.sql.restoreID + "; " + s.sql.recordID
 	}
-	return repairs, steps[min(st.version, len(versions)):], err
+	return repairs, steps[min(st.version, sqlstore.Newest):], err
 }
 
 // check returns an error if the schema cannot be used or migrated.
 func (s *store) check(st standing) error {
-	newest := len(versions)
 	switch {
-	case st.serves > newest:
+	case st.serves > sqlstore.Newest:
 		return fmt.Errorf("the schema of %q has version %d and this library knows %d: use a newer library",
-			s.tables.Prefix, st.version, newest)
+			s.tables.Prefix, st.version, sqlstore.Newest)
 	case st.version > 0 && st.lanes != s.tables.Lanes:
 		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
 	case len(st.hidden) > 0:
@@ -138,7 +137,7 @@ func (s *store) repairs(ctx context.Context, tx *sql.Tx, st standing, parkedRows
 			statements: statements,
 			args:       []any{st.serves, st.version},
 		})
-	} else if st.version >= identified && len(st.id) == 0 {
+	} else if st.version >= sqlstore.Identified && len(st.id) == 0 {
 		all = append(all, repair{
 			problem:    s.tables.Prefix + "_meta has no id, so the outbox cannot be told from others",
 			harmless:   true,

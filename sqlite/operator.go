@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -94,8 +95,7 @@ func (s *store) discard(ctx context.Context, tx *sql.Tx, lane int, rows string) 
 }
 
 // eachLane runs change on the matching rows of each lane, in one transaction that holds the
-// lane row's lock, until limit rows have changed. If a lane fails, changes to earlier lanes
-// remain and are counted.
+// lane row's lock, until limit rows have changed.
 func (s *store) eachLane(
 	ctx context.Context, db dialect.DB, filter dialect.Filter, where condition, limit int,
 	change func(ctx context.Context, tx *sql.Tx, lane int, rows string) (int, error),
@@ -108,30 +108,20 @@ func (s *store) eachLane(
 	if err != nil {
 		return 0, err
 	}
-	total := 0
-	for _, lane := range lanes {
-		if total >= limit {
-			break
-		}
-		var n int
-		err := s.write(ctx, db, func(tx *sql.Tx) error {
+	return sqlstore.LaneByLane(lanes, limit, func(lane, most int) (n int, err error) {
+		err = s.write(ctx, db, func(tx *sql.Tx) error {
 			if _, err := tx.ExecContext(ctx, s.sql.lockLane, lane); err != nil {
 				return err
 			}
-			args := append(append([]any{lane}, where.args...), limit-total)
-			rows, err := values[int64](ctx, tx, choose, args...)
+			rows, err := values[int64](ctx, tx, choose, slices.Concat([]any{lane}, where.args, []any{most})...)
 			if err != nil || len(rows) == 0 {
 				return err
 			}
 			n, err = change(ctx, tx, lane, list(rows))
 			return err
 		})
-		if err != nil {
-			return total, err
-		}
-		total += n
-	}
-	return total, nil
+		return n, err
+	})
 }
 
 // Replay implements [dialect.Operator]. It selects and inserts in two statements, and skips
@@ -142,7 +132,7 @@ func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter
 	if err != nil || len(rows) == 0 {
 		return 0, next, err
 	}
-	replayed, err := s.exec(ctx, db, s.sql.replay, list(rows))
+	replayed, err := s.exec(ctx, db, s.sql.replay, list(sqlstore.Positions(rows)))
 	if err != nil {
 		return 0, nil, err
 	}
@@ -157,37 +147,26 @@ func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Fi
 
 // chooseReplay reads up to limit done rows after the cursor. It returns those whose
 // messages are not already waiting, and the next cursor.
-func (s *store) chooseReplay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (rows []int64, next *dialect.Cursor, err error) {
+func (s *store) chooseReplay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (rows []sqlstore.Done, next *dialect.Cursor, err error) {
 	where, ok := s.ofDone(filter)
 	if !ok {
 		return nil, nil, nil
 	}
-	if cursor == nil {
-		first, err := s.firstCursor(ctx, db, filter)
-		if err != nil {
-			return nil, nil, err
-		}
-		cursor = &first
+	at, err := sqlstore.ReplayStart(filter, cursor, time.Duration.Microseconds, func(now *int64) error {
+		return db.QueryRowContext(ctx, s.sql.now).Scan(now)
+	})
+	if err != nil {
+		return nil, nil, err
 	}
 	choose := s.sql.selectDone
 	if len(filter.IDs) > 0 {
 		choose = s.sql.selectDoneOfIDs
 	}
-	at := *cursor
 	args := append([]any{at.DoneAt, at.Pos, at.Until, at.Begun}, where.args...)
 	page, err := sqlstore.Query(ctx, db, sqlstore.DoneColumns, choose+where.text+selectDoneOrderSQL, append(args, limit)...)
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, next = sqlstore.ReplayPage(at, page, limit, func(_ int, d sqlstore.Done) int64 { return d.Pos })
+	rows, next = sqlstore.ReplayPage(at, page, limit)
 	return rows, next, nil
-}
-
-// firstCursor returns the cursor at the start of the filter's time window, as of now.
-func (s *store) firstCursor(ctx context.Context, db dialect.DB, filter dialect.Filter) (dialect.Cursor, error) {
-	var now int64
-	if err := db.QueryRowContext(ctx, s.sql.now).Scan(&now); err != nil {
-		return dialect.Cursor{}, err
-	}
-	return dialect.FirstCursor(filter, now, time.Duration.Microseconds), nil
 }

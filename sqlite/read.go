@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -173,14 +172,10 @@ func readRows(ctx context.Context, q sqlstore.Querier, b *sqlstore.Budget, into 
 // Due reads heads and their held rows from one snapshot. Otherwise a concurrent discard
 // could promote the next row, and the result would miss it.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
-	paused, err := json.Marshal(limit.Paused)
-	if err != nil {
-		return nil, err
-	}
 	var due []dialect.Row
-	err = s.read(ctx, db, func(tx *sql.Tx) error {
+	err := s.read(ctx, db, func(tx *sql.Tx) error {
 		b := sqlstore.NewBudget(limit)
-		heads, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeads, lane, b.Rows, list(limit.Except), string(paused))
+		heads, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeads, lane, b.Rows, list(limit.Except), sqlstore.JSON(limit.Paused))
 		if err != nil {
 			return err
 		}

@@ -16,48 +16,28 @@ import (
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions are the schema's files, in order, with the tables and indexes that each
-// makes, as placeholders.
-var versions = []struct {
-	name, file string
-	objects    []string
-}{
-	{"the outbox", "schema/001_outbox.sql", []string{
+// versions holds the placeholders of the tables and indexes that each step of the schema creates.
+var versions = [sqlstore.Newest][]string{
+	{
 		"{ready}", "{name:ready_lane}", "{name:ready_id}",
 		"{parked}", "{name:parked_due}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
 		"{done}", "{name:done_at}", "{name:done_id}",
 		"{lane}",
 		"{inbox}", "{name:inbox_recorded_at}",
 		"{meta}",
-	}},
-	{"revisions", "schema/002_revisions.sql", []string{"{revision}", "{progress}"}},
-	{"the audit", "schema/003_audit.sql", []string{"{audit}", "{name:audit_id}"}},
-	{"running relays", "schema/004_relays.sql", []string{"{relay}"}},
-	{"identity", "schema/005_identity.sql", nil},
+	},
+	{"{revision}", "{progress}"},
+	{"{audit}", "{name:audit_id}"},
+	{"{relay}"},
+	nil,
 }
-
-// required is the oldest version this package runs on. Later steps are optional.
-const required = 3
-
-// identified is the version that brings the id.
-const identified = 5
 
 // objects returns the tables and indexes of the newest schema.
-func objects() (all []string) {
-	for _, v := range versions {
-		all = append(all, v.objects...)
-	}
-	return all
-}
+func objects() []string { return slices.Concat(versions[:]...) }
 
 // Steps implements [dialect.Schema]. Each text ends by writing its version.
 func (s *store) Steps() []dialect.Step {
-	steps := make([]dialect.Step, len(versions))
-	for i, v := range versions {
-		text := sqlstore.Script(files, v.file)
-		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: dialect.Expand(text, s.tables, quote), Optional: i >= required}
-	}
-	return steps
+	return sqlstore.Steps(files, func(text string) string { return dialect.Expand(text, s.tables, quote) })
 }
 
 // standing is the state of the schema in the database.
@@ -109,10 +89,10 @@ func (s *store) standing(ctx context.Context, q sqlstore.Querier) (standing, err
 		}
 	}
 	for i, v := range versions {
-		for _, object := range v.objects {
+		for _, object := range v {
 			switch name := s.bare(object); {
 			case there[fold(name)]:
-			case others[fold(name)] && i >= st.version && (st.version == 0 || i < required):
+			case others[fold(name)] && i >= st.version && (st.version == 0 || i < sqlstore.Required):
 				st.taken = append(st.taken, quote(name))
 			case others[fold(name)] && i >= st.version:
 				st.takenLater = append(st.takenLater, quote(name))
@@ -155,19 +135,17 @@ func (s *store) infer(ctx context.Context, q sqlstore.Querier, there map[string]
 		return err
 	}
 	for i, v := range versions {
-		if i+1 == identified && st.hasID && st.version == i || v.objects != nil && there[fold(s.bare(v.objects[0]))] {
+		if i+1 == sqlstore.Identified && st.hasID && st.version == i || v != nil && there[fold(s.bare(v[0]))] {
 			st.version = i + 1
 		}
 	}
-	st.serves, st.inferred = min(st.version, required), true
+	st.serves, st.inferred = min(st.version, sqlstore.Required), true
 	st.lanes, err = strconv.Atoi(match[1])
 	return err
 }
 
 // bare returns the unquoted name of an object.
-func (s *store) bare(object string) string {
-	return dialect.Expand(object, s.tables, func(name string) string { return name })
-}
+func (s *store) bare(object string) string { return sqlstore.Bare(object, s.tables) }
 
 // objectNames returns the folded names of all objects as a JSON array.
 func (s *store) objectNames() string {
@@ -190,8 +168,5 @@ func fold(name string) string {
 
 // SetID implements [sqlstore.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
-	return s.write(ctx, db, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, s.sql.setID, id[:])
-		return err
-	})
+	return s.write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.setID, id[:]) })
 }

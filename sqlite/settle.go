@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
@@ -176,24 +175,20 @@ type failure struct {
 
 // failures returns the JSON array for parkFailedSQL and failParkedSQL, omitting taken
 // places.
-func failures(all []dialect.Failure, taken places) (string, error) {
+func failures(all []dialect.Failure, taken places) string {
 	rows := make([]failure, 0, len(all))
 	for _, f := range all {
 		if taken[f.Place] {
 			continue
 		}
-		row := failure{Row: f.Place, State: dialect.Dead, Attempts: f.Attempts, Reason: f.Reason}
+		row := failure{Row: f.Place, State: dialect.Dead, Blocking: sqlstore.Bit(f.Blocking), Attempts: f.Attempts, Reason: f.Reason}
 		if !f.Dead {
 			delay := f.Delay.Microseconds()
 			row.State, row.Delay = dialect.Retry, &delay
 		}
-		if f.Blocking {
-			row.Blocking = 1
-		}
 		rows = append(rows, row)
 	}
-	text, err := json.Marshal(rows)
-	return string(text), err
+	return sqlstore.JSON(rows)
 }
 
 // ids concatenates the rows' ids.
@@ -248,11 +243,7 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, outcome dialect.
 		if len(failed.rows) == 0 {
 			continue
 		}
-		rows, err := failures(failed.rows, failed.taken)
-		if err != nil {
-			return err
-		}
-		if _, err := keys.of(ctx, tx, failed.statement, lane, rows); err != nil {
+		if _, err := keys.of(ctx, tx, failed.statement, lane, failures(failed.rows, failed.taken)); err != nil {
 			return err
 		}
 	}

@@ -67,17 +67,7 @@ func query(ctx context.Context, q sqlstore.Querier, scan func(rows *sql.Rows) (m
 
 // values returns the rows of a one-column query.
 func values[T any](ctx context.Context, q sqlstore.Querier, statement string, args ...any) ([]T, error) {
-	var all []T
-	err := query(ctx, q, func(rows *sql.Rows) (bool, error) {
-		var v T
-		err := rows.Scan(&v)
-		all = append(all, v)
-		return true, err
-	}, statement, args...)
-	if err != nil {
-		return nil, err
-	}
-	return all, nil
+	return sqlstore.Query(ctx, q, sqlstore.One[T], statement, args...)
 }
 
 // list encodes numbers as a JSON array for json_each.

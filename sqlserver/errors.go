@@ -1,13 +1,10 @@
 package sqlserver
 
 import (
-	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/login"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Classify returns the [dialect.Class] of err. The numbers are from Microsoft's "Database
@@ -24,7 +22,6 @@ func (engine) Classify(err error) dialect.Class {
 	if err == nil {
 		return dialect.Other
 	}
-	dial := new(net.OpError)
 	switch {
 	case errors.Is(err, errOtherKey), errors.Is(err, dialect.ErrConstraint):
 		return dialect.Other
@@ -36,10 +33,8 @@ func (engine) Classify(err error) dialect.Class {
 		return dialect.Conflict
 	// The driver returns RetryableError if a request was not fully sent, and ErrBadConn if
 	// it already knew that the connection was broken.
-	case errors.As(err, new(mssql.RetryableError)), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone):
+	case errors.As(err, new(mssql.RetryableError)), errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone), sqlstore.DialFailed(err):
 		return dialect.Transient
-	case errors.As(err, &dial) && dial.Op == "dial":
-		return dialect.Transient // no connection, so nothing was sent
 	// The server broke off in the middle of a statement or commit.
 	case errors.As(err, new(mssql.ServerError)), errors.As(err, new(mssql.StreamError)):
 		return dialect.OutcomeUnknown
@@ -47,10 +42,7 @@ func (engine) Classify(err error) dialect.Class {
 	if server := new(mssql.Error); errors.As(err, server) {
 		return classifyServer(server)
 	}
-	switch {
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded),
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.As(err, new(net.Error)):
+	if sqlstore.Interrupted(err) {
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other

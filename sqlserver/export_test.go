@@ -36,7 +36,7 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 	all := dialect.Filter{
 		IDs: make([][16]byte, 1), Key: sql.Null[string]{Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead, dialect.Retry}, Outcome: dialect.Published,
 	}
-	parked, done := store.parkedFilter(all), store.doneFilter(all)
+	parked, done := store.filters().Parked(all), store.filters().Done(all)
 	// How many parameters stand before the filter's.
 	own := map[string]int{"parked": 2, "chooseRequeue": 2, "chooseDiscard": 2, "chooseReplay": 5}
 	v := reflect.ValueOf(store.sql)
@@ -46,12 +46,12 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 			if v.Field(i).Kind() == reflect.String {
 				text = v.Field(i).String()
 			} else {
-				q := filtered{v.Field(i).Field(0).String(), v.Field(i).Field(1).String()}
-				f := &parked
+				q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
+				f := parked
 				if name == "chooseReplay" {
-					f = &done
+					f = done
 				}
-				text = q.with(f, own[name])
+				text = q.Numbered(f, "@p", own[name])
 			}
 			if !yield(name, text) {
 				return
@@ -61,7 +61,7 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 }
 
 // SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = surfacedTwice
+const SurfacedTwice = sqlstore.SurfacedTwice
 
 // StatementsOf returns the statements of a version of the schema.
 func StatementsOf(s dialect.Store, version int) []string { return s.(*store).statementsOf(version) }

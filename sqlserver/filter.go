@@ -2,70 +2,43 @@ package sqlserver
 
 import (
 	"encoding/hex"
-	"fmt"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// filtered is a statement with a slot for a filter's conditions. It is split before names
-// are filled in, so a name cannot be mistaken for the slot.
-type filtered struct{ head, tail string }
-
-// with renders the statement with f's conditions, whose parameters follow the
-// statement's own.
-func (q filtered) with(f *sqlstore.Where, own int) string {
-	var b strings.Builder
-	b.WriteString(q.head)
-	for _, c := range f.List {
-		text := c.Text
-		if len(c.Args) > 0 {
-			own++
-			text = strings.ReplaceAll(text, "@p", fmt.Sprint("@p", own))
-		}
-		b.WriteString("\n      AND " + text)
-	}
-	b.WriteString(q.tail)
-	return b.String()
+// filters returns the engine's conditions for operators' filters.
+func (s *store) filters() sqlstore.Filters {
+	return sqlstore.Filters{Lanes: s.tables.Lanes, Match: match, NotErased: sqlstore.Condition{Text: notErased}}
 }
 
-// content returns the conditions on content columns.
-func (s *store) content(filter dialect.Filter, table string) sqlstore.Where {
-	f := sqlstore.Where{All: filter.All}
-	add := func(text string, arg any) {
-		f.Add(strings.ReplaceAll(text, "{t}", table), arg)
-	}
-	if len(filter.IDs) > 0 {
-		ids := make([]entry, len(filter.IDs))
-		for i, id := range filter.IDs {
+// match implements [sqlstore.Filters.Match].
+func match(w *sqlstore.Where, column string, value any) {
+	switch v := value.(type) {
+	case [][16]byte:
+		ids := make([]entry, len(v))
+		for i, id := range v {
 			ids[i].ID = hex.EncodeToString(id[:])
 		}
-		add(`{t}.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p) WITH (id varchar(32) '$.i') AS i)`, asJSON(ids))
+		w.Add(column+` IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(?) WITH (id varchar(32) '$.i') AS i)`, asJSON(ids))
+	case []string:
+		w.Add(statesText(v))
+	case int:
+		w.Add(column+" = ?", number(v))
+	case int64:
+		w.Add(column+" = ?", v)
+	case string:
+		switch {
+		case column != "d.outcome":
+			column = strings.Replace(column, "key", quote("key"), 1)
+			w.Add(column+" = ? AND DATALENGTH("+column+") = DATALENGTH(?)", []byte(v))
+		case v == dialect.Published: // in literals, like states
+			w.Add("d.outcome = 'published'")
+		default:
+			w.Add("d.outcome = 'discarded'")
+		}
 	}
-	if filter.Key.Valid {
-		// Lane and hash let the query use parked_key.
-		hash := dialect.KeyHash(filter.Key.V)
-		add(`{t}.lane = @p`, number(dialect.LaneOfKey(hash, s.tables.Lanes)))
-		add(`{t}.key_hash = @p`, hash)
-		add(`{t}.[key] = @p AND DATALENGTH({t}.[key]) = DATALENGTH(@p)`, []byte(filter.Key.V))
-	}
-	if filter.Topic != "" {
-		add(`{t}.topic = @p AND DATALENGTH({t}.topic) = DATALENGTH(@p)`, []byte(filter.Topic))
-	}
-	if filter.Type != "" {
-		add(`{t}.type = @p AND DATALENGTH({t}.type) = DATALENGTH(@p)`, []byte(filter.Type))
-	}
-	return f
-}
-
-// parkedFilter returns the conditions on parked messages. It ignores the time bounds.
-func (s *store) parkedFilter(filter dialect.Filter) sqlstore.Where {
-	f := s.content(filter, "p")
-	if len(filter.States) > 0 {
-		f.Add(statesText(filter.States))
-	}
-	return f
 }
 
 // statesText returns the condition on the state. Literals avoid a collation conflict. An
@@ -82,19 +55,4 @@ func statesText(states []string) string {
 		return "1 = 0"
 	}
 	return "p.state IN (" + strings.Join(list, ", ") + ")"
-}
-
-// doneFilter returns the conditions on done messages. It ignores states, and leaves the
-// time bounds to the cursor.
-func (s *store) doneFilter(filter dialect.Filter) sqlstore.Where {
-	f := s.content(filter, "d")
-	f.All = f.All || filter.DoneWithin > 0 || filter.DoneBefore > 0
-	switch filter.Outcome { // in literals, like states
-	case "":
-	case dialect.Published:
-		f.Add("d.outcome = 'published'")
-	default:
-		f.Add("d.outcome = 'discarded'")
-	}
-	return f.Narrow(notErased)
 }

@@ -23,10 +23,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 }
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := query1(ctx, tx, []any{&recorded}, s.sql.recorded, hash(consumer), hash(messageID))
-		return err
-	})
+	err = readRow(ctx, db, []any{&recorded}, s.sql.recorded, hash(consumer), hash(messageID))
 	return recorded, err
 }
 

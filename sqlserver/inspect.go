@@ -180,7 +180,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 		if !described {
 			problem("table %s is empty: run outbox migrate if the message tables are empty too, or else insert its row with the schema's version and number of lanes", s.name("{meta}"))
 		}
-		if found.Version >= identified && found.Identity == "" {
+		if found.Version >= sqlstore.Identified && found.Identity == "" {
 			found.Warnings = append(found.Warnings, sqlstore.NoID(s.name("{meta}")))
 		}
 	}
@@ -215,8 +215,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 				found.Lanes-there, found.Lanes, s.name("{lane}"))
 		}
 		if beyond > 0 {
-			problem("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d",
-				beyond, s.name("{lane}"), found.Lanes, found.Lanes-1)
+			problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), found.Lanes))
 		}
 	}
 	if absent[s.name("{ready}")] {

@@ -10,20 +10,13 @@ import (
 )
 
 // Poll returns lanes to claim. It waits for no lock.
-func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) (lanes []dialect.Candidate, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		lanes, err = sqlstore.Query(ctx, tx, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), int64(limit))
-		return err
-	})
-	return lanes, err
+func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
+	return sqlstore.List(ctx, db, read, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), int64(limit))
 }
 
 // Pending reports whether there is work, and whether other relays hold some.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := query1(ctx, tx, []any{&work, &held}, s.sql.pending, []byte(owner))
-		return err
-	})
+	err = readRow(ctx, db, []any{&work, &held}, s.sql.pending, []byte(owner))
 	return work, held, err
 }
 

@@ -19,10 +19,7 @@ func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages"} }
 // Reads implements [cost.Meter].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
 	return cost.Across(do, func() (pages int64, err error) {
-		err = read(ctx, conn, func(tx *sql.Tx) error {
-			_, err := query1(ctx, tx, []any{&pages}, readsSQL)
-			return err
-		})
+		err = readRow(ctx, conn, []any{&pages}, readsSQL)
 		return pages, err
 	})
 }

@@ -34,7 +34,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 			if err := s.prepare(ctx, tx, &found); err != nil {
 				return err
 			}
-			if found.Version < len(versions) {
+			if found.Version < sqlstore.Newest {
 				step = found.Version + 1
 				return s.apply(ctx, tx, step)
 			}
@@ -93,8 +93,7 @@ func (s *store) prepare(ctx context.Context, tx *sql.Tx, meta *dialect.Inspectio
 	case len(missing) == len(tableNames[0]):
 		return nil
 	case len(missing) > 0:
-		return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
-			strings.Join(missing, ", "))
+		return sqlstore.Incomplete(missing)
 	}
 	found, err := s.readMeta(ctx, tx, meta)
 	if err == nil && !found {
@@ -105,8 +104,8 @@ func (s *store) prepare(ctx context.Context, tx *sql.Tx, meta *dialect.Inspectio
 	switch {
 	case err != nil:
 		return err
-	case meta.Serves > len(versions):
-		return fmt.Errorf("schema has version %d, this library knows %d: update the library", meta.Version, len(versions))
+	case meta.Serves > sqlstore.Newest:
+		return sqlstore.TooNew(meta.Version)
 	case meta.Lanes != s.tables.Lanes:
 		return &dialect.LanesError{Schema: meta.Lanes, Set: s.tables.Lanes}
 	}

@@ -68,10 +68,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 
 		LastSeq: func(ctx context.Context) (last int64, err error) {
-			err = read(ctx, db, func(tx *sql.Tx) error {
-				_, err := query1(ctx, tx, []any{&last}, s.sql.nextNumber, s.name("{ready}"))
-				return err
-			})
+			err = readRow(ctx, db, []any{&last}, s.sql.nextNumber, s.name("{ready}"))
 			return last - 1, err
 		},
 		SetSeq: func(ctx context.Context, tx *sql.Tx, last int64) error {

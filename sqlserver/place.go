@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -58,7 +59,7 @@ type object struct {
 type objects map[string]object
 
 // everyTable has the placeholders of all versions.
-var everyTable = append(sqlstore.UpTo(len(tableNames), tableNames), "{relay}")
+var everyTable = slices.Concat(sqlstore.TableNames...)
 
 // objects reads what the names lead to.
 func (s *store) objects(ctx context.Context, tx *sql.Tx) (objects, error) {

@@ -22,10 +22,7 @@ func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duratio
 }
 
 func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (n int, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := query1(ctx, tx, []any{&n}, s.sql.purgeable, -sqlstore.Micros(olderThan), int64(limit))
-		return err
-	})
+	err = readRow(ctx, db, []any{&n}, s.sql.purgeable, -sqlstore.Micros(olderThan), int64(limit))
 	return n, err
 }
 

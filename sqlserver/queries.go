@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // All statements follow these rules. They come from Microsoft's reference, cited by page
@@ -469,7 +470,7 @@ SELECT
     (SELECT COUNT(*) FROM {lane} AS l)`
 
 // In the operators' statements, {filter} stands for the conditions of a [dialect.Filter];
-// see filtered. Their parameters follow the statement's own.
+// see [sqlstore.Filtered]. Their parameters follow the statement's own.
 
 var parkedSQL = `
 -- Scans parked's primary key, or an index that suits the filter.
@@ -950,16 +951,13 @@ type statements struct {
 	who, objects, attached, setID, restoreID           string
 	migrateLock, tables, indexes, identity             string
 	schemaExists, createSchema, meta, server, lanes    string
-	parked, requeueLanes, discardLanes                 filtered
-	chooseRequeue, chooseDiscard, chooseReplay         filtered
+	parked, requeueLanes, discardLanes                 sqlstore.Filtered
+	chooseRequeue, chooseDiscard, chooseReplay         sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
 	x := func(text string) string { return dialect.Expand(text, t, quote) }
-	f := func(text string) filtered {
-		head, tail, _ := strings.Cut(text, "{filter}")
-		return filtered{x(head), x(tail)}
-	}
+	f := func(text string) sqlstore.Filtered { return sqlstore.Split(text, x) }
 	return statements{
 		poll: x(pollSQL), pending: x(pendingSQL), claim: x(claimSQL), own: x(ownSQL),
 		fence: x(fenceSQL), extend: x(extendSQL), release: x(releaseSQL),

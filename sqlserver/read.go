@@ -116,13 +116,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil {
 			return err
 		}
-		var list []dialect.Ref
-		for _, run := range runs {
-			for _, p := range run {
-				list = append(list, p.Ref)
-			}
-		}
-		rows, err = sqlstore.Query(ctx, tx, sqlstore.RowColumns, s.sql.readParked, entries(list), number(lane))
+		rows, err = sqlstore.Query(ctx, tx, sqlstore.RowColumns, s.sql.readParked, entries(sqlstore.DueRefs(runs)), number(lane))
 		return err
 	})
 	return rows, err

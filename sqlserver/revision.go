@@ -2,52 +2,27 @@ package sqlserver
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 var _ dialect.Reviser = (*store)(nil)
 
 // Revise takes two statements per key, to create and raise its row, and usually one to
-// insert. If any run has a first revision, it locks and reads all rows before it raises
-// any, so tx must be able to read.
+// insert. If any run has a first revision, tx must be able to read.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
-	given := false
-	for i := range runs {
-		given = given || runs[i].First > 0
-	}
+	create := func(run *dialect.Run) error { return begin(ctx, tx, s.sql.beginRevision, run.KeyHash, []byte(run.Key)) }
 	raise := func(run *dialect.Run) error {
-		_, err := tx.ExecContext(ctx, s.sql.raiseRevision, run.KeyHash, []byte(run.Key), int64(len(run.Messages)))
-		return err
+		return sqlstore.Exec(ctx, tx, s.sql.raiseRevision, run.KeyHash, []byte(run.Key), int64(len(run.Messages)))
 	}
-	for i := range runs {
-		run := &runs[i]
-		if err := begin(ctx, tx, s.sql.beginRevision, run.KeyHash, []byte(run.Key)); err != nil {
-			return nil, err
-		}
-		if !given {
-			if err := raise(run); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		last, err := dialect.LookUp(ctx, tx, s.sql.lastRevision, run.KeyHash, []byte(run.Key))
-		if err != nil {
-			return nil, err
-		}
-		if run.First > 0 && run.First != last.V+1 {
-			return &dialect.Refusal{Run: i, Last: sql.Null[int64]{V: last.V, Valid: true}}, nil
-		}
+	last := func(run *dialect.Run) (int64, error) {
+		return s.LastRevision(ctx, tx, dialect.Revision{Key: run.Key, KeyHash: run.KeyHash})
 	}
-	for i := range runs {
-		if given {
-			if err := raise(&runs[i]); err != nil {
-				return nil, err
-			}
-		}
+	if refusal, err := sqlstore.RaiseRevisions(runs, create, raise, last); refusal != nil || err != nil {
+		return refusal, err
 	}
 	behind := dialect.Behind(len(messages), runs)
 	b := batch{text: s.sql.revise, index: s.tables.Prefix + "_id"}
@@ -86,10 +61,7 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 }
 
 func (s *store) Progress(ctx context.Context, db dialect.DB, consumer string, at dialect.Revision) (last int64, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		_, err := query1(ctx, tx, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))
-		return err
-	})
+	err = readRow(ctx, db, []any{&last}, s.sql.progress, []byte(consumer), at.KeyHash, []byte(at.Key))
 	return last, err
 }
 

@@ -14,36 +14,12 @@ import (
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions are the schema's steps. A step's version is its index plus one.
-var versions = []struct {
-	name, file string
-	optional   bool
-}{
-	{"the outbox", "schema/001_outbox.sql", false},
-	{"revisions", "schema/002_revisions.sql", false},
-	{"the audit", "schema/003_audit.sql", false},
-	{"running relays", "schema/004_relays.sql", true},
-	{"identity", "schema/005_identity.sql", true},
-}
-
-// identified is the version that brings the id.
-const identified = 5
-
-// text returns a version's schema file.
-func text(version int) string { return sqlstore.Script(files, versions[version-1].file) }
-
 // Steps returns the DDL. A named schema is not part of it: it must exist.
-func (s *store) Steps() []dialect.Step {
-	steps := make([]dialect.Step, len(versions))
-	for i, v := range versions {
-		steps[i] = dialect.Step{Version: i + 1, Name: v.name, SQL: s.name(text(i + 1)), Optional: v.optional}
-	}
-	return steps
-}
+func (s *store) Steps() []dialect.Step { return sqlstore.Steps(files, s.name) }
 
 // statementsOf returns the statements of a version.
 func (s *store) statementsOf(version int) (list []string) {
-	return sqlstore.Statements(text(version), s.name)
+	return sqlstore.Statements(sqlstore.StepScript(files, version), s.name)
 }
 
 // name fills names into a text.
@@ -74,11 +50,7 @@ func (s *store) who(ctx context.Context, tx *sql.Tx) (user, schema string, err e
 
 // tableNames are the placeholders of the tables that each version requires. The relay table
 // is not among them: a user with older grants cannot see it.
-var tableNames = [][]string{
-	{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"},
-	{"{revision}", "{progress}"},
-	{"{audit}"},
-}
+var tableNames = sqlstore.TableNames[:sqlstore.Required]
 
 // indexNames are the placeholders of the indexes that statements force, by table.
 var indexNames = map[string][]string{
@@ -95,10 +67,7 @@ var indexNames = map[string][]string{
 }
 
 // bare returns the unquoted, unqualified name of a placeholder.
-func (s *store) bare(placeholder string) string {
-	return dialect.Expand(placeholder, dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes},
-		func(name string) string { return name })
-}
+func (s *store) bare(placeholder string) string { return sqlstore.Bare(placeholder, s.tables) }
 
 // ids returns the object ids of the tables in tableNames.
 func (s *store) ids(ctx context.Context, tx *sql.Tx) (ids [9]sql.Null[int64], err error) {

@@ -33,6 +33,14 @@ func query1(ctx context.Context, tx *sql.Tx, into []any, statement string, args 
 	return found && err == nil, err
 }
 
+// readRow runs query1 in a read transaction of its own.
+func readRow(ctx context.Context, db dialect.DB, into []any, statement string, args ...any) error {
+	return read(ctx, db, func(tx *sql.Tx) error {
+		_, err := query1(ctx, tx, into, statement, args...)
+		return err
+	})
+}
+
 // value runs a statement that selects one value. No row counts as NULL.
 func value[T any](ctx context.Context, tx *sql.Tx, statement string, args ...any) (v sql.Null[T], err error) {
 	_, err = query1(ctx, tx, []any{&v}, statement, args...)

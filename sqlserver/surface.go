@@ -8,9 +8,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// surfacedTwice is the reason recorded for a scheduled message whose id is taken.
-const surfacedTwice = "a message with this id is ready already"
-
 // Surface moves due messages after the fence.
 //
 // If an open transaction has inserted the same id, the insert would wait for it with the
@@ -38,7 +35,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 			}
 		}
 		if len(twice) > 0 {
-			if err := sqlstore.Exec(ctx, tx, s.sql.surfacedTwice, entries(twice), number(lease.Lane), []byte(surfacedTwice)); err != nil {
+			if err := sqlstore.Exec(ctx, tx, s.sql.surfacedTwice, entries(twice), number(lease.Lane), []byte(sqlstore.SurfacedTwice)); err != nil {
 				return err
 			}
 		}

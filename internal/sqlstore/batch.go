@@ -106,3 +106,14 @@ func Runs[T any](heads []T, order func(T) (key sql.Null[int64], seq int64)) (run
 	}
 	return runs, len(byKey)
 }
+
+// DueRefs returns the rows of all runs, in order.
+func DueRefs(runs [][]Due) (refs []dialect.Ref) {
+	for _, row := range slices.Concat(runs...) {
+		refs = append(refs, row.Ref)
+	}
+	return refs
+}
+
+// SurfacedTwice is the reason recorded for a scheduled message whose id is taken.
+const SurfacedTwice = "a message with this id is ready already"

@@ -2,6 +2,10 @@ package sqlstore
 
 import (
 	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
 )
 
 // A Where is an operator's filter in an engine's SQL. A row must meet every condition.
@@ -21,14 +25,6 @@ type Condition struct {
 // Add appends a condition.
 func (w *Where) Add(text string, args ...any) { w.List = append(w.List, Condition{text, args}) }
 
-// Narrow returns w with a further condition, unless w is empty and must stay so.
-func (w *Where) Narrow(text string, args ...any) Where {
-	if !w.Empty() {
-		w.Add(text, args...)
-	}
-	return *w
-}
-
 // Empty reports whether the filter is unset and therefore selects nothing.
 func (w *Where) Empty() bool { return !w.All && len(w.List) == 0 }
 
@@ -43,3 +39,99 @@ func (w *Where) Between(before []any, after ...any) []any {
 
 // After returns a statement's arguments: its own, then the filter's.
 func (w *Where) After(own ...any) []any { return w.Between(own) }
+
+// Filters turns an operator's filter into an engine's conditions. The parked table has the
+// alias p, and the done table d.
+type Filters struct {
+	Lanes int
+	// Match adds the condition that a column, such as "p.topic", has a value. That is a string,
+	// a lane (int), a key hash (int64), or one of several ids ([][16]byte) or states ([]string).
+	Match func(w *Where, column string, value any)
+	// NotErased is the condition that a row has its content.
+	NotErased Condition
+}
+
+// Parked returns the conditions on parked messages. It ignores the time bounds.
+func (e Filters) Parked(f dialect.Filter) *Where {
+	w := e.content(f, "p.")
+	if len(f.States) > 0 {
+		e.Match(w, "p.state", f.States)
+	}
+	return w
+}
+
+// Requeue is Parked without the erased messages.
+func (e Filters) Requeue(f dialect.Filter) *Where { return e.notErased(e.Parked(f)) }
+
+// Done returns the conditions on the done messages to replay. It ignores states, and leaves
+// the time bounds to the cursor.
+func (e Filters) Done(f dialect.Filter) *Where {
+	w := e.content(f, "d.")
+	w.All = w.All || f.DoneWithin > 0 || f.DoneBefore > 0
+	if f.Outcome != "" {
+		e.Match(w, "d.outcome", f.Outcome)
+	}
+	return e.notErased(w)
+}
+
+// content returns the conditions on the columns that all messages have.
+func (e Filters) content(f dialect.Filter, table string) *Where {
+	w := &Where{All: f.All}
+	if len(f.IDs) > 0 {
+		e.Match(w, table+"id", f.IDs)
+	}
+	if f.Key.Valid {
+		// Lane and hash let the query use the index parked_key.
+		hash := dialect.KeyHash(f.Key.V)
+		e.Match(w, table+"lane", dialect.LaneOfKey(hash, e.Lanes))
+		e.Match(w, table+"key_hash", hash)
+		e.Match(w, table+"key", f.Key.V)
+	}
+	if f.Topic != "" {
+		e.Match(w, table+"topic", f.Topic)
+	}
+	if f.Type != "" {
+		e.Match(w, table+"type", f.Type)
+	}
+	return w
+}
+
+// notErased leaves the erased messages out of w. An empty w stays empty.
+func (e Filters) notErased(w *Where) *Where {
+	if !w.Empty() {
+		w.List = append(w.List, e.NotErased)
+	}
+	return w
+}
+
+// Filtered is a statement with a slot for a filter's conditions.
+type Filtered struct{ Head, Tail string }
+
+// Split cuts text at the slot {filter}. It fills in the names afterwards, so a name cannot be
+// mistaken for the slot.
+func Split(text string, expand func(string) string) Filtered {
+	head, tail, _ := strings.Cut(text, "{filter}")
+	return Filtered{expand(head), expand(tail)}
+}
+
+// With renders the statement with w's conditions.
+func (q Filtered) With(w *Where) string { return q.Numbered(w, "", 0) }
+
+// Numbered is With for an engine whose parameters are mark and a number. Each condition has at
+// most one argument, which replaces its question marks and follows the statement's own arguments.
+func (q Filtered) Numbered(w *Where, mark string, own int) string {
+	var b strings.Builder
+	b.WriteString(q.Head)
+	for _, c := range w.List {
+		if mark != "" && len(c.Args) > 0 {
+			own++
+			c.Text = strings.ReplaceAll(c.Text, "?", mark+strconv.Itoa(own))
+		}
+		b.WriteString("\n      AND " + c.Text)
+	}
+	b.WriteString(q.Tail)
+	return b.String()
+}
+
+// Marks returns "?, ?, ?" for n = 3.
+func Marks(n int) string { return "?" + strings.Repeat(", ?", n-1) }

@@ -50,10 +50,13 @@ func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement 
 }
 
 // Query returns every row of a query. The function into lists a row's scan destinations.
+// Query calls it once.
 func Query[T any](ctx context.Context, q Querier, into func(*T) []any, statement string, args ...any) (list []T, err error) {
+	var row, zero T
+	columns := into(&row)
 	err = Each(ctx, q, func(rows *sql.Rows) error {
-		var row T
-		err := rows.Scan(into(&row)...)
+		row = zero
+		err := rows.Scan(columns...)
 		list = append(list, row)
 		return err
 	}, statement, args...)
@@ -63,7 +66,7 @@ func Query[T any](ctx context.Context, q Querier, into func(*T) []any, statement
 	return list, nil
 }
 
-// A Reader runs do in an engine's read transaction.
+// A Reader runs do in one of an engine's transactions, usually one that only reads.
 type Reader func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error
 
 // List runs [Query] in a read transaction of its own.
@@ -73,4 +76,12 @@ func List[T any](ctx context.Context, db dialect.DB, read Reader, into func(*T) 
 		return err
 	})
 	return list, err
+}
+
+// Row runs [QueryRow] in a read transaction of its own. Without a row, into stays unchanged.
+func Row(ctx context.Context, db dialect.DB, read Reader, into []any, statement string, args ...any) error {
+	return read(ctx, db, func(tx *sql.Tx) error {
+		_, err := QueryRow(ctx, tx, into, statement, args...)
+		return err
+	})
 }

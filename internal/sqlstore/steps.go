@@ -2,9 +2,48 @@ package sqlstore
 
 import (
 	"embed"
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
 )
+
+// The built-in engines have the same versions of the schema.
+const (
+	Required   = 3 // the oldest that this program runs on; later steps are optional
+	Identified = 5 // the one that brings the id
+	Newest     = 5
+)
+
+// steps holds the name and the file of each version.
+var steps = [Newest]struct{ name, file string }{
+	{"the outbox", "schema/001_outbox.sql"},
+	{"revisions", "schema/002_revisions.sql"},
+	{"the audit", "schema/003_audit.sql"},
+	{"running relays", "schema/004_relays.sql"},
+	{"identity", "schema/005_identity.sql"},
+}
+
+// TableNames lists the placeholders of the tables that each version adds.
+var TableNames = [][]string{
+	{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"},
+	{"{revision}", "{progress}"},
+	{"{audit}"},
+	{"{relay}"},
+}
+
+// Steps implements the method of [dialect.Schema] from an engine's files.
+func Steps(files embed.FS, expand func(string) string) []dialect.Step {
+	list := make([]dialect.Step, len(steps))
+	for i, step := range steps {
+		list[i] = dialect.Step{Version: i + 1, Name: step.name, SQL: expand(StepScript(files, i+1)), Optional: i >= Required}
+	}
+	return list
+}
+
+// StepScript returns the schema file of a version.
+func StepScript(files embed.FS, version int) string { return Script(files, steps[version-1].file) }
 
 // Script returns an embedded schema file. It panics if the file is missing.
 func Script(files embed.FS, name string) string {
@@ -30,4 +69,26 @@ func Statements(script string, expand func(string) string) (list []string) {
 // A version out of range counts as the first or the last.
 func UpTo(version int, names [][]string) []string {
 	return slices.Concat(names[:min(max(version, 1), len(names))]...)
+}
+
+// Bare returns the unquoted, unqualified name of a placeholder.
+func Bare(placeholder string, t dialect.Tables) string {
+	t.Schema = ""
+	return dialect.Expand(placeholder, t, func(name string) string { return name })
+}
+
+// TooNew is the error of Migrate on a schema that no longer serves this program.
+func TooNew(version int) error {
+	return fmt.Errorf("schema has version %d, this library knows %d: update the library", version, Newest)
+}
+
+// Incomplete is the error of Migrate on a schema that has lost tables.
+func Incomplete(missing []string) error {
+	return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
+		strings.Join(missing, ", "))
+}
+
+// ExtraLanes is the problem of a lane table with rows beyond the schema's number of lanes.
+func ExtraLanes(rows int, table string, lanes int) string {
+	return fmt.Sprintf("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d", rows, table, lanes, lanes-1)
 }

@@ -67,3 +67,22 @@ func Pin(ctx context.Context, db dialect.DB) (conn *sql.Conn, release func(), er
 	conn, _ = db.(*sql.Conn)
 	return conn, func() {}, ctx.Err()
 }
+
+// A Writer runs do in an engine's READ COMMITTED transaction, and commits if do returns true.
+type Writer func(ctx context.Context, db dialect.DB, do func(*sql.Tx) (bool, error)) (bool, error)
+
+// ChooseAndChange chooses rows, changes them in the same transaction and returns their number.
+// If there are none, it rolls back.
+func ChooseAndChange[T any](ctx context.Context, db dialect.DB, inTx Writer, choose func(*sql.Tx) ([]T, error), change func(*sql.Tx, []T) error) (int, error) {
+	var rows []T
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
+		if rows, err = choose(tx); err != nil || len(rows) == 0 {
+			return false, err
+		}
+		return true, change(tx, rows)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return len(rows), nil
+}
