@@ -28,7 +28,7 @@ func (o *Outbox) NewIdentity(ctx context.Context) error {
 		return err
 	}
 	if in.MovedTo != "" || len(in.Problems) == 1 && strings.HasPrefix(in.Problems[0], dialect.MovingHere) {
-		return fmt.Errorf("%s: %w: %s", op, ErrNotReady, in.Problems[0]) // the other side knows it by its id
+		return fmt.Errorf("%s: %w: %s", op, ErrNotReady, in.Problems[0]) // the other side of the move relies on the id
 	}
 	if in.Identity == "" {
 		return fmt.Errorf("%s: %w: the outbox has no id yet: run `outbox migrate` or call Migrate", op, ErrNotReady)

@@ -25,9 +25,9 @@ type KeyMessage struct {
 //
 // The key must match exactly; the empty string is the empty key. No index leads to it, so
 // FindKey reads the key's lane and all parked and done messages, without their payloads, in
-// short transactions. It finds every message that exists throughout the call, though perhaps
-// in a state that it has just left. After an error it returns no messages. For an engine from
-// another module, the error matches [errors.ErrUnsupported].
+// short transactions. It finds every message that exists throughout the call, but may report a
+// state that the message has just left. After an error it returns no messages. For an engine
+// from another module, the error matches [errors.ErrUnsupported].
 func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []KeyMessage, total int, err error) {
 	if limit < 0 {
 		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
@@ -47,7 +47,8 @@ func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []Key
 type Erasure struct {
 	// Erased counts the messages that the call erased, and Earlier those that were erased before.
 	Erased, Earlier int
-	// Dead counts those of both that are dead. They may hold their key back until you discard them.
+	// Dead counts the dead messages among Erased and Earlier. They may hold their key back until you
+	// discard them.
 	Dead int
 	// Left counts the messages that keep their content, because they are still to be delivered.
 	// Erase them when they are published, dead or discarded.
@@ -78,8 +79,8 @@ func (o *Outbox) erase(ctx context.Context, key string, do func(*sqlkey.Search, 
 	if err != nil {
 		return Erasure{}, err
 	}
-	// The fence stops a change. But where there is nothing to change, the other side of a move
-	// may still have the key's messages.
+	// A move's fence would refuse an erasure, but only if there is something to erase. The other
+	// side of the move may still have the key's messages, so check for a move first.
 	in := dialect.Inspection{Version: 1}
 	if o.noteMove(ctx, &in); in.MovedTo != "" {
 		return Erasure{}, movedError{fmt.Errorf("%s: %s", ActionErase, in.Problems[0])}

@@ -23,7 +23,7 @@ type Message struct {
 	// ID identifies the message permanently; consumers deduplicate by it. If it is zero,
 	// Enqueue generates a version 7 UUID.
 	ID uuid.UUID
-	// Topic is where the message goes; the publisher gives it its meaning.
+	// Topic is where the message goes. The publisher decides what it means.
 	Topic string
 	// Key is the ordering key, usually the aggregate's id. Messages with the same key are
 	// published in the order they were enqueued. Keys are compared byte for byte. A
@@ -96,7 +96,7 @@ func (l Limits) withDefaults() (Limits, error) {
 	return l, errors.Join(errs...)
 }
 
-// record checks m against the limits and turns it into what the engine stores.
+// record checks m against the limits and converts it for the engine.
 func (o *Outbox) record(ctx context.Context, m Message) (dialect.Message, error) {
 	if m.ContentType == "" {
 		m.ContentType = defaultContentType

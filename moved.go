@@ -20,7 +20,7 @@ func (e movedError) Unwrap() []error { return []error{e.error, ErrMoved} }
 
 // noteMove reports a move in place of other problems, whose remedies do not apply then. A
 // move leaves its note in the lanes, because producers, relays and operators may all read
-// them. Users who cannot read them meet the fence at their first write.
+// them. Users who cannot read them learn of the move when their first write fails.
 func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	viewer, ok := dialect.As[dialect.Viewer](o.store)
 	if !ok || in.Version == 0 {
@@ -29,7 +29,7 @@ func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	lanes, _ := viewer.ViewLanes(ctx, o.db)
 	for _, lane := range lanes {
 		if lane.Left < 365*24*time.Hour {
-			continue // a relay may have any name
+			continue // only a move holds a lane this long; a relay's name may look like a note
 		}
 		if to, ok := strings.CutPrefix(lane.Owner, dialect.MovedTo); ok {
 			in.MovedTo, in.Problems = to, []string{lane.Owner + ": use it there"}

@@ -142,7 +142,7 @@ func (p *Operator) hiding(key string) *Operator {
 	if key == "" {
 		return p
 	}
-	// A short key is also a part of unrelated words, which stay.
+	// A short key may occur inside unrelated words. Leave those alone.
 	var b strings.Builder
 	rest := 0
 	for _, at := range regexp.MustCompile("(?i)"+regexp.QuoteMeta(strings.ToValidUTF8(key, "\uFFFD"))).FindAllStringIndex(p.why, -1) {
@@ -223,7 +223,7 @@ func limited(selection string, limit int) string {
 	return selection
 }
 
-// truncate truncates s to the given number of bytes.
+// truncate shortens s to at most the given number of bytes.
 func truncate(s string, most int) string {
 	const mark = "…"
 	if len(s) <= most {

@@ -165,7 +165,7 @@ func (o *Outbox) InTx(ctx context.Context, opts *sql.TxOptions, f func(ctx conte
 	if err != nil {
 		return o.wrap("begin", err)
 	}
-	defer end.Rollback() //nolint:errcheck // after a commit it does nothing, after an error that one counts
+	defer end.Rollback() //nolint:errcheck // a no-op after a commit; otherwise the first error counts
 	o.written.begin(tx)
 	defer o.written.end(tx)
 	if err := f(ctx, tx); err != nil {
@@ -190,5 +190,5 @@ func (o *Outbox) Dialect() dialect.Dialect { return o.dialect }
 // Store returns the engine bound to the outbox's tables, for relays.
 func (o *Outbox) Store() dialect.Store { return o.store }
 
-// Tables returns the names of the tables, defaults filled in.
+// Tables returns the names of the tables, with the defaults filled in.
 func (o *Outbox) Tables() dialect.Tables { return o.tables }

@@ -21,8 +21,8 @@ func (o *Outbox) Purge(ctx context.Context, olderThan time.Duration, limit int) 
 	return n, o.wrap("purge", err)
 }
 
-// Purgeable counts what [Outbox.Purge] would delete now, and changes nothing. The
-// count stops as those of [Outbox.Stats] do.
+// Purgeable counts what [Outbox.Purge] would delete now, and changes nothing. The count has the
+// same limit as those of [Outbox.Stats].
 func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, error) {
 	if olderThan < 0 {
 		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})

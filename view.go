@@ -55,7 +55,7 @@ type Recent struct {
 	Published int
 	// Within is the last hour, or less if the newest 1,000 done messages span less.
 	Within time.Duration
-	// Last is the time since the newest of those 1,000 was published, if any was.
+	// Last is the time since the last publish, if those 1,000 include one.
 	Last sql.Null[time.Duration]
 }
 

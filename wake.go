@@ -38,10 +38,9 @@ func (n *notifier) notify() {
 // wakeTimeout bounds one signal to other processes.
 const wakeTimeout = 5 * time.Second
 
-// Wake tells relays that messages were committed. It returns at once and never
-// fails: a lost wake-up costs one poll interval, no message. Call it after the
-// commit; relays of this process that were made from this Outbox look at once,
-// relays of other processes if Config.Notify is set.
+// Wake tells relays that messages were committed. Call it after the commit. Relays made from
+// this Outbox then poll at once, and so do those of other processes if Config.Notify is set.
+// Wake returns at once and never fails: a lost wake-up only delays messages until the next poll.
 func (o *Outbox) Wake() { o.wakeups.wake(nil) }
 
 // WakeKeys is [Outbox.Wake] for a caller that knows the keys of the committed messages. If a

@@ -9,9 +9,8 @@ const (
 	Other Class = iota
 	// Duplicate is a violated unique key.
 	Duplicate
-	// Conflict is a deadlock, a lock timeout or a serialization failure: the
-	// server undid the transaction or the caller must, and it may be run again
-	// at once.
+	// Conflict is a deadlock, a lock timeout or a serialization failure. The server has rolled the
+	// transaction back, or the caller must. It may run again at once.
 	Conflict
 	// Transient means that the server refused the operation for now, or could not be
 	// reached. The operation had no effect.

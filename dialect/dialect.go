@@ -7,7 +7,7 @@ import "time"
 type Dialect interface {
 	// Name returns the engine's name in lower case, for display and metrics.
 	Name() string
-	// Capabilities describes what the engine can do beyond the core promises.
+	// Capabilities describes the ways in which engines may differ.
 	Capabilities() Capabilities
 	// Bind renders every statement for tables. It does no I/O. If the engine cannot use a
 	// name, the error names the field.
@@ -17,7 +17,7 @@ type Dialect interface {
 	Classify(err error) Class
 }
 
-// Capabilities are observable promises, not syntax.
+// Capabilities describes an engine's behavior, not its SQL.
 type Capabilities struct {
 	// TimeStep is the resolution of stored times.
 	TimeStep time.Duration

@@ -1,16 +1,15 @@
-// Package dialect is the seam between the outbox and a database engine.
+// Package dialect is the interface between the outbox and a database engine.
 //
-// An engine performs operations; it does not hand out SQL. A [Dialect] is
-// bound to a set of [Tables] once, which renders every statement and refuses
-// names the engine cannot quote, and yields a [Store]. All that crosses the
-// seam afterwards is plain data.
+// An engine performs operations; it does not hand out SQL. Binding a [Dialect] to a set of
+// [Tables] yields a [Store]. Bind renders every statement once, and refuses names that the
+// engine cannot quote. After that, only plain data passes to and from the engine.
 //
 // # Rules every Store keeps
 //
-//   - Durations cross the seam, instants do not: leases and delays are computed
-//     by the database's clock. The only instants are those read for display.
-//   - A Store never retries, never logs and keeps no state of its own between
-//     calls. Policy lives above it.
+//   - Methods take durations, not instants: the database's clock measures leases
+//     and delays. The only instants are those read for display.
+//   - A Store never retries and never logs; its callers do. Between calls it keeps
+//     nothing but hints that make it faster.
 //   - Every method is safe for concurrent use.
 //   - Every write of a relay carries its [Lease] and changes nothing unless the
 //     lane row still holds that owner and epoch. The check locks the lane row
@@ -18,17 +17,16 @@
 //   - A method that changes several rows does so in one transaction and, when it
 //     returns an error, has changed nothing, unless [Dialect.Classify] says
 //     [OutcomeUnknown] for that error. Every operation may be repeated after an
-//     unknown outcome: the second run changes nothing that the first did.
-//   - After an error inside a transaction nothing more is run on it but Rollback.
-//   - Errors come back as the driver made them, wrapped at most, so that
-//     errors.As reaches the driver's type. They never contain a payload.
+//     unknown outcome: the second run does not repeat the first one's changes.
+//   - After an error inside a transaction, only Rollback runs on it.
+//   - Errors are the driver's own or wrap them, so that errors.As reaches the
+//     driver's type. They never contain a payload.
 //
 // # Head and held rows
 //
-// Within one key the parked rows in state retry or dead that hold the key back
-// carry a mark (column "blocking"). A key with such a row is blocked: its newer
-// messages become held rows. Whoever adds or removes parked rows of a key ends
-// its transaction by promoting: when a key has held rows and no blocking one,
-// the held row with the smallest seq becomes a blocking row in state retry that
-// is due at once. So a held row is never left without a head.
+// A parked row in state retry or dead that holds its key back has the column "blocking" set. Its
+// key is blocked: the key's newer messages become held rows, and the row is their head. Every
+// transaction that adds or removes parked rows of a key ends by promoting. If the key has held
+// rows and no blocking one, the held row with the smallest seq becomes a blocking row in state
+// retry, due at once. So a held row always has a head.
 package dialect

@@ -29,7 +29,7 @@ type Floors struct {
 type Horizon struct {
 	// Newest is the highest seq assigned so far.
 	Newest int64
-	// Begun is above the number of every transaction that had begun to write.
+	// Begun is a transaction number above those of all transactions that had begun to write.
 	Begun int64
 	// Running is the number of the oldest transaction that was still writing, or
 	// Begun.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Lease is the right to change one lane. Epoch is the fence.
+// Lease is the right to change one lane. Each claim raises the Epoch, which voids older leases.
 type Lease struct {
 	Lane  int
 	Owner string

@@ -39,9 +39,9 @@ type Move interface {
 	// Rehearse fails if the user may not fence or change the table. It fences nothing.
 	Rehearse(ctx context.Context, table Table) error
 	// Fence makes the database refuse changes to the table, except those of Write, with an
-	// error that contains text. With open set, it adds no fence against inserts. A new fence
-	// waits for the transactions that have written to the table. The text is ASCII without
-	// quotes, backslashes and braces, in at most 128 bytes.
+	// error that contains text. If open is true, it adds no fence against inserts. A new fence waits
+	// for the transactions that have written to the table. The text is ASCII without quotes,
+	// backslashes and braces, in at most 128 bytes.
 	Fence(ctx context.Context, table Table, text string, open bool) error
 	// Unfence undoes Fence.
 	Unfence(ctx context.Context, table Table) error
@@ -62,7 +62,8 @@ type Move interface {
 // ErrTakenOver means that another process has claimed a [Move].
 var ErrTakenOver = errors.New("another process has taken the move over: let it finish, or run the move again if it has stopped")
 
-// These notes begin the owner of a lane that a move holds, and the error of a fence.
+// While a move holds a lane, the lane's owner starts with one of these texts. So does the error
+// of a fence.
 const (
 	MovingTo   = "outbox moving to "
 	MovedTo    = "outbox moved to "

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Stats are counts for people and metrics.
+// Stats holds the counts that operators and metrics show.
 type Stats struct {
 	// Ready, Scheduled, Retry, Held and Dead count messages, each up to the
 	// limit asked for.
@@ -32,8 +32,7 @@ type Filter struct {
 	Topic  string
 	Type   string
 	States []string // parked messages only
-	// Outcome narrows a selection of done messages to those that were Published or
-	// Discarded; empty is both.
+	// Outcome selects the done messages that were Published or Discarded. Empty selects both.
 	Outcome string
 	// DoneWithin and DoneBefore select done messages by age: settled less than
 	// DoneWithin ago, and at least DoneBefore ago. 0 is no bound.
@@ -99,8 +98,8 @@ type Operator interface {
 	ClaimPurge(ctx context.Context, db DB, every time.Duration) (bool, error)
 }
 
-// Cursor is a place in the done table. It is opaque above the seam; the times
-// are microseconds since 1970 UTC by the database's clock.
+// Cursor is a place in the done table. Only the engine interprets it. The times are microseconds
+// since 1970 UTC by the database's clock.
 type Cursor struct {
 	// DoneAt and Pos identify the last row examined.
 	DoneAt, Pos int64

@@ -32,7 +32,7 @@ type Reviser interface {
 	SetProgress(ctx context.Context, tx Tx, consumer string, at Revision) error
 }
 
-// Run lists one key's messages in a call, in order.
+// Run lists the messages of one key in a call of Revise, in order.
 type Run struct {
 	Key     string
 	KeyHash int64

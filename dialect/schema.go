@@ -21,12 +21,12 @@ type Schema interface {
 // Step is one version of the schema.
 type Step struct {
 	Version int
-	// Name says what the version brings.
+	// Name says what the version adds.
 	Name string
 	// SQL is the rendered text of the step's file, comments included.
 	SQL string
 	// Optional reports that a program also runs on a schema without this step, and
-	// lacks only what the step brings.
+	// lacks only what the step adds.
 	Optional bool
 }
 
@@ -45,8 +45,7 @@ type Inspection struct {
 	// Warnings are findings that deserve attention but do not stop a program, worded
 	// as Problems are.
 	Warnings []string
-	// Serves is the oldest version a program may know and still run on this schema.
-	// 0 stands for Version.
+	// Serves is the oldest version whose programs still run on this schema. Zero means Version.
 	Serves int
 	// Schema names where the tables are or would be created, as the server resolves
 	// it: a schema, a database or a file. It is empty if the engine cannot tell.
@@ -64,7 +63,7 @@ type Inspection struct {
 type Granter interface {
 	// Grants returns the statements that give the least privileges on the tables
 	// to four roles: outbox_producer, outbox_relay, outbox_operator and
-	// outbox_consumer. They are for a DBA to read or run, once the tables and the
-	// roles are there; each ends with a semicolon at the end of a line.
+	// outbox_consumer. A DBA can run them once the tables and the roles exist. Each ends with a
+	// semicolon at the end of a line.
 	Grants() string
 }

@@ -11,7 +11,7 @@ import (
 type Waker interface {
 	// Wake signals all listeners. It runs outside any business transaction.
 	Wake(ctx context.Context, db DB) error
-	// Listen calls wake at every signal until the context ends or the
-	// connection is lost, and says why it ended. It needs a session of its own.
+	// Listen calls wake at every signal until the context ends or the connection is lost, and
+	// returns the cause. It needs a session of its own.
 	Listen(ctx context.Context, db *sql.DB, wake func()) error
 }

@@ -27,7 +27,8 @@ type Watcher interface {
 // locked or slow, and leave the session usable. It serves one goroutine at a time.
 type Watch interface {
 	// Look returns the indexes of the outboxes that have a ready or due message. One
-	// outbox that cannot be read may fail the call. Repeating a list is cheapest.
+	// outbox that cannot be read may fail the call. A call is cheapest if an earlier one had the
+	// same list.
 	Look(ctx context.Context, outboxes []Tables) ([]int, error)
 	// Locked reports whether a relay would wait for a lock on one of the outbox's tables.
 	Locked(ctx context.Context, outbox Tables) bool
@@ -49,7 +50,7 @@ type Heartbeat struct {
 	TTL    time.Duration
 }
 
-// Listener is an optional interface of a Dialect whose stores are a [Waker].
+// Listener is an optional interface of a Dialect whose stores implement [Waker].
 type Listener interface {
 	// Listen is [Waker.Listen] for many outboxes on one session. It calls wake with the
 	// index of the outbox that was signaled.

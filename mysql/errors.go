@@ -122,7 +122,8 @@ func (e classError) Unwrap() error { return e.error }
 var errReplica error = classError{errors.New("messages were read from a read-only server, such as a replica: " +
 	"connect to the primary, or make the proxy send whole transactions there"), dialect.ReadOnly}
 
-// insertError leaves [dialect.Duplicate] to the unique keys on the message id.
+// insertError keeps an error from being a [dialect.Duplicate] unless the violated key is on the
+// id.
 func (s *store) insertError(err error) error {
 	if !isDuplicate(err) || violates(err, s.bare("{name:id}")) || violates(err, s.bare("{name:parked_scheduled_id}")) {
 		return err

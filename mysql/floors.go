@@ -93,8 +93,8 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string
 	return lanes, rows < readyAboveRows, autocommit, nil
 }
 
-// Horizon implements [dialect.Sweeper]. It is not sure, so its floors only make polls cheap.
-// A message below a floor may be found late, but is read in order.
+// Horizon implements [dialect.Sweeper]. It does not set Sure, so only polls use its floors. A
+// message below a floor may be found late, but is read in order.
 //
 // Listing transactions needs the PROCESS privilege, but any reader can see uncommitted
 // inserts. So the oldest row, committed or not, bounds the floor. A row being deleted
@@ -160,7 +160,7 @@ const insertWait = time.Minute
 
 // monotonic returns the time since the process started, by the monotonic clock.
 func monotonic() time.Duration {
-	return time.Since(processBegan) //nolint:forbidigo // never set, and only compared with itself
+	return time.Since(processBegan) //nolint:forbidigo // a monotonic clock, only compared with itself
 }
 
 var processBegan = time.Now() //nolint:forbidigo // as above

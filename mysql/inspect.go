@@ -218,7 +218,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 
 func isInnoDB(engine string) bool { return strings.EqualFold(engine, "InnoDB") }
 
-// wrongEngine is the problem of a table in another storage engine than InnoDB.
+// wrongEngine describes a table that does not use InnoDB.
 func (s *store) wrongEngine(placeholder, engine string) string {
 	if engine == "" {
 		return fmt.Sprintf("%s is a view or is damaged: put the outbox's table in its place", s.name(placeholder))

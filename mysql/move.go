@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
 )
 
-// Move implements [dialect.Mover]. The fence goes by a user variable, because a trigger that
-// read the move's table would lock its row.
+// Move implements [dialect.Mover]. The fence checks a user variable, because a trigger that read
+// the move's table would lock its row.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	return sqlmove.New(db, sqlmove.Engine{
 		Tables: s.tables, Expand: s.moveNames, Classify: engine{}.Classify,
@@ -38,7 +38,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 
 		Now: "UTC_TIMESTAMP(6)", Never: "TIMESTAMP'2200-01-01 00:00:00'",
 		Key: "{key}", Length: "OCTET_LENGTH", SeqIndex: true, Rows: 100,
-		// The fence is a trigger, so the default would be wrong: see failSQL.
+		// The fence is a trigger, so the column's default would be wrong: see failSQL.
 		Scheduled: "scheduled",
 		Select: func(c sqlmove.Column, name string) string {
 			if c.Kind == sqlmove.Time {

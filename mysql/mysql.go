@@ -18,9 +18,8 @@
 // # Limits
 //
 // A message too large for max_allowed_packet is refused before it is sent. The binary log
-// must not use STATEMENT format, which the servers refuse at READ COMMITTED. All writes
-// must go to one server, because the nodes of a multi-primary cluster do not share the row
-// locks that give a lane to one relay.
+// must not use STATEMENT format, which the servers refuse at READ COMMITTED. Multi-primary
+// clusters have rules of their own; see docs/engines.md.
 //
 // The seq column is AUTO_INCREMENT, which rises within and across inserts in every
 // innodb_autoinc_lock_mode. Gaps are harmless.

@@ -88,7 +88,7 @@ func (s *store) inRanges(ctx context.Context, tx *sql.Tx, update string) error {
 	return nil
 }
 
-// errTouched means that a copy of meta would lack something.
+// errTouched means that a user has added something to meta, which a copy would lack.
 var errTouched = errors.New("meta has been changed")
 
 // swapMeta alters a copy of meta and then renames it, which needs the privilege DROP. The
@@ -122,7 +122,7 @@ func (s *store) swapMeta(ctx context.Context, tx *sql.Tx, alter, schema string) 
 	return run("RENAME TABLE "+meta+" TO "+old+", "+next+" TO "+meta, "DROP TABLE "+old)
 }
 
-// sibling returns the qualified name of a table that is the outbox's for a while.
+// sibling returns the qualified name of a table that exists only during a migration.
 func (s *store) sibling(suffix string) string {
 	name := quote(s.tables.Prefix + "_" + suffix)
 	if s.tables.Schema == "" {

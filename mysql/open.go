@@ -34,8 +34,8 @@ const poolSize = 20
 // interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the
 // network has cut off. Set a longer one if your transactions pause for longer.
 //
-// If the server refuses a further connection for a limit, calls wait for those that are open.
-// Five seconds later the pool asks for more again, and its limit on idle connections becomes its bound.
+// If the server has reached a limit on connections, calls wait for those that are open. After
+// five seconds the pool tries to open more, and from then on may keep all its connections idle.
 func Open(dsn string) (*sql.DB, error) { return OpenWithPassword(dsn, nil) }
 
 // OpenWithPassword is like [Open], but calls password for each new connection, perhaps
@@ -98,7 +98,7 @@ func newConnector(config *mysql.Config, source login.Source) (driver.Connector, 
 		}))
 	}
 	connector, err := mysql.NewConnector(config)
-	if err != nil { // parse has checked all else
+	if err != nil { // parse has checked everything else
 		return nil, errors.New("dsn option collation is not safe with interpolateParams: choose another, or add interpolateParams=false")
 	}
 	return connector, nil

@@ -396,9 +396,9 @@ FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS m FORCE INDEX (PRIMARY) ON m.pos = n.pos
 ORDER BY n.nth`
 
-// renewed renews the lease of a settle. Like the owner, it counts from before any lock wait.
-// It keeps a later renewal that got the lock first. A lease even further ahead means that the
-// clock was set back, so it is replaced.
+// renewed renews the lease in a settle. Like the relay, it counts from before any wait for a
+// lock. It keeps a later renewal that got the lock first. A lease even further ahead means that
+// the clock was set back, so it is replaced.
 const renewed = `
 SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
         lease_until, UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND),

@@ -10,11 +10,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// leastRange is the smallest settlement that saves more than a range's two extra statements cost.
+// leastRange is the fewest rows for which a range is worth its two extra statements.
 const leastRange = 64
 
-// rangeAge is the least age of a range. Among newer rows, a producer may have a seq whose row
-// it has yet to write. If it did so after the lock, the delete would wait for its transaction.
+// rangeAge is how old rows must be to be settled as a range. Among newer rows, a producer may
+// have taken a seq and not yet written its row. If it wrote the row after the lock, the delete
+// would wait for its transaction.
 const rangeAge = time.Second
 
 // errNoRange ends a transaction whose rows cannot be settled as a range.

@@ -47,7 +47,7 @@ type standing struct {
 	folds bool
 	// engines maps the placeholder of each existing table to its storage engine. A view has none.
 	engines map[string]string
-	// strangers are the names of those that are not the outbox's.
+	// strangers holds the names of the existing tables that are not the outbox's.
 	strangers []string
 	// described reports whether meta has its row. Without it, only lanes may be known.
 	described              bool

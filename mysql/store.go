@@ -15,14 +15,14 @@ type store struct {
 	sql    statements
 	// beforeSwap runs before Migrate swaps the meta table. Tests replace it.
 	beforeSwap func(context.Context) error
-	// polled holds after a poll in a transaction, if its session could do without one.
+	// polled holds after a poll in a transaction, if the session had autocommit.
 	polled hint
 	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after
 	// one found more. Counting them again would pass every row that a drain has just deleted.
 	few, many hint
-	// backlog reports whether each lane's last read filled its batch, claimed is the epoch of
-	// its last claim by this store, and aged ends its last batch that had reached rangeAge. They
-	// cover all possible lanes, because the schema may gain some.
+	// For each lane, backlog reports whether its last read filled the batch. claimed is the epoch of
+	// this store's last claim. aged is the last seq of the latest batch that was at least rangeAge
+	// old. They cover all possible lanes, because the schema may gain some.
 	backlog [dialect.MaxLanes]atomic.Bool
 	claimed [dialect.MaxLanes]atomic.Int64
 	aged    [dialect.MaxLanes]atomic.Int64

@@ -53,7 +53,7 @@ type watch struct {
 	sqlstore.Looks
 	hasCommitTimes bool                       // false on MariaDB
 	readings       map[dialect.Tables]reading // nil while the outboxes are few
-	reread         int64                      // the last period of rereadPace that had its read
+	reread         int64                      // the last period of rereadPace in which old readings were repeated
 }
 
 // Watch implements [dialect.Watcher].

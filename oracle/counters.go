@@ -27,8 +27,8 @@ type counter struct {
 func (c counter) behind() bool { return c.next > 0 && c.next <= c.highest }
 
 // counters reads the counters of the tables that the user sees. Unless thorough, it reads
-// only the newest parked rows, because no index orders them by seq. It then also spares
-// done's counter a gap, which the operators' page would count as a message.
+// only the newest parked rows, because no index orders them by seq. It then also avoids drawing
+// a number for done, because the operators' page would count the gap as a message.
 func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorough bool) (list []counter, err error) {
 	parkedRows := int64(1000)
 	if thorough {

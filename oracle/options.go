@@ -15,7 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/login"
 )
 
-// accepted has the options whose other values go-ora would take for a default, or for true.
+// accepted lists the valid values of some options. go-ora would take any other for a default, or
+// for true.
 var accepted = map[string]string{
 	"AUTH TYPE":     "NORMAL|OS|KERBEROS|TCPS",
 	"DBA PRIVILEGE": "NONE|SYSDBA|SYSOPER|SYSASM|SYSBACKUP|SYSDG|SYSKM|SYSRAC",
@@ -32,8 +33,8 @@ var (
 	misread = regexp.MustCompile(`(?i)^((.*_OOB|ENABLE URGENT .*)=(FALSE|DISABLED?|NO|OFF|0)|PREFETCH_ROWS=(|.*\D.*))$`)
 )
 
-// checkOptions refuses, by name, an option that go-ora lacks or would misread. It drops
-// a harmless one of the latter, so that the default applies.
+// checkOptions refuses, by name, an option that go-ora lacks or would misread. If a misread
+// option is harmless, it drops the option, so that the default applies.
 func checkOptions(options url.Values) error {
 	seen, hasPassword := make(map[string]bool), false
 	for name := range options {

@@ -6,8 +6,10 @@
 //
 //	OUTBOX_TEST_ORACLE_DSN='oracle://user:password@host:1521/service' go test ./oracle/...
 //
-// Open pools with [Open]. In any other pool, go-ora may commit a transaction whose context
-// has ended.
+// Open pools with [Open]. In any other pool, go-ora may commit a transaction whose context has
+// ended. There, use Outbox.InTx and Inbox.Handle, or begin under [context.WithoutCancel] and,
+// after any error, execute ROLLBACK up to three times. Set no TIMEOUT there: go-ora would mix up
+// late answers, as it can with USE_OOB.
 //
 // The engine does not depend on DSN options or NLS settings. The server computes times
 // in UTC and returns them as numbers, whatever TIME_ZONE and the NLS formats are. Text is

@@ -13,7 +13,7 @@ import (
 // A name that the session's schema lacks may be a public synonym for another outbox's table.
 // Inspect checks that the required tables are in the schema. Statements on all others name it.
 
-// placed returns the store with its schema named.
+// placed returns a store that names its schema.
 func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	if s.tables.Schema != "" {
 		return s, nil

@@ -139,8 +139,9 @@ WHERE l.lane = ? AND l.owner = ? AND l.epoch = ?` + waitForLock
 const extendSQL = `
 UPDATE {lane} SET lease_until = ` + later + ` WHERE lane = ?`
 
-// releaseSQL runs after the fence. Once the owner is cleared, the epoch no longer passes
-// it. Older relays look only at the time, so it must stay past if the clock is set back.
+// releaseSQL runs after the fence. Once the owner is cleared, the lease no longer passes the
+// fence. Older relays look only at the time, so that must stay in the past even if the clock is
+// set back.
 const releaseSQL = `
 UPDATE {lane} SET owner = NULL, lease_until = ` + epoch + ` WHERE lane = ?`
 
@@ -531,7 +532,8 @@ SELECT COUNT(*) FROM (
 ) c`
 
 // purgeDueSQL locks meta's row. A relay that waited for the lock finds the row changed,
-// perhaps to a time after its own. Only one that is an interval ahead shows a clock set back.
+// perhaps to a time after its own. Only a time a whole interval ahead means that the clock was
+// set back.
 const purgeDueSQL = `
 SELECT m.one FROM {meta} m
 WHERE m.one = 1 AND (m.purge_at <= ` + ago + ` OR m.purge_at > ` + later + `)` + waitForLock
@@ -711,7 +713,7 @@ SELECT v.product, v.version, SYS_CONTEXT('USERENV', 'DATABASE_ROLE'), SYS_CONTEX
 FROM product_component_version v
 WHERE v.product LIKE 'Oracle%'`
 
-// eachTable has a bind for each name in tableNames.
+// eachTable has a bind for each name in [sqlstore.TableNames].
 const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 // schemaSQL names the schema in which a bare name is looked up first.

@@ -101,8 +101,8 @@ func execOne(ctx context.Context, tx dialect.Tx, statement string, args ...any) 
 	return err
 }
 
-// begin creates a row unless it exists. Each bind occurs once, so it passes the row's
-// values twice and the last one, the key, a third time.
+// begin creates a row unless it exists. A bind may occur only once, so begin passes the row's
+// values twice, and the key a third time.
 func begin(ctx context.Context, tx dialect.Tx, statement string, row ...any) error {
 	err := sqlstore.Exec(ctx, tx, statement, slices.Concat(row, row, row[len(row)-1:])...)
 	if isDuplicate(err) {

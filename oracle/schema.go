@@ -40,7 +40,7 @@ func (s *store) statementsOf(version int) (list []string) {
 func (s *store) name(text string) string { return expand(text, s.tables) }
 
 // indexNames are the placeholders of the indexes that statements rely on, and of unique
-// keys, by the version that brings them.
+// keys, by the version that adds them.
 var indexNames = [][]string{{
 	"{name:pk}", "{name:id}",
 	"{name:parked_pk}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
@@ -60,20 +60,21 @@ type standing struct {
 	role             string // of the database
 	database         string // and its container
 	owner, user      string // of the tables, of the session
-	// sees reports that a table that is not found really is missing. Without a grant, the
-	// dictionary hides a table and the server calls it missing (ORA-00942).
+	// sees reports whether the user sees all of the owner's tables, so that one not found is
+	// missing. Without a grant, the dictionary hides a table and the server calls it missing
+	// (ORA-00942).
 	sees   bool
 	tables map[string]bool
 	// deferred marks the tables without segments, and temporary those that keep no rows.
 	deferred, temporary map[string]bool
 	indexes             map[string]string // the status of each, by name
-	// foreign has the quoted names that others' tables or views have taken, and synonyms those
-	// of synonyms.
+	// foreign has the quoted names that other tables or views have taken, and synonyms those that
+	// synonyms have taken.
 	foreign, synonyms []string
 	// described reports whether meta has its row, the source of version and lanes.
 	described      bool
 	version, lanes int
-	serves         int // the oldest version that a program may know
+	serves         int // the oldest version whose programs still run
 	// hasID reports whether meta has the column of the id, which may still be empty.
 	hasID bool
 	id    []byte

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// marked returns the quoted names of the tables that set has.
+// marked returns the quoted names of the tables in set.
 func (s *store) marked(set map[string]bool) (names []string) {
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
 		if set[s.bare(table)] {

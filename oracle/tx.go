@@ -92,8 +92,8 @@ func (t *transaction) undo(run func(context.Context, string, ...any) (sql.Result
 	}
 }
 
-// transact runs do in a transaction, and commits it if do returns true. It passes over the
-// pooled sessions that a profile's IDLE_TIME has ended (ORA-02396).
+// transact runs do in a transaction, and commits it if do returns true. It tries again if a
+// profile's IDLE_TIME has ended the pooled session (ORA-02396).
 func transact(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
 	_, pooled := db.(*sql.DB)
 	for try := 0; ; try++ {
@@ -136,7 +136,7 @@ func (s *store) inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bo
 	return ok, err
 }
 
-// readCurrent is read for messages to publish, which must not come from the past. It refuses a
+// readCurrent is like read, for messages to publish, which must not be out of date. It refuses a
 // standby, because Inspect sees only one connection of the pool. It fails with a
 // [dialect.Conflict] if the session's last user left a snapshot open, and ends that snapshot.
 func (s *store) readCurrent(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {

@@ -48,7 +48,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 // connectError shortens pgx's list of attempts to one line. By default pgx tries each
-// address with TLS and then without. That the server has no TLS is then not the cause.
+// address with TLS and then without. So a server's lack of TLS is not why the connection failed.
 type connectError struct{ err error }
 
 func (e connectError) Unwrap() error { return e.err }

@@ -75,8 +75,8 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 	return nil
 }
 
-// raise repairs a counter. With renumber, it first moves the ready messages enqueued
-// since the counter fell behind after all others.
+// raise repairs a counter. With renumber, it first gives the highest numbers to the ready
+// messages that were enqueued while the counter was behind.
 func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool) error {
 	// Without the lock, writers could pass the highest number, and setval would set the
 	// counter back.

@@ -49,8 +49,8 @@ func parse(dsn string, password login.Source) (*pgx.ConnConfig, login.Source, er
 
 var settingName = regexp.MustCompile(`^[\pL\pN_.$ -]+$`)
 
-// checkSetting refuses an option that pgx would send as a session's setting, but that says
-// where or how to log in. The server would refuse it only after a login that went otherwise.
+// checkSetting refuses an option about where or how to log in that pgx would send as a session's
+// setting. The server would refuse it too, but only after a login that ignored it.
 func checkSetting(name string) error {
 	switch folded := login.Fold(name); {
 	case !settingName.MatchString(name): // another form of DSN, which may show the password

@@ -190,7 +190,7 @@ func (in *inspector) rowSecurity(ctx context.Context, on querier) error {
 	return err
 }
 
-// rows checks the rows of the meta and lane tables, by the schema's number of lanes.
+// rows checks the rows of the meta and lane tables against the schema's number of lanes.
 func (in *inspector) rows(ctx context.Context, on querier) error {
 	const remedy = "run `outbox migrate` or call Migrate if no message waits"
 	meta, lane := in.store.name("{meta}"), in.store.name("{lane}")

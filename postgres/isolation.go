@@ -7,9 +7,9 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// on returns what single statements run on. That is db itself, unless Inspect has seen
-// a session whose default is stricter than READ COMMITTED. At SERIALIZABLE even a
-// relay's reads can make a producer's commit fail.
+// on returns the querier for single statements. That is db itself, unless Inspect has seen a
+// session whose default is stricter than READ COMMITTED. At SERIALIZABLE even a relay's reads
+// can make a producer's commit fail.
 func (s *store) on(db dialect.DB) querier {
 	if s.strict.Load() {
 		return readCommitted{DB: db}

@@ -72,7 +72,7 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, step dialect.Step) (bool,
 	return true, nil
 }
 
-// usable reads the schema and refuses one that this store cannot work with, or raise to a
+// usable reads the schema and refuses it if this store cannot use it or upgrade it to the
 // version.
 func (s *store) usable(ctx context.Context, on querier, version int) (schema, error) {
 	found, err := s.schema(ctx, on)

@@ -25,8 +25,8 @@ const (
     set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '60s', true)`
 )
 
-// Move implements [dialect.Mover]. The fence goes by a setting, so that a refused user needs
-// no privilege on the move's table.
+// Move implements [dialect.Mover]. The fence checks a setting, so that a refused user needs no
+// privilege on the move's table.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	untrigger := func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Name + " ON " + t.Table }
 	return sqlmove.New(db, sqlmove.Engine{

@@ -30,8 +30,8 @@ import (
 // other session setting, because a pooler may refuse it. It ignores white space around
 // the DSN. An error never shows the DSN, which may hold a password.
 //
-// If the server refuses a further connection for a limit, calls wait for those that are open.
-// Five seconds later the pool asks for more again, and its limit on idle connections becomes its bound.
+// If the server has reached a limit on connections, calls wait for those that are open. After
+// five seconds the pool tries to open more, and from then on may keep all its connections idle.
 func Open(dsn string) (*sql.DB, error) { return OpenWithPassword(dsn, nil) }
 
 // OpenWithPassword is like [Open], but calls password for each new connection, perhaps

@@ -21,7 +21,7 @@ type relation struct {
 	table, temporary      bool
 }
 
-// place is what the outbox's names stand for in a session.
+// place holds the relations that the outbox's names lead to in a session.
 type place struct {
 	store *store
 	// found is in the order of the search path.
@@ -116,8 +116,8 @@ func (p place) shadows() (list []*relation) {
 	return list
 }
 
-// taken returns the names that steps from+1 to to need, and that others use. That includes
-// a table later in the path, which a new one would hide from its users.
+// taken returns the names that other objects use and that an upgrade between the two versions
+// needs. That includes a table later in the path, which a new one would hide from its users.
 func (p place) taken(from, to int) (names []string) {
 	for _, v := range versions[min(from, to):to] {
 		begun := false
@@ -141,7 +141,7 @@ func (p place) taken(from, to int) (names []string) {
 
 func (r *relation) String() string { return quote(r.schema) + "." + quote(r.name) }
 
-// hides is the problem of a relation that the server finds in place of the outbox's table.
+// hides describes a relation that the server finds in place of the outbox's table.
 func (r *relation) hides() string {
 	if r.temporary {
 		return "temporary table " + quote(r.name) + " hides the outbox's own, and loses its rows with the session: drop it"

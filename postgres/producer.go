@@ -48,7 +48,7 @@ func (s *store) insert(ctx context.Context, tx dialect.Tx, query string, args ..
 	return s.insertError(err)
 }
 
-// errOtherKey marks a unique violation that must not pass for a duplicate message.
+// errOtherKey marks a unique violation that must not be mistaken for a duplicate message.
 var errOtherKey = errors.New("the violated key is not the message's id")
 
 // insertError tells a duplicate id from other unique violations.

@@ -13,8 +13,8 @@ import (
 //   - Indexed predicates use literals and compare times with statement_timestamp(). It is
 //     stable, so it can bound an index scan; the volatile clock_timestamp() cannot. Writes
 //     use clock_timestamp(), because the statement may have waited for a lock.
-//   - To get the first row of an index, ORDER BY lists the index's columns. A bare LIMIT 1
-//     invites a sequential scan that finds nothing.
+//   - To get the first row of an index, ORDER BY lists the index's columns. With a bare LIMIT 1 the
+//     planner may scan the whole table and find nothing.
 //   - Rows are selected by ANY (ARRAY(SELECT ...)), whose length the planner estimates at
 //     10. If it saw a thousand values, it would scan a table of tens of thousands of rows.
 //   - A (place, id) pair identifies a row. IS TRUE keeps the test of the pairs a hashed
@@ -815,8 +815,8 @@ const relaysSQL = `
 SELECT owner, (extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint
 FROM {relay} WHERE expires_at > statement_timestamp()`
 
-// migrateLimitsSQL replaces a role's timeouts for one transaction. A step cannot be made
-// smaller, and a process that waits for another's migration holds nothing.
+// migrateLimitsSQL replaces a role's timeouts for one transaction. A step cannot be split to fit
+// them, and a process that waits for another's migration holds no lock.
 const migrateLimitsSQL = `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; ` + idleTimeoutSQL
 
 const migrateLockSQL = `

@@ -46,11 +46,11 @@ CROSS JOIN LATERAL (
     LIMIT 250
 ) AS b`
 
-// roundRows is the most rows that readRoundSQL returns of a lane.
+// roundRows is the most rows per lane that readRoundSQL returns.
 const roundRows = 250
 
-// thousandSQL is one row that the planner takes for a thousand. Joined with a table, it makes
-// a sort look expensive, so ORDER BY uses an index even if the table is empty. The plan
+// thousandSQL yields one row, but the planner estimates a thousand. Joined with a table, it
+// makes a sort look expensive, so ORDER BY uses an index even if the table is empty. The plan
 // may still be in use when the table is large.
 const thousandSQL = `generate_subscripts('{1}'::int[], 1)`
 
@@ -124,7 +124,7 @@ func (s *store) readLanes(ctx context.Context, db dialect.DB, r dialect.Round, l
 		lanes, r.Floors.Lanes, r.Floors.Server, skipped[0], skipped[1], limit, r.Bytes/int64(limit))
 }
 
-// fewSkipped is the most rows that cost less to read again than to leave out.
+// Up to fewSkipped rows are cheaper to read again than to leave out.
 const fewSkipped = 8
 
 // readLane serves a wake-up. Its statement costs a fifth less to start than that of readLanes.

@@ -18,7 +18,7 @@ var files embed.FS
 var versions = [sqlstore.Newest]struct {
 	// tables and indexes are what it creates, apart from those that the server names.
 	tables, indexes []string
-	serves          int // the oldest version a program may know and still run after it
+	serves          int // the oldest version whose programs still run after it
 }{
 	{[]string{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"}, []string{
 		"{name:id}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
@@ -35,7 +35,7 @@ func (s *store) Steps() []dialect.Step {
 	steps := sqlstore.Steps(files, func(text string) string {
 		return s.name(strings.ReplaceAll(text, "{lane_fits}", laneFits(s.tables.Lanes)))
 	})
-	// The names stand inside dollar quotes here.
+	// This script has the names inside dollar quotes.
 	steps[0].SQL += dialect.Expand(sqlstore.Script(files, "schema/compression.sql"), s.tables, escape)
 	return steps
 }
@@ -86,7 +86,7 @@ type schema struct {
 // lacksID reports whether the row of meta should have an id and has none.
 func (s schema) lacksID() bool { return s.version >= sqlstore.Identified && s.id == "" && !s.emptied }
 
-// obstacle returns what keeps a schema from being used or raised to a version, if anything.
+// obstacle says why the schema cannot be used at a version or upgraded to it, or returns "".
 func (s schema) obstacle(version int) string {
 	if shadows := s.shadows(); len(shadows) > 0 {
 		return shadows[0].hides()

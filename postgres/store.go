@@ -16,11 +16,11 @@ type store struct {
 	tables  dialect.Tables
 	sql     statements
 	channel string
-	// strict reports that sessions default to more than READ COMMITTED.
+	// strict reports whether sessions default to a level above READ COMMITTED.
 	strict atomic.Bool
-	// direct reports that Inspect found no name leading to another outbox.
+	// direct reports whether Inspect has found that no name leads to another outbox.
 	direct atomic.Bool
-	// summing is how many more reads expect large rows.
+	// summing counts the further reads that expect large rows, and so add up their sizes.
 	summing atomic.Int64
 }
 

@@ -31,9 +31,9 @@ func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error))
 	return true, nil
 }
 
-// ended adds the context's error where err only shows its effect: database/sql says that
-// the transaction is over, lib/pq that the statement was canceled, pgdriver that a read
-// timed out.
+// ended adds the context's error to an error that the context's end caused but that does not
+// wrap it. database/sql says that the transaction is over, lib/pq that the statement was
+// canceled, and pgdriver that a read timed out.
 func ended(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ctx.Err()) {
 		return err

@@ -18,8 +18,8 @@ import (
 )
 
 // channel returns the notification channel for the tables. Tables with the same name in
-// different schemas of the search path share one, so a signal names the schema. Those of
-// older programs name none, and are for all.
+// different schemas of the search path share one, so a signal names the schema. Older programs'
+// signals name no schema and wake every listener.
 func channel(t dialect.Tables) string {
 	name := "outbox " + t.Prefix
 	if t.Schema != "" {

@@ -41,7 +41,7 @@ func (s source) inMemory() bool {
 }
 
 // resolve parses name. Earlier versions took every name as a path, so a file of exactly
-// that name may hold the user's data. It never gives way to another database silently.
+// that name may hold the user's data. resolve never silently opens another database instead.
 func resolve(name string) (source, error) {
 	src, err := parse(secret.Trim(name))
 	switch {
@@ -128,7 +128,7 @@ func (s source) dsn() string {
 		"_busy_timeout": {strconv.FormatInt(busyTimeout.Milliseconds(), 10)},
 		"_journal_mode": {"WAL"}, "_synchronous": {"FULL"}, "_txlock": {"immediate"}, "_dqs": {"0"},
 	}
-	// A default yields to the caller's setting in any of its spellings.
+	// The caller's setting, in any of its spellings, overrides a default.
 	for _, pragma := range s.options["_pragma"] {
 		if end := strings.IndexAny(pragma, "(="); end >= 0 {
 			options.Del("_" + strings.ToLower(strings.TrimSpace(pragma[:end])))

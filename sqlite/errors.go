@@ -32,7 +32,7 @@ func (Dialect) Classify(err error) dialect.Class {
 }
 
 // resultCode returns the extended result code in err, or 0. Forks of the driver have
-// their own error types, so it goes by the method and by the code in the text.
+// their own error types, so it looks for a Code method and for the code in the text.
 func resultCode(err error) int {
 	var e interface {
 		error
@@ -66,8 +66,8 @@ func hint(err error) error {
 	return fmt.Errorf("%w: %w", err, remedy)
 }
 
-// insertError keeps a user's unique index from passing for a duplicate id. SQLite names
-// the index's columns only in the error's text.
+// insertError keeps the violation of a user's unique index from being mistaken for a duplicate
+// id. SQLite names the index's columns only in the error's text.
 func (s *store) insertError(err error) error {
 	if classify(err) != dialect.Duplicate {
 		return hint(err)
@@ -104,7 +104,8 @@ func classify(err error) dialect.Class {
 		// After a failed sync, the commit may or may not be on disk.
 		return dialect.OutcomeUnknown
 	case code.SQLITE_ERROR, code.SQLITE_SCHEMA:
-		// SQLite has no code of its own for these. It uses the second if the schema changes meanwhile.
+		// SQLite has no separate code for a missing object. It reports SQLITE_SCHEMA if the schema
+		// changes meanwhile.
 		for _, missing := range []string{"no such table: ", "no such column: ", " has no column named "} {
 			if strings.Contains(err.Error(), missing) {
 				return dialect.Missing

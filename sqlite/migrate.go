@@ -97,11 +97,11 @@ func (s *store) check(st standing) error {
 	return nil
 }
 
-// A repair is damage that Inspect reports and Migrate mends.
+// A repair describes damage that Inspect reports and Migrate fixes.
 type repair struct {
 	problem  string
 	harmless bool // only a warning
-	// statements mend it. They share args.
+	// statements fix it. They share args.
 	statements []string
 	args       []any
 }

@@ -119,7 +119,7 @@ VALUES `
 
 const scheduledValuesSQL = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ` + now + ` + ?)`
 
-// Lanes. One without an owner is free whatever its lease_until says.
+// Lanes. A lane without an owner is free, whatever its lease_until says.
 
 // dueSQL reports whether the lane has a parked row that is due. It reads at most two
 // entries of parked_due.
@@ -144,8 +144,8 @@ SELECT
              OR ` + dueSQL + `),
   EXISTS (SELECT 1 FROM {lane} AS l WHERE l.owner <> '' AND l.lease_until > ` + now + ` AND l.owner <> ?1)`
 
-// claimSQL, extendSQL and releaseSQL each find their row by primary key and
-// commit by themselves.
+// claimSQL, extendSQL and releaseSQL each find their row by primary key and run in a transaction
+// of their own.
 const claimSQL = `
 UPDATE {lane} SET epoch = epoch + 1, owner = ?2, lease_until = ` + now + ` + ?3, served_at = ` + now + `
 WHERE lane = ?1 AND (owner = '' OR lease_until <= ` + now + ` OR owner = ?2)
@@ -207,7 +207,7 @@ const parkedColumns = `
   4 * p.replay + (p.payload IS NULL), p.payload,
   p.lane, p.pos, p.attempts`
 
-// dueHeadsSQL reads parked_due in its order. It passes the keys in ?3 and the topics in ?4.
+// dueHeadsSQL reads parked_due in its order. It skips the keys in ?3 and the topics in ?4.
 const dueHeadsSQL = `
 SELECT` + parkedColumns + `
 FROM {parked} AS p
@@ -253,7 +253,7 @@ SELECT
   CASE WHEN ` + blocked + ` THEN NULL ELSE r.payload END
 ` + batch
 
-// batch selects ?3 rows of a lane after ?2. Unless ?4 is NULL, it passes the keys listed there
+// batch selects ?3 rows of a lane after ?2. Unless ?4 is NULL, it skips the keys listed there
 // and looks at no more than ?5 rows.
 const batch = `FROM {ready} AS r
 WHERE r.lane = ?1 AND r.seq > ?2
@@ -381,7 +381,7 @@ WHERE pos IN (
 // Operator.
 
 // statsSQL counts by index ranges that end at the limit: parked_due for the
-// states, parked_blocked for the keys, one entry a lane for the ages.
+// states, parked_blocked for the keys, and one entry per lane for the ages.
 const statsSQL = `
 SELECT
   (SELECT count(*) FROM (SELECT 1 FROM {ready} LIMIT ?1)),
@@ -547,8 +547,8 @@ DELETE FROM {inbox} WHERE (consumer, message_id) IN (
 
 // Revisions. All find their row by the primary key.
 
-// takeSQL raises the last revision of a key by the number of its messages, ?3, unless
-// ?4 is given and is not the next one: then it changes no row.
+// takeSQL raises a key's last revision by the number of its messages, ?3. It changes no row if
+// ?4 is given and is not the next revision.
 const takeSQL = `
 INSERT INTO {revision} (key_hash, key, revision)
 SELECT ?1, ?2, ?3
@@ -641,7 +641,8 @@ const withdrawSQL = `DELETE FROM {relay} WHERE owner = ?1`
 
 const relaysSQL = `SELECT owner, max(0, ` + now + ` - seen_at) FROM {relay} WHERE expires_at > ` + now
 
-// statements are the rendered statements, named as in queries.go.
+// statements holds the SQL rendered for one set of tables. Each field is named after its
+// constant.
 type statements struct {
 	lockSchema, unlockSchema, findObjects, meta, countLanes, probeWrite string
 	definition, foreignKeys                                             string

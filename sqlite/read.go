@@ -87,7 +87,7 @@ type packed struct {
 // fieldsPacked is how many fields a message has.
 const fieldsPacked = 12
 
-// whole reports whether every U+0000 is a separator.
+// whole reports whether the fields can be split, because none contains U+0000.
 func (p *packed) whole() bool {
 	n := len(p.ids) / len(dialect.Ref{}.ID)
 	return n == 0 || strings.Count(p.fields, "\x00") == n*fieldsPacked-1
@@ -186,7 +186,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			if !head.KeyHash.Valid {
 				continue
 			}
-			// Each key gets an even share. What it leaves goes to the keys after it.
+			// Each key gets an even share. Any unused part goes to the later keys.
 			share := max(1, b.Rows/keys)
 			keys--
 			if !b.Left() {

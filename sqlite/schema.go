@@ -54,8 +54,8 @@ type standing struct {
 	none bool
 	// hidden lists the temporary tables that have the outbox's names.
 	hidden []string
-	// taken and takenLater list others' objects with a name that a required or an optional step
-	// has yet to create.
+	// taken lists other objects that have a name that a required step needs, and takenLater those
+	// whose name an optional step needs.
 	taken, takenLater []string
 }
 

@@ -19,8 +19,8 @@
 // every other unsuitable setting.
 //
 // A [dialect.Store] runs one write transaction at a time, so a process's workers queue in
-// memory instead of polling in SQLite's busy handler. The queue and a hint for reads are
-// its only state. Producers, consumers, readers and other processes bypass the queue.
+// memory instead of polling in SQLite's busy handler. Apart from the queue, it keeps only hints.
+// Producers, consumers, readers and other processes bypass the queue.
 //
 // # Enqueue in plain SQL
 //

@@ -21,7 +21,7 @@ type store struct {
 	settlements settlements
 	// spans holds each lane's [span].
 	spans sync.Map
-	// unpackable is how many more reads skip packing.
+	// unpackable counts the further reads that skip readPacked.
 	unpackable atomic.Int64
 }
 

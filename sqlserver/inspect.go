@@ -43,8 +43,8 @@ const (
 	fabricDatabase = 12
 )
 
-// name is the server's name and version. A version that does not start with a digit is
-// not SQL Server's, and stands alone.
+// name is the server's name and version. A version that does not start with a digit is not SQL
+// Server's, and is returned as it is.
 func (v *server) name() string {
 	if strings.IndexAny(v.version, "0123456789") != 0 {
 		return v.version

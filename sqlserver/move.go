@@ -12,7 +12,7 @@ import (
 )
 
 // Move implements [dialect.Mover]. A trigger reads the move's table through the ownership
-// chain. Its hint keeps a READ UNCOMMITTED session from using the pass of a mover.
+// chain. Its hint keeps a READ UNCOMMITTED session from seeing a mover's uncommitted pass = 1.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	inboxKey := []sqlmove.Column{
 		{Name: "consumer_hash", Kind: sqlmove.Bytes, Field: func(r *dialect.Record) any { return new(hash(string(r.Consumer))) }},

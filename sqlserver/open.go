@@ -34,8 +34,13 @@ const poolSize = 20
 //
 // The option password_file names a file with the password, and token_file one with an access
 // token of Microsoft Entra. Each new connection reads the file again. Open refuses options
-// that the driver would ignore, such as fedauth, but accepts the harmless settings of .NET,
-// JDBC and ODBC; see docs/engines.md.
+// that the driver would ignore, such as fedauth.
+//
+// Of the settings of .NET, JDBC and ODBC, Open honours Application Name, Workstation ID and
+// Max Pool Size, and takes loginTimeout or connectionTimeout as the dial timeout. It ignores
+// other pool settings, ConnectRetry settings, command, query, socket and lock timeouts,
+// MultipleActiveResultSets, Enlist, Language, Driver, Provider, and the tuning of statements
+// and types.
 //
 // Sessions wait 10 seconds for a lock and have XACT_ABORT ON. The pool opens at most 20
 // connections; [sql.DB.SetMaxOpenConns] raises that. Open ignores white space around the

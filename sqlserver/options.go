@@ -42,8 +42,8 @@ func checkOptions(dsn string, config *msdsn.Config) error {
 	return nil
 }
 
-// judge returns the remedy for an option, or "" if it is honoured. It also reports whether the
-// name is one that some driver has.
+// judge returns the remedy for an option, or "" if it is honoured. It also reports whether any
+// driver knows the name.
 func judge(name string, config *msdsn.Config) (remedy string, recognized bool) {
 	value, folded := config.Parameters[name], login.Fold(name)
 	unless := func(honoured bool, remedy string) (string, bool) {

@@ -15,8 +15,7 @@ import (
 // and creates it in the first. So the tables of one prefix could come from two outboxes.
 // Inspect checks that the required tables do not. Statements on all others name the schema.
 
-// placed returns the store with its schema named: that of the meta table, or else the user's
-// default.
+// placed returns a store that names its schema: the meta table's, or else the user's default.
 func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	if s.tables.Schema != "" {
 		return s, nil
@@ -29,8 +28,8 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	return &store{tables: tables, sql: render(tables)}, nil
 }
 
-// Path implements [sqlstore.Searcher]. The outbox that the session finds without a schema
-// stands for the site, and its schema for dbo.
+// Path implements [sqlstore.Searcher]. It identifies the site by the outbox that the session
+// finds without a schema, and reports that outbox's schema in place of dbo.
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {
 	tables := s.tables
 	tables.Schema = ""
@@ -55,13 +54,13 @@ type object struct {
 	inMemory, schemaOnly bool
 }
 
-// objects maps placeholders to what has their names.
+// objects maps each placeholder to the table or view with its name.
 type objects map[string]object
 
 // everyTable has the placeholders of all versions.
 var everyTable = slices.Concat(sqlstore.TableNames...)
 
-// objects reads what the names lead to.
+// objects reads the tables and views that have the outbox's names.
 func (s *store) objects(ctx context.Context, tx *sql.Tx) (objects, error) {
 	found := make(objects)
 	var names []any
@@ -94,7 +93,8 @@ func (s *store) foreign(found objects) (names []string) {
 	return names
 }
 
-// hidden returns a problem for each table of own that s, which names no schema, does not reach.
+// hidden returns a problem for each of own's tables that a name without a schema does not lead
+// to.
 func (s *store) hidden(ctx context.Context, tx *sql.Tx, own *store) (problems []string, err error) {
 	reached, err := s.ids(ctx, tx)
 	if err != nil {

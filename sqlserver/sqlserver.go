@@ -12,6 +12,16 @@
 // own READ COMMITTED transactions and stores text as bytes. The server computes times in
 // UTC and returns them as numbers. No decision uses a row count. Statements in a producer's
 // or consumer's transaction work at any isolation level.
+//
+// # The driver
+//
+// Under an ended context, go-mssqldb 1.11 returns from a rollback while it still reads the
+// reply, which races with the connection's next user. Outbox.InTx and Inbox.Handle give the
+// server two seconds to reply, and then discard the connection. Begin other transactions under
+// [context.WithoutCancel], and defer the rollback.
+//
+// The driver's login ignores its context until the server first answers. [Open] corrects that.
+// In your own pool, set "connection timeout", which also limits each statement.
 package sqlserver
 
 import (

@@ -36,7 +36,7 @@ func (engine) Begin(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*s
 }
 
 func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*transaction, error) {
-	conn, release, err := sqlstore.Pin(ctx, db) // the wait for a connection gets no grace
+	conn, release, err := sqlstore.Pin(ctx, db) // replyGrace does not apply to this wait
 	if err != nil {
 		return nil, err
 	}

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// lowFor is how long a pool keeps a lower bound before it asks for more again.
+	// lowFor is how long a pool keeps a lowered bound before it tries more connections again.
 	lowFor = 5 * time.Second
-	// starvedAfter is the wait for a connection that shows that none will come back.
+	// After waiting starvedAfter for a connection, the pool assumes that none will come back.
 	starvedAfter = 10 * time.Second
 	// exitTime lets the server forget the sessions that it has refused.
 	exitTime = 20 * time.Millisecond
 )
 
 // Open is [sql.OpenDB] for a server that may limit connections. full reports whether an error
-// is such a refusal. The pool then lowers its bound for a while, so that calls wait for the
-// connections that it has. They get the server's error if it has none, or none comes back.
+// is such a refusal. The pool then lowers its bound for a while, so that calls wait for its open
+// connections. If there are none, or none becomes free, calls get the server's error.
 func Open(c driver.Connector, full func(error) bool) *sql.DB {
 	p := &pool{Connector: c, full: full, alone: make(chan struct{}, 1)}
 	p.db = sql.OpenDB(p)
@@ -35,12 +35,12 @@ type pool struct {
 	db   *sql.DB
 	full func(error) bool
 
-	dialing atomic.Int64 // the pool counts these as open
-	first   atomic.Int64 // those on their first try
-	starved atomic.Bool
+	dialing atomic.Int64 // connections being opened, which db counts as open
+	first   atomic.Int64 // those of them that are on their first try
+	starved atomic.Bool  // no connection came back, so calls get the server's error
 
-	alone      chan struct{} // a lock for second tries, and for what follows
-	bound, low int           // low is 0 while the bound is the user's
+	alone      chan struct{} // admits one second try at a time, and guards bound and low
+	bound, low int           // the user's bound, and the lowered one or 0
 }
 
 // Connect implements [driver.Connector].
@@ -105,6 +105,7 @@ func (p *pool) raise() {
 	}
 }
 
+// answers reports whether the pool yields a working connection within starvedAfter.
 func (p *pool) answers() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), starvedAfter)
 	defer cancel()

@@ -60,7 +60,7 @@ func ChooseDue(heads []Due, limit dialect.Limit, held func(head Due, n int) ([]D
 			return runs[:i], nil
 		}
 		if head := run[len(run)-1]; head.Key.Valid && rest > 0 {
-			// Each key gets an even share. What it leaves goes to the keys after it.
+			// Each key gets an even share. Any unused part goes to the later keys.
 			more, err := held(head, max(1, rest/keys))
 			if err != nil {
 				return nil, err

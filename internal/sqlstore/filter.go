@@ -9,7 +9,7 @@ import (
 )
 
 // A Where is an operator's filter in an engine's SQL. A row must meet every condition.
-// It holds only the conditions that are set: one that a parameter switched off would
+// It holds only the conditions that are set. A condition that a parameter switches off would
 // keep the planner from using an index for the others.
 type Where struct {
 	All  bool // with no conditions, select every row instead of none

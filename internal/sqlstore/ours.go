@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// marks holds columns that tell each table from a user's table of the same name.
+// marks holds, for each table, the columns that distinguish it from a user's table of the same
+// name.
 var marks = map[string][]string{
 	"{ready}":    {"lane", "seq", "key_hash"},
 	"{parked}":   {"lane", "pos", "parked_at"},
@@ -27,7 +28,7 @@ func Resembles(table string, columns []string) bool {
 
 const otherNames = ": choose other names with --prefix or Config.Prefix, and see docs/adopting.md to take over from a table of your own"
 
-// NotOurs is the problem of tables or views that have the outbox's names and another's columns.
+// NotOurs describes tables or views that have the outbox's names but not its columns.
 func NotOurs(names ...string) string {
 	what := "%s exists but is not ours: this library did not create it, and needs its name"
 	if len(names) > 1 {

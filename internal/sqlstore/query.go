@@ -50,12 +50,13 @@ func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement 
 }
 
 // Query returns every row of a query. The function into lists a row's scan destinations.
-// Query calls it once.
+// Query calls it once, and every row starts with the fields that it has set.
 func Query[T any](ctx context.Context, q Querier, into func(*T) []any, statement string, args ...any) (list []T, err error) {
-	var row, zero T
+	var row T
 	columns := into(&row)
+	blank := row
 	err = Each(ctx, q, func(rows *sql.Rows) error {
-		row = zero
+		row = blank
 		err := rows.Scan(columns...)
 		list = append(list, row)
 		return err

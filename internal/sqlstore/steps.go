@@ -12,7 +12,7 @@ import (
 // The built-in engines have the same versions of the schema.
 const (
 	Required   = 3 // the oldest that this program runs on; later steps are optional
-	Identified = 5 // the one that brings the id
+	Identified = 5 // the one that adds the id
 	Newest     = 5
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// patience is how long a step is repeated for conflicts.
+// patience is how long Insist retries after conflicts.
 const patience = 15 * time.Second
 
 // Insist runs do again for a while if it fails with a [dialect.Conflict], so that a short lock

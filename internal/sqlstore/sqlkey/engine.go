@@ -52,7 +52,8 @@ type Engine struct {
 	Before, After map[dialect.Table]string
 	// As precedes the alias.
 	As string
-	// Erase holds the assignments that erase a row, and NotErased the condition that none did.
+	// Erase holds the assignments that erase a row. NotErased is the condition that a row has its
+	// content.
 	Erase, NotErased string
 }
 

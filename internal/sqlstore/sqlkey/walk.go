@@ -58,8 +58,8 @@ const start = -1
 // walk visits the key's waiting rows, and its done ones from the time since on.
 //
 // Messages move meanwhile: scheduled ones from parked to ready, others from ready to parked,
-// and all to done. Each table is read after those that feed it, so a message that leaves one
-// before the walk gets there is met in the next. It may be met more than once.
+// and all to done. The walk reads the tables in that order, so it finds a message that has left
+// one table in a later one. It may find a message more than once.
 func (s *Search) walk(ctx context.Context, since int64, visit visitor) error {
 	var lanes []int
 	err := s.read(ctx, func(tx *sql.Tx, _ int) (err error) {
@@ -161,7 +161,7 @@ func (s *Search) rows(ctx context.Context, tx *sql.Tx, table dialect.Table, wher
 		what = append(what, "t.pos", "t.attempts", "t.reason", "t.outcome")
 	default:
 	}
-	// The limit overrides one that the session may have, which would drop rows in silence.
+	// The limit overrides any limit of the session, which would silently drop rows.
 	query := fmt.Sprintf(e.Limit, e.selection(table, strings.Join(what, ", "), where), math.MaxInt32)
 	err = sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
 		r := Row{table: table}

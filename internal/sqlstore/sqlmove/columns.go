@@ -14,8 +14,8 @@ import (
 // Kind is the type of a column, whatever an engine calls it.
 type Kind int
 
-// The kinds. The arguments of the first three are [sql.NullInt64], that of Word is a
-// string, and the others are bytes, nil for NULL.
+// The kinds. Number, Flag and Time are passed as [sql.NullInt64], Word as a string, and the
+// others as bytes, with nil for NULL.
 const (
 	Number Kind = iota
 	Flag

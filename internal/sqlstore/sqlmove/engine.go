@@ -21,8 +21,8 @@ type Engine struct {
 	// Expand fills in the names.
 	Expand   func(text string) string
 	Classify func(error) dialect.Class
-	// Read, Write and Alter run a transaction. That of Write passes the fence. That of Alter
-	// is for DDL, and should not wait long for a table, because other users queue after it.
+	// Read, Write and Alter each run a transaction. The fence must admit Write's. Alter's is for DDL
+	// and should not wait long for a table, because other users queue after it.
 	Read, Write, Alter sqlstore.Reader
 
 	// Create creates {object:move}. Its columns are one, the primary key; mover, the token of
@@ -66,8 +66,7 @@ type Engine struct {
 	// true. The default is one VALUES list.
 	Insert func(into string, rows []string, numbered bool) string
 
-	// LastSeq implements the method of [dialect.Move]. AllowSeq and SetSeq are the statements
-	// of those methods.
+	// LastSeq, AllowSeq and SetSeq implement the methods of [dialect.Move] with the same names.
 	LastSeq  func(ctx context.Context) (int64, error)
 	AllowSeq []string
 	SetSeq   func(ctx context.Context, tx *sql.Tx, last int64) error
@@ -85,7 +84,8 @@ type Trigger struct {
 	Name, Qualified, Table string
 	// Event is INSERT, UPDATE or DELETE.
 	Event string
-	// Text is the error. Armed is a condition that is false for a rehearsal.
+	// Text is the error that the trigger raises. Armed is an SQL condition that it must check first.
+	// It is false for the harmless trigger of Rehearse.
 	Text, Armed string
 }
 

@@ -71,8 +71,8 @@ func (m *Move) HoldLanes(ctx context.Context, owner string, force bool) error {
 	return m.write(ctx, hold, name)
 }
 
-// cutShort owns a lane until a lease that a move cut short has run out. Without an owner, the
-// lane would be free at once.
+// cutShort is a lane's owner until a lease that a move took by force has expired. Without an
+// owner, the lane would be free at once.
 const cutShort = "a relay that a move stopped"
 
 // FreeLanes implements [dialect.Move]. A lease that was cut short still runs out first.
@@ -90,7 +90,8 @@ func (m *Move) owner(s *statement, name string) string {
 	return m.e.bind(s, Column{Kind: Text}, []byte(name))
 }
 
-// ownerless returns the condition that a lane has no owner. Oracle stores empty text as NULL.
+// ownerless returns the condition that a lane has no owner. Some servers store empty text as
+// NULL.
 func (m *Move) ownerless(s *statement) string {
 	return "(owner IS NULL OR owner = " + m.owner(s, "") + ")"
 }

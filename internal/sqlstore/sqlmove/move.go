@@ -26,7 +26,7 @@ func (m *Move) get(ctx context.Context, s statement, into ...any) error {
 	return m.e.Read(ctx, m.db, func(tx *sql.Tx) error { return m.e.scan(ctx, tx, s, into...) })
 }
 
-// state also reports whether the table exists and has its row.
+// state returns the stored state, and reports whether the table and its row exist.
 func (m *Move) state(ctx context.Context) (state []byte, table, row bool, err error) {
 	err = m.get(ctx, statement{text: "SELECT one, state FROM {object:move}"}, &row, &state)
 	if m.e.Classify(err) == dialect.Missing {

@@ -21,7 +21,7 @@ func (m *Move) Marks(ctx context.Context) (marks dialect.Marks, err error) {
 	return marks, err
 }
 
-// overLanes aggregates one ready seq of each lane.
+// overLanes returns a query that picks one ready seq from each lane and aggregates them.
 func (e *Engine) overLanes(aggregate, which string) string {
 	return "SELECT " + aggregate + "(e.edge) FROM (SELECT (" + e.limit("SELECT t.seq FROM {ready} t WHERE t.lane = l.lane "+which, 1) + ") AS edge FROM {lane} l) e"
 }

@@ -246,4 +246,3 @@ func (c connection) Read(b []byte) (int, error) {
 	}
 	return n, err
 }
-
