@@ -26,7 +26,7 @@ func TestFilesAreNamedAfterPromises(t *testing.T) {
 		unused = slices.DeleteFunc(unused, func(name string) bool { return name == file })
 
 		var titles []string
-		for _, row := range regexp.MustCompile(`(?m)^\|(.+?)\|.*\b`+s.Name+`\b`).FindAllSubmatch(page, -1) {
+		for _, row := range regexp.MustCompile(`(?m)^\|?([^|\n]+)\|.*\b`+s.Name+`\b`).FindAllSubmatch(page, -1) {
 			titles = append(titles, strings.ToLower(strings.ReplaceAll(string(row[1]), " ", "")))
 		}
 		area, _, _ := strings.Cut(strings.ToLower(s.Name), "/")

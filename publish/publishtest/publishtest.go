@@ -72,14 +72,14 @@ type Target struct {
 	// relieve lifts the limit and keeps what has arrived. Optional.
 	Full func(ctx context.Context) (topic string, relieve func(context.Context) error, err error)
 	// Partial makes a destination that accepts some of 1,000 messages with different keys
-	// and refuses others, with the answers interleaved.  Optional.
+	// and refuses others, with the answers interleaved. Optional.
 	Partial func(ctx context.Context) (topic string, err error)
 	// Later returns a topic whose destination does not exist until create is called. The
-	// publisher must wait for it for at least three seconds.  Optional.
+	// publisher must wait for it for at least three seconds. Optional.
 	Later func(ctx context.Context) (topic string, create func(context.Context) error, err error)
 	// Expiring returns a publisher with a credential of its own. expire returns once the
 	// broker refuses that credential. renew puts a valid one where the publisher reads
-	// it.  Optional.
+	// it. Optional.
 	Expiring func(ctx context.Context) (p relay.Publisher, expire, renew func(context.Context) error, err error)
 
 	// TooLarge is a payload size that the broker always refuses, or 0 if it has no limit.
