@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
-	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.30.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/outbox-suite/outbox"
@@ -18,6 +18,10 @@ import (
 
 // scope names the instrumentation.
 const scope = "github.com/outbox-suite/outbox/telemetry"
+
+// schemaURL names the conventions that metrics and spans follow. The imported package is older,
+// so that services need no new OpenTelemetry. The names used here are the same in both.
+const schemaURL = "https://opentelemetry.io/schemas/1.41.0"
 
 // other stands for every topic and destination that is not named.
 const other = "_OTHER"
@@ -101,7 +105,7 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 func (c Config) meter() meter {
-	return meter{Meter: c.MeterProvider.Meter(scope, metric.WithSchemaURL(semconv.SchemaURL)), name: c.name()}
+	return meter{Meter: c.MeterProvider.Meter(scope, metric.WithSchemaURL(schemaURL)), name: c.name()}
 }
 
 // meter makes instruments and keeps the errors.

@@ -49,7 +49,7 @@ func (m *metrics) read() (map[string]float64, error) {
 			name := func(set attribute.Set) string {
 				var list []string
 				for _, kv := range set.ToSlice() {
-					list = append(list, string(kv.Key)+"="+kv.Value.String())
+					list = append(list, string(kv.Key)+"="+kv.Value.Emit())
 				}
 				return one.Name + "{" + strings.Join(list, ",") + "}"
 			}

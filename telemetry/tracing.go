@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
-	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.30.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -26,7 +26,7 @@ type tracing struct {
 
 func newTracing(cfg Config) tracing {
 	t := tracing{
-		tracer:     cfg.TracerProvider.Tracer(scope, trace.WithSchemaURL(semconv.SchemaURL)),
+		tracer:     cfg.TracerProvider.Tracer(scope, trace.WithSchemaURL(schemaURL)),
 		propagator: cfg.Propagator,
 		common: []attribute.KeyValue{
 			semconv.MessagingSystemKey.String(cfg.System), semconv.MessagingOperationTypeSend, semconv.MessagingOperationName("send"),

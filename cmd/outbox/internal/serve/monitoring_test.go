@@ -1,12 +1,12 @@
 package serve
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/outbox-suite/outbox"
@@ -221,13 +221,16 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(bytes.NewReader([]byte(text + "\n")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	decoder := expfmt.NewDecoder(strings.NewReader(text+"\n"), expfmt.NewFormat(expfmt.TypeTextPlain))
 	exported := map[string]map[string][]string{}
-	for name, family := range families {
+	for {
+		var family dto.MetricFamily
+		if err := decoder.Decode(&family); errors.Is(err, io.EOF) {
+			return exported
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		name := family.GetName()
 		labels := map[string][]string{}
 		for _, m := range family.GetMetric() {
 			for _, l := range m.GetLabel() {
@@ -239,7 +242,6 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 			exported[name+"_bucket"] = labels
 		}
 	}
-	return exported
 }
 
 // moodyBroker accepts orders and fails every other topic.

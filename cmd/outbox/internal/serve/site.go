@@ -7,16 +7,17 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/prometheus/otlptranslator"
+	"github.com/prometheus/common/model"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
-	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.30.0"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/backoff"
@@ -91,15 +92,13 @@ func watch(ctx context.Context, f fleet) {
 }
 
 func meterProvider(registry prometheus.Registerer, options ...exporter.Option) (*sdkmetric.MeterProvider, error) {
-	e, err := exporter.New(append(options, exporter.WithRegisterer(registry), exporter.WithoutScopeInfo(),
-		exporter.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithSuffixes))...)
+	e, err := exporter.New(append(options, exporter.WithRegisterer(registry), exporter.WithoutScopeInfo())...)
 	if err != nil {
 		return nil, fmt.Errorf("prometheus exporter: %w", err)
 	}
 	version, _ := cli.Build()
 	r := resource.NewSchemaless(semconv.ServiceName("outbox"), semconv.ServiceVersion(version))
-	// The attributes are bounded, and a shop may have more outboxes than the default limit.
-	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(e), sdkmetric.WithCardinalityLimit(0), sdkmetric.WithResource(r)), nil
+	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(e), sdkmetric.WithResource(r)), nil
 }
 
 // serve serves in the background until close is called.
@@ -126,4 +125,13 @@ func answer(w http.ResponseWriter, problem string) {
 		problem = "ok"
 	}
 	_, _ = fmt.Fprintln(w, problem) //nolint:gosec // it is plain text, and fails only if the prober is gone
+}
+
+// These settings make old and new versions of OpenTelemetry export the same metrics. Only the new
+// ones have options for them.
+func init() { //nolint:gochecknoinits // both are global, and must be set before any use
+	// Write dots in names as underscores.
+	model.NameValidationScheme = model.LegacyValidation //nolint:staticcheck // the old exporter reads it
+	// The attributes are bounded, and a shop may have more outboxes than the default limit.
+	_ = os.Setenv("OTEL_GO_X_CARDINALITY_LIMIT", "0")
 }
