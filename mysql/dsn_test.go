@@ -1,13 +1,10 @@
 package mysql
 
 import (
-	"context"
-	"errors"
-	"io"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestPasswordFileForms(t *testing.T) {
@@ -53,9 +50,7 @@ func TestOptionsAreRefusedByName(t *testing.T) {
 		"ca=x&allowFallbackToPlaintext=1": "allowFallbackToPlaintext lets",
 	} {
 		for _, dsn := range []string{"mysql://me:s3cret@host/db?", "me:s3cret@tcp(host)/db?"} {
-			if _, err := Open(dsn + options); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
-				t.Errorf("%s: got %v, want %s", dsn+options, err, want)
-			}
+			_ = storetest.OpenRefuses(t, Open, dsn+options, want)
 		}
 	}
 }
@@ -63,21 +58,10 @@ func TestOptionsAreRefusedByName(t *testing.T) {
 func TestVariablesAreKept(t *testing.T) {
 	c, _, err := parse("me@tcp(host)/db?autoCommit=1&Time_Zone=%27Europe/Berlin%27&@token=1&@@session.sql_mode=x&workload=olap&")
 	if err != nil || len(c.Params) != 5 || c.Params["Time_Zone"] != "'Europe/Berlin'" {
-		t.Errorf("got %+v, %v", c, err)
+		t.Errorf("got %+v, %v, want 5 variables with their names and values unchanged", c, err)
 	}
 }
 
 func TestFailedPasswordIsTransient(t *testing.T) {
-	password := func(context.Context) (string, error) { return "", io.EOF }
-	if _, err := OpenWithPassword("mysql://me:x@host/db", password); err == nil {
-		t.Error("a second password is accepted")
-	}
-	db, err := OpenWithPassword("mysql://me@127.0.0.1:1/db", password)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
-	if err := db.PingContext(t.Context()); !errors.Is(err, io.EOF) || New().Classify(err) != dialect.Transient {
-		t.Errorf("%v is %v", err, New().Classify(err))
-	}
+	storetest.CheckFailedPassword(t, New(), OpenWithPassword)
 }

@@ -1,34 +1,33 @@
 package mysql_test
 
 import (
+	"database/sql/driver"
 	"testing"
 
 	driverpkg "github.com/go-sql-driver/mysql"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
 
-// TestClassifyNumbers covers errors that the test servers cannot produce.
-func TestClassifyNumbers(t *testing.T) {
-	for number, want := range map[uint16]dialect.Class{
-		1020: dialect.Conflict, 3101: dialect.Conflict, 1836: dialect.ReadOnly, 1526: dialect.Missing,
-		1040: dialect.Transient, 1047: dialect.Transient, 1114: dialect.Transient, 1203: dialect.Transient, 4031: dialect.Transient,
-		1053: dialect.OutcomeUnknown, 1180: dialect.OutcomeUnknown, 1927: dialect.OutcomeUnknown,
-		2006: dialect.OutcomeUnknown, 2013: dialect.OutcomeUnknown, 3169: dialect.OutcomeUnknown,
-		1045: dialect.Other, 1064: dialect.Other, 1142: dialect.Other, 1406: dialect.Other, 0: dialect.Other,
-	} {
-		if got := mysql.New().Classify(&driverpkg.MySQLError{Number: number}); got != want {
-			t.Errorf("%d is %v, want %v", number, got, want)
-		}
+// TestClassifyValues covers the driver's own errors, and those that the test servers cannot produce.
+func TestClassifyValues(t *testing.T) {
+	option := func(server, name string) error {
+		return &driverpkg.MySQLError{Number: 1290, Message: "The " + server + " server is running with the --" + name + " option so it cannot execute this statement"}
 	}
-	for message, want := range map[string]dialect.Class{
-		"The MySQL server is running with the --super-read-only option so it cannot execute this statement":  dialect.ReadOnly,
-		"The MariaDB server is running with the --read-only option so it cannot execute this statement":      dialect.ReadOnly,
-		"The MySQL server is running with the --secure-file-priv option so it cannot execute this statement": dialect.Other,
-	} {
-		if got := mysql.New().Classify(&driverpkg.MySQLError{Number: 1290, Message: message}); got != want {
-			t.Errorf("%s is %v, want %v", message, got, want)
-		}
+	values := storetest.Values{
+		dialect.ReadOnly:  {option("MySQL", "super-read-only"), option("MariaDB", "read-only")},
+		dialect.Other:     {option("MySQL", "secure-file-priv")},
+		dialect.Transient: {driver.ErrBadConn},
 	}
+	storetest.Add(values, func(n uint16) error { return &driverpkg.MySQLError{Number: n} }, map[dialect.Class][]uint16{
+		dialect.Conflict:       {1020, 3101},
+		dialect.ReadOnly:       {1836},
+		dialect.Missing:        {1526},
+		dialect.Transient:      {1040, 1047, 1114, 1203, 4031},
+		dialect.OutcomeUnknown: {1053, 1180, 1927, 2006, 2013, 3169},
+		dialect.Other:          {0, 1045, 1064, 1142, 1406},
+	})
+	values.Check(t, mysql.New())
 }

@@ -1,11 +1,10 @@
 package mysql_test
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
 
@@ -31,17 +30,7 @@ func TestOpenErrors(t *testing.T) {
 		"me:s3cret@/db?collation=%zz",
 		"s3cret",
 	} {
-		db, err := mysql.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-			t.Errorf("%q was opened", dsn)
-			continue
-		}
-		for e := err; e != nil; e = errors.Unwrap(e) {
-			if strings.Contains(fmt.Sprintf("%v %+v", e, e), "s3cret") {
-				t.Errorf("the error for %q shows it: %+v", dsn, e)
-			}
-		}
+		_ = storetest.OpenRefuses(t, mysql.Open, dsn)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,56 +17,26 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
 
-// TestClassifyValues covers the driver's own errors.
+// TestClassifyValues covers the driver's own errors and the server's error numbers.
 func TestClassifyValues(t *testing.T) {
-	refused := func() error {
-		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		address := listener.Addr().String()
-		_ = listener.Close()
-		db, err := oracle.Open("oracle://me:secret@" + address + "/service")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = db.Close() }()
-		return db.PingContext(t.Context())
+	db, err := oracle.Open("oracle://me:secret@" + storetest.ClosedAddress(t) + "/service")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for name, c := range map[string]struct {
-		err  error
-		want dialect.Class
-	}{
-		"Nil":         {nil, dialect.Other},
-		"Unknown":     {errors.New("unknown"), dialect.Other},
-		"Duplicate":   {network.NewOracleError(1), dialect.Duplicate},
-		"Wrapped":     {fmt.Errorf("enqueue: %w", network.NewOracleError(1)), dialect.Duplicate},
-		"BadConn":     {driver.ErrBadConn, dialect.OutcomeUnknown},
-		"ConnDone":    {sql.ErrConnDone, dialect.Transient},
-		"TxDone":      {sql.ErrTxDone, dialect.Other},
-		"Ended":       {fmt.Errorf("%w: %w", context.Canceled, sql.ErrTxDone), dialect.OutcomeUnknown},
-		"Reset":       {network.ErrConnReset, dialect.OutcomeUnknown},
-		"EOF":         {io.EOF, dialect.OutcomeUnknown},
-		"Unexpected":  {io.ErrUnexpectedEOF, dialect.OutcomeUnknown},
-		"Read":        {&net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}, dialect.OutcomeUnknown},
-		"Write":       {&net.OpError{Op: "write", Net: "tcp", Err: net.ErrClosed}, dialect.OutcomeUnknown},
-		"Dial":        {&net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}, dialect.Transient},
-		"Refused":     {refused(), dialect.Transient},
-		"Deadline":    {context.DeadlineExceeded, dialect.OutcomeUnknown},
-		"SurfaceWait": {fmt.Errorf("%w: %w", oracle.ErrSurfaceWaits, network.NewOracleError(1013)), dialect.Conflict},
-	} {
-		if got := oracle.New().Classify(c.err); got != c.want {
-			t.Errorf("%s: %v (%T) is %v, want %v", name, c.err, c.err, got, c.want)
-		}
+	defer db.Close()
+	values := storetest.Values{
+		dialect.Conflict:  {fmt.Errorf("%w: %w", oracle.ErrSurfaceWaits, network.NewOracleError(1013))},
+		dialect.Transient: {db.PingContext(t.Context()), &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}},
+		dialect.OutcomeUnknown: {
+			driver.ErrBadConn, network.ErrConnReset, io.EOF, io.ErrUnexpectedEOF, fmt.Errorf("%w: %w", context.Canceled, sql.ErrTxDone),
+			&net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}, &net.OpError{Op: "write", Net: "tcp", Err: net.ErrClosed},
+		},
 	}
-}
-
-// TestClassifyNumbers covers the server's error numbers.
-func TestClassifyNumbers(t *testing.T) {
-	for want, numbers := range map[dialect.Class][]int{
+	storetest.Add(values, func(n int) error { return network.NewOracleError(n) }, map[dialect.Class][]int{
 		dialect.Duplicate:      {1},
 		dialect.Conflict:       {54, 60, 1453, 1466, 1555, 4068, 8103, 8177, 30006, 63300, 63302},
 		dialect.ReadOnly:       {1456, 16000, 28194},
@@ -73,16 +44,12 @@ func TestClassifyNumbers(t *testing.T) {
 		dialect.Transient:      {18, 20, 257, 1033, 1034, 1109, 1591, 1653, 1658, 2391, 2392, 2394, 2396, 2399, 4036, 7454, 7455, 12514, 12516, 12528, 12541, 30036},
 		dialect.OutcomeUnknown: {28, 603, 1012, 1013, 1089, 1092, 3113, 3114, 3135, 12537, 12571, 25408},
 		dialect.Other:          {0, 900, 911, 933, 955, 1017, 1031, 1400, 1438, 1745, 1795, 2014, 2290, 12899, 28000},
-	} {
-		for _, n := range numbers {
-			if got := oracle.New().Classify(network.NewOracleError(n)); got != want {
-				t.Errorf("ORA-%05d is %v, want %v", n, got, want)
-			}
-		}
-	}
+	})
+	values.Check(t, oracle.New())
 }
 
-// TestOverLimit tells work that is too large from a wait and from a busy server.
+// TestOverLimit checks that only work that is too large counts as over the limit, not a wait or a
+// busy server.
 func TestOverLimit(t *testing.T) {
 	for want, numbers := range map[bool][]int{
 		true:  {40, 41, 2393, 2395, 7455, 30027, 30036, 56720, 56721, 56722, 56723, 56733, 56734, 56735},
@@ -91,7 +58,7 @@ func TestOverLimit(t *testing.T) {
 		for _, n := range numbers {
 			err := fmt.Errorf("purge: %w", network.NewOracleError(n))
 			if got, class := step.OverLimit(t.Context(), bound(t, usual), err), oracle.New().Classify(err); got != want || class == dialect.Other {
-				t.Errorf("ORA-%05d: over the limit is %t, the class %v", n, got, class)
+				t.Errorf("ORA-%05d: OverLimit is %t and the class %v, want %t and a known class", n, got, class, want)
 			}
 		}
 	}
@@ -108,7 +75,7 @@ func TestIdleSessions(t *testing.T) {
 			return nil
 		}
 		if _, err := store.Extend(t.Context(), db, dialect.Lease{Owner: "me"}, time.Hour); (err != nil) != fails {
-			t.Errorf("%d idle sessions left: %v", idle, err)
+			t.Errorf("with %d idle sessions left Extend returned %v, want an error: %t", idle, err, fails)
 		}
 	}
 }
@@ -133,7 +100,7 @@ func TestRecordDuplicate(t *testing.T) {
 		r.fail = func(string) error { return c.err }
 		fresh, err := store.Record(t.Context(), tx, "c", "m")
 		if fresh != c.fresh || (err != nil) != c.fails {
-			t.Errorf("%v: %t, %v", c.err, fresh, err)
+			t.Errorf("after %v Record returned %t, %v; want %t, and an error: %t", c.err, fresh, err, c.fresh, c.fails)
 		}
 	}
 }
@@ -146,14 +113,14 @@ func TestMigrateIsOneOfMany(t *testing.T) {
 	busy := 2
 	r.fail = func(text string) error {
 		switch {
-		case len(text) > 12 && text[:12] == "CREATE TABLE":
+		case strings.HasPrefix(text, "CREATE TABLE"):
 			return network.NewOracleError(955)
-		case len(text) > 12 && text[:12] == "CREATE INDEX" && busy > 0:
+		case strings.HasPrefix(text, "CREATE INDEX") && busy > 0:
 			busy--
 			return network.NewOracleError(54)
-		case len(text) > 12 && text[:12] == "CREATE INDEX":
+		case strings.HasPrefix(text, "CREATE INDEX"):
 			return network.NewOracleError(1408)
-		case len(text) > 6 && text[:6] == "INSERT":
+		case strings.HasPrefix(text, "INSERT"):
 			return network.NewOracleError(1)
 		}
 		return nil
@@ -162,10 +129,10 @@ func TestMigrateIsOneOfMany(t *testing.T) {
 		t.Error(err)
 	}
 	if busy > 0 {
-		t.Error("it did not try again")
+		t.Error("Migrate did not retry the index that was busy")
 	}
 	r.fail = func(string) error { return network.NewOracleError(1031) }
 	if _, err := store.Migrate(t.Context(), db); err == nil {
-		t.Error("migrated without a right to")
+		t.Error("Migrate succeeded without the privilege, want an error")
 	}
 }

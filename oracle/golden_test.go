@@ -26,11 +26,7 @@ func TestStatements(t *testing.T) {
 
 func bound(tb testing.TB, tables dialect.Tables) dialect.Store {
 	tb.Helper()
-	store, err := oracle.New().Bind(tables)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return store
+	return storetest.Bound(tb, oracle.New(), tables)
 }
 
 // everyStatement returns all statements that the store sends.
@@ -199,41 +195,11 @@ func TestIndexesAreQualified(t *testing.T) {
 	}
 }
 
-// TestBindRefuses tries names that the server would reject.
+// TestBindRefuses tries names that the server would alter or reject.
 func TestBindRefuses(t *testing.T) {
-	for name, tables := range map[string]dialect.Tables{
-		"Empty":       {Lanes: 1},
-		"Long":        {Prefix: strings.Repeat("x", 109), Lanes: 1},
-		"LongBytes":   {Prefix: strings.Repeat("ü", 55), Lanes: 1},
-		"Schema":      {Schema: strings.Repeat("x", 129), Prefix: "x", Lanes: 1},
+	storetest.CheckBind(t, oracle.New(), 128, map[string]dialect.Tables{
+		"NotUTF8":     {Schema: "\xff", Prefix: "x", Lanes: 1},
 		"QuoteSchema": {Schema: `Odd "x"`, Prefix: "x", Lanes: 1},
 		"QuotePrefix": {Prefix: `"`, Lanes: 1},
-		"NotUTF8":     {Schema: "\xff", Prefix: "x", Lanes: 1},
-		"NUL":         {Schema: "a\x00b", Prefix: "x", Lanes: 1},
-		"NoLanes":     {Prefix: "x"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := oracle.New().Bind(tables)
-			if err == nil {
-				t.Fatalf("%+v were bound", tables)
-			}
-			t.Log(err)
-		})
-	}
-}
-
-// TestLongestSuffix checks that Bind allows for the longest name in the schema.
-func TestLongestSuffix(t *testing.T) {
-	store := bound(t, dialect.Tables{Prefix: strings.Repeat("x", 108), Lanes: 1})
-	longest := 0
-	for _, step := range store.Steps() {
-		for i, name := range strings.Split(step.SQL, `"`) {
-			if i%2 == 1 && strings.HasPrefix(name, "XXX") {
-				longest = max(longest, len(name))
-			}
-		}
-	}
-	if longest != 128 {
-		t.Errorf("the longest name has %d bytes, not 128", longest)
-	}
+	})
 }

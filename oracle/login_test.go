@@ -1,25 +1,19 @@
 package oracle_test
 
 import (
-	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
 
-// TestOpenOptions checks that no option is ignored in silence.
+// TestOpenOptions checks that Open ignores no option silently.
 func TestOpenOptions(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(file, []byte("s3cret"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	file = url.QueryEscape(file)
+	file := url.QueryEscape(storetest.SecretFile(t))
 	const base = "oracle://me@host/service?"
-	for dsn, want := range map[string][]string{
+	storetest.CheckOptions(t, oracle.Open, map[string][]string{
 		base + "fedauth=s3cret":            {`"fedauth"`, "password_file"},
 		base + "token_file=" + file:        {`"token_file"`, "password_file"},
 		base + "sslmode=require":           {`"sslmode"`},
@@ -40,27 +34,13 @@ func TestOpenOptions(t *testing.T) {
 
 		base + "SSL=true&ssl+verify=False&AUTH+TYPE=tcps&SERVER=a:1&SERVER=b:2&password_file=" + file: nil,
 		base + "CHARSET=UTF8&LOB+FETCH=POST&ENCRYPTION=REQUIRED&PROGRAM=shop&USE_OOB=true":            nil,
-	} {
-		db, err := oracle.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-		}
-		got := fmt.Sprint(err)
-		if (err == nil) != (want == nil) || strings.Contains(got, "s3cret") {
-			t.Errorf("%s: %s", dsn, got)
-		}
-		for _, part := range want {
-			if !strings.Contains(got, part) {
-				t.Errorf("%s: %s, want it to say %s", dsn, got, part)
-			}
-		}
-	}
+	})
 }
 
 // The driver turns USE_OOB on whatever its value.
 func TestMisreadOptionsAreDropped(t *testing.T) {
 	got, err := oracle.Complete("oracle://me:pw@host/service?use_oob=false&PREFETCH_ROWS=many")
 	if err != nil || strings.Contains(got, "oob") || !strings.Contains(got, "PREFETCH_ROWS=1000") {
-		t.Error(got, err)
+		t.Errorf("got %q, %v, want no USE_OOB and the default PREFETCH_ROWS", got, err)
 	}
 }

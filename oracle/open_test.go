@@ -7,13 +7,14 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
 	driverpkg "github.com/sijms/go-ora/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
 
@@ -39,17 +40,7 @@ func TestOpenErrors(t *testing.T) {
 		"oracle://me:first@127.0.0.1:1/s3cret@host:1521/service",
 		"oracle://me:1/s3cret@host/service",
 	} {
-		db, err := oracle.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-			t.Errorf("%q was opened", dsn)
-			continue
-		}
-		for e := err; e != nil; e = errors.Unwrap(e) {
-			if strings.Contains(fmt.Sprintf("%v %+v", e, e), "s3cret") {
-				t.Errorf("the error for %q shows it: %+v", dsn, e)
-			}
-		}
+		_ = storetest.OpenRefuses(t, oracle.Open, dsn)
 	}
 }
 
@@ -77,13 +68,13 @@ func TestOpenSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprintf("%s:%d", config.Servers[0].Addr, config.Servers[0].Port); got != want.server {
-			t.Errorf("%s: server %s", dsn, got)
+			t.Errorf("%s: the server is %s, want %s", dsn, got, want.server)
 		}
 		if config.Timeout != want.timeout || config.ConnectTimeout != want.connect || config.PrefetchRows != want.prefetch {
-			t.Errorf("%s: timeout %v, connect timeout %v, prefetch %d", dsn, config.Timeout, config.ConnectTimeout, config.PrefetchRows)
+			t.Errorf("%s: timeout %v, connect timeout %v, prefetch %d, want %+v", dsn, config.Timeout, config.ConnectTimeout, config.PrefetchRows, want)
 		}
 		if config.UserID != "me" || config.Password != password || config.ServiceName != "service" {
-			t.Errorf("%s: user, password or service are others", dsn)
+			t.Errorf("%s: the user, the password or the service has changed", dsn)
 		}
 	}
 	db, err := oracle.Open(" oracle://" + user + "@host/service\r\n")
@@ -102,31 +93,22 @@ func TestOpenSettings(t *testing.T) {
 // TestReadTimeoutCloses checks that a read timeout closes the connection and is an unknown
 // outcome. go-ora must see the connection as broken, so that it leaves the pool.
 func TestReadTimeoutCloses(t *testing.T) {
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
 	ended := make(chan error, 1)
-	go func() {
-		c, err := listener.Accept()
-		if err == nil {
-			_ = c.SetReadDeadline(time.Now().Add(2 * time.Minute))
-			_, err = io.Copy(io.Discard, c)
-			_ = c.Close()
-		}
+	addr := storetest.Listen(t, func(c net.Conn) {
+		_ = c.SetReadDeadline(time.Now().Add(await.Patience))
+		_, err := io.Copy(io.Discard, c)
 		ended <- err
-	}()
-	db, err := oracle.Open("oracle://me:secret@" + listener.Addr().String() + "/service?TIMEOUT=1")
+	})
+	db, err := oracle.Open("oracle://me:secret@" + addr + "/service?TIMEOUT=1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
 	err = db.PingContext(t.Context())
 	if !errors.Is(err, io.EOF) || !errors.Is(err, os.ErrDeadlineExceeded) || oracle.New().Classify(err) != dialect.OutcomeUnknown {
-		t.Errorf("the answer that did not come is %v", err)
+		t.Errorf("Ping returned %v, want an EOF and a timeout whose outcome is unknown", err)
 	}
 	if err := <-ended; err != nil {
-		t.Errorf("the connection is open: %v", err)
+		t.Errorf("the pool did not close the connection: %v", err)
 	}
 }

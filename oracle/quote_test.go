@@ -4,18 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/skeleton"
 	"github.com/outbox-suite/outbox/oracle"
 )
 
 // FuzzNames checks that names change only the quoted identifiers of statements.
 func FuzzNames(f *testing.F) {
-	skeleton.Fuzz(f, '"', '"', func(schema, prefix string) (string, bool) {
-		store, err := oracle.New().Bind(dialect.Tables{Schema: schema, Prefix: prefix, Lanes: 3})
-		if err != nil {
-			return "", false
-		}
-		return oracle.Rendered(store), true
-	}, strings.EqualFold)
+	skeleton.Fuzz(f, oracle.New(), `""`, oracle.Rendered, strings.EqualFold)
 }

@@ -1,23 +1,15 @@
 package postgres
 
 import (
-	"context"
-	"errors"
-	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestPasswordFileForms(t *testing.T) {
 	t.Setenv("PGPASSWORD", "of the environment")
-	file := filepath.Join(t.TempDir(), "a b")
-	if err := os.WriteFile(file, []byte("s3cret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := storetest.SecretFile(t)
 	escaped := strings.ReplaceAll(file, " ", "%20")
 	for _, dsn := range []string{
 		"postgres://me@host/db?password_file=" + escaped,
@@ -29,7 +21,7 @@ func TestPasswordFileForms(t *testing.T) {
 			t.Fatalf("%s: %v", dsn, err)
 		}
 		if got, err := source(t.Context()); got != "s3cret" || err != nil || len(config.RuntimeParams) != 1 {
-			t.Errorf("%s: got %q, %v, and the settings %v", dsn, got, err, config.RuntimeParams)
+			t.Errorf("%s: got %q, %v, and the settings %v; want the file's password and one setting", dsn, got, err, config.RuntimeParams)
 		}
 	}
 }
@@ -57,30 +49,17 @@ func TestOptionsAreRefusedByName(t *testing.T) {
 		url + "target_session_attrs=s3cret":            `"target_session_attrs"`,
 		url + "default_query_exec_mode=s3cret":         `"default_query_exec_mode"`,
 	} {
-		if _, err := Open(dsn); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: got %v, want %s", dsn, err, want)
-		}
+		_ = storetest.OpenRefuses(t, Open, dsn, want)
 	}
 }
 
 func TestOptionsAreHonoured(t *testing.T) {
 	config, _, err := parse("postgres://me:x@host/db?connect_timeout=0&TimeZone=UTC&password_encryption=md5&app.token_file=x&options=-ca%3D1", nil)
 	if err != nil || config.ConnectTimeout != 0 || len(config.RuntimeParams) != 5 {
-		t.Errorf("got %+v, %v", config, err)
+		t.Errorf("got %+v, %v, want no connect timeout and 5 settings", config, err)
 	}
 }
 
 func TestFailedPasswordIsTransient(t *testing.T) {
-	password := func(context.Context) (string, error) { return "", io.EOF }
-	if _, err := OpenWithPassword("postgres://me:x@host/db", password); err == nil {
-		t.Error("a second password is accepted")
-	}
-	db, err := OpenWithPassword("postgres://me@127.0.0.1:1/db", password)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
-	if err := db.PingContext(t.Context()); !errors.Is(err, io.EOF) || New().Classify(err) != dialect.Transient {
-		t.Errorf("%v is %v", err, New().Classify(err))
-	}
+	storetest.CheckFailedPassword(t, New(), OpenWithPassword)
 }

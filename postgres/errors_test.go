@@ -1,27 +1,24 @@
 package postgres_test
 
 import (
+	"database/sql/driver"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestClassifyCodes covers errors that the test servers cannot produce.
-func TestClassifyCodes(t *testing.T) {
-	for code, want := range map[string]dialect.Class{
-		"53100": dialect.Transient, "53300": dialect.Transient, "57P03": dialect.Transient, "25P03": dialect.Transient, "57P05": dialect.Transient,
-		"57P02": dialect.OutcomeUnknown, "40003": dialect.OutcomeUnknown, "08006": dialect.OutcomeUnknown, "08P01": dialect.OutcomeUnknown,
-		"26000": dialect.Transient, "42P05": dialect.Transient, "42501": dialect.Other, "": dialect.Other,
-	} {
-		if got := postgres.New().Classify(&pgconn.PgError{Code: code}); got != want {
-			t.Errorf("%s is %v, want %v", code, got, want)
-		}
-	}
-	if got := postgres.New().Classify(pgx.ErrTxCommitRollback); got != dialect.Conflict {
-		t.Errorf("a commit that rolled back is %v", got)
-	}
+// TestClassifyValues covers the driver's own errors, and those that the test servers cannot produce.
+func TestClassifyValues(t *testing.T) {
+	values := storetest.Values{dialect.Conflict: {pgx.ErrTxCommitRollback}, dialect.OutcomeUnknown: {driver.ErrBadConn}}
+	storetest.Add(values, func(code string) error { return &pgconn.PgError{Code: code} }, map[dialect.Class][]string{
+		dialect.Transient:      {"53100", "53300", "57P03", "25P03", "57P05", "26000", "42P05"},
+		dialect.OutcomeUnknown: {"57P02", "40003", "08006", "08P01"},
+		dialect.Other:          {"42501", ""},
+	})
+	values.Check(t, postgres.New())
 }

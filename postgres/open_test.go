@@ -2,12 +2,11 @@ package postgres_test
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
@@ -26,19 +25,9 @@ func TestOpenErrors(t *testing.T) {
 		"postgres://host/db?connect_timeout=x&password=s3cret",
 		"postgres://host/db?default_query_exec_mode=s3cret",
 	} {
-		db, err := postgres.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-			t.Errorf("%q was opened", dsn)
-			continue
-		}
-		for e := err; e != nil; e = errors.Unwrap(e) {
-			if strings.Contains(fmt.Sprintf("%v %+v", e, e), "s3cret") || errors.As(e, new(*pgconn.ParseConfigError)) {
-				t.Errorf("the error for %q shows it: %+v", dsn, e)
-			}
+		if err := storetest.OpenRefuses(t, postgres.Open, dsn); errors.As(err, new(*pgconn.ParseConfigError)) {
+			t.Errorf("the error for %q wraps the driver's, which holds the DSN", dsn)
 		}
 	}
-	if _, err := postgres.Open("postgres://me@host/db?sslmode=verify-full&sslrootcert=/nowhere"); err == nil || !strings.Contains(err.Error(), "/nowhere") {
-		t.Errorf("the error does not say which file is missing: %v", err)
-	}
+	_ = storetest.OpenRefuses(t, postgres.Open, "postgres://me@host/db?sslmode=verify-full&sslrootcert=/nowhere", "/nowhere")
 }

@@ -12,13 +12,7 @@ import (
 
 // FuzzNames checks that names change only the quoted identifiers of statements.
 func FuzzNames(f *testing.F) {
-	skeleton.Fuzz(f, '"', '"', func(schema, prefix string) (string, bool) {
-		store, err := postgres.New().Bind(dialect.Tables{Schema: schema, Prefix: prefix, Lanes: 3})
-		if err != nil {
-			return "", false
-		}
-		return unescape(postgres.Rendered(store)), true
-	}, skeleton.Same)
+	skeleton.Fuzz(f, postgres.New(), `""`, func(s dialect.Store) string { return unescape(postgres.Rendered(s)) }, nil)
 }
 
 // tokens finds comments, literals and quoted names.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -32,7 +33,7 @@ func TestOpenForms(t *testing.T) {
 			t.Errorf("%q: got %q, %v, want %q", name, got, err, want)
 		}
 		if file, err := sqlite.File(name); err != nil || filepath.Base(file) != "my shop.db" {
-			t.Errorf("File(%q) = %q, %v", name, file, err)
+			t.Errorf("File(%q) = %q, %v, want my shop.db", name, file, err)
 		}
 	}
 	for _, name := range []string{":memory:\n", ":memory:?_fk=1", "file::memory:?cache=shared", "file:ent?mode=memory"} {
@@ -55,14 +56,12 @@ func TestOpenRefusesForms(t *testing.T) {
 		"file:a%00b":                "NUL",
 		"shop.db?foreign_keys=on":   "_pragma=name(value)",
 		"shop.db?_fk":               "has no value",
-		"shop.db?_auth_pass=secret": "_pragma=name(value)",
+		"shop.db?_auth_pass=s3cret": "_pragma=name(value)",
 		"shop.db?password_file=/x":  `"password_file" is not supported, because SQLite has no login`,
 		"file:shop.db?fedauth=a":    `"fedauth" is not supported`,
-		"shop.db?_fk=1;key=secret":  "name=value&name=value",
+		"shop.db?_fk=1;key=s3cret":  "name=value&name=value",
 	} {
-		if _, err := sqlite.Open(name); err == nil || !strings.Contains(err.Error(), remedy) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%q: got %v, want %q", name, err, remedy)
-		}
+		_ = storetest.OpenRefuses(t, sqlite.Open, name, remedy)
 	}
 }
 
@@ -79,7 +78,5 @@ func TestOpenKeepsFileOfWholeName(t *testing.T) {
 	if err := os.WriteFile("shop.db", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sqlite.Open(name); err == nil || !strings.Contains(err.Error(), "move away") {
-		t.Errorf("with both files: %v", err)
-	}
+	_ = storetest.OpenRefuses(t, sqlite.Open, name, "move away")
 }

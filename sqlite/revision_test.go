@@ -1,43 +1,19 @@
 package sqlite_test
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// BenchmarkRevise commits one message per transaction over many keys: without a revision, with
-// the next one, and with a given one.
 func BenchmarkRevise(b *testing.B) {
-	const keys = 1000
-	for _, how := range []string{"Plain", "Next", "Given"} {
-		b.Run(how, func(b *testing.B) {
-			e := fresh(b, 16)
-			reviser := e.store.(dialect.Reviser)
-			n := 0
-			for b.Loop() {
-				m := e.message(fmt.Sprint("order-", n%keys))
-				tx, err := e.db.BeginTx(e.ctx, nil)
-				e.must(err)
-				run := dialect.Run{Key: m.Key.V, KeyHash: m.KeyHash.V, Messages: []int{0}}
-				switch how {
-				case "Plain":
-					e.must(e.store.Insert(e.ctx, tx, []dialect.Message{m}))
-				case "Given":
-					run.First = int64(n/keys) + 1
-					fallthrough
-				default:
-					refusal, err := reviser.Revise(e.ctx, tx, []dialect.Message{m}, []dialect.Run{run})
-					if err != nil || refusal != nil {
-						b.Fatal(refusal, err)
-					}
-				}
-				e.must(tx.Commit())
-				n++
-			}
-		})
-	}
+	storetest.BenchmarkRevise(b, func(tb testing.TB) *storetest.Fixture {
+		tb.Helper()
+		f := newFixture(tb)
+		f.DB = f.Plain
+		return f
+	})
 }
 
 // A write-only transaction still assigns revisions, but its refusals carry no number.
@@ -56,7 +32,7 @@ func TestReviseUnread(t *testing.T) {
 	e.must(err)
 	e.equal(refusal == nil, true, "the next is accepted")
 	if _, err := reviser.Advance(e.ctx, writer{tx}, "me", dialect.Revision{Key: "key", KeyHash: 1, Number: 3}); err == nil {
-		t.Error("a consumer's transaction that cannot read was told nothing of it")
+		t.Error("Advance succeeded in a transaction that cannot read, want an error")
 	}
 	e.must(tx.Commit())
 	e.equal(e.one(`SELECT count(*), max(revision) FROM {ready}`), "1 1", "messages")

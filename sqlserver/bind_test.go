@@ -17,6 +17,7 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
@@ -90,11 +91,7 @@ func TestNullsHaveTypes(t *testing.T) {
 
 func bind(t *testing.T) dialect.Store {
 	t.Helper()
-	store, err := sqlserver.New().Bind(dialect.Tables{Prefix: "outbox", Lanes: 16})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return store
+	return storetest.Bound(t, sqlserver.New(), dialect.Tables{Prefix: "outbox", Lanes: 16})
 }
 
 // TestInsertSends checks that Insert sends one ordered ASCII list each for ready and delayed

@@ -2,22 +2,17 @@ package sqlserver_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// TestOpenOptions checks that no option is ignored in silence.
+// TestOpenOptions checks that Open ignores no option silently.
 func TestOpenOptions(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(file, []byte("s3cret"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := storetest.SecretFile(t)
 	const pairs = "server=host;user id=me;password=s3cret;"
-	for dsn, want := range map[string][]string{
+	storetest.CheckOptions(t, sqlserver.Open, map[string][]string{
 		"sqlserver://host?fedauth=ActiveDirectoryDefault":    {`"fedauth"`, "token_file"},
 		pairs + `Authentication="Active Directory Default"`:  {`"authentication"`, "token_file"},
 		pairs + "Integrated Security=SSPI":                   {`"integrated security"`, "password"},
@@ -52,21 +47,7 @@ func TestOpenOptions(t *testing.T) {
 		pairs + "Persist Security Info=False;MultipleActiveResultSets=True;Pooling=true;Integrated Security=false": nil,
 		pairs + "Authentication=SqlPassword;ApplicationIntent=ReadWrite;tlsmin=1.2;Connect Timeout=30":             nil,
 		`server=host;user id=domain\me;authenticator=ntlm;password_file=` + file:                                   nil,
-	} {
-		db, err := sqlserver.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-		}
-		got := fmt.Sprint(err)
-		if (err == nil) != (want == nil) || strings.Contains(got, "s3cret") {
-			t.Errorf("%s: %s", dsn, got)
-		}
-		for _, part := range want {
-			if !strings.Contains(got, part) {
-				t.Errorf("%s: %s, want it to say %s", dsn, got, part)
-			}
-		}
-	}
+	})
 }
 
 func TestSettingsOfOtherClients(t *testing.T) {

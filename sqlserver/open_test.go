@@ -1,16 +1,15 @@
 package sqlserver_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
@@ -32,22 +31,12 @@ func TestOpenErrors(t *testing.T) {
 		"odbc:server=host;password={s3cret",
 		"odbc:server=host;password={s3cret}x",
 	} {
-		db, err := sqlserver.Open(dsn)
-		if err == nil {
-			_ = db.Close()
-			t.Errorf("%q was opened", dsn)
-			continue
-		}
-		for e := err; e != nil; e = errors.Unwrap(e) {
-			if strings.Contains(fmt.Sprintf("%v %+v %#v", e, e, e), "s3cret") {
-				t.Errorf("the error for %q shows it: %+v", dsn, e)
-			}
-		}
+		_ = storetest.OpenRefuses(t, sqlserver.Open, dsn)
 	}
 }
 
-// TestOpenForms reads all forms, and encrypts and checks certificates unless the DSN
-// says otherwise.
+// TestOpenForms checks that Open reads each form of a DSN. It must encrypt and check
+// certificates unless the DSN says otherwise.
 func TestOpenForms(t *testing.T) {
 	for dsn, want := range map[string]string{
 		"sqlserver://me:p%40%3A%2F%3F%23%5B%5D@host:1444?database=db":                           "host 1444 db me p@:/?#[] required true",
@@ -90,7 +79,7 @@ func TestOpenForms(t *testing.T) {
 	}
 }
 
-// TestOpenCertificate names the option whose file the driver refuses.
+// TestOpenCertificate checks that the error names the option whose file the driver refuses.
 func TestOpenCertificate(t *testing.T) {
 	junk := filepath.Join(t.TempDir(), "junk.der")
 	if err := os.WriteFile(junk, []byte("junk"), 0o600); err != nil {
@@ -99,10 +88,7 @@ func TestOpenCertificate(t *testing.T) {
 	for _, option := range []string{"certificate", "servercertificate"} {
 		for file, want := range map[string]string{"ca.crt": "*.pem", junk: "*.der", "missing.pem": "can read"} {
 			for _, dsn := range []string{dsns.With("sqlserver://host", option, file), "server=host;" + option + "=" + file} {
-				_, err := sqlserver.Open(dsn)
-				if got := fmt.Sprint(err); !strings.Contains(got, "option "+option) || !strings.Contains(got, want) {
-					t.Errorf("%s: %s, want the option and %q", dsn, got, want)
-				}
+				_ = storetest.OpenRefuses(t, sqlserver.Open, dsn, "option "+option, want)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func TestOpenForms(t *testing.T) {
 				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT DATABASE(), USER()`).Scan(&current, &who))
 				f.Is("database", current, f.Tables.Schema)
 				if !strings.HasPrefix(who, user+"@") {
-					t.Errorf("user is %s", who)
+					t.Errorf("the user is %s, want %s", who, user)
 				}
 			})
 		}

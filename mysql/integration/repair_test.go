@@ -2,8 +2,6 @@ package integration_test
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -56,32 +54,5 @@ func TestCounterBehind(t *testing.T) {
 				f.Is("overtaken", f.Count(`SELECT COUNT(*) FROM `+c.table+` WHERE seq >= ?`, f.Seq(first)), 0)
 			})
 		}
-	})
-}
-
-func TestTruncated(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		for _, tables := range []string{"{lane}", "{meta}", "{ready} {parked} {done} {lane} {meta} {relay}"} {
-			stale := f.Claim(1, "me")
-			for table := range strings.FieldsSeq(tables) {
-				f.Exec("TRUNCATE " + table)
-			}
-			f.Says(f.Inspect().Problems, "outbox migrate")
-
-			other := *f
-			other.Tables.Lanes++
-			other.Bind()
-			if _, err := other.Store.Migrate(t.Context(), f.DB); !errors.As(err, new(*dialect.LanesError)) {
-				t.Fatalf("%s: another number of lanes: %v", tables, err)
-			}
-
-			applied, err := f.Store.Migrate(t.Context(), f.DB)
-			f.OK(err)
-			in := f.Inspect()
-			f.Is(tables, fmt.Sprint(applied, in.Version, in.Serves, in.Lanes, in.Problems), "[] 5 3 4 []")
-			f.Is("the epoch rose", f.Claim(1, "me").Epoch > stale.Epoch, true)
-		}
-		f.Clear()
-		f.everything()
 	})
 }

@@ -30,11 +30,11 @@ func TestEveryStatementIsExecuted(t *testing.T) {
 	f.DB = guard.Pool(connector)
 	defer f.DB.Close()
 	f.Migrate()
-	for _, operations := range []func(){f.everything, f.CheckLongExcept, f.deadLetters, f.revisions, f.CheckContent, f.views, f.CheckRoster, f.lostID} {
+	for _, operations := range []func(){f.everything, f.CheckLongExcept, f.deadLetters, f.revisions, f.CheckContent, f.views, f.CheckRoster, f.CheckLostID} {
 		operations()
 		f.Clear()
 	}
-	f.truncate("{meta}")
+	f.Exec(`TRUNCATE TABLE {meta}`)
 	f.Migrate()
 	unqualified := f.in(t)
 	unqualified.Tables.Schema = ""

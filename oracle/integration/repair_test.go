@@ -11,21 +11,14 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/oracle"
 )
 
-// role is the fixture with the least privileges of a role.
-func (f *fixture) role(t *testing.T, role conformance.Role) *fixture {
+// role returns the fixture with only the privileges of a role.
+func (f *fixture) role(t *testing.T, role conformance.Role) *storetest.Fixture {
 	t.Helper()
-	g := f.in(t)
-	db, err := as(t, &containers.Server{DSN: f.DSN})(t.Context(), f.Tables, role)
-	g.OK(err)
-	t.Cleanup(func() { _ = db.Close() })
-	g.DB = db
-	return g
+	return f.in(t).Role(as(t, &containers.Server{DSN: f.DSN}), role)
 }
 
 // rewind sets a counter back, as a copy of the rows alone does.
@@ -63,7 +56,7 @@ func TestCounterCollides(t *testing.T) {
 		f.rewind("{ready}", "seq")
 		err := f.TryInsert(storetest.Message("new", ""))
 		f.Says(err, "outbox migrate")
-		f.Is("class", oracle.New().Classify(err), dialect.Other)
+		f.HasClass(err, dialect.Other)
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
@@ -72,7 +65,7 @@ func TestCounterCollides(t *testing.T) {
 					err = errors.Join(err, f.TryInsert(storetest.Message("new", "")))
 				}
 				if found, inspecting := f.Store.Inspect(t.Context(), f.DB); err != nil || inspecting != nil || found.Problems != nil {
-					t.Error(err, inspecting, found.Problems)
+					t.Errorf("got the errors %v and %v and the problems %q, want none", err, inspecting, found.Problems)
 				}
 			})
 		}
@@ -91,49 +84,20 @@ func TestCounterUnordered(t *testing.T) {
 	})
 }
 
-func (f *fixture) truncate(tables ...string) {
-	f.Helper()
-	for _, table := range tables {
-		f.Exec("TRUNCATE TABLE " + table)
-	}
-}
-
-func TestMigrateRestores(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		other := *f
-		other.Tables.Lanes++
-		other.Bind()
-		for _, tables := range [][]string{{"{lane}"}, {"{meta}"}, {"{lane}", "{meta}"}} {
-			stale := f.Claim(1, "me")
-			f.truncate(tables...)
-			f.Says(f.Inspect().Problems, "outbox migrate")
-			_, err := other.Store.Migrate(t.Context(), f.DB)
-			f.Says(err, "has 4 lanes")
-			applied, err := f.Store.Migrate(t.Context(), f.DB)
-			f.OK(err)
-			found := f.Inspect()
-			f.Is("applied, version, serves, problems", []any{applied, found.Version, found.Serves, found.Problems}, "[[] 5 3 []]")
-			f.Is("the epoch rose", f.Claim(1, "me").Epoch > stale.Epoch, true)
-		}
-	})
-}
-
 // TestOlderAndNewerSchema runs on version 3, on an interrupted step 4, and on a later step.
 func TestOlderAndNewerSchema(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		check := func(want string) {
 			t.Helper()
 			found := f.Inspect()
-			applied, err := f.Store.Migrate(t.Context(), f.DB)
-			f.OK(err)
-			f.Is("version, serves, problems, applied", []any{found.Version, found.Serves, found.Problems, applied}, want)
+			f.Is("version, serves, problems, applied", []any{found.Version, found.Serves, found.Problems, f.Migrate()}, want)
 			f.Is("schema", found.Schema, strings.ToUpper(f.Tables.Schema))
 		}
 		f.Exec(`DROP TABLE {relay}`)
 		f.Exec(`ALTER TABLE {meta} DROP COLUMN step`)
 		f.Exec(`ALTER TABLE {meta} DROP COLUMN outbox_id`)
 		f.PrepareWrites()
-		f.Is("roster", oracle.New().Classify(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour)), dialect.Missing)
+		f.HasClass(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour), dialect.Missing)
 		check("[3 3 [] [4 5]]")
 		f.Exec(`UPDATE {meta} SET step = NULL`)
 		check("[3 3 [] [4 5]]")
@@ -152,28 +116,10 @@ func TestMigrateNamesTheUser(t *testing.T) {
 	})
 }
 
-func TestLeastPrivilegesInspect(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		f.PrepareWrites()
-		for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator} {
-			g := f.role(t, role)
-			g.Migrate()
-			found := g.Inspect()
-			f.Is(string(role), []any{found.Version, found.Problems, found.Warnings}, "[5 [] []]")
-		}
-	})
-}
-
 func TestForeignKey(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		f.Insert(storetest.Message("kept", ""), storetest.Message("free", ""))
-		f.Exec(`CREATE TABLE {schema}.event (id RAW(16) CONSTRAINT "MINE" REFERENCES {ready} (id))`)
-		f.Exec(`INSERT INTO {schema}.event (id) SELECT id FROM {ready} WHERE topic = ?`, "kept")
-		f.Says(f.Inspect().Warnings, `foreign key "MINE"`)
-		lease := f.Claim(1, "me")
-		_, err := f.Store.Settle(t.Context(), f.DB, lease, time.Hour, dialect.Settlement{Published: f.Refs("kept", "free")})
-		f.Is("refused", []any{errors.Is(err, dialect.ErrConstraint), oracle.New().Classify(err)}, []any{true, dialect.Other})
-		f.Settle(lease, dialect.Settlement{Published: f.Refs("free")})
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.Exec(`CREATE TABLE {schema}.{name:event} (id RAW(16) CONSTRAINT "MINE" REFERENCES {ready} (id))`)
+		f.CheckForeignKey(`foreign key "MINE"`)
 	})
 }
 
@@ -202,15 +148,4 @@ func TestSurroundings(t *testing.T) {
 		f.Says(f.role(t, conformance.Relay).Inspect().Warnings, `policy "tenants"`)
 		f.Is("warnings for an exempt user", f.Inspect().Warnings, "[]")
 	})
-}
-
-func TestLostID(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.lostID() }) }
-
-func (f *fixture) lostID() {
-	f.OK(f.Store.(sqlstore.Identifier).SetID(f.Context(), f.DB, [16]byte{15: 1}))
-	f.Says(f.Inspect().Identity, "00000000000000000000000000000001", strings.ToUpper(f.Tables.Schema))
-	f.Exec(`UPDATE {meta} SET outbox_id = NULL`)
-	f.Says(f.Inspect().Warnings, "has no id")
-	f.Migrate()
-	f.Is("restored", f.Inspect().Identity != "", true)
 }

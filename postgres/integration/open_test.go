@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -72,7 +71,7 @@ func TestNativeTx(t *testing.T) {
 				tx, err := conn.Begin(ctx)
 				f.OK(err)
 				err = f.Store.Insert(ctx, postgres.Tx(tx), messages[:1])
-				f.Is("class of a duplicate", postgres.New().Classify(err), dialect.Duplicate)
+				f.HasClass(err, dialect.Duplicate)
 				f.OK(tx.Rollback(ctx))
 			})
 		}
@@ -129,10 +128,10 @@ func TestInTx(t *testing.T) {
 				// A failure leaves no rows, and the connection stays usable.
 				errOwn := errors.New("own")
 				if err := insert(errOwn, storetest.Message("d", "")); !errors.Is(err, errOwn) {
-					t.Errorf("the business failed: %v", err)
+					t.Errorf("InTx returned %v, want the function's error", err)
 				}
 				idle()
-				f.Is("class of a duplicate", postgres.New().Classify(insert(nil, storetest.Message("e", ""), both[1])), dialect.Duplicate)
+				f.HasClass(insert(nil, storetest.Message("e", ""), both[1]), dialect.Duplicate)
 				idle()
 				err = postgres.InTx(ctx, conn, func(tx pgx.Tx, last dialect.Tx) error {
 					_, _ = tx.Exec(ctx, `SELECT 1 / 0`) // a caller that ignores the error
@@ -149,7 +148,7 @@ func TestInTx(t *testing.T) {
 				idle()
 				_ = postgres.InTx(ctx, conn, func(_ pgx.Tx, last dialect.Tx) error {
 					if _, err := f.Store.Record(ctx, last, "me", "1"); err == nil {
-						t.Error("the inbox took a statement that has not run for its answer")
+						t.Error("Record succeeded before its statement had run, want an error")
 					}
 					if last.Commit() == nil || last.Rollback() == nil {
 						t.Error("the adapter ended the transaction")
@@ -166,7 +165,7 @@ func TestInTx(t *testing.T) {
 					return f.Store.Insert(ctx, last, []dialect.Message{storetest.Message("g", "")})
 				})
 				if !errors.Is(err, context.Canceled) {
-					t.Errorf("the context ended: %v", err)
+					t.Errorf("InTx returned %v, want context.Canceled", err)
 				}
 				f.Is("ready", f.ReadyTopics(), []string{"a", "b", "c"})
 			})
@@ -193,7 +192,7 @@ func (c *counter) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQuer
 
 func (c *counter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
 
-// TestWake wakes listeners of the same tables, and no others.
+// TestWake checks that Wake reaches the listeners of the same tables, and no others.
 func TestWake(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		waker := f.Store.(dialect.Waker)
@@ -217,18 +216,18 @@ func TestWake(t *testing.T) {
 		<-other
 		f.Is("signals left", len(woken)+len(other), 0)
 
-		// Its connection does not go back to the pool.
+		// The listener's connection does not go back to the pool.
 		stop()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
-			t.Errorf("listening ended with %v", err)
+			t.Errorf("Listen returned %v, want context.Canceled", err)
 		}
 		f.Is("idle connections", db.Stats().Idle, 0)
 
-		// It ends when the connection does, and does not try again.
+		// Listen ends when the connection does, and does not try again.
 		_, ended, stop = listen(db, f)
 		defer stop()
 		f.Exec(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query = $1`, "LISTEN "+quote(f.channel()))
-		f.Is("class", postgres.New().Classify(<-ended), dialect.OutcomeUnknown)
+		f.HasClass(<-ended, dialect.OutcomeUnknown)
 		f.Is("open connections", db.Stats().OpenConnections, 0)
 	})
 }
@@ -245,9 +244,6 @@ func TestListenNeedsPgx(t *testing.T) {
 		f.OK(err)
 		db := sql.OpenDB(foreign{stdlib.GetConnector(*config)})
 		defer func() { _ = db.Close() }()
-		err = f.Store.(dialect.Waker).Listen(t.Context(), db, func() {})
-		if err == nil || !strings.Contains(err.Error(), "pgx") {
-			t.Errorf("error: %v", err)
-		}
+		f.Says(f.Store.(dialect.Waker).Listen(t.Context(), db, func() {}), "pgx")
 	})
 }

@@ -15,36 +15,6 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestUpgrade upgrades version 1. Its messages must not change.
-func TestUpgrade(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
-		f.Exec(`CREATE SCHEMA {schema}`)
-		_, err := f.DB.ExecContext(t.Context(), f.Store.Steps()[0].SQL)
-		f.OK(err)
-		f.InsertRun(storetest.Key(0), 3)
-		f.InsertRun("", 1)
-		const all = `SELECT m::text FROM {ready} AS m ORDER BY seq`
-		before := f.List(all)
-		found, err := f.Store.Inspect(t.Context(), f.DB)
-		f.OK(err)
-		f.Is("before", fmt.Sprint(found.Version, found.Problems), "1 []")
-		applied, err := f.Store.Migrate(t.Context(), f.DB)
-		f.OK(err)
-		f.Is("applied", applied, []int{2, 3, 4, 5})
-		f.Is("messages", f.List(all), before)
-		f.OK(f.revise(storetest.Message("numbered", storetest.Key(0))))
-		f.Exec(`DROP TABLE {progress}`)
-		_, err = f.Store.Migrate(t.Context(), f.DB)
-		if err == nil {
-			t.Error("a schema without one of its tables was found to be complete")
-		}
-		found, err = f.Store.Inspect(t.Context(), f.DB)
-		f.OK(err)
-		f.Is("problems without a table", len(found.Problems), 1)
-	})
-}
-
 // revise enqueues messages of one key with revisions, in a transaction of its own.
 func (f *fixture) revise(messages ...dialect.Message) error {
 	tx, err := f.DB.BeginTx(f.Context(), nil)
@@ -59,7 +29,7 @@ func (f *fixture) revise(messages ...dialect.Message) error {
 	return tx.Commit()
 }
 
-// runOf returns messages of one key.
+// runOf returns the run of messages that have one key.
 func runOf(first int64, messages ...dialect.Message) []dialect.Run {
 	run := dialect.Run{Key: messages[0].Key.V, KeyHash: messages[0].KeyHash.V, First: first}
 	for i := range messages {
@@ -101,7 +71,7 @@ func TestReviseNative(t *testing.T) {
 				f.Is("last revision", told, 1)
 				none, err := reviser.LastRevision(ctx, postgres.Tx(tx), dialect.Revision{Key: "none", KeyHash: 1})
 				f.OK(err)
-				f.Is("last revision of a key without", none, 0)
+				f.Is("last revision of a new key", none, 0)
 				last, err := reviser.Advance(ctx, postgres.Tx(tx), "me", dialect.Revision{Key: key, KeyHash: 1, Number: 1})
 				f.OK(err)
 				f.Is("last", last, 0)
@@ -119,15 +89,15 @@ func TestReviseNative(t *testing.T) {
 				err = postgres.InTx(ctx, conn, func(_ pgx.Tx, last dialect.Tx) error {
 					_, err := reviser.Revise(ctx, last, []dialect.Message{storetest.Message("third", key)}, runOf(3, second))
 					if _, err := reviser.Advance(ctx, last, "me", dialect.Revision{Key: key, KeyHash: 1, Number: 2}); err == nil {
-						t.Error("the inbox took a statement that has not run for its answer")
+						t.Error("Advance succeeded before its statement had run, want an error")
 					}
 					if _, err := reviser.LastRevision(ctx, last, dialect.Revision{Key: key, KeyHash: 1}); !errors.Is(err, dialect.ErrCannotRead) {
-						t.Errorf("the last revision before the statements have run: %v", err)
+						t.Errorf("LastRevision before the statements have run returned %v, want ErrCannotRead", err)
 					}
 					return err
 				})
 				if err == nil {
-					t.Error("a given revision was taken before it was known to be the next")
+					t.Error("Revise accepted a given revision before it could check it, want an error")
 				}
 				f.Is("ready", len(f.ReadyTopics()), 2)
 			})
@@ -135,8 +105,8 @@ func TestReviseNative(t *testing.T) {
 	})
 }
 
-// TestReviseIsolated tells a producer whose snapshot is older than the key's last
-// revision to try again.
+// TestReviseIsolated checks that a producer gets a conflict if its snapshot is older than the
+// key's last revision.
 func TestReviseIsolated(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		ctx := t.Context()
@@ -156,7 +126,7 @@ func TestReviseIsolated(t *testing.T) {
 					m := storetest.Message("c", key)
 					refusal, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
 					if class := postgres.New().Classify(err); class != dialect.Conflict {
-						t.Errorf("%v, key known %v, first %d: %v, %v", level, known, first, refusal, err)
+						t.Errorf("%v, key known %v, first %d: got %v, %v, want a conflict", level, known, first, refusal, err)
 					}
 					f.OK(tx.Rollback())
 				}
@@ -188,7 +158,7 @@ func TestReviseWaits(t *testing.T) {
 			f.blocked(pid, 1)
 			expire()
 			if err := <-done; !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {
-				t.Errorf("first %d: a second producer went on: %v", first, err)
+				t.Errorf("first %d: the second producer got %v, want its deadline to end the wait", first, err)
 			}
 			_ = tx.Rollback()
 			f.OK(holder.Commit())
@@ -196,45 +166,10 @@ func TestReviseWaits(t *testing.T) {
 	})
 }
 
-// BenchmarkRevise commits one message per transaction over many keys: without a revision, with
-// the next one, and with a given one.
 func BenchmarkRevise(b *testing.B) {
-	benchEach(b, func(b *testing.B, f *fixture) { //nolint:thelper // the benchmark itself
-		reviser := f.Store.(dialect.Reviser)
-		const keys = 1000
-		for name, insert := range map[string]func(tx *sql.Tx, m dialect.Message, revision int64) error{
-			"Plain": func(tx *sql.Tx, m dialect.Message, _ int64) error {
-				return f.Store.Insert(b.Context(), tx, []dialect.Message{m})
-			},
-			"Next": func(tx *sql.Tx, m dialect.Message, _ int64) error {
-				_, err := reviser.Revise(b.Context(), tx, []dialect.Message{m}, runOf(0, m))
-				return err
-			},
-			"Given": func(tx *sql.Tx, m dialect.Message, revision int64) error {
-				refusal, err := reviser.Revise(b.Context(), tx, []dialect.Message{m}, runOf(revision, m))
-				if refusal != nil {
-					b.Fatal(refusal)
-				}
-				return err
-			},
-		} {
-			b.Run(name, func(b *testing.B) {
-				f.Exec(`TRUNCATE {ready}, {revision}`)
-				for n := range keys { // the state after their first message
-					key := fmt.Sprint("order-", n)
-					f.Exec(`INSERT INTO {revision} (key_hash, key, revision) VALUES ($1, $2, 0)`, dialect.KeyHash(key), key)
-				}
-				n := 0
-				for b.Loop() {
-					m := storetest.Message("orders", fmt.Sprint("order-", n%keys))
-					m.Lane = dialect.LaneOfKey(m.KeyHash.V, 16)
-					tx, err := f.DB.BeginTx(b.Context(), nil)
-					f.OK(err)
-					f.OK(insert(tx, m, int64(n/keys)+1))
-					f.OK(tx.Commit())
-					n++
-				}
-			})
-		}
-	})
+	for _, server := range containers.Servers(b, "postgres") {
+		b.Run(server.Version, func(b *testing.B) {
+			storetest.BenchmarkRevise(b, func(tb testing.TB) *storetest.Fixture { return &unmigrated(tb, server.DSN).Fixture })
+		})
+	}
 }

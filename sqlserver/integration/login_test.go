@@ -2,16 +2,14 @@ package integration_test
 
 import (
 	"bytes"
+	"database/sql"
 	"fmt"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 // TestRotation changes a password and a token while a pool opens a connection for each use.
@@ -36,28 +34,8 @@ func TestRotation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := unmigrated(t, d)
-			file := filepath.Join(t.TempDir(), "secret")
-			write := func(secret string) { f.OK(os.WriteFile(file, []byte(secret+"\n"), 0o600)) }
-			write("first")
-			d.standIn.Admit(c.user, "first")
-			db := f.Open(c.dsn(file))
-			db.SetMaxIdleConns(0)
-			held, err := db.Conn(t.Context())
-			f.OK(err)
-			defer held.Close()
-
-			const second = `s3c;r"et=@ä`
-			d.standIn.Admit(c.user, second)
-			f.Says(db.PingContext(t.Context()), "login failed")
-			f.OK(held.PingContext(t.Context()))
-			write(second)
-			_, err = f.Store.Migrate(t.Context(), db)
-			f.OK(err)
-
-			f.OK(os.Remove(file))
-			err = db.PingContext(t.Context())
-			f.Says(err, "_file")
-			f.Is("class", sqlserver.New().Classify(err), dialect.Transient)
+			open := func(file string) *sql.DB { return f.Open(c.dsn(file)) }
+			f.CheckRotation("_file", open, func(secret string) { d.standIn.Admit(c.user, secret) }, "login failed")
 		})
 	}
 }

@@ -2,16 +2,13 @@ package integration_test
 
 import (
 	"database/sql"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 func (f *fixture) reseed(table string, to int64) {
@@ -41,10 +38,8 @@ func (f *fixture) counters() {
 	f.audit()
 	repair := func(table string) {
 		f.Says(f.Findings(table == "{done}"), "counter of "+table+" is behind")
-		// Migrate waits for whoever holds locks in the table.
-		writer := f.Begin()
-		_, err := writer.ExecContext(f.Context(), f.SQL(`SELECT TOP (1) 1 FROM `+table+` WITH (UPDLOCK, HOLDLOCK)`))
-		f.OK(err)
+		// Migrate waits for any session that holds locks in the table.
+		writer := f.Lock(`SELECT TOP (1) 1 FROM ` + table + ` WITH (UPDLOCK, HOLDLOCK)`)
 		done := f.migrateBlocked()
 		f.OK(writer.Rollback())
 		f.OK(<-done)
@@ -61,7 +56,7 @@ func (f *fixture) counters() {
 	f.Is("overtaken", f.Count(`SELECT COUNT(*) FROM {parked} WHERE seq >= @p1`, f.Seq("new")), 0)
 }
 
-// TestRaiseBesideProducer does not lower a counter that a producer advances meanwhile.
+// TestRaiseBesideProducer checks that Migrate does not lower a counter that a producer advances meanwhile.
 func TestRaiseBesideProducer(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Fill(2, 3)
@@ -77,32 +72,6 @@ func TestRaiseBesideProducer(t *testing.T) {
 		f.OK(<-done)
 		f.Is("problems", f.Inspect().Problems, "[]")
 	})
-}
-
-func TestEmptied(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.emptied() }) }
-
-// emptied truncates the tables as a test cleaner does.
-func (f *fixture) emptied() {
-	before := f.Inspect()
-	stale := f.Claim(1, "me")
-	f.Insert(storetest.Message("m", ""))
-	f.Exec(`TRUNCATE TABLE {meta}`)
-	_, err := f.Store.Migrate(f.Context(), f.DB)
-	f.Says(err, "the message tables are not")
-	f.Exec(`TRUNCATE TABLE {ready}; TRUNCATE TABLE {lane}`)
-	f.Says(f.Inspect().Problems, "run outbox migrate")
-
-	other := *f
-	other.Tables.Lanes++
-	other.Bind()
-	_, err = other.Store.Migrate(f.Context(), f.DB)
-	f.Says(err, "has 4 lanes")
-	f.Migrate()
-	after := f.Inspect()
-	after.Identity = before.Identity
-	f.Is("inspection", after, before)
-	f.Is("the epoch rose", f.Claim(1, "me").Epoch > stale.Epoch, true)
-	f.Claim(lanes-1, "me")
 }
 
 // TestOlderAndNewerSchema works on schema 3, with its grants, and on a later schema that
@@ -122,7 +91,7 @@ func TestOlderAndNewerSchema(t *testing.T) {
 		}
 		has(f.DB, 3)
 		f.views()
-		f.Is("class", sqlserver.New().Classify(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour)), dialect.Missing)
+		f.HasClass(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour), dialect.Missing)
 
 		// The producer's grants are the same in both schemas.
 		producer, err := as(t, d)(t.Context(), f.Tables, conformance.Producer)
@@ -130,7 +99,7 @@ func TestOlderAndNewerSchema(t *testing.T) {
 		defer producer.Close()
 		has(producer, 3)
 		_, err = f.Store.Migrate(t.Context(), producer)
-		f.Says(err, "_producer] may not migrate schema {schema}")
+		f.Says(err, "_pro] may not migrate schema {schema}")
 
 		f.Is("migrate", fmt.Sprint(f.Store.Migrate(t.Context(), f.DB)), "[4 5] <nil>")
 		has(producer, 5)
@@ -146,7 +115,7 @@ func TestOtherUniqueKey(t *testing.T) {
 		refused := func(topic string) {
 			err := f.TryInsert(storetest.Message(topic, ""))
 			f.Says(err, "other than the id's")
-			f.Is("class", sqlserver.New().Classify(err), dialect.Other)
+			f.HasClass(err, dialect.Other)
 		}
 		f.Insert(storetest.Message("first", ""))
 		f.reseed("{ready}", 0)
@@ -156,18 +125,11 @@ func TestOtherUniqueKey(t *testing.T) {
 	})
 }
 
-// TestForeignKey expects a warning, and a typed error for the referenced message.
 func TestForeignKey(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		f.Insert(storetest.Message("held", ""))
-		f.Exec(`CREATE TABLE {schema}.[event] (id binary(16) NOT NULL CONSTRAINT [mine] REFERENCES {ready} (id))`)
-		defer f.Exec(`DROP TABLE {schema}.[event]`)
-		f.Exec(`INSERT INTO {schema}.[event] (id) SELECT id FROM {ready}`)
-		f.Says(f.Inspect().Warnings, "foreign key [mine] references {ready}")
-		f.Is("problems", f.Inspect().Problems, "[]")
-		_, err := f.Store.Settle(t.Context(), f.DB, f.Claim(1, "me"), time.Hour, dialect.Settlement{Published: f.Refs("held")})
-		f.Is("constraint", errors.Is(err, dialect.ErrConstraint), true)
-		f.Is("class", sqlserver.New().Classify(err), dialect.Other)
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.Exec(`CREATE TABLE {schema}.{name:event} (id binary(16) NOT NULL CONSTRAINT [mine] REFERENCES {ready} (id))`)
+		defer f.Exec(`DROP TABLE {schema}.{name:event}`)
+		f.CheckForeignKey("foreign key [mine] references {ready}")
 	})
 }
 
@@ -182,15 +144,4 @@ func TestRowSecurity(t *testing.T) {
 		}
 		f.Says(f.Inspect().Warnings, "policy [tenants] filters {ready}")
 	})
-}
-
-func TestLostID(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.lostID() }) }
-
-func (f *fixture) lostID() {
-	f.OK(f.Store.(sqlstore.Identifier).SetID(f.Context(), f.DB, [16]byte{15: 1}))
-	f.Says(f.Inspect().Identity, "00000000000000000000000000000001", f.Tables.Schema)
-	f.Exec(`UPDATE {meta} SET outbox_id = NULL`)
-	f.Says(f.Inspect().Warnings, "has no id")
-	f.Migrate()
-	f.Is("restored", f.Inspect().Identity != "", true)
 }

@@ -69,7 +69,8 @@ func TestEveryStatementRuns(t *testing.T) {
 		executed = append(executed, text)
 	})()
 	f.Migrate()
-	for _, part := range []func(){f.everything, f.CheckLongExcept, f.requeues, f.revisions, f.views, f.CheckRoster, f.counters, f.emptied, f.lostID} {
+	emptied := func() { f.CheckEmptied("TRUNCATE TABLE") }
+	for _, part := range []func(){f.everything, f.CheckLongExcept, f.requeues, f.revisions, f.views, f.CheckRoster, f.counters, emptied, f.CheckLostID} {
 		part()
 		f.Clear()
 	}

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/dialect"
 )
 
 // Of replaces each quoted name in text with a placeholder and also returns the names. A
@@ -26,7 +28,7 @@ func Of(text string, opening, closing byte) (skeleton string, names []string, er
 			}
 			name.WriteByte(rest[i])
 		}
-		return "", "", fmt.Errorf("%q does not end after %q", end, b.String())
+		return "", "", fmt.Errorf("no closing %q after %q", end, b.String())
 	}
 	for text != "" {
 		switch c := text[0]; {
@@ -57,10 +59,10 @@ func Of(text string, opening, closing byte) (skeleton string, names []string, er
 	return b.String(), names, nil
 }
 
-// Fuzz checks that any accepted schema and prefix change only the names in the
-// statements. render returns all statements for tables, or false if it rejects the
-// names. equal compares a name with the expected one.
-func Fuzz(f *testing.F, opening, closing byte, render func(schema, prefix string) (text string, ok bool), equal func(got, want string) bool) {
+// Fuzz checks that any schema and prefix that d accepts change only the names in the
+// statements. quotes holds the opening and the closing character of a name, and render returns
+// all statements of a store. equal, if set, replaces the exact comparison of names.
+func Fuzz(f *testing.F, d dialect.Dialect, quotes string, render func(dialect.Store) string, equal func(got, want string) bool) {
 	f.Helper()
 	for _, name := range Names {
 		f.Add("", name)
@@ -69,11 +71,11 @@ func Fuzz(f *testing.F, opening, closing byte, render func(schema, prefix string
 	const plainSchema, plainPrefix = "THE_SCHEMA", "THE_PREFIX"
 	bind := func(tb testing.TB, schema, prefix string) (text string, names []string, ok bool) {
 		tb.Helper()
-		statements, ok := render(schema, prefix)
-		if !ok {
+		store, err := d.Bind(dialect.Tables{Schema: schema, Prefix: prefix, Lanes: 3})
+		if err != nil {
 			return "", nil, false
 		}
-		text, names, err := Of(statements, opening, closing)
+		text, names, err = Of(render(store), quotes[0], quotes[1])
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -87,7 +89,7 @@ func Fuzz(f *testing.F, opening, closing byte, render func(schema, prefix string
 		want, plainNames, _ := bind(t, plain, plainPrefix)
 		got, names, ok := bind(t, schema, prefix)
 		if !ok {
-			return // they are refused
+			return // Bind refuses the names
 		}
 		if got != want || len(names) != len(plainNames) {
 			t.Fatalf("schema %q and prefix %q change more than names:\n%s", schema, prefix, got)
@@ -99,15 +101,12 @@ func Fuzz(f *testing.F, opening, closing byte, render func(schema, prefix string
 			case name == plainSchema:
 				name = schema
 			}
-			if !equal(names[i], name) {
+			if names[i] != name && (equal == nil || !equal(names[i], name)) {
 				t.Errorf("name %d is %q, want %q", i, names[i], name)
 			}
 		}
 	})
 }
-
-// Same compares names case-sensitively.
-func Same(got, want string) bool { return got == want }
 
 // Names lists names that often break quoting.
 var Names = []string{

@@ -20,10 +20,10 @@ func TestOf(t *testing.T) {
 	} {
 		got, names, err := skeleton.Of(test.text, '"', '"')
 		if got != test.want || !slices.Equal(names, test.names) || (err != nil) != (test.want == "") {
-			t.Errorf("%s: %q, %q, %v", test.text, got, names, err)
+			t.Errorf("Of(%q) = %q, %q, %v, want %q, %q", test.text, got, names, err, test.want, test.names)
 		}
 	}
 	if got, names, err := skeleton.Of("[a]]b]", '[', ']'); got != "NAME" || names[0] != "a]b" || err != nil {
-		t.Errorf("%q %q %v", got, names, err)
+		t.Errorf("Of with brackets = %q, %q, %v, want one name, a]b", got, names, err)
 	}
 }

@@ -63,12 +63,12 @@ func LanesOf(list []dialect.Candidate) (lanes []int) {
 	return lanes
 }
 
-// Migrate creates or upgrades the tables.
-func (f *Fixture) Migrate() {
+// Migrate creates or upgrades the tables, and returns the versions that it applied.
+func (f *Fixture) Migrate() []int {
 	f.Helper()
-	if _, err := f.Store.Migrate(f.Context(), f.DB); err != nil {
-		f.Fatal(err)
-	}
+	applied, err := f.Store.Migrate(f.Context(), f.DB)
+	f.OK(err)
+	return applied
 }
 
 // Inspect inspects the tables.

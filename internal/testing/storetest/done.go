@@ -115,11 +115,34 @@ func testPurge(f *Fixture) {
 	f.Is("none so old", purge(24*time.Hour, 9), 0)
 	left, unlock := "[3 4 5 6]", func() error { return nil }
 	if f.hasRowLocks() {
-		left, unlock = "[1 4 5 6]", f.lock(`UPDATE {done} SET attempts = attempts WHERE pos = 1`).Rollback
+		left, unlock = "[1 4 5 6]", f.Lock(`UPDATE {done} SET attempts = attempts WHERE pos = 1`).Rollback
 	}
 	f.Is("two", purge(0, 2), 2)
 	f.Is("left", f.List(`SELECT pos FROM {done} {no lock} ORDER BY pos`), left)
 	f.OK(unlock())
 	f.Is("three", purge(5*time.Hour-time.Minute, 9), 3)
 	f.Is("left", f.List(`SELECT pos FROM {done} ORDER BY pos`), []string{"6"})
+}
+
+// CheckPartitionedDone purges and replays in a done table that is partitioned at the start of
+// 2020. It calls arrange, if set, once both partitions have rows.
+func (f *Fixture) CheckPartitionedDone(arrange func()) {
+	f.InsertRun(Key(0), 6)
+	all := f.ReadyTopics()
+	f.Settle(f.Claim(1, "me"), f.published(0, len(all)))
+	f.Exec(`UPDATE {done} SET done_at = '2019-01-01' WHERE pos <= 3`)
+	if arrange != nil {
+		arrange()
+	}
+	n, err := f.Store.Purge(f.Context(), f.DB, 0, 2)
+	f.OK(err)
+	f.Is("purged", n, 2)
+	f.Is("left", f.List(`SELECT topic FROM {done} ORDER BY done_at, pos`), all[2:])
+	var cursor *dialect.Cursor
+	for _, want := range []int{3, 1} {
+		n, cursor, err = f.Store.Replay(f.Context(), f.DB, dialect.Filter{All: true}, cursor, 3)
+		f.OK(err)
+		f.Is("replayed", n, want)
+	}
+	f.Is("ready", f.ReadyTopics(), all[2:])
 }

@@ -62,6 +62,7 @@ var defaultWords = []string{
 	"{skip locked}", "FOR UPDATE SKIP LOCKED",
 	"{no lock}", "", // a table hint to read locked rows
 	"{record step 9}", "UPDATE {meta} SET step = 9",
+	"{thing}", "{schema}.{name:thing}", // see Cause
 	// An extra column that parked rows need unless they are scheduled.
 	"{, extra}", "", "{, value}", "", "{, extra = value}", "",
 }
@@ -69,6 +70,9 @@ var defaultWords = []string{
 // SQL fills the engine's words and the table names into text.
 func (f *Fixture) SQL(text string) string {
 	text = strings.NewReplacer(slices.Concat(f.Engine.Words, defaultWords)...).Replace(text)
+	if f.Tables.Schema == "" {
+		text = strings.ReplaceAll(text, "{schema}.", "")
+	}
 	if f.Engine.Rewrite != nil {
 		text = f.Engine.Rewrite(text)
 	}

@@ -146,8 +146,7 @@ func (f *Fixture) Everything() {
 	f.checkInbox()
 	f.checkRevisions()
 	f.CheckRoster()
-	found := f.Inspect()
-	f.Is("version, lanes, problems", []any{found.Version, found.Lanes, found.Problems}, []any{len(f.Store.Steps()), Lanes, "[]"})
+	f.checkCurrent()
 }
 
 func (f *Fixture) checkInbox() {

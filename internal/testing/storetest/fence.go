@@ -82,7 +82,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 				f.Clear()
 				write := f.Writes(f.PrepareWrites())[name]
 				before := f.State()
-				thief := f.lock(`UPDATE {lane} SET epoch = epoch + 1, owner = {arg} WHERE lane = 1`, Text("thief"))
+				thief := f.Lock(`UPDATE {lane} SET epoch = epoch + 1, owner = {arg} WHERE lane = 1`, Text("thief"))
 
 				c := f.start(f.insist(write))
 				f.Is("waits", f.waits(c, thief), true)
@@ -156,7 +156,7 @@ func (f *Fixture) RaceClaims() {
 // can claim its lane again.
 func testClaimDoesNotWait(f *Fixture) {
 	if f.hasRowLocks() {
-		tx, db := f.lock(`UPDATE {lane} SET epoch = epoch WHERE lane = 1`), f.DB
+		tx, db := f.Lock(`UPDATE {lane} SET epoch = epoch WHERE lane = 1`), f.DB
 		if f.Engine.Patient != nil {
 			db = f.Open(f.Engine.Patient(f.DSN))
 		}

@@ -59,12 +59,10 @@ func (f *Fixture) Open(dsn string) *sql.DB {
 // Bind sets Store from Tables.
 func (f *Fixture) Bind() {
 	f.Helper()
-	store, err := f.Engine.Dialect.Bind(f.Tables)
-	f.OK(err)
+	f.Store = Bound(f, f.Engine.Dialect, f.Tables)
 	if f.change != nil {
-		f.change(store)
+		f.change(f.Store)
 	}
-	f.Store = store
 }
 
 // Begin starts a transaction that rolls back when the test ends.
@@ -88,11 +86,32 @@ func (f *Fixture) subtest(name string, test func(*Fixture)) {
 		test(f)
 		return
 	}
-	t.Run(name, func(t *testing.T) {
-		g := *f
-		g.TB = t
-		test(&g)
-	})
+	t.Run(name, func(t *testing.T) { test(f.in(t)) })
+}
+
+// in returns a copy of the fixture for a subtest.
+func (f *Fixture) in(tb testing.TB) *Fixture { //nolint:thelper // it reports nothing
+	g := *f
+	g.TB = tb
+	return &g
+}
+
+// withLanes returns a copy of the fixture whose store is set to n lanes.
+func (f *Fixture) withLanes(n int) *Fixture {
+	f.Helper()
+	g := *f
+	g.Tables.Lanes = n
+	g.Bind()
+	return &g
+}
+
+// Script runs statements as they are, without filling in words or names.
+func (f *Fixture) Script(statements ...string) {
+	f.Helper()
+	for _, text := range statements {
+		_, err := f.plain().ExecContext(f.Context(), text)
+		f.OK(err)
+	}
 }
 
 // Exec runs a statement.
@@ -103,8 +122,8 @@ func (f *Fixture) Exec(text string, args ...any) {
 	}
 }
 
-// lock runs a statement in a new transaction and leaves it open.
-func (f *Fixture) lock(text string, args ...any) *sql.Tx {
+// Lock runs a statement in a new transaction and leaves it open.
+func (f *Fixture) Lock(text string, args ...any) *sql.Tx {
 	f.Helper()
 	tx := f.Begin()
 	_, err := tx.ExecContext(f.Context(), f.SQL(text), f.args(args...)...)
@@ -183,4 +202,10 @@ func (f *Fixture) Says(got any, parts ...string) {
 			f.Fatalf("got %v, want it to say %q", got, part)
 		}
 	}
+}
+
+// HasClass fails the test unless the engine puts err into the class want.
+func (f *Fixture) HasClass(err error, want dialect.Class) {
+	f.Helper()
+	f.Is(fmt.Sprintf("class of %v (%[1]T)", err), f.Engine.Dialect.Classify(err), want)
 }

@@ -313,7 +313,7 @@ func testEraseBesideOperators(f *Fixture) {
 	f.Clear()
 	f.Insert(private("a", key))
 	f.Park(f.Claim(1, "me"), true, "a")
-	holder := f.lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
+	holder := f.Lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
 	erased := make(chan error, 1)
 	go func(s *sqlkey.Search) {
 		_, err := s.Erase(f.Context())

@@ -113,7 +113,7 @@ func testOtherLanesLocked(f *Fixture) {
 	f.PrepareWrites()
 	f.setLanes(mine, mine)
 	ctx, writes := f.Context(), f.Writes(mine)
-	holder := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane IN (0, 2)`)
+	holder := f.Lock(`UPDATE {lane} SET served_at = {now} WHERE lane IN (0, 2)`)
 	f.Is("claimed", f.passes(holder, func() (bool, error) {
 		_, ready := f.Store.Ready(ctx, f.DB, 1, 0, dialect.Limit{Rows: 9})
 		_, due := f.Store.Due(ctx, f.DB, 1, dialect.Limit{Rows: 9})
@@ -131,7 +131,7 @@ func testReleaseWaits(f *Fixture) {
 	f.needRowLocks()
 	f.setLanes(mine, mine)
 	before := f.otherLanes()
-	holder := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
+	holder := f.Lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
 	c := f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), f.DB, mine) }))
 	f.Is("waits", f.waits(c, holder), true)
 	f.OK(holder.Commit())
@@ -140,7 +140,7 @@ func testReleaseWaits(f *Fixture) {
 
 	// A pool that hides its sessions may get another isolation level.
 	lease := f.Claim(1, "you")
-	thief := f.lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
+	thief := f.Lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
 	c = f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), struct{ dialect.DB }{f.DB}, lease) }))
 	f.Is("waits", f.waits(c, thief), true)
 	f.OK(thief.Commit())

@@ -107,7 +107,7 @@ func testOperatorWaitsForTheLane(f *Fixture) {
 	lease := f.Claim(1, "me")
 	f.Park(lease, true, a+".1")
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".2")})
-	first := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
+	first := f.Lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
 	c := f.start(f.insist(func() (bool, error) {
 		_, err := f.Store.Discard(context.WithoutCancel(f.Context()), f.DB, dialect.Filter{All: true}, 9)
 		return true, err

@@ -1,7 +1,9 @@
 package storetest
 
 import (
+	"errors"
 	"fmt"
+	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -30,10 +32,7 @@ func testDuplicates(f *Fixture) {
 	f.Insert(ready, scheduled)
 	for _, batch := range [][]dialect.Message{{ready}, {scheduled}, {Message("x", ""), ready}, {Message("x", ""), Message("y", ""), scheduled}} {
 		tx := f.Begin()
-		err := f.Store.Insert(f.Context(), tx, batch)
-		if got := f.Engine.Dialect.Classify(err); got != dialect.Duplicate {
-			f.Errorf("%v is %v", err, got)
-		}
+		f.HasClass(f.Store.Insert(f.Context(), tx, batch), dialect.Duplicate)
 		f.OK(tx.Rollback())
 	}
 	f.Is("ready", f.ReadyTopics(), []string{"ready"})
@@ -45,4 +44,41 @@ func testDuplicates(f *Fixture) {
 		f.Insert(ready)
 	}
 	f.Is("parked", f.Parked(), []string{"ready:dead", "ready:dead", "ready:dead", "scheduled:scheduled"})
+}
+
+// BenchmarkRevise commits one message per transaction over many keys: without a revision, with
+// the next one, and with a given one. Each key has had a revision before.
+func BenchmarkRevise(b *testing.B, unmigrated func(testing.TB) *Fixture) {
+	const keys = 1000
+	for _, how := range []string{"Plain", "Next", "Given"} {
+		b.Run(how, func(b *testing.B) {
+			f := unmigrated(b).withLanes(16)
+			f.Migrate()
+			commit := func(n int) {
+				m := Message("orders", fmt.Sprint("order-", n%keys))
+				m.Lane = dialect.LaneOfKey(m.KeyHash.V, f.Tables.Lanes)
+				if how == "Plain" {
+					f.OK(f.TryInsert(m))
+					return
+				}
+				run := dialect.Run{Key: m.Key.V, KeyHash: m.KeyHash.V, Messages: []int{0}}
+				if how == "Given" {
+					run.First = int64(n/keys) + 1
+				}
+				tx, err := f.DB.BeginTx(b.Context(), nil)
+				f.OK(err)
+				refusal, err := f.Store.(dialect.Reviser).Revise(b.Context(), tx, []dialect.Message{m}, []dialect.Run{run})
+				if err = errors.Join(err, tx.Commit()); err != nil || refusal != nil {
+					b.Fatalf("Revise returned the refusal %v and the error %v, want neither", refusal, err)
+				}
+			}
+			n := 0
+			for ; n < keys; n++ {
+				commit(n)
+			}
+			for ; b.Loop(); n++ {
+				commit(n)
+			}
+		})
+	}
 }

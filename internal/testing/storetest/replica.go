@@ -10,6 +10,6 @@ func (f *Fixture) CheckReadsRefuse(replica dialect.DB, remedy string) {
 	_, due := f.Store.Due(f.Context(), replica, 1, dialect.Limit{Rows: 9})
 	for _, err := range []error{ready, due} {
 		f.Says(err, remedy)
-		f.Is("class", f.Engine.Dialect.Classify(err), dialect.ReadOnly)
+		f.HasClass(err, dialect.ReadOnly)
 	}
 }

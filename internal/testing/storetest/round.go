@@ -258,7 +258,7 @@ func (f roundFixture) locks() {
 		return
 	}
 	lanes := []dialect.Delivered{delivered(0, f.Ref("low")), delivered(1, f.Ref("a")), delivered(2, f.Refs("p", "q")...)}
-	holder := f.lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
+	holder := f.Lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
 	f.OK(f.Store.Insert(f.Context(), holder, []dialect.Message{in(2, "open")}))
 	var settled []int
 	f.passes(holder, func() (_ bool, err error) {

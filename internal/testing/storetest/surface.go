@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
 // testSurface checks that messages surface in due order and keep created_at, and that one
@@ -54,7 +55,7 @@ func SurfaceSkipsOpenProducer(f *Fixture) {
 	lease := f.Claim(1, "me")
 	surface := func(want string) {
 		f.Helper()
-		ctx, cancel := context.WithTimeout(f.Context(), patience)
+		ctx, cancel := context.WithTimeout(f.Context(), await.Patience)
 		defer cancel()
 		moved, ok, err := f.Store.Surface(ctx, f.DB, lease, 9)
 		f.OK(err)

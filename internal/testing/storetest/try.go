@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
 // A failure is the first complaint of a test.
@@ -17,10 +19,8 @@ type failure struct {
 
 // try runs test and returns its failure instead of reporting it.
 func (f *Fixture) try(test func(*Fixture)) *failure {
-	ctx, cancel := context.WithTimeout(f.Context(), patience)
+	ctx, cancel := context.WithTimeout(f.Context(), await.Patience)
 	tb := &trial{TB: f.TB, ctx: ctx}
-	g := *f
-	g.TB = tb
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -29,7 +29,7 @@ func (f *Fixture) try(test func(*Fixture)) *failure {
 				tb.failure = &failure{text: fmt.Sprint("panic: ", p)}
 			}
 		}()
-		test(&g)
+		test(f.in(tb))
 	}()
 	<-ended
 	if tb.failure != nil {

@@ -6,24 +6,23 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
-// patience bounds a hang.
-const patience = 3 * time.Minute
-
-// Await waits until done returns true.
+// Await waits until done reports true. It checks no more often than the engine allows.
 func (f *Fixture) Await(what string, done func() bool) {
 	f.Helper()
-	for deadline := time.Now().Add(patience); !done(); {
-		if time.Now().After(deadline) {
-			f.Fatalf("timed out waiting for: %s", what)
+	await.True(f, what, func() bool {
+		if done() {
+			return true
 		}
 		select {
 		case <-f.needless:
-			return
-		case <-time.After(max(f.Engine.PollEvery, 2*time.Millisecond)):
+			return true
+		case <-time.After(f.Engine.PollEvery):
+			return false
 		}
-	}
+	})
 }
 
 // A call runs beside the test.
@@ -44,15 +43,21 @@ func (f *Fixture) start(do func() (bool, error)) *call {
 	return c
 }
 
-// result waits for a call and requires it to have no error.
-func (f *Fixture) result(c *call) bool {
+// errorOf waits for a call and returns its error.
+func (f *Fixture) errorOf(c *call) error {
 	f.Helper()
 	select {
 	case <-c.done:
-	case <-time.After(patience):
-		f.Fatal("the call does not return")
+	case <-time.After(await.Patience):
+		f.Fatalf("the call has not returned after %v", await.Patience)
 	}
-	f.OK(c.err)
+	return c.err
+}
+
+// result waits for a call and requires it to have no error.
+func (f *Fixture) result(c *call) bool {
+	f.Helper()
+	f.OK(f.errorOf(c))
 	return c.ok
 }
 
@@ -87,7 +92,7 @@ func (f *Fixture) passes(holder *sql.Tx, do func() (bool, error)) bool {
 func (f *Fixture) insist(do func() (bool, error)) func() (bool, error) {
 	ctx := f.Context()
 	return func() (bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, await.Patience)
 		defer cancel()
 		for {
 			if ok, err := do(); err == nil || f.Engine.Dialect.Classify(err) != dialect.Conflict || ctx.Err() != nil {

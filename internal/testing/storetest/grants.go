@@ -1,0 +1,228 @@
+package storetest
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+)
+
+// As opens a pool for a user that has only the privileges that schema/grants.sql gives to roles.
+type As = func(ctx context.Context, tables dialect.Tables, roles ...conformance.Role) (*sql.DB, error)
+
+// Users says how an engine creates users.
+type Users struct {
+	// Create and Drop are statements in which {user} and {password} stand for a user's name and password.
+	Create, Drop []string
+	// Quote, if set, quotes the name of a user.
+	Quote func(string) string
+	// Members reports that the roles exist on the server, and users become their members.
+	// Otherwise a user gets the roles' privileges directly.
+	Members bool
+	// DSN, if set, returns the DSN of a user.
+	DSN func(user, password string, tables dialect.Tables) string
+}
+
+// As returns a function that creates a user for each set of roles, on the server of dsn. The users
+// are dropped when the test ends.
+func (u Users) As(t *testing.T, e *Engine, dsn string) As {
+	t.Helper()
+	admin := (&Fixture{TB: t, Engine: e}).Open(dsn)
+	admin.SetMaxIdleConns(0) // a test may restart the server
+	id, password := Random(), "Pp1"+Random()
+	run := func(ctx context.Context, user string, statements ...string) error {
+		if u.Quote != nil {
+			user = u.Quote(user)
+		}
+		for _, text := range statements {
+			if _, err := admin.ExecContext(ctx, strings.NewReplacer("{user}", user, "{password}", password).Replace(text)); err != nil {
+				return fmt.Errorf("%s: %w", text, err)
+			}
+		}
+		return nil
+	}
+	var mu sync.Mutex
+	users := map[string]bool{}
+	t.Cleanup(func() {
+		for user := range users {
+			for _, text := range u.Drop {
+				// The user's sessions may take a moment to end.
+				await.NoError(t, "the user to be dropped", func(ctx context.Context) error { return run(ctx, user, text) })
+			}
+		}
+	})
+	return func(ctx context.Context, tables dialect.Tables, roles ...conformance.Role) (*sql.DB, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		store, err := e.Dialect.Bind(tables)
+		if err != nil {
+			return nil, err
+		}
+		user := "o_" + id // MySQL allows 32 characters
+		for _, role := range roles {
+			user += "_" + string(role[:3])
+		}
+		if !users[user] {
+			if err := run(ctx, user, u.Create...); err != nil {
+				return nil, err
+			}
+			users[user] = true
+		}
+		if err := run(ctx, user, u.grants(store.(dialect.Granter).Grants(), roles)...); err != nil {
+			return nil, err
+		}
+		if u.DSN != nil {
+			return e.Open(u.DSN(user, password, tables))
+		}
+		return e.Open(dsns.WithUser(dsn, user, password))
+	}
+}
+
+// grants returns the statements that give {user} what script gives to roles.
+func (u Users) grants(script string, roles []conformance.Role) (list []string) {
+	if u.Members {
+		list = []string{script}
+		for _, role := range roles {
+			list = append(list, "GRANT outbox_"+string(role)+" TO {user}")
+		}
+		return list
+	}
+	for statement := range strings.SplitSeq(script, ";\n") {
+		for _, role := range roles {
+			if text, ok := strings.CutSuffix(statement, " TO outbox_"+string(role)); ok {
+				list = append(list, text[strings.LastIndex("\n"+text, "\nGRANT "):]+" TO {user}")
+			}
+		}
+	}
+	return list
+}
+
+// Role returns a copy of the fixture whose store has only the privileges of a role.
+func (f *Fixture) Role(as As, role conformance.Role) *Fixture {
+	f.Helper()
+	db, err := as(f.Context(), f.Tables, role)
+	f.OK(err)
+	f.Cleanup(func() { _ = db.Close() })
+	g := *f
+	g.DB, g.Plain = db, f.plain()
+	return &g
+}
+
+// CheckRoles checks that each role but the consumer can inspect the schema, and that the relay can
+// find a floor. If migrates is true, Migrate must succeed too, with nothing to do.
+func (f *Fixture) CheckRoles(as As, migrates bool) {
+	f.PrepareWrites()
+	for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator} {
+		f.subtest(string(role), func(f *Fixture) {
+			g := f.Role(as, role)
+			if migrates {
+				g.Is("versions applied", g.Migrate(), "[]")
+			}
+			g.checkCurrent()
+			g.Is("warnings", g.Inspect().Warnings, "[]")
+			if sweeper, ok := dialect.As[dialect.Sweeper](g.Store); ok && role == conformance.Relay {
+				_, err := sweeper.Horizon(g.Context(), g.DB, dialect.Floors{})
+				g.OK(err)
+			}
+		})
+	}
+}
+
+// Privileges holds the facts about an engine that [Fixture.CheckPrivileges] needs.
+type Privileges struct {
+	// Tables lists the tables of the fixture's schema, and Columns those columns of one that an
+	// UPDATE can set.
+	Tables  []string
+	Columns func(table string) []string
+	// Insert, Index and Trigger are formats of statements on a table.
+	Insert, Index, Trigger string
+	// Denied reports whether a statement failed for lack of a privilege.
+	Denied func(error) bool
+	// Want replaces entries of privileges.
+	Want map[string]string
+}
+
+// privileges lists what a role may do with a table.
+var privileges = map[string]string{
+	"producer ready": "INSERT", "producer parked": "INSERT", "producer revision": "SELECT INSERT UPDATE",
+	"producer lane": "SELECT", "producer meta": "SELECT",
+
+	"relay ready": "SELECT INSERT DELETE", "relay parked": "SELECT INSERT UPDATE DELETE", "relay done": "SELECT INSERT DELETE",
+	"relay lane": "SELECT UPDATE", "relay meta": "SELECT UPDATE(purge_at)", "relay relay": "SELECT INSERT UPDATE DELETE",
+
+	"operator ready": "SELECT INSERT", "operator parked": "SELECT UPDATE DELETE", "operator audit": "SELECT INSERT",
+	"operator done": "SELECT INSERT UPDATE(headers payload reason) DELETE",
+	"operator lane": "SELECT UPDATE(owner)", "operator meta": "SELECT", "operator relay": "SELECT",
+
+	"consumer inbox": "SELECT INSERT DELETE", "consumer progress": "SELECT INSERT UPDATE",
+}
+
+// CheckPrivileges tries every kind of statement on every table as each role. Only those that the
+// role needs may succeed.
+func (f *Fixture) CheckPrivileges(as As, p Privileges) {
+	want, got := maps.Clone(privileges), map[string]string{}
+	maps.Copy(want, p.Want)
+	for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator, conformance.Consumer} {
+		g := f.Role(as, role)
+		if role == conformance.Producer {
+			_, err := g.Store.Purge(g.Context(), g.DB, time.Hour, 1)
+			g.Says(err, "`outbox schema --grants`")
+		}
+		may := func(statement string) bool {
+			tx := g.Begin()
+			defer tx.Rollback()
+			_, err := tx.ExecContext(g.Context(), g.SQL(statement))
+			return !p.Denied(err)
+		}
+		f.Is(string(role)+" may create a table", may(`CREATE TABLE {schema}.extra (x integer)`), false)
+		for _, name := range p.Tables {
+			short := strings.TrimPrefix(strings.TrimPrefix(name, f.Tables.Prefix), "_")
+			if short == "" {
+				short = "ready"
+			}
+			if kinds := p.allowed(may, "{"+short+"}", p.Columns(name), f.Engine.Quote); kinds != "" {
+				got[string(role)+" "+short] = kinds
+			}
+		}
+	}
+	f.Is("privileges", got, want)
+}
+
+// allowed returns the kinds of statement that may run on a table, in the form of privileges.
+func (p Privileges) allowed(may func(string) bool, table string, columns []string, quote func(string) string) string {
+	var kinds, updatable []string
+	for _, column := range slices.Sorted(slices.Values(columns)) {
+		if may("UPDATE " + table + " SET " + quote(column) + " = DEFAULT WHERE 1 = 0") {
+			updatable = append(updatable, column)
+		}
+	}
+	for _, s := range [][2]string{
+		{"SELECT", "SELECT 1 FROM %s WHERE 1 = 0"},
+		{"INSERT", p.Insert},
+		{"UPDATE", ""},
+		{"DELETE", "DELETE FROM %s WHERE 1 = 0"},
+		{"TRUNCATE", "TRUNCATE %s"},
+		{"ALTER", "ALTER TABLE %s ADD extra integer"},
+		{"DROP", "DROP TABLE %s"},
+		{"INDEX", p.Index},
+		{"TRIGGER", p.Trigger},
+	} {
+		switch kind := s[0]; {
+		case kind == "UPDATE" && len(updatable) == len(columns), kind != "UPDATE" && may(fmt.Sprintf(s[1], table)):
+			kinds = append(kinds, kind)
+		case kind == "UPDATE" && len(updatable) > 0:
+			kinds = append(kinds, "UPDATE("+strings.Join(updatable, " ")+")")
+		}
+	}
+	return strings.Join(kinds, " ")
+}

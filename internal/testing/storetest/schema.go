@@ -1,0 +1,213 @@
+package storetest
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+)
+
+// Schema holds the facts about an engine that the tests of its schema need. Its maps add to the
+// shared cases, or replace those of the same name.
+type Schema struct {
+	// Unmigrated returns a fixture without tables.
+	Unmigrated func(*testing.T) *Fixture
+	// Create creates the fixture's schema. It is empty if Unmigrated does.
+	Create string
+	// Catalog lists the objects in the fixture's schema.
+	Catalog func(*Fixture) []string
+	// Apply, if set, runs the script of a step as the engine's own client does.
+	Apply func(f *Fixture, script string)
+	// Everything is [Fixture.Everything] plus the engine's own checks.
+	Everything func(*Fixture)
+
+	// Truncate, if set, replaces "TRUNCATE TABLE".
+	Truncate string
+	// Unlocked, if set, is a query that returns 1 when no session holds the migration's lock.
+	Unlocked string
+	// Partition, if set, partitions the done table so that no partition takes today's rows.
+	Partition []string
+	Damages   map[string]Damage
+	Plain     PlainSQL
+
+	// Names are tables with odd names. A schema's name grows by 12 random bytes.
+	Names map[string]dialect.Tables
+	// Renamed, if set, prepares the schema of a fixture that has got one of Names.
+	Renamed func(*Fixture)
+
+	// Skip gives the reasons to skip entries of Damages and Names.
+	Skip map[string]string
+}
+
+// Run tests migration, inspection and the tables' constraints.
+func (s Schema) Run(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"Migrate", s.testMigrate},
+		{"ByHand", s.testByHand},
+		{"Upgrade", s.testUpgrade},
+		{"Damage", s.testDamage},
+		{"Emptied", func(t *testing.T) { s.migrated(t).CheckEmptied(cmp.Or(s.Truncate, "TRUNCATE TABLE")) }},
+		{"LostID", func(t *testing.T) { s.migrated(t).CheckLostID() }},
+		{"ArchiveMissing", s.testArchiveMissing},
+		{"PlainInsert", s.testPlainInsert},
+		{"PlainLanes", s.testPlainLanes},
+		{"Names", s.testNames},
+	} {
+		t.Run(test.name, test.run)
+	}
+}
+
+func (s Schema) migrated(t *testing.T) *Fixture {
+	t.Helper()
+	f := s.Unmigrated(t)
+	f.Migrate()
+	return f
+}
+
+// byHand returns a fixture whose first n steps ran without Migrate.
+func (s Schema) byHand(t *testing.T, n int) *Fixture {
+	t.Helper()
+	f := s.Unmigrated(t)
+	if s.Create != "" {
+		f.Exec(s.Create)
+	}
+	for _, step := range f.Store.Steps()[:min(n, len(f.Store.Steps()))] {
+		if s.Apply != nil {
+			s.Apply(f, step.SQL)
+		} else {
+			f.Script(step.SQL)
+		}
+	}
+	return f
+}
+
+// each runs a subtest for each shared case and each of the engine's own.
+func each[C any](t *testing.T, shared, own map[string]C, skip map[string]string, test func(*testing.T, C)) {
+	all := maps.Clone(shared)
+	maps.Copy(all, own)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		t.Run(name, func(t *testing.T) {
+			if reason, ok := skip[name]; ok {
+				t.Skip(reason)
+			}
+			test(t, all[name])
+		})
+	}
+}
+
+// testMigrate migrates an empty database twice.
+func (s Schema) testMigrate(t *testing.T) {
+	f := s.Unmigrated(t)
+	found := f.Inspect()
+	f.Is("version, lanes and problems without tables", []any{found.Version, found.Lanes, found.Problems}, "[0 0 []]")
+	f.Is("versions applied", f.Migrate(), f.versions())
+	f.Is("versions applied again", f.Migrate(), "[]")
+	f.checkCurrent()
+}
+
+// testByHand runs the steps as an administrator would. Migrate then has nothing to do.
+func (s Schema) testByHand(t *testing.T) {
+	want := s.migrated(t)
+	f := s.byHand(t, len(want.versions()))
+	f.Is("objects", s.Catalog(f), s.Catalog(want))
+	f.Is("has an identity", f.Inspect().Identity != "", true)
+	f.Is("versions applied", f.Migrate(), "[]")
+	s.Everything(f)
+}
+
+// testUpgrade checks that an upgrade from version 1 ends in the same schema as a new outbox.
+func (s Schema) testUpgrade(t *testing.T) {
+	f := s.byHand(t, 1)
+	f.CheckUpgrade(1)
+	f.Is("objects", s.Catalog(f), s.Catalog(s.migrated(t)))
+	f.checkRevisions()
+}
+
+// A Damage is a fault in an outbox or its session, and what the store says about it. In Problem
+// and Refusal, " ... " stands for any text.
+type Damage struct {
+	SQL     string   // causes the fault
+	Options []string // are added to the DSN, as pairs of name and value
+	Lanes   int      // if set, is the store's number of lanes
+	Message bool     // a message is waiting
+	Problem string   // is the only problem that Inspect reports, if any
+	Refusal string   // if set, is the error of Migrate, which must change nothing
+}
+
+var damages = map[string]Damage{
+	"OtherLanes":   {Lanes: 5, Refusal: "has 4 lanes and lanes is set to 5: set it to 4"},
+	"NewerVersion": {SQL: `UPDATE {meta} SET version = 99`, Refusal: "version 99"},
+	"NoInbox":      {SQL: `DROP TABLE {inbox}`, Problem: "{inbox} is missing", Refusal: "{inbox} missing"},
+	"NoProgress":   {SQL: `DROP TABLE {progress}`, Problem: "{progress} is missing", Refusal: "{progress} missing"},
+	"NoLanes":      {SQL: `DROP TABLE {lane}`, Problem: "{lane} is missing", Refusal: "{lane} missing"},
+	"NoMeta":       {SQL: `DROP TABLE {meta}`, Problem: "{meta} is missing"},
+	"NoMetaInUse":  {SQL: `DROP TABLE {meta}`, Message: true, Problem: "{meta} is missing", Refusal: "{meta} missing"},
+	"NoMetaRow":    {SQL: `DELETE FROM {meta}`, Problem: "{meta} is empty ... outbox migrate"},
+	"NoMetaRowInUse": {
+		SQL: `DELETE FROM {meta}`, Message: true, Problem: "{meta} is empty", Refusal: "{meta} is empty",
+	},
+	"NoLaneRow":  {SQL: `DELETE FROM {lane} WHERE lane = 2`, Problem: "1 of 4 lanes have no row"},
+	"LaneBeyond": {SQL: `INSERT INTO {lane} (lane) VALUES (4)`, Problem: "beyond the schema's 4 lanes"},
+}
+
+func (s Schema) testDamage(t *testing.T) {
+	each(t, damages, s.Damages, s.Skip, func(t *testing.T, d Damage) {
+		f := s.migrated(t)
+		if d.Message {
+			f.InsertRun(Key(0), 1)
+		}
+		if d.SQL != "" {
+			f.Exec(d.SQL)
+		}
+		f = f.withLanes(cmp.Or(d.Lanes, Lanes))
+		if d.Options != nil {
+			f.DB = f.Open(dsns.With(f.DSN, d.Options...))
+		}
+		if d.Refusal != "" {
+			before := s.Catalog(f)
+			applied, err := f.Store.Migrate(f.Context(), f.DB)
+			f.Says(err, strings.Split(d.Refusal, " ... ")...)
+			f.Is("versions applied", applied, "[]")
+			f.Is("objects after the refusal", s.Catalog(f), before)
+			f.Await("the migration's lock to be free", func() bool { return s.Unlocked == "" || f.Count(s.Unlocked) == 1 })
+			if strings.HasPrefix(err.Error(), f.Engine.Dialect.Name()) {
+				t.Errorf("the error %q starts with the engine's name, which the caller adds", err)
+			}
+		}
+		problems := f.Inspect().Problems
+		if want := min(len(d.Problem), 1); len(problems) != want {
+			t.Fatalf("got the problems %q, want %d", problems, want)
+		}
+		f.Says(problems, strings.Split(d.Problem, " ... ")...)
+	})
+}
+
+// testArchiveMissing checks that a missing archive is classified as Missing, and that messages
+// can still be settled without it.
+func (s Schema) testArchiveMissing(t *testing.T) {
+	f := s.migrated(t)
+	f.InsertRun(Key(0), 2)
+	lease, settlement := f.Claim(1, "me"), f.published(0, 2)
+	for _, statements := range [][]string{s.Partition, {`DROP TABLE {done}`}} {
+		if statements == nil {
+			continue
+		}
+		for _, text := range statements {
+			f.Exec(text)
+		}
+		_, err := f.Store.Settle(f.Context(), f.DB, lease, time.Hour, settlement)
+		f.HasClass(err, dialect.Missing)
+		f.Is("ready messages", len(f.ReadyTopics()), 2)
+	}
+	settlement.Archive = false
+	f.Settle(lease, settlement)
+	f.Is("ready messages", len(f.ReadyTopics()), 0)
+}
