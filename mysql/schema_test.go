@@ -7,7 +7,8 @@ import (
 	"github.com/outbox-suite/outbox/mysql"
 )
 
-// TestVersions refuses server versions on which the statements fail or misbehave.
+// TestVersions checks that the store refuses server versions on which its statements fail or
+// misbehave.
 func TestVersions(t *testing.T) {
 	for version, want := range map[string]string{
 		"8.0.11-TiDB-v8.5.6":               "TiDB",

@@ -64,7 +64,7 @@ func TestOverLimit(t *testing.T) {
 	}
 }
 
-// TestIdleSessions checks that sessions which IDLE_TIME has ended are no outage.
+// TestIdleSessions checks that a call skips sessions that IDLE_TIME has ended, up to a limit.
 func TestIdleSessions(t *testing.T) {
 	r, db, store := recording(t)
 	for idle, fails := range map[int]bool{2: false, 1000: true} {

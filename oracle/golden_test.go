@@ -53,8 +53,8 @@ var (
 	isEmpty = regexp.MustCompile(`(=|<>) ''`)
 )
 
-// TestRules checks what statements must and must not have, without a server; the
-// reasons are in queries.go.
+// TestRules checks the text of each statement, without a server. queries.go gives the reasons for
+// the rules.
 func TestRules(t *testing.T) {
 	for name, tables := range map[string]dialect.Tables{"usual": usual, "odd": odd} {
 		store := bound(t, tables)
@@ -62,11 +62,11 @@ func TestRules(t *testing.T) {
 			refuse := func(rule string, broken bool) {
 				t.Helper()
 				if broken {
-					t.Errorf("%s, %s: %s:\n%.2000s", name, st.Name, rule, st.Text)
+					t.Errorf("%s names: %s has %s:\n%.2000s", name, st.Name, rule, st.Text)
 				}
 			}
 			text := st.Text
-			refuse("an empty text equals nothing", isEmpty.MatchString(text))
+			refuse("a comparison with empty text, which is NULL", isEmpty.MatchString(text))
 			if tables == usual {
 				for _, quoted := range names.FindAllString(text, -1) {
 					refuse("a quoted name in lower case", quoted != strings.ToUpper(quoted))
@@ -84,13 +84,13 @@ func TestRules(t *testing.T) {
 			refuse("a clock of the session's time zone", clocks.MatchString(text))
 			refuse("SYSTIMESTAMP with a time zone", bare.MatchString(strings.ReplaceAll(text, "SYS_EXTRACT_UTC(SYSTIMESTAMP)", "NOW")))
 			for i, b := range bind.FindAllStringSubmatch(text, -1) {
-				refuse("binds that are not each the next", b[1] != strconv.Itoa(i+1))
+				refuse("binds that are not numbered in order", b[1] != strconv.Itoa(i+1))
 			}
 			locks := strings.Contains(text, "FOR UPDATE")
-			refuse("a locking level that is not plain", locks && atLock.MatchString(text))
+			refuse("FOR UPDATE in a query that is not simple", locks && atLock.MatchString(text))
 			refuse("SKIP LOCKED outside claim and purge", strings.Contains(text, "SKIP LOCKED") &&
 				st.Name != "claim" && st.Name != "lockPurge" && st.Name != "lockPurgeInbox" && st.Name != "lockExpired")
-			refuse("a lock that is waited for without end", locks && !strings.Contains(text, "SKIP LOCKED") && !strings.Contains(text, "FOR UPDATE WAIT 10"))
+			refuse("a lock wait without a timeout", locks && !strings.Contains(text, "SKIP LOCKED") && !strings.Contains(text, "FOR UPDATE WAIT 10"))
 			for line := range strings.SplitSeq(st.Text, "\n") {
 				refuse("an empty line, which ends a statement in SQL*Plus", strings.TrimSpace(line) == "")
 			}
@@ -98,7 +98,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestLongest keeps the seconds that NUMTODSINTERVAL is given below 2^31.
+// TestLongest checks that the seconds for NUMTODSINTERVAL stay below 2^31.
 func TestLongest(t *testing.T) {
 	const longest = (1<<31 - 1) * 1000000
 	for d, want := range map[time.Duration]int64{
@@ -114,12 +114,12 @@ func TestLongest(t *testing.T) {
 		for _, found := range at.FindAllStringSubmatch(st.Text, -1) {
 			n++
 			if from, err := time.Parse(time.DateTime, found[1]); err != nil || strconv.FormatInt(from.UnixMicro(), 10) != found[2] {
-				t.Errorf("%s: %s is not %s", st.Name, found[1], found[2])
+				t.Errorf("%s: the time %s does not equal %s microseconds since 1970", st.Name, found[1], found[2])
 			}
 		}
 	}
 	if n != 7 {
-		t.Errorf("%d times are counted, not 7", n)
+		t.Errorf("found %d expressions that count from a fixed time, want 7", n)
 	}
 }
 
@@ -133,21 +133,21 @@ func TestLists(t *testing.T) {
 				longest = max(longest, strings.Count(list[1], ",")+1)
 			}
 			if longest > 1000 {
-				t.Errorf("%s has a list of %d for %d", st.Name, longest, n)
+				t.Errorf("%s has a list of %d elements for %d rows, want at most 1000", st.Name, longest, n)
 			}
 			if len(st.Text) < 5000 {
-				continue // TestRules
+				continue // TestRules covers short statements
 			}
 			for i, b := range bind.FindAllStringSubmatch(quotes.ReplaceAllString(st.Text, ""), -1) {
 				if b[1] != strconv.Itoa(i+1) {
-					t.Fatalf("%s: bind %s is the %d. for %d", st.Name, b[1], i+1, n)
+					t.Fatalf("%s has the bind :%s where :%d belongs, for %d rows", st.Name, b[1], i+1, n)
 				}
 			}
 		}
 	}
 }
 
-// TestNamesAreFolded shows what names become.
+// TestNamesAreFolded checks that only plain names become upper case.
 func TestNamesAreFolded(t *testing.T) {
 	for prefix, want := range map[string][2]string{
 		"outbox":      {`"OUTBOX"`, `"OUTBOX_LANE"`},
@@ -159,15 +159,12 @@ func TestNamesAreFolded(t *testing.T) {
 		"{lane} ? :1": {`"{lane} ? :1"`, `"{lane} ? :1_LANE"`},
 	} {
 		store := bound(t, dialect.Tables{Prefix: prefix, Lanes: 1})
-		if prefix != strings.TrimFunc(prefix, func(r rune) bool { return r == ' ' }) {
-			t.Fatal(prefix)
-		}
 		quoted := want[1]
 		if !strings.HasPrefix(want[0], strings.ToUpper(want[0])) {
 			quoted = strings.TrimSuffix(want[0], `"`) + `_lane"`
 		}
 		if text := oracle.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" WHERE") {
-			t.Errorf("%s: %s", prefix, text)
+			t.Errorf("%s: %s, want %s", prefix, text, want[0])
 		}
 		if text := oracle.Statement(store, "claim"); !strings.Contains(text, "FROM "+quoted+" l") {
 			t.Errorf("%s: %s, want %s", prefix, text, quoted)
@@ -175,23 +172,23 @@ func TestNamesAreFolded(t *testing.T) {
 	}
 	store := bound(t, dialect.Tables{Schema: "app", Prefix: "outbox", Lanes: 1})
 	if text := oracle.Statement(store, "claim"); !strings.Contains(text, `FROM "APP"."OUTBOX_LANE" l`) {
-		t.Error(text)
+		t.Errorf("got %s, want the schema in upper case", text)
 	}
 }
 
-// TestIndexesAreQualified makes an index in the schema of its table.
+// TestIndexesAreQualified checks that each index is created in the schema of its table.
 func TestIndexesAreQualified(t *testing.T) {
 	n := 0
 	for _, text := range oracle.StatementsOf(bound(t, odd), 1) {
 		if strings.HasPrefix(text, "CREATE INDEX") || strings.HasPrefix(text, "CREATE UNIQUE INDEX") {
 			n++
 			if !strings.Contains(text, `INDEX "Odd x"."ORDER_`) || !strings.Contains(text, ` ON "Odd x"."ORDER_`) {
-				t.Error(text)
+				t.Errorf("got %s, want the schema before the index and the table", text)
 			}
 		}
 	}
 	if n != 8 {
-		t.Errorf("%d indexes", n)
+		t.Errorf("found %d indexes, want 8", n)
 	}
 }
 

@@ -37,7 +37,8 @@ func TestOpenOptions(t *testing.T) {
 	})
 }
 
-// The driver turns USE_OOB on whatever its value.
+// TestMisreadOptionsAreDropped covers values that the driver misreads. It turns USE_OOB on
+// whatever its value.
 func TestMisreadOptionsAreDropped(t *testing.T) {
 	got, err := oracle.Complete("oracle://me:pw@host/service?use_oob=false&PREFETCH_ROWS=many")
 	if err != nil || strings.Contains(got, "oob") || !strings.Contains(got, "PREFETCH_ROWS=1000") {

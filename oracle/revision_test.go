@@ -40,10 +40,10 @@ func TestReviseSends(t *testing.T) {
 				[]dialect.Message{message("b", 2), message("", 1), message("b", 2)},
 				[]dialect.Run{{Key: "", KeyHash: 1, Messages: []int{1}}, {Key: "b", KeyHash: 2, First: c.first, Messages: []int{0, 2}}})
 			if err != nil || (refusal != nil) != (name == "Wrong") {
-				t.Fatal(refusal, err)
+				t.Fatalf("Revise returned %+v, %v, want a refusal only for a wrong revision", refusal, err)
 			}
 			if refusal != nil && (refusal.Run != 1 || refusal.Last.V != 3) {
-				t.Errorf("refused %+v", refusal)
+				t.Errorf("got the refusal %+v, want run 1 and the last revision 3", refusal)
 			}
 			_ = tx.Rollback()
 			r.check(t)
@@ -121,12 +121,12 @@ func TestReviseUnseen(t *testing.T) {
 		"Set":     func() error { return reviser.SetProgress(t.Context(), tx, "me", at) },
 	} {
 		if err := do(); oracle.New().Classify(err) != dialect.Conflict {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s returned %v, want a conflict", name, err)
 		}
 	}
 	for kind := range strings.SplitSeq(r.kinds(), ", ") {
 		if kind == "INSERT MESSAGE" {
-			t.Error("a message was sent")
+			t.Error("a message was inserted despite the conflict")
 		}
 	}
 }

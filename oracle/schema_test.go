@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/oracle"
 )
 
-// TestVersions refuses unsupported server versions.
+// TestVersions checks that the store refuses unsupported server versions.
 func TestVersions(t *testing.T) {
 	for version, want := range map[string]string{
 		"12.2.0.1.0": "19c", "18.0.0.0.0": "19c", "19.0.0.0.0": "", "21.0.0.0.0": "", "23.0.0.0.0": "", "something else": "",
@@ -20,7 +20,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestGrants gives each role what it needs on each table, in statements that end a line.
+// TestGrants checks one grant of each role. Each statement must end a line.
 func TestGrants(t *testing.T) {
 	text := bound(t, odd).(dialect.Granter).Grants()
 	for _, want := range []string{

@@ -65,7 +65,8 @@ func TestOpenRefusesForms(t *testing.T) {
 	}
 }
 
-// Earlier versions used the whole DSN as the file name.
+// TestOpenKeepsFileOfWholeName covers files of earlier versions, which used the whole DSN as the
+// file name.
 func TestOpenKeepsFileOfWholeName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const name = "shop.db?_fk=1"

@@ -24,7 +24,7 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 		e.claim(0)
 		ok, err := e.store.Extend(e.ctx, e.db, stale, time.Minute)
 		e.must(err)
-		e.equal(ok, false, "a lease from before holds")
+		e.equal(ok, false, "extended a lease from before the repair")
 	}
 }
 

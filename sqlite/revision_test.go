@@ -16,7 +16,8 @@ func BenchmarkRevise(b *testing.B) {
 	})
 }
 
-// A write-only transaction still assigns revisions, but its refusals carry no number.
+// TestReviseUnread checks that a write-only transaction still assigns revisions. Its refusals
+// carry no number.
 func TestReviseUnread(t *testing.T) {
 	e := fresh(t, 4)
 	reviser := e.store.(dialect.Reviser)

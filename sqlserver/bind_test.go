@@ -111,13 +111,13 @@ func TestInsertSends(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.queries) != 2 || !strings.Contains(r.queries[0], "INSERT INTO [outbox] ") || !strings.Contains(r.queries[1], "INSERT INTO [outbox_parked] ") {
-		t.Fatalf("queries: %q", r.queries)
+		t.Fatalf("got the queries %q, want one insert each into ready and parked", r.queries)
 	}
 	lists := make([][]map[string]any, 2)
 	for i, args := range r.args {
 		text, ok := args[0].(mssql.VarCharMax)
 		if len(args) != 1 || !ok {
-			t.Fatalf("arguments: %#v", args)
+			t.Fatalf("got the arguments %#v, want one VarCharMax", args)
 		}
 		for _, c := range []byte(text) {
 			if c < ' ' || c > '~' {
@@ -147,7 +147,7 @@ func TestInsertSends(t *testing.T) {
 		}
 	}
 	if len(ready) != 3 || len(lists[1]) != 1 || fmt.Sprint(lists[1][0]["delay"]) != "2" {
-		t.Errorf("lists: %v", lists)
+		t.Errorf("got the lists %v, want three ready messages and one with a delay of 2 µs", lists)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestInsertCuts(t *testing.T) {
 	}
 	r := &recorder{err: errors.New("no")}
 	if err := store.Insert(t.Context(), r, make([]dialect.Message, 3000)); !errors.Is(err, r.err) || len(r.queries) != 1 {
-		t.Errorf("after an error: %v, %d statements", err, len(r.queries))
+		t.Errorf("Insert returned %v after %d statements, want it to stop at the first error", err, len(r.queries))
 	}
 }
 
@@ -199,7 +199,7 @@ func TestRecordTellsDuplicates(t *testing.T) {
 			t.Errorf("%d: %s, want %s", number, got, want)
 		}
 		if len(r.queries) != 1 || !strings.Contains(r.queries[0], "SET XACT_ABORT OFF;") {
-			t.Errorf("queries: %q", r.queries)
+			t.Errorf("got the queries %q, want one that turns XACT_ABORT off", r.queries)
 		}
 	}
 	r := &recorder{}
@@ -211,7 +211,7 @@ func TestRecordTellsDuplicates(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, args := range r.args {
 		if hash, ok := args[1].([]byte); !ok || len(hash) != 32 || seen[string(hash)] {
-			t.Errorf("arguments: %#v", args)
+			t.Errorf("got the arguments %#v, want a distinct hash of 32 bytes", args)
 		} else {
 			seen[string(hash)] = true
 		}
@@ -228,17 +228,17 @@ func TestDriverKeepsTypes(t *testing.T) {
 		if err := new(mssql.Conn).CheckNamedValue(&nv); err != nil {
 			t.Errorf("%T: %v", v, err)
 		} else if !reflect.DeepEqual(nv.Value, v) {
-			t.Errorf("%#v becomes %#v", v, nv.Value)
+			t.Errorf("the driver turns %#v into %#v, want no change", v, nv.Value)
 		}
 	}
 	// The store never binds nil or sql.Null, because both lose their type.
 	nv := driver.NamedValue{Ordinal: 1, Value: nil}
 	if err := new(mssql.Conn).CheckNamedValue(&nv); err != nil || nv.Value != nil {
-		t.Errorf("nil becomes %#v, %v", nv.Value, err)
+		t.Errorf("the driver turns nil into %#v, %v, want nil", nv.Value, err)
 	}
 }
 
-// TestMicros rounds up.
+// TestMicros checks that durations are rounded up.
 func TestMicros(t *testing.T) {
 	for d, want := range map[time.Duration]int64{
 		0: 0, 1: 1, 1000: 1, 1001: 2, -1: 0, -1001: -1, time.Hour: 3_600_000_000, math.MaxInt64: 9_223_372_036_854_776, math.MinInt64: -9_223_372_036_854_775,
@@ -256,11 +256,11 @@ func TestSplitMicros(t *testing.T) {
 		micros, seconds, days := n%1_000_000, n/1_000_000%86_400, n/1_000_000/86_400
 		for _, part := range []int64{micros, seconds, days} {
 			if part > math.MaxInt32 || part < math.MinInt32 {
-				t.Errorf("%d: %d does not fit", n, part)
+				t.Errorf("%d has the part %d, which does not fit an int", n, part)
 			}
 		}
 		if sum := micros + 1_000_000*(seconds+86_400*days); sum != n {
-			t.Errorf("%d is split into %d", n, sum)
+			t.Errorf("the parts of %d add up to %d", n, sum)
 		}
 	}
 }

@@ -26,11 +26,11 @@ func TestReviseSends(t *testing.T) {
 	runs := []dialect.Run{{Key: "a", KeyHash: 1, Messages: []int{1}}, {Key: "b", KeyHash: 2, Messages: []int{0, 2}}}
 	r := &recorder{}
 	if refusal, err := reviser.Revise(t.Context(), r, messages, runs); err != nil || refusal != nil {
-		t.Fatal(refusal, err)
+		t.Fatalf("Revise returned %v, %v, want no refusal and no error", refusal, err)
 	}
 	want := []string{"SET XACT_ABORT OFF;", "UPDATE [outbox_revision]", "SET XACT_ABORT OFF;", "UPDATE [outbox_revision]", "INSERT INTO [outbox] "}
 	if len(r.queries) != len(want) {
-		t.Fatalf("queries: %q", r.queries)
+		t.Fatalf("got the queries %q, want %q", r.queries, want)
 	}
 	for i, text := range want {
 		if !strings.Contains(r.queries[i], text) {
@@ -45,27 +45,27 @@ func TestReviseSends(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(list); got != "[{1} {0} {0}]" {
-		t.Errorf("messages behind each are %s", got)
+		t.Errorf("the numbers of later messages of the same key are %s, want 1, 0, 0", got)
 	}
 	// A row that another session has just created is not an error.
 	duplicate := mssql.Error{Number: 2627, All: []mssql.Error{{Number: 2627}}}
 	r = &recorder{err: duplicate, times: 1}
 	if _, err := reviser.Revise(t.Context(), r, messages, runs); err != nil || len(r.queries) != len(want)+1 || r.queries[0] != r.queries[1] {
-		t.Errorf("a duplicate of the row stopped it: %q, %v", r.queries, err)
+		t.Errorf("after a duplicate key row Revise sent %q and returned %v, want one retry and no error", r.queries, err)
 	}
 	// A row outside the snapshot is a conflict, because the update would miss it.
 	r = &recorder{err: duplicate}
 	_, err := reviser.Revise(t.Context(), r, messages, runs)
 	if got := sqlserver.New().Classify(err); got != dialect.Conflict || len(r.queries) != 2 {
-		t.Errorf("a row that is not seen: %q, %v is %v", r.queries, err, got)
+		t.Errorf("with a row outside the snapshot Revise sent %q and returned %v (%v), want a conflict after two queries", r.queries, err, got)
 	}
 	// Given revisions are compared before any update.
 	r = &recorder{}
 	runs[1].First = 4
 	if _, err := reviser.Revise(t.Context(), r, messages, runs); err == nil || len(r.queries) != 1 {
-		t.Errorf("a transaction that cannot read: %q, %v", r.queries, err)
+		t.Errorf("in a transaction that cannot read Revise sent %q and returned %v, want an error after one query", r.queries, err)
 	}
 	if _, err := reviser.Advance(t.Context(), &recorder{}, "me", dialect.Revision{Key: "a", KeyHash: 1, Number: 1}); err == nil {
-		t.Error("a consumer's transaction that cannot read was told nothing of it")
+		t.Error("Advance succeeded in a transaction that cannot read, want an error")
 	}
 }

@@ -40,7 +40,7 @@ func TestCounterBehind(t *testing.T) {
 					_, err := f.Store.Migrate(t.Context(), f.DB)
 					migrated <- err
 				}()
-				first := "4"  // to follow the older messages
+				first := "4"  // the first message that must come after the older ones
 				if harmless { // the repair neither waits nor renumbers
 					f.OK(errors.Join(<-migrated, producer.Commit()))
 					first = "6"

@@ -25,7 +25,7 @@ func TestConformance(t *testing.T) {
 func TestConformanceOddNames(t *testing.T) {
 	long.Skip(t)
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		needsOracle(t, server.DSN, "it passes quoted names on unread, so TestNames shows as much")
+		needsOracle(t, server.DSN, "it passes quoted names on unread, so TestSchema/Names covers it")
 		odd := target(t, server)
 		odd.Short = true
 		odd.Place = place(server, "Odd x ", "order")

@@ -21,7 +21,7 @@ func (f *fixture) role(t *testing.T, role conformance.Role) *storetest.Fixture {
 	return f.in(t).Role(as(t, &containers.Server{DSN: f.DSN}), role)
 }
 
-// rewind sets a counter back, as a copy of the rows alone does.
+// rewind sets a counter back, as happens when only the rows are copied.
 func (f *fixture) rewind(table, column string) {
 	f.Helper()
 	f.Exec(`ALTER TABLE ` + table + ` MODIFY (` + column + ` GENERATED ALWAYS AS IDENTITY (START WITH 1 ORDER))`)
@@ -123,7 +123,8 @@ func TestForeignKey(t *testing.T) {
 	})
 }
 
-// TestSurroundings inspects what only the stand-in can set up in one statement.
+// TestSurroundings inspects a standby, a foreign pool and a row policy. Only the stand-in can set
+// these up in one statement.
 func TestSurroundings(t *testing.T) {
 	f := unmigrated(t, standInDSN(t))
 	t.Run("Standby", func(t *testing.T) {

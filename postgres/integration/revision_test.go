@@ -85,7 +85,7 @@ func TestReviseNative(t *testing.T) {
 				f.Is("calls: begin, message with commit", trips.asked, 2)
 				f.Is("revisions", f.List(`SELECT topic || revision FROM {ready} ORDER BY seq`), []string{"first1", "second2"})
 
-				// Here the result arrives too late to act on.
+				// Statements that are sent with the commit have no result yet, so these calls must fail.
 				err = postgres.InTx(ctx, conn, func(_ pgx.Tx, last dialect.Tx) error {
 					_, err := reviser.Revise(ctx, last, []dialect.Message{storetest.Message("third", key)}, runOf(3, second))
 					if _, err := reviser.Advance(ctx, last, "me", dialect.Revision{Key: key, KeyHash: 1, Number: 2}); err == nil {

@@ -26,7 +26,7 @@ func TestConformance(t *testing.T) {
 func TestConformanceOddNames(t *testing.T) {
 	long.Skip(t)
 	onEachDatabase(t, func(t *testing.T, d database) {
-		d.needsServer(t, "rules for names beyond those that TestNames covers")
+		d.needsServer(t, "rules for names beyond those that TestSchema/Names covers")
 		odd := target(t, d)
 		odd.Short = true
 		odd.Place = func(ctx context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {

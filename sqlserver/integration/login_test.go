@@ -44,7 +44,8 @@ func encrypted(dsn string) string {
 	return with(dsn, "encrypt", "true", "trustservercertificate", "true")
 }
 
-// TestNegativeSerial expects the remedy in the error, and follows it.
+// TestNegativeSerial checks that the error for a certificate with a negative serial number names a
+// remedy that works.
 func TestNegativeSerial(t *testing.T) {
 	f := unmigrated(t, standIn(t))
 	t.Setenv("GODEBUG", "x509negativeserial=0")

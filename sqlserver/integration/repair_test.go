@@ -29,7 +29,7 @@ func (f *fixture) migrateBlocked() <-chan error {
 
 func TestCounters(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.counters() }) }
 
-// counters sets each counter back just far enough to do harm.
+// counters sets each counter just below a number in use. Migrate must raise it again.
 func (f *fixture) counters() {
 	f.Insert(storetest.Message("done", ""), storetest.Message("dead", ""), storetest.Message("ready", ""))
 	lease := f.Claim(1, "me")

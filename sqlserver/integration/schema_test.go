@@ -88,8 +88,8 @@ func TestTriggers(t *testing.T) {
 	})
 }
 
-// TestOldTools inserts in sessions whose SET options would refuse filtered indexes and
-// computed columns.
+// TestOldTools inserts in sessions whose SET options would make writes fail if the tables had
+// filtered indexes or computed columns.
 func TestOldTools(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.needsServer(t, "ANSI options")

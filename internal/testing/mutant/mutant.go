@@ -59,7 +59,7 @@ type statement struct {
 
 // A node is a token, or a group in parentheses or from CASE to END.
 type node struct {
-	word     string // a group's is short enough for a name
+	word     string // for a group, a short form of its text
 	from, to int
 	inner    []node
 }
@@ -134,7 +134,7 @@ func (s *statement) phrase(before string, list []node, after string) {
 		s.limit("ROWNUM <=", list[2:])
 		return
 	case first.word == "ROWNUM", first.word == "CONFLICT", first.word == "true", first.word == "<>", last.word == "IN":
-		return // no condition, or only part of one
+		return // not a condition, or only part of one
 	}
 	text := s.text[first.from:last.to]
 	find := func(words ...string) int {

@@ -1,67 +1,12 @@
 package storetest
 
 import (
-	"database/sql"
 	"fmt"
-	"reflect"
+	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
-
-// Message returns a message in its key's lane, or in lane 1 if key is empty.
-func Message(topic, key string) dialect.Message {
-	m := dialect.Message{
-		ID: uuid.New(), Topic: topic, Type: "made", ContentType: "application/json",
-		Payload: []byte(`{"a":1}`), Headers: "{}",
-	}
-	if key == "" {
-		m.Lane = 1
-		return m
-	}
-	m.Key = sql.Null[string]{V: key, Valid: true}
-	m.KeyHash = sql.Null[int64]{V: dialect.KeyHash(key), Valid: true}
-	m.Lane = dialect.LaneOfKey(m.KeyHash.V, Lanes)
-	return m
-}
-
-// Key returns the nth key of lane 1.
-func Key(n int) string {
-	for i := 0; ; i++ {
-		key := fmt.Sprintf("key-%d", i)
-		if dialect.LaneOfKey(dialect.KeyHash(key), Lanes) == 1 {
-			if n == 0 {
-				return key
-			}
-			n--
-		}
-	}
-}
-
-// Same reports whether two messages are equal, ignoring Delay. Nil and empty payloads differ.
-func Same(a, b dialect.Message) bool {
-	a.Delay, b.Delay = 0, 0
-	return reflect.DeepEqual(a, b)
-}
-
-// Topics returns the topics of rows. Tests name messages by topic.
-func Topics(rows []dialect.Row) []string {
-	list := []string{}
-	for _, r := range rows {
-		list = append(list, r.Topic)
-	}
-	return list
-}
-
-// LanesOf returns the lanes of candidates.
-func LanesOf(list []dialect.Candidate) (lanes []int) {
-	for _, c := range list {
-		lanes = append(lanes, c.Lane)
-	}
-	return lanes
-}
 
 // Migrate creates or upgrades the tables, and returns the versions that it applied.
 func (f *Fixture) Migrate() []int {
@@ -135,7 +80,7 @@ func (f *Fixture) Settle(lease dialect.Lease, s dialect.Settlement) {
 	ok, err := f.Store.Settle(f.Context(), f.DB, lease, time.Hour, s)
 	f.OK(err)
 	if !ok {
-		f.Fatal("the lease is lost")
+		f.Fatal("Settle reports a lost lease, want it held")
 	}
 	f.tick()
 	f.Invariant()
@@ -187,4 +132,27 @@ func (f *Fixture) Discard(filter dialect.Filter, limit int) int {
 	f.OK(err)
 	f.Invariant()
 	return n
+}
+
+// park settles ready rows into the given states. The list has the form of [Fixture.Parked].
+func (f *Fixture) park(lease dialect.Lease, list string) {
+	f.Helper()
+	var s dialect.Settlement
+	for entry := range strings.FieldsSeq(list) {
+		if topic, state, _ := strings.Cut(entry, ":"); state == "held" {
+			s.Hold = append(s.Hold, f.Ref(topic))
+		} else {
+			s.Failed = append(s.Failed, failed(f.Ref(topic), state))
+		}
+	}
+	f.settleOnly(lease, s)
+}
+
+// settleOnly is [Fixture.Settle] without the invariant, for tests that compare all rows.
+func (f *Fixture) settleOnly(lease dialect.Lease, s dialect.Settlement) {
+	f.Helper()
+	ok, err := f.Store.Settle(f.Context(), f.DB, lease, time.Hour, s)
+	f.OK(err)
+	f.Is("the lease is held", ok, true)
+	f.tick()
 }

@@ -10,8 +10,8 @@ import (
 // setBack is how far the clock was set back.
 const setBack = 24 * time.Hour
 
-// testClockSetBack moves stored times into the future, where a clock that is set back leaves
-// them. Only a lane with an owner may wait for its time.
+// testClockSetBack moves stored times into the future, as if the clock had been set back. A lane
+// without an owner must still be free, whatever its lease_until says.
 func testClockSetBack(f *Fixture) {
 	ctx := f.Context()
 	seenBy := func(owner string) string {
@@ -51,8 +51,8 @@ func testClockSetBack(f *Fixture) {
 	}
 }
 
-// testMoveHoldsLanes checks that a move waits only for leases that have an owner, and that
-// those still run out after it has freed the lanes.
+// testMoveHoldsLanes checks that a move waits only for leases that have an owner. Those leases
+// stay in force after the move has freed the lanes.
 func testMoveHoldsLanes(f *Fixture) {
 	mover, _ := dialect.As[dialect.Mover](f.Store)
 	ctx, m := f.Context(), mover.Move(f.DB)

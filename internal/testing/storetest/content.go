@@ -18,7 +18,7 @@ func (f *Fixture) CheckContent() {
 		for read, payload := range map[bool][]byte{true: m.Payload, false: nil} {
 			want := dialect.Content{ContentType: m.ContentType, Headers: m.Headers, Size: int64(len(m.Payload)), Payload: payload}
 			if got, found, err := viewer.ViewContent(f.Context(), f.DB, m.ID, read); err != nil || !found || !reflect.DeepEqual(got, want) {
-				f.Errorf("got %#v, %v, %v, want %#v", got, found, err, want)
+				f.Errorf("ViewContent returned %#v, %v, %v, want %#v", got, found, err, want)
 			}
 		}
 	}

@@ -42,10 +42,10 @@ func (f *Fixture) Everything() {
 	f.Is("rows", len(rows), len(messages))
 	for i, r := range rows {
 		if !Same(r.Message, messages[i]) {
-			f.Fatalf("message %d came back as %+v", i, r.Message)
+			f.Fatalf("message %d came back as %+v, want %+v", i, r.Message, messages[i])
 		}
 		if r.Seq == 0 || r.CreatedAt.Location() != time.UTC || r.Age < 0 || r.Age > oldest() || time.Since(r.CreatedAt).Abs() > oldest() {
-			f.Fatalf("message %d has seq %d, created at %v, age %v", i, r.Seq, r.CreatedAt, r.Age)
+			f.Fatalf("message %d has seq %d, created at %v, age %v; want a seq, and a recent time in UTC", i, r.Seq, r.CreatedAt, r.Age)
 		}
 	}
 
@@ -98,7 +98,7 @@ func (f *Fixture) Everything() {
 	stats, err := f.Store.Stats(ctx, f.DB, 100)
 	f.OK(err)
 	if stats.OldestReady <= 0 || stats.OldestReady > oldest() {
-		f.Fatalf("oldest ready: %v", stats.OldestReady)
+		f.Fatalf("the oldest ready message has the age %v, want up to %v", stats.OldestReady, oldest())
 	}
 	stats.OldestReady = 0
 	f.Is("stats", stats, dialect.Stats{Ready: 1, Scheduled: 1, Retry: 1, Held: 1, Dead: 1, BlockedKeys: 1, LanesTotal: Lanes})
@@ -113,7 +113,7 @@ func (f *Fixture) Everything() {
 	f.Is("listed", len(list), 1)
 	if p := list[0]; !Same(p.Message, messages[1]) || p.Attempts != 7 || p.State != "retry" || !p.Blocking || p.Reason != "again" ||
 		!p.DueIn.Valid || p.DueIn.V > time.Hour || p.DueIn.V < time.Hour-oldest() || p.ParkedAt.Location() != time.UTC {
-		f.Fatalf("parked: %+v", p)
+		f.Fatalf("Parked returned %+v, want the message as it last failed", p)
 	}
 	n, err := f.Store.Requeue(ctx, f.DB, full, 10)
 	f.OK(err)

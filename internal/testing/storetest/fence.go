@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // PrepareWrites inserts the rows that [Fixture.Writes] change, and returns their lease.
@@ -41,7 +39,7 @@ func (f *Fixture) Writes(lease dialect.Lease) map[string]func() (bool, error) {
 		"Surface": func() (bool, error) {
 			n, ok, err := f.Store.Surface(ctx, f.DB, lease, 10)
 			if n != 0 && !ok {
-				err = errors.Join(err, fmt.Errorf("moved %d", n))
+				err = errors.Join(err, fmt.Errorf("moved %d messages without the lease", n))
 			}
 			return ok, err
 		},
@@ -55,7 +53,7 @@ func (f *Fixture) Writes(lease dialect.Lease) map[string]func() (bool, error) {
 	}
 }
 
-// testStaleOwner checks that an owner who lost a lane changes nothing.
+// testStaleOwner checks that an owner that lost a lane changes nothing.
 func testStaleOwner(f *Fixture) {
 	stale := f.PrepareWrites()
 	f.Exec(`UPDATE {lane} SET lease_until = {past}`)
@@ -65,7 +63,7 @@ func testStaleOwner(f *Fixture) {
 		for _, name := range slices.Sorted(maps.Keys(writes)) {
 			ok, err := writes[name]()
 			if ok || err != nil {
-				f.Errorf("%s: %t, %v", name, ok, err)
+				f.Errorf("%s under a lost lease returned %t, %v, want false and no error", name, ok, err)
 			}
 			f.Is(name, f.State(), before)
 		}
@@ -99,7 +97,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 					f.OK(thief.Rollback())
 					f.Is("ok", f.result(c), name != "Release")
 					if fmt.Sprint(f.State()) == fmt.Sprint(before) {
-						f.Error("nothing was written")
+						f.Error("the write changed nothing although the other session rolled back")
 					}
 					f.Invariant()
 					return
@@ -111,79 +109,4 @@ func testThiefHasNotCommitted(f *Fixture) {
 			})
 		}
 	}
-}
-
-// RaceClaims has many sessions claim a few lanes at once. No two may get the same epoch.
-func (f *Fixture) RaceClaims() {
-	f.Helper()
-	f.DB.SetMaxOpenConns(12)
-	f.DB.SetMaxIdleConns(12)
-	var mu sync.Mutex
-	taken := map[[2]int64]string{}
-	var wg sync.WaitGroup
-	for i := range 12 {
-		owner := fmt.Sprint("relay ", i)
-		wg.Go(func() {
-			for range long.Size(30, 10) {
-				for lane := range Lanes {
-					epoch, ok, err := f.Store.Claim(f.Context(), f.DB, lane, owner, time.Hour)
-					if err != nil {
-						f.Error(err)
-						return
-					}
-					if !ok {
-						continue
-					}
-					mu.Lock()
-					if by, twice := taken[[2]int64{int64(lane), epoch}]; twice {
-						f.Errorf("lane %d, epoch %d: taken by %s and %s", lane, epoch, by, owner)
-					}
-					taken[[2]int64{int64(lane), epoch}] = owner
-					mu.Unlock()
-					if err := f.Store.Release(f.Context(), f.DB, dialect.Lease{Lane: lane, Owner: owner, Epoch: epoch}); err != nil {
-						f.Error(err)
-						return
-					}
-				}
-			}
-		})
-	}
-	wg.Wait()
-	f.Is("epochs", f.Count(`SELECT SUM(epoch) FROM {lane}`), len(taken))
-}
-
-// testClaimDoesNotWait checks that Claim skips a locked or leased lane, and that an owner
-// can claim its lane again.
-func testClaimDoesNotWait(f *Fixture) {
-	if f.hasRowLocks() {
-		tx, db := f.Lock(`UPDATE {lane} SET epoch = epoch WHERE lane = 1`), f.DB
-		if f.Engine.Patient != nil {
-			db = f.Open(f.Engine.Patient(f.DSN))
-		}
-		ok := f.passes(tx, func() (bool, error) {
-			_, ok, err := f.Store.Claim(f.Context(), db, 1, "me", time.Hour)
-			return ok, err
-		})
-		f.Is("claimed a locked lane", ok, false)
-		f.OK(tx.Rollback())
-	}
-
-	first := f.Claim(1, "me")
-	_, ok, err := f.Store.Claim(f.Context(), f.DB, 1, "you", time.Hour)
-	f.OK(err)
-	f.Is("claimed a leased lane", ok, false)
-	// A relay repeats a claim whose outcome is unknown.
-	second := f.Claim(1, "me")
-	f.Is("epoch", second.Epoch, first.Epoch+1)
-	ok, err = f.Store.Extend(f.Context(), f.DB, first, time.Hour)
-	f.OK(err)
-	f.Is("extended with the old epoch", ok, false)
-
-	ok, err = f.Store.Extend(f.Context(), f.DB, second, -time.Hour)
-	f.OK(err)
-	f.Is("extended", ok, true)
-	f.Claim(1, "you")
-	_, ok, err = f.Store.Claim(f.Context(), f.DB, Lanes, "me", time.Hour)
-	f.OK(err)
-	f.Is("claimed a lane that does not exist", ok, false)
 }

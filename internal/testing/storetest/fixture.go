@@ -27,8 +27,8 @@ type Fixture struct {
 	Store  dialect.Store
 	Tables dialect.Tables
 
-	change   func(dialect.Store) // makes a mutant of each new store
-	needless <-chan struct{}     // ends Await
+	change func(dialect.Store) // if set, mutates each new store
+	stop   <-chan struct{}     // if closed, ends Await
 }
 
 // New returns a fixture bound to a random schema. It creates nothing in the database.

@@ -9,7 +9,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// GoldenLanes is the number of lanes in golden files. Its {wrap} is 5, not 0.
+// GoldenLanes is the number of lanes in golden files. With it, {wrap} (2^64 modulo the
+// lanes) is not 0.
 const GoldenLanes = 11
 
 // Golden compares text with a file in testdata. With -update it writes the file.

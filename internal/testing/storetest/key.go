@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
-// watchedKeys calls before ahead of each transaction of a search. It takes errTooLong for a
-// statement timeout.
+// watchedKeys is a store that calls a function before each transaction of a search. It treats
+// errTooLong as a statement timeout.
 type watchedKeys struct {
 	dialect.Store
 	before func(write bool) error
@@ -51,7 +51,7 @@ func (w watchedKeys) Keys() sqlkey.Engine {
 	return e
 }
 
-// search returns a search in steps of the given size. before may be nil.
+// search returns a search in steps of the given size. The function before may be nil.
 func (f *Fixture) search(key string, step int, before func(write bool) error) *sqlkey.Search {
 	f.Helper()
 	store := f.Store
@@ -130,7 +130,7 @@ func testFindKey(f *Fixture) {
 		f.Is("messages", f.found(f.search(key, step, nil), 0), everyState)
 	}
 
-	// The details are those of a look by id.
+	// The details match those that ViewMessage returns.
 	rows, total, err := f.search(key, 99, nil).Find(ctx, 6)
 	f.OK(err)
 	f.Is("the last six", []any{len(rows), total, rows[0].Topic}, "[6 7 b]")
@@ -138,7 +138,7 @@ func testFindKey(f *Fixture) {
 		want, err := f.Store.(dialect.Viewer).ViewMessage(ctx, f.DB, r.ID)
 		f.OK(err)
 		got := r.Standing
-		if passed := want[0].Age - got.Age; passed >= 0 { // the clock has gone on
+		if passed := want[0].Age - got.Age; passed >= 0 { // time has passed between the two calls
 			if got.Age, got.Since = got.Age+passed, got.Since+passed; got.DueIn.Valid {
 				got.DueIn.V -= passed
 			}
@@ -146,7 +146,7 @@ func testFindKey(f *Fixture) {
 		f.Is("details", got, want[0])
 	}
 
-	// A search that is cut short at any point has no result. One that times out goes on.
+	// A search that is cut short at any point has no result. One that times out continues.
 	for at, calls := 0, 1; at < calls; at++ {
 		calls = 0
 		rows, total, err := f.search(key, 99, func(bool) error {
@@ -157,7 +157,7 @@ func testFindKey(f *Fixture) {
 			return nil
 		}).Find(ctx, 0)
 		if broken := calls > at; broken != errors.Is(err, errBroken) || broken && len(rows)+total > 0 {
-			f.Fatalf("broken at %d of %d: %d rows of %d, %v", at, calls, len(rows), total, err)
+			f.Fatalf("with an error in call %d of %d, Find returned %d rows of %d and %v; want the error and no rows", at, calls, len(rows), total, err)
 		}
 	}
 	calls := 0
@@ -175,7 +175,7 @@ func testFindKey(f *Fixture) {
 	f.Is("done at one time", len(f.found(f.search(key, 2, nil), 0)), 10)
 	f.Is("the last", f.found(f.search(key, 2, nil), 2), []string{key + ".3:published", "g:scheduled"})
 
-	// Keys that a collation may take for equal, all with one hash.
+	// Keys that a collation may treat as equal, all with one hash.
 	f.Clear()
 	alike := []string{"é😀", "É😀", "e😀", "é😁", "é😀 "}
 	for _, key := range alike {
@@ -196,7 +196,8 @@ func testFindKey(f *Fixture) {
 	f.Is("a key that is not text", f.found(f.search("\x00\xff", 99, nil), 0), "[]")
 }
 
-// testFindKeyWhileMoving moves messages on at each point of a search. Each must be found once.
+// testFindKeyWhileMoving moves messages to other tables at each point of a search. The search
+// must find each message once.
 func testFindKeyWhileMoving(f *Fixture) {
 	key, lease := Key(0), f.Claim(1, "me")
 	for at, calls := 1, 1; at <= calls; at++ {

@@ -45,7 +45,7 @@ func (f *Fixture) refused(what string, writes map[string]func() (bool, error)) {
 	f.Is(what, f.State(), before)
 }
 
-// testOlderEpoch checks that an owner who has claimed a lane again changes nothing with
+// testOlderEpoch checks that an owner that has claimed a lane again changes nothing with
 // the older lease.
 func testOlderEpoch(f *Fixture) {
 	older := f.PrepareWrites()
@@ -138,7 +138,7 @@ func testReleaseWaits(f *Fixture) {
 	f.result(c)
 	f.Is("other lanes", f.otherLanes(), before)
 
-	// A pool that hides its sessions may get another isolation level.
+	// The store cannot pin a session of a wrapped pool, so it may use another isolation level.
 	lease := f.Claim(1, "you")
 	thief := f.Lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
 	c = f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), struct{ dialect.DB }{f.DB}, lease) }))
@@ -146,22 +146,6 @@ func testReleaseWaits(f *Fixture) {
 	f.OK(thief.Commit())
 	f.result(c)
 	f.Is("still leased", f.Count(`SELECT COUNT(*) FROM {lane} WHERE owner = {arg}`, Text("you")), 1)
-}
-
-// testClaimOneLane claims a lane between free ones.
-func testClaimOneLane(f *Fixture) {
-	f.setLanes(mine, dialect.Lease{Owner: "gone", Epoch: 9})
-	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane <> 1`)
-	before := f.otherLanes()
-	for _, owner := range []string{"a", "z"} {
-		_, ok, err := f.Store.Claim(f.Context(), f.DB, 1, owner, time.Hour)
-		f.OK(err)
-		f.Is("claimed by "+owner, ok, false)
-	}
-	f.Is("epoch of the owner", f.Claim(1, mine.Owner).Epoch, mine.Epoch+1)
-	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane = 1`)
-	f.Is("epoch after the lease", f.Claim(1, "you").Epoch, mine.Epoch+2)
-	f.Is("other lanes", f.otherLanes(), before)
 }
 
 // testSettleRenews checks that Settle renews a lease, whether it ends sooner or much later.

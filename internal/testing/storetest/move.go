@@ -7,8 +7,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// MoveStatements runs every kind of statement of a move on an empty outbox. It returns those
-// that executed reports, in the form of a golden file.
+// MoveStatements runs every kind of statement of a move on an empty outbox. The function executed
+// lists the statements that the server has seen. The result has the form of a golden file.
 func (f *Fixture) MoveStatements(executed func() []string) string {
 	f.Helper()
 	mover, _ := dialect.As[dialect.Mover](f.Store)

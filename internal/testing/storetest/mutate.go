@@ -54,7 +54,7 @@ func NeedMutants(t *testing.T) {
 
 // Mutate changes one condition, bound or lock at a time in the statements of a relay's turn,
 // and runs the suite against each change. It fails if a mutant survives that
-// testdata/mutants.txt does not list, or if that file lists any other.
+// testdata/mutants.txt does not list, or if that file lists one that does not survive.
 //
 // Each statement is a subtest. All share the outbox of f, which has no tables yet.
 func Mutate(t *testing.T, f *Fixture) {
@@ -76,13 +76,13 @@ func Mutate(t *testing.T, f *Fixture) {
 		}
 	}
 	for name := range harmless {
-		t.Errorf("%s: no statement %s is changed", harmlessFile, name)
+		t.Errorf("%s names the statement %s, which no group in mutate.go mutates", harmlessFile, name)
 	}
 	t.Logf("mutants: %d tried, %d killed, %d invalid, %d listed, %d survived",
 		counts["tried"], counts["killed"], counts["invalid"], counts["listed"], counts["survived"])
 }
 
-// aboutData matches the errors of statements that the server has understood.
+// aboutData matches errors that valid statements cause. Any other error marks a mutant as invalid.
 var aboutData = regexp.MustCompile(`(?i)constraint|duplicate|more than (one|1) row|Scan error|must not be negative|disappeared|ORA-0(0001|2290|1427)`)
 
 func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []string, counts map[string]int) {

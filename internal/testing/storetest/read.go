@@ -153,3 +153,27 @@ func testExceptedKeys(f *Fixture) {
 	f.Is("due", f.Due(dialect.Limit{Rows: 9, Except: except}), want)
 	f.Is("one due", f.Due(dialect.Limit{Rows: 1, Except: except}), want[:1])
 }
+
+// CheckLongExcept reads with one excepted key, and with more than an SQL list may hold.
+func (f *Fixture) CheckLongExcept() {
+	f.Insert(Message("busy", Key(0)), Message("keyless", ""), Message("busy too", Key(0)), Message("free", Key(1)))
+	for _, others := range []int{0, 1001} {
+		except := append(make([]int64, others), dialect.KeyHash(Key(0)))
+		rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: 2, Except: except})
+		f.OK(err)
+		f.Is("rows", len(rows), 2)
+		f.Is("topics", []string{rows[0].Topic, rows[1].Topic}, []string{"keyless", "free"})
+	}
+}
+
+// CheckReadsRefuse checks that a relay's reads on a replica fail and name the remedy.
+func (f *Fixture) CheckReadsRefuse(replica dialect.DB, remedy string) {
+	f.Insert(Message("ready", ""), Message("retry", ""))
+	f.Park(f.Claim(1, "me"), false, "retry")
+	_, ready := f.Store.Ready(f.Context(), replica, 1, 0, dialect.Limit{Rows: 9})
+	_, due := f.Store.Due(f.Context(), replica, 1, dialect.Limit{Rows: 9})
+	for _, err := range []error{ready, due} {
+		f.Says(err, remedy)
+		f.HasClass(err, dialect.ReadOnly)
+	}
+}

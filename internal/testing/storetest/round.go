@@ -9,7 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// testReadRound reads lanes among others, within limits, above floors and around skipped rows.
+// testReadRound checks that a round reads only its lanes, keeps its limits, starts above the
+// floors and leaves out skipped rows.
 func testReadRound(f *Fixture) {
 	if _, ok := f.Store.(dialect.Rounder); !ok {
 		return
@@ -87,7 +88,7 @@ func (f *Fixture) readRoundBytes() {
 	f.readRound(dialect.Round{Lanes: []int{0}, Rows: 1000})
 }
 
-// readRound reads a round and checks what must hold for any. It describes each lane's rows,
+// readRound reads a round and checks what must hold for every round. It describes each lane's rows,
 // with a star for a blocked one, and then the lanes whose rows it did not exhaust.
 func (f *Fixture) readRound(r dialect.Round) string {
 	f.Helper()
@@ -138,7 +139,7 @@ func (f *Fixture) readRound(r dialect.Round) string {
 	return strings.TrimSpace(fmt.Sprint(strings.Join(lanes, " | "), " | more ", left))
 }
 
-// testSettleRound settles lanes among others, with and without the archive.
+// testSettleRound settles some lanes and not others, with and without the archive.
 func testSettleRound(f *Fixture) {
 	if _, ok := f.Store.(dialect.Rounder); !ok {
 		return
@@ -153,7 +154,7 @@ func testSettleRound(f *Fixture) {
 	}
 }
 
-// roundFixture has messages in all lanes, which have the owner and epoch of mine.
+// roundFixture has messages in all lanes. Each lane has the owner and epoch of the lease mine.
 type roundFixture struct {
 	*Fixture
 	archive bool
@@ -230,7 +231,7 @@ func (f roundFixture) namedRows() {
 	}
 }
 
-// fence checks that a lost lane stays unchanged and costs the others nothing.
+// fence checks that a lost lane stays unchanged, and that the other lanes are still settled.
 func (f roundFixture) fence() {
 	lost := delivered(1, f.Refs("a", "b")...)
 	lane := func() []string {

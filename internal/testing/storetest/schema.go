@@ -37,7 +37,7 @@ type Schema struct {
 
 	// Names are tables with odd names. A schema's name grows by 12 random bytes.
 	Names map[string]dialect.Tables
-	// Renamed, if set, prepares the schema of a fixture that has got one of Names.
+	// Renamed, if set, prepares the schema of a fixture after it got one of Names.
 	Renamed func(*Fixture)
 
 	// Skip gives the reasons to skip entries of Damages and Names.

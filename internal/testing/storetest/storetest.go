@@ -1,8 +1,11 @@
 // Package storetest tests the stores of this module's engines, one operation at a time.
 // Unlike package conformance, it reads and changes the tables directly.
 //
-// An engine describes itself in an [Engine] and calls [Run]. Its own tests use the same
-// [Fixture].
+// An engine describes itself in an [Engine] and calls [Run]. It states the facts about its tables
+// in a [Schema], about its errors in [Values] and [Causes], and about its users in [Users] and
+// [Privileges]. Its own tests use the same [Fixture].
+//
+// The package imports no driver and starts no server, so tests beside an engine's code may use it.
 package storetest
 
 import (

@@ -3,6 +3,7 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -86,4 +87,26 @@ func SurfaceSkipsOpenProducer(f *Fixture) {
 	// Without the lease nothing is surfaced, whether anything is due or not.
 	lease.Epoch++
 	surface("0 false")
+}
+
+// testSurfaceOneLane checks that Surface moves only the due scheduled messages of its lane.
+func testSurfaceOneLane(f *Fixture) {
+	one, twin := in(1, "1"), in(1, "twin")
+	lease := f.Claim(1, "me")
+	copies := func() {
+		f.Insert(withID(one.ID, in(1, "x")), withID(twin.ID, in(1, "y")))
+		f.park(lease, "x:dead y:dead")
+	}
+	soon := func(m dialect.Message) dialect.Message { return delayed(time.Nanosecond, m) }
+	f.Insert(withID(lowestID, in(1, "lowest")), withID(highestID, in(1, "highest")), in(1, "retry"))
+	f.park(lease, "retry:retry")
+	copies()
+	f.Insert(soon(in(0, "low")), soon(one), soon(twin), soon(in(1, "2")), soon(in(1, "3")), soon(in(2, "high")), delayed(time.Hour, in(1, "later")))
+	copies()
+	f.Insert(twin)
+	f.Is("limited", f.surface(f.DB, lease, 3), "2 true")
+	f.Is("the rest", f.surface(f.DB, lease, 9), "1 true")
+	f.Is("ready", f.ReadyTopics(), "[lowest highest twin 1 2 3]")
+	f.Is("parked", slices.Sorted(slices.Values(f.Parked())), "[high:scheduled later:scheduled low:scheduled retry:retry twin:dead x:dead x:dead y:dead y:dead]")
+	f.Is("twins", f.List(`SELECT topic FROM {parked} WHERE reason = {arg}`, Text(f.Engine.TwinReason)), "[twin]")
 }

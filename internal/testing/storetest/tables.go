@@ -58,7 +58,8 @@ func (f *Fixture) Waiting() []string {
 	return f.List(`SELECT topic FROM (SELECT topic, seq FROM {ready} UNION ALL SELECT topic, seq FROM {parked}) w ORDER BY seq`)
 }
 
-// Findings returns the problems. If harmless, it requires none and returns the warnings.
+// Findings returns the problems that Inspect finds. If harmless is true, it requires that there
+// are none, and returns the warnings instead.
 func (f *Fixture) Findings(harmless bool) []string {
 	f.Helper()
 	found := f.Inspect()
@@ -143,3 +144,5 @@ func (f *Fixture) dump(table, columns string, times ...string) (list []string) {
 	slices.Sort(list)
 	return list
 }
+
+func (f *Fixture) doneTopics() []string { return f.List(`SELECT topic FROM {done} ORDER BY seq`) }

@@ -17,7 +17,7 @@ func (f *Fixture) Await(what string, done func() bool) {
 			return true
 		}
 		select {
-		case <-f.needless:
+		case <-f.stop:
 			return true
 		case <-time.After(f.Engine.PollEvery):
 			return false
@@ -25,7 +25,7 @@ func (f *Fixture) Await(what string, done func() bool) {
 	})
 }
 
-// A call runs beside the test.
+// A call is a function that runs in its own goroutine.
 type call struct {
 	done chan struct{}
 	ok   bool
@@ -61,12 +61,12 @@ func (f *Fixture) result(c *call) bool {
 	return c.ok
 }
 
-// waits reports whether c waits for a lock of holder before it returns.
+// waits reports whether c waits for a lock of holder. It reports false if c returns first.
 func (f *Fixture) waits(c *call, holder *sql.Tx) bool {
 	f.Helper()
 	g := *f
-	g.needless = c.done
-	time.Sleep(f.Engine.PollEvery) // or the server may still show the last waiter
+	g.stop = c.done
+	time.Sleep(f.Engine.PollEvery) // the server may still show an earlier waiter
 	f.Engine.AwaitWaiter(&g, holder)
 	select {
 	case <-c.done:
@@ -81,14 +81,14 @@ func (f *Fixture) waits(c *call, holder *sql.Tx) bool {
 func (f *Fixture) passes(holder *sql.Tx, do func() (bool, error)) bool {
 	f.Helper()
 	c := f.start(do)
-	// Some engines count the waiters of the whole server. Only mutants have it to themselves.
+	// Some engines count the waiters of the whole server. Only a run with mutants has a server of its own.
 	if f.change != nil && f.waits(c, holder) {
-		f.Fatal("the call waits for a lock")
+		f.Fatal("the call waits for a lock, want it to pass")
 	}
 	return f.result(c)
 }
 
-// insist repeats do while a lock timeout ends it, as a relay does.
+// insist returns a function that repeats do after each conflict, as a relay does.
 func (f *Fixture) insist(do func() (bool, error)) func() (bool, error) {
 	ctx := f.Context()
 	return func() (bool, error) {
@@ -99,5 +99,27 @@ func (f *Fixture) insist(do func() (bool, error)) func() (bool, error) {
 				return ok, err
 			}
 		}
+	}
+}
+
+// Deadline returns a context with ctx's values whose deadline passes when expire is called.
+func Deadline(ctx context.Context) (_ context.Context, expire func()) {
+	d := deadline{context.WithoutCancel(ctx), make(chan struct{})}
+	return d, func() { close(d.done) }
+}
+
+type deadline struct {
+	context.Context //nolint:containedctx // it is a context
+	done            chan struct{}
+}
+
+func (d deadline) Done() <-chan struct{} { return d.done }
+
+func (d deadline) Err() error {
+	select {
+	case <-d.done:
+		return context.DeadlineExceeded
+	default:
+		return nil
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
-// A failure is the first complaint of a test.
+// A failure is the first error that a test reports.
 type failure struct {
 	text string
-	err  error // if [Fixture.OK] complains
+	err  error // set if [Fixture.OK] reported it
 	hung bool
 }
 
@@ -42,7 +42,7 @@ func (f *Fixture) try(test func(*Fixture)) *failure {
 	return tb.failure
 }
 
-// A trial is a test that ends at its first complaint and tells nobody.
+// A trial is a test that ends at its first error and keeps it instead of reporting it.
 type trial struct {
 	testing.TB
 	ctx      context.Context //nolint:containedctx // as in testing.T

@@ -24,8 +24,8 @@ func among(messages []dialect.Message, r dialect.Row) bool {
 	return slices.ContainsFunc(messages, func(m dialect.Message) bool { return Same(m, r.Message) })
 }
 
-// testReadyPaths reads the same rows after each history that may make an engine choose
-// another statement.
+// testReadyPaths reads the same rows after different earlier calls, which may make an engine
+// choose another statement.
 func testReadyPaths(f *Fixture) {
 	messages := lettered("a0 b0 first a1 b1 c1 x last")
 	large, high := in(3, "large"), in(2, "high")
@@ -94,8 +94,8 @@ func testReadyPaths(f *Fixture) {
 	}
 }
 
-// testReadyReach checks that Ready passes as many excepted rows as it must. Rows of other
-// lanes, and those before its start, do not count.
+// testReadyReach checks that Ready skips up to MaxExcepted excepted rows. Rows of other lanes, and
+// those before its start, do not count.
 func testReadyReach(f *Fixture) {
 	if f.change == nil {
 		long.Skip(f)
@@ -149,7 +149,8 @@ func testDueOneLane(f *Fixture) {
 			f.Is("content of "+r.Topic, among(messages, r), true)
 		}
 	}
-	// The next head was parked after the dead row that ends its run. Ids do not name rows.
+	// The next head was parked later than the dead row that ends its run. All rows get the same id,
+	// so only their places tell them apart.
 	f.Insert(in(3, "id"))
 	f.Exec(`UPDATE {parked} SET id = (SELECT id FROM {ready})`)
 	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("c1")})

@@ -109,7 +109,7 @@ func testSettleRange(f *Fixture) {
 		f.Insert(withID(id, delayed(time.Hour, in(3, topic))))
 	}
 	const late = `UPDATE {ready} SET lane = 1 WHERE lane = 0 AND seq = {arg}` // like a commit after the read
-	// replace gives the last row another id, and its own to a row outside the range.
+	// replace gives the last row another id, and gives its old id to a row outside the range.
 	replace := func(id, heir string) func([]dialect.Ref) {
 		const update = `UPDATE {ready} SET id = (SELECT id FROM {parked} WHERE topic = {arg}) WHERE lane = 1 AND seq = %d`
 		return func([]dialect.Ref) {
@@ -170,7 +170,7 @@ func testPromote(f *Fixture) {
 	f.park(lease, older+" c0:dead c3:retry* "+newer)
 	keepsDelay("c3")
 	check("c3:retry*")
-	// Only its place names a parked row, and a settlement may change several keys.
+	// Only its place identifies a parked row, and a settlement may change several keys.
 	f.Exec(`UPDATE {parked} SET id = (SELECT id FROM {ready} WHERE topic = {arg})`, Text("c4"))
 	again := []dialect.Failure{failed(f.ParkedRef("a1"), "dead*")}
 	f.settleOnly(lease, dialect.Settlement{Hold: f.Refs("c2"), FailedParked: again})
@@ -184,26 +184,4 @@ func testPromote(f *Fixture) {
 	check("c1:dead* c3:held c4:held c5:dead* c6:held c8:held")
 	keepsDelay("c1", "c9")
 	check("c1:retry* c3:held c4:held c5:dead* c6:held c8:held c9:held")
-}
-
-// testSurfaceOneLane checks that Surface moves only the due scheduled messages of its lane.
-func testSurfaceOneLane(f *Fixture) {
-	one, twin := in(1, "1"), in(1, "twin")
-	lease := f.Claim(1, "me")
-	copies := func() {
-		f.Insert(withID(one.ID, in(1, "x")), withID(twin.ID, in(1, "y")))
-		f.park(lease, "x:dead y:dead")
-	}
-	soon := func(m dialect.Message) dialect.Message { return delayed(time.Nanosecond, m) }
-	f.Insert(withID(lowestID, in(1, "lowest")), withID(highestID, in(1, "highest")), in(1, "retry"))
-	f.park(lease, "retry:retry")
-	copies()
-	f.Insert(soon(in(0, "low")), soon(one), soon(twin), soon(in(1, "2")), soon(in(1, "3")), soon(in(2, "high")), delayed(time.Hour, in(1, "later")))
-	copies()
-	f.Insert(twin)
-	f.Is("limited", f.surface(f.DB, lease, 3), "2 true")
-	f.Is("the rest", f.surface(f.DB, lease, 9), "1 true")
-	f.Is("ready", f.ReadyTopics(), "[lowest highest twin 1 2 3]")
-	f.Is("parked", slices.Sorted(slices.Values(f.Parked())), "[high:scheduled later:scheduled low:scheduled retry:retry twin:dead x:dead x:dead y:dead y:dead]")
-	f.Is("twins", f.List(`SELECT topic FROM {parked} WHERE reason = {arg}`, Text(f.Engine.TwinReason)), "[twin]")
 }

@@ -88,7 +88,7 @@ func testDiscard(f *Fixture) {
 	f.Is("head", f.Discard(dialect.Filter{States: []string{dialect.Dead}}, 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".3:held", "later:scheduled"})
 	f.Is("done", f.List(`SELECT topic, outcome, attempts, reason FROM {done}`), []string{a + ".1 discarded 3 no"})
-	// The relay had read the key as blocked, and a message of it as ready.
+	// The relay read the key as blocked before the discard, and holds its new message after it.
 	f.Insert(Message(a+".4", a))
 	f.Is("all of it", f.Discard(dialect.Filter{Key: Message("", a).Key}, 9), 2)
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".4")})
