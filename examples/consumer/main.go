@@ -55,12 +55,7 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func run(ctx context.Context, dsn string) error {
-	// Open limits the pool to 20 connections. With sql.Open, call db.SetMaxOpenConns.
-	db, err := postgres.Open(dsn)
-	if err != nil {
-		return err
-	}
+func run(ctx context.Context, db *sql.DB) error {
 	o, err := outbox.New(db, postgres.New(), outbox.Config{})
 	if err != nil {
 		return err
@@ -77,7 +72,12 @@ func run(ctx context.Context, dsn string) error {
 }
 
 func main() {
-	if err := run(context.Background(), os.Getenv("DSN")); err != nil {
+	// Open limits the pool to 20 connections. With sql.Open, call db.SetMaxOpenConns.
+	db, err := postgres.Open(os.Getenv("DSN"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := run(context.Background(), db); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log"
 	"net"
@@ -47,11 +48,7 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 	return errs
 }
 
-func run(ctx context.Context, dsn string, broker client) error {
-	db, err := postgres.Open(dsn)
-	if err != nil {
-		return err
-	}
+func run(ctx context.Context, db *sql.DB, broker client) error {
 	o, err := outbox.New(db, postgres.New(), outbox.Config{})
 	if err != nil {
 		return err
@@ -64,9 +61,13 @@ func run(ctx context.Context, dsn string, broker client) error {
 }
 
 func main() {
+	db, err := postgres.Open(os.Getenv("DSN"))
+	if err != nil {
+		log.Fatal(err)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, "postgres://localhost/shop", nil); err != nil {
+	if err := run(ctx, db, nil); err != nil {
 		log.Fatal(err)
 	}
 }
