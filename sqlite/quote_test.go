@@ -26,4 +26,4 @@ func FuzzNames(f *testing.F) {
 	skeleton.Fuzz(f, sqlite.New(), `""`, rendered, nil)
 }
 
-func TestNamesComeBack(t *testing.T) { newFixture(t).CheckNamesComeBack(1000, "") }
+func TestNamesComeBack(t *testing.T) { newFixture(t).CheckNamesComeBack("insertReady", 1000, "") }

@@ -30,5 +30,5 @@ func TestSessionDatabase(t *testing.T) {
 
 func TestNamesComeBack(t *testing.T) {
 	// An alias would lose a leading space.
-	onEach(t, func(_ *testing.T, f *fixture) { f.CheckNamesComeBack(300, "x") })
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckNamesComeBack("insert", 300, "x") })
 }

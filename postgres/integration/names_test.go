@@ -19,5 +19,5 @@ func TestSearchPath(t *testing.T) {
 }
 
 func TestNamesComeBack(t *testing.T) {
-	onEach(t, func(_ *testing.T, f *fixture) { f.CheckNamesComeBack(300, "") })
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckNamesComeBack("insert", 300, "") })
 }

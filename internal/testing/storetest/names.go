@@ -80,8 +80,8 @@ func CheckBind(t *testing.T, d dialect.Dialect, limit int, refused map[string]di
 var insertedTable = regexp.MustCompile("INSERT INTO ((?:U&)?(?:\"[^\"]*\")+|(?:`[^`]*`)+)")
 
 // CheckNamesComeBack checks that the server reads n random names back unchanged, as the store quotes
-// them. Each name begins with start.
-func (f *Fixture) CheckNamesComeBack(n int, start string) {
+// them in the named INSERT statement. Each name begins with start.
+func (f *Fixture) CheckNamesComeBack(statement string, n int, start string) {
 	source := rand.New(rand.NewPCG(1, 2))
 	for range n {
 		name := start + skeleton.Name(source, 20)
@@ -89,7 +89,7 @@ func (f *Fixture) CheckNamesComeBack(n int, start string) {
 		if err != nil {
 			continue
 		}
-		quoted := insertedTable.FindStringSubmatch(peek.Statement(store, "insert"))[1]
+		quoted := insertedTable.FindStringSubmatch(peek.Statement(store, statement))[1]
 		rows, err := f.DB.QueryContext(f.Context(), "SELECT 1 AS "+quoted) //nolint:rowserrcheck // no row is read
 		f.OK(err)
 		columns, err := rows.Columns()
