@@ -14,6 +14,8 @@ import (
 // What a run needs.
 //
 // Deprecated: Run `outbox bench` instead.
+//
+//nolint:revive // one comment covers all aliases
 type (
 	Baseline = bench.Baseline
 	Goal     = bench.Goal
@@ -28,6 +30,8 @@ type (
 // What a run reports.
 //
 // Deprecated: Read the output of `outbox bench --json` instead.
+//
+//nolint:revive // one comment covers all aliases
 type (
 	Chart   = bench.Chart
 	Failure = bench.Failure

@@ -3,7 +3,6 @@ package bench
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"runtime"
@@ -90,7 +89,7 @@ func roundTrips(ctx context.Context, r *run) error {
 		ours := func(keep string) sampler {
 			return func(ctx context.Context) ([]float64, error) {
 				var c counter
-				f := fleet{relays: 1, config: retention(keep, batch), wrap: func(db *sql.DB) *sql.DB { return c.tap(db) }}
+				f := fleet{relays: 1, config: retention(keep, batch), wrap: c.tap}
 				_, err := r.drainRate(n, small, f)(ctx)
 				return []float64{float64(c.asked.Load()) / float64(n) * 1000}, err
 			}

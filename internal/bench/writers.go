@@ -455,7 +455,7 @@ const busyWriters = 8
 
 // enqueueing commits single-message transactions at full speed until stop is called.
 // stop returns the latencies in milliseconds.
-func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop func() ([]float64, error), err error) {
+func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop func() ([]float64, error)) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var ended atomic.Bool
 	var group sync.WaitGroup
@@ -484,7 +484,7 @@ func (r *run) enqueueing(ctx context.Context, t tables, insert inserter) (stop f
 		err := context.Cause(ctx)
 		cancel(nil)
 		return slices.Concat(took...), err
-	}, nil
+	}
 }
 
 func busy(ctx context.Context, r *run) error {
@@ -539,10 +539,7 @@ func busy(ctx context.Context, r *run) error {
 // beside runs drain while writers enqueue. Without a drain, the writers run for as long
 // as polls are measured.
 func (r *run) beside(ctx context.Context, t tables, insert inserter, n int, drained bool, drain func() (time.Duration, error)) (rate, p99 float64, err error) {
-	stop, err := r.enqueueing(ctx, t, insert)
-	if err != nil {
-		return 0, 0, err
-	}
+	stop := r.enqueueing(ctx, t, insert)
 	if drained {
 		var took time.Duration
 		took, err = drain()
