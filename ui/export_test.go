@@ -16,7 +16,7 @@ func Expire(p *Page) {
 	}
 }
 
-// Kept is how many samples are kept.
+// Kept returns the number of kept samples.
 func Kept(p *Page) int { return len(p.samples()) }
 
 // Keep adds a sample for each moment.
@@ -26,19 +26,19 @@ func Keep(p *Page, moments ...time.Time) {
 	}
 }
 
-// Payload is a payload as it is shown.
+// Payload formats a payload for the page.
 func Payload(b []byte, show bool) (kind, text string, cut bool) {
 	p := payloadOf(b, show)
 	return p.Kind, p.Text, p.Cut
 }
 
-// Visible is how text is shown.
+// Visible formats text for the page.
 var Visible = visible
 
-// WithoutNumbers is what reasons are compared by.
+// WithoutNumbers returns the key that groups reasons.
 var WithoutNumbers = withoutNumbers
 
-// Age is how a duration is shown.
+// Age formats a duration for the page.
 var Age = age
 
 // Rate returns the rows settled per second between two row numbers.

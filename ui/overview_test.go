@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/ui"
 )
 
@@ -31,7 +32,7 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 	shows("No relay sends", "No published message", "schema version 5 in", "o.db", "Nothing needs a person")
 
 	uitest.Put(t, box, outbox.Message{Topic: "t", Type: "x"})
-	uitest.Drain(t, box, func(relayMessage) error { return nil })
+	uitest.Drain(t, box, func(relay.Message) error { return nil })
 	if err := box.Store().(dialect.Roster).Announce(t.Context(), box.DB(), "<east>", time.Hour); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +51,7 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 			t.Fatal(err)
 		}
 		if strings.Contains(shows(step[1]), "Nothing needs a person") {
-			t.Errorf("all is well after %s", step[0])
+			t.Errorf("the page reports no problem after %s", step[0])
 		}
 	}
 }

@@ -1,17 +1,18 @@
 package ui_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
 )
@@ -29,21 +30,20 @@ func rebound(t *testing.T, box *outbox.Outbox, cfg outbox.Config) *outbox.Outbox
 var outboxRow = regexp.MustCompile(`>([^<]*)</a></th>\n<td><span class="badge (\w+)`)
 
 // lists waits until the names and states on a page match a regular expression.
-func (c client) lists(path, want string) string {
+func (c client) lists(path, want string) (text string) {
 	c.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		text := c.get(path)
+	await.NoError(c.T, path+" to list "+want, func(context.Context) error {
+		text = c.get(path)
 		var rows []string
 		for _, m := range outboxRow.FindAllStringSubmatch(text, -1) {
 			rows = append(rows, m[1]+" "+m[2])
 		}
-		if regexp.MustCompile("^(" + want + ")$").MatchString(strings.Join(rows, ", ")) {
-			return text
+		if !regexp.MustCompile("^(" + want + ")$").MatchString(strings.Join(rows, ", ")) {
+			return fmt.Errorf("it lists %q", rows)
 		}
-		if time.Now().After(deadline) {
-			c.Fatalf("%s lists %q, want %s", path, rows, want)
-		}
-	}
+		return nil
+	})
+	return text
 }
 
 func (c client) sees(text string, want ...string) {

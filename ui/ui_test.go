@@ -20,16 +20,14 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 	"github.com/outbox-suite/outbox/ui"
 )
 
-type (
-	relayMessage = relay.Message
-	settled      = dialect.Settled
-)
+type settled = dialect.Settled
 
 const token = uitest.Token
 
@@ -128,7 +126,7 @@ func TestNewRefuses(t *testing.T) {
 		})
 	}
 	if _, err := ui.New(nil, ui.Config{}); err == nil {
-		t.Error("New took no outbox")
+		t.Error("New accepted a nil outbox")
 	}
 }
 
@@ -178,11 +176,11 @@ func TestReadOnly(t *testing.T) {
 	page := uitest.NewPage(t, box, ui.Config{})
 	c := client{t, page, ""}
 	if page.Acts() {
-		t.Error("it says that it acts")
+		t.Error("the page offers actions, want it read-only")
 	}
 	for _, path := range []string{"/", "/parked", "/parked/1", "/audit"} {
 		if text := c.get(path); strings.Contains(text, "act/") || !strings.Contains(text, "read-only") {
-			t.Errorf("%s offers to act, or does not say that it only shows:\n%s", path, text)
+			t.Errorf("%s offers to act, or does not say that it is read-only:\n%s", path, text)
 		}
 	}
 	for _, path := range []string{"/replay", "/act/requeue?all=1", "/act/discard?all=1", "/act/replay?all=1"} {
@@ -288,7 +286,7 @@ func TestCrossSite(t *testing.T) {
 		t.Errorf("a guessed order: %d, want 409", status)
 	}
 	if status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1&order="+order+"&why=x", ""); status != http.StatusOK || dead(t, box) != 1 {
-		t.Errorf("a GET changed something, or %d", status)
+		t.Errorf("a GET changed something or returned status %d", status)
 	}
 	if n := dead(t, box); n != 1 {
 		t.Errorf("%d messages are dead", n)
@@ -298,7 +296,7 @@ func TestCrossSite(t *testing.T) {
 	}
 }
 
-// TestCommandNamesTheOutbox: the command that is shown acts on the same tables, whatever
+// The command that the page shows acts on the same tables, whatever
 // their names.
 func TestCommandNamesTheOutbox(t *testing.T) {
 	box := uitest.NewBox(t, 1)
@@ -389,11 +387,11 @@ func TestDiscardOne(t *testing.T) {
 	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	order, _ := c.order("discard", "id="+ids[0].String())
 	if status, _, _ := c.confirm("discard", order, "a test order"); status != http.StatusSeeOther {
-		t.Errorf("%d", status)
+		t.Errorf("the discard returned status %d, want a redirect", status)
 	}
 	left, err := box.Parked(t.Context(), outbox.Filter{}, 0, 9)
 	if err != nil || len(left) != 1 || left[0].ID != ids[1] {
-		t.Errorf("left are %v, %v", left, err)
+		t.Errorf("the remaining messages are %v, %v", left, err)
 	}
 }
 
@@ -447,21 +445,21 @@ func TestHostileText(t *testing.T) {
 	for _, path := range []string{"/", "/parked", "/parked?" + query, one, one + "?payload=1", "/audit", "/find?" + query, "/act/requeue?" + query, "/act/discard?" + query} {
 		text := c.get(path)
 		for _, bad := range []string{"<script>alert", "<img src=x", "\u202e", "\x1b", "</pre></textarea>{{"} {
-			// The reader's own search is in its field as it was typed.
+			// The search field shows the text as it was typed.
 			typed := (strings.HasPrefix(path, "/parked?") || strings.HasPrefix(path, "/find?")) && (bad == "\u202e" || bad == "\x1b")
 			if strings.Contains(text, bad) && !typed {
 				t.Errorf("%s has %q:\n%s", path, bad, text)
 			}
 		}
 		if path != "/" && !strings.Contains(text, "&lt;script&gt;alert(1)") {
-			t.Errorf("%s does not show it at all", path)
+			t.Errorf("%s does not show the escaped text", path)
 		}
 		if scripts := strings.Count(text, "<script"); scripts > 1 || scripts == 1 && path != "/" {
 			t.Errorf("%s has %d scripts", path, scripts)
 		}
 	}
 	if text := c.get(one); !strings.Contains(text, `\u{202e}gnp.exe\u{1b}[31m`) {
-		t.Errorf("what turns text is not to be seen:\n%s", text)
+		t.Errorf("the text direction character is not made visible:\n%s", text)
 	}
 }
 
@@ -472,7 +470,7 @@ func TestPayload(t *testing.T) {
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	if text := c.get("/parked/1"); strings.Contains(text, "visa") || !strings.Contains(text, "15 bytes, hidden") {
-		t.Errorf("the payload is shown unasked:\n%s", text)
+		t.Errorf("the payload is shown without a request:\n%s", text)
 	}
 	if text := c.get("/parked"); strings.Contains(text, "visa") {
 		t.Error("the list shows payloads")
@@ -500,7 +498,7 @@ func TestPayload(t *testing.T) {
 			t.Errorf("%s: %s, cut %t, %d bytes:\n%.200q", name, kind, cut, len(text), text)
 		}
 		if _, text, _ := ui.Payload([]byte(p.payload), false); text != "" {
-			t.Errorf("%s is shown unasked", name)
+			t.Errorf("%s is shown without a request", name)
 		}
 	}
 	if _, text, cut := ui.Payload(bytes.Repeat([]byte{0xff}, 1<<20), true); !cut || len(text) > 100<<10 {
@@ -572,10 +570,10 @@ func TestPages(t *testing.T) {
 		}
 	}
 	if status, _, _ := c.ask(http.MethodGet, "/parked", ""); status != http.StatusNotFound {
-		t.Errorf("outside of its path it answers with %d", status)
+		t.Errorf("a request outside the page's path got status %d", status)
 	}
 	if text := c.get("/deep/down/parked"); !strings.Contains(text, ">60</a>") {
-		t.Errorf("the reasons are not put together:\n%s", text)
+		t.Errorf("the reasons are not grouped:\n%s", text)
 	}
 }
 
@@ -597,7 +595,7 @@ func TestElsewhere(t *testing.T) {
 		}
 	}
 	if text := c.get("/parked?id=" + uuid.NewString()); strings.Contains(text, "elsewhere") {
-		t.Errorf("an id that was never used is somewhere:\n%s", text)
+		t.Errorf("the search found an unused id:\n%s", text)
 	}
 }
 
@@ -670,14 +668,9 @@ func TestSamples(t *testing.T) {
 	page = uitest.NewPage(t, box, ui.Config{Sample: 10 * time.Millisecond})
 	done := make(chan struct{})
 	go func() { page.Run(ctx); close(done) }()
-	for deadline := time.Now().Add(time.Minute); ui.Kept(page) < 2 && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
-	}
+	await.True(t, "Run to take two samples", func() bool { return ui.Kept(page) >= 2 })
 	cancel()
 	<-done
-	if n := ui.Kept(page); n < 2 {
-		t.Errorf("Run has taken %d samples", n)
-	}
 }
 
 // Rates and latencies come from the done table's row numbers and times.
@@ -697,10 +690,10 @@ func TestFigures(t *testing.T) {
 	}
 	done = append(done, settled{Pos: 200, Took: time.Hour}) // a replay
 	if pos, median, slow, timed := ui.Times(done, time.Minute); pos != 200 || median != 31*time.Millisecond || slow != 58*time.Millisecond || !timed {
-		t.Errorf("%d, %v, %v, %t", pos, median, slow, timed)
+		t.Errorf("got row %d, median %v, slow %v, timed %t; want 200, 31ms, 58ms, true", pos, median, slow, timed)
 	}
 	if _, _, _, timed := ui.Times(done[len(done)-1:], time.Minute); timed {
-		t.Error("a replay is timed")
+		t.Error("a replay counts toward the latency")
 	}
 	for text, want := range map[string]string{
 		"retry after 30s: 429": "retry after #: #", "no digits here": "no digits here",
@@ -741,7 +734,7 @@ func TestOthersCount(t *testing.T) {
 	for site, want := range map[string]int{"cross-site": 403, "same-site": 403, "same-origin": 200, "none": 200} {
 		status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1", "", func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", site) })
 		if status != want {
-			t.Errorf("%s: %d", site, status)
+			t.Errorf("Sec-Fetch-Site %s: status %d, want %d", site, status, want)
 		}
 	}
 }
@@ -761,19 +754,16 @@ func TestReplayAsCounted(t *testing.T) {
 func replayAsCounted(t *testing.T, age time.Duration) bool {
 	t.Helper()
 	box := uitest.NewBox(t, 2)
-	accept := uitest.Answers(func(relayMessage) error { return nil })
+	accept := uitest.Answers(func(relay.Message) error { return nil })
 	aged := func(n int) {
 		t.Helper()
-		for {
+		await.True(t, "a message to age", func() bool {
 			found, err := box.Replayable(t.Context(), outbox.Filter{Until: age}, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if found == n {
-				return
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
+			return found == n
+		})
 	}
 	uitest.Put(t, box, message("old"))
 	uitest.Drain(t, box, accept)
@@ -791,10 +781,10 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 	}
 	aged(2)
 	if status, _, text := c.confirm("replay", order, "a consumer lost them"); status != http.StatusSeeOther {
-		t.Fatalf("%d %s", status, text)
+		t.Fatalf("the replay returned status %d, want a redirect: %s", status, text)
 	}
 	var replayed []string
-	uitest.Drain(t, box, uitest.Answers(func(m relayMessage) error {
+	uitest.Drain(t, box, uitest.Answers(func(m relay.Message) error {
 		replayed = append(replayed, m.Key)
 		return nil
 	}))

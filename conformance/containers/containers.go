@@ -154,8 +154,8 @@ func addresses(ctx context.Context, daemon *client.Client) (host string, bind ne
 	return host, netip.IPv4Unspecified(), err
 }
 
-// awaitAnswer returns when the server answers a query, with an error when ctx ends
-// or exited reports one. Log lines and open ports are not enough: a server accepts
+// awaitAnswer waits until the server answers a query. It fails if ctx ends
+// or the server exits. Log lines and open ports are not enough: a server accepts
 // connections before it can serve them.
 func awaitAnswer(ctx context.Context, e engine, dsn string, exited func(context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

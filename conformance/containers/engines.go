@@ -55,7 +55,7 @@ var engines = map[string]engine{
 		},
 		cmd:    []string{"postgres", "-c", "max_connections=300", "-c", "wal_level=logical", "-c", "fsync=off"},
 		listen: func(port string) []string { return []string{"-h", "127.0.0.1", "-p", port} },
-		// The first one is from the set-up, which restarts the server.
+		// The set-up logs the line once, and then restarts the server.
 		ready:   "database system is ready to accept connections",
 		readyAt: 2,
 		dsn: func(password, address string) string {
@@ -89,7 +89,7 @@ var engines = map[string]engine{
 			"--innodb-doublewrite=OFF", "--innodb-log-spin-cpu-pct-hwm=0", "--loose-mysqlx=OFF",
 		},
 		listen: listenMySQL,
-		// The server of the set-up has port 0.
+		// During the set-up, the server logs port 0.
 		ready:   "port: {port}  ",
 		readyAt: 1,
 		dsn:     dsnMySQL,
@@ -170,7 +170,7 @@ const sqlServerImage = "mcr.microsoft.com/mssql/server:"
 // releases maps SQL Server's major versions to release years.
 var releases = map[string]string{"14": "2017", "15": "2019", "16": "2022", "17": "2025"}
 
-// releaseOf is a version with its first number replaced by the year: 16.0.4135.4
+// releaseOf returns a version with its first number replaced by the year: 16.0.4135.4
 // is 2022.0.4135.4.
 func releaseOf(version string) string {
 	major, rest, _ := strings.Cut(version, ".")

@@ -51,7 +51,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	if s.ctr == nil {
 		return s.unsupported("stop")
 	}
-	// The stop signal of the image is the fast shutdown; Docker kills what has
+	// The image's stop signal asks for a fast shutdown. Docker kills what has
 	// not ended after ten seconds.
 	return s.explain("stop", s.ctr.Stop(ctx, nil))
 }
@@ -75,7 +75,7 @@ func (s *Server) Kill(ctx context.Context) error {
 	if s.ctr == nil {
 		return s.unsupported("kill")
 	}
-	// Told to send SIGKILL, Docker waits until the container has ended.
+	// With SIGKILL, Docker waits until the container has ended.
 	_, err := s.docker.ContainerKill(ctx, s.ctr.GetContainerID(), client.ContainerKillOptions{Signal: "SIGKILL"})
 	return s.explain("kill", err)
 }

@@ -45,7 +45,7 @@ func TestServerFaults(t *testing.T) {
 					t.Fatal(err)
 				}
 				if s.DSN != dsn {
-					t.Fatalf("after %s and start the DSN is another one", d.name)
+					t.Fatalf("after %s and start, the DSN changed", d.name)
 				}
 				var rows int
 				if err := open(t, dsn).QueryRowContext(t.Context(), `SELECT count(*) FROM containers_faults`).Scan(&rows); err != nil {

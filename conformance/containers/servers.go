@@ -107,7 +107,7 @@ func Servers(tb testing.TB, engine string) []*Server {
 	if err := errors.Join(f.err, err); err != nil {
 		tb.Fatalf("containers: %v", err)
 	}
-	// On one line, whatever the errors in it look like.
+	// Keep the text on one line, even if its errors have several.
 	why := strings.Join(strings.Fields(strings.Join(f.notRun, "; ")), " ")
 	switch remedy := remedy(engine); {
 	case len(missing) > 0:
@@ -219,7 +219,7 @@ func (s *Server) check(ctx context.Context) error {
 	e := engines[s.Engine]
 	scheme, _, ok := strings.Cut(s.DSN, "://")
 	if !ok || !slices.Contains(e.schemes, scheme) {
-		// Not the DSN itself: it may hold a password.
+		// Leave out the DSN, which may hold a password.
 		return fmt.Errorf("does not begin with %s://", strings.Join(e.schemes, ":// or "))
 	}
 	var err error

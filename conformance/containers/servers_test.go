@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/internal/docker"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
 // envProbe makes this binary request servers like another package's test, and
@@ -126,10 +126,10 @@ func TestServersWithoutImage(t *testing.T) {
 	const noImage = "OUTBOX_IMAGE_POSTGRES_18=127.0.0.1:1/no/such:image"
 	const one = "OUTBOX_TEST_CONTAINERS=postgres:18"
 	if out, ok := probe(t, "postgres", one, noImage); !ok || !strings.Contains(out, "SKIP") {
-		t.Errorf("does not skip:\n%s", out)
+		t.Errorf("the probe did not skip:\n%s", out)
 	}
 	if out, ok := probe(t, "postgres", one, noImage, "OUTBOX_REQUIRE=postgres"); ok || !strings.Contains(out, "requires postgres, but") {
-		t.Errorf("does not fail where it is required:\n%s", out)
+		t.Errorf("the probe did not fail although the server is required:\n%s", out)
 	}
 }
 
@@ -141,11 +141,11 @@ func TestServersByDSN(t *testing.T) {
 
 		out, ok := probe(t, "postgres", append(env, "OUTBOX_REQUIRE=postgres,postgres:"+major)...)
 		if !ok || strings.Count(out, "got postgres "+s.Version) != 2 {
-			t.Errorf("does not find %v:\n%s", s, out)
+			t.Errorf("the probe did not find %v:\n%s", s, out)
 		}
 		out, ok = probe(t, "postgres", append(env, "OUTBOX_REQUIRE=postgres:"+major[:1])...)
 		if ok || !strings.Contains(out, "requires postgres:"+major[:1]+", but") {
-			t.Errorf("takes version %s for version %s:\n%s", s.Version, major[:1], out)
+			t.Errorf("the probe took version %s for version %s:\n%s", s.Version, major[:1], out)
 		}
 	}
 }
@@ -175,24 +175,15 @@ func TestContainersDoNotStay(t *testing.T) {
 	out, _ := probe(t, "postgres crash", one, "TESTCONTAINERS_RYUK_DISABLED=true")
 	crashed := orphans()
 	if len(crashed) == 0 {
-		t.Fatalf("a process that died left nothing, so this test shows nothing:\n%s", out)
+		t.Fatalf("the dead process left no container, want one to remove:\n%s", out)
 	}
 	if out, ok := probe(t, "postgres", one); !ok {
 		t.Fatalf("the next process failed:\n%s", out)
 	}
 	// Removal takes time, and other packages' processes sweep too.
-	deadline := time.After(2 * time.Minute)
-	for {
-		left := orphans()
-		if !slices.ContainsFunc(crashed, func(id string) bool { return slices.Contains(left, id) }) {
-			return
-		}
-		select {
-		case <-deadline:
-			t.Fatalf("containers %v are still there", left)
-		case <-time.After(pollInterval):
-		}
-	}
+	await.True(t, "the dead process's containers to be removed", func() bool {
+		return !slices.ContainsFunc(orphans(), func(id string) bool { return slices.Contains(crashed, id) })
+	})
 }
 
 // Containers can be selected, and a misspelled name is an error.

@@ -212,6 +212,6 @@ func TestCheckAllowsLateDuplicate(t *testing.T) {
 	e := sound()
 	e.file = append(e.file, line(1, 3, 6)...)
 	if r := check(e); !r.OK || r.Duplicates != 2 {
-		t.Errorf("%d duplicates, and broken are %q", r.Duplicates, r.Broken)
+		t.Errorf("got %d duplicates and broken promises %q", r.Duplicates, r.Broken)
 	}
 }

@@ -51,7 +51,7 @@ func TestDecodeForeign(t *testing.T) {
 		{"ce-specversion": {"1.0"}, "ce-id": {"7"}, "ce-source": {"/a"}, "ce-type": {"t"}, "ce-sequence": {"x"}},
 	} {
 		if _, err := nats.Decode(h, nil); err == nil {
-			t.Errorf("%v is decoded", h)
+			t.Errorf("Decode(%v) succeeded, want an error", h)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func FuzzEvent(f *testing.F) {
 		msg, err := nats.Encode(&m)
 		if err != nil {
 			if !relay.IsPermanent(err) {
-				t.Fatalf("refused, but not for good: %v", err)
+				t.Fatalf("got %v, want a permanent error", err)
 			}
 			return
 		}

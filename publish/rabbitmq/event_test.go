@@ -54,7 +54,7 @@ func TestDecodeForeign(t *testing.T) {
 		{"cloudEvents_specversion": "1.0", "cloudEvents_id": "7"},
 	} {
 		if _, err := rabbitmq.Decode(&amqp.Delivery{Headers: h}); err == nil {
-			t.Errorf("%v is decoded", h)
+			t.Errorf("Decode(%v) succeeded, want an error", h)
 		}
 	}
 }

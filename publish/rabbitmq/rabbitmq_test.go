@@ -15,7 +15,7 @@ import (
 func TestConfigIsChecked(t *testing.T) {
 	for _, bad := range []rabbitmq.Config{{Source: "a b"}, {MaxBytes: -1}, {Channels: -1}} {
 		if _, err := rabbitmq.Connect("amqp://h", bad, amqp.Config{}); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v was accepted, want an error", bad)
 		}
 	}
 	for _, bad := range []string{"", "amqp://h,", "http://h", "amqp://app:hunter2@h:port", "amqp://app:hunter2%zz@h", "amqp://app:hunter/2@h", "amqp://app:x@127.0.0.1:1/hunter2@h"} {

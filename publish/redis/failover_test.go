@@ -55,7 +55,7 @@ func TestCluster(t *testing.T) {
 	await.True(t, "only the master with a replica to accept", func() bool {
 		errs := suite.Publish(t, careful, message(onLow), message(onHigh))
 		if errs[0] == nil {
-			t.Fatal("a master without a replica accepted")
+			t.Fatal("a master without a replica accepted a message")
 		}
 		return errs[1] == nil
 	})

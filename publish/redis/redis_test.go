@@ -108,10 +108,10 @@ func TestRefusals(t *testing.T) {
 	topic := newTopic()
 	errs := suite.Publish(t, p, message("text"), message(topic), message(""))
 	if !relay.IsPermanent(errs[0]) || errs[1] != nil || !relay.IsPermanent(errs[2]) {
-		t.Errorf("%v, want the first and the last refused for good", errs)
+		t.Errorf("%v, want the first and the last refused permanently", errs)
 	}
 	if _, ok := p.(relay.Orderer); ok {
-		t.Error("it declares that it keeps order")
+		t.Error("the publisher is a relay.Orderer, but cannot keep order")
 	}
 	if err := c.ConfigSet(t.Context(), "maxmemory", "1").Err(); err != nil {
 		t.Fatal(err)
@@ -256,7 +256,7 @@ func TestProbe(t *testing.T) {
 	}
 	_ = b.Kill(t.Context())
 	if _, err := p.Probe(t.Context()); err == nil {
-		t.Error("found a dead server")
+		t.Error("the probe of a dead server succeeded")
 	}
 }
 
@@ -296,15 +296,15 @@ func TestPlainHeaders(t *testing.T) {
 func TestConfigIsChecked(t *testing.T) {
 	for _, bad := range []redis.Config{{Source: "a b"}, {MaxLen: -1}, {Replicas: -1}, {ReplicaTimeout: -1}, {ReplicaTimeout: time.Microsecond}} {
 		if _, err := open("127.0.0.1:1", bad); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v was accepted, want an error", bad)
 		}
 		if _, err := redis.New(nil, bad); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v was accepted, want an error", bad)
 		}
 	}
 	for _, o := range []*goredis.Options{nil, {}} {
 		if _, err := redis.Connect(o, redis.Config{}); err == nil {
-			t.Errorf("%+v is accepted", o)
+			t.Errorf("%+v was accepted, want an error", o)
 		}
 	}
 }
@@ -312,7 +312,7 @@ func TestConfigIsChecked(t *testing.T) {
 func TestDecodeForeign(t *testing.T) {
 	for _, values := range []map[string]any{nil, {"specversion": "0.3"}, {"specversion": "1.0", "id": "7"}, {"specversion": 1}} {
 		if _, err := redis.Decode(values); err == nil {
-			t.Errorf("%v is decoded", values)
+			t.Errorf("Decode(%v) succeeded, want an error", values)
 		}
 	}
 }

@@ -147,7 +147,7 @@ func (b *browser) tabTo(text string) {
 		at := js[string](b, "(a => (a.innerText || a.name || a.tagName).trim())(document.activeElement)")
 		if strings.HasPrefix(at, text) {
 			if !js[bool](b, "getComputedStyle(document.activeElement).outlineStyle != 'none'") {
-				b.Errorf("the focus on %q is not to be seen", text)
+				b.Errorf("the focus on %q has no outline", text)
 			}
 			return
 		}
@@ -212,10 +212,10 @@ func TestBrowserLive(t *testing.T) {
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	b.await("document.getElementById('dead-count').innerText == '1'")
 	if got := js[string](b, "document.getElementById('announce').innerText"); got != "Dead messages: 1" {
-		t.Errorf("it announces %q", got)
+		t.Errorf("the page announces %q, want one dead message", got)
 	}
 	if !js[bool](b, "document.getElementById('all-lanes').open") {
-		t.Error("what was opened is shut")
+		t.Error("the refresh closed the list of lanes")
 	}
 	b.tabTo("Auto-refresh")
 	b.do(chromedp.KeyEvent(kb.Enter))
@@ -297,7 +297,7 @@ func (b *browser) onPhone(path string, selectors ...string) {
 	b.open(path)
 	for _, s := range selectors {
 		if !js[bool](b, fmt.Sprintf("(r => r.width > 0 && r.right <= innerWidth && r.bottom <= innerHeight)(document.querySelector(%q).getBoundingClientRect())", s)) {
-			b.Errorf("%s: a phone does not show %s at first", path, s)
+			b.Errorf("%s: a phone's first screen does not show %s", path, s)
 		}
 	}
 }

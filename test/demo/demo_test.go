@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
@@ -21,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/demo"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/test/internal/natstest"
 )
@@ -40,36 +40,25 @@ func TestMain(m *testing.M) {
 
 var programs string // the folder of what the tests build
 
-// program builds the outbox command once.
-var program = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(programs, "outbox")
-	if runtime.GOOS == "windows" {
-		path += ".exe"
-	}
-	text, err := exec.Command("go", "build", "-o", path, "github.com/outbox-suite/outbox/cmd/outbox").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, text)
-	}
-	return path, err
-})
+// build builds the outbox command once.
+var build = sync.OnceValue(func() error { return cmdtest.Build(programs) })
 
-// command is `outbox demo` with its temporary files in a folder of the test.
+// command returns `outbox demo` with its temporary files in a folder of the test.
 func command(t *testing.T, env []string, args ...string) (cmd *exec.Cmd, folder string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("builds and runs the whole program: left out by -short")
 	}
-	path, err := program()
-	if err != nil {
+	if err := build(); err != nil {
 		t.Fatal(err)
 	}
 	folder = t.TempDir()
-	cmd = exec.CommandContext(t.Context(), path, append([]string{"demo"}, args...)...)
+	cmd = exec.CommandContext(t.Context(), cmdtest.Executable, append([]string{"demo"}, args...)...)
 	cmd.Env = append(os.Environ(), append(env, "TMPDIR="+folder, "TMP="+folder)...)
 	return cmd, folder
 }
 
-// run runs it to its end.
+// run runs the demo to its end and checks the report.
 func run(t *testing.T, env []string, args ...string) (r demo.Report, folder string) {
 	t.Helper()
 	cmd, folder := command(t, env, append(args, "--json", "--seed", "42")...)
@@ -79,7 +68,7 @@ func run(t *testing.T, env []string, args ...string) (r demo.Report, folder stri
 		t.Fatalf("%v\n%s%s", err, out.Bytes(), noise.Bytes())
 	}
 	if noise.Len() > 0 {
-		t.Errorf("into a pipe it says: %s", noise.Bytes())
+		t.Errorf("the demo wrote to a piped stderr: %s", noise.Bytes())
 	}
 	if err := json.Unmarshal(out.Bytes(), &r); err != nil {
 		t.Fatalf("%v: %s", err, out.Bytes())
@@ -87,11 +76,11 @@ func run(t *testing.T, env []string, args ...string) (r demo.Report, folder stri
 	t.Logf("%d duplicates, %.1fs", r.Duplicates, r.Seconds)
 	switch {
 	case !r.OK || len(r.Broken) > 0:
-		t.Errorf("broken: %q", r.Broken)
+		t.Errorf("broken promises: %q", r.Broken)
 	case r.RelaysKilled != 1 || r.Seed != 42 || r.RolledBack == 0:
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want one killed relay, seed 42 and a rollback", r)
 	case r.Published != r.Committed || r.Effects != r.Committed || r.Committed != 5*r.Orders+1:
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want every change committed, published and applied", r)
 	}
 	return r, folder
 }
@@ -150,7 +139,7 @@ func TestServer(t *testing.T) {
 			u.RawQuery = q.Encode()
 			r, folder := run(t, []string{"OUTBOX_DSN=" + u.String()}, "--dsn", "env", "--orders", "40")
 			if r.Engine != "postgres" {
-				t.Errorf("ran on %s", r.Engine)
+				t.Errorf("the demo ran on %s, want postgres", r.Engine)
 			}
 			empty(t, folder)
 		})
@@ -176,7 +165,7 @@ func TestNATS(t *testing.T) {
 	}
 	r, _ := run(t, nil, "--orders", "12", "--writers", "2", "--keep", "--publish", server.URL())
 	if left := streams(t, js); len(left) != 1 || left[0] != r.Topic {
-		t.Fatalf("kept %q, and there is %q", r.Topic, left)
+		t.Fatalf("the demo kept topic %q, but the streams are %q", r.Topic, left)
 	}
 	stream, err := js.Stream(t.Context(), r.Topic)
 	if err != nil {
@@ -187,7 +176,7 @@ func TestNATS(t *testing.T) {
 	}
 }
 
-// TestNATSRefusals shows no URL and no password.
+// The error for a refused connection shows no URL and no password.
 func TestNATSRefusals(t *testing.T) {
 	for publish, want := range map[string]string{
 		"nats://app:sesame@" + natstest.New(t, natstest.Config{}).Address: "connect to the NATS server: nats: Authorization Violation",
@@ -203,7 +192,7 @@ func TestNATSRefusals(t *testing.T) {
 	}
 }
 
-// TestInterrupted stops it in the middle, as Ctrl-C does.
+// TestInterrupted stops the demo in the middle, as Ctrl-C does.
 func TestInterrupted(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a process cannot be sent an interrupt here")
@@ -229,7 +218,7 @@ func TestInterrupted(t *testing.T) {
 		}
 	}
 	if running < 2 && runtime.GOOS == "linux" {
-		t.Errorf("%d relays run", running) // the later check must be able to see relays
+		t.Errorf("%d relays run, want at least 2", running) // the later check must be able to see relays
 	}
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -247,7 +236,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// commandLines returns those of all processes, where the system has them as files.
+// commandLines returns the command lines of all processes, if the system has /proc.
 func commandLines(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")

@@ -26,7 +26,7 @@ func TestShop(t *testing.T) {
 			}
 			for _, o := range r.Outboxes {
 				if want := 5*12 + 1; o.Committed != want || o.Published != want || o.Effects != want {
-					t.Errorf("%+v", o)
+					t.Errorf("got %+v, want %d committed, published and applied", o, want)
 				}
 			}
 			empty(t, folder)

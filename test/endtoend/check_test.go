@@ -22,7 +22,7 @@ type change struct {
 	order, revision int
 }
 
-// effect is what the consumer made of a message. place counts the effects on the order.
+// effect is the row that the consumer wrote for a message. place counts the effects on the order.
 type effect struct {
 	change
 	place int

@@ -39,7 +39,7 @@ type report struct {
 
 // What a parent may tell its child, besides stop.
 const (
-	tellDie  = "die"  // at the next point where it hurts most
+	tellDie  = "die"  // at the next critical point
 	tellFail = "fail" // once
 )
 
@@ -68,7 +68,7 @@ func (p *parent) take(word string) bool {
 	return told
 }
 
-// listen returns when the child is to stop; a child whose parent is gone ends at once.
+// listen returns when the parent says stop. If the parent is gone, the process exits.
 func (p *parent) listen(in io.Reader) {
 	words := bufio.NewScanner(in)
 	for words.Scan() {
@@ -185,7 +185,7 @@ func (c *child) count(kind string) int {
 
 func (c *child) tell(word string) { _, _ = fmt.Fprintln(c.in, word) }
 
-// alive reports whether it runs. A child that has ended unasked is an error.
+// alive reports whether the child runs. An unexpected end is an error.
 func (c *child) alive() (bool, error) {
 	select {
 	case <-c.gone:

@@ -25,7 +25,7 @@ type subscription interface {
 type delivery struct {
 	relay.Message
 	ack func() error
-	// again gives the message back. An error means: subscribe anew.
+	// again gives the message back. After an error, the consumer subscribes again.
 	again func() error
 	// late marks a redelivery after an acknowledgement timeout.
 	late bool

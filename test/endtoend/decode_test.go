@@ -86,7 +86,7 @@ func TestDecodersRequireAttributes(t *testing.T) {
 	}
 }
 
-// Each order is handled once, whichever brokers bring it.
+// Each order is handled once, even if several brokers deliver it.
 func TestForeignOrdersAreNoDuplicates(t *testing.T) {
 	db, err := sqlite.Open(filepath.Join(t.TempDir(), "billing.db"))
 	if err != nil {

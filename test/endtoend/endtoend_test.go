@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// seedOf is OUTBOX_SEED, or a new one, and is printed.
+// seedOf logs and returns OUTBOX_SEED or a new seed.
 func seedOf(t *testing.T) uint64 {
 	t.Helper()
 	seed := uint64(rand.Uint32()) + 1
@@ -93,9 +93,9 @@ func TestPairs(t *testing.T) {
 					}
 					t.Logf("%d effects, %d deliveries more by %d faults, in %.1fs", len(r.seen), r.duplicates, len(r.plan.storm), time.Since(r.began).Seconds())
 					// A consumer that dies between its commit and its
-					// acknowledgement must have met its message again.
+					// acknowledgement must have received its message again.
 					if r.duplicates == 0 {
-						t.Error("no message came twice: the faults did not strike")
+						t.Error("no message came twice, so the faults had no effect")
 					}
 				})
 			}

@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// engine is one that the suite runs on.
+// engine is a database engine under test.
 type engine struct {
 	name    string
 	dialect func() dialect.Dialect
@@ -49,7 +49,7 @@ func (e engine) databases(t *testing.T) (shop, billing string, server *container
 		folder := t.TempDir()
 		return filepath.Join(folder, "shop.db"), filepath.Join(folder, "billing.db"), nil
 	}
-	// The newest that can be restarted, or else the newest.
+	// Take the newest server that can be restarted, or else the newest.
 	all := containers.Servers(t, e.name)
 	chosen := all[len(all)-1]
 	for _, s := range all {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// fate is what becomes of a business transaction.
+// fate is the planned outcome of a business transaction.
 type fate int
 
 const (

@@ -98,7 +98,7 @@ func (s *subscriptionRedis) next(ctx context.Context) (delivery, error) {
 func (s *subscriptionRedis) close() { _ = s.client.Close() }
 
 // TestRedisLostAnswer loses each request of the consumer in turn, and each answer. Every
-// message comes all the same, and none before an earlier one.
+// message still arrives, in order.
 func TestRedisLostAnswer(t *testing.T) {
 	_, address := launchRedis(t)
 	publisher, err := publishRedis(address)
@@ -139,7 +139,7 @@ func TestRedisLostAnswer(t *testing.T) {
 					})
 				}
 				if !slices.Equal(came, []string{"a", "b"}) {
-					t.Errorf("%q came, not a and then b", came)
+					t.Errorf("got %q, want a and then b", came)
 				}
 				struck = !p.Armed()
 			})
@@ -147,7 +147,7 @@ func TestRedisLostAnswer(t *testing.T) {
 				return
 			}
 		}
-		// One asks what is pending, and two each read a message and acknowledge it.
+		// One request asks what is pending, and each message needs a read and an acknowledgement.
 		if requests <= 5 {
 			t.Errorf("only %d requests were lost", requests-1)
 		}

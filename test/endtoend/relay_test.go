@@ -84,8 +84,8 @@ func (p *parent) observe(e relay.Event) {
 	}
 }
 
-// mortal dies, when it is told to, with messages that the broker has accepted and
-// nobody has settled.
+// mortal kills its process on request, after the broker has accepted messages that
+// are not yet settled.
 type mortal struct {
 	relay.Publisher
 	parent *parent

@@ -44,7 +44,7 @@ func TestBreakages(t *testing.T) {
 					return
 				}
 				if try == 3 {
-					t.Fatalf("%s, and what is found is %q, not %q", c.broken, found.kinds(), c.want)
+					t.Fatalf("%s: found %q, want %q", c.broken, found.kinds(), c.want)
 				}
 			}
 		})
@@ -82,7 +82,7 @@ func TestCheck(t *testing.T) {
 			e := good()
 			k.spoil(&e)
 			if got := check(e).kinds(); !slices.Equal(got, k.want) {
-				t.Errorf("found %q, not %q", got, k.want)
+				t.Errorf("found %q, want %q", got, k.want)
 			}
 		})
 	}

@@ -125,7 +125,7 @@ func (r *trial) prepare() {
 	// The business state, and the business's own record of every change.
 	exec(r.shop.DB(), "CREATE TABLE orders (id integer PRIMARY KEY, revision integer NOT NULL)")
 	exec(r.shop.DB(), "CREATE TABLE journal (message_id varchar(36) PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL)")
-	// The consumer's. Nothing but the inbox keeps an effect from being there twice.
+	// The consumer's tables. Only the inbox prevents a duplicate effect.
 	exec(r.billing, "CREATE TABLE copies (id integer PRIMARY KEY, changes integer NOT NULL)")
 	exec(r.billing, "CREATE TABLE effects (message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL, place integer NOT NULL)")
 	var orders, copies []string
@@ -164,7 +164,7 @@ func (r *trial) startConsumer() {
 	r.consumer = c
 }
 
-// heard takes a line that a relay or the consumer said.
+// heard records a report from a relay or the consumer.
 func (r *trial) heard(c *child, line report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -321,10 +321,10 @@ func (r *trial) strike(b blow) bool {
 func (r *trial) begin(b blow) (heal func()) {
 	r.Helper()
 	consumer := r.consumer
-	// There is work to come, so every fault strikes.
+	// More messages follow, so every fault has an effect.
 	await := func(struck func() bool) {
 		if !r.awaitFor(time.Minute, struck) {
-			r.Errorf("it was not felt that %s", b.fault)
+			r.Errorf("the fault had no effect: %s", b.fault)
 		}
 	}
 	replaceConsumer := func() {
@@ -333,7 +333,7 @@ func (r *trial) begin(b blow) (heal func()) {
 	}
 	switch b.fault {
 	case relayDies:
-		// Whichever has work dies of it; the other one is killed wherever it is.
+		// The first relay to publish kills itself. The test then kills the other.
 		told := slices.Clone(r.relays)
 		for _, c := range told {
 			c.expectEnd()
@@ -503,7 +503,7 @@ func (r *trial) change(ctx context.Context, item planned) error {
 	})
 }
 
-// enqueueOutside is what an outbox is there to prevent.
+// enqueueOutside enqueues in a separate transaction, which is the bug that an outbox prevents.
 func (r *trial) enqueueOutside(ctx context.Context, item planned) error {
 	return r.shop.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := r.shop.Enqueue(ctx, tx, r.message(item, 1))
@@ -520,7 +520,7 @@ func (r *trial) message(item planned, revision int) outbox.Message {
 
 func key(order int) string { return fmt.Sprintf("order-%d", order) }
 
-// collect reads everything back, when the outbox is empty if it is to be.
+// collect reads both databases. Only a complete run must leave the outbox empty.
 func (r *trial) collect(complete bool) (e evidence) {
 	r.Helper()
 	e.plan = r.written

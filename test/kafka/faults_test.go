@@ -174,7 +174,7 @@ func checkRuns(t *testing.T, r reader, topics []string, ms []relay.Message, errs
 	}
 }
 
-// A topic whose limit is lower than the publisher's.
+// The topic's size limit is lower than the publisher's.
 func TestTopicsOwnLimit(t *testing.T) { eachWay(t, testTopicsOwnLimit) }
 
 func testTopicsOwnLimit(t *testing.T, c kafka.Config, options ...kfake.Opt) {
@@ -196,7 +196,7 @@ func testTopicsOwnLimit(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 			}
 		case i > 21 && i%4 == 1:
 			if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) {
-				t.Errorf("message %d, after it and of its key: %v", i, err)
+				t.Errorf("message %d, which follows the refused one of its key: %v", i, err)
 			}
 		case err != nil:
 			t.Errorf("message %d: %v", i, err)
@@ -329,7 +329,7 @@ func testAnswers(t *testing.T, config kafka.Config, options ...kfake.Opt) {
 			}
 			h.Remove()
 			if err := suite.Publish(t, p, suite.Message(name, "a"))[0]; err != nil {
-				t.Errorf("when it is over: %v", err)
+				t.Errorf("after the fault ended: %v", err)
 			}
 		})
 	}
@@ -363,23 +363,23 @@ func TestTopics(t *testing.T) {
 	}
 	for _, bad := range []string{"a b", "a/b", "ü", "a\x00", strings.Repeat("a", 250)} {
 		if err := suite.Publish(t, p, suite.Message(bad, "a"))[0]; !relay.IsPermanent(err) {
-			t.Errorf("topic %q: %v, want it refused for good", bad, err)
+			t.Errorf("topic %q: %v, want it refused permanently", bad, err)
 		}
 	}
 	if err := suite.Publish(t, connect(t, r, kafka.Config{MissingGrace: -1}), suite.Message("nowhere", "a"))[0]; !relay.IsPermanent(err) {
-		t.Errorf("without CreateTopics: %v, want it refused for good", err)
+		t.Errorf("without CreateTopics: %v, want it refused permanently", err)
 	}
 }
 
 func TestConfigIsChecked(t *testing.T) {
 	for _, bad := range []kafka.Config{{Source: "a b"}, {MaxBytes: 1}, {MaxBytes: 1 << 30}, {Clients: -1}, {Partitioner: "x"}} {
 		if _, err := kafka.Connect("h", bad); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v was accepted, want an error", bad)
 		}
 	}
 	for _, bad := range []string{"", "a,,b", "app@h:1"} {
 		if _, err := kafka.Connect(bad, kafka.Config{}); err == nil {
-			t.Errorf("%q is accepted", bad)
+			t.Errorf("%q was accepted, want an error", bad)
 		}
 	}
 }
@@ -391,7 +391,7 @@ func TestDecodeForeign(t *testing.T) {
 		{{Key: "ce_specversion", Value: []byte("1.0")}, {Key: "ce_id", Value: []byte("7")}},
 	} {
 		if _, err := kafka.Decode(&kgo.Record{Headers: h}); err == nil {
-			t.Errorf("%v is decoded", h)
+			t.Errorf("Decode(%v) succeeded, want an error", h)
 		}
 	}
 }

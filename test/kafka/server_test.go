@@ -76,7 +76,7 @@ func (r reader) newTopic(ctx context.Context, partitions int32, config map[strin
 	return r.create(ctx, "topic."+uuid.NewString(), partitions, config)
 }
 
-// later is Target.Later.
+// later implements Target.Later.
 func (r reader) later(context.Context) (topic string, create func(context.Context) error, err error) {
 	topic = "topic." + uuid.NewString()
 	return topic, func(ctx context.Context) error {

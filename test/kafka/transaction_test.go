@@ -196,7 +196,7 @@ func TestStaleCommitIsFenced(t *testing.T) {
 	})
 }
 
-// A relay that wakes before its first call takes the producer from the lane's owner, who
+// A relay that wakes before its first call takes the producer from the lane's owner, which
 // takes it back.
 func TestOwnerTakesTheProducerBack(t *testing.T) {
 	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) {
@@ -378,7 +378,7 @@ func TestRelayGoesOn(t *testing.T) {
 			t.Errorf("key %s, revision %d, is published at attempt %d: %v", m.Key, m.Revision, m.Attempt, err)
 		}
 		if m.Key != "other" && m.Revision != last[m.Key] && m.Revision != last[m.Key]+1 {
-			t.Errorf("of key %s revision %d follows %d", m.Key, m.Revision, last[m.Key])
+			t.Errorf("key %s: revision %d follows %d", m.Key, m.Revision, last[m.Key])
 		}
 		last[m.Key] = m.Revision
 	}

@@ -241,7 +241,7 @@ func TestMappedSubject(t *testing.T) {
 		return err
 	}
 	if err := answer(named, message("typo"), "no stream takes"); !relay.IsPermanent(err) {
-		t.Errorf("the stream is up and does not take the subject: %v, want it refused for good", err)
+		t.Errorf("the stream is up and does not take the subject: %v, want it refused permanently", err)
 	}
 	_ = nodes[2].Kill(t.Context())
 	if err := answer(named, m, "no leader"); !relay.IsUnavailable(err) {
@@ -251,6 +251,6 @@ func TestMappedSubject(t *testing.T) {
 		t.Errorf("an unnamed stream is down: %v, want a grace period", err)
 	}
 	if err := answer(dial(t, nodes[0], nats.Config{Stream: "NONE", MissingGrace: -1}), m, "no stream takes"); !relay.IsPermanent(err) {
-		t.Errorf("the named stream is missing: %v, want it refused for good", err)
+		t.Errorf("the named stream is missing: %v, want it refused permanently", err)
 	}
 }

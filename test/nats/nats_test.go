@@ -44,7 +44,7 @@ func TestPublisher(t *testing.T) {
 		Network: &publishtest.Network{
 			Address: b.Address,
 			New: func(_ context.Context, addr string) (relay.Publisher, error) {
-				// A late pong costs the connection, which only these scenarios allow for.
+				// A late pong closes the connection. Only these scenarios tolerate that.
 				return open(addr, natsgo.PingInterval(time.Second))
 			},
 		},
@@ -147,17 +147,17 @@ func TestRefusals(t *testing.T) {
 	// keep order.
 	errs := suite.Publish(t, p, large, message(small), headers)
 	if !relay.IsPermanent(errs[0]) || errs[1] != nil || !relay.IsPermanent(errs[2]) {
-		t.Errorf("too large for the stream: %v, want the first and the last refused for good", errs)
+		t.Errorf("too large for the stream: %v, want the first and the last refused permanently", errs)
 	}
 	if _, ok := p.(relay.Orderer); ok {
-		t.Error("it declares that it keeps order")
+		t.Error("the publisher is a relay.Orderer, but cannot keep order")
 	}
 	errs = suite.Publish(t, p, message(full), message(full))
 	if errs[0] != nil || !relay.IsBackpressure(errs[1]) {
 		t.Errorf("a full stream: %v, want backpressure for the second", errs)
 	}
 	if err := suite.Publish(t, p, message(sealed))[0]; !relay.IsPermanent(err) {
-		t.Errorf("a sealed stream: %v, want it refused for good", err)
+		t.Errorf("a sealed stream: %v, want it refused permanently", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -168,7 +168,7 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("%d slots of the window are taken after all calls returned, want 0", n)
 	}
 	if err := suite.Publish(t, connectWith(nats.Config{Stream: "OTHER"}), message(small))[0]; !relay.IsPermanent(err) || !strings.Contains(err.Error(), "OTHER") {
-		t.Errorf("another stream than configured: %v, want it refused for good", err)
+		t.Errorf("another stream than configured: %v, want it refused permanently", err)
 	}
 	mapped := connectWith(nats.Config{Subject: func(topic string) string { return "topic." + topic }, Stream: streamOf(small), Window: 1})
 	if errs := suite.Publish(t, mapped, message(streamOf(small)), message(streamOf(small))); errors.Join(errs...) != nil {
@@ -177,7 +177,7 @@ func TestRefusals(t *testing.T) {
 	for _, bad := range []string{"", "a b", "a..b", ".a", "a.", "a.*", "a.>", "$JS.API.INFO", "_INBOX.x", "a\r\nPUB b 1", "a\xff"} {
 		err := suite.Publish(t, p, message(bad))[0]
 		if !relay.IsPermanent(err) {
-			t.Errorf("topic %q: %v, want it refused for good", bad, err)
+			t.Errorf("topic %q: %v, want it refused permanently", bad, err)
 		}
 	}
 }
@@ -353,7 +353,7 @@ func TestNew(t *testing.T) {
 	}
 	for _, bad := range []nats.Config{{Source: "a b"}, {Window: -1}} {
 		if _, err := nats.New(js.Conn(), bad); err == nil {
-			t.Errorf("%+v is accepted", bad)
+			t.Errorf("%+v was accepted, want an error", bad)
 		}
 	}
 }

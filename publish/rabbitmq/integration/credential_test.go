@@ -33,7 +33,7 @@ var oauthConfig = `[
 
 func base64URL(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 
-// token logs in with a JWT. Its first life begins with its first use.
+// token logs in with a JWT. The first one is issued at its first use.
 type token struct{ expires atomic.Int64 }
 
 func (k *token) issue(life time.Duration) { k.expires.Store(time.Now().Add(life).Unix()) }
@@ -49,7 +49,7 @@ func (k *token) Response() string {
 	return "\x00\x00" + jwt + "." + base64URL(string(mac.Sum(nil)))
 }
 
-// expiring is Target.Expiring.
+// expiring implements Target.Expiring.
 func (b *broker) expiring(context.Context) (_ relay.Publisher, expire, renew func(context.Context) error, err error) {
 	k := new(token)
 	p, err := rabbitmq.Connect("amqp://"+b.Address, rabbitmq.Config{}, amqp.Config{SASL: []amqp.Authentication{k}})
@@ -67,7 +67,7 @@ func (b *broker) expiring(context.Context) (_ relay.Publisher, expire, renew fun
 	return p, expire, renew, err
 }
 
-// login is a user who can be replaced.
+// login logs in as a user that the test can change.
 type login struct{ user atomic.Value }
 
 func (*login) Mechanism() string { return "PLAIN" }

@@ -20,7 +20,7 @@ func limit(n int) amqp.Table {
 	return amqp.Table{amqp.QueueMaxLenArg: n, amqp.QueueOverflowArg: amqp.QueueOverflowRejectPublish}
 }
 
-// full is Target.Full. A policy sets the limit, because a queue's arguments cannot change.
+// full implements Target.Full. A policy sets the limit, because a queue's arguments cannot change.
 func (b *broker) full(ctx context.Context) (string, func(context.Context) error, error) {
 	topic := "topic." + uuid.NewString()
 	if err := b.Control(ctx, "set_policy", topic, topic, `{"max-length":10,"overflow":"reject-publish"}`); err != nil {
@@ -108,7 +108,7 @@ func (b *broker) drain(t *testing.T, queue string) func(accepted []uuid.UUID) {
 	}
 }
 
-// The full queue nacks at once. The other acks later, with multiple set, over those tags.
+// The full queue nacks at once. The other sends a later multiple ack that covers those tags.
 func testNackAmongAcks(t *testing.T, b *broker) {
 	topic := b.halfFull(t)
 	accepted := burst(t, connect(t, b.URL(), rabbitmq.Config{Route: route}), topic)

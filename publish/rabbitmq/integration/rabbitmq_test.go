@@ -208,14 +208,14 @@ func testRefusals(t *testing.T, b *broker) {
 			t.Errorf("%v, want it refused for good, and %q", err, c.want)
 		}
 		if err := errs[1]; err != nil && strings.Contains(err.Error(), "channel closed") {
-			t.Errorf("it was sent, and the server closed the channel: %v", err)
+			t.Errorf("the message was sent and the server closed the channel, want it refused first: %v", err)
 		}
 		if errs[0] != nil || errs[2] != nil {
-			t.Errorf("%q: the others: %v", c.want, errs)
+			t.Errorf("%q: the other messages failed: %v", c.want, errs)
 		}
 	}
 	if _, ok := relay.Publisher(p).(relay.Orderer); ok {
-		t.Error("it declares that it keeps order")
+		t.Error("the publisher is a relay.Orderer, but cannot keep order")
 	}
 }
 
@@ -393,7 +393,7 @@ func testAccess(t *testing.T, b *broker) {
 // During a memory alarm the first call waits and later calls fail at once. Publishing
 // resumes afterwards.
 func testAlarm(t *testing.T, b *broker) {
-	p := connect(t, b.URL(), rabbitmq.Config{})
+	p := connect(t, b.URL(), rabbitmq.Config{Route: route})
 	there := b.topic(t, amqp.QueueTypeQuorum, nil)
 	if err := suite.Publish(t, p, suite.Message(there, "a"))[0]; err != nil {
 		t.Fatal(err)
@@ -408,7 +408,7 @@ func testAlarm(t *testing.T, b *broker) {
 	blocked := func(err error) bool {
 		return relay.IsUnavailable(err) && strings.Contains(err.Error(), "blocks publishers")
 	}
-	// The first call ends when the publisher knows of the alarm. A message for a missing queue
+	// The first call ends when the publisher knows of the alarm. A message for a missing exchange
 	// shows that, and is never sent.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -416,7 +416,7 @@ func testAlarm(t *testing.T, b *broker) {
 		defer cancel()
 		for known := false; !known && backoff.Sleep(ctx, 10*time.Millisecond); {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			known = blocked(p.Publish(ctx, []relay.Message{suite.Message("nowhere", "a")})[0])
+			known = blocked(p.Publish(ctx, []relay.Message{suite.Message("nowhere!key", "a")})[0])
 			cancel()
 		}
 	}()
@@ -443,7 +443,7 @@ func testAlarm(t *testing.T, b *broker) {
 	}
 }
 
-// An operator closes connections while many publish.
+// An operator closes connections during concurrent calls.
 func testConnectionForced(t *testing.T, b *broker) {
 	p := connect(t, b.URL(), rabbitmq.Config{})
 	there := b.topic(t, amqp.QueueTypeQuorum, nil)
