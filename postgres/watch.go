@@ -136,3 +136,11 @@ func (w *watch) Renew(ctx context.Context, beats []dialect.Heartbeat) (bool, err
 	found, err := w.numbers(ctx, "WITH "+strings.Join(updates, ", ")+" "+strings.Join(results, " UNION ALL "), owners...)
 	return len(found) == len(beats), err
 }
+
+const allSchemasSQL = `
+SELECT nspname::text FROM pg_catalog.pg_namespace WHERE left(nspname, 3) <> 'pg_' AND nspname <> 'information_schema'`
+
+// AllSchemas lists the schemas, except the server's own.
+func (engine) AllSchemas(ctx context.Context, db dialect.DB) ([]string, error) {
+	return query(ctx, db, sqlstore.One[string], allSchemasSQL)
+}

@@ -117,3 +117,16 @@ func DueRefs(runs [][]Due) (refs []dialect.Ref) {
 
 // SurfacedTwice is the reason recorded for a scheduled message whose id is taken.
 const SurfacedTwice = "a message with this id is ready already"
+
+// Reach returns how many ready rows a read may look at, including those of excepted keys.
+func Reach(limit dialect.Limit) int {
+	return max(limit.Rows, limit.Rows+dialect.MaxExcepted) // the sum may overflow
+}
+
+// DueHeads returns up to limit.Rows due heads whose keys are not in limit.Except. The
+// function read returns the first n heads of any key.
+func DueHeads(limit dialect.Limit, read func(n int) ([]Due, error)) ([]Due, error) {
+	heads, err := read(limit.Rows + len(limit.Except))
+	heads = slices.DeleteFunc(heads, func(d Due) bool { return d.Key.Valid && slices.Contains(limit.Except, d.Key.V) })
+	return heads[:min(len(heads), limit.Rows)], err
+}
