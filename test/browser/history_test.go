@@ -30,6 +30,7 @@ type historyStore struct {
 	n       int           // samples so far
 	settled int64
 	median  time.Duration
+	over    bool // the hour has been sampled
 }
 
 func (h *historyStore) Unwrap() dialect.Store { return h.Store }
@@ -49,7 +50,10 @@ func (h *historyStore) Stats(context.Context, dialect.DB, int64) (s dialect.Stat
 	return s, nil
 }
 
-func (h *historyStore) ViewDone(context.Context, dialect.DB, int) ([]dialect.Settled, error) {
+func (h *historyStore) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {
+	if h.over {
+		return h.Viewer.ViewDone(ctx, db, limit)
+	}
 	usual := dialect.Settled{Pos: h.settled, First: true, Took: h.median}
 	slow := dialect.Settled{First: true, Took: time.Duration(float64(h.median) * (2.4 + 0.4*math.Sin(float64(h.n)/5)))}
 	return []dialect.Settled{usual, usual, slow}, nil
@@ -64,7 +68,8 @@ func withHistory(t *testing.T, box *outbox.Outbox) *ui.Page {
 		t.Fatal(err)
 	}
 	viewer, _ := dialect.As[dialect.Viewer](box.Store())
-	box, err = outbox.New(box.DB(), history{box.Dialect(), &historyStore{Store: box.Store(), Viewer: viewer, now: now, settled: 4_000_000}}, outbox.Config{})
+	store := &historyStore{Store: box.Store(), Viewer: viewer, now: now, settled: 4_000_000}
+	box, err = outbox.New(box.DB(), history{box.Dialect(), store}, outbox.Config{Lanes: 16})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,5 +80,6 @@ func withHistory(t *testing.T, box *outbox.Outbox) *ui.Page {
 		defer cancel()
 		page.Run(ctx)
 	})
+	store.over = true
 	return page
 }
