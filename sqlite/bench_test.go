@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // fill makes ready messages of 100 keys in lane 0.
@@ -41,9 +42,9 @@ func BenchmarkDrain(b *testing.B) {
 				b.StartTimer()
 				rows, err := e.store.Ready(e.ctx, e.db, 0, 0, dialect.Limit{Rows: batch})
 				e.must(err)
-				ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, dialect.Settlement{Archive: archive, Published: refs(rows)})
+				ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, dialect.Settlement{Archive: archive, Published: storetest.RefsOf(rows)})
 				if err != nil || !ok || len(rows) != batch {
-					b.Fatal(len(rows), ok, err)
+					b.Fatalf("settled %d messages: got %t, %v, want %d settled", len(rows), ok, err, batch)
 				}
 			}
 			rate(b)
@@ -105,7 +106,7 @@ func BenchmarkIdlePoll(b *testing.B) {
 				FROM n WHERE ?1 > 0`, done)
 			for b.Loop() {
 				if lanes := e.poll(owner, 8); len(lanes) > 0 {
-					b.Fatal(lanes)
+					b.Fatalf("got the lanes %v, want none", lanes)
 				}
 			}
 		})
@@ -140,7 +141,7 @@ func BenchmarkDeepHold(b *testing.B) {
 					}
 				}
 				if ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, s); err != nil || !ok {
-					b.Fatal(ok, err)
+					b.Fatalf("Settle returned %t, %v", ok, err)
 				}
 			}
 		})

@@ -53,14 +53,3 @@ func TestWasteIsFound(t *testing.T) {
 	target := conformance.Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }}
 	costtest.Run(t, target, sqlite.Quote)
 }
-
-// reopen opens the file in a child process of the suite.
-func reopen(path string) (dialect.Dialect, *sql.DB, error) {
-	db, err := sqlite.Open(path)
-	return sqlite.New(), db, err
-}
-
-func TestMain(m *testing.M) {
-	conformance.Child(reopen)
-	os.Exit(m.Run())
-}

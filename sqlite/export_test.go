@@ -34,7 +34,7 @@ func Statements(bound dialect.Store) []Statement {
 	)
 }
 
-// Objects are the names of all tables and indexes that are looked for.
+// Objects returns the names of all tables and indexes that Inspect looks for.
 func Objects(bound dialect.Store) []string {
 	var names []string
 	for _, object := range objects() {
@@ -43,20 +43,20 @@ func Objects(bound dialect.Store) []string {
 	return names
 }
 
-// DSN is the driver's name for a path.
+// DSN returns the driver's DSN for a path.
 func DSN(path string) (string, error) {
 	src, err := resolve(path)
 	return src.dsn(), err
 }
 
-// Hold takes the writer's place of a store until release is called.
+// Hold takes a store's write lock until release is called.
 func Hold(bound dialect.Store) (release func()) {
 	s := bound.(*store)
 	s.writing <- struct{}{}
 	return s.unlock
 }
 
-// Waiting is how many settlements wait for the writer's place.
+// Waiting returns how many settlements wait for the write lock.
 func Waiting(bound dialect.Store) int {
 	s := bound.(*store)
 	s.settlements.mu.Lock()
@@ -67,15 +67,15 @@ func Waiting(bound dialect.Store) int {
 // Quote quotes an identifier.
 var Quote = quote
 
-// ReadByColumns is Ready without the packed read, and ReadPacked tells what that came to.
+// ReadByColumns is Ready without the packed read.
 func ReadByColumns(ctx context.Context, bound dialect.Store, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	return bound.(*store).readColumns(ctx, db, lane, after, limit)
 }
 
-// ReadPacked returns false where it could not read.
+// ReadPacked is the packed read. It reports whether the rows could be packed.
 func ReadPacked(ctx context.Context, bound dialect.Store, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, bool, error) {
 	return bound.(*store).readPacked(ctx, db, lane, after, limit)
 }
 
-// Unpackable is how many reads need not try to be packed; below 0 none.
+// Unpackable returns how many more reads skip packing. It is negative if none do.
 func Unpackable(bound dialect.Store) int64 { return bound.(*store).unpackable.Load() }

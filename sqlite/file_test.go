@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // TestDeferredTransactions runs all writes concurrently on pools with deferred transactions.
@@ -97,9 +98,9 @@ func TestNoReadStaysOpen(t *testing.T) {
 	other := openDSN(t, e.path) // never waits
 	checkpoint := func(after string) {
 		t.Helper()
-		e.exec(`UPDATE {meta} SET purge_at = purge_at + 1`) // something to move to the file
+		e.exec(`UPDATE {meta} SET purge_at = purge_at + 1`) // gives the checkpoint work
 		if got, err := read(e.ctx, other, `PRAGMA wal_checkpoint(TRUNCATE)`); err != nil || got[0] != "0 0 0" {
-			t.Errorf("after %s the checkpoint says %v, %v", after, got, err)
+			t.Errorf("after %s the checkpoint returned %v, %v, want 0 0 0", after, got, err)
 		}
 	}
 	e.insert(e.messages("a", "a", "a", "b", "", "")...)
@@ -155,7 +156,7 @@ func TestWALStaysSmall(t *testing.T) {
 		}
 		e.insert(messages...)
 		rows := e.ready(0)
-		e.settle(lease, dialect.Settlement{Archive: true, Published: refs(rows)})
+		e.settle(lease, dialect.Settlement{Archive: true, Published: storetest.RefsOf(rows)})
 		info, err := os.Stat(e.path + "-wal")
 		e.must(err)
 		largest = max(largest, info.Size())
@@ -181,16 +182,16 @@ func TestWritersQueue(t *testing.T) {
 		_, err := e.store.Settle(e.ctx, &signal{DB: e.db, begins: begun}, lease, time.Minute, dialect.Settlement{})
 		first <- err
 	}()
-	<-begun // it has the turn, and waits for the writer
+	<-begun // it is first in the queue, and waits for the file
 	ctx, cancel := context.WithCancel(e.ctx)
 	second := make(chan error)
 	go func() {
-		_, err := e.store.Extend(ctx, nil, lease, time.Minute) // would panic if it got a turn
+		_, err := e.store.Extend(ctx, nil, lease, time.Minute) // the nil pool would panic if it ran
 		second <- err
 	}()
 	cancel()
 	if err := <-second; err == nil {
-		t.Error("the second got a turn")
+		t.Error("the cancelled write succeeded")
 	}
 	// Readers and producers are not in the queue.
 	e.must2(e.store.Poll(e.ctx, e.db, owner, 1))

@@ -75,7 +75,7 @@ func TestUsersUniqueIndexIsNoDuplicateID(t *testing.T) {
 	e.must(err)
 	defer func() { _ = tx.Rollback() }()
 	if err := e.store.Insert(e.ctx, tx, e.messages("k", "k")); err == nil || sqlite.New().Classify(err) != dialect.Other {
-		t.Errorf("got %v of class %v", err, sqlite.New().Classify(err))
+		t.Errorf("got %v of class %v, want class Other", err, sqlite.New().Classify(err))
 	}
 }
 
@@ -86,7 +86,16 @@ func TestInspectRefusesStaleReaders(t *testing.T) {
 	for option, want := range map[string]string{"immutable=1": "immutable", "nolock=1": "nolock"} {
 		in, err := e.store.Inspect(e.ctx, open(t, e.path+"?"+option))
 		if got := fmt.Sprint(in.Problems, err); !strings.Contains(got, want) {
-			t.Errorf("%s: got %s", option, got)
+			t.Errorf("%s: got %s, want it to name %s", option, got, want)
 		}
 	}
+}
+
+func TestRosterNeedsSchema4(t *testing.T) {
+	e := atVersion(t, 1, 3)
+	e.findings(e.inspect().Problems)
+	e.equal(sqlite.New().Classify(e.store.(dialect.Roster).Announce(e.ctx, e.db, "a", time.Hour)), dialect.Missing, "class on schema 3")
+	f := e.fixture()
+	f.Migrate()
+	f.CheckRoster()
 }

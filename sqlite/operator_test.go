@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func (e *env) requeue(filter dialect.Filter, limit int) int {
@@ -100,29 +101,25 @@ func TestParkedFilters(t *testing.T) {
 		filter dialect.Filter
 		want   []int64
 	}{
-		"nothing set":       {dialect.Filter{}, nil},
-		"all":               {all, []int64{1, 2, 3, 4, 5}},
-		"ids":               {dialect.Filter{IDs: [][16]byte{messages[4].ID, messages[1].ID, {99}}}, []int64{2, 5}},
-		"key":               {dialect.Filter{Key: key("a")}, []int64{1, 2}},
-		"another case":      {dialect.Filter{Key: key("A")}, []int64{3}},
-		"no such key":       {dialect.Filter{Key: key("")}, nil},
-		"topic":             {dialect.Filter{Topic: "bills"}, []int64{2}},
-		"type":              {dialect.Filter{Type: "order.changed"}, []int64{3}},
-		"states":            {dialect.Filter{States: []string{"dead", "held"}}, []int64{5}},
-		"key and topic":     {dialect.Filter{Key: key("a"), Topic: "orders"}, []int64{1}},
-		"all and topic":     {dialect.Filter{All: true, Topic: "orders"}, []int64{1, 3, 4, 5}},
-		"ids and key":       {dialect.Filter{IDs: [][16]byte{messages[0].ID, messages[4].ID}, Key: key("b")}, []int64{5}},
-		"only done ones":    {dialect.Filter{DoneWithin: time.Hour}, nil},
-		"of done, too":      {dialect.Filter{All: true, DoneBefore: time.Hour}, nil},
-		"everything at all": {dialect.Filter{All: true, IDs: [][16]byte{messages[4].ID}, Key: key("b"), Topic: "orders", Type: "order.placed", States: []string{"dead"}}, []int64{5}},
+		"nothing set":         {dialect.Filter{}, nil},
+		"all":                 {all, []int64{1, 2, 3, 4, 5}},
+		"ids":                 {dialect.Filter{IDs: [][16]byte{messages[4].ID, messages[1].ID, {99}}}, []int64{2, 5}},
+		"key":                 {dialect.Filter{Key: key("a")}, []int64{1, 2}},
+		"another case":        {dialect.Filter{Key: key("A")}, []int64{3}},
+		"no such key":         {dialect.Filter{Key: key("")}, nil},
+		"topic":               {dialect.Filter{Topic: "bills"}, []int64{2}},
+		"type":                {dialect.Filter{Type: "order.changed"}, []int64{3}},
+		"states":              {dialect.Filter{States: []string{"dead", "held"}}, []int64{5}},
+		"key and topic":       {dialect.Filter{Key: key("a"), Topic: "orders"}, []int64{1}},
+		"all and topic":       {dialect.Filter{All: true, Topic: "orders"}, []int64{1, 3, 4, 5}},
+		"ids and key":         {dialect.Filter{IDs: [][16]byte{messages[0].ID, messages[4].ID}, Key: key("b")}, []int64{5}},
+		"only a done time":    {dialect.Filter{DoneWithin: time.Hour}, nil},
+		"all and a done time": {dialect.Filter{All: true, DoneBefore: time.Hour}, nil},
+		"every condition":     {dialect.Filter{All: true, IDs: [][16]byte{messages[4].ID}, Key: key("b"), Topic: "orders", Type: "order.placed", States: []string{"dead"}}, []int64{5}},
 	} {
 		e.equal(list(test.filter, 0, 10), test.want, name)
-		// Changes select the same rows.
-		tx, err := e.db.BeginTx(e.ctx, nil)
-		e.must(err)
-		before := e.dump()
-		e.must(tx.Rollback())
-		if len(test.want) == 0 {
+		if len(test.want) == 0 { // Discard must select nothing either
+			before := e.dump()
 			e.equal(e.discard(test.filter, 10), 0, name+": discarded")
 			e.same(before, name)
 		}
@@ -135,7 +132,7 @@ func TestParkedFilters(t *testing.T) {
 	e.equal(list(all, 0, 10), []int64{3, 4}, "left")
 }
 
-// deadLetters creates non-blocking dead messages of a key and returns the lease.
+// deadOnes creates a non-blocking dead message for each key, and returns the lease.
 func (e *env) deadOnes(keys ...string) dialect.Lease {
 	e.Helper()
 	e.insert(e.messages(keys...)...)
@@ -159,7 +156,7 @@ func TestRequeue(t *testing.T) {
 	// Newer messages of the key wait.
 	e.insert(e.messages("a", "")...)
 	e.equal(e.ready(0)[0].Blocked, true, "the newer one is blocked")
-	e.settle(lease, dialect.Settlement{Hold: refs(e.ready(0)[:1])})
+	e.settle(lease, dialect.Settlement{Hold: storetest.RefsOf(e.ready(0)[:1])})
 	due := func() string {
 		t.Helper()
 		keys := make(map[string]string) // heads made due in one millisecond have no order
@@ -182,18 +179,6 @@ func TestRequeue(t *testing.T) {
 	e.equal(e.parkedRows()[1], "a/1 retry blocking 3", "attempts")
 	e.equal(due(), "a/1 a/3 a/4 a/6 b/2 /5 ", "due")
 	e.equal(e.surface(lease, 10), 1, "surfaced")
-}
-
-// TestRequeueInParts checks that the rows a limit cuts off later join the end of their run.
-func TestRequeueInParts(t *testing.T) {
-	e := fresh(t, 1)
-	e.deadOnes("a", "a", "a", "a", "a")
-	e.equal(e.requeue(all, 2), 2, "the first two")
-	e.equal(e.parkedRows(), []string{"a/1 retry blocking 0", "a/2 held - 0", "a/3 dead - 7", "a/4 dead - 7", "a/5 dead - 7"}, "after two")
-	e.equal(e.requeue(all, 2), 2, "the next two")
-	e.equal(e.requeue(all, 2), 1, "the last")
-	e.equal(e.requeue(all, 2), 0, "no more")
-	e.equal(e.parkedRows(), []string{"a/1 retry blocking 0", "a/2 held - 0", "a/3 held - 0", "a/4 held - 0", "a/5 held - 0"}, "after all")
 }
 
 // TestRequeueBefore checks that a requeued message precedes newer heads of its key, retrying
@@ -268,80 +253,30 @@ func TestDiscard(t *testing.T) {
 	}, "done")
 }
 
+// TestReplay adds filters and the count of replays to the store suite.
 func TestReplay(t *testing.T) {
 	e := fresh(t, 2)
-	keys := make([]string, 10)
-	for i := range keys {
-		keys[i] = fmt.Sprint("k", i%4)
-	}
-	messages := e.messages(keys...)
-	messages[3].Topic = "bills"
+	messages := []dialect.Message{e.messageIn(0), e.messageIn(1), e.message("k")}
+	messages[1].Topic = "bills"
 	e.insert(messages...)
-	// A message done in the replay's first millisecond counts as done before it.
-	publish := func() {
+	f := e.fixture()
+	replay := func(filter dialect.Filter, want int) {
 		t.Helper()
-		began := e.one(`SELECT unixepoch('subsec')`)
-		e.await(func() bool { return e.one(`SELECT unixepoch('subsec')`) != began })
 		for lane := range 2 {
-			e.settle(e.claim(lane), dialect.Settlement{Archive: true, Published: refs(e.ready(lane))})
+			f.Settle(e.claim(lane), dialect.Settlement{Archive: true, Published: storetest.RefsOf(e.ready(lane))})
 		}
+		n, next, err := e.store.Replay(e.ctx, e.db, filter, nil, 10)
+		f.Is(fmt.Sprintf("replay of %+v", filter), fmt.Sprint(n, next, err), fmt.Sprint(want, " <nil> <nil>"))
 	}
-	replay := func(f dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor) {
-		t.Helper()
-		n, next, err := e.store.Replay(e.ctx, e.db, f, cursor, limit)
-		e.must(err)
-		return n, next
+	for _, filter := range []dialect.Filter{{}, {All: true, States: []string{dialect.Dead}}, {DoneBefore: time.Hour}, {Topic: "none"}} {
+		replay(filter, 0)
 	}
-	publish()
-	ready := func() string {
-		return e.one(`SELECT count(*), ifnull(min(replay), 0), ifnull(max(replay), 0) FROM {ready}`)
+	replay(dialect.Filter{Key: messages[2].Key, IDs: [][16]byte{messages[2].ID, messages[1].ID}}, 1)
+	for messages[1].Replay = 1; messages[1].Replay <= 2; messages[1].Replay++ {
+		replay(dialect.Filter{Topic: "bills"}, 1)
+		e.equal(e.ready(1)[0].Message, messages[1], "the replayed message")
 	}
-
-	for name, f := range map[string]dialect.Filter{
-		"nothing": {}, "states": {All: true, States: []string{dialect.Dead}}, "old": {DoneBefore: time.Hour}, "no topic": {Topic: "none"},
-	} {
-		if n, next := replay(f, nil, 10); n != 0 || next != nil {
-			t.Errorf("%s: %d, %v", name, n, next)
-		}
-	}
-	if n, next := replay(dialect.Filter{Topic: "bills"}, nil, 10); n != 1 || next != nil {
-		t.Errorf("topic: %d, %v", n, next)
-	}
-	e.equal(ready(), "1 1 1", "ready")
-	got := append(e.ready(0), e.ready(1)...)[0].Message
-	messages[3].Replay = 1
-	e.equal(got, messages[3], "the same message, replayed")
-
-	e.exec(`DELETE FROM {ready}`)
-	e.exec(`DELETE FROM {done} WHERE topic = 'bills'`)
-
-	// Replay in parts, skipping messages settled again meanwhile.
-	var total, calls int
-	var cursor *dialect.Cursor
-	for {
-		n, next := replay(all, cursor, 3)
-		total, calls = total+n, calls+1
-		publish()
-		if next == nil || calls > 10 {
-			break
-		}
-		cursor = next
-	}
-	e.equal([]int{total, calls}, []int{9, 4}, "replayed, calls")
-	e.equal(e.one(`SELECT count(*), max(replay) FROM {done}`), "18 1", "done")
-
-	// A second replay increments the count, once per id.
-	if n, next := replay(dialect.Filter{Key: messages[0].Key, IDs: [][16]byte{messages[0].ID, messages[1].ID}}, nil, 10); n != 1 || next != nil {
-		t.Errorf("key and ids: %d, %v", n, next)
-	}
-	e.equal(ready(), "1 2 2", "ready")
-	e.exec(`UPDATE {done} SET done_at = done_at - 7200000000 WHERE replay = 0`)
-	if n, _ := replay(dialect.Filter{DoneWithin: time.Hour}, nil, 100); n != 8 {
-		t.Errorf("within, one being ready: %d", n)
-	}
-	if n, _ := replay(dialect.Filter{DoneBefore: time.Hour}, nil, 100); n != 0 {
-		t.Errorf("before, all being ready: %d", n)
-	}
+	replay(all, 3)
 }
 
 func TestPurge(t *testing.T) {
@@ -366,7 +301,7 @@ func TestPurge(t *testing.T) {
 	e.equal(purge(1600*time.Hour, 30), 30, "limited")
 	e.equal(e.one(`SELECT count(*), max(seq) FROM {done}`), "1670 1670", "the oldest went")
 	e.equal(purge(1000*time.Hour, 600), 600, "in batches")
-	e.equal(purge(1000*time.Hour, 10000), 71, "the rest of those")
+	e.equal(purge(1000*time.Hour, 10000), 71, "the rest of that age")
 	e.equal(purge(0, 10000), 999, "all")
 	e.equal(e.one(`SELECT (SELECT count(*) FROM {ready}), (SELECT count(*) FROM {parked}), (SELECT count(*) FROM {done})`), "1 1 0", "left")
 }
@@ -395,7 +330,7 @@ func TestClaimPurge(t *testing.T) {
 			n++
 		}
 	}
-	e.equal(n, 1, "of eight")
+	e.equal(n, 1, "claims that succeeded among eight")
 	e.equal(claim(time.Hour), false, "within the hour")
 	e.exec(`UPDATE {meta} SET purge_at = purge_at - 3600000000`)
 	e.equal([]bool{claim(time.Hour), claim(time.Hour)}, []bool{true, false}, "after it")

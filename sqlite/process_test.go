@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -68,7 +70,7 @@ func TestProcesses(t *testing.T) {
 	e.equal(e.one(`SELECT count(*), count(DISTINCT id) FROM published`), fmt.Sprint(want, want), "published, and their ids")
 	e.equal(e.one(`SELECT (SELECT count(*) FROM {ready}), (SELECT count(*) FROM {parked}), (SELECT count(*) FROM {done})`),
 		fmt.Sprint(0, 0, want), "ready, parked, done")
-	e.equal(e.rows(`SELECT lane, epoch FROM published GROUP BY lane, epoch HAVING count(DISTINCT owner) > 1`), []string(nil), "epochs of two owners")
+	e.equal(e.rows(`SELECT lane, epoch FROM published GROUP BY lane, epoch HAVING count(DISTINCT owner) > 1`), []string(nil), "epochs with two owners")
 	e.equal(e.rows(`SELECT n FROM (SELECT n, seq, max(seq) OVER (PARTITION BY key ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
 		FROM published WHERE key IS NOT NULL) WHERE seq < before`), []string(nil), "out of order")
 	e.equal(e.one(`PRAGMA integrity_check`), "ok", "integrity")
@@ -102,7 +104,7 @@ func process(t *testing.T, name, me string) {
 			if _, err := e.store.Requeue(ctx, db, dialect.Filter{States: []string{dialect.Retry}}, 10); err != nil && ctx.Err() == nil {
 				return fmt.Errorf("requeue: %w", err)
 			}
-			pause(ctx, 50*time.Millisecond)
+			backoff.Sleep(ctx, 50*time.Millisecond)
 		}
 		return nil
 	})
@@ -145,7 +147,7 @@ func (e *env) produce(ctx context.Context) error {
 	return nil
 }
 
-// work is a relay's worker that fails one message in five once.
+// work acts as a relay. It fails the first attempt of every fifth message.
 func (e *env) work(ctx context.Context, me string) error {
 	const ttl = 10 * time.Minute
 	for ctx.Err() == nil {
@@ -153,8 +155,8 @@ func (e *env) work(ctx context.Context, me string) error {
 		if err != nil {
 			return ignoreEnd(ctx, "poll", err)
 		}
-		pause(ctx, 10*time.Millisecond)
-		for _, lane := range lanesOf(lanes) {
+		backoff.Sleep(ctx, 10*time.Millisecond)
+		for _, lane := range storetest.LanesOf(lanes) {
 			epoch, ok, err := e.store.Claim(ctx, e.db, lane, me, ttl)
 			if err != nil {
 				return ignoreEnd(ctx, "claim", err)
@@ -169,14 +171,6 @@ func (e *env) work(ctx context.Context, me string) error {
 		}
 	}
 	return nil
-}
-
-// pause is a poll interval.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 func ignoreEnd(ctx context.Context, op string, err error) error {

@@ -6,12 +6,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -52,7 +52,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 	for i, row := range ready {
 		e.equal(row.Message, want[i], fmt.Sprint("ready message ", i))
 		if row.Seq != int64(i+1) || row.Pos != 0 || row.Blocked || row.Attempts != 0 {
-			t.Errorf("row %d: %+v", i, row)
+			t.Errorf("row %d is %+v, want seq %d and nothing of a parked row", i, row, i+1)
 		}
 		e.aged(row.CreatedAt.Sub(began), 0, began, "the time until it was created")
 		e.equal(row.CreatedAt.Location(), time.UTC, "time zone")
@@ -72,7 +72,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 		e.aged(time.Hour-row.DueIn.V, 0, began, "the part of the delay that has passed")
 	}
 
-	// Every move keeps them, too.
+	// The messages stay the same as they move between tables.
 	lease := e.claim(0)
 	var failed []dialect.Failure
 	for _, row := range ready {
@@ -86,7 +86,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 	for _, row := range due {
 		e.equal(row.Message, want[row.Seq-1], fmt.Sprint("retried message ", row.Seq))
 	}
-	e.settle(lease, dialect.Settlement{Archive: true, PublishedParked: refs(due)})
+	e.settle(lease, dialect.Settlement{Archive: true, PublishedParked: storetest.RefsOf(due)})
 	n, _, err := e.store.Replay(e.ctx, e.db, dialect.Filter{All: true}, nil, 1000)
 	e.must(err)
 	e.equal(n, len(want), "replayed")
@@ -110,7 +110,7 @@ func TestInsertManyInOrder(t *testing.T) {
 		}
 		for i, row := range rows {
 			if row.ID != messages[i].ID || row.Seq != int64(before+i+1) {
-				t.Fatalf("of %d the one at %d is %v with seq %d", n, i, row.ID, row.Seq)
+				t.Fatalf("row %[2]d of %[1]d is %[3]v with seq %[4]d, want %[5]v with seq %[6]d", n, i, row.ID, row.Seq, messages[i].ID, before+i+1)
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func TestSeqIsNeverGivenTwice(t *testing.T) {
 			t.Fatalf("seq %d comes after %d", rows[0].Seq, last)
 		}
 		last = rows[1].Seq
-		e.settle(lease, dialect.Settlement{Published: refs(rows)})
+		e.settle(lease, dialect.Settlement{Published: storetest.RefsOf(rows)})
 	}
 }
 
@@ -147,7 +147,7 @@ func TestInsertDuplicates(t *testing.T) {
 		tx, err := e.db.BeginTx(e.ctx, nil)
 		e.must(err)
 		if err := e.store.Insert(e.ctx, tx, messages); sqlite.New().Classify(err) != dialect.Duplicate {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a duplicate", name, err)
 		}
 		e.must(tx.Rollback())
 		e.same(before, name)
@@ -211,10 +211,10 @@ func TestInsertIsNotInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	cancel()
 	if err := e.store.Insert(ctx, tx, e.messages("k")); !errors.Is(err, context.Canceled) {
-		t.Errorf("a context that has ended: %v", err)
+		t.Errorf("with a cancelled context: got %v, want context.Canceled", err)
 	}
 	if _, err := e.store.Record(ctx, tx, "c", "m"); !errors.Is(err, context.Canceled) {
-		t.Errorf("a context that has ended: %v", err)
+		t.Errorf("with a cancelled context: got %v, want context.Canceled", err)
 	}
 }
 
@@ -227,7 +227,7 @@ func TestInterruptedTransactionsChangeNothing(t *testing.T) {
 	const counts = `SELECT (SELECT count(*) FROM {ready}), (SELECT count(*) FROM {parked}), (SELECT count(*) FROM {done})`
 	interrupted, settled := 0, 0
 	for round := range 40 {
-		rows := refs(e.ready(0)[:12])
+		rows := storetest.RefsOf(e.ready(0)[:12])
 		ctx, cancel := context.WithTimeout(e.ctx, time.Duration(round*round*20)*time.Microsecond)
 		ok, err := e.store.Settle(ctx, e.db, lease, time.Minute, dialect.Settlement{
 			Archive: true, Published: rows[:10],
@@ -242,7 +242,7 @@ func TestInterruptedTransactionsChangeNothing(t *testing.T) {
 		case err == nil:
 			t.Fatalf("round %d: settled %t, ready, parked and done have %s, want %s", round, ok, got, after)
 		case sqlite.New().Classify(err) != dialect.OutcomeUnknown:
-			t.Fatalf("round %d: %v is %v", round, err, sqlite.New().Classify(err))
+			t.Fatalf("round %d: %v is %v, want an unknown outcome", round, err, sqlite.New().Classify(err))
 		case got == after:
 			settled++
 		case got != before:
@@ -256,15 +256,6 @@ func TestInterruptedTransactionsChangeNothing(t *testing.T) {
 		t.Error("nothing was interrupted")
 	}
 	t.Logf("%d of 40 transactions were interrupted, %d settled", interrupted, settled)
-}
-
-func number(t *testing.T, text string) int64 {
-	t.Helper()
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }
 
 // TestRecord covers the inbox.
@@ -328,14 +319,14 @@ func TestRecord(t *testing.T) {
 				first++
 			}
 		}
-		e.equal(first, 1, "first of eight")
+		e.equal(first, 1, "fresh results among eight")
 	}
 
 	// Purge goes by age, in batches.
 	before := len(e.rows(`SELECT 1 FROM {inbox}`))
 	n, err := e.store.PurgeInbox(e.ctx, e.db, time.Hour, 100)
 	e.must(err)
-	e.equal(n, 0, "purged, all being young")
+	e.equal(n, 0, "purged while all are young")
 	e.exec(`UPDATE {inbox} SET recorded_at = recorded_at - 7200000000 WHERE consumer = 'c'`)
 	n, err = e.store.PurgeInbox(e.ctx, e.db, time.Hour, 3)
 	e.must(err)

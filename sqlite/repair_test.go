@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 func TestMigrateRestoresEmptiedTables(t *testing.T) {
@@ -41,7 +42,7 @@ func TestMigrateRaisesCounter(t *testing.T) {
 
 		e.must2(e.store.Migrate(e.ctx, e.db))
 		e.insert(e.message("k"))
-		e.settle(lease, dialect.Settlement{Hold: refs(e.ready(0))})
+		e.settle(lease, dialect.Settlement{Hold: storetest.RefsOf(e.ready(0))})
 		e.equal(payloads(e.dueRows(0)), []string{"k/1", "k/2", "k/3", "k/4", "k/5"}, "order")
 		e.findings(e.inspect().Problems)
 	})

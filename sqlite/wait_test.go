@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// asking counts its connections' attempts to lock the file, and can fail one statement.
+// asking is a connector that counts its connections' attempts to lock the file, and can fail one statement.
 type asking struct {
 	driver  driver.Driver
 	path    string
@@ -153,38 +154,38 @@ func TestWritesAskAnew(t *testing.T) {
 		e := fresh(t, 1)
 		db, a := e.asks("600000")
 		release, renewed := held(e, e.ctx, db)
-		e.await(func() bool { return a.asked.Load() >= 3 })
+		await.True(e, "attempts to lock the file", func() bool { return a.asked.Load() >= 3 })
 		release()
 		e.equal(<-renewed, outcome{true, nil}, "renewal")
-		e.equal(e.patience(db), 600000, "patience")
+		e.equal(e.patience(db), 600000, "busy timeout")
 	})
-	t.Run("until patience ends", func(t *testing.T) {
-		// In real time, a slow first attempt could use up the patience.
+	t.Run("until the busy timeout ends", func(t *testing.T) {
+		// In real time, a slow first attempt could use up the busy timeout.
 		bubble.Test(t, func(t *testing.T) {
 			e := fresh(t, 1)
 			db, a := e.asks("200")
 			release, renewed := held(e, e.ctx, db)
 			defer release()
 			if r := <-renewed; r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || a.asked.Load() < 2 {
-				t.Errorf("%+v, asked %d times", r, a.asked.Load())
+				t.Errorf("got %+v after %d attempts, want a conflict after several", r, a.asked.Load())
 			}
-			e.equal(e.patience(db), 200, "patience")
+			e.equal(e.patience(db), 200, "busy timeout")
 		})
 	})
-	t.Run("until it is called off", func(t *testing.T) {
+	t.Run("until it is cancelled", func(t *testing.T) {
 		e := fresh(t, 1)
 		db, a := e.asks("600000")
 		ctx, cancel := context.WithCancel(e.ctx)
 		release, renewed := held(e, ctx, db)
 		defer release()
-		e.await(func() bool { return a.asked.Load() >= 2 })
+		await.True(e, "attempts to lock the file", func() bool { return a.asked.Load() >= 2 })
 		cancel()
 		if r := <-renewed; r.ok || !errors.Is(r.err, context.Canceled) {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want context.Canceled", r)
 		}
-		e.equal(e.patience(db), 600000, "patience")
+		e.equal(e.patience(db), 600000, "busy timeout")
 	})
-	t.Run("no longer than it is to", func(t *testing.T) {
+	t.Run("no longer than the busy timeout", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			e := fresh(t, 1)
 			for _, tt := range []struct {
@@ -200,30 +201,30 @@ func TestWritesAskAnew(t *testing.T) {
 				r := <-renewed
 				release()
 				if asked := a.asked.Load(); r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || asked > tt.most {
-					t.Errorf("%s ms: %+v, asked %d times", tt.patience, r, asked)
+					t.Errorf("%s ms: got %+v after %d attempts, want a conflict after at most %d", tt.patience, r, asked, tt.most)
 				}
-				e.equal(strconv.Itoa(e.patience(db)), tt.patience, "patience")
+				e.equal(strconv.Itoa(e.patience(db)), tt.patience, "busy timeout")
 				if patience, _ := strconv.ParseInt(tt.patience, 10, 64); a.waits.Load() > patience {
-					t.Errorf("%s ms: waits for %d", tt.patience, a.waits.Load())
+					t.Errorf("the attempts wait for %[2]d ms in all, want at most %[1]s", tt.patience, a.waits.Load())
 				}
 			}
 		})
 	})
-	t.Run("until it is called off once written", func(t *testing.T) {
+	t.Run("until it is cancelled once written", func(t *testing.T) {
 		e := fresh(t, 1)
 		db, a := e.asks("600000")
 		lease := e.claim(0)
 		ctx, cancel := context.WithCancel(e.ctx)
 		a.wrote = cancel
 		if ok, err := e.store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) {
-			t.Errorf("%t, %v: committed for a caller that has gone", ok, err)
+			t.Errorf("got %t, %v, want context.Canceled and no commit", ok, err)
 		}
 		a.wrote = nil
 		e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
 	})
 	// If a driver cannot validate connections, database/sql closes one whose transaction's context
 	// ended.
-	t.Run("until it is called off once begun", func(t *testing.T) {
+	t.Run("until it is cancelled once begun", func(t *testing.T) {
 		e := fresh(t, 1)
 		db, a := e.asks("600000")
 		a.bare = true
@@ -232,20 +233,20 @@ func TestWritesAskAnew(t *testing.T) {
 			ctx, cancel := context.WithCancel(e.ctx)
 			a.begun = cancel
 			if ok, err := e.store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) || errors.Is(err, sql.ErrConnDone) {
-				t.Fatalf("%t, %v", ok, err)
+				t.Fatalf("got %t, %v, want only context.Canceled", ok, err)
 			}
 			if a.ended.Load() {
 				t.Fatal("database/sql ends the transaction while its connection is in use")
 			}
 		}
 		a.begun = nil
-		e.equal(e.patience(db), 600000, "patience of the pool's next connection")
+		e.equal(e.patience(db), 600000, "busy timeout of the pool's next connection")
 		e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
 	})
 	for name, f := range map[string]failing{
-		"with a patience that cannot be set":      {"PRAGMA busy_timeout = 50", false},
-		"with a patience that is set and fails":   {"PRAGMA busy_timeout = 50", true},
-		"with a patience that cannot be set back": {"PRAGMA busy_timeout = 600000", false},
+		"with a busy timeout that cannot be set":      {"PRAGMA busy_timeout = 50", false},
+		"with a busy timeout that is set and fails":   {"PRAGMA busy_timeout = 50", true},
+		"with a busy timeout that cannot be set back": {"PRAGMA busy_timeout = 600000", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := fresh(t, 1)
@@ -253,10 +254,10 @@ func TestWritesAskAnew(t *testing.T) {
 			lease := e.claim(0)
 			a.failing.Store(&f)
 			if ok, err := e.store.Extend(e.ctx, db, lease, time.Minute); ok || err == nil {
-				t.Errorf("%t, %v", ok, err)
+				t.Errorf("got %t, %v, want an error", ok, err)
 			}
 			a.failing.Store(nil)
-			e.equal(e.patience(db), 600000, "patience of the pool's next connection")
+			e.equal(e.patience(db), 600000, "busy timeout of the pool's next connection")
 			e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
 		})
 	}

@@ -1,11 +1,8 @@
 package integration_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -120,8 +117,7 @@ func (c endsAfter) Err() error {
 // autocommit=0, an open transaction must not reach the session's next user.
 func TestAutocommitCancelled(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		db := f.Open(with(f.DSN, "autocommit", "0", "wait_timeout", "600"))
-		db.SetMaxOpenConns(1)
+		db := f.Single("autocommit", "0", "wait_timeout", "600")
 		db.SetConnMaxIdleTime(0) // nothing else ends an open transaction
 		failed := 0
 		for n := range int64(12) {
@@ -148,108 +144,7 @@ func TestAutocommitCancelled(t *testing.T) {
 			f.Await("no transactions", func() bool { return f.openTransactions() == 0 })
 		}
 		if failed < 2 {
-			t.Fatalf("%d calls failed", failed)
+			t.Fatalf("%d calls failed, want at least 2", failed)
 		}
-	})
-}
-
-// TestBodies reads ready and parked messages of all sizes: inline payloads, payloads read
-// separately, and those of a blocked key.
-func TestBodies(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		const most = 32 << 10
-		key, blocked := storetest.Key(0), storetest.Key(1)
-		var all []dialect.Message
-		add := func(key string, payload []byte, headers string) {
-			m := storetest.Message(fmt.Sprint(len(all)), key)
-			m.Payload, m.Headers = payload, headers
-			m.ContentType = []string{"", "application/json", "text/plain"}[len(all)%3]
-			all = append(all, m)
-		}
-		long := func(n int) string { return `{"a":"` + strings.Repeat("x", n-8) + `"}` }
-		for i, size := range []int{0, 1, most - 3, most - 2, most - 1, most, 100_000, 17 << 10, 200} {
-			payload := bytes.Repeat([]byte{byte(i), '\'', 0}, size/3+1)[:size]
-			add(key, payload, "{}")
-			add("", payload, long(9))
-		}
-		for _, size := range []int{9, most - 1, most, most + 1, 100_000} {
-			add(key, nil, long(size))
-			add(key, []byte{}, long(size))
-		}
-		for i := range 1000 { // more text than one buffer holds
-			add(fmt.Sprint(storetest.Key(i%7+2)), []byte(fmt.Sprint("payload ", i)), long(50+i%50))
-		}
-		f.Insert(all...)
-		compare := func(rows []dialect.Row, want []dialect.Message) {
-			t.Helper()
-			f.Is("rows", len(rows), len(want))
-			for i := range rows {
-				p := rows[i].Payload
-				clear(p[len(p):cap(p)]) // as an append would overwrite it
-			}
-			for i, r := range rows {
-				if !storetest.Same(r.Message, want[i]) {
-					t.Errorf("message %d came back with %d bytes and headers of %d, key %v, content type %q", i, len(r.Payload), len(r.Headers), r.Key, r.ContentType)
-				}
-			}
-		}
-		rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 2000})
-		f.OK(err)
-		compare(rows, all)
-
-		// The byte limit counts each row's full size, however it was read.
-		for _, limit := range []dialect.Limit{{Rows: 2000, Bytes: 1}, {Rows: 3, Bytes: 300_000}, {Rows: 2000, Bytes: 130_000}, {Rows: 20, Bytes: 130_000}, {Rows: 2000, Bytes: 1 << 20}} {
-			n, left := 0, limit.Bytes
-			for ; n < min(len(all), limit.Rows) && left > 0; n++ {
-				left -= int64(len(all[n].Payload) + len(all[n].Headers))
-			}
-			rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, limit)
-			f.OK(err)
-			compare(rows, all[:n])
-		}
-
-		// The same when parked.
-		lease := f.Claim(1, "me")
-		var s dialect.Settlement
-		for _, r := range rows[:28] {
-			s.Failed = append(s.Failed, dialect.Failure{Ref: r.Ref(), Attempts: 3})
-		}
-		f.Settle(lease, s)
-		f.Exec(`UPDATE {parked} SET available_at = '2020-01-01' + INTERVAL seq SECOND`)
-		rows, err = f.Store.Due(t.Context(), f.DB, 1, dialect.Limit{Rows: 100, Bytes: 1 << 30})
-		f.OK(err)
-		// A key's rows come together, at the place of the first.
-		var parked []dialect.Message
-		for _, valid := range []bool{true, false} {
-			for _, m := range all[:28] {
-				if m.Key.Valid == valid {
-					parked = append(parked, m)
-				}
-			}
-		}
-		compare(rows, parked)
-		for _, r := range rows {
-			if r.Pos == 0 || r.Seq == 0 || r.Attempts != 3 || r.Blocked || r.Age < 0 || r.Age > time.Minute {
-				t.Fatalf("parked: %+v", r)
-			}
-		}
-
-		// The payload of a blocked row does not count, however large it is.
-		f.Clear()
-		lease = f.Claim(1, "me")
-		all = all[:0]
-		for _, size := range []int{1, 100_000, 7, 100_000} {
-			add(blocked, make([]byte, size), "{}")
-		}
-		add(key, make([]byte, 100_000), "{}")
-		f.Insert(all...)
-		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("0"), Attempts: 1, Blocking: true}}})
-		rows, err = f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 9, Bytes: 50_000})
-		f.OK(err)
-		var got []string
-		for _, r := range rows {
-			got = append(got, fmt.Sprint(r.Topic, " ", r.Blocked, " ", len(r.Payload), " ", r.Headers))
-		}
-		f.Is("with blocked rows", got, []string{"1 true 0 {}", "2 true 0 {}", "3 true 0 {}", "4 false 100000 {}"})
 	})
 }

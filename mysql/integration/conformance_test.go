@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/costtest"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
 )
@@ -108,4 +109,14 @@ func zones(t *testing.T, dsn string) []string {
 		return []string{"'+00:00'", "'+02:00'", "'-05:00'", "'+09:00'"}
 	}
 	return []string{"'+00:00'", "'Europe/Berlin'", "'America/New_York'", "'Asia/Tokyo'"}
+}
+
+// TestMove adds this engine's other versions, roles and odd sessions to the tests of package move.
+func TestMove(t *testing.T) {
+	long.Skip(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		dsn := with(server.DSN, "parseTime", "true", "interpolateParams", "false", "time_zone", "'+05:30'",
+			"autocommit", "0", isolation(server), "'SERIALIZABLE'", "charset", "latin1")
+		movetest.Run(t, target(t, dsn, server), "Carries")
+	})
 }

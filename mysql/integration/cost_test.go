@@ -31,8 +31,7 @@ func TestCost(t *testing.T) {
 		f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'me', n.n FROM `+numbers, rows)
 
 		// One session, whose counters are read before and after.
-		db := f.Open(f.DSN)
-		db.SetMaxOpenConns(1)
+		db := f.Single()
 		reads := func() (n int64) {
 			f.OK(db.QueryRowContext(f.Context(), `SELECT SUM(variable_value) FROM `+f.sessionStatus()+` WHERE variable_name LIKE 'Handler_read%'`).Scan(&n))
 			return n
@@ -97,13 +96,13 @@ func TestCost(t *testing.T) {
 			n := reads() - before - own
 			t.Logf("%s reads %d", c.name, n)
 			if n > c.most {
-				t.Errorf("%s reads %d rows and entries, more than %d", c.name, n, c.most)
+				t.Errorf("%s reads %d rows and entries, want at most %d", c.name, n, c.most)
 			}
 		}
 	})
 }
 
-// sessionStatus is the table of the session's counters.
+// sessionStatus returns the table of the session's counters.
 func (f *fixture) sessionStatus() string {
 	if f.isMariaDB() {
 		return "information_schema.session_status"

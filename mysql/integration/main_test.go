@@ -1,3 +1,4 @@
+// These tests run the engine on every available MySQL and MariaDB server.
 package integration_test
 
 import (
@@ -85,14 +86,6 @@ func (f *fixture) blocked(n int64) {
 	f.Await(fmt.Sprintf("%d sessions waiting", n), func() bool { return f.Count(waiting) == n })
 }
 
-// single opens a pool of one connection.
-func (f *fixture) single() *sql.DB {
-	f.Helper()
-	db := f.Open(f.DSN)
-	db.SetMaxOpenConns(1)
-	return db
-}
-
 // transactionsOf counts the transactions that do begins in a session.
 func (f *fixture) transactionsOf(session *sql.DB, do func()) int64 {
 	f.Helper()
@@ -132,4 +125,28 @@ func address(dsn string) string {
 func withUser(dsn, user, password, database string) string {
 	u := url.URL{Scheme: "mysql", User: url.UserPassword(user, password), Host: address(dsn), Path: "/" + database}
 	return u.String()
+}
+
+// newUser creates a user without privileges, until the test ends. It returns the user's name, and a
+// DSN for the fixture's database.
+func (f *fixture) newUser(limits string) (name, dsn string) {
+	f.Helper()
+	name = "u" + storetest.Random()
+	f.Exec("CREATE USER " + name + " IDENTIFIED BY 'Secret-1' " + limits)
+	f.Cleanup(func() { f.OK(run(context.Background(), without(f.DSN), "DROP USER "+name)) })
+	return name, withUser(f.DSN, name, "Secret-1", f.Tables.Schema)
+}
+
+// onEachEmpty runs test on every server with a fixture without tables.
+func onEachEmpty(t *testing.T, test func(t *testing.T, f *fixture)) {
+	t.Helper()
+	onEachServer(t, func(t *testing.T, server *containers.Server) { test(t, unmigrated(t, server.DSN)) })
+}
+
+// awaitTableLock waits until a statement on the fixture's tables waits for a metadata lock.
+func (f *fixture) awaitTableLock(what string) {
+	f.Helper()
+	f.Await(what+" to wait", func() bool {
+		return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock' AND INSTR(info, ?)`, f.Tables.Schema) > 0
+	})
 }

@@ -1,7 +1,6 @@
 package integration_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -22,7 +21,7 @@ func (f *fixture) recreate(version, n int) {
 	for v := 1; v <= version; v++ {
 		all = append(all, peek.Step(f.Store, v)...)
 	}
-	session := f.single()
+	session := f.Single()
 	defer session.Close()
 	for _, statement := range append(all, peek.Step(f.Store, version+1)[:n]...) {
 		_, err := session.ExecContext(f.Context(), statement)
@@ -64,14 +63,8 @@ func TestInspectDuringRebuild(t *testing.T) {
 		dba.Plain.SetMaxOpenConns(1)
 		for _, table := range []string{"{meta}", "{lane}", "{parked}", "{done}"} {
 			dba.Exec("LOCK TABLES " + table + " WRITE")
-			inspected := make(chan error, 1)
-			go func() {
-				_, err := f.Store.Inspect(t.Context(), f.DB)
-				inspected <- err
-			}()
-			f.Await("Inspect to wait for "+table, func() bool {
-				return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock' AND INSTR(info, ?)`, f.Tables.Schema) > 0
-			})
+			inspected := storetest.Go(func() error { _, err := f.Store.Inspect(t.Context(), f.DB); return err })
+			f.awaitTableLock("Inspect")
 			dba.Exec("ALTER TABLE " + table + " FORCE, ALGORITHM = COPY")
 			dba.Exec("UNLOCK TABLES")
 			f.OK(<-inspected)
@@ -79,14 +72,12 @@ func TestInspectDuringRebuild(t *testing.T) {
 	})
 }
 
-// TestMigrateRemedies also follows the remedy for missing privileges.
+// TestMigrateRemedies checks Migrate's advice for missing privileges, which it then follows, and for
+// a read-only session.
 func TestMigrateRemedies(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		user := "u" + storetest.Random()
-		f.Exec("CREATE USER " + user + " IDENTIFIED BY 'secret'")
-		t.Cleanup(func() { _, _ = f.Plain.ExecContext(context.WithoutCancel(t.Context()), "DROP USER "+user) })
+		user, dsn := f.newUser("")
 		f.Exec("GRANT SELECT ON {schema}.* TO " + user)
-		dsn := withUser(f.DSN, user, "secret", f.Tables.Schema)
 		f.Tables.Prefix = "fresh"
 		f.Bind()
 		const needed = "CREATE, ALTER, INDEX, SELECT, INSERT"

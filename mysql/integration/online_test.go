@@ -32,19 +32,6 @@ func (f *fixture) refusesDuplicate(id int) {
 	f.Says(err, "_parked_scheduled_id'")
 }
 
-// migrating starts Migrate, and returns a function that awaits it.
-func (f *fixture) migrating() (wait func()) {
-	done := make(chan error, 1)
-	go func() {
-		_, err := f.Store.Migrate(f.Context(), f.DB)
-		done <- err
-	}()
-	return func() {
-		f.Helper()
-		f.OK(<-done)
-	}
-}
-
 // beforeSwap runs do in place of the pause before Migrate swaps the meta table.
 func (f *fixture) beforeSwap(do func()) {
 	*peek.Field[func(context.Context) error](f.Store, "beforeSwap") = func(ctx context.Context) error {
@@ -53,6 +40,7 @@ func (f *fixture) beforeSwap(do func()) {
 	}
 }
 
+// isPlain checks that the schema is the newest, without generated columns or leftover tables.
 func (f *fixture) isPlain() {
 	f.Helper()
 	in := f.Inspect()
@@ -65,8 +53,7 @@ func (f *fixture) isPlain() {
 // TestIdentityStep stops step 5 after each change. The schema must work there, and Migrate
 // must complete it.
 func TestIdentityStep(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.beforeSwap(func() {})
 		step := peek.Step(f.Store, 5)
 		for n := 1; n < len(step); n++ {
@@ -77,7 +64,7 @@ func TestIdentityStep(t *testing.T) {
 			f.OK(f.park(f.DB, 1, "scheduled"))
 			f.OK(f.park(f.DB, 1, "dead"))
 			f.OK(f.park(f.DB, 2, "dead"))
-			session := f.single()
+			session := f.Single()
 			for _, statement := range step[:n] {
 				_, err := session.ExecContext(t.Context(), statement)
 				f.OK(err)
@@ -96,30 +83,24 @@ func TestIdentityStep(t *testing.T) {
 	})
 }
 
-// TestIdentityStepBesideProducers keeps a snapshot open throughout step 5, which has to mark
-// more rows than one transaction takes, and to wait for a producer.
+// TestIdentityStepBesideProducers keeps a snapshot open throughout step 5. The step must mark
+// more rows than one transaction takes, and must wait for a producer.
 func TestIdentityStepBesideProducers(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(4, 0)
 		f.Exec(`INSERT INTO {parked} (lane, id, topic, type, available_at)
 			WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 49)
 			SELECT 0, LPAD(a.n * 50 + b.n, 16, '0'), 't', 'y', UTC_TIMESTAMP(6) FROM digit AS a, digit AS b`)
-		old, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer old.Rollback()
-		f.OK(old.QueryRowContext(t.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int)))
+		old := f.Snapshot("{lane}")
 
 		// This producer holds the table, so Migrate has to let others pass.
 		open := f.Begin()
 		f.OK(f.park(open, 5000, "scheduled"))
-		wait := f.migrating()
-		f.Await("Migrate to wait", func() bool {
-			return f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE '%metadata lock' AND INSTR(info, ?)`, f.Tables.Schema) > 0
-		})
+		migrated := f.GoMigrate()
+		f.awaitTableLock("Migrate")
 		f.OK(f.park(f.DB, 5001, "scheduled"))
 		f.OK(open.Commit())
-		wait()
+		f.OK(<-migrated)
 
 		f.OK(f.park(old, 5002, "scheduled"))
 		f.OK(f.Store.Insert(t.Context(), old, []dialect.Message{storetest.Message("ready", "")}))
@@ -132,21 +113,18 @@ func TestIdentityStepBesideProducers(t *testing.T) {
 // TestIdentityStepKeepsSnapshots reads meta as a program of version 3 does when it starts:
 // from a snapshot that is a moment older than the new table. It also interrupts the swap.
 func TestIdentityStepKeepsSnapshots(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(3, 0)
-		old, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer old.Rollback()
-		snapshot := func() { f.OK(old.QueryRowContext(t.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int))) }
-		if f.isMariaDB() { // which swaps nothing, and keeps snapshots of any age
+		var old *sql.Tx
+		snapshot := func() { old = f.Snapshot("{lane}") }
+		if f.isMariaDB() { // MariaDB swaps nothing, and keeps snapshots of any age
 			f.beforeSwap(func() { t.Error("meta was swapped") })
 			snapshot()
 		} else {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
 			f.beforeSwap(interrupt)
-			_, err = f.Store.Migrate(ctx, f.DB)
+			_, err := f.Store.Migrate(ctx, f.DB)
 			f.Says(err, "schema version 5")
 			f.Is("problems", f.Inspect().Problems, "[]")
 			f.beforeSwap(snapshot)
@@ -162,14 +140,11 @@ func TestIdentityStepKeepsSnapshots(t *testing.T) {
 
 // TestIdentityStepWithoutDrop upgrades with the documented privileges.
 func TestIdentityStepWithoutDrop(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(4, 0)
-		user := "u" + storetest.Random()
-		f.Exec("CREATE USER " + user + " IDENTIFIED BY 'secret'")
-		t.Cleanup(func() { _, _ = f.Plain.ExecContext(context.WithoutCancel(t.Context()), "DROP USER "+user) })
+		user, dsn := f.newUser("")
 		f.Exec("GRANT CREATE, ALTER, INDEX, SELECT, INSERT, UPDATE ON {schema}.* TO " + user)
-		_, err := f.Store.Migrate(t.Context(), f.Open(withUser(f.DSN, user, "secret", f.Tables.Schema)))
+		_, err := f.Store.Migrate(t.Context(), f.Open(dsn))
 		f.OK(err)
 		f.isPlain()
 	})
@@ -199,15 +174,14 @@ func TestIdentityStepKeepsAdditions(t *testing.T) {
 	})
 }
 
-// TestIdentityStepBehindFence upgrades an outbox that has moved, first in vain. The session must
-// not pass the fence afterwards.
+// TestIdentityStepBehindFence upgrades an outbox that has moved, and fails at first. The session must
+// not pass the fence after either attempt.
 func TestIdentityStepBehindFence(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
+	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(4, 0)
 		f.OK(f.park(f.DB, 1, "scheduled"))
 		f.fenceParked()
-		session := f.single()
+		session := f.Single()
 		f.Exec(`CREATE TRIGGER {schema}.mine AFTER UPDATE ON {parked} FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'not now'`)
 		_, err := f.Store.Migrate(t.Context(), session)
 		f.Says(err, "not now")

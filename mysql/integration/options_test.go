@@ -55,8 +55,7 @@ func TestDefaultIsolation(t *testing.T) {
 				f.OK(err)
 			}
 			lease := f.Claim(1, "me")
-			rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 10})
-			f.OK(err)
+			rows := f.Ready(1, 0, dialect.Limit{Rows: 10})
 			f.Is(level, storetest.Topics(rows), "[committed]")
 			f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("committed")})
 			f.OK(f.Store.Release(t.Context(), f.DB, lease))

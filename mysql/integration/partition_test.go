@@ -1,17 +1,13 @@
 package integration_test
 
 import (
-	"context"
-	"database/sql"
-	"net/url"
-	"regexp"
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/mysql"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // partition partitions the done table.
@@ -47,9 +43,7 @@ func TestPartitions(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		day := 24 * time.Hour
 		p := f.Store.(dialect.Partitioner)
-		kept, err := p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept of a plain table", kept, dialect.Partitions{})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{})
 
 		f.done(`UTC_TIMESTAMP(6) - INTERVAL 3 DAY`, 3000)
 		f.done(`UTC_TIMESTAMP(6)`, 2)
@@ -64,9 +58,7 @@ func TestPartitions(t *testing.T) {
 		f.Is("done", all(), before)
 		f.Is("partitions", f.bounds(), []string{"1", "2", "3", "4", "5", "6", "7", "8", "rest"})
 		f.Is("tables left", f.Count(`SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE '%done%'`, f.Tables.Schema), 1)
-		kept, err = p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true})
 		f.Clear()
 		f.everything()
 		f.Clear()
@@ -77,33 +69,28 @@ func TestPartitions(t *testing.T) {
 		f.done(`UTC_DATE() - INTERVAL 2 DAY`, 1)
 		f.done(`UTC_DATE() - INTERVAL 1 SECOND`, 4)
 		f.done(`UTC_TIMESTAMP(6)`, 2)
-		results := make(chan error)
-		for range 4 {
-			go func() {
-				_, err := p.KeepPartitions(t.Context(), f.DB, day)
-				results <- err
-			}()
-		}
-		for range 4 {
-			f.OK(<-results)
-		}
+		enginetest.KeepAtOnce(&f.Fixture, p, f.DB, day)
 		f.Is("partitions", f.bounds(), []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "rest"})
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 6)
-		kept, err = p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Dropped: 1})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true, Dropped: 1})
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 2)
 
 		// The catch-all partition holds too many rows to move while relays wait.
 		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION z VALUES LESS THAN (MAXVALUE))`)
 		f.done(`UTC_TIMESTAMP(6)`, 10_000)
-		kept, err = p.KeepPartitions(t.Context(), f.DB, day)
+		kept, err := p.KeepPartitions(t.Context(), f.DB, day)
 		if err == nil || kept != (dialect.Partitions{Partitioned: true}) {
-			t.Errorf("with 10,002 rows in the rest it kept %+v, %v", kept, err)
+			t.Errorf("with 10,002 rows in the last partition: got %+v, %v, want an error and no change", kept, err)
 		}
 		f.Is("partitions", f.bounds(), []string{"rest"})
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 10_002)
 	})
+}
+
+// splitAtYesterday gives the done table two partitions: a for the days before yesterday, and z.
+func (f *fixture) splitAtYesterday() {
+	f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-1) + `'),
+		PARTITION z VALUES LESS THAN (MAXVALUE))`)
 }
 
 // day formats the start of a day, counted from today.
@@ -117,9 +104,9 @@ func TestPartitionsInterrupted(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.done(`UTC_TIMESTAMP(6) - INTERVAL 1 DAY`, 3)
 		f.partition()
-		f.Exec(`CREATE TABLE ` + f.SQL("{schema}") + `.outbox_done_before LIKE {done}`)
-		f.Exec(`ALTER TABLE ` + f.SQL("{schema}") + `.outbox_done_before REMOVE PARTITIONING`)
-		f.Exec(`INSERT INTO ` + f.SQL("{schema}") + `.outbox_done_before SELECT * FROM {done} ORDER BY pos LIMIT 2`)
+		f.Exec(`CREATE TABLE {schema}.outbox_done_before LIKE {done}`)
+		f.Exec(`ALTER TABLE {schema}.outbox_done_before REMOVE PARTITIONING`)
+		f.Exec(`INSERT INTO {schema}.outbox_done_before SELECT * FROM {done} ORDER BY pos LIMIT 2`)
 		f.Exec(`DELETE FROM {done} ORDER BY pos LIMIT 2`)
 		f.Is("left", f.Count(`SELECT COUNT(*) FROM {done}`), 1)
 		f.partition()
@@ -131,8 +118,7 @@ func TestPartitionsInterrupted(t *testing.T) {
 // TestPartitionsReturnSpace checks that dropping a partition frees disk space.
 func TestPartitionsReturnSpace(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-1) + `'),
-			PARTITION z VALUES LESS THAN (MAXVALUE))`)
+		f.splitAtYesterday()
 		f.done(`UTC_DATE() - INTERVAL 2 DAY`, 20_000)
 		f.done(`UTC_TIMESTAMP(6)`, 10)
 		tablespaces := "innodb_tablespaces"
@@ -150,23 +136,16 @@ func TestPartitionsReturnSpace(t *testing.T) {
 		f.Is("dropped", kept.Dropped, 1)
 		f.Is("files of the day", files("a"), 0)
 		if left := files("%"); day < 4<<20 || left > all/4 {
-			t.Errorf("done had %d bytes, %d of them a day of 20,000 rows of 20,010, and %d after that was dropped", all, day, left)
+			t.Errorf("done had %d bytes, %d of them in the dropped day, and has %d; want at least 4 MiB dropped and at most a quarter left", all, day, left)
 		}
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 10)
 	})
 }
 
-// TestPartitionsDoNotWait checks that a reader of done delays partition upkeep, and the
-// sessions queued after it, only up to the timeout.
 func TestPartitionsDoNotWait(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		p := f.partition()
-		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-1) + `'),
-			PARTITION z VALUES LESS THAN (MAXVALUE))`)
-		reader, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
-		f.OK(err)
-		defer func() { _ = reader.Rollback() }()
-		f.OK(reader.QueryRowContext(t.Context(), f.SQL(`SELECT COUNT(*) FROM {done}`)).Scan(new(int)))
+		f.splitAtYesterday()
 		conn, err := f.DB.Conn(t.Context())
 		f.OK(err)
 		defer func() { _ = conn.Close() }()
@@ -176,31 +155,10 @@ func TestPartitionsDoNotWait(t *testing.T) {
 			return s
 		}
 		was := session()
-
-		// The change may give up before it is seen, so repeat it until it is.
-		f.Await("an insert behind a change that waits", func() (queued bool) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			waits := make(chan error, 1)
-			go func() {
-				_, err := p.KeepPartitions(ctx, conn, time.Hour)
-				waits <- err
-			}()
-			f.Await("the change to wait", func() bool {
-				queued = f.Count(`SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table metadata lock'`) > 0
-				return queued || len(waits) > 0
-			})
-			f.done(`UTC_TIMESTAMP(6)`, 1) // returns while the reader is still there
-			if err := <-waits; mysql.New().Classify(err) != dialect.Conflict {
-				t.Fatalf("the change ended with %v, want a conflict", err)
-			}
-			return queued
-		})
+		const waiting = `SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table metadata lock'`
+		enginetest.KeepBehindReader(&f.Fixture, p, conn, waiting, func() { f.done(`UTC_TIMESTAMP(6)`, 1) })
 		f.Is("the session's settings", session(), was)
-		f.OK(reader.Rollback())
-		kept, err := p.KeepPartitions(t.Context(), f.DB, time.Hour)
-		f.OK(err)
-		f.Is("behind the reader", kept, dialect.Partitions{Partitioned: true, Made: 8, Dropped: 1})
+		enginetest.Keep(&f.Fixture, p, f.DB, time.Hour, dialect.Partitions{Partitioned: true, Made: 8, Dropped: 1})
 	})
 }
 
@@ -210,90 +168,47 @@ func TestPartitionsByDBA(t *testing.T) {
 		p := f.Store.(dialect.Partitioner)
 		_, err := f.Plain.ExecContext(t.Context(), p.PartitionSQL())
 		f.OK(err)
-		kept, err := p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Made: 8})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true, Made: 8})
 		f.everything()
 	})
 }
 
-// TestConformancePartitioned runs the archive, replay and purge scenarios on a partitioned
-// done table.
 func TestConformancePartitioned(t *testing.T) {
 	for _, engine := range []string{"mysql", "mariadb"} {
 		newest(t, engine, func(t *testing.T, server *containers.Server) {
-			in := target(t, server.DSN, server)
-			in.Dialect, in.Short = partitioned{mysql.New()}, true
-			report, err := conformance.Check(t.Context(), in, conformance.Options{Match: regexp.MustCompile(
-				`^(Settle/ExactlyTheRowsNamed|Relay/ReplaySameID|Purge/OnlyDone)$`)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, r := range report.Failed() {
-				t.Errorf("%v", r)
-			}
-			if n := report.Counts()[conformance.Passed]; n < 3 {
-				t.Errorf("%d scenarios passed", n)
-			}
+			enginetest.RunPartitioned(t, target(t, server.DSN, server), "Settle/ExactlyTheRowsNamed|Relay/ReplaySameID|Purge/OnlyDone", 3)
 		})
 	}
 }
 
-// partitioned is a dialect whose Migrate also partitions done.
-type partitioned struct{ dialect.Dialect }
-
-// Bind implements [dialect.Dialect].
-func (d partitioned) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	if err != nil {
-		return nil, err
-	}
-	return partitionedStore{s, s.(dialect.Sweeper), s.(dialect.Partitioner)}, nil
-}
-
-type partitionedStore struct {
-	dialect.Store
-	dialect.Sweeper
-	dialect.Partitioner
-}
-
-// Migrate implements [dialect.Schema].
-func (s partitionedStore) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
-	applied, err := s.Store.Migrate(ctx, db)
-	if err == nil {
-		_, err = s.PartitionDone(ctx, db)
-	}
-	if err == nil {
-		_, err = s.KeepPartitions(ctx, db, time.Hour)
-	}
-	return applied, err
-}
-
-// TestPartitionsDenied leaves partitions alone as a user who may not change them.
+// TestPartitionsDenied checks that upkeep leaves partitions alone if its user may not change them.
 func TestPartitionsDenied(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		p := f.partition()
-		f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-1) + `'),
-			PARTITION z VALUES LESS THAN (MAXVALUE))`)
-		user := "part" + f.Tables.Schema[max(0, len(f.Tables.Schema)-12):]
-		f.Exec(`CREATE USER ` + user + ` IDENTIFIED BY 'Secret-1'`)
-		t.Cleanup(func() {
-			if _, err := f.Plain.ExecContext(context.Background(), "DROP USER "+user); err != nil {
-				t.Error(err)
-			}
-		})
+		f.splitAtYesterday()
+		user, dsn := f.newUser("")
 		f.Exec(`GRANT SELECT, INSERT, DELETE ON {done} TO ` + user)
-		u, err := url.Parse(f.DSN)
-		f.OK(err)
-		u.User = url.UserPassword(user, "Secret-1")
-		u.Path = "/" + f.Tables.Schema // a database the user may access
-		db := f.Open(u.String())
-		kept, err := p.KeepPartitions(t.Context(), db, time.Hour)
-		f.OK(err)
-		f.Is("kept by another", kept, dialect.Partitions{Partitioned: true, Denied: true})
+		db := f.Open(dsn)
+		enginetest.Keep(&f.Fixture, p, db, time.Hour, dialect.Partitions{Partitioned: true, Denied: true})
 		f.Exec(`GRANT ALTER, CREATE, DROP ON {done} TO ` + user)
-		kept, err = p.KeepPartitions(t.Context(), db, time.Hour)
+		enginetest.Keep(&f.Fixture, p, db, time.Hour, dialect.Partitions{Partitioned: true, Made: 8, Dropped: 1})
+	})
+}
+
+// A step that times out after its insert must leave no copy behind.
+func TestPartitionDoneInSmallerSteps(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.InsertRun("k", 20)
+		lane := dialect.LaneOfKey(dialect.KeyHash("k"), lanes)
+		s := dialect.Settlement{Archive: true, Published: storetest.RefsOf(f.Ready(lane, 0, dialect.Limit{Rows: 20}))}
+		f.Settle(f.Claim(lane, "me"), s)
+		// The trigger follows the old table, and counts the rows of one statement.
+		f.Exec(`CREATE TRIGGER {schema}.slow BEFORE DELETE ON {done} FOR EACH ROW BEGIN
+			SET @n = IF(@at <=> NOW(6), @n + 1, 1), @at = NOW(6);
+			IF @n > 5 THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 3024; END IF;
+			END`)
+		_, err := f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
 		f.OK(err)
-		f.Is("kept by one who may", kept, dialect.Partitions{Partitioned: true, Made: 8, Dropped: 1})
+		f.Is("rows", f.Count(`SELECT COUNT(*) FROM {done}`), 20)
 	})
 }

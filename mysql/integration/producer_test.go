@@ -31,15 +31,14 @@ func TestLargeBatch(t *testing.T) {
 		}
 		f.Insert(messages...)
 		f.Is("messages", f.Count(`SELECT (SELECT COUNT(*) FROM {ready}) + (SELECT COUNT(*) FROM {parked})`), n)
-		rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 100, Bytes: 3<<20 - 100})
-		f.OK(err)
+		rows := f.Ready(1, 0, dialect.Limit{Rows: 100, Bytes: 3<<20 - 100})
 		f.Is("rows", len(rows), 3)
 		f.Is("payload", bytes.Equal(rows[2].Payload, payload), true)
 	})
 }
 
-// TestTooLarge refuses a message that no packet can hold, and leaves the transaction
-// as it was.
+// TestTooLarge checks that Insert refuses a message that no packet can hold, and leaves the
+// transaction usable.
 func TestTooLarge(t *testing.T) {
 	onEachLimited(t, func(t *testing.T, f *fixture) {
 		var largest int
@@ -51,14 +50,13 @@ func TestTooLarge(t *testing.T) {
 		f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{small}))
 		for range 2 {
 			if err := f.Store.Insert(t.Context(), tx, []dialect.Message{over}); !errors.Is(err, driverpkg.ErrPktTooLarge) {
-				t.Fatalf("error: %v", err)
+				t.Fatalf("got %v, want ErrPktTooLarge", err)
 			}
 		}
 		f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{under}))
 		f.OK(tx.Commit())
 		f.Is("ready", f.ReadyTopics(), []string{"small", "under"})
-		rows, err := f.Store.Ready(t.Context(), f.DB, 1, f.Seq("small"), dialect.Limit{Rows: 1})
-		f.OK(err)
+		rows := f.Ready(1, f.Seq("small"), dialect.Limit{Rows: 1})
 		f.Is("payload", bytes.Equal(rows[0].Payload, under.Payload), true)
 		f.Settle(f.Claim(1, "me"), dialect.Settlement{Archive: true, Published: f.Refs("under")})
 		f.Is("archived", f.Count(`SELECT LENGTH(payload) FROM {done}`), len(under.Payload))

@@ -23,11 +23,7 @@ func TestRoundWindow(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.fill(1, 1500)
 		r := dialect.Round{Lanes: []int{0, 1}, Rows: 9, Bytes: 1 << 20}
-		rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 1500})
-		f.OK(err)
-		for i := range rows {
-			r.Skip = append(r.Skip, rows[i].Ref())
-		}
+		r.Skip = storetest.RefsOf(f.Ready(1, 0, dialect.Limit{Rows: 1500}))
 		f.Insert(storetest.Message("first", ""))
 		f.fill(2, 247)
 		f.Insert(storetest.Message("last", ""))

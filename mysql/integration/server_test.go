@@ -3,7 +3,6 @@ package integration_test
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +47,14 @@ func onEachLimited(t *testing.T, test func(t *testing.T, f *fixture)) {
 	})
 }
 
+// hasProblem checks that Inspect finds one problem, which contains text.
+func (f *fixture) hasProblem(text string) {
+	f.Helper()
+	problems := f.Inspect().Problems
+	f.Says(problems, text)
+	f.Is("problems", problems, problems[:1])
+}
+
 // set changes a global setting for the test.
 func (f *fixture) set(name, value string) {
 	f.Helper()
@@ -64,14 +71,10 @@ func (f *fixture) set(name, value string) {
 // TestReadOnlyServer turns a primary into a replica, for a user who cannot override read_only.
 func TestReadOnlyServer(t *testing.T) {
 	onOwnServers(t, func(t *testing.T, f *fixture) {
-		user := "u" + storetest.Random()
-		f.Exec("CREATE USER " + user + " IDENTIFIED BY 'secret'")
-		f.Cleanup(func() {
-			_, _ = f.Plain.ExecContext(context.WithoutCancel(f.Context()), "DROP USER "+user)
-		})
+		user, dsn := f.newUser("")
 		f.Exec("GRANT ALL ON {schema}.* TO " + user)
 		g := *f
-		g.DB = f.Open(withUser(f.DSN, user, "secret", f.Tables.Schema))
+		g.DB = f.Open(dsn)
 		g.Insert(storetest.Message("before", ""), storetest.Message("retry", ""))
 		f.Settle(f.Claim(1, "me"), dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("retry"), Attempts: 1}}})
 		t.Run("ReadOnly", func(t *testing.T) {
@@ -93,11 +96,7 @@ func TestReadOnlyServer(t *testing.T) {
 			fresh.Bind()
 			_, err = fresh.Store.Migrate(t.Context(), g.DB)
 			f.Says(err, user, "migrate on the primary")
-			found, err := g.Store.Inspect(t.Context(), g.DB)
-			f.OK(err)
-			if len(found.Problems) != 1 || !strings.Contains(found.Problems[0], "accepts no writes (read_only=") {
-				t.Errorf("problems: %q", found.Problems)
-			}
+			g.hasProblem("accepts no writes (read_only=")
 		})
 		f.Is("ready", f.ReadyTopics(), []string{"before"})
 	})
@@ -122,7 +121,7 @@ func TestSmallPackets(t *testing.T) {
 		tx := f.Begin()
 		err := f.Store.Insert(t.Context(), tx, []dialect.Message{nearly, over})
 		if !errors.Is(err, driverpkg.ErrPktTooLarge) || !strings.Contains(err.Error(), "max_allowed_packet is 1048576: raise it") {
-			t.Errorf("error: %v", err)
+			t.Errorf("got %v, want ErrPktTooLarge with the limit and the remedy", err)
 		}
 		f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{nearly}))
 		f.OK(tx.Commit())
@@ -171,11 +170,11 @@ func TestStatementBinlog(t *testing.T) {
 		f.OK(err)
 		logged := f.Count(`SELECT @@GLOBAL.log_bin`) == 1
 		if told := strings.Contains(fmt.Sprint(found.Problems), "binlog_format is STATEMENT"); told != logged {
-			t.Errorf("log_bin is %t, problems: %q", logged, found.Problems)
+			t.Errorf("log_bin is %t and the problems are %q, want the format reported only with a log", logged, found.Problems)
 		}
 		_, err = f.Store.Settle(t.Context(), db, f.Claim(1, "me"), time.Hour, dialect.Settlement{})
 		if failed := err != nil; failed != logged {
-			t.Errorf("log_bin is %t, settle: %v", logged, err)
+			t.Errorf("log_bin is %t and Settle returned %v, want a failure only with a log", logged, err)
 		}
 	})
 }
@@ -184,14 +183,11 @@ func TestStatementBinlog(t *testing.T) {
 // and later refuse that.
 func TestSnapshotTooOld(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		tx, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer func() { _ = tx.Rollback() }()
-		f.OK(tx.QueryRowContext(t.Context(), f.SQL(`SELECT epoch FROM {lane} WHERE lane = 1`)).Scan(new(int)))
+		tx := f.Snapshot("{lane}")
 		f.Claim(1, "other")
-		_, err = tx.ExecContext(t.Context(), f.SQL(`UPDATE {lane} SET epoch = 9 WHERE lane = 1`))
+		_, err := tx.ExecContext(t.Context(), f.SQL(`UPDATE {lane} SET epoch = 9 WHERE lane = 1`))
 		if err == nil {
-			t.Skip("the server lets it")
+			t.Skip("this server allows the update")
 		}
 		f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.Conflict)
 	})
@@ -205,10 +201,6 @@ func TestSafeUpdates(t *testing.T) {
 			f.everything()
 			return
 		}
-		found, err := f.Store.Inspect(t.Context(), f.DB)
-		f.OK(err)
-		if len(found.Problems) != 1 || !strings.Contains(found.Problems[0], "sql_safe_updates is ON") {
-			t.Errorf("problems: %q", found.Problems)
-		}
+		f.hasProblem("sql_safe_updates is ON")
 	})
 }

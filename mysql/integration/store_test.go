@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
@@ -81,4 +82,15 @@ func TestSurfaceOpenProducer(t *testing.T) {
 func trustHints(s dialect.Store) {
 	peek.Field[atomic.Int64](s, "polled.until").Store(math.MaxInt64)
 	peek.Field[atomic.Int64](s, "few.until").Store(math.MaxInt64)
+}
+
+func TestOperatorMayErase(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Migrate()
+		db, err := as(t, server, func(dsn string) string { return dsn })(t.Context(), f.Tables, conformance.Operator)
+		f.OK(err)
+		defer db.Close()
+		f.EraseAs(db)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -25,7 +26,7 @@ func TestConformance(t *testing.T) {
 func TestConformanceOddNames(t *testing.T) {
 	long.Skip(t)
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		needsOracle(t, server.DSN, "it passes quoted names on unread, so TestSchema/Names covers it")
+		needsOracle(t, server.DSN, "it does not parse quoted names, so this would show no more than TestSchema/Names")
 		odd := target(t, server)
 		odd.Short = true
 		odd.Place = place(server, "Odd x ", "order")
@@ -83,4 +84,9 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 		target.Zones = append(target.Zones, func(context.Context) (*sql.DB, error) { return open(server.DSN, "TIME_ZONE = "+zone) })
 	}
 	return target
+}
+
+func TestMove(t *testing.T) {
+	long.Skip(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) { movetest.Run(t, target(t, server), "Carries|Fences") })
 }

@@ -1,9 +1,12 @@
+// These tests run the engine on the stand-in and on every available Oracle. Each outbox gets its own
+// schema, so the server's user must be able to create users, as SYSTEM is.
 package integration_test
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -14,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -62,7 +66,7 @@ func (f *fixture) make() {
 	})
 }
 
-// makeUser creates a user who can create an outbox in their own schema.
+// makeUser creates a user that can create an outbox in its own schema.
 func makeUser(ctx context.Context, db *sql.DB, user, password string) error {
 	for _, text := range []string{
 		`CREATE USER ` + user + ` IDENTIFIED BY ` + password,
@@ -86,7 +90,7 @@ func dropUser(ctx context.Context, db *sql.DB, user string) (err error) {
 	return err
 }
 
-// as returns the fixture as a new user with their own schema.
+// as returns the fixture as a new user with its own schema.
 func (f *fixture) as(user string) *fixture {
 	f.Helper()
 	password := "p" + storetest.Random()
@@ -168,4 +172,22 @@ func failures(refs []dialect.Ref) (list []dialect.Failure) {
 		list = append(list, dialect.Failure{Ref: r, Attempts: 1, Dead: i%2 == 0, Blocking: true, Reason: "no"})
 	}
 	return list
+}
+
+func TestMain(m *testing.M) {
+	status := enginetest.Main(m, engine)
+	if standIn.drop != nil {
+		if err := standIn.drop(context.Background()); err != nil {
+			fmt.Fprintln(os.Stderr, "drop the stand-in's database:", err)
+			status = 1
+		}
+	}
+	os.Exit(status)
+}
+
+// onEachServer runs test on every server.
+func onEachServer(t *testing.T, test func(t *testing.T, server *containers.Server)) {
+	t.Helper()
+	t.Run("oracle", func(t *testing.T) { enginetest.EachServer(t, "oracle", test) })
+	t.Run("standin", func(t *testing.T) { test(t, &containers.Server{Engine: "oracle-standin", DSN: standInDSN(t)}) })
 }

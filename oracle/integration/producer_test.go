@@ -24,8 +24,7 @@ func TestLargeBatch(t *testing.T) {
 		messages[5].Payload = nil
 		check := func(what string) {
 			t.Helper()
-			rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 100})
-			f.OK(err)
+			rows := f.Ready(1, 0, dialect.Limit{Rows: 100})
 			f.Is("rows", len(rows), len(messages))
 			for i, m := range messages {
 				if !storetest.Same(rows[i].Message, m) {

@@ -7,39 +7,19 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/standin/ora"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
-
-// Tests that need a server run on each real Oracle and on the stand-in. The server's user
-// must be able to create users, as SYSTEM is: each outbox gets its own schema.
-
-func TestMain(m *testing.M) {
-	status := enginetest.Main(m, engine)
-	if standIn.drop != nil {
-		if err := standIn.drop(context.Background()); err != nil {
-			fmt.Fprintln(os.Stderr, "drop the stand-in's database:", err)
-			status = 1
-		}
-	}
-	os.Exit(status)
-}
-
-// onEachServer runs test on every server.
-func onEachServer(t *testing.T, test func(t *testing.T, server *containers.Server)) {
-	t.Helper()
-	t.Run("oracle", func(t *testing.T) { enginetest.EachServer(t, "oracle", test) })
-	t.Run("standin", func(t *testing.T) { test(t, &containers.Server{Engine: "oracle-standin", DSN: standInDSN(t)}) })
-}
 
 var standIn struct {
 	once sync.Once
@@ -124,4 +104,84 @@ func (a altered) Connect(ctx context.Context) (driver.Conn, error) {
 		}
 	}
 	return conn, nil
+}
+
+func TestKeyStatements(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	t.Chdir("..") // the grammar check reads the engine's testdata
+	storetest.Golden(t, "key.sql", f.KeyStatements())
+}
+
+// TestMoveStatements records what the stand-in executes, for the grammar check.
+func TestMoveStatements(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	var executed []string
+	f.DB = guard.Pool(ora.Connector{DSN: f.DSN, Dial: dial, Executed: func(text string) { executed = append(executed, text) }})
+	defer f.DB.Close()
+	t.Chdir("..") // the grammar check reads the engine's testdata
+	storetest.Golden(t, "move.sql", f.MoveStatements(func() []string { return executed }))
+}
+
+// TestEveryStatementIsExecuted fails for each statement that the operations below have not
+// run with success. A new statement needs an operation here.
+func TestEveryStatementIsExecuted(t *testing.T) {
+	// Lists of any length are one statement. Migrate adds a hint that the steps' SQL lacks.
+	repeats := regexp.MustCompile(`(, :|, \(:, :\))+| /\*\+ DISABLE_PARALLEL_DML \*/`)
+	bind := regexp.MustCompile(`:\d+`)
+	shape := func(text string) string { return repeats.ReplaceAllString(bind.ReplaceAllString(text, ":"), "") }
+	executed := map[string]bool{"COMMIT": true} // Migrate commits through the driver
+
+	f := unmigrated(t, standInDSN(t))
+	connector := ora.Connector{DSN: f.DSN, Dial: dial, Executed: func(text string) { executed[shape(text)] = true }}
+	f.DB = guard.Pool(connector)
+	defer f.DB.Close()
+	f.Migrate()
+	for _, operations := range []func(){f.everything, f.CheckLongExcept, f.CheckRequeue, f.CheckRevisions, f.CheckContent, f.CheckViews, f.CheckRoster, f.CheckLostID} {
+		operations()
+		f.Clear()
+	}
+	f.Exec(`TRUNCATE TABLE {meta}`)
+	f.Migrate()
+	unqualified := f.in(t)
+	unqualified.Tables.Schema = ""
+	unqualified.Bind()
+	_, _ = unqualified.Store.(dialect.Roster).Relays(t.Context(), f.DB) // the session's schema has no tables
+	f.Exec(`ALTER TABLE {done} NOLOGGING`)
+	f.Inspect()
+	f.DB = guard.Pool(altered{connector, []string{parallelDML, ignoreHints}})
+	defer f.DB.Close()
+	f.CheckRoster()
+	for name, text := range f.statements() {
+		if !executed[shape(text)] {
+			t.Errorf("%s was not executed", name)
+		}
+	}
+}
+
+// statements returns all statements by name. It reads them from the golden file, where each
+// filter has all its conditions.
+func (f *fixture) statements() map[string]string {
+	golden, err := os.ReadFile("../testdata/statements.sql")
+	f.OK(err)
+	ours := strings.NewReplacer(`"Odd x"`, quote(f.Tables.Schema), `"ORDER`, `"OUTBOX`,
+		fmt.Sprint("LEVEL <= ", storetest.GoldenLanes), fmt.Sprint("LEVEL <= ", lanes))
+	all := map[string]string{}
+	for _, m := range regexp.MustCompile(`(?ms)^-- (\w+) --\n(.*?)\n\n`).FindAllStringSubmatch(string(golden), -1) {
+		all[m[1]] = ours.Replace(m[2])
+	}
+	f.Is("statements in the golden file", len(all), reflect.ValueOf(f.Store).Elem().FieldByName("sql").NumField())
+	for _, step := range f.Store.Steps() {
+		for i, text := range f.step(step.Version) {
+			all[fmt.Sprintf("statement %d of step %d", i+1, step.Version)] = text
+		}
+	}
+	return all
+}
+
+func TestReadsRefuseStandby(t *testing.T) {
+	f := unmigrated(t, standInDSN(t))
+	f.Migrate()
+	f.CheckReadsRefuse(f.open(f.DSN, "READ_ONLY = TRUE"), "connect to the primary")
 }

@@ -65,7 +65,7 @@ func (f *fixture) deferredSegments() {
 func TestSerializableInserts(t *testing.T) {
 	f := unmigrated(t, standInDSN(t))
 	f.migrateTo(4, true)
-	for _, rows := range []int{1, 1000} { // a segment, a split
+	for _, rows := range []int{1, 1000} { // one row creates a segment, and many split an index block
 		f.DB = f.open(f.DSN, serializable)
 		messages := make([]dialect.Message, rows)
 		for i := range messages {
@@ -89,7 +89,7 @@ func TestSerializableInserts(t *testing.T) {
 	f.Is("ready, parked", []any{f.ReadyTopics(), f.Parked()}, "[[now] [later:scheduled]]")
 }
 
-// TestParallelDML leaves sessions as they are, unless the server ignores hints.
+// TestParallelDML checks that the store leaves sessions as they are, unless the server ignores hints.
 func TestParallelDML(t *testing.T) {
 	f := unmigrated(t, standInDSN(t))
 	f.Migrate()
@@ -104,16 +104,16 @@ func TestParallelDML(t *testing.T) {
 	}
 	f.DB = f.open(f.DSN, parallelDML)
 	f.DB.SetMaxOpenConns(1)
-	f.deadLetters()
+	f.CheckRequeue()
 	f.Clear()
-	f.revisions()
+	f.CheckRevisions()
 	f.Is("enabled", enabled(f.DB), true)
 	f.Clear()
 
 	// Each transaction gets a new session, like those of Autonomous Data Warehouse.
 	f.DB = f.open(f.DSN, parallelDML, ignoreHints)
 	f.DB.SetMaxIdleConns(0)
-	f.deadLetters()
+	f.CheckRequeue()
 	f.CheckRoster()
 }
 
@@ -182,7 +182,7 @@ func TestNotOurs(t *testing.T) {
 	})
 }
 
-// TestPublicSynonyms never takes another outbox's table for one that this outbox lacks.
+// TestPublicSynonyms checks that the store never takes another outbox's table for a missing one.
 func TestPublicSynonyms(t *testing.T) {
 	other := unmigrated(t, standInDSN(t))
 	other.Tables.Prefix = "p" + storetest.Random()

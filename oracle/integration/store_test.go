@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -63,46 +62,25 @@ func (f *fixture) everything() {
 	found := f.Inspect()
 	f.Is("warnings", found.Warnings, []string{})
 	if !strings.HasPrefix(found.Server, "Oracle") || isStandIn(f.DSN) != strings.Contains(found.Server, "not Oracle") {
-		f.Fatalf("server: %q", found.Server)
+		f.Fatalf("the server is named %q, want Oracle, and \"not Oracle\" only on the stand-in", found.Server)
 	}
 }
 
-// TestSurfaceOpenProducer checks that Surface soon gives up, and unlocks the lane, if an open
-// transaction has inserted a due message's id.
 func TestSurfaceOpenProducer(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		due := storetest.Message("due", storetest.Key(0))
-		due.Delay = time.Nanosecond
-		f.Insert(due)
-		lease := f.Claim(1, "me")
-		twin := due
-		twin.Topic, twin.Delay = "twin", 0
-		producer := f.Begin()
-		f.OK(f.Store.Insert(t.Context(), producer, []dialect.Message{twin}))
-		moved, ok, err := f.Store.Surface(t.Context(), f.DB, lease, 9)
-		if !strings.Contains(fmt.Sprint(err), "waits for an open transaction") || oracle.New().Classify(err) != dialect.Conflict {
-			t.Fatalf("surfaced %d, %t, %v", moved, ok, err)
-		}
-		ok, err = f.Store.Extend(t.Context(), f.DB, lease, time.Hour)
-		f.OK(err)
-		f.Is("extended", ok, true)
-		f.Is("parked", f.Parked(), []string{"due:scheduled"})
-		f.OK(producer.Commit())
-		moved, ok, err = f.Store.Surface(t.Context(), f.DB, lease, 9)
-		f.OK(err)
-		f.Is("surfaced", fmt.Sprint(moved, ok), "0 true")
-		f.Is("parked", f.Parked(), []string{"due:dead"})
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckSurfaceGivesWay("waits for an open transaction") })
+}
 
-		// Without the lease nothing is surfaced.
-		lease.Epoch++
-		_, ok, err = f.Store.Surface(t.Context(), f.DB, lease, 9)
+func TestOperatorMayErase(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		f := unmigrated(t, server.DSN)
+		f.Migrate()
+		db, err := as(t, server)(t.Context(), f.Tables, conformance.Operator)
 		f.OK(err)
-		f.Is("surfaced", ok, false)
+		defer db.Close()
+		f.EraseAs(db)
 	})
 }
 
-func TestReadsRefuseStandby(t *testing.T) {
-	f := unmigrated(t, standInDSN(t))
-	f.Migrate()
-	f.CheckReadsRefuse(f.open(f.DSN, "READ_ONLY = TRUE"), "connect to the primary")
+func TestRoster(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) { f.role(t, conformance.Relay).CheckRoster() })
 }

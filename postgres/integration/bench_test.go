@@ -2,17 +2,17 @@ package integration_test
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-const batch = 1000
+const batch = enginetest.Batch
 
 // benchEach runs bench on every server, with an outbox of 16 lanes.
 func benchEach(b *testing.B, bench func(b *testing.B, f *fixture)) {
@@ -40,30 +40,7 @@ func (f *fixture) fill(n int) {
 // loop: lock, publish, mark.
 func BenchmarkBatch(b *testing.B) {
 	benchEach(b, func(b *testing.B, f *fixture) { //nolint:thelper // the benchmark itself
-		for _, archive := range []bool{false, true} {
-			b.Run(map[bool]string{false: "Delete", true: "Archive"}[archive], func(b *testing.B) {
-				lease := f.Claim(1, "me")
-				after := int64(0)
-				for b.Loop() {
-					b.StopTimer()
-					f.fill(batch)
-					b.StartTimer()
-					rows, err := f.Store.Ready(b.Context(), f.DB, 1, after, dialect.Limit{Rows: batch})
-					f.OK(err)
-					s := dialect.Settlement{Archive: archive}
-					for _, r := range rows {
-						s.Published = append(s.Published, r.Ref())
-					}
-					ok, err := f.Store.Settle(b.Context(), f.DB, lease, time.Hour, s)
-					f.OK(err)
-					if !ok || len(rows) != batch {
-						b.Fatal(ok, len(rows))
-					}
-					after = s.Published[batch-1].Place
-				}
-				b.ReportMetric(batch*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
-			})
-		}
+		enginetest.Drain(b, &f.Fixture, true, func() { f.fill(batch) })
 		b.Run("ByHand", func(b *testing.B) {
 			f.Exec(`CREATE TABLE {schema}.plain (
 				seq bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, id uuid NOT NULL UNIQUE, topic text NOT NULL, key text, type text NOT NULL,
@@ -91,11 +68,10 @@ func BenchmarkBatch(b *testing.B) {
 				}
 				f.OK(rows.Err())
 				f.OK(rows.Close()) //nolint:sqlclosecheck // before the transaction goes on
-				_, err = tx.ExecContext(b.Context(), f.SQL(`UPDATE {schema}.plain SET published_at = now() WHERE seq = ANY ($1)`), seqs)
-				f.OK(err)
+				f.ExecIn(tx, `UPDATE {schema}.plain SET published_at = now() WHERE seq = ANY ($1)`, seqs)
 				f.OK(tx.Commit())
 				if len(seqs) != batch {
-					b.Fatal(len(seqs))
+					b.Fatalf("read %d rows, want %d", len(seqs), batch)
 				}
 			}
 			b.ReportMetric(batch*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
@@ -112,7 +88,7 @@ func BenchmarkIdlePoll(b *testing.B) {
 				lanes, err := f.Store.Poll(b.Context(), f.DB, "me", 8)
 				f.OK(err)
 				if len(lanes) != 0 {
-					b.Fatal(lanes)
+					b.Fatalf("got the lanes %v, want none", lanes)
 				}
 			}
 		}
@@ -123,10 +99,7 @@ func BenchmarkIdlePoll(b *testing.B) {
 		f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
 			SELECT 1, n, {uuid}, 't', 'k', 1, 'y', 'held' FROM generate_series(1, 100000) AS n`)
 		b.Run("Held", poll)
-		snapshot, err := f.DB.BeginTx(b.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer func() { _ = snapshot.Rollback() }()
-		f.OK(snapshot.QueryRowContext(b.Context(), `SELECT 1`).Scan(new(int)))
+		f.Snapshot("{lane}")
 		for range 200 {
 			f.fill(batch)
 			f.Exec(`DELETE FROM {ready}`)

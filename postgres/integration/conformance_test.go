@@ -22,6 +22,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -60,7 +61,7 @@ func TestWatermarkReaderIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(report.Failed()) != 1 {
-		t.Errorf("the scenario holds on a store that skips late commits: %+v", report.Results)
+		t.Errorf("the scenario passes on a store that skips late commits: %+v", report.Results)
 	}
 }
 
@@ -106,7 +107,7 @@ func TestLooseFenceIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if failed := report.Failed(); len(failed) != 1 || !strings.Contains(failed[0].Got, "the fence does not hold") {
-		t.Errorf("the scenario holds on a store whose fence does not lock: %+v", report.Results)
+		t.Errorf("the scenario passes on a store whose fence does not lock: %+v", report.Results)
 	}
 }
 
@@ -215,4 +216,14 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 		target.Restore = restore(server.DSN, servers[len(servers)-1].DSN) // another server, if any
 	}
 	return target
+}
+
+// TestMove adds this engine's other versions, roles and odd names to the tests of package move.
+func TestMove(t *testing.T) {
+	long.Skip(t)
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		odd := target(t, server)
+		odd.As, odd.Prefix = as(t, server), `O'd "x"`
+		movetest.Run(t, odd, "Carries|Refuses")
+	})
 }

@@ -49,21 +49,16 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 		later.Delay = time.Microsecond
 		f.Insert(later)
 		lease := f.Claim(1, "housekeeper")
-		moved, ok, err := f.Store.Surface(t.Context(), f.DB, lease, 10) // due for a while
+		moved, ok, err := f.Store.Surface(t.Context(), f.DB, lease, 10) // it is due by now
 		f.OK(err)
 		f.Is("moved", []any{moved, ok}, []any{1, true})
-		rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 10})
-		f.OK(err)
-		var all []dialect.Ref
-		for i := range rows {
-			all = append(all, rows[i].Ref())
-		}
+		all := storetest.RefsOf(f.Ready(1, 0, dialect.Limit{Rows: 10}))
 		f.Settle(lease, dialect.Settlement{Archive: true, Published: all})
 
 		enqueued := []dialect.Message{full, plain, later}
 		changes := log.read(name)
 		if len(changes) != len(enqueued) {
-			t.Fatalf("the publication has %d changes, and there are %d messages: %+v", len(changes), len(enqueued), changes)
+			t.Fatalf("the publication has %d changes, want one for each of %d messages: %+v", len(changes), len(enqueued), changes)
 		}
 		for i, c := range changes {
 			f.Is("operation", c.op+" "+c.table, "insert outbox")
@@ -85,7 +80,7 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 				f.Is("header "+header, got.Headers[header], value)
 			}
 			if age := time.Since(got.CreatedAt); age < -time.Minute || age > time.Hour {
-				t.Errorf("time is %v", got.CreatedAt)
+				t.Errorf("the message was created at %v, want about now", got.CreatedAt)
 			}
 			f.Is("header id, which the inbox takes", header(record, "id"), got.ID)
 		}
@@ -128,7 +123,7 @@ func debezium(t *testing.T) (publication string, config map[string]string) {
 		t.Fatalf("docs/debezium.md: the configuration: %v", err)
 	}
 	if config["publication.name"] != "outbox_debezium" || config["plugin.name"] != "pgoutput" {
-		t.Errorf("the connector reads %s through %s, which this test does not", config["publication.name"], config["plugin.name"])
+		t.Errorf("the connector reads %s through %s, want outbox_debezium through pgoutput", config["publication.name"], config["plugin.name"])
 	}
 	return block("sql"), config
 }
@@ -167,7 +162,7 @@ func route(t *testing.T, config map[string]string, columns map[string]*string) *
 	for placed := range strings.SplitSeq(option("table.fields.additional.placement"), ",") {
 		part := strings.Split(placed, ":")
 		if len(part) != 3 || part[1] != "header" {
-			t.Fatalf("placement %q", placed)
+			t.Fatalf("got the placement %q, want column:header:name", placed)
 		}
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: part[2], Value: column(part[0])})
 	}
@@ -187,7 +182,7 @@ func header(r *kgo.Record, name string) string {
 	return string(r.Headers[i].Value)
 }
 
-// logical is the stream of a slot that ends with the test.
+// logical reads a temporary replication slot.
 type logical struct {
 	f    *fixture
 	conn *sql.Conn
@@ -206,12 +201,8 @@ func (f *fixture) logical() *logical {
 	f.OK(err)
 	f.Cleanup(func() { _ = conn.Close() })
 	l := &logical{f, conn, "outbox_test_" + storetest.Random()}
-	if _, err := conn.ExecContext(f.Context(), `SET TimeZone = 'UTC'`); err != nil {
-		f.Fatal(err)
-	}
-	if _, err := conn.ExecContext(f.Context(), `SELECT pg_create_logical_replication_slot($1, 'pgoutput', true)`, l.slot); err != nil {
-		f.Fatal(err)
-	}
+	f.ExecIn(conn, `SET TimeZone = 'UTC'`)
+	f.ExecIn(conn, `SELECT pg_create_logical_replication_slot($1, 'pgoutput', true)`, l.slot)
 	return l
 }
 

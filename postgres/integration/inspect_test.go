@@ -73,7 +73,7 @@ func TestCountersBehind(t *testing.T) {
 			f.Says(by.Findings(harmless), f.SQL(table)+"."+column, "outbox migrate")
 			f.Is("problems of a user who cannot see counters", producer.Inspect().Problems, "[]")
 			if harmless {
-				operator.Migrate() // may not repair, and need not
+				operator.Migrate() // it may not repair the counter, and does not fail either
 			}
 			f.Migrate()
 			f.Is("findings after Migrate", f.Findings(true), "[]")
@@ -110,7 +110,7 @@ func TestCountersBehind(t *testing.T) {
 // TestRepairKeepsOrder enqueues while the counter is behind.
 func TestRepairKeepsOrder(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
-		for _, last := range []string{"2", "11"} { // below the older messages, and among them
+		for _, last := range []string{"2", "11"} { // the counter is below the older messages, or among them
 			for _, dead := range []bool{false, true} {
 				f.Clear()
 				key := storetest.Key(0)
@@ -141,15 +141,10 @@ func TestCountersBesideProducers(t *testing.T) {
 		f.InsertRun(storetest.Key(0), 3)
 		f.Exec(`ALTER TABLE {ready} ALTER seq RESTART`)
 		tx, pid := f.begin()
-		_, err := tx.ExecContext(t.Context(), f.SQL(insert))
-		f.OK(err)
-		migrated := make(chan error, 1)
-		go func() {
-			_, err := f.Store.Migrate(t.Context(), f.DB)
-			migrated <- err
-		}()
+		f.ExecIn(tx, insert)
+		migrated := f.GoMigrate()
 		f.blocked(pid, 1)
-		_, err = tx.ExecContext(t.Context(), f.SQL(insert))
+		_, err := tx.ExecContext(t.Context(), f.SQL(insert))
 		f.OK(errors.Join(err, tx.Commit(), <-migrated))
 		f.Insert(storetest.Message("next", ""))
 		f.Is("seq", f.Seq("next"), 5)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 )
 
 func TestOverLimit(t *testing.T) {
@@ -26,20 +27,12 @@ func TestPoolStaysWithinConnectionLimit(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		relay, name := f.as("relay")
 		f.Exec("ALTER ROLE " + name + " CONNECTION LIMIT 2")
-		f.OK(relay.DB.PingContext(t.Context()))
-		var calls sync.WaitGroup
-		for range 6 {
-			calls.Go(func() {
-				if _, err := relay.DB.ExecContext(t.Context(), `SELECT pg_sleep(0.05)`); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		calls.Wait()
+		enginetest.RunAtOnce(t, relay.DB, `SELECT pg_sleep(0.05)`)
 	})
 }
 
-// idling returns a relay's fixture whose sessions end after so long, and a count of those sessions.
+// idling returns a relay's fixture whose sessions end when they are idle for limit, and a function
+// that counts those sessions.
 func (f *fixture) idling(limit string) (*fixture, func() int64) {
 	f.Helper()
 	if f.Count(`SELECT current_setting('server_version_num')::int`) < 140000 {

@@ -1,8 +1,10 @@
+// These tests run the engine on every available PostgreSQL server.
 package integration_test
 
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"os"
 	"strings"
 	"testing"
@@ -81,4 +83,12 @@ func (f *fixture) everything() { pgtest.Everything(&f.Fixture) }
 // use the same name.
 func (f *fixture) channel() string {
 	return "outbox " + strings.TrimPrefix(f.Tables.Schema+"."+f.Tables.Prefix, ".")
+}
+
+// foreign hides which driver a connection belongs to.
+type foreign struct{ driver.Connector }
+
+func (f foreign) Connect(ctx context.Context) (driver.Conn, error) {
+	c, err := f.Connector.Connect(ctx)
+	return struct{ driver.Conn }{c}, err
 }

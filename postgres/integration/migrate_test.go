@@ -51,7 +51,7 @@ func TestMigrateRestores(t *testing.T) {
 			wrong.Bind()
 			f.Is("lanes", wrong.Inspect().Lanes, n)
 			if _, err := wrong.Store.Migrate(t.Context(), f.DB); !errors.As(err, new(*dialect.LanesError)) {
-				t.Fatalf("Migrate with the wrong number of lanes: %v", err)
+				t.Fatalf("Migrate with the wrong number of lanes: got %v, want a LanesError", err)
 			}
 
 			f.Says(f.Inspect().Problems, "is empty", "have no row", "outbox migrate")

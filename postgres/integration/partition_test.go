@@ -2,15 +2,13 @@ package integration_test
 
 import (
 	"context"
-	"database/sql"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -31,7 +29,7 @@ func (p persistent) KeepPartitions(ctx context.Context, db dialect.DB, olderThan
 	return kept, err
 }
 
-// partition partitions the done table and adds the coming days.
+// partition partitions the done table.
 func (f *fixture) partition() dialect.Partitioner {
 	f.Helper()
 	p := persistent{f.Store.(dialect.Partitioner)}
@@ -62,9 +60,7 @@ func TestPartitions(t *testing.T) {
 		f.utc()
 		day := 24 * time.Hour
 		p := persistent{f.Store.(dialect.Partitioner)}
-		kept, err := p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept of a plain table", kept, dialect.Partitions{})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{})
 
 		f.done(`now() - interval '3 days'`, 3)
 		f.done(`now()`, 2)
@@ -74,27 +70,16 @@ func TestPartitions(t *testing.T) {
 		f.Is("partitioned again", did, false)
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 5)
 		f.Is("partitions", f.bounds(), []string{"begin to 1", "rest"})
-		// Several sessions at once, with odd time formats.
+		// Several sessions with odd time formats add the coming days at once.
 		odd := f.Open(with(with(f.DSN, "timezone", "Asia/Kolkata"), "datestyle", "German"))
-		all := make(chan error)
-		for range 4 {
-			go func() {
-				_, err := p.KeepPartitions(t.Context(), odd, 4*day)
-				all <- err
-			}()
-		}
-		for range 4 {
-			f.OK(<-all)
-		}
+		enginetest.KeepAtOnce(&f.Fixture, p, odd, 4*day)
 		f.Is("partitions", f.bounds(), []string{"1 to 2", "2 to 3", "3 to 4", "begin to 1", "rest"})
-		kept, err = p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true})
 		f.Clear()
 		f.everything()
 		f.Clear()
 
-		// Past days: the original table holds everything older than two days.
+		// Let the original table hold only what is older than two days.
 		f.Exec(`ALTER TABLE {done} DETACH PARTITION {schema}.{name:done_before}`)
 		f.Exec(`DELETE FROM {schema}.{name:done_before} WHERE done_at > now() - interval '2 days'`)
 		f.Exec(`ALTER TABLE {done} ATTACH PARTITION {schema}.{name:done_before} FOR VALUES FROM (MINVALUE) TO ('` + f.day(-2) + `')`)
@@ -102,14 +87,10 @@ func TestPartitions(t *testing.T) {
 		f.done(`current_date - interval '1 second'`, 4)
 		f.done(`current_date - interval '2 days'`, 1) // in the default partition
 		f.done(`now()`, 2)                            // in the default partition
-		kept, err = p.KeepPartitions(t.Context(), f.DB, day)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Dropped: 1})
+		enginetest.Keep(&f.Fixture, p, f.DB, day, dialect.Partitions{Partitioned: true, Dropped: 1})
 		f.Is("partitions", f.bounds(), []string{"1 to 2", "2 to 3", "3 to 4", "rest", "-1 to 0"})
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 7)
-		kept, err = p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Dropped: 1})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true, Dropped: 1})
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 3)
 		// Rows in the default partition are replayed and purged as usual. Then today gets its
 		// partition.
@@ -119,9 +100,7 @@ func TestPartitions(t *testing.T) {
 		n, err = f.Store.Purge(t.Context(), f.DB, 0, 100)
 		f.OK(err)
 		f.Is("purged", n, 3)
-		kept, err = p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Made: 1})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true, Made: 1})
 	})
 }
 
@@ -135,7 +114,7 @@ func TestPartitionsAfterAClockAhead(t *testing.T) {
 		f.done(`current_date + interval '1 day' - interval '1 microsecond'`, 1)
 		did, err := p.PartitionDone(t.Context(), f.DB)
 		if did || err == nil || !strings.Contains(err.Error(), "a clock that was ahead, the last at "+f.day(1)) || postgres.New().Classify(err) != dialect.Other {
-			t.Errorf("got (%t, %v)", did, err)
+			t.Errorf("got (%t, %v), want a refusal that names the latest time", did, err)
 		}
 		f.Exec(`DELETE FROM {done} WHERE done_at >= current_date + interval '1 day'`)
 		f.partition()
@@ -162,14 +141,11 @@ func TestPartitionsByDBA(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.utc()
 		p := persistent{f.Store.(dialect.Partitioner)}
-		tx, err := f.DB.BeginTx(t.Context(), nil)
-		f.OK(err)
-		_, err = tx.ExecContext(t.Context(), p.PartitionSQL())
+		tx := f.Begin()
+		_, err := tx.ExecContext(t.Context(), p.PartitionSQL())
 		f.OK(err)
 		f.OK(tx.Commit())
-		kept, err := p.KeepPartitions(t.Context(), f.DB, 0)
-		f.OK(err)
-		f.Is("kept", kept, dialect.Partitions{Partitioned: true, Made: 3})
+		enginetest.Keep(&f.Fixture, p, f.DB, 0, dialect.Partitions{Partitioned: true, Made: 3})
 		f.everything()
 	})
 }
@@ -193,15 +169,13 @@ func TestPartitionsReturnSpace(t *testing.T) {
 		f.OK(err)
 		f.Is("dropped", kept.Dropped, 1)
 		if after := size(); before < 4<<20 || after > before/10 {
-			t.Errorf("done had %d bytes, and %d after a day of 20,000 rows of 20,010 was dropped", before, after)
+			t.Errorf("dropping 20,000 of 20,010 rows took done from %d to %d bytes, want at most a tenth of at least 4 MiB", before, after)
 		}
 		f.Is("files of the day", f.Count(`SELECT count(*) FROM pg_stat_file($1, true) AS s WHERE s.size > 0`, path), 0)
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 10)
 	})
 }
 
-// TestPartitionsDoNotWait checks that a reader of done delays partition upkeep, and the
-// sessions queued after it, only up to the timeout.
 func TestPartitionsDoNotWait(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.utc()
@@ -210,34 +184,11 @@ func TestPartitionsDoNotWait(t *testing.T) {
 		f.OK(err)
 		f.Exec(`ALTER TABLE {done} DETACH PARTITION {schema}.{name:done_before}`)
 		f.Exec(`ALTER TABLE {done} ATTACH PARTITION {schema}.{name:done_before} FOR VALUES FROM (MINVALUE) TO ('` + f.day(-1) + `')`)
-		reader, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{ReadOnly: true})
-		f.OK(err)
-		defer func() { _ = reader.Rollback() }()
-		f.OK(reader.QueryRowContext(t.Context(), f.SQL(`SELECT count(*) FROM {done}`)).Scan(new(int)))
-
-		// The drop may give up before it is seen, so repeat it until it is.
-		f.Await("an insert behind a drop that waits", func() (queued bool) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			waits := make(chan error, 1)
-			go func() {
-				_, err := p.KeepPartitions(ctx, f.DB, time.Hour)
-				waits <- err
-			}()
-			f.Await("the drop to wait", func() bool {
-				queued = f.Count(`SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = $1::regclass`, f.SQL("{done}")) > 0
-				return queued || len(waits) > 0
-			})
-			f.done(`now()`, 1) // returns while the reader is still there
-			if err := <-waits; postgres.New().Classify(err) != dialect.Conflict {
-				t.Fatalf("the drop ended with %v, want a conflict", err)
-			}
-			return queued
-		})
-		f.OK(reader.Rollback())
+		const waiting = `SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '{done}'::regclass`
+		enginetest.KeepBehindReader(&f.Fixture, p, f.DB, waiting, func() { f.done(`now()`, 1) })
 		kept, err := p.KeepPartitions(t.Context(), f.DB, time.Hour)
 		f.OK(err)
-		f.Is("dropped behind the reader", kept.Dropped, 1)
+		f.Is("dropped once the reader has gone", kept.Dropped, 1)
 	})
 }
 
@@ -272,62 +223,17 @@ func TestPartitionsKeepGrants(t *testing.T) {
 		defer func() { _ = conn.Close() }()
 		_, err = conn.ExecContext(t.Context(), "SET ROLE "+quote(role))
 		f.OK(err)
-		kept, err := p.KeepPartitions(t.Context(), conn, 0)
-		f.OK(err)
-		f.Is("kept by another", kept, dialect.Partitions{Partitioned: true, Denied: true})
+		enginetest.Keep(&f.Fixture, p, conn, 0, dialect.Partitions{Partitioned: true, Denied: true})
 		f.done(`now() - interval '2 days'`, 3)
 		n, err := f.Store.Purge(t.Context(), conn, 24*time.Hour, 100)
 		f.OK(err)
-		f.Is("purged by another", n, 3)
+		f.Is("purged by a user who is not the owner", n, 3)
 		_, err = conn.ExecContext(t.Context(), "RESET ROLE")
 		f.OK(err)
 	})
 }
 
-// TestConformancePartitioned runs the archive, replay and purge scenarios on a partitioned
-// done table.
 func TestConformancePartitioned(t *testing.T) {
-	in := target(t, containers.Servers(t, "postgres")[0])
-	in.Dialect, in.Short = partitioned{postgres.New()}, true
-	report, err := conformance.Check(t.Context(), in, conformance.Options{Match: regexp.MustCompile(
-		`^(Settle/ExactlyTheRowsNamed|Operator/.*|Relay/(ReplaySameID|DiscardIsRecorded)|Purge/OnlyDone)$`)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range report.Failed() {
-		t.Errorf("%v", r)
-	}
-	if n := report.Counts()[conformance.Passed]; n < 6 {
-		t.Errorf("%d scenarios passed", n)
-	}
-}
-
-// partitioned is a dialect whose Migrate also partitions done.
-type partitioned struct{ dialect.Dialect }
-
-// Bind implements [dialect.Dialect].
-func (d partitioned) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	if err != nil {
-		return nil, err
-	}
-	return partitionedStore{s, s.(dialect.Sweeper), s.(dialect.Partitioner)}, nil
-}
-
-type partitionedStore struct {
-	dialect.Store
-	dialect.Sweeper
-	dialect.Partitioner
-}
-
-// Migrate implements [dialect.Schema].
-func (s partitionedStore) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
-	applied, err := s.Store.Migrate(ctx, db)
-	if err == nil {
-		_, err = s.PartitionDone(ctx, db)
-	}
-	if err == nil {
-		_, err = s.KeepPartitions(ctx, db, time.Hour)
-	}
-	return applied, err
+	enginetest.RunPartitioned(t, target(t, containers.Servers(t, "postgres")[0]),
+		"Settle/ExactlyTheRowsNamed|Operator/.*|Relay/(ReplaySameID|DiscardIsRecorded)|Purge/OnlyDone", 6)
 }

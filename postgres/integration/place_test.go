@@ -70,8 +70,8 @@ func TestOtherOutboxInThePath(t *testing.T) {
 	})
 }
 
-// TestOutboxLaterInThePath checks that new tables join the outbox, and that those which older
-// programs created in the first schema still count.
+// TestOutboxLaterInThePath checks that new tables are created beside the outbox. Tables that older
+// programs created in the first schema of the path still count.
 func TestOutboxLaterInThePath(t *testing.T) {
 	onEach(t, func(t *testing.T, own *fixture) {
 		ctx, first := t.Context(), unmigrated(t, own.DSN)
@@ -108,7 +108,8 @@ func TestTableMovedDownThePath(t *testing.T) {
 	})
 }
 
-// TestWakeStaysInItsSchema counts signals up to one for a second outbox, since they come in order.
+// TestWakeStaysInItsSchema checks that an outbox of the same prefix in another schema wakes nobody.
+// Signals come in order, so the one for a second outbox marks the end.
 func TestWakeStaysInItsSchema(t *testing.T) {
 	onEach(t, func(t *testing.T, own *fixture) {
 		other := unmigrated(t, own.DSN)
@@ -137,7 +138,7 @@ func TestWakeStaysInItsSchema(t *testing.T) {
 	})
 }
 
-// TestMigrateHidesNoTable has a user's table later in the path.
+// TestMigrateHidesNoTable checks that Migrate does not hide a user's table later in the path.
 func TestMigrateHidesNoTable(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		first, later := unmigrated(t, f.DSN), unmigrated(t, f.DSN)
@@ -169,7 +170,7 @@ func TestTemporaryTableHides(t *testing.T) {
 	})
 }
 
-// TestUnlogged also runs each remedy.
+// TestUnlogged makes each table and sequence unlogged, and runs the remedy that Inspect names.
 func TestUnlogged(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		_, err := f.Store.(dialect.Partitioner).PartitionDone(t.Context(), f.DB)
@@ -204,11 +205,7 @@ func TestMigrateUnderTimeouts(t *testing.T) {
 		other := f.Begin()
 		var pid int64
 		f.OK(other.QueryRowContext(t.Context(), `SELECT pg_backend_pid() FROM pg_advisory_xact_lock(7238421590116455)`).Scan(&pid))
-		ended := make(chan error, 1)
-		go func() {
-			_, err := g.Store.Migrate(t.Context(), g.DB)
-			ended <- err
-		}()
+		ended := g.GoMigrate()
 		f.Await("a long wait", func() bool {
 			return len(ended) > 0 || f.Count(`SELECT count(*) FROM pg_stat_activity
 				WHERE $1::int = ANY (pg_blocking_pids(pid)) AND query_start < now() - interval '400 ms'`, pid) > 0

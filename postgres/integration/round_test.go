@@ -19,7 +19,7 @@ func (f *fixture) session(dsn string) *fixture {
 	return &g
 }
 
-// preparedRounds follows the columns that a test selects of its session's rounds.
+// preparedRounds ends a query for the round statements that a session has prepared.
 const preparedRounds = ` FROM pg_prepared_statements WHERE statement ~ 'width_[b]ucket|array_[p]osition' ORDER BY prepare_time`
 
 // TestRoundsKeepTheirPlans checks that the server stops planning rounds, whatever the backlog.
@@ -52,8 +52,8 @@ func TestRoundsOutgrowTheirPlans(t *testing.T) {
 		f.Is("statements", len(names), 2)
 		for _, name := range names {
 			plan := strings.Join(g.List(`EXPLAIN EXECUTE `+quote(name)+` (NULL`+strings.Repeat(", NULL", 6)+`)`), "\n")
-			if endToEnd.MatchString(plan) || strings.Contains(plan, "JIT") {
-				t.Error(plan)
+			if fullScan.MatchString(plan) || strings.Contains(plan, "JIT") {
+				t.Errorf("the plan scans a whole table or uses JIT:\n%s", plan)
 			}
 		}
 	})

@@ -39,13 +39,11 @@ func TestReplayBesideItsSettle(t *testing.T) {
 			f.OK(err)
 			f.Is("replayed", n, 1)
 			tx, pid := f.begin()
-			_, err = tx.ExecContext(t.Context(), f.SQL(statement))
-			f.OK(err)
-			second := make(chan error, 1)
-			go func() {
+			f.ExecIn(tx, statement)
+			second := storetest.Go(func() error {
 				_, _, err := f.Store.Replay(t.Context(), f.DB, dialect.Filter{All: true}, nil, 100)
-				second <- err
-			}()
+				return err
+			})
 			f.Await("a replay that waits or has ended", func() bool {
 				return len(second) > 0 || f.Count(`SELECT count(*) FROM pg_stat_activity WHERE $1::int = ANY (pg_blocking_pids(pid))`, pid) > 0
 			})
@@ -54,5 +52,16 @@ func TestReplayBesideItsSettle(t *testing.T) {
 			f.Is(how+": first replays", f.Count(`SELECT count(*) FROM (
 				SELECT replay FROM {ready} UNION ALL SELECT replay FROM {parked} UNION ALL SELECT replay FROM {done}) AS x WHERE replay = 1`), 1)
 		}
+	})
+}
+
+func TestSurfaceGivesWay(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckSurfaceGivesWay() })
+}
+
+func TestOperatorMayErase(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		operator, _ := f.as("operator")
+		f.EraseAs(operator.DB)
 	})
 }

@@ -29,7 +29,7 @@ func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 				return err
 			})
 			if got, ok := errors.AsType[*outbox.Error](err); !ok || got.Class != dialect.Other || !errors.Is(err, context.Canceled) {
-				t.Fatalf("got %v, want a certain rollback", err)
+				t.Fatalf("got %v, want a cancellation that is known to have rolled back", err)
 			}
 			f.Is("messages", f.Count(`SELECT COUNT(*) FROM {ready}`), 0)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/movetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
@@ -89,4 +90,9 @@ func target(t *testing.T, d database) conformance.Target {
 		target.Skip = map[string]string{"Purge/ProgressesUnderLoad": "on the stand-in this would measure PostgreSQL, not SQL Server"}
 	}
 	return target
+}
+
+func TestMove(t *testing.T) {
+	long.Skip(t)
+	onEachDatabase(t, func(t *testing.T, d database) { movetest.Run(t, target(t, d), "Carries|Fences") })
 }

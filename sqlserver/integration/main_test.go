@@ -1,3 +1,4 @@
+// These tests run the engine on the stand-in and on every available SQL Server.
 package integration_test
 
 import (

@@ -47,7 +47,8 @@ func (f *fixture) migrateTo(version int) {
 	}
 }
 
-// TestOutboxInDBO finds an outbox in dbo, and adds nothing to the user's default schema.
+// TestOutboxInDBO checks that the store finds an outbox in dbo, and adds nothing to the user's
+// default schema.
 func TestOutboxInDBO(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
 		usual, dbo, f := twoSchemas(t, d)
@@ -76,7 +77,7 @@ func TestMoveMustNotHideDBO(t *testing.T) {
 	f.Is("version of the target", usual.Inspect().Version, 0)
 }
 
-// TestOutboxBesideDBO never takes a table of dbo for one that the default schema lacks.
+// TestOutboxBesideDBO checks that the store never takes a table of dbo for one that the default schema lacks.
 func TestOutboxBesideDBO(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
 		usual, dbo, f := twoSchemas(t, d)
@@ -145,7 +146,7 @@ func TestMemoryOptimized(t *testing.T) {
 	}
 }
 
-// TestDatabaseUnlisted expects an error, and no problem with settings that were never read.
+// If sys.databases does not list the database, Inspect must fail rather than judge unread settings.
 func TestDatabaseUnlisted(t *testing.T) {
 	f := unmigrated(t, standIn(t))
 	_, err := f.Store.Inspect(t.Context(), f.Open(f.owner("unlisted")))

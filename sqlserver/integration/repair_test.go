@@ -35,7 +35,7 @@ func (f *fixture) counters() {
 	lease := f.Claim(1, "me")
 	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("done")})
 	f.Park(lease, true, "dead")
-	f.audit()
+	f.Audit()
 	repair := func(table string) {
 		f.Says(f.Findings(table == "{done}"), "counter of "+table+" is behind")
 		// Migrate waits for any session that holds locks in the table.
@@ -90,7 +90,7 @@ func TestOlderAndNewerSchema(t *testing.T) {
 			f.Is("inspection", []any{in.Version, in.Serves, in.Schema, in.Problems, in.Warnings}, []any{version, 3, f.Tables.Schema, "[]", "[]"})
 		}
 		has(f.DB, 3)
-		f.views()
+		f.CheckViews()
 		f.HasClass(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour), dialect.Missing)
 
 		// The producer's grants are the same in both schemas.

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
@@ -57,27 +58,35 @@ func (d database) needsServer(t *testing.T, feature string) {
 	}
 }
 
+// watch returns a function that lists the batches that the stand-in has executed since.
+func (f *fixture) watch() (executed func() []string) {
+	var mu sync.Mutex
+	var list []string
+	f.Cleanup(f.standIn.Watch(func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		list = append(list, text)
+	}))
+	return func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return list
+	}
+}
+
 // TestEveryStatementRuns fails if a statement of the dialect is never executed. The
 // helpers it calls check what each statement does.
 func TestEveryStatementRuns(t *testing.T) {
 	f := unmigrated(t, standIn(t))
-	var mu sync.Mutex
-	var executed []string
-	defer f.standIn.Watch(func(text string) {
-		mu.Lock()
-		defer mu.Unlock()
-		executed = append(executed, text)
-	})()
+	executed := f.watch()
 	f.Migrate()
 	emptied := func() { f.CheckEmptied("TRUNCATE TABLE") }
-	for _, part := range []func(){f.everything, f.CheckLongExcept, f.requeues, f.revisions, f.views, f.CheckRoster, f.counters, emptied, f.CheckLostID} {
+	for _, part := range []func(){f.everything, f.CheckLongExcept, f.CheckRequeue, f.CheckRevisions, f.CheckViews, f.CheckRoster, f.counters, emptied, f.CheckLostID} {
 		part()
 		f.Clear()
 	}
-	mu.Lock()
-	defer mu.Unlock()
 	for field, statement := range reflect.ValueOf(f.Store).Elem().FieldByName("sql").Fields() {
-		if !slices.ContainsFunc(executed, func(text string) bool {
+		if !slices.ContainsFunc(executed(), func(text string) bool {
 			if statement.Kind() == reflect.String {
 				return text == statement.String()
 			}
@@ -135,4 +144,19 @@ func TestMigrateOnSecondary(t *testing.T) {
 	_, err := f.Store.Migrate(t.Context(), f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")))
 	f.Says(err, "migrate on the primary")
 	f.Is("class", sqlserver.New().Classify(err), dialect.ReadOnly)
+}
+
+func TestKeyStatements(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	t.Chdir("..") // the grammar check reads the engine's testdata
+	storetest.Golden(t, "key.sql", f.KeyStatements())
+}
+
+// TestMoveStatements records what the stand-in executes, for the grammar check.
+func TestMoveStatements(t *testing.T) {
+	f := unmigrated(t, standIn(t))
+	f.Migrate()
+	t.Chdir("..") // the grammar check reads the engine's testdata
+	storetest.Golden(t, "move.sql", f.MoveStatements(f.watch()))
 }

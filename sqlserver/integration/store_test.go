@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
@@ -49,7 +50,7 @@ func (f *fixture) everything() {
 	f.Everything()
 	found := f.Inspect()
 	if genuine := strings.Contains(found.Server, "SQL Server") || strings.Contains(found.Server, "Azure"); genuine != (f.standIn == nil) {
-		f.Fatalf("server: %q", found.Server)
+		f.Fatalf("the server is named %q; only a real one may be named SQL Server or Azure", found.Server)
 	}
 }
 
@@ -57,5 +58,24 @@ func TestSurfaceOpenProducer(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.needsServer(t, "dirty reads")
 		storetest.SurfaceSkipsOpenProducer(&f.Fixture)
+	})
+}
+
+func TestRequeueEachKind(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckRequeue() })
+}
+
+func TestRevisions(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckRevisions() }) }
+
+func TestViews(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckViews() }) }
+
+func TestOperatorMayErase(t *testing.T) {
+	onEachDatabase(t, func(t *testing.T, d database) {
+		f := unmigrated(t, d)
+		f.Migrate()
+		db, err := as(t, d)(t.Context(), f.Tables, conformance.Operator)
+		f.OK(err)
+		defer db.Close()
+		f.EraseAs(db)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
@@ -77,4 +78,21 @@ const TwinReason = "a message with this id is ready already"
 // Floors returns the same floor for all lanes of a fixture.
 func Floors(floor int64) dialect.Floors {
 	return dialect.Floors{Lanes: slices.Repeat([]int64{floor}, storetest.Lanes)}
+}
+
+// RunAtOnce runs a statement six times at once. With a lower connection limit, none may fail.
+func RunAtOnce(t *testing.T, db *sql.DB, statement string) {
+	t.Helper()
+	if err := db.PingContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var calls sync.WaitGroup
+	for range 6 {
+		calls.Go(func() {
+			if _, err := db.ExecContext(t.Context(), statement); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	calls.Wait()
 }

@@ -180,7 +180,6 @@ func (s *site) relay(p relay.Publisher, done func(outbox.Stats) bool) {
 }
 
 // fill puts rows into every table of the outbox, and into a business table that a dump lists last.
-//
 // The key "stuck" has a dead message and two held ones, and "waiting" has three ready ones.
 func (s *site) fill() {
 	s.t.Helper()

@@ -3,12 +3,16 @@ package integration_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/mysql"
 )
 
 // batch is 200 messages of lane 1 that were read. Seq gap, in their middle, is free.
@@ -27,19 +31,16 @@ func (f *fixture) batch() batch {
 	f.Insert(storetest.Message("gap", ""))
 	f.Fill(1, 100)
 	f.Fill(2, 100)
-	b := batch{fixture: f, lease: f.Claim(1, "me"), gap: f.Seq("gap"), db: f.single()}
+	b := batch{fixture: f, lease: f.Claim(1, "me"), gap: f.Seq("gap"), db: f.Single()}
 	f.Exec(`DELETE FROM {ready} WHERE topic = 'gap'`)
 	f.Exec(`UPDATE {ready} SET ready_at = ready_at - INTERVAL 1 MINUTE`)
 	f.Exec(`ANALYZE TABLE {ready}`)
-	rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: 1000})
-	f.OK(err)
-	for i := range rows {
-		b.rows = append(b.rows, rows[i].Ref())
-	}
+	b.rows = storetest.RefsOf(f.Ready(1, 0, dialect.Limit{Rows: 1000}))
 	return b
 }
 
-// fillGap needs a new id each time: inserting one that was just deleted locks its neighbor in the index.
+// fillGap inserts a row at a given seq. It needs a new id each time, because inserting one
+// that was just deleted locks its neighbor in the index.
 const fillGap = `INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (1, ?, UNHEX(LEFT(SHA2(UUID(), 256), 32)), 'late', 'y')`
 
 func (b batch) archive(ctx context.Context) error {
@@ -80,8 +81,7 @@ func TestSettleRange(t *testing.T) {
 		},
 		"OpenProducerInside": func(b batch) {
 			tx := b.Begin()
-			_, err := tx.ExecContext(b.Context(), b.SQL(fillGap), b.gap)
-			b.OK(err)
+			b.ExecIn(tx, fillGap, b.gap)
 			b.Is("transactions", b.settle(), 2)
 			b.OK(tx.Commit())
 			b.left("[late]", 200)
@@ -90,10 +90,8 @@ func TestSettleRange(t *testing.T) {
 		"NewRowsAreNoRange": func(b batch) {
 			b.Exec(`UPDATE {ready} SET ready_at = UTC_TIMESTAMP(6) + INTERVAL 1 HOUR`)
 			b.Bind()
-			_, err := b.Store.Ready(b.Context(), b.DB, 1, 0, dialect.Limit{Rows: 1000})
-			b.OK(err)
-			_, err = b.Begin().ExecContext(b.Context(), b.SQL(fillGap), b.gap)
-			b.OK(err)
+			b.Ready(1, 0, dialect.Limit{Rows: 1000})
+			b.ExecIn(b.Begin(), fillGap, b.gap)
 			b.Is("transactions", b.settle(), 1)
 			b.left("[]", 200)
 		},
@@ -118,10 +116,8 @@ func TestSettleRange(t *testing.T) {
 			b.Exec(`CREATE TRIGGER {schema}.pause BEFORE INSERT ON {done} FOR EACH ROW SET @n = (SELECT version FROM {meta} WHERE one = 1 FOR UPDATE)`)
 			defer b.Exec(`DROP TRIGGER {schema}.pause`)
 			gate := b.Begin()
-			_, err := gate.ExecContext(b.Context(), b.SQL(`SELECT version FROM {meta} FOR UPDATE`))
-			b.OK(err)
-			done := make(chan error, 1)
-			go func() { done <- b.archive(b.Context()) }()
+			b.ExecIn(gate, `SELECT version FROM {meta} FOR UPDATE`)
+			done := storetest.Go(func() error { return b.archive(b.Context()) })
 			b.blocked(1)
 			b.Exec(fillGap, b.gap)
 			b.OK(gate.Rollback())
@@ -144,6 +140,54 @@ func TestSettleRange(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		for name, test := range tests {
 			t.Run(name, func(t *testing.T) { test(f.in(t).batch()) })
+		}
+	})
+}
+
+// TestSettleRefused adds user constraints that each refuse one message.
+func TestSettleRefused(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Is("warnings", f.Inspect().Warnings, "[]")
+		f.Insert(storetest.Message("referenced", ""), storetest.Message("checked", ""), storetest.Message("unique", ""))
+		f.Exec(`CREATE TABLE {schema}.order_event (id BINARY(16), CONSTRAINT to_outbox FOREIGN KEY (id) REFERENCES {ready} (id))`)
+		f.Exec(`INSERT INTO {schema}.order_event SELECT id FROM {ready} WHERE topic = 'referenced'`)
+		f.Exec(`ALTER TABLE {done} ADD CHECK (topic <> 'checked'), ADD UNIQUE (topic)`)
+		in := f.Inspect()
+		f.Is("problems", in.Problems, "[]")
+		f.Says(in.Warnings, "to_outbox", "order_event", "drop the foreign key")
+
+		lease := f.Claim(1, "me")
+		f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("unique")})
+		f.Insert(storetest.Message("unique", ""))
+		for _, topic := range f.ReadyTopics() {
+			_, err := f.Store.Settle(t.Context(), f.DB, lease, time.Hour, dialect.Settlement{Archive: true, Published: f.Refs(topic)})
+			if class := mysql.New().Classify(err); !errors.Is(err, dialect.ErrConstraint) || class != dialect.Other {
+				t.Errorf("%s: got %v of class %v, want ErrConstraint of class Other", topic, err, class)
+			}
+		}
+		f.Is("ready", f.ReadyTopics(), "[referenced checked unique]")
+	})
+}
+
+func TestOnlyTheIDIsDuplicate(t *testing.T) {
+	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		for _, prefix := range []string{"outbox", "Почта"} {
+			f := unmigrated(t, with(server.DSN, "character_set_results", "latin1"))
+			f.Tables.Prefix = prefix
+			f.Bind()
+			f.Migrate()
+			for table, delay := range map[string]time.Duration{"{ready}": 0, "{parked}": time.Hour} {
+				m := storetest.Message("t", "")
+				m.Delay, m.Payload = delay, []byte("private")
+				f.Insert(m)
+				f.Is("the same id", mysql.New().Classify(f.TryInsert(m)), dialect.Duplicate)
+				f.Exec(`ALTER TABLE ` + table + ` ADD UNIQUE KEY mine (payload(20))`)
+				m.ID[0]++
+				err := f.TryInsert(m)
+				f.Is("another key", mysql.New().Classify(err), dialect.Other)
+				f.Says(err, "mine")
+				f.Is("shows the payload", strings.Contains(err.Error(), "private"), false)
+			}
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 func TestDialect(t *testing.T) {
 	d := sqlite.New()
 	if got := d.Name(); got != "sqlite" {
-		t.Errorf("name is %q", got)
+		t.Errorf("name is %q, want sqlite", got)
 	}
 	if got, want := d.Capabilities(), (dialect.Capabilities{TimeStep: time.Millisecond, Lanes: 4}); got != want {
 		t.Errorf("capabilities are %+v, want %+v", got, want)
@@ -50,7 +50,7 @@ func TestSchemaMainIsTheDefault(t *testing.T) {
 		t.Fatal(err)
 	}
 	if in, err := bind(t, dialect.Tables{Prefix: "outbox", Lanes: 2}).Inspect(t.Context(), db); err != nil || in.Version != 5 || len(in.Problems) > 0 {
-		t.Errorf("inspect: %+v, %v", in, err)
+		t.Errorf("Inspect returned %+v, %v, want version 5 without problems", in, err)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestOpenNamesTheFile(t *testing.T) {
 	for _, entry := range entries {
 		name := strings.TrimSuffix(strings.TrimSuffix(entry.Name(), "-wal"), "-shm")
 		if name != "sub" && !slices.Contains(paths, name) && !slices.Contains(paths, "./"+name) {
-			t.Errorf("a file %q that nobody named", entry.Name())
+			t.Errorf("Open created the unexpected file %q", entry.Name())
 		}
 	}
 	for _, path := range []string{"", "a\x00b"} {
@@ -159,7 +159,7 @@ func TestOpenMemory(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(":memory:"); err == nil {
-		t.Error("a file was made")
+		t.Error("Open created a file named :memory:")
 	}
 }
 
@@ -188,7 +188,7 @@ func TestOpenRaced(t *testing.T) {
 // TestOpenIsAPath checks that the command's DSN is not mistaken for a file name.
 func TestOpenIsAPath(t *testing.T) {
 	if _, err := sqlite.Open("sqlite:app.db"); err == nil || !strings.Contains(err.Error(), `give the path alone, "app.db"`) {
-		t.Error(err)
+		t.Errorf("got %v, want advice to give the path alone", err)
 	}
 	t.Chdir(t.TempDir())
 	db, err := sqlite.Open("./sqlite:app.db")

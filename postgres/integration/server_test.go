@@ -13,8 +13,7 @@ import (
 func TestStatementsAskForThePrimary(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		ctx, name := t.Context(), storetest.Random()
-		db := f.Open(with(f.DSN, "application_name", name))
-		db.SetMaxOpenConns(1)
+		db := f.Single("application_name", name)
 		marked := func(what string, err error) {
 			t.Helper()
 			f.OK(err)

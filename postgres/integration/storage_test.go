@@ -36,3 +36,16 @@ func TestCompressionIsOptional(t *testing.T) {
 		f.everything()
 	})
 }
+
+// TestInfiniteTimesAreRefused inserts times that no program could read.
+func TestInfiniteTimesAreRefused(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		for _, column := range []string{"created_at", "ready_at"} {
+			_, err := f.DB.ExecContext(t.Context(), f.SQL(`INSERT INTO {ready} (lane, id, topic, type, `+column+`)
+				VALUES (1, {uuid}, 't', 'y', 'infinity')`))
+			if err == nil {
+				t.Errorf("column %s accepted infinity, want an error", column)
+			}
+		}
+	})
+}

@@ -55,7 +55,7 @@ func TestBatchBothWays(t *testing.T) {
 		f.Is("rows that are due, through database/sql", fmt.Sprintf("%+v", dueBoxed), fmt.Sprintf("%+v", due))
 		for _, r := range due {
 			if r.Pos == 0 || r.Attempts == 0 || r.Lane != 1 {
-				t.Errorf("a row that is due came back as %+v", r)
+				t.Errorf("a due row came back as %+v, want its position, attempts and lane", r)
 			}
 		}
 
@@ -66,7 +66,7 @@ func TestBatchBothWays(t *testing.T) {
 		want = slices.Delete(want, 1, 2)
 		for i, r := range ready {
 			if r.Blocked != (r.Key.V == blocked) {
-				t.Fatalf("message %s: blocked is %t", r.Topic, r.Blocked)
+				t.Fatalf("message %s: blocked is %t, want %t", r.Topic, r.Blocked, !r.Blocked)
 			}
 			if r.Blocked {
 				want[i].Payload = nil
@@ -101,8 +101,7 @@ func TestReadyWithOneLargeRow(t *testing.T) {
 		for limit, want := range map[int64][]int{10: {10}, 110: {10, 100}, 111: {10, 100, 10}, 301: {10, 100, 10}} {
 			f.Bind() // a new store has seen no large row
 			for range 2 {
-				rows, err := f.Store.Ready(t.Context(), f.DB, 1, 0, dialect.Limit{Rows: 3, Bytes: limit})
-				f.OK(err)
+				rows := f.Ready(1, 0, dialect.Limit{Rows: 3, Bytes: limit})
 				var sizes []int
 				for _, r := range rows {
 					sizes = append(sizes, len(r.Headers)+len(r.Payload))

@@ -2,7 +2,6 @@ package integration_test
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"strconv"
 	"testing"
@@ -21,7 +20,7 @@ func TestHorizon(t *testing.T) {
 			h, err := sweeper.Horizon(t.Context(), f.DB, dialect.Floors{})
 			f.OK(err)
 			if h.Running > h.Begun {
-				t.Errorf("horizon %+v: the oldest that runs is newer than all that began", h)
+				t.Errorf("got the horizon %+v, want Running <= Begun", h)
 			}
 			return h
 		}
@@ -32,15 +31,15 @@ func TestHorizon(t *testing.T) {
 			return storetest.LanesOf(lanes)
 		}
 		h := horizon()
-		f.Is("newest of nothing", h.Newest, int64(0))
-		f.Is("oldest of nothing", h.Oldest, int64(0))
+		f.Is("newest of an empty outbox", h.Newest, int64(0))
+		f.Is("oldest of an empty outbox", h.Oldest, int64(0))
 		key := storetest.Key(1)
 		f.InsertRun(key, 3)
 		first := f.Seq(key + ".1")
 		h = horizon()
 		f.Is("newest", h.Newest, first+2)
 		f.Is("oldest", h.Oldest, first)
-		f.Is("lanes above the oldest but one", above(first-1), []int{1})
+		f.Is("lanes above a floor just below the oldest", above(first-1), []int{1})
 		f.Is("lanes above all", above(first+2), []int(nil))
 
 		// Floors do not apply on another server.
@@ -50,8 +49,7 @@ func TestHorizon(t *testing.T) {
 			lanes, err := sweeper.PollAbove(t.Context(), f.DB, "me", all, 10)
 			f.OK(err)
 			f.Is("lanes above the floor of a server", len(lanes), want)
-			rows, err := f.Store.Ready(t.Context(), f.DB, 1, first+2, dialect.Limit{Rows: 10, Server: server})
-			f.OK(err)
+			rows := f.Ready(1, first+2, dialect.Limit{Rows: 10, Server: server})
 			f.Is("rows above the floor of a server", len(rows), 3*want)
 			now, err := sweeper.Horizon(t.Context(), f.DB, all)
 			f.OK(err)
@@ -61,20 +59,13 @@ func TestHorizon(t *testing.T) {
 
 		// A later horizon reaches an earlier one only after the earlier writers have ended. A reader's
 		// snapshot does not matter.
-		late, err := f.DB.BeginTx(t.Context(), nil)
-		f.OK(err)
-		defer func() { _ = late.Rollback() }()
-		m := storetest.Message("late", key)
-		m.Lane = 1
-		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{m}))
-		reader, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer func() { _ = reader.Rollback() }()
-		f.OK(reader.QueryRowContext(t.Context(), `SELECT 1`).Scan(new(int)))
+		late := f.Begin()
+		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{storetest.Message("late", key)}))
+		f.Snapshot("{lane}")
 		before := horizon()
-		f.Is("newest with the late one", before.Newest, first+3)
+		f.Is("newest with an open producer", before.Newest, first+3)
 		if now := horizon(); now.Running >= before.Begun {
-			t.Errorf("%+v counts as reached by %+v while a transaction of before is open", before, now)
+			t.Errorf("horizon %+v has reached %+v, although a transaction from back then is open", now, before)
 		}
 		f.OK(late.Commit())
 		// Other sessions may be writing too.
@@ -86,10 +77,7 @@ func TestHorizon(t *testing.T) {
 func TestPollAboveTheFloorReadsNoDeadRows(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`ALTER TABLE {ready} SET (autovacuum_enabled = false)`)
-		snapshot, err := f.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		f.OK(err)
-		defer func() { _ = snapshot.Rollback() }()
-		f.OK(snapshot.QueryRowContext(t.Context(), `SELECT 1`).Scan(new(int)))
+		f.Snapshot("{lane}")
 		f.Exec(`INSERT INTO {ready} (lane, id, topic, type) SELECT n % 2, {uuid}, 't', 'y' FROM generate_series(1, 20000) AS n`)
 		f.Exec(`DELETE FROM {ready}`)
 		h, err := f.Store.(dialect.Sweeper).Horizon(t.Context(), f.DB, dialect.Floors{})
@@ -97,7 +85,7 @@ func TestPollAboveTheFloorReadsNoDeadRows(t *testing.T) {
 		fromStart, fromFloor := f.pages(0), f.pages(h.Newest)
 		t.Logf("pages read: %d from the start, %d above the floor", fromStart, fromFloor)
 		if fromStart < 100 {
-			t.Errorf("a poll from the start read %d pages: the test shows nothing", fromStart)
+			t.Errorf("a poll from the start read %d pages, want at least 100 for a fair comparison", fromStart)
 		}
 		if fromFloor > 60 {
 			t.Errorf("a poll above the floor read %d pages, want a few for each lane", fromFloor)
@@ -138,18 +126,12 @@ func TestNumberBeforeSeq(t *testing.T) {
 				return err
 			},
 		} {
-			holder, err := f.DB.BeginTx(t.Context(), nil)
-			f.OK(err)
-			var pid int
-			var sequence string
-			f.OK(holder.QueryRowContext(t.Context(), `SELECT pg_backend_pid(), pg_get_serial_sequence($1, 'seq')`, f.SQL(`{ready}`)).Scan(&pid, &sequence))
-			_, err = holder.ExecContext(t.Context(), `ALTER SEQUENCE `+sequence+` INCREMENT BY 1`)
-			f.OK(err)
-			done := make(chan error, 1)
-			go func() { done <- insert() }()
+			holder, pid := f.begin()
+			f.ExecIn(holder, `ALTER SEQUENCE `+f.List(`SELECT pg_get_serial_sequence('{ready}', 'seq')`)[0]+` INCREMENT BY 1`)
+			done := storetest.Go(insert)
 			const blocked = ` FROM pg_stat_activity WHERE $1::int = ANY (pg_blocking_pids(pid))`
-			f.Await("the insert to wait for the sequence", func() bool { return f.Count(`SELECT count(*)`+blocked, pid) == 1 })
-			f.Is("inserts "+name+" without a number", f.Count(`SELECT count(*) FILTER (WHERE backend_xid IS NULL)`+blocked, pid), int64(0))
+			f.blocked(pid, 1)
+			f.Is(name+": waiting inserts without a transaction id", f.Count(`SELECT count(*) FILTER (WHERE backend_xid IS NULL)`+blocked, pid), int64(0))
 			f.OK(holder.Rollback())
 			f.OK(<-done)
 		}

@@ -40,8 +40,7 @@ func TestSettleInTheSameMicrosecond(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		lease := f.Claim(1, "me")
 		for _, found := range []string{"true", "false"} {
-			db := f.Open(with(f.DSN, "clientFoundRows", found))
-			db.SetMaxOpenConns(1)
+			db := f.Single("clientFoundRows", found)
 			_, err := db.ExecContext(t.Context(), `SET timestamp = 2000000000`) // stops the session's clock
 			f.OK(err)
 			for range 2 {
@@ -70,8 +69,7 @@ func TestClaimPurgeAfterWaiting(t *testing.T) {
 			second <- []any{ok, err}
 		}()
 		f.blocked(1)
-		_, err := first.ExecContext(t.Context(), f.SQL(`UPDATE {meta} SET purge_at = UTC_TIMESTAMP(6)`))
-		f.OK(err)
+		f.ExecIn(first, `UPDATE {meta} SET purge_at = UTC_TIMESTAMP(6)`)
 		f.OK(first.Commit())
 		f.Is("claimed, error", <-second, []any{false, nil})
 	})

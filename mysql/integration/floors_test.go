@@ -2,12 +2,10 @@ package integration_test
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -21,7 +19,7 @@ func TestHorizon(t *testing.T) {
 			h, err := sweeper.Horizon(t.Context(), f.DB, enginetest.Floors(floor))
 			f.OK(err)
 			if h.Running > h.Begun {
-				t.Errorf("horizon %+v: the oldest that runs is newer than all that began", h)
+				t.Errorf("got the horizon %+v, want Running <= Begun", h)
 			}
 			return h
 		}
@@ -36,8 +34,8 @@ func TestHorizon(t *testing.T) {
 			f.Is("oldest "+what, horizon(floor).Oldest, want)
 		}
 		h := horizon(0)
-		f.Is("newest of nothing", h.Newest, int64(0))
-		f.Is("oldest of nothing", h.Oldest, int64(0))
+		f.Is("newest of an empty outbox", h.Newest, int64(0))
+		f.Is("oldest of an empty outbox", h.Oldest, int64(0))
 		key := storetest.Key(1)
 		f.InsertRun(key, 3)
 		first := f.Seq(key + ".1")
@@ -54,10 +52,10 @@ func TestHorizon(t *testing.T) {
 		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{lane2}))
 		f.Insert(storetest.Message("newer", ""))
 		h = horizon(first + 2)
-		f.Is("newest, oldest with a late one", []int64{h.Newest, h.Oldest}, []int64{first + 4, first + 3})
-		f.Is("lanes with a late one", above(first+2), []int{1})
+		f.Is("newest, oldest with an open producer", []int64{h.Newest, h.Oldest}, []int64{first + 4, first + 3})
+		f.Is("lanes with an open producer", above(first+2), []int{1})
 		f.OK(late.Rollback())
-		oldest("without the late one", first+2, first+4)
+		oldest("after its rollback", first+2, first+4)
 
 		// An insert that waits on a duplicate id is only in the primary index.
 		other, waits := f.Begin(), f.Begin()
@@ -65,22 +63,20 @@ func TestHorizon(t *testing.T) {
 		twin.Lane, rest.Lane = 3, 3
 		f.OK(f.Store.Insert(t.Context(), other, []dialect.Message{twin}))
 		twin.Lane = 2
-		done := make(chan error, 1)
-		go func() {
-			done <- f.Store.Insert(context.WithoutCancel(t.Context()), waits, []dialect.Message{twin, rest})
-		}()
+		done := storetest.Go(func() error {
+			return f.Store.Insert(context.WithoutCancel(t.Context()), waits, []dialect.Message{twin, rest})
+		})
 		f.blocked(1)
 		before := horizon(first + 5).Oldest
-		f.Is("the one that waits", before, first+6)
+		f.Is("oldest while an insert waits", before, first+6)
 		f.OK(other.Rollback())
 		f.OK(<-done)
 		f.OK(waits.Commit())
-		f.Is("seq of the one that waited", f.Seq("twin"), before)
+		f.Is("seq of the insert that waited", f.Seq("twin"), before)
 
 		// An uncommitted delete may roll back.
 		deleting := f.Begin()
-		_, err := deleting.ExecContext(t.Context(), f.SQL(`DELETE FROM {ready}`))
-		f.OK(err)
+		f.ExecIn(deleting, `DELETE FROM {ready}`)
 		oldest("with a deletion", 0, first)
 		f.OK(deleting.Rollback())
 		f.Exec(`DELETE FROM {ready}`)
@@ -90,7 +86,7 @@ func TestHorizon(t *testing.T) {
 		// An insert may wait for any time before it writes its row, so no read may use a floor.
 		h = horizon(0)
 		f.Is("sure", h.Sure, false)
-		f.Is("a seq is passed after a minute", h.Begun-h.Running >= time.Minute.Microseconds(), true)
+		f.Is("the horizon lags by at least a minute", h.Begun-h.Running >= time.Minute.Microseconds(), true)
 	})
 }
 
@@ -99,9 +95,7 @@ func TestHorizon(t *testing.T) {
 func TestReadAboveManyRows(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		read := func(lane int, after int64, rows int) []dialect.Row {
-			list, err := f.Store.Ready(t.Context(), f.DB, lane, after, dialect.Limit{Rows: rows})
-			f.OK(err)
-			return list
+			return f.Ready(lane, after, dialect.Limit{Rows: rows})
 		}
 		for _, n := range []int{0, 249, 250, 1500} {
 			f.Clear()
@@ -113,10 +107,10 @@ func TestReadAboveManyRows(t *testing.T) {
 			}
 			f.fill(1, n/2)
 			for range 3 {
-				f.Is(fmt.Sprint("some behind ", n), storetest.Topics(read(3, 0, 10)), []string{"x0", "x1", "x2"})
+				f.Is(fmt.Sprint("fewer rows than the limit, behind ", n), storetest.Topics(read(3, 0, 10)), []string{"x0", "x1", "x2"})
 			}
 			for range 3 {
-				f.Is(fmt.Sprint("all that is wanted behind ", n), storetest.Topics(read(3, 0, 2)), []string{"x0", "x1"})
+				f.Is(fmt.Sprint("as many rows as the limit, behind ", n), storetest.Topics(read(3, 0, 2)), []string{"x0", "x1"})
 			}
 			first := read(3, 0, 1)[0].Seq
 			f.Is("above the first", storetest.Topics(read(3, first, 10)), []string{"x1", "x2"})
@@ -130,7 +124,7 @@ func TestReadAboveManyRows(t *testing.T) {
 	})
 }
 
-// TestPollAboveManyRows does not stop at the first rows above the floor.
+// TestPollAboveManyRows checks that a poll does not stop at the first rows above the floor.
 func TestPollAboveManyRows(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		for _, n := range []int{248, 249, 250, 1500} {
@@ -152,60 +146,4 @@ func (f *fixture) fill(lane, n int) {
 	f.Exec(`INSERT INTO {ready} (lane, id, topic, type)
 		WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 63)
 		SELECT ?, UNHEX(LEFT(SHA2(CONCAT(RAND(), a.n, b.n), 256), 32)), 't', 'y' FROM digit AS a CROSS JOIN digit AS b LIMIT ?`, lane, n)
-}
-
-// BenchmarkOldSnapshot polls and reads an idle outbox, with and without a floor, while another
-// snapshot still sees 200,000 deleted messages.
-func BenchmarkOldSnapshot(b *testing.B) {
-	for _, engine := range []string{"mysql", "mariadb"} {
-		for _, server := range containers.Servers(b, engine) {
-			b.Run(engine+"="+server.Version, func(b *testing.B) {
-				f := unmigrated(b, server.DSN)
-				f.Tables.Lanes = 16
-				f.Bind()
-				f.Migrate()
-				snapshot, err := f.DB.BeginTx(b.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-				f.OK(err)
-				defer func() { _ = snapshot.Rollback() }()
-				f.OK(snapshot.QueryRowContext(b.Context(), f.SQL(`SELECT COUNT(*) FROM {lane}`)).Scan(new(int)))
-				const lanes, rows = 16, 4000
-				for range 200_000 / lanes / rows {
-					for lane := range lanes {
-						f.fill(lane, rows)
-					}
-					f.Exec(`DELETE FROM {ready}`)
-				}
-				sweeper := f.Store.(dialect.Sweeper)
-				h, err := sweeper.Horizon(b.Context(), f.DB, dialect.Floors{})
-				f.OK(err)
-				for _, floor := range []int64{0, h.Newest - 10_000, h.Newest} {
-					name := fmt.Sprint("above=", max(0, h.Newest-floor))
-					b.Run("poll/"+name, func(b *testing.B) {
-						for b.Loop() {
-							lanes, err := sweeper.PollAbove(b.Context(), f.DB, "me", enginetest.Floors(floor), 8)
-							f.OK(err)
-							f.Is("lanes", len(lanes), 0)
-						}
-					})
-					b.Run("ready/"+name, func(b *testing.B) {
-						for b.Loop() {
-							_, err := f.Store.Ready(b.Context(), f.DB, 1, floor, dialect.Limit{Rows: 100})
-							f.OK(err)
-						}
-					})
-					b.Run("round/"+name, func(b *testing.B) {
-						for b.Loop() {
-							f.round(dialect.Round{Lanes: []int{0, 1, 2, 3}, Floors: enginetest.Floors(floor)})
-						}
-					})
-					b.Run("horizon/"+name, func(b *testing.B) {
-						for b.Loop() {
-							_, err := sweeper.Horizon(b.Context(), f.DB, enginetest.Floors(floor))
-							f.OK(err)
-						}
-					})
-				}
-			})
-		}
-	}
 }

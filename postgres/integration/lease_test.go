@@ -21,7 +21,7 @@ func TestSettleBehindItself(t *testing.T) {
 		f.InsertRun(storetest.Key(0), 3)
 		lease := f.Claim(1, "me")
 		settlement := dialect.Settlement{Archive: true, Published: f.Refs(f.ReadyTopics()...)}
-		// The first is held up in its transaction after the fence.
+		// The first settle keeps its transaction open.
 		first, pid := f.begin()
 		ok, err := f.Store.Settle(t.Context(), conn{first, f.DB}, lease, time.Hour, settlement)
 		f.OK(err)
@@ -51,7 +51,7 @@ func (c conn) BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
 	return c.db.BeginTx(ctx, opts)
 }
 
-// TestRaisedIsolation works in sessions whose default isolation is higher.
+// TestRaisedIsolation runs the store in sessions whose default isolation is higher.
 func TestRaisedIsolation(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		for _, level := range []string{"repeatable read", "serializable"} {
@@ -66,13 +66,8 @@ func TestRaisedIsolation(t *testing.T) {
 					g.Clear()
 					writes := g.Writes(g.PrepareWrites())
 					tx, pid := g.begin()
-					_, err := tx.ExecContext(t.Context(), g.SQL(`UPDATE {lane} SET lease_until = lease_until + interval '1 s' WHERE lane = 1`))
-					g.OK(err)
-					done := make(chan error, 1)
-					go func() {
-						_, err := writes[name]()
-						done <- err
-					}()
+					g.ExecIn(tx, `UPDATE {lane} SET lease_until = lease_until + interval '1 s' WHERE lane = 1`)
+					done := storetest.Go(func() error { _, err := writes[name](); return err })
 					g.blocked(pid, 1)
 					g.OK(tx.Commit())
 					if err := <-done; err != nil {
@@ -107,6 +102,6 @@ func TestSilentSessionIsEnded(t *testing.T) {
 		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref("ready"), Attempts: 1, Blocking: true}}})
 		f.Is("bounds", f.List(`SELECT DISTINCT what || ' ' || extract(epoch FROM idle)::int FROM {schema}.bound ORDER BY 1`),
 			[]string{"outbox INSERT 30", "outbox_parked DELETE 30", "outbox_parked INSERT 30", "outbox_parked UPDATE 30"})
-		f.Is("the session keeps its own", f.List(`SELECT setting = reset_val FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`), []string{"true"})
+		f.Is("the session keeps its own timeout", f.List(`SELECT setting = reset_val FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'`), []string{"true"})
 	})
 }

@@ -6,17 +6,21 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// odd is the prefix of most tests: everything works with any name.
+// odd is the prefix of most tests. It needs quoting, and looks like a placeholder.
 const odd = `Odd "x" {ready} order`
 
 // patient is a busy timeout that only a hang uses up.
@@ -191,7 +195,7 @@ func (e *env) dump() map[string][]string {
 	return all
 }
 
-// same fails when anything but the lanes has changed since dump.
+// same fails if the message tables or the inbox have changed since dump.
 func (e *env) same(before map[string][]string, what string) {
 	e.Helper()
 	if after := e.dump(); !reflect.DeepEqual(before, after) {
@@ -283,22 +287,13 @@ func (e *env) settle(lease dialect.Lease, s dialect.Settlement) {
 	e.invariants()
 }
 
-// invariants fails when a held row has no head before it.
+// invariants checks that every held row has a head, and every key at most one head that retries.
 func (e *env) invariants() {
 	e.Helper()
-	if orphans := e.rows(`
-		SELECT pos, seq, key FROM {parked} AS h WHERE state = 'held' AND NOT EXISTS (
-			SELECT 1 FROM {parked} AS b WHERE b.key_hash = h.key_hash AND b.blocking = 1 AND b.seq < h.seq)`); len(orphans) > 0 {
-		e.Errorf("held rows without a head before them: %v", orphans)
-	}
-	if late := e.rows(`
-		SELECT pos, seq, key FROM {parked} AS r WHERE state = 'retry' AND blocking = 1 AND EXISTS (
-			SELECT 1 FROM {parked} AS b WHERE b.key_hash = r.key_hash AND b.blocking = 1 AND b.seq < r.seq)`); len(late) > 0 {
-		e.Errorf("heads behind another head of their key: %v", late)
-	}
+	(&storetest.Fixture{TB: e.TB, Engine: engine, DB: e.db, Tables: e.tables}).Invariant()
 }
 
-// parkedRows shows what is parked, in order, as "key/payload number state".
+// parkedRows lists the parked rows by key and seq, as "payload state blocking attempts".
 func (e *env) parkedRows() []string {
 	e.Helper()
 	return e.rows(`SELECT CAST(payload AS TEXT), state, CASE blocking WHEN 1 THEN 'blocking' ELSE '-' END, attempts
@@ -324,14 +319,6 @@ func seqs(rows []dialect.Row) []int64 {
 	var all []int64
 	for _, r := range rows {
 		all = append(all, r.Seq)
-	}
-	return all
-}
-
-func refs(rows []dialect.Row) []dialect.Ref {
-	var all []dialect.Ref
-	for _, r := range rows {
-		all = append(all, r.Ref())
 	}
 	return all
 }
@@ -363,14 +350,43 @@ func (e *env) named(statement string, places []int64) []dialect.Ref {
 	return all
 }
 
-// retry is a failure that blocks, due at once.
+// retry returns a failure that blocks its key and is due at once.
 func retry(row dialect.Ref) dialect.Failure {
 	return dialect.Failure{Ref: row, Attempts: 1, Blocking: true, Reason: "broker says no"}
 }
 
-// dead is a failure that ends the attempts and blocks.
+// dead returns a final failure that blocks its key.
 func dead(row dialect.Ref) dialect.Failure {
 	f := retry(row)
 	f.Dead = true
 	return f
+}
+
+func TestMain(m *testing.M) {
+	conformance.Child(reopen)
+	os.Exit(m.Run())
+}
+
+// reopen opens the file in a child process of the suite.
+func reopen(path string) (dialect.Dialect, *sql.DB, error) {
+	db, err := sqlite.Open(path)
+	return sqlite.New(), db, err
+}
+
+// messageIn returns a message without a key in a lane.
+func (e *env) messageIn(lane int) dialect.Message {
+	for {
+		if m := e.message(""); m.Lane == lane {
+			return m
+		}
+	}
+}
+
+func number(t *testing.T, text string) int64 {
+	t.Helper()
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
 }

@@ -2,12 +2,14 @@ package sqlite_test
 
 import (
 	"bytes"
+	"context"
 	"database/sql"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -47,11 +49,11 @@ func TestReadPacked(t *testing.T) {
 	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(e.at(1)[0])}})
 	compare(e, 0, dialect.Limit{Rows: 100}, true)
 	if rows := e.ready(0); !rows[6].Blocked || rows[6].Payload != nil {
-		t.Errorf("blocked: %+v", rows[6])
+		t.Errorf("got %+v, want a blocked row without payload", rows[6])
 	}
 }
 
-// compare reads both ways.
+// compare checks that a read by columns equals the usual one, and whether that one is packed.
 func compare(e *env, after int64, limit dialect.Limit, packs bool) {
 	e.Helper()
 	began := e.now()
@@ -118,7 +120,7 @@ func TestUnpackableIsRemembered(t *testing.T) {
 	e.insert(large...)
 	for left := int64(16); left >= 0; left-- {
 		e.equal(len(e.ready(0)), 2, "messages")
-		e.equal(sqlite.Unpackable(e.store), left, "reads by columns to come")
+		e.equal(sqlite.Unpackable(e.store), left, "reads left that skip packing")
 	}
 	e.exec(`UPDATE {ready} SET payload = x'' WHERE octet_length(payload) = 4096`)
 	e.equal(len(e.ready(0)), 2, "messages")
@@ -146,4 +148,90 @@ func TestReadyIgnoresReadUncommitted(t *testing.T) {
 	var dirty bool
 	e.must(reader.QueryRowContext(e.ctx, "PRAGMA read_uncommitted").Scan(&dirty))
 	e.equal(dirty, true, "the session's setting")
+}
+
+func TestReadyAfterTheLastRow(t *testing.T) {
+	e := fresh(t, 1)
+	e.insert(e.message("k"))
+	e.equal(len(e.fixture().Ready(0, 1, dialect.Limit{Rows: 2})), 0, "rows")
+}
+
+func TestDue(t *testing.T) {
+	e := fresh(t, 1)
+	// Heads of a, b and c with 5 held rows each, and one without a key. c is due first.
+	for range 6 {
+		e.insert(e.messages("a", "b", "c")...)
+	}
+	e.insert(e.message(""))
+	lease := e.claim(0)
+	rows := e.ready(0)
+	e.settle(lease, dialect.Settlement{Hold: storetest.RefsOf(rows[3:18]), Failed: []dialect.Failure{
+		{Ref: e.at(1)[0], Blocking: true, Delay: 3 * time.Hour},
+		{Ref: e.at(2)[0], Blocking: true, Delay: 2 * time.Hour},
+		{Ref: e.at(3)[0], Blocking: true, Delay: time.Hour},
+		{Ref: e.at(19)[0], Delay: 90 * time.Minute},
+	}})
+	e.equal(len(e.dueRows(0)), 0, "none is due")
+	e.exec(`UPDATE {parked} SET available_at = available_at - 9000000000 WHERE state = 'retry'`) // 2.5 hours
+	due := func(limit dialect.Limit) string {
+		t.Helper()
+		rows, err := e.store.Due(e.ctx, e.db, 0, limit)
+		e.must(err)
+		return strings.Join(payloads(rows), " ")
+	}
+	all := "c/3 c/6 c/9 c/12 c/15 c/18 /19 b/2 b/5 b/8 b/11 b/14 b/17"
+	e.equal(due(dialect.Limit{Rows: 100}), all, "all")
+	e.equal(due(dialect.Limit{Rows: 1}), "c/3", "the first head")
+	e.equal(due(dialect.Limit{Rows: 2}), "c/3 /19", "two heads")
+	e.equal(due(dialect.Limit{Rows: 3}), "c/3 /19 b/2", "the heads")
+	e.equal(due(dialect.Limit{Rows: 4}), "c/3 c/6 /19 b/2", "one held row")
+	e.equal(due(dialect.Limit{Rows: 5}), "c/3 c/6 /19 b/2 b/5", "evenly")
+	e.equal(due(dialect.Limit{Rows: 8}), "c/3 c/6 c/9 /19 b/2 b/5 b/8 b/11", "the remainder goes to the next key")
+	e.equal(due(dialect.Limit{Rows: 100, Bytes: 1}), "c/3", "at least one")
+	e.equal(due(dialect.Limit{Rows: 100, Bytes: 80}), "c/3 c/6 c/9 c/12 c/15 /19 b/2", "bytes")
+	e.equal(due(dialect.Limit{Rows: 13}), all, "an exact limit")
+	e.equal(due(dialect.Limit{Rows: 100, Bytes: 1 << 40}), all, "a large byte limit")
+}
+
+// TestDueSeesOneState checks that Due reads heads and held rows from one snapshot.
+func TestDueSeesOneState(t *testing.T) {
+	e := fresh(t, 1)
+	e.insert(e.messages("a", "a", "a")...)
+	lease := e.claim(0)
+	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(e.at(1)[0])}, Hold: e.at(2, 3)})
+	between := &hook{DB: e.db, after: func() {
+		e.must2(e.store.Discard(e.ctx, e.db, dialect.Filter{IDs: [][16]byte{e.dueRows(0)[0].ID}}, 1))
+	}}
+	rows, err := e.store.Due(e.ctx, between, 0, dialect.Limit{Rows: 10})
+	e.must(err)
+	e.equal(payloads(rows), []string{"a/1", "a/2", "a/3"}, "one state")
+	e.equal(payloads(e.dueRows(0)), []string{"a/2", "a/3"}, "the next")
+}
+
+// hook is a pool that calls before ahead of each write, and after once a transaction has its snapshot.
+type hook struct {
+	dialect.DB
+	before, after func()
+}
+
+func (h *hook) BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error) {
+	if h.before != nil {
+		h.before()
+	}
+	tx, err := h.DB.BeginTx(ctx, opts)
+	if err != nil || h.after == nil {
+		return tx, err
+	}
+	if _, err := read(ctx, txDB{tx}, `SELECT count(*) FROM sqlite_schema`); err != nil { // the snapshot
+		return nil, err
+	}
+	h.after()
+	return tx, nil
+}
+
+func (h *hook) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	if h.before != nil {
+		h.before()
+	}
+	return h.DB.ExecContext(ctx, query, args...)
 }

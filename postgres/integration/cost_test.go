@@ -61,8 +61,7 @@ func TestPlans(t *testing.T) {
 				f.Exec(`ANALYZE {ready}, {parked}, {done}, {inbox}`)
 			}
 			for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
-				db := f.Open(with(f.DSN, "plan_cache_mode", mode))
-				db.SetMaxOpenConns(1)
+				db := f.Single("plan_cache_mode", mode)
 				for _, name := range slices.Sorted(maps.Keys(statements)) {
 					if _, err := db.ExecContext(t.Context(), `PREPARE s AS `+f.statement(name)); err != nil {
 						t.Fatalf("%s: %v", name, err)
@@ -73,8 +72,8 @@ func TestPlans(t *testing.T) {
 					if _, err := db.ExecContext(t.Context(), `DEALLOCATE s`); err != nil {
 						t.Fatal(err)
 					}
-					if endToEnd.MatchString(plan) {
-						t.Errorf("%s, %s, analyzed %t:\n%s", name, mode, analyzed, plan)
+					if fullScan.MatchString(plan) {
+						t.Errorf("%s scans a whole table with %s, analyzed %t:\n%s", name, mode, analyzed, plan)
 					}
 				}
 			}
@@ -82,8 +81,8 @@ func TestPlans(t *testing.T) {
 	})
 }
 
-// endToEnd matches a full scan of a message table or the inbox.
-var endToEnd = regexp.MustCompile(`Seq Scan on outbox(_parked|_done|_inbox)?( |\n|$)`)
+// fullScan matches a full scan of a message table or the inbox.
+var fullScan = regexp.MustCompile(`Seq Scan on outbox(_parked|_done|_inbox)?( |\n|$)`)
 
 // arguments formats the arguments of EXECUTE, which takes no empty parentheses.
 func arguments(list string) string {
@@ -95,7 +94,7 @@ func arguments(list string) string {
 
 const anID = "00000000000000000000000000000000"
 
-// many is an array as long as the largest settle.
+// many returns an array as long as the largest settle.
 func many(element string) string {
 	return "'{" + strings.Repeat(element+",", 999) + element + "}'"
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // expire makes a lane's lease expire.
@@ -20,59 +22,23 @@ func (e *env) poll(owner string, limit int) []int {
 	e.Helper()
 	lanes, err := e.store.Poll(e.ctx, e.db, owner, limit)
 	e.must(err)
-	return lanesOf(lanes)
+	return storetest.LanesOf(lanes)
 }
 
-func lanesOf(list []dialect.Candidate) (lanes []int) {
-	for _, c := range list {
-		lanes = append(lanes, c.Lane)
-	}
-	return lanes
-}
-
+// TestPollFindsWork adds an expired lease, and ready messages beside due ones, to the store suite.
 func TestPollFindsWork(t *testing.T) {
 	e := fresh(t, 4)
-	e.equal(e.poll(owner, 10), []int(nil), "nothing there")
-	in := func(lane int) dialect.Message {
-		m := e.message("")
-		m.Lane = lane
-		return m
-	}
-	later := in(3)
-	later.Delay = time.Hour
-	e.insert(in(2), in(0), later)
-	e.equal(e.poll(owner, 10), []int{0, 2}, "ready")
-	e.equal(e.poll(owner, 1), []int{0}, "limited")
-	e.due()
-	e.equal(e.poll(owner, 10), []int{0, 2, 3}, "scheduled and due")
-
-	// A leased lane is available only to its owner.
+	e.insert(e.messageIn(0), e.messageIn(2))
 	lease := e.claim(0)
-	e.equal(e.poll("another", 10), []int{2, 3}, "while 0 is owned")
-	e.equal(e.poll(owner, 10), []int{2, 3, 0}, "for the owner, served by the claim")
+	e.equal(e.poll(owner, 10), []int{2, 0}, "for the owner, whose claim counts as serving the lane")
 	e.expire(0)
-	e.equal(e.poll("another", 10), []int{2, 3, 0}, "after the lease has ended")
+	e.equal(e.poll("another", 10), []int{2, 0}, "after the lease has ended")
 
-	// The least recently served comes first, and held and dead rows are no work.
-	e.exec(`UPDATE {lane} SET served_at = 0`)
-	e.settle(lease, dialect.Settlement{})
-	e.must(e.store.Release(e.ctx, e.db, lease))
-	e.equal(e.poll("another", 10), []int{2, 3, 0}, "after 0 was served")
-	lease = e.claim(2)
-	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{dead(e.ready(2)[0].Ref())}})
-	e.equal(e.poll(owner, 10), []int{3, 0}, "after all of 2 is dead")
-	lease = e.claim(0)
-	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: e.ready(0)[0].Ref(), Delay: time.Hour}}})
-	e.equal(e.poll(owner, 10), []int{3}, "while 0 waits for a retry")
-	e.due()
+	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(e.ready(0)[0].Ref())}})
+	e.insert(e.messageIn(0))
 	lanes, err := e.store.Poll(e.ctx, e.db, owner, 10)
 	e.must(err)
-	e.equal(lanes, []dialect.Candidate{{Lane: 3, Due: true}, {Lane: 0, Epoch: 2, Due: true}}, "when the retry is due")
-	e.insert(in(0), in(2))
-	e.claim(2)
-	lanes, err = e.store.Poll(e.ctx, e.db, owner, 10)
-	e.must(err)
-	e.equal(lanes, []dialect.Candidate{{Lane: 3, Due: true}, {Lane: 0, Epoch: 2, Due: true}, {Lane: 2, Epoch: 2}}, "with ready messages beside")
+	e.equal(lanes, []dialect.Candidate{{Lane: 2}, {Lane: 0, Epoch: 1, Due: true}}, "with a ready message beside a due one")
 }
 
 func TestPending(t *testing.T) {
@@ -98,53 +64,23 @@ func TestPending(t *testing.T) {
 	e.equal(pending("another"), []bool{false, false}, "the lease has ended")
 }
 
-func TestClaimExtendRelease(t *testing.T) {
-	e := fresh(t, 2)
-	claim := func(owner string, want int64) {
-		t.Helper()
-		epoch, ok, err := e.store.Claim(e.ctx, e.db, 0, owner, time.Hour)
-		e.must(err)
-		if ok != (want > 0) || epoch != want {
-			t.Errorf("%s claims: %d, %t, want %d", owner, epoch, ok, want)
-		}
-	}
-	extend := func(lease dialect.Lease, want bool) {
-		t.Helper()
-		ok, err := e.store.Extend(e.ctx, e.db, lease, 2*time.Hour)
-		e.must(err)
-		if ok != want {
-			t.Errorf("extending %v: %t, want %t", lease, ok, want)
-		}
-	}
+// TestLeaseLength checks when a lease ends, and that its owner can renew it after that.
+func TestLeaseLength(t *testing.T) {
+	e := fresh(t, 1)
 	// lasts checks that the lease ends ttl after some moment of set.
 	lasts := func(ttl time.Duration, set func()) {
 		t.Helper()
 		began := e.now()
 		set()
-		until := time.UnixMicro(number(t, e.one(`SELECT lease_until FROM {lane} WHERE lane = 0`)))
+		until := time.UnixMicro(number(t, e.one(`SELECT lease_until FROM {lane}`)))
 		e.aged(until.Sub(began), ttl, began, "the lease")
 	}
-	lasts(time.Hour, func() { claim("a", 1) })
-	claim("b", 0)
-	claim("a", 2) // its own, as after an unknown outcome
-	a1, a2 := dialect.Lease{Owner: "a", Epoch: 1}, dialect.Lease{Owner: "a", Epoch: 2}
-	extend(a1, false)
-	lasts(2*time.Hour, func() { extend(a2, true) })
-	extend(dialect.Lease{Owner: "b", Epoch: 2}, false)
-	extend(dialect.Lease{Lane: 1, Owner: "a", Epoch: 2}, false)
-	e.must(e.store.Release(e.ctx, e.db, a1)) // lost: no error, no effect
-	claim("b", 0)
-	e.must(e.store.Release(e.ctx, e.db, a2))
-	extend(a2, false)
-	claim("b", 3)
+	var lease dialect.Lease
+	lasts(time.Hour, func() { lease = e.claim(0) })
 	e.expire(0)
-	extend(dialect.Lease{Owner: "b", Epoch: 3}, true) // nobody has taken it
-	claim("a", 0)
-	e.expire(0)
-	claim("a", 4)
-	extend(dialect.Lease{Owner: "b", Epoch: 3}, false)
-	if epoch, ok, err := e.store.Claim(e.ctx, e.db, 2, "a", time.Minute); ok || err != nil || epoch != 0 {
-		t.Errorf("a lane that does not exist: %d, %t, %v", epoch, ok, err)
+	lasts(2*time.Hour, func() { e.equal(fmt.Sprint(e.store.Extend(e.ctx, e.db, lease, 2*time.Hour)), "true <nil>", "renewal") })
+	for _, lane := range []int{0, 1} { // one is leased, and one does not exist
+		e.equal(fmt.Sprint(e.store.Claim(e.ctx, e.db, lane, "another", time.Hour)), "0 false <nil>", fmt.Sprint("claim of lane ", lane))
 	}
 }
 
@@ -181,7 +117,7 @@ func TestClaimRaced(t *testing.T) {
 	}
 	wg.Wait()
 	if epoch := e.one(`SELECT epoch FROM {lane}`); epoch != fmt.Sprint(len(owners)) {
-		t.Errorf("epoch is %s after %d claims", epoch, len(owners))
+		t.Errorf("epoch is %s, want one for each of %d claims", epoch, len(owners))
 	}
 }
 
@@ -197,7 +133,6 @@ func TestLooksTakeNoLock(t *testing.T) {
 	e.must(e.store.Insert(e.ctx, writer, e.messages("k")))
 
 	impatient := openDSN(t, e.path+"?_txlock=immediate") // never waits
-	all := dialect.Filter{All: true}
 	for name, look := range map[string]func(ctx context.Context) error{
 		"Migrate": func(ctx context.Context) error { _, err := e.store.Migrate(ctx, impatient); return err },
 		"Inspect": func(ctx context.Context) error { _, err := e.store.Inspect(ctx, impatient); return err },
@@ -206,7 +141,7 @@ func TestLooksTakeNoLock(t *testing.T) {
 		"Surface": func(ctx context.Context) error {
 			moved, ok, err := e.store.Surface(ctx, impatient, lease, 10)
 			if err == nil && (moved != 0 || !ok) {
-				err = fmt.Errorf("%d, %t", moved, ok)
+				err = fmt.Errorf("got %d, %t, want 0, true", moved, ok)
 			}
 			return err
 		},
@@ -230,6 +165,51 @@ func TestLooksTakeNoLock(t *testing.T) {
 	} {
 		if err := look(e.ctx); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestStaleLeaseChangesNothing adds two leases that no relay ever had to those of the store suite.
+func TestStaleLeaseChangesNothing(t *testing.T) {
+	f := fresh(t, storetest.Lanes).fixture()
+	held := f.PrepareWrites()
+	before := f.State()
+	for _, lease := range []dialect.Lease{{Lane: 1}, {Lane: storetest.Lanes, Owner: held.Owner, Epoch: held.Epoch}} {
+		for name, write := range f.Writes(lease) {
+			f.Is(fmt.Sprint(name, " under ", lease), fmt.Sprint(write()), "false <nil>")
+		}
+	}
+	f.Is("state", f.State(), before)
+}
+
+// TestFenceWaitsForTheThief settles while the thief's claim is not yet committed.
+func TestFenceWaitsForTheThief(t *testing.T) {
+	e := fresh(t, 1)
+	e.insert(e.messages("a")...)
+	lease := e.claim(0)
+	for _, commits := range []bool{false, true} {
+		thief, err := e.db.BeginTx(e.ctx, nil)
+		e.must(err)
+		e.must2(thief.ExecContext(e.ctx, e.text(`UPDATE {lane} SET owner = 'thief', epoch = epoch + 1`)))
+		db, a := e.asks("600000")
+		settled := make(chan outcome, 1)
+		go func() {
+			ok, err := e.store.Settle(e.ctx, db, lease, time.Minute, dialect.Settlement{Published: e.at(1)})
+			settled <- outcome{ok, err}
+		}()
+		await.True(e, "attempts to lock the file", func() bool { return a.asked.Load() >= 2 || len(settled) > 0 })
+		end, want := thief.Rollback, true
+		if commits {
+			end, want = thief.Commit, false
+		}
+		select {
+		case r := <-settled:
+			t.Fatalf("Settle returned %v, want it to wait", r)
+		default:
+		}
+		e.must(end())
+		if r := <-settled; r.err != nil || r.ok != want {
+			t.Errorf("the thief committed: %t; Settle returned %t, %v, want %t", commits, r.ok, r.err, want)
 		}
 	}
 }

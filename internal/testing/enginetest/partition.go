@@ -1,0 +1,103 @@
+package enginetest
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/conformance"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+)
+
+// RunPartitioned runs the matching scenarios on a partitioned done table. None may fail, and at
+// least the given number must pass.
+func RunPartitioned(t *testing.T, target conformance.Target, match string, atLeast int) {
+	t.Helper()
+	target.Dialect, target.Short = partitioned{target.Dialect}, true
+	report, err := conformance.Check(t.Context(), target, conformance.Options{Match: regexp.MustCompile("^(" + match + ")$")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range report.Failed() {
+		t.Error(r)
+	}
+	if n := report.Counts()[conformance.Passed]; n < atLeast {
+		t.Errorf("%d scenarios passed, want at least %d", n, atLeast)
+	}
+}
+
+// partitioned is a dialect whose Migrate also partitions done.
+type partitioned struct{ dialect.Dialect }
+
+// Bind implements [dialect.Dialect].
+func (d partitioned) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	if err != nil {
+		return nil, err
+	}
+	return partitionedStore{s, s.(dialect.Sweeper), s.(dialect.Partitioner)}, nil
+}
+
+type partitionedStore struct {
+	dialect.Store
+	dialect.Sweeper
+	dialect.Partitioner
+}
+
+// Migrate implements [dialect.Schema].
+func (s partitionedStore) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
+	applied, err := s.Store.Migrate(ctx, db)
+	if err == nil {
+		_, err = s.PartitionDone(ctx, db)
+	}
+	if err == nil {
+		_, err = s.KeepPartitions(ctx, db, time.Hour)
+	}
+	return applied, err
+}
+
+// Keep maintains the partitions through db, and checks what it reports.
+func Keep(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB, olderThan time.Duration, want dialect.Partitions) {
+	f.Helper()
+	kept, err := p.KeepPartitions(f.Context(), db, olderThan)
+	f.OK(err)
+	f.Is("result of KeepPartitions", kept, want)
+}
+
+// KeepAtOnce maintains the partitions in four sessions at once.
+func KeepAtOnce(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB, olderThan time.Duration) {
+	f.Helper()
+	var all []<-chan error
+	for range 4 {
+		all = append(all, storetest.Go(func() error { _, err := p.KeepPartitions(f.Context(), db, olderThan); return err }))
+	}
+	for _, done := range all {
+		f.OK(<-done)
+	}
+}
+
+// KeepBehindReader checks that a reader of the done table delays the upkeep of partitions, and an
+// insert that queues behind it, only up to the lock timeout. The query waiting counts the
+// sessions that wait for the table.
+func KeepBehindReader(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB, waiting string, insert func()) {
+	f.Helper()
+	reader := f.Snapshot("{done}")
+	// The upkeep may give up before it is seen waiting, so repeat it until it is.
+	f.Await("an insert behind an upkeep that waits", func() (queued bool) {
+		ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
+		defer cancel()
+		done := storetest.Go(func() error { _, err := p.KeepPartitions(ctx, db, time.Hour); return err })
+		f.Await("the upkeep to wait", func() bool {
+			queued = f.Count(waiting) > 0
+			return queued || len(done) > 0
+		})
+		insert() // returns while the reader is still there
+		err := <-done
+		f.Is(fmt.Sprint("class of ", err), f.Engine.Dialect.Classify(err), dialect.Conflict)
+		return queued
+	})
+	f.OK(reader.Rollback())
+}
