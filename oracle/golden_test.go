@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -163,15 +164,15 @@ func TestNamesAreFolded(t *testing.T) {
 		if !strings.HasPrefix(want[0], strings.ToUpper(want[0])) {
 			quoted = strings.TrimSuffix(want[0], `"`) + `_lane"`
 		}
-		if text := oracle.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" WHERE") {
+		if text := peek.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" WHERE") {
 			t.Errorf("%s: %s, want %s", prefix, text, want[0])
 		}
-		if text := oracle.Statement(store, "claim"); !strings.Contains(text, "FROM "+quoted+" l") {
+		if text := peek.Statement(store, "claim"); !strings.Contains(text, "FROM "+quoted+" l") {
 			t.Errorf("%s: %s, want %s", prefix, text, quoted)
 		}
 	}
 	store := bound(t, dialect.Tables{Schema: "app", Prefix: "outbox", Lanes: 1})
-	if text := oracle.Statement(store, "claim"); !strings.Contains(text, `FROM "APP"."OUTBOX_LANE" l`) {
+	if text := peek.Statement(store, "claim"); !strings.Contains(text, `FROM "APP"."OUTBOX_LANE" l`) {
 		t.Errorf("got %s, want the schema in upper case", text)
 	}
 }

@@ -1,35 +1,25 @@
 package postgres
 
 import (
-	"database/sql"
 	"fmt"
 	"reflect"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
 )
 
 // Rendered returns every statement of a store, for the golden files.
 func Rendered(s dialect.Store) string {
-	store := s.(*store)
-	var b strings.Builder
-	write := func(name, text string) {
-		fmt.Fprintf(&b, "-- %s --\n%s\n\n", name, strings.TrimSpace(text))
-	}
-	for _, step := range store.Steps() {
-		write(fmt.Sprintf("step %d: %s", step.Version, step.Name), step.SQL)
-	}
-	// The statements with a filter, with all its conditions.
-	all := dialect.Filter{
-		IDs: make([][16]byte, 1), Key: sql.Null[string]{Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead}, Outcome: dialect.Published,
-	}
+	store, l := s.(*store), peek.List(s)
+	all := peek.EveryCondition(1)
 	parked, done := store.filters().Parked(all), store.filters().Done(all)
 	v, plain := reflect.ValueOf(store.sql), reflect.ValueOf(render(dialect.Tables{Prefix: "outbox", Lanes: 1}))
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
 		if v.Field(i).Kind() == reflect.String {
-			write(name, v.Field(i).String())
+			l.Add(name, v.Field(i).String())
 			continue
 		}
 		q := sqlstore.Filtered{Head: v.Field(i).Field(0).String(), Tail: v.Field(i).Field(1).String()}
@@ -39,18 +29,15 @@ func Rendered(s dialect.Store) string {
 			own++
 		}
 		if name == "replay" || name == "replayable" {
-			write(name, q.Numbered(done, "$", own))
+			l.Add(name, q.Numbered(done, "$", own))
 		} else {
-			write(name, q.Numbered(parked, "$", own))
+			l.Add(name, q.Numbered(parked, "$", own))
 		}
 	}
-	return b.String()
+	return l.String()
 }
 
-// SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = sqlstore.SurfacedTwice
-
-// Channel is the channel on which relays of the tables are woken.
+// Channel returns the channel on which relays of the tables listen.
 var Channel = channel
 
 // Portable prepares arguments for any driver.

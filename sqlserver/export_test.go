@@ -1,43 +1,32 @@
 package sqlserver
 
 import (
-	"database/sql"
-	"fmt"
 	"reflect"
-	"strings"
 
 	"github.com/microsoft/go-mssqldb/msdsn"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/testing/peek"
 )
 
 // Rendered returns every statement of a store, for the golden files.
 func Rendered(s dialect.Store) string {
-	store := s.(*store)
-	var b strings.Builder
-	write := func(name, text string) {
-		fmt.Fprintf(&b, "-- %s --\n%s\n\n", name, strings.TrimSpace(text))
-	}
-	for _, step := range store.Steps() {
-		write(fmt.Sprintf("step %d: %s", step.Version, step.Name), step.SQL)
-	}
-	write("grants", store.Grants())
+	store, l := s.(*store), peek.List(s)
+	l.Add("grants", store.Grants())
 	for name, text := range Statements(s) {
-		write(name, text)
+		l.Add(name, text)
 	}
-	return b.String()
+	return l.String()
 }
 
-// Statements yields every statement of a store but the schema's, in order, those with
-// a filter with all its conditions.
+// Statements yields every statement except the schema's, in order. Filters have all their conditions.
 func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 	store := s.(*store)
-	all := dialect.Filter{
-		IDs: make([][16]byte, 1), Key: sql.Null[string]{Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead, dialect.Retry}, Outcome: dialect.Published,
-	}
+	all := peek.EveryCondition(1)
+	all.States = append(all.States, dialect.Retry)
 	parked, done := store.filters().Parked(all), store.filters().Done(all)
-	// How many parameters stand before the filter's.
+	// own is the number of parameters before the filter's.
 	own := map[string]int{"parked": 2, "chooseRequeue": 2, "chooseDiscard": 2, "chooseReplay": 5}
 	v := reflect.ValueOf(store.sql)
 	return func(yield func(name, text string) bool) {
@@ -60,13 +49,10 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 	}
 }
 
-// SurfacedTwice is the reason of a message that surfaced twice.
-const SurfacedTwice = sqlstore.SurfacedTwice
-
 // StatementsOf returns the statements of a version of the schema.
 func StatementsOf(s dialect.Store, version int) []string { return s.(*store).statementsOf(version) }
 
-// Problems says what is wrong with a server and database of these properties.
+// Problems returns what is wrong with a server and database of these properties.
 func Problems(version string, edition, compatibility, delayed int, updateability string) []string {
 	v := server{version, edition, compatibility, delayed, updateability}
 	return v.problems()
@@ -78,7 +64,7 @@ func Parse(dsn string) (msdsn.Config, error) { return parse(dsn) }
 // Adopt applies the settings of other clients.
 var Adopt = adopt
 
-// Micros is a duration as statements take it.
+// Micros converts a duration to a statement's argument.
 var Micros = sqlstore.Micros
 
 // Write runs a function in one of the store's transactions.

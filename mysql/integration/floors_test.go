@@ -75,8 +75,7 @@ func TestHorizon(t *testing.T) {
 		f.Is("seq of the insert that waited", f.Seq("twin"), before)
 
 		// An uncommitted delete may roll back.
-		deleting := f.Begin()
-		f.ExecIn(deleting, `DELETE FROM {ready}`)
+		deleting := f.Lock(`DELETE FROM {ready}`)
 		oldest("with a deletion", 0, first)
 		f.OK(deleting.Rollback())
 		f.Exec(`DELETE FROM {ready}`)

@@ -81,9 +81,9 @@ func TestReadOnlyServer(t *testing.T) {
 			g, f := g.in(t), f.in(t)
 			f.set("read_only", "1")
 			err := g.TryInsert(storetest.Message("x", ""))
-			f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.ReadOnly)
+			f.HasClass(err, dialect.ReadOnly)
 			_, _, err = g.Store.Claim(t.Context(), g.DB, 1, "me", 1)
-			f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.ReadOnly)
+			f.HasClass(err, dialect.ReadOnly)
 			reads := g.reads(g.DB)
 			reads["Due"] = func() ([]dialect.Row, error) { return g.Store.Due(t.Context(), g.DB, 1, dialect.Limit{Rows: 10}) }
 			for name, read := range reads {
@@ -189,7 +189,7 @@ func TestSnapshotTooOld(t *testing.T) {
 		if err == nil {
 			t.Skip("this server allows the update")
 		}
-		f.Is(fmt.Sprint("class of ", err), mysql.New().Classify(err), dialect.Conflict)
+		f.HasClass(err, dialect.Conflict)
 	})
 }
 

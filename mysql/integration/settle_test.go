@@ -80,8 +80,7 @@ func TestSettleRange(t *testing.T) {
 			b.left("[late]", 200)
 		},
 		"OpenProducerInside": func(b batch) {
-			tx := b.Begin()
-			b.ExecIn(tx, fillGap, b.gap)
+			tx := b.Lock(fillGap, b.gap)
 			b.Is("transactions", b.settle(), 2)
 			b.OK(tx.Commit())
 			b.left("[late]", 200)
@@ -91,7 +90,7 @@ func TestSettleRange(t *testing.T) {
 			b.Exec(`UPDATE {ready} SET ready_at = UTC_TIMESTAMP(6) + INTERVAL 1 HOUR`)
 			b.Bind()
 			b.Ready(1, 0, dialect.Limit{Rows: 1000})
-			b.ExecIn(b.Begin(), fillGap, b.gap)
+			b.Lock(fillGap, b.gap)
 			b.Is("transactions", b.settle(), 1)
 			b.left("[]", 200)
 		},
@@ -115,8 +114,7 @@ func TestSettleRange(t *testing.T) {
 		"InsertAfterLock": func(b batch) {
 			b.Exec(`CREATE TRIGGER {schema}.pause BEFORE INSERT ON {done} FOR EACH ROW SET @n = (SELECT version FROM {meta} WHERE one = 1 FOR UPDATE)`)
 			defer b.Exec(`DROP TRIGGER {schema}.pause`)
-			gate := b.Begin()
-			b.ExecIn(gate, `SELECT version FROM {meta} FOR UPDATE`)
+			gate := b.Lock(`SELECT version FROM {meta} FOR UPDATE`)
 			done := storetest.Go(func() error { return b.archive(b.Context()) })
 			b.blocked(1)
 			b.Exec(fillGap, b.gap)

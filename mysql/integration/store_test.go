@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -32,7 +33,7 @@ var engine = &storetest.Engine{
 	KeepHints:    trustHints,
 	PollEvery:    120 * time.Millisecond, // InnoDB refreshes innodb_trx only after 100 ms without a read
 	KeepsRenewal: true,
-	TwinReason:   enginetest.TwinReason,
+	TwinReason:   sqlstore.SurfacedTwice,
 }
 
 func TestStore(t *testing.T) {

@@ -73,7 +73,7 @@ func TestSerializableInserts(t *testing.T) {
 		}
 		err := f.TryInsert(messages...)
 		f.Says(err, "ORA-08177")
-		f.Is("class", oracle.New().Classify(err), dialect.Conflict)
+		f.HasClass(err, dialect.Conflict)
 		f.Insert(messages...)
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
@@ -34,7 +34,7 @@ var engine = &storetest.Engine{
 	},
 	AwaitWaiter:  func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
 	ReadsBlocked: true,
-	TwinReason:   enginetest.TwinReason,
+	TwinReason:   sqlstore.SurfacedTwice,
 }
 
 func TestStore(t *testing.T) {

@@ -82,5 +82,5 @@ func TestMigrateOnStandby(t *testing.T) {
 	f.Bind()
 	_, err := f.Store.Migrate(t.Context(), f.Open(pgcluster.Standby(t)))
 	f.Says(err, `role "postgres"`, "standby", "primary")
-	f.Is("class", postgres.New().Classify(err), dialect.ReadOnly)
+	f.HasClass(err, dialect.ReadOnly)
 }

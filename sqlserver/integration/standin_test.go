@@ -18,7 +18,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/sqlserver"
 )
 
 // startStandIn starts the stand-in on the first PostgreSQL server named, if there is one.
@@ -143,7 +142,7 @@ func TestMigrateOnSecondary(t *testing.T) {
 	f := unmigrated(t, standIn(t))
 	_, err := f.Store.Migrate(t.Context(), f.Open(with(f.DSN, "ApplicationIntent", "ReadOnly")))
 	f.Says(err, "migrate on the primary")
-	f.Is("class", sqlserver.New().Classify(err), dialect.ReadOnly)
+	f.HasClass(err, dialect.ReadOnly)
 }
 
 func TestKeyStatements(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
-	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
@@ -30,7 +30,7 @@ var engine = &storetest.Engine{
 	},
 	Isolation:   sql.LevelReadCommitted,
 	AwaitWaiter: func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
-	TwinReason:  enginetest.TwinReason,
+	TwinReason:  sqlstore.SurfacedTwice,
 }
 
 func TestStore(t *testing.T) {

@@ -72,9 +72,6 @@ func Opener(e *storetest.Engine, dsn string) func(context.Context) (*sql.DB, err
 	return func(context.Context) (*sql.DB, error) { return e.Open(dsn) }
 }
 
-// TwinReason is why a scheduled message dies when its id is already ready.
-const TwinReason = "a message with this id is ready already"
-
 // Floors returns the same floor for all lanes of a fixture.
 func Floors(floor int64) dialect.Floors {
 	return dialect.Floors{Lanes: slices.Repeat([]int64{floor}, storetest.Lanes)}

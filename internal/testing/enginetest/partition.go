@@ -2,7 +2,6 @@ package enginetest
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"testing"
 	"time"
@@ -95,8 +94,7 @@ func KeepBehindReader(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB
 			return queued || len(done) > 0
 		})
 		insert() // returns while the reader is still there
-		err := <-done
-		f.Is(fmt.Sprint("class of ", err), f.Engine.Dialect.Classify(err), dialect.Conflict)
+		f.HasClass(<-done, dialect.Conflict)
 		return queued
 	})
 	f.OK(reader.Rollback())

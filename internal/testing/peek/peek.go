@@ -1,7 +1,10 @@
-// Package peek lets tests outside an engine's package reach the unexported parts of its store.
+// Package peek lets tests list a store's statements, and reach unexported fields from outside
+// their package.
 package peek
 
 import (
+	"database/sql"
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -26,4 +29,28 @@ func Statement(s dialect.Store, name string) string { return *Field[string](s, "
 // Step returns the statements of one step of the schema, counted from 1.
 func Step(s dialect.Store, version int) []string {
 	return sqlstore.Statements(s.Steps()[version-1].SQL, func(text string) string { return text })
+}
+
+// A Listing builds the text of a golden file.
+type Listing struct{ strings.Builder }
+
+// List returns a listing that begins with the steps of a store's schema.
+func List(s dialect.Store) *Listing {
+	l := new(Listing)
+	for _, step := range s.Steps() {
+		l.Add(fmt.Sprintf("step %d: %s", step.Version, step.Name), step.SQL)
+	}
+	return l
+}
+
+// Add adds a statement under its name.
+func (l *Listing) Add(name, text string) {
+	fmt.Fprintf(l, "-- %s --\n%s\n\n", name, strings.TrimSpace(text))
+}
+
+// EveryCondition returns a filter that has every condition, with the given number of ids.
+func EveryCondition(ids int) dialect.Filter {
+	return dialect.Filter{
+		IDs: make([][16]byte, ids), Key: sql.Null[string]{V: "k", Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead}, Outcome: dialect.Published,
+	}
 }

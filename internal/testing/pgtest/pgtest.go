@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -28,7 +29,7 @@ var Engine = &storetest.Engine{
 	AwaitWaiter:    func(f *storetest.Fixture, holder *sql.Tx) { AwaitBlocked(f, PID(f, holder), 1) },
 	RetriesTwin:    true,
 	DueEqualShares: true,
-	TwinReason:     enginetest.TwinReason,
+	TwinReason:     sqlstore.SurfacedTwice,
 }
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }

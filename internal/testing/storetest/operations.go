@@ -106,7 +106,7 @@ func (f *Fixture) CheckSurfaceGivesWay(parts ...string) {
 		lease, producer := f.Claim(1, "me"), f.Begin()
 		f.OK(f.Store.Insert(f.Context(), producer, []dialect.Message{twin}))
 		_, _, err := f.Store.Surface(f.Context(), f.DB, lease, 9)
-		f.Is(fmt.Sprint("class of ", err), f.Engine.Dialect.Classify(err), dialect.Conflict)
+		f.HasClass(err, dialect.Conflict)
 		f.Says(err, parts...)
 		f.Is("extended", fmt.Sprint(f.Store.Extend(f.Context(), f.DB, lease, time.Hour)), "true <nil>")
 		f.Is("parked", f.Parked(), "[due:scheduled]")

@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -21,10 +20,7 @@ func (f *Fixture) GoMigrate() <-chan error {
 }
 
 // ExecIn runs a statement in a transaction, a session or a pool.
-func (f *Fixture) ExecIn(db interface {
-	ExecContext(context.Context, string, ...any) (sql.Result, error)
-}, text string, args ...any,
-) {
+func (f *Fixture) ExecIn(db execer, text string, args ...any) {
 	f.Helper()
 	if _, err := db.ExecContext(f.Context(), f.SQL(text), f.args(args...)...); err != nil {
 		f.Fatalf("%s: %v", text, err)
