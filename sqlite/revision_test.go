@@ -8,9 +8,9 @@ import (
 )
 
 func BenchmarkRevise(b *testing.B) {
-	storetest.BenchmarkRevise(b, func(tb testing.TB) *storetest.Fixture {
-		tb.Helper()
-		f := newFixture(tb)
+	storetest.BenchmarkRevise(b, func(b *testing.B) *storetest.Fixture {
+		b.Helper()
+		f := newFixture(b)
 		f.DB = f.Plain
 		return f
 	})

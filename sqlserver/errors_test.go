@@ -50,7 +50,8 @@ func TestClassifyValues(t *testing.T) {
 		},
 		dialect.Transient: {
 			mssql.Error{Number: 40613, Message: "login error: Database is not currently available"},
-			mssql.RetryableError{}, driver.ErrBadConn,
+			mssql.RetryableError{},
+			driver.ErrBadConn,
 			fmt.Errorf("%w: %w", login.ErrUnavailable, syscall.ENOENT),
 			fmt.Errorf("unable to open tcp connection with host 'h:1433': %w", dial),
 		},

@@ -11,7 +11,10 @@ func BenchmarkRevise(b *testing.B) {
 	for _, engine := range []string{"mysql", "mariadb"} {
 		for _, server := range containers.Servers(b, engine) {
 			b.Run(engine+"="+server.Version, func(b *testing.B) {
-				storetest.BenchmarkRevise(b, func(tb testing.TB) *storetest.Fixture { return &unmigrated(tb, server.DSN).Fixture })
+				storetest.BenchmarkRevise(b, func(b *testing.B) *storetest.Fixture {
+					b.Helper()
+					return &unmigrated(b, server.DSN).Fixture
+				})
 			})
 		}
 	}

@@ -169,7 +169,10 @@ func TestReviseWaits(t *testing.T) {
 func BenchmarkRevise(b *testing.B) {
 	for _, server := range containers.Servers(b, "postgres") {
 		b.Run(server.Version, func(b *testing.B) {
-			storetest.BenchmarkRevise(b, func(tb testing.TB) *storetest.Fixture { return &unmigrated(tb, server.DSN).Fixture })
+			storetest.BenchmarkRevise(b, func(b *testing.B) *storetest.Fixture {
+				b.Helper()
+				return &unmigrated(b, server.DSN).Fixture
+			})
 		})
 	}
 }

@@ -180,7 +180,7 @@ type execer interface {
 // interrupt calls end while a statement on db waits for a lock, and returns the statement's error.
 func (f *Fixture) interrupt(ctx context.Context, db execer, end func()) error {
 	f.Helper()
-	holder := f.Lock(LockThing)
+	holder := f.Lock(LockThing) //nolint:contextcheck // the lock must outlast ctx
 	c := f.start(func() (bool, error) {
 		// Without an argument, pgx would let database/sql repeat the statement.
 		_, err := db.ExecContext(ctx, f.SQL(`UPDATE {thing} SET n = 6 WHERE id = {arg}`), 1)

@@ -68,10 +68,11 @@ func (u Users) As(t *testing.T, e *Engine, dsn string) As {
 		if err != nil {
 			return nil, err
 		}
-		user := "o_" + id // MySQL allows 32 characters
+		parts := []string{"o", id}
 		for _, role := range roles {
-			user += "_" + string(role[:3])
+			parts = append(parts, string(role[:3])) // MySQL allows 32 characters in all
 		}
+		user := strings.Join(parts, "_")
 		if !users[user] {
 			if err := run(ctx, user, u.Create...); err != nil {
 				return nil, err

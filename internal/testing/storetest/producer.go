@@ -48,7 +48,7 @@ func testDuplicates(f *Fixture) {
 
 // BenchmarkRevise commits one message per transaction over many keys: without a revision, with
 // the next one, and with a given one. Each key has had a revision before.
-func BenchmarkRevise(b *testing.B, unmigrated func(testing.TB) *Fixture) {
+func BenchmarkRevise(b *testing.B, unmigrated func(*testing.B) *Fixture) {
 	const keys = 1000
 	for _, how := range []string{"Plain", "Next", "Given"} {
 		b.Run(how, func(b *testing.B) {
