@@ -23,7 +23,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
-	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -173,7 +172,9 @@ func onEach(t *testing.T, test func(t *testing.T, e engine, dsn string)) {
 				test(t, e, "")
 				return
 			}
-			enginetest.EachServer(t, e.name, func(t *testing.T, server *containers.Server) { test(t, e, server.DSN) })
+			for _, server := range containers.Servers(t, e.name) {
+				t.Run(server.Version, func(t *testing.T) { test(t, e, server.DSN) })
+			}
 		})
 	}
 }
