@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 func TestTrial(t *testing.T) {
@@ -48,6 +49,9 @@ func TestSuite(t *testing.T) {
 	var mu sync.Mutex
 	var ran []string
 	run := func(name string) {
+		if name != "A/Alone" {
+			time.Sleep(20 * time.Millisecond) // lets A/Alone overtake, if it starts too early
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		ran = append(ran, name)

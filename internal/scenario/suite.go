@@ -21,7 +21,8 @@ type Suite[S any] struct {
 	Name func(S) string
 	// Parallel is how many scenarios run at a time. Default: 1.
 	Parallel int
-	// Alone reports whether a scenario must run by itself, after the others. It may be nil.
+	// Alone reports whether a scenario must run by itself. If scenarios run in parallel, it runs
+	// after the others. Alone may be nil.
 	Alone func(S) bool
 }
 
