@@ -398,8 +398,10 @@ func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string
 	case s.breach.overstays:
 		ttl += time.Minute
 	case s.breach.forgets:
+		// Only an expired lease counts. A live owner may release the lane before the claim.
+		const expired = `SELECT iif(lease_until <= unixepoch('subsec') * 1e6, owner, '') FROM {lane} WHERE lane = ?`
 		var before string
-		if err := db.QueryRowContext(ctx, s.sql(`SELECT owner FROM {lane} WHERE lane = ?`), lane).Scan(&before); err != nil {
+		if err := db.QueryRowContext(ctx, s.sql(expired), lane).Scan(&before); err != nil {
 			return 0, false, err
 		}
 		epoch, ok, err := s.Store.Claim(ctx, db, lane, owner, ttl)
