@@ -26,7 +26,7 @@ func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for more := true; more; more = backoff.Sleep(ctx, pollTime) {
-			expireOnce(t.ctx, box, owner) // not ctx: a canceled statement could take effect later
+			expireOnce(t.ctx, box, owner) //nolint:contextcheck // a statement that stop canceled could take effect later
 		}
 	})
 	stop = func() {

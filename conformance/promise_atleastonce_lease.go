@@ -20,7 +20,7 @@ var leaseCut = Scenario{
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				// The lost session may still lock the lane, so retry.
 				var err error
-				t.await("lane 0 to be claimed", func() bool { //nolint:contextcheck // ctx is the scenario's
+				t.await("lane 0 to be claimed", func() bool {
 					var ok bool
 					_, ok, err = box.Store().Claim(ctx, box.DB(), 0, holder, longTime)
 					return ok || err != nil
@@ -57,7 +57,7 @@ var leaseCut = Scenario{
 			do: func(ctx context.Context, box *outbox.Outbox) error {
 				// The lost session may still lock the rows, so retry.
 				var err error
-				t.await("the due messages to be ready", func() bool { //nolint:contextcheck // ctx is the scenario's
+				t.await("the due messages to be ready", func() bool {
 					var ok bool
 					_, ok, err = box.Store().Surface(ctx, box.DB(), lease, 10)
 					err = refused(ok, err)
