@@ -45,7 +45,7 @@ func List(s dialect.Store) *Listing {
 
 // Add adds a statement under its name.
 func (l *Listing) Add(name, text string) {
-	fmt.Fprintf(l, "-- %s --\n%s\n\n", name, strings.TrimSpace(text))
+	_, _ = fmt.Fprintf(l, "-- %s --\n%s\n\n", name, strings.TrimSpace(text))
 }
 
 // EveryCondition returns a filter that has every condition, with the given number of ids.
