@@ -131,7 +131,7 @@ func answer(w http.ResponseWriter, problem string) {
 // ones have options for them.
 func init() { //nolint:gochecknoinits // both are global, and must be set before any use
 	// Write dots in names as underscores.
-	model.NameValidationScheme = model.LegacyValidation //nolint:staticcheck // the old exporter reads it
+	model.NameValidationScheme = model.LegacyValidation
 	// The attributes are bounded, and a shop may have more outboxes than the default limit.
 	_ = os.Setenv("OTEL_GO_X_CARDINALITY_LIMIT", "0")
 }
