@@ -22,7 +22,7 @@ type Attribute struct {
 	Name, Value string
 }
 
-// noData marks a nil payload in binary mode, where it would look like an empty one.
+// noData is the attribute that marks a nil payload. In binary mode, nil and empty payloads both have an empty body.
 const noData = "nodata"
 
 // Attributes returns a message's attributes for binary mode, as strings. They are those in the

@@ -77,7 +77,7 @@ const DefaultSource = "/outbox"
 // timeFormat is RFC 3339 with the microseconds a database keeps.
 const timeFormat = "2006-01-02T15:04:05.999999Z07:00"
 
-// ours holds the attribute names that headers cannot use.
+// ours holds the reserved attribute names. A message header with such a name cannot become an attribute.
 var ours = map[string]bool{
 	"specversion": true, "id": true, "source": true, "type": true, "subject": true,
 	"time": true, "datacontenttype": true, "dataschema": true, "data": true,
@@ -102,10 +102,9 @@ func CheckSource(source string) error {
 
 func notURI(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune("\"<>\\^`{|}", r) }
 
-// Append appends the message to dst as one event without a line break, and
-// returns the result. It is always valid JSON on one line, whatever the
-// message holds: text that is not UTF-8 has its bad bytes replaced by U+FFFD,
-// except in the payload, which is then in data_base64.
+// Append appends the message to dst as one event, and returns the result. The event is always valid
+// JSON without a line break. Bytes that are not valid UTF-8 are replaced by U+FFFD, except in the
+// payload: such a payload goes unchanged into data_base64.
 func Append(dst []byte, source string, m *relay.Message) []byte {
 	dst = append(dst, Start...)
 	dst = appendText(dst, "id", m.ID.String())
@@ -213,7 +212,7 @@ func appendData(dst []byte, contentType string, payload []byte) []byte {
 			return append(dst, payload...)
 		}
 		line := bytes.NewBuffer(dst)
-		_ = json.Compact(line, payload) // it is valid
+		_ = json.Compact(line, payload) // cannot fail: the payload is valid JSON
 		return line.Bytes()
 	default:
 		dst = append(dst, `,"data_base64":"`...)
@@ -235,7 +234,7 @@ func isJSON(contentType string) bool {
 	return subtype == "json" || strings.HasSuffix(subtype, "+json")
 }
 
-// appendText appends a further member with a string value.
+// appendText appends a comma and a JSON object member with a string value.
 func appendText(dst []byte, name, value string) []byte {
 	dst = append(dst, ',', '"')
 	dst = append(dst, name...)

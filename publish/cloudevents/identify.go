@@ -24,7 +24,7 @@ func identify(attributes []Attribute) (uuid.UUID, error) {
 		}
 		return ""
 	}
-	// Plain SQL can insert a row with an empty type or the zero id, and a relay publishes it.
+	// A relay's own events may have an empty type or the zero id, because plain SQL can insert such rows.
 	ours := has("type") && has("lane") && has("sequence")
 	for _, name := range required {
 		if value(name) == "" && (name != "type" || !ours) {
@@ -43,7 +43,7 @@ func identify(attributes []Attribute) (uuid.UUID, error) {
 
 // messageID maps an event's id to a UUID. Inboxes store the result, so it must never change.
 func messageID(source, id string) uuid.UUID {
-	if uuid.Validate(id) == nil { // Parse alone would take any two characters for braces
+	if uuid.Validate(id) == nil { // uuid.Parse alone does not check the braces around a UUID
 		return uuid.MustParse(id)
 	}
 	return uuid.NewSHA1(uuid.NewSHA1(uuid.NameSpaceURL, []byte(source)), []byte(id))

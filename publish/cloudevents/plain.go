@@ -37,7 +37,7 @@ func IsStructured(contentType string) bool {
 	return hasPrefixFold(strings.TrimSpace(contentType), "application/cloudevents")
 }
 
-// isBindingHeader reports whether a protocol binding gives the name a meaning.
+// isBindingHeader reports whether a CloudEvents protocol binding reserves the header name.
 func isBindingHeader(name string) bool {
 	for _, prefix := range []string{"ce-", "ce_", "cloudEvents_", "cloudEvents:"} {
 		if hasPrefixFold(name, prefix) {

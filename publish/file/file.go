@@ -30,7 +30,7 @@ type Config struct {
 type Publisher struct {
 	path   string
 	source string
-	// turn lets one call at a time hold or await the file's lock.
+	// turn is a semaphore: only one call at a time may hold or wait for the file lock.
 	turn chan struct{}
 }
 
@@ -74,8 +74,8 @@ func (p *Publisher) publish(ctx context.Context, lines []byte) error {
 		err = f.Sync()
 	}
 	if err == nil && size == 0 {
-		// A new file's name must reach the disk too. The first writer syncs it, since the
-		// process that created the file may not have yet.
+		// Sync the folder, so that a new file's name survives a crash. The first writer does this, because
+		// the process that created the file may not have done so yet.
 		err = syncFolder(filepath.Dir(p.path))
 	}
 	if err != nil {
@@ -84,7 +84,7 @@ func (p *Publisher) publish(ctx context.Context, lines []byte) error {
 	return nil
 }
 
-// lock waits for the file and its lock until ctx ends.
+// lock opens the file and locks it. It waits for the lock until ctx ends.
 func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err error) {
 	select {
 	case p.turn <- struct{}{}:
@@ -115,7 +115,7 @@ func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err er
 		var same bool
 		switch {
 		case err != nil:
-		case ctx.Err() != nil: // the context ended as the lock came
+		case ctx.Err() != nil: // the context ended just as the lock was acquired
 			err = waited(ctx)
 		default:
 			same, err = p.isCurrent(f)
@@ -127,7 +127,7 @@ func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err er
 		case same:
 			return f, unlock, nil
 		}
-		_ = f.Close() // it was moved away while we waited
+		_ = f.Close() // the file was renamed or removed during the wait for the lock
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *Stream) Publish(ctx context.Context, messages []relay.Message) []error 
 	case <-ctx.Done():
 		return results(len(messages), fmt.Errorf("wait for the stream: %w", context.Cause(ctx)))
 	}
-	if ctx.Err() != nil { // the context ended as the turn came
+	if ctx.Err() != nil { // the context ended just as the semaphore was acquired
 		return results(len(messages), fmt.Errorf("wait for the stream: %w", context.Cause(ctx)))
 	}
 	_, err := s.w.Write(lines)

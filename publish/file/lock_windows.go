@@ -30,5 +30,5 @@ func lockFile(f *os.File) error {
 	return controlErr
 }
 
-// syncFolder does nothing: NTFS journals the names.
+// syncFolder does nothing, because NTFS journals changes to directories.
 func syncFolder(string) error { return nil }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// client is used by one call at a time.
+// client wraps a Kafka client. Only one Publish call uses it at a time.
 type client struct {
 	options       []kgo.Opt
 	transactional bool
@@ -65,14 +65,14 @@ var (
 )
 
 const (
-	// lookAfter is the interval at which a slow send checks that a broker is reachable.
+	// lookAfter is how often a send that is still waiting pings the brokers, to check that one is reachable.
 	lookAfter = 300 * time.Millisecond
-	// pingTimeout is the timeout of that check.
+	// pingTimeout is the timeout of that ping.
 	pingTimeout = 3 * time.Second
 )
 
-// send sends records, one batch per partition, and returns their outcomes. An error explains
-// why some may have none, and leaves the client unusable.
+// send sends records, one batch per partition, and returns their outcomes. If it returns an error,
+// some records may have no outcome and the client must not be used again.
 func (c *client) send(ctx context.Context, closed <-chan struct{}, records []*kgo.Record) ([]result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -81,9 +81,9 @@ func (c *client) send(ctx context.Context, closed <-chan struct{}, records []*kg
 	left := len(records)
 	all := make(chan struct{})
 
-	// The client sends only when flushed, but a late goroutine of the previous flush can split
-	// a batch in two. That is harmful only if the first half fails while the second is being
-	// built, which shows as a response in between.
+	// The client sends only when flushed, but a goroutine left from the previous flush can split a batch
+	// in two. That breaks the order only if the first half fails while the second is still being built.
+	// Counting the brokers' responses before and after the loop detects that case.
 	before := c.reads.n.Load()
 	for i, r := range records {
 		c.kafka.Produce(ctx, r, func(_ *kgo.Record, err error) {
@@ -105,7 +105,7 @@ func (c *client) send(ctx context.Context, closed <-chan struct{}, records []*kg
 	}(c.kafka)
 	err := c.wait(ctx, closed, all)
 	if err == nil {
-		<-flushed // nothing is left to block it
+		<-flushed // all records are done, so Flush returns at once
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -135,7 +135,7 @@ func (c *client) wait(ctx context.Context, closed, all <-chan struct{}) error {
 	}
 }
 
-// ping tries twice, because an old connection may have been closed.
+// ping checks that a broker is reachable. It tries twice, because the first try may use a closed connection.
 func ping(ctx context.Context, k *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

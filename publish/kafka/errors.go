@@ -13,8 +13,7 @@ import (
 
 const loginRemedy = "check the SASL mechanism and the credentials"
 
-// explain returns what an error means for the message. The caller decides how long to wait
-// for a missing topic.
+// explain classifies a Kafka error for the relay. The caller decides how long to wait for a missing topic.
 func (c *call) explain(ctx context.Context, err error, m *relay.Message, topic string) error {
 	failed := fmt.Errorf("kafka publisher: topic %q: %w", m.Topic, err)
 	if topic != m.Topic {
@@ -63,8 +62,8 @@ func isRefusal(err error) bool {
 
 func isMissing(err error) bool { return is(err, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID) }
 
-// isStalled reports whether a partition takes no records for now. Other partitions of its
-// topic may still work, and that must not cost the message an attempt.
+// isStalled reports whether a partition is temporarily refusing records. Such an error must not cost
+// the message an attempt, even though other partitions of the topic may still work.
 func isStalled(err error) bool {
 	return is(err, kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend, kerr.LeaderNotAvailable,
 		kerr.NotLeaderForPartition, kerr.KafkaStorageError, kerr.ThrottlingQuotaExceeded)
@@ -74,8 +73,8 @@ func isLogin(err error) bool {
 	return is(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState)
 }
 
-// isFenced reports whether the broker takes nothing more from a producer, because another
-// has its transactional id or its transaction took too long.
+// isFenced reports whether the broker has fenced the producer. That happens when another producer
+// takes its transactional id, or when its transaction times out.
 func isFenced(err error) bool {
 	return is(err, kerr.InvalidProducerEpoch, kerr.ProducerFenced, kerr.InvalidTxnState)
 }

@@ -1,6 +1,6 @@
 // Package kafka publishes to Apache Kafka and compatible brokers such as Redpanda. A message is
 // accepted only when all in-sync replicas of its partition have it. Set the topic's
-// min.insync.replicas to 2 or more, or that may be just the leader.
+// min.insync.replicas to 2 or more; otherwise the leader may be the only such replica.
 //
 // # What a consumer gets
 //
@@ -23,23 +23,22 @@
 //
 // # Order
 //
-// The publisher implements [relay.Orderer], so the relay hands it whole runs of a key. It sends
-// one batch per partition, which a broker accepts or refuses as a whole, and sends the next
-// only after that is accepted. If one record causes a refusal, the publisher bisects the batch
-// to find it and sends no later message of its key. An unknown outcome or an ended context
-// stops the call and resets the connection.
+// The publisher implements [relay.Orderer], so one call may hold several messages of a key. It sends one
+// batch per partition, which a broker accepts or refuses as a whole, and sends the next only after that is
+// accepted. If one record causes a refusal, the publisher bisects the batch to find it and sends no later
+// message of its key. An unknown outcome or an ended context stops the call and resets the connection.
 //
-// Each call has one of Config.Clients clients to itself, with its own connections and producer
-// id, so calls do not disturb each other's batches.
+// Each call has exclusive use of one client, with its own connections and producer id, so calls do
+// not disturb each other's batches. Config.Clients sets the number of clients.
 //
 // Consumers get a key's records in order within a partition. Adding partitions to a topic moves
 // keys, and there is no order between a key's old and new partition.
 //
 // # Duplicates
 //
-// The producer is idempotent, so the client's own retries cause no duplicates. The relay's
-// retries after an unknown outcome do; the consumer's inbox removes them by id. Transactions do
-// not prevent them, since a relay may die after the commit.
+// The producer is idempotent, so the client's own retries cause no duplicates. The relay's retries
+// after an unknown outcome can cause duplicates, which the consumer's inbox removes by id.
+// Transactions do not prevent them, since a relay may die after the commit.
 //
 // # Transactions
 //
@@ -54,11 +53,10 @@
 // they see aborted records. If a relay dies or times out, its open transaction is aborted by
 // the lane's next publish, or by the broker after 30 s. Consumers wait until then.
 //
-// The broker knows nothing of leases: the latest producer wins. A relay that stalls before its
-// first call under a lease, and wakes after the next owner's first call, takes the producer
-// from that owner. The owner's call is then Unavailable, and its next call takes the producer
-// back. So a stale relay is fenced once the owner has published; until then only the lease
-// stops it.
+// The broker knows nothing of leases: it accepts the producer that started last. Suppose a relay
+// stalls before its first call under a lease, and resumes after the lane's next owner has published.
+// The stale relay then fences the owner. The owner's call fails as Unavailable, and its next call
+// fences the stale relay. Until the owner has published, only the lease stops a stale relay.
 //
 // The user needs Write and Describe permissions on the transactional ids. Transactions are
 // tested with kfake, which speaks Kafka's protocol, but not with a real broker.
@@ -101,9 +99,9 @@ type Config struct {
 	// larger message fails permanently. Set it to the topics' max.message.bytes. Default: 1
 	// MiB.
 	MaxBytes int
-	// Clients limits concurrent Publish calls; further calls wait. With TransactionalID, each
-	// lane has its own client for one call at a time, and Clients limits the idle ones. A value
-	// below the number of lanes then causes reconnects. Default: 8, or 64 with TransactionalID.
+	// Clients limits concurrent Publish calls; further calls wait. With TransactionalID, each lane has
+	// its own client, which serves one call at a time, and Clients limits the number of idle clients. A
+	// value below the number of lanes then causes reconnects. Default: 8, or 64 with TransactionalID.
 	Clients int
 	// TransactionalID enables transactions, so that brokers fence a relay that has lost its
 	// lease. A lane's transactional id is this value, a dash and the lane number. All relays of
@@ -118,7 +116,7 @@ const (
 	defaultLanes    = 64
 	// transactionTimeout is the broker's timeout for a transaction.
 	transactionTimeout = 30 * time.Second
-	// minBytes fits any message that has no payload or headers.
+	// minBytes is the lowest valid Config.MaxBytes. Any message without payload and headers fits in it.
 	minBytes = 16 << 10
 	maxBytes = 64 << 20 // below the client's request size limit
 )
@@ -188,7 +186,7 @@ func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error)
 		kgo.SeedBrokers(seeds...),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.ManualFlushing(),
-		kgo.MaxBufferedRecords(1<<30),                  // the size of a call bounds this
+		kgo.MaxBufferedRecords(1<<30),                  // in effect no limit: a call's size bounds the buffer
 		kgo.ProducerBatchMaxBytes(int32(cfg.MaxBytes)), //nolint:gosec // at most maxBytes
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(hasher)),
 		kgo.RecordRetries(8),

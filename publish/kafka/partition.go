@@ -14,12 +14,12 @@ type Partitioner string
 const (
 	// Murmur2 is the default of the Java client.
 	Murmur2 Partitioner = "murmur2"
-	// CRC32 is the default of librdkafka and the clients built on it. Unlike there, the
-	// empty key stays in one partition, so that it keeps its order.
+	// CRC32 is the default of librdkafka and the clients built on it. Unlike librdkafka, it always sends
+	// the empty key to the same partition, to keep that key in order.
 	CRC32 Partitioner = "crc32"
 )
 
-// hasher returns nil for the client's default.
+// hasher returns the partitioner's hash function, or nil if the client's default applies.
 func (p Partitioner) hasher() (kgo.PartitionerHasher, error) {
 	switch p {
 	case "", Murmur2:

@@ -26,7 +26,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		return relay.Broker{}, fmt.Errorf("kafka publisher: %w", err)
 	}
 	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // nil asks for all
+	request.Topics = []kmsg.MetadataRequestTopic{} // a nil list would request all topics
 	cluster, err := request.RequestWith(ctx, k)
 	if err == nil && len(cluster.Brokers) == 0 {
 		err = errNoBroker
@@ -48,7 +48,8 @@ var risks = []struct{ name, value, warning string }{
 	{"unclean.leader.election.enable", "true", "a replica that lacks accepted messages may become leader: set it to false on the brokers or on each topic"},
 }
 
-// riskyDefaults returns nothing if the broker does not show its configuration.
+// riskyDefaults returns a warning for each broker default that can lose messages. It returns none if
+// it cannot read the broker's configuration.
 func riskyDefaults(ctx context.Context, k *kgo.Client, broker int32) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

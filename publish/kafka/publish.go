@@ -41,11 +41,11 @@ type call struct {
 	p        *Publisher
 	messages []relay.Message
 	states   []state
-	// limits holds the reduced wave size of each topic that had a batch refused.
+	// limits caps the messages per wave for each topic in which the broker has refused a batch.
 	limits map[string]int
 	// topics holds the errors of the topics that the call has given up on.
 	topics map[string]error
-	// apart restricts each wave to one topic, to find which one failed a transaction.
+	// apart restricts each wave to one topic, to find out which topic made a transaction fail.
 	apart bool
 }
 
@@ -64,7 +64,7 @@ type key struct {
 
 var errFollows = errors.New("kafka publisher: not sent, because an earlier message of its key was not accepted")
 
-// run sends wave after wave until every message is done.
+// run sends the messages in waves until all are done. A wave is a group of messages that are sent together.
 func (c *call) run(ctx context.Context, k *client) {
 	for {
 		wave := c.next(k)
@@ -113,8 +113,8 @@ func (c *call) run(ctx context.Context, k *client) {
 	}
 }
 
-// next chooses the next wave, in order. It takes at most one batch per topic and one topic per
-// key, and skips keys that have failed.
+// next returns the indexes of the next wave's messages, in order. A wave has at most one batch per
+// topic, and a key's messages in it all have the same topic. Keys that have failed are skipped.
 func (c *call) next(k *client) []int {
 	type room struct{ messages, bytes int }
 	rooms := make(map[string]*room)
@@ -147,7 +147,7 @@ func (c *call) next(k *client) []int {
 			case c.apart && len(rooms) > 0:
 				r.messages = 0
 			case !k.transactional && (!k.known[topic] || k.kafka == nil):
-				r.messages = 1 // the partitions are not known yet
+				r.messages = 1 // the client does not know the topic's partitions yet
 			}
 			if limit, ok := c.limits[topic]; ok {
 				r.messages = min(r.messages, limit)
@@ -216,14 +216,14 @@ func (c *call) settle(ctx context.Context, k *client, wave []int, records []*kgo
 		switch limit, ok := c.limits[topic]; {
 		case refused[topic]:
 			c.limits[topic] = max(1, n/2)
-		case ok && accepted[topic]: // excludes records aborted because of another topic
+		case ok && accepted[topic]: // not if another topic's failure aborted the records
 			c.limits[topic] = 2 * limit
 		}
 	}
 }
 
-// blamesSeveral reports whether a transaction failed for several topics, though only one may
-// be at fault.
+// blamesSeveral reports whether a failed transaction returned errors for several topics. Only one of
+// those topics may be at fault.
 func (c *call) blamesSeveral(ctx context.Context, wave []int, records []*kgo.Record, results []result) bool {
 	blamed := make(map[string]bool)
 	for n, i := range wave {

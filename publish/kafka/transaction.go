@@ -27,7 +27,7 @@ type laneClient struct {
 	client
 	turn  chan struct{} // held by the current call
 	epoch int64         // the lease epoch of the last call
-	// calls counts the active and waiting calls. used is when the last one ended.
+	// calls counts the active and waiting calls. used is the value of lanes.uses when the last call ended.
 	calls int
 	used  int64
 }
@@ -43,7 +43,7 @@ func (p *Publisher) transactionalID(lane int) string {
 
 var errLanes = errors.New("kafka publisher: a call with TransactionalID has messages of several lanes or leases: use a separate call for each")
 
-// errTransaction counts as an outage, unless it comes with a broker's error.
+// errTransaction is treated as a broker outage, unless an error from the broker is wrapped with it.
 var errTransaction = errors.New("the transaction cannot be begun or committed")
 
 // acquire returns the client for a call and a function that releases it.
@@ -136,9 +136,8 @@ func (l *lanes) close() {
 	}
 }
 
-// transact sends records in one transaction. If it fails, none is committed, and records that
-// are not at fault stay unfinished. The client is then dropped, and its successor aborts the
-// transaction when it starts.
+// transact sends records in one transaction. If it fails, none is committed, and records that are not at fault
+// stay unfinished. The client is then dropped, and the lane's next client aborts the transaction when it starts.
 func (c *client) transact(ctx context.Context, closed <-chan struct{}, records []*kgo.Record) (results []result, why error) {
 	defer func() {
 		for i := range results {
@@ -159,7 +158,7 @@ func (c *client) transact(ctx context.Context, closed <-chan struct{}, records [
 		return results
 	}
 	err, why := c.do(ctx, closed, func(ctx context.Context, k *kgo.Client) error {
-		if _, _, err := k.ProducerID(ctx); err != nil { // loaded here, where it can be interrupted
+		if _, _, err := k.ProducerID(ctx); err != nil { // load the id here, where the wait can be canceled
 			return err
 		}
 		return k.BeginTransaction()
@@ -185,10 +184,10 @@ func (c *client) transact(ctx context.Context, closed <-chan struct{}, records [
 	return results, nil
 }
 
-// commit commits a transaction whose records are all acknowledged. In franz-go 1.22.3, a record
-// for a new topic may be acknowledged before the client has stored the topic's partitions. The
-// client commits only the partitions it knows; with none, it aborts or does nothing, and
-// returns nil. Aborting the empty buffer first waits for the lock under which it stores them.
+// commit commits a transaction whose records are all acknowledged. It works around a race in franz-go 1.22.3:
+// a record for a new topic may be acknowledged before the client has stored the topic's partitions. The client
+// commits only the partitions it knows, and returns nil without committing if it knows none. So commit first
+// aborts the (empty) buffer, which waits for the lock that the client holds while it stores the partitions.
 func commit(ctx context.Context, k *kgo.Client) error {
 	if err := k.AbortBufferedRecords(ctx); err != nil {
 		return err
@@ -196,8 +195,8 @@ func commit(ctx context.Context, k *kgo.Client) error {
 	return k.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// do calls f and returns its error as err. If the call ends first or no broker answers, do
-// abandons f and says why.
+// do calls f and returns its error as err. If ctx ends, the publisher closes or no broker answers
+// before f returns, do abandons f and returns the reason as why.
 func (c *client) do(ctx context.Context, closed <-chan struct{}, f func(context.Context, *kgo.Client) error) (err, why error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

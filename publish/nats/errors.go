@@ -67,7 +67,7 @@ func (p *Publisher) explain(err error, topic string, msg *nats.Msg) error {
 	return failed
 }
 
-// disconnected returns an error that explains the missing connection.
+// disconnected returns an error that explains why the publisher is not connected.
 func (p *Publisher) disconnected() error {
 	last := p.conn.LastError()
 	if last == nil && p.conn.Stats().Reconnects == 0 && !errors.Is(p.first, nats.ErrNoServers) {

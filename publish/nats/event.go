@@ -42,8 +42,8 @@ func (p *Publisher) encode(m *relay.Message) (*nats.Msg, error) {
 	return &nats.Msg{Subject: subject, Header: h, Data: bytes.Clone(m.Payload)}, nil
 }
 
-// reserved reports whether a server or a client could take a header for its own. Older
-// servers search the whole header block for their names, values included.
+// reserved reports whether a NATS server or client could mistake h for one of its own headers. The
+// value counts too, because older servers search the whole header block for the names of their headers.
 func reserved(h cloudevents.Attribute) bool {
 	name := strings.ToLower(h.Name)
 	return strings.Contains(name, "nats-") || strings.Contains(h.Value, "Nats-") || name == "status" || name == "description"

@@ -16,13 +16,12 @@ import (
 // askTimeout is the timeout of a stream lookup.
 const askTimeout = 2 * time.Second
 
-// whyNoStream asks the server why no stream answered for a subject: there is none, or it
-// is down.
+// whyNoStream asks the server why no stream answered for a subject. The stream is either missing or down.
 func (p *Publisher) whyNoStream(ctx context.Context, topic, subject string) error {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	stream, err := p.js.StreamNameBySubject(asking, subject)
-	// The lookup ignores subject mappings and imports, so "not found" proves little.
+	// The lookup ignores subject mappings and imports, so the stream may exist although it was not found.
 	if errors.Is(err, jetstream.ErrStreamNotFound) && p.cfg.Stream != "" && p.streamIsDown(asking) {
 		stream, err = p.cfg.Stream, nil
 	}
@@ -41,11 +40,11 @@ func (p *Publisher) whyNoStream(ctx context.Context, topic, subject string) erro
 	if p.mayNotAsk("STREAM.NAMES") {
 		return fmt.Errorf("%w: the user needs the permission to publish to $JS.API.STREAM.NAMES", failed)
 	}
-	// A cluster that has lost its majority is silent.
+	// A cluster that has lost its majority does not answer, so treat this as an outage.
 	return relay.Unavailable(failed)
 }
 
-// streamIsDown reports whether Config.Stream is offline, silent or without a leader.
+// streamIsDown reports whether Config.Stream is offline, does not answer or has no leader.
 func (p *Publisher) streamIsDown(ctx context.Context) bool {
 	stream, err := p.js.Stream(ctx, p.cfg.Stream)
 	if err != nil {

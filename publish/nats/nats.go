@@ -12,9 +12,9 @@
 // # Subjects and streams
 //
 // The subject is the topic, mapped by Config.Subject. An invalid subject fails the message
-// permanently. Operators create the streams. If none takes a subject, its messages wait for
-// Config.MissingGrace and then fail permanently. An unreachable server or a stream without a
-// leader is [relay.Unavailable]. A full stream or account is [relay.Backpressure].
+// permanently. Operators create the streams. If no stream covers a subject, the subject's messages
+// wait for Config.MissingGrace and then fail permanently. An unreachable server or a stream without
+// a leader is [relay.Unavailable]. A full stream or account is [relay.Backpressure].
 //
 // If the account maps subjects, set Config.Stream. Without it, a stream that is down
 // looks like a missing one.
@@ -72,8 +72,8 @@ type Config struct {
 	// Subject maps a topic to a subject. An invalid or reserved subject fails the message
 	// permanently. Default: the topic itself.
 	Subject func(topic string) string
-	// Stream is the stream that must store every message. A message that another stream would
-	// take fails permanently. Default: any stream.
+	// Stream is the stream that must store every message. A message whose subject belongs to another
+	// stream fails permanently. Default: any stream.
 	Stream string
 	// Domain is the JetStream domain, for streams behind a leaf node. Default:
 	// the server's own.
@@ -119,7 +119,7 @@ type Publisher struct {
 
 	missing missing.Topics // by subject
 	denied  sync.Map       // subjects that the user may not publish to
-	deaf    atomic.Bool    // the user may not subscribe to its inbox
+	deaf    atomic.Bool    // set if the user may not subscribe to its reply inbox
 }
 
 // Connect returns a publisher with its own connection to servers, a comma-separated list of
@@ -147,7 +147,7 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 		nats.MaxPingsOutstanding(1),
 		nats.FlusherTimeout(5 * time.Second),
 		nats.ReconnectOnFlusherError(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), // the default prints
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), // the default handler prints errors
 	}, options...)
 	failures := make(chan error, 1)
 	conn, err := nats.Connect(servers, append(all, tellFailures(failures))...)
@@ -162,11 +162,11 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	p.own = true
 	if conn.IsReconnecting() {
 		select {
-		case p.first = <-failures: // the attempt is over, but its handler runs in a goroutine
+		case p.first = <-failures: // wait for the error handler, which runs in its own goroutine
 		case <-time.After(time.Second):
 		}
 	}
-	handler := conn.ErrorHandler() // the caller's, if options has one
+	handler := conn.ErrorHandler() // the caller's handler, if options set one
 	conn.SetErrorHandler(func(c *nats.Conn, s *nats.Subscription, err error) {
 		p.noteDenial(err)
 		handler(c, s, err)
@@ -174,8 +174,8 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	return p, nil
 }
 
-// tellFailures sends the errors of failed connection attempts to a channel, if it has room. It keeps
-// the caller's handler.
+// tellFailures returns an option that sends the error of each failed connection attempt to failures,
+// unless that channel is full. The caller's own handler is still called.
 func tellFailures(failures chan<- error) nats.Option {
 	return func(o *nats.Options) error {
 		handler := o.ReconnectErrCB
@@ -217,13 +217,12 @@ func New(conn *nats.Conn, cfg Config) (*Publisher, error) {
 	return newPublisher(conn, cfg)
 }
 
-// forgetAfter is when the client forgets a message that was never answered. The
-// call has ended long before.
+// forgetAfter is how long the client tracks a message that gets no answer. It is much longer than a Publish call.
 const forgetAfter = 2 * time.Minute
 
 func newPublisher(conn *nats.Conn, cfg Config) (*Publisher, error) {
 	options := []jetstream.JetStreamOpt{
-		jetstream.WithPublishAsyncMaxPending(1 << 30), // Window is the bound
+		jetstream.WithPublishAsyncMaxPending(1 << 30), // in effect no limit: Config.Window bounds this
 		jetstream.WithPublishAsyncTimeout(forgetAfter),
 	}
 	var js jetstream.JetStream

@@ -26,7 +26,7 @@ func deniedSubject(err error) string {
 	return subject
 }
 
-// noteDenial records a violation on the publisher's own connection.
+// noteDenial records a permission violation that the server reported on the publisher's own connection.
 func (p *Publisher) noteDenial(err error) {
 	if subject := deniedSubject(err); subject != "" {
 		p.denied.Store(subject, true)
@@ -48,7 +48,7 @@ func (p *Publisher) unanswered(ctx context.Context, topic, subject string) error
 	return p.ended(ctx, topic)
 }
 
-// mayNotAsk reports whether the server's last error forbade a request of JetStream's API.
+// mayNotAsk reports whether the connection's last error says that the user may not make this JetStream API request.
 func (p *Publisher) mayNotAsk(request string) bool {
 	return strings.Contains(deniedSubject(p.conn.LastError()), ".API."+request)
 }

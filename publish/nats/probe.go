@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Probe names the server, and warns if it or a stream can lose what it acknowledges. It
+// Probe names the server, and warns if the server or a stream can lose acknowledged messages. It
 // inspects Config.Stream, or else the streams that match Config.ProbeSubject.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	if !p.conn.IsConnected() {
@@ -28,7 +28,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 		found.Summary += ", stream " + streams[0].Config.Name
 	case err == nil:
 		found.Summary += fmt.Sprintf(", %d streams", len(streams))
-	case errors.Is(err, jetstream.ErrStreamNotFound): // it may be imported
+	case errors.Is(err, jetstream.ErrStreamNotFound): // the stream may be imported from another account
 		found.Summary += ", no stream " + p.cfg.Stream + " in this account"
 	case isDisabled(err):
 		return found, disabled(err)

@@ -46,12 +46,12 @@ type prepared struct {
 	msg   *nats.Msg
 }
 
-// sending is a message that was handed to the client, or could not be.
+// sending is the result of handing one message to the client: a pending acknowledgement or an error.
 type sending struct {
 	prepared
 	ack  jetstream.PubAckFuture
 	err  error
-	slot bool // it holds a slot of the window
+	slot bool // whether the message holds a slot of the window
 }
 
 // send hands the messages to the client in order. It runs in its own goroutine, because a write
@@ -72,7 +72,7 @@ func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubA
 	case <-p.closed:
 		return nil, false, errClosed
 	}
-	if ctx.Err() != nil { // the context ended as a slot came free
+	if ctx.Err() != nil { // the context ended just as a slot became free
 		return nil, true, context.Cause(ctx)
 	}
 	if !p.conn.IsConnected() {
@@ -80,7 +80,7 @@ func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubA
 	}
 	ack, err = p.js.PublishMsgAsync(msg, jetstream.WithRetryAttempts(0))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		// Part of a message went out: nothing can follow it on this connection.
+		// Only part of a message was written, so the connection cannot carry further messages.
 		_ = p.conn.ForceReconnect()
 	}
 	return ack, true, err
@@ -115,8 +115,8 @@ func (p *Publisher) release(s sending) {
 	}
 }
 
-// outcome waits for a message's acknowledgement. missing caches the call's errors for subjects
-// that no stream answers.
+// outcome waits for a message's acknowledgement. For the length of the call, missing caches the
+// error of each subject for which no stream answered.
 func (p *Publisher) outcome(ctx context.Context, s sending, topic string, missing map[string]error) error {
 	defer p.release(s)
 	err := s.err
@@ -148,9 +148,9 @@ func (p *Publisher) outcome(ctx context.Context, s sending, topic string, missin
 	return p.explain(err, topic, s.msg)
 }
 
-// acknowledged accepts a message, or its duplicate, if the stream gave it a sequence. A
-// 2.10 cluster notes an id before it stores the message. It then answers a retry as a
-// duplicate with sequence 0, even if the first try is never stored.
+// acknowledged accepts a message, even as a duplicate, only if the stream gave it a sequence number.
+// A 2.10 cluster records an id before it stores the message. It then answers a retry as a duplicate
+// with sequence 0, even if it never stores the first try.
 func (p *Publisher) acknowledged(ack *jetstream.PubAck, topic, subject string) error {
 	p.missing.Found(subject)
 	p.denied.Delete(subject)

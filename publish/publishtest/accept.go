@@ -53,7 +53,7 @@ func everythingArrives(t *trial) {
 	other := t.topic()
 	elsewhere := t.message(other, "order-42")
 	t.accept(p, m, bare, elsewhere)
-	t.accept(p) // a call without messages does no harm
+	t.accept(p) // a call without messages must succeed
 	t.awaitAll(topic, m, bare)
 	t.awaitAll(other, elsewhere)
 	if got := t.allArrived(topic); len(got) != 2 {

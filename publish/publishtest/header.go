@@ -33,7 +33,7 @@ func textSurvives(t *trial) {
 		"quote": `"a\"b`, "percent": "100%41%zz", "separators": "a,b;c=d:e", "encoded-word": "=?utf-8?q?=C3=BC?=", "base64": "aGVsbG8=",
 		"line-separator": "a\u2028b\u0085c", "bell": "a\x07\x1b\x7f", "json": `{"a":["\n"]}`,
 		"X-Case": "upper", "x-case": "lower", "X_Under": "under",
-		// Names that mean something elsewhere.
+		// These names have a special meaning in CloudEvents, HTTP or a broker.
 		"id": "1", "source": "2", "type": "3", "key": "4", "topic": "5", "subject": "6", "headers": "7", "data": "8", "replay": "9",
 		"content-type": "text/x-evil", "Content-Type": "text/x-evil", "ce-id": "evil", "ce_id": "evil", "Status": "503", "message-id": "evil",
 		"Nats-Msg-Id": "same", "Nats-Rollup": "all", "Nats-Expected-Stream": "evil", "Host": "evil", "Content-Length": "1", "x-delay": "1000000", "CC": "evil",

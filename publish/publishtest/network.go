@@ -98,7 +98,7 @@ func (t *trial) connect(p relay.Publisher, topic string) time.Duration {
 	return min(max(2*shortCall, 4*time.Since(began)), callTimeout)
 }
 
-// recovers retries m with short calls, as a relay would, until it is accepted.
+// recovers retries m with short timeouts, as a relay would, until m is accepted.
 func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration) {
 	began := time.Now()
 	for {

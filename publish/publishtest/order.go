@@ -24,7 +24,7 @@ var orderScenarios = []Scenario{
 		run: func(t *trial) {
 			inSequence(t, t.publisher(), func(awaitFailures func(int)) {
 				start := t.kill()
-				awaitFailures(4) // the first failures may only use up old connections
+				awaitFailures(4) // the first failures may come from stale connections
 				start()
 			})
 		},
@@ -62,14 +62,14 @@ var orderScenarios = []Scenario{
 	},
 }
 
-// shortCall bounds a call that is meant to time out in a fault.
+// shortCall is the timeout of a call that is expected to time out during a fault.
 const shortCall = 500 * time.Millisecond
 
 // inSequence publishes several keys concurrently, retrying each message until it is accepted.
 // Halfway through it calls fault, and at the end it checks the order.
 //
-// fault must call awaitFailures, which returns when each key has failed n more times or has
-// finished. Each key's last message waits for that call, so no key finishes before the fault.
+// fault must call awaitFailures, which returns when each key has failed n more times or has finished. Each
+// key's last message is held back until awaitFailures is called, so no key finishes before the fault.
 func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int))) {
 	topic := t.topic()
 	const keys, each = 4, 12
@@ -87,7 +87,7 @@ func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int
 	faulty := make(chan struct{})
 	unblock := sync.OnceFunc(func() { close(faulty) })
 	defer unblock()
-	var failures []chan struct{} // by key; closed when it has finished
+	var failures []chan struct{} // one channel per key; closed when the key has finished
 	for _, run := range ms {
 		failed := make(chan struct{})
 		failures = append(failures, failed)
@@ -126,9 +126,8 @@ func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int
 	t.inOrder(topic, ms, true)
 }
 
-// persistShort is like persist for one message, with calls short enough to time out in a fault.
-// Each call gets longer than the last, so that a slow machine gets through too. A failure is
-// sent on failed if a receiver is waiting.
+// persistShort is like persist for one message, but its calls time out during a fault. The timeout grows with
+// each call, so that a slow machine succeeds too. Each failure is signaled on failed if a receiver is waiting.
 func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- struct{}) bool {
 	deadline := time.Now().Add(t.target.Patience)
 	for limit := shortCall; ; limit = min(limit+shortCall, callTimeout) {
@@ -152,8 +151,8 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- s
 	}
 }
 
-// inOrder compares each key's first arrivals with its run. Unless whole is set, a prefix
-// suffices.
+// inOrder checks that each key's messages first arrived in the order given in runs. If whole is
+// false, a key's last messages may be missing.
 func (t *trial) inOrder(topic string, runs map[string][]relay.Message, whole bool) {
 	first := make(map[string][]uuid.UUID)
 	seen := make(map[uuid.UUID]bool)
@@ -206,7 +205,7 @@ func runInSequence(t *trial) {
 func runStopsAtRefusal(t *trial) {
 	p, topic := t.publisher(), t.topic()
 	all, byKey := t.run(topic, 30, 3, 100)
-	const bad = 12 // of key-0
+	const bad = 12 // the index of the refused message, which belongs to key-0
 	all[bad].Payload = make([]byte, t.target.TooLarge)
 	errs := t.undisturbed(p, all...)
 	for i, err := range errs {

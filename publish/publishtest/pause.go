@@ -67,7 +67,7 @@ func targetMissingForSeconds(t *trial) {
 	for began, first := time.Now(), true; first || time.Since(began) < 2*time.Second; first = false {
 		err := t.undisturbed(p, m)[0]
 		if !first && relay.IsPermanent(err) && time.Since(began) >= 3*time.Second {
-			break // a slow call outlasted the wait that Target.Later asks for
+			break // the call was so slow that the three seconds of Target.Later have passed
 		}
 		t.paused(err, "the destination is missing")
 		time.Sleep(retryEvery)
@@ -95,7 +95,7 @@ func expiredCredential(t *trial) {
 	t.awaitAll(topic, ms...)
 }
 
-// paused ends the scenario unless err makes a relay wait without counting an attempt.
+// paused fails and ends the scenario unless err is one that makes a relay wait without counting an attempt.
 func (t *trial) paused(err error, cause string) {
 	switch {
 	case err == nil:

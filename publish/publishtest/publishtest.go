@@ -25,8 +25,8 @@
 // Scenarios run sequentially, because most stop the broker. Each has its own topics. Their
 // names are stable.
 //
-// A slow machine does not fail a scenario. If a call returns late, or fails after this process
-// has stood still, a failed scenario runs again, up to three times in all.
+// A slow machine does not fail a scenario. A failed scenario runs again, up to three times in all,
+// if a call returned late or failed after the test process had stalled.
 //
 // No scenario simulates a power failure, which loses what a broker has not yet synced. A
 // publisher's documentation should state what its broker promises in that case.
@@ -71,15 +71,14 @@ type Target struct {
 	// Full makes a destination that takes fewer than 100 messages and then refuses more.
 	// relieve lifts the limit and keeps what has arrived. Optional.
 	Full func(ctx context.Context) (topic string, relieve func(context.Context) error, err error)
-	// Partial makes a destination that accepts some of 1,000 messages with different keys
-	// and refuses others, with the answers interleaved. Optional.
+	// Partial makes a destination that accepts some messages and refuses others. In a call of 1,000
+	// messages with different keys, the two kinds of answer must be interleaved. Optional.
 	Partial func(ctx context.Context) (topic string, err error)
 	// Later returns a topic whose destination does not exist until create is called. The
 	// publisher must wait for it for at least three seconds. Optional.
 	Later func(ctx context.Context) (topic string, create func(context.Context) error, err error)
-	// Expiring returns a publisher with a credential of its own. expire returns once the
-	// broker refuses that credential. renew puts a valid one where the publisher reads
-	// it. Optional.
+	// Expiring returns a publisher with a credential of its own. expire returns once the broker refuses
+	// that credential. renew stores a valid credential where the publisher will read it. Optional.
 	Expiring func(ctx context.Context) (p relay.Publisher, expire, renew func(context.Context) error, err error)
 
 	// TooLarge is a payload size that the broker always refuses, or 0 if it has no limit.
@@ -93,13 +92,13 @@ type Target struct {
 	// Deduplicates claims that the broker drops the second of two messages with
 	// the same id.
 	Deduplicates bool
-	// KeepsNil claims that a nil and an empty payload arrive as such.
+	// KeepsNil claims that a consumer can distinguish a nil payload from an empty one.
 	KeepsNil bool
 
 	// Secret is the credential that New uses. No error may contain it. Optional.
 	Secret string
-	// Known maps a scenario to the issue that explains its failure. The scenario still runs,
-	// and fails if it passes, so that stale entries get removed.
+	// Known maps a scenario's name to the issue that explains its failure. The scenario still runs. If
+	// it passes, it is reported as failed, so that stale entries get removed.
 	Known map[string]string
 	// Patience is how long a scenario waits for something that must happen.
 	// Default: one minute.
@@ -124,7 +123,7 @@ type Received struct {
 // Need is an optional capability that a scenario requires.
 type Need string
 
-// The needs.
+// These are the capabilities that a scenario may require.
 const (
 	// Crash is a broker that can be killed and started: Target.Kill, Target.Start.
 	Crash Need = "kill and start of the broker"
@@ -238,7 +237,7 @@ func suite() scenario.Suite[Scenario] {
 // Status is how a scenario ended.
 type Status string
 
-// The statuses.
+// These are the ways in which a scenario can end.
 const (
 	Passed  Status = "passed"
 	Failed  Status = "failed"
@@ -258,8 +257,8 @@ type Result struct {
 	Took   time.Duration
 }
 
-// Check runs the scenarios whose names match, or all if match is nil, and returns their results
-// in order. An error means that the target is invalid.
+// Check runs the scenarios whose names match the pattern, or all if match is nil, and returns their
+// results in order. An error means that the target is invalid.
 func Check(ctx context.Context, target Target, match *regexp.Regexp) ([]Result, error) {
 	target, err := target.withDefaults()
 	if err != nil {

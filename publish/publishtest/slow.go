@@ -38,7 +38,8 @@ var slowScenarios = []Scenario{
 	},
 }
 
-// slow publishes n messages to a frozen broker several times, and again after it resumes.
+// slow freezes the broker and checks that no call of n messages succeeds, however many times it is
+// tried. Then it resumes the broker and delivers the messages.
 func slow(t *trial, times, n, size int, limited func() (context.Context, context.CancelFunc)) {
 	p, stall, resume := t.stalling()
 	topic := t.topic()

@@ -24,16 +24,16 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// trial is one run of a scenario. Only the scenario's goroutine may call the methods that wait or
-// that can end it. The others are safe for concurrent use.
+// trial is one run of a scenario. Only the scenario's goroutine may call methods that wait or that
+// can end the scenario. The other methods are safe for concurrent use.
 type trial struct {
 	scenario.Trial
 	// ctx ends at the scenario's deadline.
 	ctx    context.Context //nolint:containedctx // of this run
 	target *Target
-	// stalled reports whether the process has stood still during this run.
+	// stalled reports whether the test process has stalled during this run.
 	stalled func() bool
-	// doubtful is set when a slow machine may have caused a finding.
+	// doubtful is set when a slow machine may have caused a failure.
 	doubtful atomic.Bool
 	// seq numbers the messages.
 	seq atomic.Int64
@@ -42,13 +42,13 @@ type trial struct {
 const (
 	// callTimeout bounds a call of Publish, as Config.PublishTimeout does.
 	callTimeout = 10 * time.Second
-	// soon is how long a call may outlive its context before a relay abandons it.
+	// soon is how long a call may continue after its context has ended. After that, a relay abandons the call.
 	soon = time.Second
 	// pollEvery is the interval between reads of a topic.
 	pollEvery = 20 * time.Millisecond
 	// retryEvery is the pause before a failed publish is tried again.
 	retryEvery = 50 * time.Millisecond
-	// runs is how often a scenario is tried if a slow machine may have caused its failure.
+	// runs is how many times a scenario is tried if a slow machine may have caused its failure.
 	runs = 3
 )
 
@@ -72,7 +72,7 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 	return r
 }
 
-// try runs a scenario once. doubtful reports whether a slow machine may have caused a finding.
+// try runs a scenario once. doubtful reports whether a slow machine may have caused a failure.
 func try(ctx context.Context, target *Target, s *Scenario) (_ scenario.Result, doubtful bool) {
 	ctx, cancel := context.WithTimeout(ctx, 4*max(target.Patience, defaultPatience))
 	defer cancel()
@@ -96,7 +96,7 @@ func (t *trial) need(needs []Need) {
 			if _, ok := t.publisher().(io.Closer); !ok {
 				t.Skip("the publisher is not an io.Closer")
 			}
-		default: // checked by lacks
+		default: // Target.lacks checks the other needs
 		}
 	}
 }
@@ -196,7 +196,7 @@ func (t *trial) messages(topic string, n int) []relay.Message {
 // hangLimit is how long a call may take before it counts as hanging.
 func (t *trial) hangLimit() time.Duration { return max(callTimeout, t.target.Patience) }
 
-// returns calls f and reports whether it returned within hangLimit. If not, it records a finding.
+// returns calls f and reports whether it returned within hangLimit. If not, it fails the scenario.
 func (t *trial) returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
@@ -219,7 +219,7 @@ func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
 	return t.callWithin(callTimeout, p, ms...)
 }
 
-// undisturbed is publish for calls that only a slow machine can delay.
+// undisturbed is like publish, for calls made while no fault is delaying the broker.
 func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
 	return t.callWithin(max(t.target.Patience, defaultPatience), p, ms...)
 }
@@ -228,7 +228,7 @@ func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
 func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message) []error {
 	var errs []error
 	done := make(chan struct{})
-	// A publisher that hangs may keep reading its argument.
+	// Pass a copy, because a publisher that hangs may keep reading its argument.
 	given := slices.Clone(ms)
 	go func() {
 		defer close(done)
@@ -335,7 +335,7 @@ func (t *trial) arrived(topic string) []Received {
 	return all
 }
 
-// allArrived returns the topic's messages once no more arrive.
+// allArrived waits until no more messages arrive at the topic, and returns all of them.
 func (t *trial) allArrived(topic string) []Received {
 	const quiet = 10
 	last, since := -1, 0
@@ -426,7 +426,7 @@ func differences(sent *relay.Message, got *Received) []string {
 	return found
 }
 
-// quote formats a value for a finding. It shortens a large one and adds its size.
+// quote formats a value for a failure message. It shortens a large value and adds its size.
 func quote(v any) string {
 	const most = 200
 	var s string

@@ -39,8 +39,8 @@ func (s *slot) drop() {
 type channel struct {
 	conn *connection
 	amqp *amqp.Channel
-	// returns has room for a whole wave. The client drops what it cannot hand over, and
-	// a message with a dropped return would count as accepted.
+	// returns receives the messages that the server could not route. It has room for a whole wave,
+	// because the client drops a return that does not fit, and the message would then count as accepted.
 	returns <-chan amqp.Return
 	closes  <-chan *amqp.Error
 }
@@ -66,7 +66,7 @@ func (s *slot) usable(ctx context.Context, p *Publisher) (*channel, error) {
 		return err
 	})
 	if err != nil {
-		go func() { // clean up if it opens too late
+		go func() { // close the channel if it opens after the call has given up
 			if ch := <-opened; ch != nil {
 				_ = ch.amqp.Close()
 			}
@@ -79,7 +79,7 @@ func (s *slot) usable(ctx context.Context, p *Publisher) (*channel, error) {
 
 func (c *channel) alive() bool { return !c.amqp.IsClosed() && c.conn.alive() }
 
-// open makes a channel. It waits for the server as long as the connection lives.
+// open opens a channel. It has no timeout: it waits until the server answers or the connection closes.
 func (c *connection) open() (*channel, error) {
 	ac, err := c.amqp.Channel()
 	if err != nil {

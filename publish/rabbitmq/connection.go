@@ -18,29 +18,28 @@ import (
 
 const (
 	dialTimeout  = 3 * time.Second
-	greetTimeout = 5 * time.Second // TLS, credentials and virtual host
+	greetTimeout = 5 * time.Second // covers the TLS handshake, the login and opening the virtual host
 	// heartbeat is negotiated with the server. The client drops a connection after 1.5 silent
 	// intervals.
 	heartbeat      = 6 * time.Second
 	goodbyeTimeout = time.Second
-	// settleFor is the wait before using a new queue. RabbitMQ 4.3 persists a quorum queue's
-	// name half a second after creating it. If killed earlier, it loses the queue's confirmed
-	// messages.
+	// settleFor is the wait before using a new queue. RabbitMQ 4.3 persists a quorum queue's name half a
+	// second after creating it. If the server is killed before that, it loses the queue's confirmed messages.
 	settleFor = time.Second
 )
 
-// connection is a connection to one server. It is never reused once gone.
+// connection is a connection to one server. It is never reused after it has closed.
 type connection struct {
 	amqp *amqp.Connection
 	raw  net.Conn
-	// credential is a digest of what it logged in with.
+	// credential is a digest of the credential that the connection logged in with.
 	credential [sha256.Size]byte
-	// blocked is why the server takes no messages, or nil.
+	// blocked is the server's reason for blocking publishers, or nil if it does not block them.
 	blocked atomic.Pointer[string]
 	// known caches the exchanges and default-exchange queues that exist.
 	known sync.Map
 	gone  chan struct{}
-	err   error // set once the connection is gone
+	err   error // set once the connection has closed
 }
 
 // dialing is a connection attempt, shared by all waiting calls.
@@ -144,7 +143,7 @@ func (p *Publisher) dialOne(server string) (*connection, error) {
 	return c, nil
 }
 
-// watch handles the server's notifications until the connection is gone.
+// watch handles the server's notifications until the connection closes.
 func (c *connection) watch(blocks <-chan amqp.Blocking, closes <-chan *amqp.Error) {
 	for {
 		select {
@@ -178,7 +177,7 @@ func (c *connection) close() {
 	_ = c.amqp.Close()
 }
 
-// ask runs a request that blocks on the server, and stops waiting if the call ends.
+// ask runs a request that waits for the server's answer. It returns early if ctx ends or the publisher closes.
 func (c *connection) ask(ctx context.Context, closed <-chan struct{}, question func() error) error {
 	answer := make(chan error, 1)
 	go func() { answer <- question() }()
@@ -231,7 +230,7 @@ func (c *connection) check(ctx context.Context, p *Publisher, m *publishing) err
 	return err
 }
 
-// scratch runs f on a temporary channel, since a refusal closes the channel.
+// scratch runs f on a temporary channel, because the server closes a channel when it refuses a request.
 func (c *connection) scratch(f func(*amqp.Channel) error) error {
 	ch, err := c.amqp.Channel()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // lingerFor is how long a retired connection stays open for the calls that still use it.
 const lingerFor = 10 * time.Second
 
-// credential returns a digest of what a new connection would log in with.
+// credential returns a digest of the credential that a new connection would use.
 func (p *Publisher) credential() [sha256.Size]byte {
 	var responses []byte
 	for _, auth := range p.options.SASL {
@@ -24,8 +24,8 @@ func (p *Publisher) credential() [sha256.Size]byte {
 	return sha256.Sum256(responses)
 }
 
-// tlsOf returns the TLS settings in a server's URL, or nil for plain AMQP. The client would
-// read their files without a limit.
+// tlsOf returns the TLS settings in a server's URL, or nil for plain AMQP. It reads the certificate
+// and key files itself, because the client would read them without a size limit.
 func tlsOf(server string) (*tls.Config, error) {
 	uri, err := amqp.ParseURI(server)
 	if err != nil || uri.Scheme != "amqps" {
@@ -47,9 +47,8 @@ func tlsOf(server string) (*tls.Config, error) {
 	return config, nil
 }
 
-// retire gives up conn if the credential has changed since it logged in, and reports
-// whether it has. Older servers keep a connection open after its token has expired, and
-// refuse everything on it.
+// retire stops using conn if the credential has changed since conn logged in, and reports whether it did
+// so. Older servers keep a connection open after its token has expired, and refuse everything on it.
 func (p *Publisher) retire(conn *connection) bool {
 	if p.credential() == conn.credential {
 		return false

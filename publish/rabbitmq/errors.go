@@ -21,15 +21,15 @@ var (
 	errBlocked   = errors.New("the server blocks publishers")
 )
 
-// unroutable returns the error for a returned message.
+// unroutable returns the error for a message that the server could not route to any queue.
 func (c *call) unroutable(conn *connection, i int, r *amqp.Return) error {
 	s, topic := &c.states[i], c.messages[i].Topic
 	switch {
 	case s.exchange != "":
 		err := fmt.Errorf("rabbitmq publisher: topic %q: exchange %q has no queue for routing key %q (%s): bind one (rabbitmqadmin declare binding --source %s --destination-type queue --destination QUEUE --routing-key %s), then requeue any dead messages",
 			topic, s.exchange, s.key, strings.ToLower(r.ReplyText), s.exchange, s.key)
-		// A headers exchange may route the rest of the topic, which restarts the topic's
-		// grace period. So the message has a grace period of its own.
+		// A headers exchange may route the topic's other messages, and each success restarts the topic's
+		// grace period. So track a separate grace period for this message.
 		if own := c.p.returned.Missing(s.MessageId, err); relay.IsPermanent(own) {
 			return own
 		}

@@ -20,7 +20,7 @@ const (
 	contentType = "datacontenttype"
 	// maxShortString is the maximum length of an AMQP short string, such as a header name.
 	maxShortString = 255
-	// headerOverhead is a header's size beyond its text.
+	// headerOverhead is the number of bytes that a header takes in addition to its name and value.
 	headerOverhead = 6
 	// propertiesOverhead bounds the size of the other properties and the frame.
 	propertiesOverhead = 1 << 10
@@ -88,8 +88,8 @@ func (p *Publisher) encode(m *relay.Message) (*publishing, error) {
 	return out, nil
 }
 
-// reserved reports whether the server may act on a header that the operator did not ask
-// for. CC and BCC route a message, and plugins take commands from x- headers.
+// reserved reports whether a header must not be sent under its own name, because the server might
+// act on it. CC and BCC route a message, and plugins take commands from x- headers.
 func (p *Publisher) reserved(name string) bool {
 	named := func(n string) bool { return strings.EqualFold(n, name) }
 	return name == "CC" || name == "BCC" || strings.HasPrefix(name, "x-") && !slices.ContainsFunc(p.cfg.PlainHeaders, named)
@@ -114,7 +114,7 @@ func Decode(d *amqp.Delivery) (relay.Message, error) {
 	}
 	for name, value := range d.Headers {
 		if len(name) <= len(prefix) || name[:len(prefix)] != prefix {
-			continue // the broker's own, such as x-death
+			continue // a header that the broker added, such as x-death
 		}
 		text, ok := value.(string)
 		if !ok {

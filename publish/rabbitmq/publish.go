@@ -42,7 +42,7 @@ type call struct {
 	p        *Publisher
 	messages []relay.Message
 	states   []state
-	// alone sends messages one at a time, to find which one made the server close a channel.
+	// alone makes each wave a single message, to find out which message made the server close a channel.
 	alone bool
 	// renewed is set once the call has moved to a connection with a new credential.
 	renewed bool
@@ -55,7 +55,7 @@ type state struct {
 	err  error
 }
 
-// run sends wave after wave until every message is done.
+// run sends the messages in waves until all are done. A wave is a group of messages that are sent together.
 func (c *call) run(ctx context.Context, s *slot) {
 	for {
 		wave := c.next()
@@ -109,8 +109,8 @@ func (c *call) run(ctx context.Context, s *slot) {
 	}
 }
 
-// renew reports whether err is a refusal that a new connection may cure. If so, the next
-// wave reconnects. A call does that at most once.
+// renew reports whether err is a refusal that a new credential may fix. If so, the next wave
+// reconnects. A call reconnects at most once for this reason.
 func (c *call) renew(conn *connection, err error) bool {
 	if c.renewed || !isCode(err, amqp.AccessRefused) {
 		return false
@@ -119,8 +119,8 @@ func (c *call) renew(conn *connection, err error) bool {
 	return c.renewed
 }
 
-// blame fails the message for which the server closed the channel. A refusal of access
-// fails the rest of its topic too, since each message would close another channel.
+// blame fails the message that made the server close the channel. If access was refused, it also
+// fails the topic's other messages, because each of them would close another channel.
 func (c *call) blame(conn *connection, culprit int, why error) {
 	conn.known.Delete(c.states[culprit].place())
 	err, refused := c.explain(why, culprit), isCode(why, amqp.AccessRefused)
@@ -146,8 +146,8 @@ func (c *call) next() []int {
 	return wave
 }
 
-// prepare fails the messages that would close the channel or connection, and returns the rest.
-// An error applies to the whole call.
+// prepare fails the messages that would make the server close the channel or connection, and returns
+// the rest. If it returns an error, the whole call fails.
 func (c *call) prepare(ctx context.Context, conn *connection, wave []int) ([]int, error) {
 	var rest []int
 	checked := make(map[place]error)
@@ -175,7 +175,7 @@ func (c *call) prepare(ctx context.Context, conn *connection, wave []int) ([]int
 	return rest, nil
 }
 
-// settle records a wave's outcomes and returns the messages that have none.
+// settle records a wave's outcomes and returns the messages whose outcome is unknown.
 func (c *call) settle(conn *connection, wave []int, results []result) (left []int) {
 	for n, i := range wave {
 		s, r := &c.states[i], &results[n]

@@ -49,9 +49,8 @@
 //
 // # Outages and backpressure
 //
-// A broker that is unreachable, or blocks publishers during a memory or disk alarm, is
-// [relay.Unavailable]. The call that meets the alarm times out; later calls fail at once until
-// the alarm clears.
+// A broker that is unreachable, or blocks publishers during a memory or disk alarm, is [relay.Unavailable].
+// The call that first encounters the alarm times out; later calls fail at once until the alarm clears.
 //
 // A nack, which a full queue sends, is [relay.Backpressure]. Each retry adds a copy
 // to the other queues that the message is routed to. A missing permission is
@@ -102,9 +101,8 @@ type Config struct {
 	// MissingGrace is how long an exchange, queue or binding may be missing before its
 	// messages are refused for good. A negative value refuses them at once. Default: 45s.
 	MissingGrace time.Duration
-	// PlainHeaders names the message headers that are also sent under their own names.
-	// "*" means all but those that begin with "x-". CC and BCC are never sent;
-	// traceparent and tracestate always are.
+	// PlainHeaders names the message headers that are also sent under their own names. "*" selects all headers
+	// except those that begin with "x-". CC and BCC are never sent; traceparent and tracestate always are.
 	PlainHeaders []string
 }
 
@@ -149,12 +147,11 @@ type Publisher struct {
 	dialing *dialing
 }
 
-// Connect returns a publisher with its own connection to one of servers, a comma-separated list
-// of URLs: amqp://user:password@host:5672/vhost, or amqps:// for TLS. It does not wait for a
-// server: messages are [relay.Unavailable] whenever none is reachable. It drops a connection
-// that is silent for nine seconds. Options set credentials, the virtual host and TLS, and
-// override the URLs. The client's own recovery is off, because it forgets unconfirmed messages.
-// A certificate or key file that a URL names may have up to 1 MiB.
+// Connect returns a publisher with its own connection to one of servers, a comma-separated list of URLs:
+// amqp://user:password@host:5672/vhost, or amqps:// for TLS. It does not wait for a server: messages are
+// [relay.Unavailable] whenever none is reachable. It drops a connection that is silent for nine seconds.
+// Options set credentials, the virtual host and TLS, and override the URLs. The client's own recovery is off,
+// because it forgets unconfirmed messages. Certificate and key files named in a URL are limited to 1 MiB.
 func Connect(servers string, cfg Config, options amqp.Config) (*Publisher, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {

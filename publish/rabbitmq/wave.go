@@ -18,8 +18,8 @@ type result struct {
 	returned      *amqp.Return
 }
 
-// send publishes a wave and returns each message's verdict. The error says why some
-// may have none. The channel must not be used after an error.
+// send publishes a wave and returns each message's verdict. If it returns an error, some messages
+// may have no verdict and the channel must not be used again.
 func (c *channel) send(ctx context.Context, closed <-chan struct{}, messages []*publishing) ([]result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -31,7 +31,7 @@ func (c *channel) send(ctx context.Context, closed <-chan struct{}, messages []*
 	return c.verdicts(messages, confirms), err
 }
 
-// write publishes the messages, hands over their confirmations and waits for them.
+// write publishes the messages, sends their pending confirmations on confirms, and waits for the server's answers.
 func (c *channel) write(ctx context.Context, messages []*publishing, confirms chan<- *amqp.DeferredConfirmation) error {
 	pending := make([]*amqp.DeferredConfirmation, 0, len(messages))
 	for _, m := range messages {
@@ -53,7 +53,7 @@ func (c *channel) write(ctx context.Context, messages []*publishing, confirms ch
 	return nil
 }
 
-// wait returns nil when the server has answered the whole wave, or why it has not.
+// wait waits until the server has answered the whole wave. If it stops earlier, it returns the reason.
 func (c *channel) wait(ctx context.Context, closed <-chan struct{}, done <-chan error) error {
 	for {
 		select {
@@ -93,7 +93,7 @@ func (c *channel) verdicts(messages []*publishing, confirms <-chan *amqp.Deferre
 		default:
 		}
 	}
-	// A return arrives before its ack, so read the returns last.
+	// The server returns an unroutable message before it acks it, so read the returns after the acks.
 	returned := make(map[string]*amqp.Return)
 	for range len(c.returns) {
 		r := <-c.returns

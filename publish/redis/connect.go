@@ -11,13 +11,12 @@ import (
 
 const (
 	dialTimeout = 3 * time.Second
-	// answerTimeout is how long the server may be silent.
+	// answerTimeout is how long the client waits for the server to answer.
 	answerTimeout = 5 * time.Second
 )
 
-// New returns a publisher that uses the caller's client. Close the client after the
-// publisher. The settings of [Connect] are recommended: no retries, time limits, and
-// contexts respected.
+// New returns a publisher that uses the caller's client. Close the client after the publisher. The
+// settings of [Connect] are recommended: turn retries off, set timeouts, and enable ContextTimeoutEnabled.
 func New(client *redis.Client, cfg Config) (*Publisher, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -29,9 +28,9 @@ func New(client *redis.Client, cfg Config) (*Publisher, error) {
 	return p, nil
 }
 
-// Connect returns a publisher with its own connections to one server. It does not wait
-// for the server: messages are [relay.Unavailable] whenever it cannot be reached. Options
-// give the address and the credentials. Connect overrides retries and time limits.
+// Connect returns a publisher with its own connections to one server. It does not wait for the
+// server: messages are [relay.Unavailable] whenever it cannot be reached. Options give the address
+// and the credentials. Connect overrides retries and timeouts.
 func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
 	if options == nil || options.Addr == "" {
 		return nil, errors.New("redis publisher: the server's address is missing: give host:port")
@@ -85,11 +84,11 @@ func ConnectSentinel(options *redis.FailoverOptions, cfg Config) (*Publisher, er
 	return p, nil
 }
 
-// tuned returns a copy of options with the publisher's retries and time limits.
+// tuned returns a copy of options with the publisher's own retry and timeout settings.
 func (p *Publisher) tuned(options *redis.Options) *redis.Options {
 	o := *options
 	o.MaxRetries = -1   // a retry could store a message twice
-	o.DialerRetries = 1 // the relay has pauses of its own
+	o.DialerRetries = 1 // the relay retries with its own backoff
 	o.ContextTimeoutEnabled = true
 	o.DialTimeout = dialTimeout
 	o.ReadTimeout = p.cfg.ReplicaTimeout + answerTimeout

@@ -13,19 +13,19 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// data is the field of the payload.
+// data is the name of the field that holds the payload.
 const data = "data"
 
-// producers is the number of IDMP producers that share the messages. By default a stream
-// remembers 100 ids per producer, fewer than one call may repeat.
+// producers is how many producer ids the messages are spread over for IDMP, XADD's option that drops duplicates.
+// By default a stream remembers only 100 ids per producer, and one call may repeat more messages than that.
 const producers = 64
 
 // entry is a message as it is sent.
 type entry struct {
 	stream       string
-	producer, id string // for IDMP
+	producer, id string // the arguments of IDMP
 	values       []any
-	err          error // the answer
+	err          error // the outcome of the XADD
 }
 
 // encode returns the entry for m, with a copy of its payload.
@@ -43,7 +43,7 @@ func (p *Publisher) encode(m *relay.Message) (*entry, error) {
 		values = append(values, a.Name, a.Value)
 	}
 	for _, h := range cloudevents.PlainHeaders(m, p.cfg.PlainHeaders) {
-		// A name in an attribute's form is either a field already or reserved.
+		// Skip names that consist only of a-z and 0-9: such a header is already a field, or its name is reserved.
 		if strings.Trim(h.Name, "abcdefghijklmnopqrstuvwxyz0123456789") != "" {
 			values = append(values, h.Name, h.Value)
 		}

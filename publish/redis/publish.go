@@ -60,8 +60,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	}
 }
 
-// route sends each entry to its stream's master. It avoids the cluster client's own
-// pipeline, which repeats commands and would send WAIT to just any node.
+// route sends each entry to its stream's master. It avoids the cluster client's own pipeline, which
+// retries commands and would send WAIT to an arbitrary node.
 func (p *Publisher) route(ctx context.Context, entries []*entry) {
 	if p.cluster == nil {
 		p.add(ctx, p.client, entries)
@@ -88,8 +88,8 @@ func (p *Publisher) route(ctx context.Context, entries []*entry) {
 	}
 }
 
-// add appends entries on one server. It detects IDMP by trying it, since the versions of
-// Redis-compatible servers are not comparable.
+// add appends entries on one server. It detects support for IDMP by trying the option, because
+// version numbers differ between Redis-compatible servers.
 func (p *Publisher) add(ctx context.Context, server *redis.Client, entries []*entry) {
 	idmp := p.idmp.Load()
 	p.pipeline(ctx, server, entries, idmp)
@@ -103,7 +103,7 @@ func (p *Publisher) add(ctx context.Context, server *redis.Client, entries []*en
 	}
 }
 
-// pipeline appends entries on one connection, and then waits there for replicas.
+// pipeline appends entries on one connection, and then sends WAIT on the same connection if Config.Replicas is set.
 func (p *Publisher) pipeline(ctx context.Context, server *redis.Client, entries []*entry, idmp bool) {
 	pipe := server.Pipeline()
 	cmds := make([]*redis.Cmd, len(entries))

@@ -64,8 +64,8 @@ type Config struct {
 	// Stream maps a topic to a stream's key. An empty result fails the message permanently.
 	// Default: the topic itself.
 	Stream func(topic string) string
-	// NoCreate refuses a message for good when its stream is still missing after
-	// MissingGrace. Default: Redis creates the stream.
+	// NoCreate stops Redis from creating streams. A message fails permanently if its stream is still
+	// missing after MissingGrace. Default: Redis creates the stream.
 	NoCreate bool
 	// MaxLen trims each stream to about this many entries, even unread ones. Default: no limit.
 	MaxLen int64
@@ -73,7 +73,7 @@ type Config struct {
 	// accepted. With fewer, the outcome is unknown and the server counts
 	// as unavailable. Default: none.
 	Replicas int
-	// ReplicaTimeout is how long replicas may take. Default: 1s.
+	// ReplicaTimeout is how long to wait for the replicas to acknowledge. Default: 1s.
 	ReplicaTimeout time.Duration
 	// MissingGrace is how long a stream may be missing with NoCreate. A negative value
 	// refuses its messages at once. Default: 45s.
@@ -81,10 +81,9 @@ type Config struct {
 	// PlainHeaders names the message headers that also become fields of their own; "*"
 	// means all. A header that is an attribute, such as traceparent, is always a field.
 	PlainHeaders []string
-	// NoDeduplicate turns off XADD's IDMP option, with which Redis 8.6 and later drop a
-	// message that they stored a moment ago. Replicas turns it off too, because 8.6's WAIT
-	// does not wait for the original of a dropped message. Default: IDMP is used if the
-	// server accepts it.
+	// NoDeduplicate turns off XADD's IDMP option, which makes Redis 8.6 and later drop recent
+	// duplicates. Setting Replicas also turns it off: when Redis 8.6 drops a duplicate, WAIT does not
+	// wait until the original is replicated. Default: IDMP is used if the server accepts it.
 	NoDeduplicate bool
 }
 

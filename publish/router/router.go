@@ -10,9 +10,8 @@
 //
 // # Destinations
 //
-// Each route is a destination with a breaker of its own: while its publisher is
-// unavailable its messages are parked and those of other routes flow. Routes
-// with the same name share a breaker, and should share a publisher.
+// Each route is a destination with its own circuit breaker. While a route's publisher is unavailable, its messages
+// are parked and the other routes continue. Routes with the same name share a breaker, and should share a publisher.
 //
 // # Order
 //
@@ -22,8 +21,8 @@
 //
 // # More than one destination
 //
-// A message has one destination. To reach several, enqueue a copy for each in the same
-// transaction, so that one's failure causes no duplicates at the others. See [FanOut].
+// A message has one destination. To reach several, enqueue a copy for each in the same transaction,
+// so that a failure at one destination causes no duplicates at the others. See [FanOut].
 package router
 
 import (
@@ -106,7 +105,7 @@ func New(routes ...Route) (*Router, error) {
 	return r, errors.Join(errs...)
 }
 
-// same reports whether a and b are the same publisher, as far as they can be compared.
+// same reports whether a and b are the same publisher. It also returns true if either is nil or not comparable.
 func same(a, b relay.Publisher) bool {
 	if a == nil || b == nil || !reflect.ValueOf(a).Comparable() || !reflect.ValueOf(b).Comparable() {
 		return true
@@ -153,8 +152,8 @@ func (r *Router) OneByOne(topic string) bool {
 	return ok && s.OneByOne(topic)
 }
 
-// RetryDefaults implements [relay.Retrier]. A relay has one schedule, so the most
-// patient publisher sets it for all routes.
+// RetryDefaults implements [relay.Retrier]. A relay has one retry schedule for all routes, so the
+// router returns the highest values among its publishers.
 func (r *Router) RetryDefaults() (maxAttempts int, retryMax time.Duration) {
 	for _, route := range r.routes {
 		if p, ok := route.Publisher.(relay.Retrier); ok {
@@ -182,8 +181,8 @@ func (r *Router) Close() error {
 	return errors.Join(errs...)
 }
 
-// Publish calls the routes' publishers concurrently. It needs further rounds if a key's
-// messages go to different publishers.
+// Publish calls the routes' publishers concurrently. If a key's messages go to different publishers,
+// it sends them in successive waves.
 func (r *Router) Publish(ctx context.Context, messages []relay.Message) []error {
 	if len(messages) == 0 {
 		return nil
@@ -219,7 +218,7 @@ var errBehind = errors.New("router: an earlier message of its key was not accept
 // wave publishes the waiting messages whose keys are not in flight on another route, and
 // returns the indexes of the rest.
 func (c *call) wave(ctx context.Context, waiting []int) (later []int) {
-	calls := make(map[string][]int) // by name
+	calls := make(map[string][]int) // message indexes by route name
 	var names []string
 	under := make(map[string]string) // route name by key
 	for _, i := range waiting {
@@ -272,11 +271,12 @@ func (c *call) fail(i int, err error) {
 	}
 }
 
-// leaveAfter is how long a publisher may outlive its context. A relay waits longer, so it still
-// gets the other publishers' results.
+// leaveAfter is how long the router waits for a publisher after the context has ended. It is shorter
+// than the relay's own wait, so the relay still gets the other publishers' results.
 const leaveAfter = 500 * time.Millisecond
 
-// publish calls one route's publisher. If that misbehaves, only its own messages fail.
+// publish calls one route's publisher. If the publisher panics, hangs or miscounts its results, only
+// its own messages fail.
 func (c *call) publish(ctx context.Context, at []int) []error {
 	route := c.routes[at[0]]
 	messages := make([]relay.Message, len(at))

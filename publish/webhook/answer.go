@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// verdict returns what an answer means for the message.
+// verdict converts an HTTP response into the message's result: nil, or an error classified for the relay.
 func verdict(answer *http.Response) error {
 	status := answer.StatusCode
 	if status >= 200 && status < 300 {
@@ -33,7 +33,7 @@ func verdict(answer *http.Response) error {
 	case gateway, status == http.StatusTooManyRequests && pause > 0:
 		return relay.Unavailable(err)
 	case pause > 0:
-		return err // only this message waits
+		return err // the delay applies only to this message
 	case status == http.StatusTooManyRequests:
 		return relay.Backpressure(ambiguousError{err})
 	case status >= 300 && status < 500:
@@ -46,10 +46,10 @@ func verdict(answer *http.Response) error {
 type ambiguousError struct{ error }
 
 const (
-	// ambiguousFor is how long such answers pause the endpoint. Later ones cost an attempt
-	// instead, so that refused messages cannot hold up all others.
+	// ambiguousFor is how long ambiguous answers pause the endpoint. After that, each one costs its
+	// message an attempt instead, so that a few refused messages cannot hold up all others.
 	ambiguousFor = 30 * time.Second
-	// episodeGap is the time without such an answer that ends an episode.
+	// episodeGap is how long a host must give no ambiguous answer for its episode to end.
 	episodeGap = 10 * time.Minute
 )
 
@@ -74,7 +74,7 @@ func (e *episode) judge(err error) error {
 	return answer
 }
 
-// refusals are the answers that no later attempt changes, with their remedies.
+// refusals maps each status that fails a message permanently to its remedy.
 var refusals = map[int]string{
 	http.StatusBadRequest:            "fix the endpoint",
 	http.StatusGone:                  "give another url",
@@ -83,7 +83,7 @@ var refusals = map[int]string{
 	http.StatusUnprocessableEntity:   "fix the endpoint",
 }
 
-// remedy returns what to do about a fault of the endpoint, if that is known.
+// remedy returns advice for a status that points to a fault of the endpoint, or "" if it has none.
 func remedy(status int) string {
 	switch {
 	case status >= 300 && status < 400:

@@ -14,7 +14,7 @@ type Credentials struct {
 	Secrets []string
 }
 
-// credentials returns the current Authorization, if it changes, and the signing keys.
+// credentials returns the Authorization from Config.Credentials, if any, and the current signing keys.
 func (p *Publisher) credentials(ctx context.Context) (authorization string, keys []key, err error) {
 	if p.renew == nil {
 		return "", p.keys, nil

@@ -22,7 +22,7 @@ const (
 )
 
 const (
-	prefix = "ce-" // of attributes in the binary mode
+	prefix = "ce-" // begins the header name of each attribute in binary mode
 	// events is the content type prefix of structured and batched events.
 	events = "application/cloudevents"
 )

@@ -43,8 +43,8 @@ func (s *gates) of(host string) *gate {
 	return g
 }
 
-// gate admits requests to one host: as many at a time as its queue allows, and none during a
-// pause that the host asked for.
+// gate admits requests to one host. Its queue limits how many run at a time. It admits none while
+// the host's Retry-After lasts.
 type gate struct {
 	used time.Time // guarded by gates.mu
 
@@ -88,7 +88,7 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 		return waited, relay.Backpressure(relay.RetryAfter(err, pause))
 	}
 	if deadline, ok := ctx.Deadline(); ok && waited && time.Until(deadline) < latency*5/4 {
-		return true, relay.Backpressure(errBusy) // it would likely be cut off
+		return true, relay.Backpressure(errBusy) // the request would probably time out
 	}
 	began := time.Now()
 	defer time.AfterFunc(slowAfter, func() { g.with(func() { g.queue.overdue(t) }) }).Stop()
@@ -114,8 +114,8 @@ func (g *gate) pass(ctx context.Context, topic string, request func() error) (wa
 	return waited, g.episode.judge(err)
 }
 
-// waitForSlot gives up after half of the remaining time. A request with less time might be cut
-// off, and the endpoint would get it twice.
+// waitForSlot waits for a slot for at most half of the time left in ctx. A request that starts later
+// might time out, and the endpoint would then get the message twice.
 func waitForSlot(ctx context.Context, turn <-chan struct{}) error {
 	var late <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {

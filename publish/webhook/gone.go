@@ -24,7 +24,7 @@ type gone struct {
 	until map[string]time.Time
 }
 
-// stop begins the pause of u and returns its error.
+// stop pauses u and returns the error for its messages.
 func (g *gone) stop(u *url.URL) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,7 +52,7 @@ func stopped(until time.Time) error {
 		errGone, until.UTC().Format(time.RFC3339)))
 }
 
-// Resume ends the pause that a 410 has begun for the topic's URL; see Config.GonePause. The
+// Resume ends the pause of the topic's URL that a 410 response started; see Config.GonePause. The
 // relay's next try reaches the endpoint again.
 func (p *Publisher) Resume(topic string) {
 	u, err := p.endpoint(topic)

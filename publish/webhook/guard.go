@@ -22,7 +22,7 @@ type transport struct {
 	direct, proxied *http.Transport
 }
 
-// proxyKey stores a request's proxy in its context, so that it is chosen only once.
+// proxyKey is the context key for a request's proxy. Storing the proxy ensures that it is chosen only once.
 type proxyKey struct{}
 
 func newTransport(cfg Config) *transport {
@@ -120,7 +120,7 @@ func (t *transport) control(_, address string, _ syscall.RawConn) error {
 	return t.check(a.Addr())
 }
 
-// checkLiteral checks the host of a URL if it is an address.
+// checkLiteral checks that the host of u is allowed, if the host is an IP address rather than a name.
 func (t *transport) checkLiteral(u *url.URL) error {
 	if a, err := netip.ParseAddr(u.Hostname()); err == nil {
 		return t.check(a)
@@ -184,7 +184,7 @@ func prefixes(texts ...string) []netip.Prefix {
 	return all
 }
 
-// embeddedIPv4 returns the IPv4 address that an IPv6 address stands for, or else a.
+// embeddedIPv4 returns the IPv4 address embedded in the IPv6 address a. If there is none, it returns a.
 func embeddedIPv4(a netip.Addr) netip.Addr {
 	a = a.Unmap()
 	if mapped.Contains(a) {

@@ -12,9 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Probe implements [relay.Prober]. It connects to the endpoint and checks its certificate. It
-// sends no request, because a receiver may act on any. With a proxy it only connects to the
-// proxy. With Config.Transport or [NewHosts] it contacts nothing. The summary says which.
+// Probe implements [relay.Prober]. It connects to the endpoint and checks its certificate. It sends
+// no request, because a receiver may act on any. With a proxy it only connects to the proxy. With
+// Config.Transport or [NewHosts] it contacts nothing. The summary says what was checked.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	switch {
 	case p.url == nil:
@@ -31,7 +31,7 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 
 func (t *transport) probe(ctx context.Context, u *url.URL) (found string, err error) {
 	proxy, err := t.proxy((&http.Request{Method: http.MethodPost, URL: u, Host: u.Host, Header: make(http.Header)}).WithContext(ctx))
-	if err != nil { // it may show a password
+	if err != nil { // err may show a password
 		return "", errBadProxy
 	}
 	via, to := t.direct, u

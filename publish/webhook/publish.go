@@ -37,8 +37,8 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 // call is one call of Publish.
 type call struct {
 	p      *Publisher
-	away   map[string]error // by host
-	waited bool             // it has spent time waiting for a slot
+	away   map[string]error // the errors of unreachable hosts, by host
+	waited bool             // whether the call has had to wait for a slot
 }
 
 // publish posts a message when its host has a free slot.
@@ -57,7 +57,7 @@ func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error 
 		c.waited = c.waited || waited
 	}
 	if c.waited && ctx.Err() != nil && !relay.IsPermanent(err) {
-		err = relay.Backpressure(err) // the request did not get its full time
+		err = relay.Backpressure(err) // waiting for a slot shortened the request's timeout
 	}
 	if relay.IsUnavailable(err) && !errors.Is(err, errGone) {
 		c.away[host] = err
@@ -74,7 +74,7 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 		return relay.Unavailable(errClosed)
 	}
 	if err := p.gone.check(u); err != nil {
-		return err // the answer came while this message waited for its turn
+		return err // the URL answered 410 while this message waited for a slot
 	}
 	authorization, keys, err := p.credentials(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) erro
 // drain reads the response body so that the connection can be reused. It gives up on a long or
 // slow body, since the status is already known.
 func drain(answer *http.Response, cancel context.CancelFunc) {
-	if answer.StatusCode != http.StatusSwitchingProtocols { // that body never ends
+	if answer.StatusCode != http.StatusSwitchingProtocols { // the body of a 101 response never ends
 		enough := time.AfterFunc(drainTimeout, cancel)
 		_, _ = io.CopyN(io.Discard, answer.Body, maxAnswer)
 		enough.Stop()

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// slowAfter is how long a request may hold a quick slot.
+// slowAfter is the duration after which a request counts as slow and moves to the slow window.
 const slowAfter = time.Second
 
-// pace selects one of a host's two windows.
+// pace selects one of a host's two windows, quick or slow. A window limits the concurrent requests.
 type pace int
 
 const (
@@ -18,9 +18,9 @@ const (
 	slow
 )
 
-// queue shares a host's slots among flows. Quick and slow flows have a window each, so that
-// slow ones cannot take all slots. A free slot goes to the relay that holds the fewest, and
-// there to the topic that holds the fewest. It is not safe for concurrent use.
+// queue shares a host's request slots among flows. Quick and slow flows have separate windows, so
+// that slow flows cannot take all slots. A free slot goes to the relay that holds the fewest slots,
+// and within that relay to the topic that holds the fewest. A queue is not safe for concurrent use.
 type queue struct {
 	windows [2]window
 	held    [2]int
@@ -32,12 +32,12 @@ type queue struct {
 	swept  time.Time
 }
 
-// share is a relay's or a flow's use of a host.
+// share records how many of a host's slots one relay or one flow uses.
 type share struct {
 	held    [2]int
 	served  uint64 // the value of queue.turns at its latest admission
 	tickets int
-	left    time.Time // when its latest ticket left
+	left    time.Time // when a ticket last left the queue
 }
 
 func (s *share) compare(other *share, p pace) int {
@@ -51,17 +51,17 @@ type flowName struct {
 	topic string
 }
 
-// flow is the requests of one relay for one topic.
+// flow tracks the requests that one relay makes for one topic.
 type flow struct {
 	share
 	relay   *share
-	overdue int           // active requests that have taken slowAfter
-	streak  int           // requests that have taken slowAfter since the last quick answer
-	latency time.Duration // of the last accepted request
+	overdue int           // the number of active requests older than slowAfter
+	streak  int           // the number of slow requests since the last quick answer
+	latency time.Duration // how long the last accepted request took
 }
 
 // pace returns the window for f's next request. It takes two slow requests to make a flow slow,
-// because a single one may be its message's fault.
+// because a single slow request may be caused by its message.
 func (f *flow) pace() pace {
 	if max(f.overdue, f.streak) > 1 {
 		return slow
@@ -69,11 +69,11 @@ func (f *flow) pace() pace {
 	return quick
 }
 
-// ticket is a request's place in the queue, and then its slot.
+// ticket represents a request, first while it waits in the queue and then while it holds a slot.
 type ticket struct {
 	flow *flow
-	turn chan struct{} // closed when it is admitted
-	pace pace          // of its slot
+	turn chan struct{} // closed when the request is admitted
+	pace pace          // the window that its slot belongs to
 
 	admitted, overdue, left bool
 }
@@ -88,7 +88,7 @@ func (q *queue) empty() bool { return q.held == [2]int{} }
 // join adds a request to the queue. The caller must pass the ticket to leave.
 func (q *queue) join(relay any, topic string) *ticket {
 	if time.Since(q.swept) > forgetAfter {
-		// Relays go first, so that no flow outlives its relay.
+		// Delete stale relays before stale flows, so that no remaining flow refers to a deleted relay.
 		maps.DeleteFunc(q.relays, func(_ any, s *share) bool { return s.stale() })
 		maps.DeleteFunc(q.flows, func(_ flowName, f *flow) bool { return f.stale() })
 		q.swept = time.Now()
@@ -111,7 +111,7 @@ func (q *queue) join(relay any, topic string) *ticket {
 	return t
 }
 
-// overdue moves a request that has taken slowAfter to the slow window, even if that is full.
+// overdue moves a request that is older than slowAfter to the slow window, even if that window is full.
 func (q *queue) overdue(t *ticket) {
 	if t.left {
 		return

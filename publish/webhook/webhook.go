@@ -52,9 +52,9 @@
 // answers slow down or fail. A message that runs out of time after waiting for its turn
 // gets [relay.Backpressure], which costs no attempt.
 //
-// Relays that share a publisher take turns, and so do the topics of each. A relay's topic
-// whose requests take over a second is slow. Slow topics share a second limit of the same
-// kind, so they do not hold up the others.
+// Relays that share a publisher take turns, and so do the topics of each relay. A topic counts as
+// slow for a relay if its requests take over a second. Slow topics share a separate concurrency
+// limit, so they do not hold up the other topics.
 package webhook
 
 import (
@@ -104,9 +104,9 @@ type Config struct {
 	// change. An error makes the endpoint [relay.Unavailable] and is logged, so it must
 	// hold no secret. Default: none.
 	Credentials func(context.Context) (Credentials, error)
-	// PlainHeaders names the message headers that are also sent as request headers; "*"
-	// names all. They are not signed. They never replace one of Header, or one that HTTP
-	// uses for routing, framing or authentication. Default: only traceparent and tracestate.
+	// PlainHeaders names the message headers that are also sent as request headers; "*" names all. They
+	// are not signed. They never replace an entry of Header, or a header that HTTP uses for routing,
+	// framing or authentication. Default: only traceparent and tracestate.
 	PlainHeaders []string
 	// MinConcurrency is the initial and the lowest limit on concurrent requests to one
 	// host. Slow topics have a second such limit. Default: 4.
@@ -146,9 +146,8 @@ type Publisher struct {
 	closed   atomic.Bool
 }
 
-// Hosts is a [Publisher] to several endpoints. Each host is a destination with a
-// breaker of its own: while one is unavailable its messages are parked and those to
-// the others flow.
+// Hosts is a [Publisher] to several endpoints. Each host is a destination with its own circuit
+// breaker. While a host is unavailable, its messages are parked and the other hosts continue.
 type Hosts struct{ *Publisher }
 
 var (
@@ -217,8 +216,8 @@ func parse(endpoint string) (*url.URL, error) {
 	return u, nil
 }
 
-// torn reports whether the host may be a part of the user or password. Some services put
-// an @ in their paths, so what precedes the path must also look like user:password.
+// torn reports whether an unescaped character may have made part of the user or password parse as the host. An @ in
+// the path is not enough, since some services use one: the text before the path must also look like user:password.
 func torn(u *url.URL) bool {
 	host := u.Hostname()
 	likeUser := host != u.Host && host != "localhost" && !strings.ContainsAny(host, ".:")
@@ -294,8 +293,8 @@ func fits(value string) bool {
 // OneByOne implements [relay.Serial]: each message is a request of its own.
 func (p *Publisher) OneByOne(string) bool { return true }
 
-// RetryDefaults implements [relay.Retrier]. Delays are random below the maximum, so the
-// attempts span about three days: an endpoint may stay broken over a weekend.
+// RetryDefaults implements [relay.Retrier]. With their random delays, the attempts span about three
+// days, because an endpoint may stay broken over a weekend.
 func (p *Publisher) RetryDefaults() (maxAttempts int, retryMax time.Duration) {
 	return 160, time.Hour
 }

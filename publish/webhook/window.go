@@ -7,24 +7,23 @@ import (
 
 const (
 	defaultConcurrency = 4
-	// minRound is the fewest answers that may change a window's size.
+	// minRound is the minimum number of answers between two changes of a window's size.
 	minRound = 8
-	// noise is a rise in latency too small to mean that a host is queueing.
+	// noise is the rise in latency that is ignored, because it is too small to show that a host is queueing requests.
 	noise = 2 * time.Millisecond
 )
 
-// window finds how many concurrent requests a host keeps up with. It judges rounds of answers.
-// A host that only queues additional requests answers more slowly, so latency usually stops
-// the growth before anything fails.
+// window is an adaptive limit on the concurrent requests to a host. It is resized after each round, a batch of
+// answers. An overloaded host usually queues requests before it fails any, so rising latency stops the growth first.
 type window struct {
 	least, size int
 	base        time.Duration // the median latency without load
 	strained    bool          // the host has failed or slowed down before
 
-	// The current round.
+	// The following fields describe the current round.
 	took   []time.Duration
 	failed int
-	full   bool // a request had to wait
+	full   bool // whether a request had to wait for a slot
 }
 
 // record notes an answer, and resizes the window at the end of a round.
@@ -48,7 +47,7 @@ func (w *window) next(n int) int {
 	}
 	slices.Sort(w.took)
 	median := w.took[len(w.took)/2]
-	if median < w.base || w.size == w.least { // a host may also have become slower for good
+	if median < w.base || w.size == w.least { // at the minimum size, adopt a higher latency as the new base
 		w.base = median
 	}
 	switch {

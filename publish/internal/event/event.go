@@ -1,4 +1,4 @@
-// Package event holds what all publishers do with an event, whatever their broker.
+// Package event holds the CloudEvents helpers that all publishers share.
 package event
 
 import (
@@ -10,14 +10,14 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Source returns a publisher's configured source, or the default. It fails if that is invalid.
+// Source returns a publisher's configured source, or the default. It fails if the source is invalid.
 func Source(configured string) (string, error) {
 	source := cmp.Or(configured, cloudevents.DefaultSource)
 	return source, cloudevents.CheckSource(source)
 }
 
-// DuplicateID returns the id by which a receiver drops duplicates: the message's id, varied for
-// each replay.
+// DuplicateID returns the id that a receiver uses to drop duplicates. It is the message's id, with a
+// suffix for a replay.
 func DuplicateID(m *relay.Message) string {
 	if m.Replay == 0 {
 		return m.ID.String()
@@ -25,7 +25,7 @@ func DuplicateID(m *relay.Message) string {
 	return m.ID.String() + "-replay-" + strconv.Itoa(m.Replay)
 }
 
-// Decode is [cloudevents.FromAttributes] with the broker's name before its error.
+// Decode calls [cloudevents.FromAttributes] and prefixes any error with the broker's name.
 func Decode(broker string, attributes []cloudevents.Attribute, body []byte) (relay.Message, error) {
 	m, err := cloudevents.FromAttributes(attributes, body)
 	if err != nil {

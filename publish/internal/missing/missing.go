@@ -1,6 +1,6 @@
-// Package missing decides when a publisher gives up on a topic that its broker does not
-// know. Brokers say the same of a typo, of a topic created a moment ago, and of one whose
-// server is restarting. Only time tells them apart.
+// Package missing decides when a publisher gives up on a topic that its broker does not know.
+// Brokers report the same error for a misspelled topic, a topic created a moment ago, and a topic
+// whose server is restarting. Only the first error lasts, so the publisher waits for a grace period.
 package missing
 
 import (
@@ -15,14 +15,14 @@ import (
 // DefaultGrace is how long a topic may be missing before its messages are dead.
 const DefaultGrace = 45 * time.Second
 
-// forgetAfter is how long past the grace period a topic is remembered after it was last
-// reported missing. Two reports that far apart do not show that it was missing in between.
+// forgetAfter, plus the grace period, is how long a topic is remembered after it was last reported
+// missing. A later report starts a new grace period, because the topic may have existed in between.
 const forgetAfter = 2 * time.Minute
 
 // Topics tracks how long topics have been missing. The zero value is ready to use, and safe for
 // concurrent use.
 type Topics struct {
-	// Grace replaces DefaultGrace if it is not 0. A negative one gives up at once.
+	// Grace replaces DefaultGrace if it is not 0. If it is negative, messages fail permanently at once.
 	Grace time.Duration
 
 	mu    sync.Mutex
