@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -90,7 +91,12 @@ func (s *Shell) launch(ctx context.Context, stdin io.Reader, stdout io.Writer, a
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &p.Err
-		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+		cmd.Cancel = func() error {
+			if runtime.GOOS == "windows" { // it cannot send an interrupt
+				return cmd.Process.Kill()
+			}
+			return cmd.Process.Signal(os.Interrupt)
+		}
 		if err := cmd.Start(); err != nil {
 			s.T.Fatal(err)
 		}
@@ -170,7 +176,9 @@ func Build(dir string) error {
 	if err != nil {
 		return fmt.Errorf("find the module: %w", err)
 	}
-	Executable = filepath.Join(dir, "outbox")
+	if Executable = filepath.Join(dir, "outbox"); runtime.GOOS == "windows" {
+		Executable += ".exe"
+	}
 	build := exec.CommandContext(context.Background(), "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", Executable, "./cmd/outbox") //nolint:gosec // the test names dir
 	build.Dir = strings.TrimSpace(string(root))
 	if out, err := build.CombinedOutput(); err != nil {
