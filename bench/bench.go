@@ -11,9 +11,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/bench"
 )
 
-// What a run needs.
+// These types describe the input of a run.
 //
-// Deprecated: Run `outbox bench` instead.
+// Deprecated: Run `outbox bench` instead. ¶
 //
 //nolint:revive // one comment covers all aliases
 type (
@@ -27,9 +27,9 @@ type (
 	Target   = bench.Target
 )
 
-// What a run reports.
+// These types describe the results of a run.
 //
-// Deprecated: Read the output of `outbox bench --json` instead.
+// Deprecated: Read the output of `outbox bench --json` instead. ¶
 //
 //nolint:revive // one comment covers all aliases
 type (

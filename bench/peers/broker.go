@@ -40,14 +40,14 @@ func (e event) payload() []byte {
 	return fmt.Appendf(nil, `{"k":%d,"n":%d,"p":"%s"}`, e.K, e.N, e.Padding)
 }
 
-// broker accepts every message at once, and records the arrival of those it expects.
+// broker accepts every message at once, and records when each expected message arrives.
 type broker struct {
 	keys [keys]struct {
 		sync.Mutex
 		newest int
 	}
 	began   time.Time
-	arrived []time.Duration // by N, under the key's lock; 0 until then
+	arrived []time.Duration // indexed by N, guarded by the key's lock; 0 until the message arrives
 
 	published, duplicates, overtaken atomic.Int64
 	// marked counts the messages that a contender has committed as published.

@@ -24,7 +24,7 @@ type queue interface {
 // tuning holds the settings that a measure gives every contender.
 type tuning struct {
 	batch int
-	poll  time.Duration // a peer's pause when it has caught up
+	poll  time.Duration // how long a peer sleeps after it has caught up
 }
 
 type opener func(ctx context.Context, d *database, t tuning) (queue, error)
@@ -32,10 +32,10 @@ type opener func(ctx context.Context, d *database, t tuning) (queue, error)
 type contender struct {
 	name      string
 	open      opener
-	pacedOnly bool // it differs from another only in how it learns of messages
+	pacedOnly bool // it differs from another contender only in how it learns of new messages
 }
 
-// contenders returns those that support the engine.
+// contenders returns the contenders that support the engine.
 func contenders(e *engine) []contender {
 	all := []contender{
 		{name: "ours", open: ours{retention: relay.NoRetention}.open},

@@ -28,7 +28,7 @@ type database struct {
 	cleanups []func() error
 }
 
-// poolSize is that of the engines' Open functions.
+// poolSize equals the pool size that the engines' Open functions set.
 const poolSize = 20
 
 var warnNotDurable = sync.OnceFunc(func() { log.Print("peers: this server's commits are not durable: do not quote these figures") })

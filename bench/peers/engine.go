@@ -17,15 +17,15 @@ type engine struct {
 	open    func(dsn string) (*sql.DB, error)
 	durable string // reports whether commits survive a crash
 	chores  string // selects the statements that do the server's housekeeping
-	busy    string // reports whether housekeeping goes on in the background
+	busy    string // reports whether housekeeping is still running in the background
 	probes  probes
 
-	// The loop's SQL.
+	// The remaining fields hold the SQL of the hand-written loop.
 	table     []string
 	now, lock string
 }
 
-// probes select what the measure "steady" reads.
+// probes holds the queries for the server's counters that the measure "steady" reads.
 type probes struct {
 	thread   string // the system's id of the thread that serves the session
 	commits  string // the number of writing transactions so far
@@ -73,7 +73,7 @@ var mysqlEngine = &engine{
 
 var mariaDBProbes = probes{
 	thread: `SELECT tid FROM information_schema.processlist WHERE id = CONNECTION_ID() AND @@thread_handling = 'one-thread-per-connection'`,
-	// A transaction that writes takes one number when it begins and one when it commits.
+	// A transaction that writes uses two transaction ids, one at its start and one at its commit.
 	commits:  `SELECT variable_value / 2 FROM information_schema.global_status WHERE variable_name = 'Innodb_max_trx_id'`,
 	logBytes: `SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'Innodb_lsn_current'`,
 }

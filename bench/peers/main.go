@@ -102,7 +102,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// of returns the workloads of a measure.
+// of returns the workloads with which m runs.
 func (w workload) of(m measure) []workload {
 	if m.name != "steady" {
 		return []workload{w}
@@ -110,12 +110,12 @@ func (w workload) of(m measure) []workload {
 	return []workload{{tuning: steadyTuning, rate: 500, duration: w.duration}, {tuning: steadyTuning, rate: 2000, duration: w.duration}}
 }
 
-// compete lets the contenders take turns at a measure.
+// compete runs the measure for each contender in turn, for the given number of rounds.
 func compete(ctx context.Context, e *engine, dsn string, w workload, m measure, field []contender, rounds int) ([]result, error) {
 	results := make([]result, len(field))
 	for round := range rounds {
 		for turn := range field {
-			i := (round + turn) % len(field) // each round starts with another contender
+			i := (round + turn) % len(field) // each round starts with a different contender
 			figures, err := try(ctx, e, dsn, w, m, field[i])
 			if err != nil {
 				return nil, fmt.Errorf("%s of %s: %w", m.name, field[i].name, err)

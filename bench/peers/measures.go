@@ -38,7 +38,7 @@ func (t *trial) drain(ctx context.Context) ([]float64, error) {
 // latency sends at a steady rate, and times each message from its commit to its publish.
 func (t *trial) latency(ctx context.Context) ([]float64, error) {
 	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
-	n := counted + counted/4 // the first ones wake the relay up
+	n := counted + counted/4 // the first messages only wake the relay
 	b, committed := newBroker(n), make([]time.Duration, n)
 	_, err := t.relay(ctx, b, func(ctx context.Context) error {
 		return t.pace(ctx, 0, n, func(e event) error {
@@ -87,7 +87,7 @@ func (t *trial) writers(ctx context.Context) ([]float64, error) {
 		err := writers.Wait()
 		return slices.Concat(times...), err
 	}
-	// Connecting and preparing would otherwise be the p99 of a short drain.
+	// Warm up first, or connecting and preparing statements would dominate the p99 of a short drain.
 	times, err := write(ctx, func(sent int) bool { return sent < 10 })
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 // ours is this project's outbox, with default settings except for the batch.
 type ours struct {
 	retention time.Duration
-	apart     bool // the producer cannot wake the relay within the process
+	apart     bool // the producer cannot wake the relay, as if it ran in another process
 	notify    bool
 	workers   int
 	lanes     int

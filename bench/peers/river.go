@@ -19,7 +19,7 @@ type jobs struct {
 	tuning
 }
 
-// Kind makes an event a job's arguments.
+// Kind lets River use an event as a job's arguments.
 func (event) Kind() string { return "publish" }
 
 func riverConfig(t tuning) *river.Config {

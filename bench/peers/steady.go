@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/bench/sessions"
 )
 
-// steadyTuning is the relay's default batch and shortest pause.
+// steadyTuning holds the relay's default batch size and shortest poll interval.
 var steadyTuning = tuning{batch: 500, poll: 25 * time.Millisecond}
 
 // steady measures what steady traffic costs the server, per marked message.
@@ -20,7 +20,7 @@ func (t *trial) steady(ctx context.Context) ([]float64, error) {
 	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
 	alone, lead := counted/2+1, counted/2+1
 	b, next := newBroker(alone+lead+counted), 0
-	// send commits n messages, and returns the server's commits and log bytes meanwhile.
+	// send commits n messages, and returns how many commits and log bytes the server added meanwhile.
 	send := func(ctx context.Context, n int) ([2]float64, error) {
 		before := t.db.counters(ctx)
 		err := t.pace(ctx, next, n, func(e event) error {
@@ -105,7 +105,7 @@ func (t *trial) threads(ctx context.Context) (*sessions.Threads, error) {
 	return sessions.Find(ctx, os.DirFS("/proc"), all)
 }
 
-// counters returns the server's commits and log bytes so far. What it cannot tell is NaN.
+// counters returns the server's commits and log bytes so far. A counter that the server does not provide is NaN.
 func (d *database) counters(ctx context.Context) (all [2]float64) {
 	for i, query := range []string{d.probes.commits, d.probes.logBytes} {
 		if d.admin.QueryRowContext(ctx, query).Scan(&all[i]) != nil {

@@ -39,8 +39,8 @@ func table(m measure, results []result) string {
 	return b.String()
 }
 
-// costTable formats medians as Markdown. All but the last column are costs, which get their
-// ratio to the loop's if it took part.
+// costTable formats medians as Markdown. All columns but the last are costs. If the loop took part,
+// each cost also shows its ratio to the loop's cost.
 func costTable(title string, m measure, results []result) string {
 	var b strings.Builder
 	row(&b, title, m.columns...)

@@ -19,7 +19,7 @@ type trial struct {
 	relays   []queue
 }
 
-// try takes a measure on new tables, after a smaller drain has warmed the connections up.
+// try runs a measure on new tables, after a smaller drain has warmed up the connections.
 func try(ctx context.Context, e *engine, dsn string, w workload, m measure, c contender) (figures []float64, err error) {
 	db := &database{engine: e}
 	defer func() { err = errors.Join(err, db.close()) }()
@@ -64,7 +64,7 @@ func (t *trial) fill(ctx context.Context, n int) error {
 	return t.db.tidy(ctx)
 }
 
-// pace calls send for n events from number first on, at the trial's rate.
+// pace calls send for n events, starting at number first, at the trial's rate.
 func (t *trial) pace(ctx context.Context, first, n int, send func(event) error) error {
 	senders, ctx := errgroup.WithContext(ctx)
 	senders.SetLimit(16)
@@ -76,7 +76,7 @@ func (t *trial) pace(ctx context.Context, first, n int, send func(event) error) 
 	return senders.Wait()
 }
 
-// relay runs the relays, and beside if it is not nil. It returns how long b waited for its messages.
+// relay runs the relays, and the function beside if it is not nil. It returns how long b took to receive its messages.
 func (t *trial) relay(ctx context.Context, b *broker, beside func(context.Context) error) (took time.Duration, err error) {
 	group, ctx := errgroup.WithContext(ctx)
 	stop := make(chan struct{})

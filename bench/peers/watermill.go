@@ -42,7 +42,7 @@ func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err err
 	if m.reader, err = d.fastPool(ctx, ""); err != nil {
 		return nil, err
 	}
-	// On MySQL, interpolation saves reads a round trip but breaks Watermill's inserts.
+	// On MySQL, interpolated parameters save each read a round trip, but they break Watermill's inserts.
 	m.writer, err = d.fastPool(ctx, "&interpolateParams=false")
 	return m, err
 }

@@ -17,7 +17,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Ceiling doubles least n-1 times, up to most.
+// Ceiling returns least doubled n-1 times, but no more than most.
 func Ceiling(n int, least, most time.Duration) time.Duration {
 	d := least
 	for ; n > 1 && d < most; n-- {
@@ -29,7 +29,7 @@ func Ceiling(n int, least, most time.Duration) time.Duration {
 // Dice returns a random duration from 0 up to, but not including, n.
 type Dice func(n time.Duration) time.Duration
 
-// Shared is safe for concurrent use.
+// Shared is a [Dice] that is safe for concurrent use.
 var Shared Dice = rand.N[time.Duration]
 
 // Seeded returns repeatable dice for one goroutine.

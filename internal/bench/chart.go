@@ -180,7 +180,7 @@ func (c Chart) axes() (x, y axis) {
 	}
 	x = axis{low: slices.Min(xs), high: slices.Max(xs), log: c.Log && slices.Min(xs) > 0}
 	slices.Sort(xs)
-	x.ticks = apart(x, slices.Compact(xs)) // where something was measured
+	x.ticks = apart(x, slices.Compact(xs)) // put a tick at each measured x
 	if c.LogY {
 		if positive := slices.DeleteFunc(slices.Clone(ys), func(v float64) bool { return v <= 0 }); len(positive) > 0 {
 			low := math.Pow(10, math.Floor(math.Log10(slices.Min(positive))))

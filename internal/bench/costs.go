@@ -62,7 +62,7 @@ func (r *run) heapGrowth(ctx context.Context, cfg relay.Config) error {
 		return err
 	}
 	var mu sync.Mutex
-	var at [2]float64 // after 10% and 90%
+	var at [2]float64 // the heap after 10% and after 90% of the drain
 	f := fleet{outbox: o, relays: 1, config: cfg, settled: func(total int64) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -128,7 +128,7 @@ func logBytes(ctx context.Context, r *run) error {
 		return nil
 	}
 	n := r.scale.drain
-	// parts measures the log of fill and of drain, but not of the tidying after each.
+	// parts measures the log bytes that fill and drain write, without the tidying after each.
 	parts := func(fill, between, drain func() error) ([]float64, error) {
 		var figures []float64
 		for _, part := range []func() error{fill, drain} {

@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/tap"
 )
 
-// rowsLocked counts the rows locked just before a commit, for a settle and for a turn
-// of the loop. The batch has one failure, so that every engine uses a transaction.
+// rowsLocked counts the rows that are locked just before the commit, in a settle and in one
+// transaction of the loop. One message of the batch fails, so that every engine uses a transaction.
 func rowsLocked(ctx context.Context, r *run) error {
 	if r.base.Locked == nil {
 		r.note("rows-locked: the engine locks no rows")
@@ -106,8 +106,7 @@ func (r *run) oneSettle(ctx context.Context, o *outbox.Outbox, batch int, archiv
 	}, nil
 }
 
-// lockedBy returns the number of locked rows that watcher sees just before do's only
-// commit.
+// lockedBy returns how many rows are locked just before do commits, as seen by watcher. do must commit only once.
 func (r *run) lockedBy(ctx context.Context, watcher, db *sql.DB, tables []string, do func(db *sql.DB) error) (float64, error) {
 	var rows int64
 	var watched error

@@ -84,7 +84,7 @@ func (l *loop) drain(ctx context.Context, n, loops int) (time.Duration, error) {
 				return err
 			}
 			if k == 0 {
-				time.Sleep(time.Millisecond) // others have the rest
+				time.Sleep(time.Millisecond) // other loops have locked the remaining rows
 			}
 			moved.Add(int64(k))
 		}

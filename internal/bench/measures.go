@@ -143,7 +143,7 @@ func Measures() []Measure {
 	}
 }
 
-// A form is a way in which the hand-written loop marks what is published.
+// A form is a way in which the hand-written loop marks messages as published.
 type form struct {
 	name string
 	mark func([]int64) (string, []any)
@@ -275,12 +275,11 @@ func relayRates(ctx context.Context, r *run) error {
 }
 
 func growth(ctx context.Context, r *run) error {
-	const loopMost = 1_000_000 // the loop's curve is clear by then
+	const loopMost = 1_000_000 // larger sizes add nothing to the loop's curve
 	cfg := relay.Config{Batch: 1000, Retention: relay.NoRetention}
 	chart := Chart{Title: "Drain by size of the backlog", X: "ready messages", Y: "messages/s", Log: true}
 	for _, n := range r.scale.sizes {
-		// Measure the smallest again with every size, since the machine's load may have
-		// changed.
+		// Measure the smallest size again beside each size, since the machine's load may have changed.
 		least := r.scale.sizes[0]
 		sides := []side{
 			{fmt.Sprintf("relay with %d", n), r.drainRate(n, small, fleet{relays: 1, config: cfg})},

@@ -17,15 +17,15 @@ import (
 
 const (
 	keys        = 1000
-	small       = 200     // bytes of a payload
-	large       = 8 << 10 // bytes of a payload
+	small       = 200     // payload size in bytes
+	large       = 8 << 10 // payload size in bytes
 	topic       = "orders"
 	kind        = "order.placed"
 	contentType = "application/json"
 	headers     = "{}"
 )
 
-// source makes messages, the same for both sides.
+// source generates the same messages for the outbox and for the baseline.
 type source struct {
 	random *rand.Rand
 	noise  []byte

@@ -12,10 +12,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// usage is what the machine and this process have used so far.
+// usage is the CPU time and disk flushes that the machine and this process have used so far.
 type usage struct {
-	busy, all time.Duration // of the machine's processors
-	own       time.Duration // of this process
+	busy, all time.Duration // busy and total time of the machine's processors
+	own       time.Duration // CPU time of this process
 	disks     map[string]flushes
 }
 
@@ -91,12 +91,12 @@ func disks(diskstats string) map[string]flushes {
 type spent struct {
 	machine, own, rest time.Duration
 	share              float64 // CPU utilization in percent
-	flushes            flushes // of the busiest disk
+	flushes            flushes // the flushes of the busiest disk
 }
 
 func spentBetween(before, after usage) (s spent) {
 	s.own = after.own - before.own
-	// Machine time has 10 ms resolution and includes our own.
+	// The machine's CPU time has a resolution of 10 ms and includes this process's time.
 	s.machine = max(after.busy-before.busy, s.own)
 	s.rest = s.machine - s.own
 	if all := after.all - before.all; all > 0 {
@@ -111,7 +111,7 @@ func spentBetween(before, after usage) (s spent) {
 	return s
 }
 
-// cost gauges a drain of n messages, per 1,000 messages.
+// cost returns a gauge of the resources that a drain of n messages uses, per 1,000 messages.
 func cost(n int) gauge {
 	return func(do func() (time.Duration, error)) ([]float64, error) {
 		before, _ := used()
@@ -161,7 +161,7 @@ func processorTime(ctx context.Context, r *run) error {
 		{"time in flushes", millis},
 	}
 	const rest, count, took = 2, 4, 5
-	hasFlushes := false // a disk that needs no flushes has none
+	hasFlushes := false // some disks need no flushes and report none
 	for _, s := range got {
 		hasFlushes = hasFlushes || figure(s[count]).High > 0
 	}
@@ -172,7 +172,7 @@ func processorTime(ctx context.Context, r *run) error {
 			}
 			for l, f := range forms {
 				if j >= count && l > 0 {
-					break // both loops commit as often
+					break // both loops commit equally often
 				}
 				r.emit(row{
 					what: fmt.Sprintf("batch 1000, retention %s: %s", k, what.what), unit: what.unit, less: what.unit != "%",
@@ -184,7 +184,7 @@ func processorTime(ctx context.Context, r *run) error {
 	return nil
 }
 
-// noteOtherLoad adds a note if the machine has other load, which would count as ours.
+// noteOtherLoad adds a note if the machine has other load, which would be counted as the benchmark's.
 func (r *run) noteOtherLoad(ctx context.Context) error {
 	const most = 5 // percent
 	before, _ := used()
@@ -196,7 +196,7 @@ func (r *run) noteOtherLoad(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// busyRate gauges messages per second and CPU utilization in percent.
+// busyRate returns a gauge of messages per second and of CPU utilization in percent.
 func busyRate(n int) gauge {
 	return func(do func() (time.Duration, error)) ([]float64, error) {
 		before, _ := used()

@@ -119,7 +119,7 @@ func (r *run) start(ctx context.Context, f fleet) (stop func() error, err error)
 	return stop, nil
 }
 
-// stalled is how long a drain may go without a settle.
+// stalled is the longest time that a drain may run without settling a message.
 const stalled = 2 * time.Minute
 
 // tally is a running count that a measure can wait for, such as that of settled messages.
@@ -159,8 +159,7 @@ func (t *tally) await(ctx context.Context, n int64) error {
 	return nil
 }
 
-// drain starts the relays, waits until n messages are settled, and returns how long
-// that took, from before the start.
+// drain starts the relays and waits until n messages are settled. The time that it returns includes their start.
 func (r *run) drain(ctx context.Context, n int, f fleet) (time.Duration, error) {
 	settled := f.tally()
 	began := time.Now()
@@ -186,8 +185,8 @@ func (f *fleet) tally() *tally {
 	return settled
 }
 
-// starter starts relays on an outbox. polled waits until each of them has polled; stop ends
-// them and returns their first error of any kind. A relay that ends by itself calls fail.
+// starter starts relays on an outbox. polled waits until each relay has polled. stop ends the relays
+// and returns their first error of any kind. If a relay ends by itself, the starter calls fail.
 type starter func(ctx context.Context, o *outbox.Outbox, fail context.CancelCauseFunc) (polled, stop func() error, err error)
 
 // warmDrainRate measures the drain rate of warmed-up relays. The bench holds all lanes until
@@ -314,8 +313,8 @@ func (r *run) asProcesses(relays int) starter {
 // benchOwner is the owner of the lanes that the bench holds.
 const benchOwner = "bench"
 
-// hold claims all lanes, concurrently if the engine allows, and waits for those a relay
-// still has. letGo releases them on the same connections.
+// hold claims all lanes, concurrently if the engine allows, and waits for lanes that a relay still
+// owns. letGo releases the lanes on the same connections.
 func (r *run) hold(ctx context.Context, o *outbox.Outbox) (letGo func() error, err error) {
 	const long = time.Hour
 	began := time.Now()
@@ -350,8 +349,8 @@ func (r *run) hold(ctx context.Context, o *outbox.Outbox) (letGo func() error, e
 	}, err
 }
 
-// stopped stops the relays. Their errors are added to err, or become a note if err is
-// nil.
+// stopped calls stop and returns err with the relays' first error added. If err is nil, it records
+// the relays' error as a note in the report and returns nil.
 func (r *run) stopped(stop func() error, err error) error {
 	met := stop()
 	switch {

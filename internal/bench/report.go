@@ -21,8 +21,8 @@ type Row struct {
 	// LessIsBetter reports whether smaller figures are better.
 	LessIsBetter bool   `json:"less_is_better,omitempty"`
 	Ours         Figure `json:"ours"`
-	// Baseline and Ratio are missing where there is nothing to compare with. Ratio
-	// is ours divided by the baseline's, round by round.
+	// Baseline and Ratio are missing if the row has no baseline. Ratio is our figure divided by the
+	// baseline's, round by round.
 	Baseline *Figure `json:"baseline,omitempty"`
 	Ratio    *Figure `json:"ratio,omitempty"`
 	Target   string  `json:"target,omitempty"`
@@ -39,8 +39,8 @@ type Report struct {
 	Program  string  `json:"program"`
 	Machine  Machine `json:"machine"`
 	Settings []Value `json:"settings"`
-	// NotDurable lists the settings that keep commits from surviving a crash. With any,
-	// the figures mean little.
+	// NotDurable lists the settings that keep commits from surviving a crash. If there are any, the
+	// figures mean little.
 	NotDurable []string      `json:"not_durable,omitempty"`
 	Began      time.Time     `json:"began"`
 	Took       time.Duration `json:"took"`
@@ -49,12 +49,12 @@ type Report struct {
 	Rounds     int           `json:"rounds"`
 	Rows       []Row         `json:"rows"`
 	Charts     []Chart       `json:"charts,omitempty"`
-	// Failed are measures that could not be taken, with the reason.
+	// Failed lists the measures that could not be taken, each with its reason.
 	Failed []Failure `json:"failed,omitempty"`
 	Notes  []string  `json:"notes,omitempty"`
 }
 
-// Value is a setting as it was found.
+// Value is a server setting and the value that the run found.
 type Value struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`

@@ -47,12 +47,12 @@ type run struct {
 	opts    Options
 	scale   Scale
 	report  *Report
-	measure string  // the current one
+	measure string  // the name of the current measure
 	db      *sql.DB // pool 0
 
 	mu     sync.Mutex
 	pools  []*sql.DB
-	tables []string // made and not yet dropped, quoted
+	tables []string // the quoted names of the tables that are created and not yet dropped
 	notes  map[string]bool
 	// reached maps a target rate that the writers missed to the lowest rate they achieved.
 	reached map[int]float64
@@ -95,7 +95,7 @@ func (r *run) finish() Report {
 	return *r.report
 }
 
-// start opens the first pool and looks at the server.
+// start opens the first pool and inspects the server.
 func start(ctx context.Context, target Target, opts Options) (_ *run, err error) {
 	if err := target.check(); err != nil {
 		return nil, err
@@ -190,7 +190,7 @@ func (r *run) close() {
 
 func (r *run) name() string { return fmt.Sprintf("bench_%08x", rand.Uint32()) }
 
-// created finds the quoted names of the tables that a schema creates.
+// created matches the quoted names of the tables that a schema creates.
 var created = regexp.MustCompile(`(?im)^CREATE TABLE (?:IF NOT EXISTS )?(\S+) \(`)
 
 // outbox makes an outbox with tables of its own.
@@ -303,8 +303,7 @@ type side struct {
 	run  sampler
 }
 
-// rounds takes the sides in turns, n times, and returns the samples by side and
-// figure.
+// rounds samples each side in turn, n times, and returns the samples by side and figure.
 func (r *run) rounds(ctx context.Context, n int, what string, sides ...side) ([][][]float64, error) {
 	samples := make([][][]float64, len(sides))
 	for round := range n {

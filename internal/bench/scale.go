@@ -14,7 +14,7 @@ type Scale struct {
 
 	drain    int           // messages of a drain in large batches
 	single   int           // messages of a drain in batches of 1
-	round    time.Duration // minimum length of a round, for all sides together
+	round    time.Duration // the minimum length of a round, for all sides together
 	turns    int           // minimum turns per round
 	slice    int           // transactions per writer and turn, with several writers
 	sizes    []int
@@ -22,18 +22,18 @@ type Scale struct {
 	polls    time.Duration
 	rates    []int
 	paced    time.Duration
-	stall    time.Duration // of a very slow publish
+	stall    time.Duration // how long a stalled publish takes
 	slow     int           // messages that take a millisecond each to publish
-	slower   int           // messages that take longer
+	slower   int           // messages that take more than a millisecond each
 	serial   int           // messages published sequentially
 	held     int
 	snapshot int
 	memory   int
 	idle     time.Duration
-	least    int // from this many messages on, a measure has at most fewRounds rounds
+	least    int // with at least this many messages, a measure has at most fewRounds rounds
 
-	steady       []int // rates of the measure steady
-	steadyRounds int   // the limit on its rounds
+	steady       []int // the message rates for the measure "steady"
+	steadyRounds int   // the most rounds for the measure "steady"
 }
 
 const fewRounds = 3

@@ -8,7 +8,7 @@ import (
 // Figure summarizes several rounds.
 type Figure struct {
 	Median float64 `json:"median"`
-	// Low and High are the smallest and the largest.
+	// Low and High are the smallest and the largest sample.
 	Low  float64 `json:"low"`
 	High float64 `json:"high"`
 	// Rounds is the number of samples.

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	steadyPause    = 25 * time.Millisecond // of the loop
-	steadyBatch    = 500                   // of the loop; the same as the relay's default
+	steadyPause    = 25 * time.Millisecond // the loop's pause between polls
+	steadyBatch    = 500                   // the loop's batch size; the same as the relay's default
 	steadySessions = 16                    // more than a relay with default settings uses
 )
 
@@ -33,7 +33,7 @@ type stream struct {
 	start func(ctx context.Context, settled func(total int64)) (stop func() error, err error)
 
 	waiting int64     // messages that are sent and not settled
-	alone   []float64 // what producers add to each dial, per message
+	alone   []float64 // how much the producers alone add to each counter, per message
 }
 
 // steadyRun is the state of the measure "steady".
@@ -89,7 +89,7 @@ func steady(ctx context.Context, r *run) error {
 	return nil
 }
 
-// streams returns a relay that polls, one that is woken, and the loop.
+// streams returns three streams: a relay that polls, a relay that gets wake-ups, and the loop.
 func (r *run) streams(ctx context.Context) ([]*stream, error) {
 	t, err := r.loopTables(ctx)
 	if err != nil {
@@ -127,7 +127,7 @@ func (r *run) streams(ctx context.Context) ([]*stream, error) {
 	return append(all, s), nil
 }
 
-// choose finds out which figures the server can give, and notes the others.
+// choose finds out which figures the server can provide, and adds a note about the missing ones.
 func (m *steadyRun) choose(ctx context.Context, db *sql.DB) error {
 	missing := func(what string, err error) {
 		why := "the engine does not report it"
@@ -191,7 +191,7 @@ func (m *steadyRun) prepare(ctx context.Context, s *stream) error {
 	return err
 }
 
-// send commits messages at the rate. It returns their number, and how far each dial moved.
+// send commits messages at the stream's rate. It returns their number, and how much each server counter grew.
 func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.Duration) (sent float64, moved []float64, err error) {
 	before := make([]int64, len(m.dials))
 	for i, d := range m.dials {
@@ -214,7 +214,7 @@ func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.D
 	return float64(len(committed)), moved, nil
 }
 
-// round returns the figures per settled message. It leaves the relay's start and stop out.
+// round returns the figures per settled message. It does not measure the relay's start and stop.
 func (m *steadyRun) round(ctx context.Context, s *stream, rate int, during time.Duration) (figures []float64, err error) {
 	threads := new(sessions.Threads)
 	if m.cpu {

@@ -32,10 +32,9 @@ const PollMax = 25 * time.Millisecond
 type Process struct {
 	// Polled is closed when the relay has polled for the first time.
 	Polled <-chan struct{}
-	// Ended gets an error when the process ends before it is stopped, and is closed
-	// when it has ended.
+	// Ended receives an error if the process ends before Stop is called. It is closed once the process has ended.
 	Ended <-chan error
-	// Stop ends it and waits until it has ended.
+	// Stop stops the process and waits for it to exit.
 	Stop func()
 }
 
@@ -80,23 +79,22 @@ type Baseline struct {
 	Settings []Setting
 	// Tidy does the server's routine maintenance for both sides before each timed part.
 	Tidy func(ctx context.Context, db *sql.DB, tables []string) error
-	// LogBytes returns how many bytes the server has written to its log (WAL,
-	// redo) so far. It is nil if the engine cannot tell.
+	// LogBytes returns how many bytes the server has written to its log (WAL, redo) so far. It is nil
+	// if the engine does not report this.
 	LogBytes func(ctx context.Context, db *sql.DB) (int64, error)
-	// Commits returns how many writing transactions the server has committed so far.
-	// It is nil if the engine cannot tell.
+	// Commits returns how many writing transactions the server has committed so far. It is nil if the
+	// engine does not report this.
 	Commits func(ctx context.Context, db *sql.DB) (int64, error)
-	// Thread selects the operating system's id of the thread or process that serves the
-	// session. It is empty if the engine cannot tell.
+	// Thread selects the operating system's id of the thread or process that serves the session. It
+	// is empty if the engine does not report this.
 	Thread string
 	// Locked returns how many rows of these tables other transactions have locked or
 	// changed. It is nil if the engine has no row locks.
 	Locked func(ctx context.Context, db *sql.DB, tables []string) (int64, error)
-	// ServerTime returns how long the server alone needs for a query. It is nil if the
-	// engine cannot tell.
+	// ServerTime returns how long the server alone needs for a query. It is nil if the engine does not report this.
 	ServerTime func(ctx context.Context, db *sql.DB, query string, args []any) (time.Duration, error)
-	// WithCommit runs the business query, then sends enqueue's writes and the commit in
-	// one round trip. It is nil if the engine cannot.
+	// WithCommit runs the business query, then sends enqueue's writes and the commit in one round
+	// trip. It is nil if the engine does not support this.
 	WithCommit func(ctx context.Context, db *sql.DB, query string, args []any, enqueue func(tx outbox.Tx) error) error
 	// Snapshot lists the statements that open a transaction and keep its snapshot of
 	// {business} until ROLLBACK.
@@ -124,12 +122,12 @@ type Setting struct {
 	Durable []string
 }
 
-// Goal bounds the ratio to the baseline, or our own figure. It is the project's aim, not a
-// promise. Bounds of 0 do not count.
+// Goal bounds the ratio to the baseline, or our own figure. It is the project's aim, not a promise. A
+// bound of 0 is ignored.
 type Goal struct {
 	// Text describes the goal.
 	Text string
-	// RatioLeast and RatioMost bound ours divided by the baseline's.
+	// RatioLeast and RatioMost bound the ratio of our figure to the baseline's.
 	RatioLeast, RatioMost float64
 	// Least and Most bound our figure, in its unit.
 	Least, Most float64

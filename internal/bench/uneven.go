@@ -108,8 +108,8 @@ func unevenPublisher(ctx context.Context, r *run) error {
 	return nil
 }
 
-// unevenRate drains n messages of 10,000 keys, and returns the rates for the first 90% and
-// for all. The last messages wait for their own keys, so no relay could speed them up.
+// unevenRate drains n messages of 10,000 keys, and returns the rates for the first 90% and for all.
+// The last messages wait for their own keys, so no relay could publish them faster.
 func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.Config) sampler {
 	return func(ctx context.Context) ([]float64, error) {
 		o, err := r.outbox(ctx)

@@ -121,7 +121,7 @@ func slowPublisher(ctx context.Context, r *run) error {
 	return nil
 }
 
-// slower is a publish time long enough that neither database nor CPU is the limit.
+// slower is a publish time so long that neither the database nor the CPU limits the rate.
 const slower = 50 * time.Millisecond
 
 // emitBusy reports CPU utilization, if available.
@@ -244,7 +244,7 @@ func idlePoll(ctx context.Context, r *run) error {
 	return nil
 }
 
-// serverTime reports how long the server needs for a poll, if it can tell.
+// serverTime reports how long the server needs for a poll, if the server reports that time.
 func (r *run) serverTime(ctx context.Context, what string, o *outbox.Outbox) error {
 	if r.base.ServerTime == nil {
 		return nil
@@ -306,7 +306,7 @@ func blockedKey(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	// One message dies, and all others of its key are held behind it.
+	// One message becomes dead, and all later messages of its key are held behind it.
 	r.progress("%d messages of a key that is held back", held)
 	if err := r.fill(ctx, enqueueKeyed(blocked, poison), held, small); err != nil {
 		return err
@@ -356,7 +356,7 @@ func blockedKey(ctx context.Context, r *run) error {
 	return nil
 }
 
-// snapshot opens an old snapshot. end closes it.
+// snapshot opens a transaction that keeps an old snapshot. end closes it.
 func (r *run) snapshot(ctx context.Context, t tables) (end func() error, err error) {
 	conn, err := r.db.Conn(ctx)
 	if err != nil {

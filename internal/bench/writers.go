@@ -44,7 +44,7 @@ type way struct {
 	do       func(ctx context.Context, i int, messages []outbox.Message) error
 }
 
-// businessWay is business as a way.
+// businessWay wraps the business transaction as a [way].
 func (r *run) businessWay(name string, db *sql.DB, t tables, insert inserter, messages int) way {
 	if insert == nil {
 		messages = 0
@@ -54,7 +54,7 @@ func (r *run) businessWay(name string, db *sql.DB, t tables, insert inserter, me
 	}}
 }
 
-// slice shares n transactions among the writers and returns how long they took.
+// slice divides n transactions among the writers and returns how long they took.
 func (r *run) slice(ctx context.Context, w way, src *source, writers, n int) (time.Duration, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -90,9 +90,9 @@ func (r *run) slice(ctx context.Context, w way, src *source, writers, n int) (ti
 	return time.Since(began), context.Cause(ctx)
 }
 
-// sliceOf returns a writer's transactions per turn. A lone writer does one. Several
-// writers need more, because starting and ending together is not a steady state. Large
-// transactions get shorter slices, to take about as long.
+// sliceOf returns how many transactions a writer runs per turn. A single writer runs one. Several
+// writers need more to reach a steady state, because they start and end together. Large transactions
+// get shorter slices, so that all slices take about as long.
 func (s Scale) sliceOf(writers, messages int) int {
 	if writers == 1 {
 		return 1
@@ -191,7 +191,7 @@ func (r *run) enqueueWithCommit(ctx context.Context, db *sql.DB, o *outbox.Outbo
 		return err
 	}
 	const what = "messages 1, writers 1, sent with the commit"
-	// The bare transaction takes the same path, with nothing to send.
+	// The bare transaction uses the same code path, but sends no message.
 	of := func(name string, messages int) way {
 		return way{name, messages, func(ctx context.Context, i int, messages []outbox.Message) error {
 			return r.withCommit(ctx, db, t, i, o, messages)
@@ -332,7 +332,7 @@ func (a *arrivals) wait(ctx context.Context, committed []time.Time) ([]float64, 
 	}
 	var ms []float64
 	for i := len(committed) / 10; i < len(committed); i++ {
-		// A relay may be faster than the answer to the commit.
+		// A relay may publish before the producer receives the reply to its commit.
 		ms = append(ms, max(0, a.from.Add(time.Duration(a.at[i].Load())).Sub(committed[i]).Seconds()*1e3))
 	}
 	return []float64{percentile(ms, 50), percentile(ms, 99)}, nil
@@ -536,8 +536,8 @@ func busy(ctx context.Context, r *run) error {
 	return nil
 }
 
-// beside runs drain while writers enqueue. Without a drain, the writers run for as long
-// as polls are measured.
+// beside runs drain while writers enqueue. If drained is false, it skips the drain, and the writers
+// run for the time in Scale.polls.
 func (r *run) beside(ctx context.Context, t tables, insert inserter, n int, drained bool, drain func() (time.Duration, error)) (rate, p99 float64, err error) {
 	stop := r.enqueueing(ctx, t, insert)
 	if drained {

@@ -1,5 +1,4 @@
-// Package caller tells a publisher which relay calls it, so that a publisher that several
-// relays share can be fair to each.
+// Package caller tells a publisher which relay is calling it, so that a shared publisher can treat its relays fairly.
 package caller
 
 import "context"

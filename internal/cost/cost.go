@@ -12,9 +12,8 @@ import (
 type Meter interface {
 	// Unit describes what Reads counts.
 	Unit() Unit
-	// Reads calls do and returns how much conn's session read meanwhile. If the server
-	// counts by table, it includes only table, a placeholder such as "{done}", and its
-	// indexes.
+	// Reads calls do and returns how much conn's session read meanwhile. If the server counts by
+	// table, the count covers only table and its indexes. table is a placeholder such as "{done}".
 	Reads(ctx context.Context, conn *sql.Conn, table string, do func()) (int64, error)
 }
 

@@ -16,11 +16,11 @@ import (
 type evidence struct {
 	plan    []plannedRow
 	journal []change    // the committed changes
-	orders  map[int]int // order to revision
+	orders  map[int]int // maps each order to its revision
 	file    []byte
 	effects []change // in the order they were applied
 	left    outbox.Stats
-	moved   bool // the outbox changed its database on the way
+	moved   bool // the outbox moved to another database during the run
 }
 
 type plannedRow struct {
@@ -63,34 +63,32 @@ type Report struct {
 	// tables.
 	Committed  int `json:"committed"`
 	RolledBack int `json:"rolled_back"`
-	// RelaysKilled were ended by SIGKILL.
+	// RelaysKilled counts the relays that the demo ended with SIGKILL.
 	RelaysKilled int `json:"relays_killed"`
 	// Published counts distinct messages in the file, and Duplicates their repeats.
 	Published  int `json:"published"`
 	Duplicates int `json:"duplicates"`
-	// Effects are those the consumer has applied.
+	// Effects counts the changes that the consumer has applied.
 	Effects int `json:"effects"`
 
-	// These must be 0. Lost messages were committed but not published, and Unexpected ones
-	// the reverse. OrderViolations were first published after a later message of their
-	// key. Altered lines differ from what was committed or do not parse. Unexplained
-	// duplicates were repeated under the same lease.
+	// These counts must be 0. Lost messages were committed but not published. Unexpected messages were published but
+	// not committed. OrderViolations were first published after a later message of their key. Altered lines differ from
+	// what was committed or do not parse. Unexplained duplicates were repeated under the same lease.
 	Lost            int `json:"lost"`
 	Unexpected      int `json:"unexpected"`
 	OrderViolations int `json:"order_violations"`
 	Altered         int `json:"altered"`
 	Unexplained     int `json:"unexplained_duplicates"`
-	// Left are messages that are still in the outbox.
+	// Left counts the messages that are still in the outbox.
 	Left int64 `json:"left"`
-	// EffectsLost were published and not applied, EffectsRepeated applied again,
-	// EffectsUnexpected applied and never committed, EffectsOutOfOrder applied after
-	// a later one of their order.
+	// EffectsLost counts messages that were published but not applied, and EffectsRepeated those
+	// applied more than once. EffectsUnexpected were applied but never committed. EffectsOutOfOrder
+	// were applied after a later change of the same order.
 	EffectsLost       int `json:"effects_lost"`
 	EffectsRepeated   int `json:"effects_repeated"`
 	EffectsUnexpected int `json:"effects_unexpected"`
 	EffectsOutOfOrder int `json:"effects_out_of_order"`
-	// Business counts transactions that did not end as planned, and changes that
-	// the orders themselves do not show.
+	// Business counts transactions that did not end as planned, and changes that are missing from the orders table.
 	Business int `json:"business_violations"`
 
 	// Broken has one sentence for each promise that did not hold, with the first
@@ -196,8 +194,8 @@ func checkBusiness(e evidence, r *Report) map[string]change {
 	return committed
 }
 
-// first holds a message's first line and the leases under which it was published. These come
-// in any order, since a stalled relay may finish its call after its successor.
+// first holds a message's first line and the leases under which it was published. The leases may
+// appear in any order, since a stalled relay may finish its publish after the lane's next owner.
 type first struct {
 	line   string
 	epochs []int64

@@ -27,7 +27,7 @@ type consumer struct {
 	applied int // numbers the effects in their order
 }
 
-// finish lets the consumer end at the end of the file.
+// finish tells the consumer to stop when it reaches the end of the file.
 func (c *consumer) finish() { c.once.Do(func() { close(c.finished) }) }
 
 // run consumes to the end of the file. It simulates two faults: a failed handler, which
@@ -46,7 +46,7 @@ func (c *consumer) run(ctx context.Context) error {
 		last := false
 		select {
 		case <-c.finished:
-			last = true // what is read now is all there is
+			last = true // nothing more will be written, so this read is the last
 		default:
 		}
 		lines, err := readLines(c.file(), at)

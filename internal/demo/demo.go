@@ -29,22 +29,22 @@ import (
 type Config struct {
 	// Program is the outbox command that runs the relays.
 	Program string
-	// DSN is the database; empty is an embedded one in a temporary folder.
+	// DSN names the database. If it is empty, the demo uses an embedded database in a temporary folder.
 	DSN string
 	// Embedded returns the DSN of an embedded database at a path.
 	Embedded func(path string) string
 	// Open opens the database of a DSN.
 	Open func(dsn string) (dialect.Dialect, *sql.DB, error)
-	// Broker is where the relays publish to; nil is a file that they share.
+	// Broker receives the relays' messages. If it is nil, the relays publish to a shared file.
 	Broker Broker
-	// Environ are settings for the relays, as in NAME=value.
+	// Environ holds environment variables for the relays, in the form NAME=value.
 	Environ []string
 	// Orders is how many orders there are, and Writers how many sessions change
 	// them at the same time. Both are at least 1.
 	Orders, Writers int
 	// Seed determines all random choices.
 	Seed uint64
-	// Keep leaves tables and files where they are.
+	// Keep prevents the removal of the tables and files at the end.
 	Keep bool
 	// Progress receives progress, one line at a time. It must be safe for concurrent use.
 	Progress io.Writer
@@ -56,7 +56,7 @@ type Broker interface {
 	Make(ctx context.Context, name string) (url string, err error)
 	// Read returns the events accepted since the last Read, in order, as JSON lines.
 	Read(ctx context.Context) (lines []byte, err error)
-	// Remove removes what Make has made.
+	// Remove deletes the destination that Make created.
 	Remove(ctx context.Context) error
 }
 
@@ -65,12 +65,12 @@ type demo struct {
 	Config
 	folder  string // holds the file, the logs and embedded databases
 	publish string // the URL for the relays
-	topic   string // what Broker made
+	topic   string // the destination that Broker.Make created
 	prefix  string
 	shop    *outbox.Outbox // the producing side
 	far     *outbox.Outbox // the consuming side's database
-	dsn     string         // of the producing side
-	label   string         // begins each line of progress
+	dsn     string         // the producing side's DSN
+	label   string         // the prefix of each progress line
 	started time.Time
 }
 
@@ -214,7 +214,7 @@ func (d *demo) dropTables(ctx context.Context) error {
 		}
 	}
 	for _, t := range d.tables() {
-		drop(t.name) // an embedded consumer's go with the folder
+		drop(t.name) // an embedded consumer's tables are removed with the folder
 	}
 	for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_meta"} {
 		drop(d.prefix + suffix)
@@ -253,12 +253,12 @@ func (d *demo) copyEvents(ctx context.Context, finished <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // a failed write has told
+	defer f.Close() //nolint:errcheck // a failed write was already reported
 	for {
 		last := false
 		select {
 		case <-finished:
-			last = true // what is read now is all there is
+			last = true // nothing more will be published, so this read is the last
 		default:
 		}
 		lines, err := d.Broker.Read(ctx)
@@ -317,7 +317,7 @@ func (d *demo) work(ctx context.Context, plan []planned) (killed int, err error)
 	var copying sync.WaitGroup
 	defer copying.Wait()
 	var copied sync.Once
-	stopped := make(chan struct{}) // the relays
+	stopped := make(chan struct{}) // closed when the relays have stopped
 	copyRest := func() { copied.Do(func() { close(stopped) }) }
 	defer copyRest()
 	if d.Broker != nil {
@@ -403,7 +403,7 @@ func (d *demo) awaitVictim(ctx context.Context, relays *relays, messages int, wr
 	return owner, err
 }
 
-// lanesOf counts the lanes that a relay has.
+// lanesOf counts the lanes that a relay owns.
 func (d *demo) lanesOf(ctx context.Context, owner string) (n int, err error) {
 	row := d.shop.DB().QueryRowContext(ctx, fmt.Sprintf("SELECT count(*) FROM %s_lane WHERE owner = '%s'", d.prefix, owner))
 	return n, row.Scan(&n)

@@ -24,8 +24,8 @@ type MoveReport struct {
 	Refused bool `json:"refused"`
 }
 
-// move carries v to the target while its writers are stopped. The command carries the outbox, and the
-// service carries its own tables.
+// move moves v to the target database while its writers are stopped. `outbox move` copies the outbox,
+// and the service copies its own tables.
 func (s *shopDemo) move(ctx context.Context, v *service) (MoveReport, error) {
 	from, to := v.demo, s.target
 	e, err := from.collect(ctx)

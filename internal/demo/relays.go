@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// lease is short, so that another relay soon takes over the killed one's
-// lanes. The publish timeout is long, since a call that times out repeats its messages.
+// lease is short, so that another relay soon takes over the killed relay's lanes. The publish timeout
+// is long, because a timeout causes duplicates.
 const lease = 2 * time.Second
 
 // relays are the running relay processes.
@@ -35,7 +35,7 @@ type process struct {
 	done chan struct{} // closed when it has ended
 	err  error         // how it ended, valid after done
 
-	expected chan struct{} // closed before it is made to end
+	expected chan struct{} // closed before the demo stops or kills the process
 }
 
 // start starts another relay; fail is called if it ends by itself.
@@ -107,8 +107,8 @@ func (p *process) failure() error {
 	return fmt.Errorf("%w: %s", err, bytes.Join(lines[max(0, len(lines)-3):], []byte(" | ")))
 }
 
-// interrupted reports whether the interrupt ended the process while it was still starting.
-// The relay that replaces the killed one may not be up before the work is done.
+// interrupted reports whether the interrupt signal ended the process while it was still starting. The
+// relay that replaces the killed one may not be up before the work is done.
 func (p *process) interrupted() bool {
 	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return ok && (status.Signal() == syscall.SIGINT || status.ExitStatus() == 128+int(syscall.SIGINT))

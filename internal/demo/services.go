@@ -37,12 +37,12 @@ type service struct {
 	acts [3][]planned // its transactions before, during and after the move
 }
 
-// shopDemo is one run of a shop. Its own demo has a folder but no database.
+// shopDemo is one run of a shop. The embedded demo has a folder but no database.
 type shopDemo struct {
 	*demo
-	services []*service // the first one moves
+	services []*service // the first service moves to another database
 	target   *demo      // the first service in its new database
-	opened   []*demo    // to clean up
+	opened   []*demo    // the demos to clean up
 }
 
 // RunShop is like [Run] for a shop: three services on embedded databases, and one more on
@@ -102,7 +102,7 @@ func (s *shopDemo) prepare(ctx context.Context, servers []string) error {
 		d := *s.demo
 		d.folder, d.prefix = filepath.Join(s.folder, name), "demo_"+strings.ToLower(rand.Text()[:8])
 		d.label = name + ": "
-		d.Seed += uint64(i) // other ids, so that a message in the wrong file is noticed
+		d.Seed += uint64(i) // use different ids, so that a message in the wrong file is noticed
 		plan := d.plan()
 		if err := s.create(ctx, &d, dsns[i], plan); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -143,7 +143,7 @@ func (s *shopDemo) connect(d *demo, server, file string) error {
 	return err
 }
 
-// environ returns a variable for each database, since a DSN may hold a password.
+// environ returns an environment variable for each database's DSN, which may hold a password.
 func (s *shopDemo) environ() (list []string) {
 	for i, d := range s.opened {
 		list = append(list, fmt.Sprintf("DEMO_DSN_%d=%s", i, d.dsn))

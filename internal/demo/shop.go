@@ -48,13 +48,13 @@ type fate string
 
 const (
 	commits   fate = "commit"
-	late      fate = "late" // commits after a pause with the message written
+	late      fate = "late" // writes the message, pauses, and then commits
 	rollsBack fate = "rollback"
 )
 
 // planned is one transaction of a writer.
 type planned struct {
-	id    uuid.UUID // of its message
+	id    uuid.UUID // the id of its message
 	order int
 	fate  fate
 }
@@ -87,7 +87,7 @@ func (d *demo) plan() []planned {
 	}
 	// Some changes of one order end up adjacent, so writers contend for it.
 	random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
-	// Even a small run has each fate once.
+	// Make sure that even a small run has each fate at least once.
 	add(1, rollsBack)
 	add(1, late)
 	return plan
@@ -136,7 +136,7 @@ func (d *demo) startWriters(ctx context.Context, writing *sync.WaitGroup, cancel
 	})
 }
 
-// write is one writer.
+// write runs one writer.
 func (d *demo) write(ctx context.Context, items <-chan planned) error {
 	for item := range items {
 		for try := 1; ; try++ {
@@ -161,8 +161,7 @@ var errRollsBack = errors.New("this transaction was to roll back")
 // change updates the order, journals the change and enqueues the message in one
 // transaction.
 func (d *demo) change(ctx context.Context, tx *sql.Tx, item planned) error {
-	// This locks the order, so that its writers take turns and its messages are in
-	// the order of its revisions.
+	// This update locks the order, so its writers take turns and its messages are enqueued by ascending revision.
 	if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s_orders SET revision = revision + 1 WHERE id = %d", d.prefix, item.order)); err != nil {
 		return err
 	}
@@ -197,7 +196,7 @@ func (d *demo) journal(ctx context.Context, tx *sql.Tx, c change) error {
 
 func key(order int) string { return fmt.Sprintf("order-%d", order) }
 
-// collect reads everything back.
+// collect reads the final content of the tables and of the file.
 func (d *demo) collect(ctx context.Context) (e evidence, err error) {
 	if e.file, err = os.ReadFile(d.file()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return e, err

@@ -11,11 +11,11 @@ import (
 	"testing"
 )
 
-// The ports lie below the ephemeral range, so the kernel gives none of them to another
-// socket while its server is down.
+// The ports lie below the ephemeral range, so the kernel does not give a port to another socket while
+// the test's server is down.
 const low, high = 20000, 32768
 
-// claims keeps each port's UDP socket from the garbage collector.
+// claims keeps a reference to each port's UDP socket, so that the garbage collector does not close it.
 var claims sync.Map
 
 // Reserve returns an unused port. No other call returns it while this process lives, not even

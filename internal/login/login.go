@@ -46,9 +46,8 @@ func (s Source) Within(ctx context.Context, timeout time.Duration) (string, erro
 	return s.Get(ctx)
 }
 
-// Choose returns the source of a pool's passwords, or nil if the DSN's password applies. The
-// arguments are the program's source, the values of password_file, and whether the DSN has a
-// password.
+// Choose returns the source of a pool's passwords, or nil if the DSN's password applies. The arguments are the Source
+// that the program set, the values of password_file, and whether the DSN has a password.
 func Choose(given Source, files []string, password bool) (Source, error) {
 	switch {
 	case given != nil && (password || len(files) > 0):
@@ -63,14 +62,14 @@ func Choose(given Source, files []string, password bool) (Source, error) {
 	return File(PasswordFile, files[0])
 }
 
-// A tool that rotates a file may first empty or remove it. A source waits this long for it.
+// A tool that rotates a file may first empty or remove it. A Source waits this long for the new content.
 const (
 	patience = time.Second
 	pause    = 20 * time.Millisecond
 )
 
-// File returns a source that reads the file that a DSN's option names. It fails if the
-// file has no secret now. A pipe yields its text only once, so that text is kept.
+// File returns a source that reads the file that a DSN's option names. It fails if the file has no
+// secret now. A pipe can be read only once, so its text is cached.
 func File(option, path string) (Source, error) {
 	if path == "" {
 		return nil, fmt.Errorf("dsn option %s is empty: name a file", option)
@@ -118,7 +117,7 @@ func read(option, path string) (string, error) {
 	return text, nil
 }
 
-// Both returns the error for a DSN that has a password beside option.
+// Both returns the error for a DSN that has both a password and the given option.
 func Both(option string) error {
 	return fmt.Errorf("dsn has both a password and the option %s: remove one", option)
 }

@@ -36,7 +36,7 @@ func Cut(dsn, name string) (rest, value string, found bool) {
 	return dsn[:start] + dsn[end+1:], value, true
 }
 
-// Beside returns dsn with its relative password_file or token_file placed in dir.
+// Beside returns dsn with a relative password_file or token_file resolved against dir.
 func Beside(dsn, dir string) string {
 	dir = strings.ReplaceAll(url.QueryEscape(dir+string(filepath.Separator)), "+", "%20") // not all drivers read + as a space
 	for _, name := range []string{PasswordFile, TokenFile} {
@@ -49,7 +49,7 @@ func Beside(dsn, dir string) string {
 	return dsn
 }
 
-// foreign holds the login options of other engines and of JDBC and .NET, folded.
+// foreign holds the login options of other engines, JDBC and .NET, in the form that [Fold] returns.
 var foreign = strings.Fields(`accesstoken authentication authenticationpluginclassname authenticator authtype
 	clientsecret fedauth integratedsecurity secret token trustedconnection uid user userid username`)
 
@@ -58,7 +58,7 @@ var foreign = strings.Fields(`accesstoken authentication authenticationplugincla
 func Refuse(name string) error {
 	folded := Fold(name)
 	switch {
-	case strings.ContainsAny(name, ".@"), folded == "passwordencryption": // settings of a session
+	case strings.ContainsAny(name, ".@"), folded == "passwordencryption": // these are session settings, not login options
 		return nil
 	case folded == "auth", strings.HasPrefix(folded, "aws"), strings.HasPrefix(folded, "iam"), folded == "wrapperplugins":
 		return Unsupported(name, "the command logs in to RDS with auth=aws-rds-iam and aws_region; "+
@@ -75,8 +75,8 @@ func Fold(name string) string {
 	return strings.ToLower(strings.NewReplacer("_", "", "-", "", " ", "").Replace(name))
 }
 
-// AboutTLS reports whether name is some driver's option for encryption. A server would
-// refuse it too, but only after a login in plain text.
+// AboutTLS reports whether name is some driver's option for encryption. The server would also refuse
+// such an option, but only after a login in plain text.
 func AboutTLS(name string) bool {
 	return !strings.ContainsAny(name, ".@") && tlsOption.MatchString(Fold(name))
 }

@@ -13,11 +13,11 @@ var ErrTooComplex = errors.New("the patterns are too complex to compare: use few
 // maxStates bounds the search, which can take exponential time.
 const maxStates = 2000
 
-// A token is a star or matches one character.
+// token matches one element of a pattern: a star, or an element that matches one character.
 var token = regexp.MustCompile(`(?s)\\.|\[(?:\\.|[^\]])*\]|.`)
 
-// Example returns a shortest name that matches every pattern of all and no pattern of none.
-// It returns "" if there is no such name.
+// Example returns a shortest name that matches every pattern in the list all and no pattern in the
+// list none. It returns "" if there is no such name.
 //
 // It searches breadth first. A state holds the tokens that each pattern may have reached.
 func Example(all, none []string) (string, error) {
@@ -29,7 +29,7 @@ func Example(all, none []string) (string, error) {
 	for _, p := range slices.Concat(all, none) {
 		machines = append(machines, token.FindAllString(p, -1))
 		for _, r := range p {
-			alphabet = append(alphabet, r, r+1, r-1) // every range begins and ends at one of them
+			alphabet = append(alphabet, r, r+1, r-1) // every character range begins and ends at one of these runes
 		}
 	}
 	type state struct {
@@ -70,7 +70,7 @@ func Example(all, none []string) (string, error) {
 	return "", nil
 }
 
-// apart reports whether two patterns begin with different text, as most do.
+// apart reports whether two patterns begin with different literal text. Most pairs of patterns do.
 func apart(a, b string) bool {
 	const special = `*?[\`
 	a, b = a[:strings.IndexAny(a+"*", special)], b[:strings.IndexAny(b+"*", special)]

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// Is reports whether schema is a pattern. Brackets alone make one only if the engine can search.
+// Is reports whether schema is a pattern. Brackets alone count as a pattern only if the engine can search for schemas.
 func Is(d dialect.Dialect, schema string) bool {
 	_, searches := d.(dialect.Finder)
 	return strings.ContainsAny(schema, "*?") || searches && strings.Contains(schema, "[") && Valid(schema)
@@ -29,7 +29,7 @@ func match(pattern, name string) bool {
 	return ok
 }
 
-// Narrower reports whether b matches all that a matches, and more.
+// Narrower reports whether pattern b matches every name that pattern a matches, and other names too.
 func Narrower(a, b string) bool {
 	within := func(a, b string) bool {
 		name, err := Example([]string{a}, []string{b})

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// lowFor is how long a pool keeps a lowered bound before it tries more connections again.
+	// lowFor is how long a pool keeps a lowered connection limit before it tries to open more connections again.
 	lowFor = 5 * time.Second
-	// After waiting starvedAfter for a connection, the pool assumes that none will come back.
+	// After waiting starvedAfter for a connection, the pool assumes that no connection will become free.
 	starvedAfter = 10 * time.Second
-	// exitTime lets the server forget the sessions that it has refused.
+	// exitTime is how long to wait for the server to clean up the sessions that it has refused.
 	exitTime = 20 * time.Millisecond
 )
 
-// Open is [sql.OpenDB] for a server that may limit connections. full reports whether an error
-// is such a refusal. The pool then lowers its bound for a while, so that calls wait for its open
-// connections. If there are none, or none becomes free, calls get the server's error.
+// Open is [sql.OpenDB] for a server that may limit connections. full reports whether an error means that the server has
+// too many connections. The pool then lowers its own limit for a while, so that calls wait for its open connections. If
+// there are none, or none becomes free, calls get the server's error.
 func Open(c driver.Connector, full func(error) bool) *sql.DB {
 	p := &pool{Connector: c, full: full, alone: make(chan struct{}, 1)}
 	p.db = sql.OpenDB(p)
@@ -36,11 +36,11 @@ type pool struct {
 	full func(error) bool
 
 	dialing atomic.Int64 // connections being opened, which db counts as open
-	first   atomic.Int64 // those of them that are on their first try
-	starved atomic.Bool  // no connection came back, so calls get the server's error
+	first   atomic.Int64 // connections being opened that are on their first try
+	starved atomic.Bool  // no connection became free, so calls get the server's error
 
-	alone      chan struct{} // admits one second try at a time, and guards bound and low
-	bound, low int           // the user's bound, and the lowered one or 0
+	alone      chan struct{} // admits one retry at a time, and guards bound and low
+	bound, low int           // the user's connection limit, and the lowered limit or 0
 }
 
 // Connect implements [driver.Connector].
@@ -88,19 +88,19 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 	return nil, again{err}
 }
 
-// raise restores the user's bound, unless the user has set another.
+// raise restores the user's connection limit, unless the user has changed the limit meanwhile.
 func (p *pool) raise() {
 	stuck := p.db.Stats().Idle == 0 && p.db.Stats().InUse > 0 && !p.answers()
 	p.starved.Store(stuck)
 	p.alone <- struct{}{}
 	if p.db.Stats().MaxOpenConnections == p.low {
 		p.db.SetMaxOpenConns(p.bound)
-		p.db.SetMaxIdleConns(max(p.bound, p.low)) // it fell with the bound
+		p.db.SetMaxIdleConns(max(p.bound, p.low)) // package sql lowered the idle limit along with the open limit
 	}
 	p.low = 0
 	<-p.alone
 	if stuck {
-		p.answers() // calls that wait get this connection, or dial too
+		p.answers() // waiting calls get this connection, or open their own
 		time.AfterFunc(5*time.Minute, func() { p.starved.Store(false) })
 	}
 }
@@ -112,7 +112,7 @@ func (p *pool) answers() bool {
 	return p.db.PingContext(ctx) == nil
 }
 
-// again is a refusal that makes package sql repeat the call.
+// again wraps a server's refusal so that package sql retries the call.
 type again struct{ error }
 
 func (e again) Unwrap() error { return e.error }

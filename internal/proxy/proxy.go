@@ -54,7 +54,7 @@ func Listen(ctx context.Context, target string) (*Proxy, error) {
 // Addr returns the proxy's host:port.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// Close cuts everything and ends the proxy.
+// Close resets all connections and stops the proxy.
 func (p *Proxy) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -127,8 +127,8 @@ func (p *Proxy) Refuse(on bool) {
 	p.refuse = on
 }
 
-// Silence drops all traffic but keeps connections open. Turning it off cuts those
-// connections, since they have lost data.
+// Silence drops all traffic but keeps connections open. Turning silence off resets those connections,
+// since they have lost data.
 func (p *Proxy) Silence(on bool) {
 	p.mu.Lock()
 	was := p.silent
@@ -205,7 +205,7 @@ func (p *Proxy) serve(client net.Conn) {
 }
 
 func (p *Proxy) pipe(l *link, from, to net.Conn, up bool) {
-	// When one side ends, so does the other.
+	// When one side of the link closes, close the other side too.
 	defer func() {
 		if c, ok := to.(*net.TCPConn); ok {
 			_ = c.CloseWrite()
@@ -256,7 +256,7 @@ func (p *Proxy) forward(l *link, to io.Writer, message []byte, up bool) bool {
 	case cut && !answer:
 		l.reset()
 		return false
-	case !up && mute: // the answer that is lost
+	case !up && mute: // drop the server's answer
 		l.reset()
 		return false
 	case silent:

@@ -15,9 +15,8 @@ func URL(err error) error {
 	return err
 }
 
-// Torn reports whether a URL's password seems to hold an unescaped delimiter, which
-// leaves a stray @. Part of the password would then be looked up as a host, or shown as
-// a path or an option.
+// Torn reports whether a URL has a stray @, which suggests an unescaped delimiter in its password.
+// Part of the password would then be looked up as a host, or shown as a path or an option.
 func Torn(dsn string) bool {
 	authority, stray := split(dsn)
 	return stray || strings.Count(authority, "@") > 1
@@ -30,7 +29,7 @@ func TornAfterHost(dsn string) bool {
 	return stray
 }
 
-// split returns a URL's authority and whether an @ follows outside an option's value.
+// split returns a URL's authority, and reports whether an @ follows it anywhere but in an option's value.
 func split(dsn string) (authority string, stray bool) {
 	_, rest, _ := strings.Cut(dsn, "://")
 	rest, fragment, _ := strings.Cut(rest, "#")

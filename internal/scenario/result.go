@@ -19,7 +19,7 @@ const (
 	Skipped Status = "skipped"
 	// Known is a failure that the suite's user expects.
 	Known Status = "known"
-	// Inconclusive neither breaks nor proves the promise.
+	// Inconclusive means that the scenario neither broke nor proved the promise.
 	Inconclusive Status = "inconclusive"
 )
 

@@ -99,14 +99,14 @@ func (s Suite[S]) Test(t *testing.T, run func(t *testing.T, one S)) {
 func (s Suite[S]) testInParallel(t *testing.T, areas []string, byArea map[string][]S, subtest func(*testing.T, S)) {
 	var (
 		slots       = make(chan struct{}, s.Parallel)
-		all, shared sync.WaitGroup // shared counts the areas that still run scenarios side by side
+		all, shared sync.WaitGroup // shared counts the areas that are still running scenarios in parallel
 		alone       sync.Mutex
 	)
 	shared.Add(len(areas))
 	for _, area := range areas {
 		all.Go(func() {
 			sharedDone := sync.OnceFunc(shared.Done)
-			defer sharedDone() // if -run leaves the area out
+			defer sharedDone() // needed if -run skips the area
 			t.Run(area, func(t *testing.T) {
 				var running sync.WaitGroup
 				for _, one := range byArea[area] {

@@ -13,8 +13,8 @@ import (
 type Trial struct {
 	// MaxFindings, if positive, is how many findings are kept.
 	MaxFindings int
-	// Interrupted, if set, reports whether the run was cut short. Calls then fail for that
-	// reason alone, so further findings become notes.
+	// Interrupted, if set, reports whether the run was cut short. The interruption itself makes calls
+	// fail, so later findings are recorded only as notes.
 	Interrupted func() bool
 
 	mu       sync.Mutex

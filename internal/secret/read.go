@@ -18,8 +18,8 @@ const Patience = 5 * time.Second
 
 var patience = Patience
 
-// abandoned holds each read that took too long. The next read of the same file takes it
-// over, so a stuck file costs one goroutine.
+// abandoned holds the reads that timed out. The next read of the same file waits for the pending
+// read, so a stuck file costs only one goroutine.
 var abandoned sync.Map
 
 type stuckRead struct {
@@ -58,13 +58,13 @@ func ReadBytes(name string, limit int64) ([]byte, error) {
 	}
 }
 
-// Rereadable reports whether name is a regular file. A pipe yields its text only once.
+// Rereadable reports whether name is a regular file. A pipe can be read only once.
 func Rereadable(name string) bool {
 	file, err := os.Stat(name)
 	return err == nil && file.Mode().IsRegular()
 }
 
-// FromShell reports whether name stands for a file that the program has inherited.
+// FromShell reports whether name refers to a file descriptor that the program has inherited.
 func FromShell(name string) bool {
 	return name == "/dev/stdin" || strings.HasPrefix(name, "/dev/fd/") || strings.HasPrefix(name, "/proc/self/fd/")
 }

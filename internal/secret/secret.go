@@ -1,4 +1,4 @@
-// Package secret reads DSNs, passwords and tokens as editors and shells save them.
+// Package secret reads DSNs, passwords and tokens from files, in the encodings that editors and shells use.
 package secret
 
 import (

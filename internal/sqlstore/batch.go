@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A Budget is what a read may still return.
+// A Budget is the number of rows and bytes that a read may still return.
 type Budget struct {
 	Rows  int
 	bytes int64
@@ -48,9 +48,8 @@ type Due struct {
 	Blocking bool
 }
 
-// ChooseDue returns the runs of parked rows that fit limit. A run is a row without a
-// key, or a key's heads followed by its held rows. The function held reads at most n
-// rows that follow head.
+// ChooseDue returns the runs of parked rows that fit limit. A run is a row without a key, or a key's heads (its due
+// rows) followed by its held rows. The function held reads at most n rows that follow head.
 func ChooseDue(heads []Due, limit dialect.Limit, held func(head Due, n int) ([]Due, error)) ([][]Due, error) {
 	b := NewBudget(limit)
 	rest := limit.Rows - len(heads)
@@ -115,10 +114,10 @@ func DueRefs(runs [][]Due) (refs []dialect.Ref) {
 	return refs
 }
 
-// SurfacedTwice is the reason recorded for a scheduled message whose id is taken.
+// SurfacedTwice is the reason recorded for a scheduled message whose id is already in the ready table.
 const SurfacedTwice = "a message with this id is ready already"
 
-// Reach returns how many ready rows a read may look at, including those of excepted keys.
+// Reach returns how many ready rows a read may scan, including the rows of the keys in limit.Except.
 func Reach(limit dialect.Limit) int {
 	return max(limit.Rows, limit.Rows+dialect.MaxExcepted) // the sum may overflow
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// LaneByLane calls change for each lane until limit rows have changed. Each call changes at most
-// most rows, in one transaction. If one fails, the changes to earlier lanes remain and are counted.
+// LaneByLane calls change for each lane until limit rows have changed. Each call is one transaction, and its parameter
+// most limits the rows. If a call fails, the changes to earlier lanes remain and are counted.
 func LaneByLane(lanes []int, limit int, change func(lane, most int) (int, error)) (total int, err error) {
 	for _, lane := range lanes {
 		if total >= limit {
@@ -42,7 +42,7 @@ type Change struct {
 type Chosen struct {
 	dialect.Ref
 	Key    sql.Null[int64]
-	Placed bool // it has a seq
+	Placed bool // the row has a seq
 	Dead   bool
 }
 
@@ -84,7 +84,7 @@ func (c *Change) Discard(ctx context.Context, db dialect.DB, limit int, move fun
 	})
 }
 
-// run calls change on each lane's rows, and then promotes the keys that it returns.
+// run calls change on each lane's rows, and then calls Promote for the keys that change returns.
 func (c *Change) run(ctx context.Context, db dialect.DB, limit int, change func(tx *sql.Tx, lane int, rows []Chosen) ([]int64, error)) (int, error) {
 	if c.Where.Empty() {
 		return 0, nil

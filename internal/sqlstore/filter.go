@@ -8,9 +8,9 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A Where is an operator's filter in an engine's SQL. A row must meet every condition.
-// It holds only the conditions that are set. A condition that a parameter switches off would
-// keep the planner from using an index for the others.
+// A Where is an operator's filter in an engine's SQL. A row must meet every condition. A Where holds
+// only the conditions that are set, because a condition that is disabled by a parameter would keep
+// the query planner from using an index.
 type Where struct {
 	All  bool // with no conditions, select every row instead of none
 	List []Condition
@@ -28,7 +28,7 @@ func (w *Where) Add(text string, args ...any) { w.List = append(w.List, Conditio
 // Empty reports whether the filter is unset and therefore selects nothing.
 func (w *Where) Empty() bool { return !w.All && len(w.List) == 0 }
 
-// Between returns a statement's arguments: before, then the filter's, then after.
+// Between returns a statement's arguments in this order: before, the filter's arguments, after.
 func (w *Where) Between(before []any, after ...any) []any {
 	args := slices.Clone(before)
 	for _, c := range w.List {
@@ -37,15 +37,15 @@ func (w *Where) Between(before []any, after ...any) []any {
 	return append(args, after...)
 }
 
-// After returns a statement's arguments: its own, then the filter's.
+// After returns a statement's own arguments followed by the filter's arguments.
 func (w *Where) After(own ...any) []any { return w.Between(own) }
 
 // Filters turns an operator's filter into an engine's conditions. The parked table has the
 // alias p, and the done table d.
 type Filters struct {
 	Lanes int
-	// Match adds the condition that a column, such as "p.topic", has a value. That is a string,
-	// a lane (int), a key hash (int64), or one of several ids ([][16]byte) or states ([]string).
+	// Match adds the condition that a column, such as "p.topic", has a value. The value is a string, a lane (int), a
+	// key hash (int64), or a list of ids ([][16]byte) or states ([]string), of which any may match.
 	Match func(w *Where, column string, value any)
 	// NotErased is the condition that a row has its content.
 	NotErased Condition
@@ -96,7 +96,7 @@ func (e Filters) content(f dialect.Filter, table string) *Where {
 	return w
 }
 
-// notErased leaves the erased messages out of w. An empty w stays empty.
+// notErased adds a condition to w that excludes erased messages. An empty w stays empty.
 func (e Filters) notErased(w *Where) *Where {
 	if !w.Empty() {
 		w.List = append(w.List, e.NotErased)
@@ -117,8 +117,9 @@ func Split(text string, expand func(string) string) Filtered {
 // With renders the statement with w's conditions.
 func (q Filtered) With(w *Where) string { return q.Numbered(w, "", 0) }
 
-// Numbered is With for an engine whose parameters are mark and a number. Each condition has at
-// most one argument, which replaces its question marks and follows the statement's own arguments.
+// Numbered is like With for an engine with numbered parameters, which begin with mark. Each condition
+// has at most one argument. Its number replaces the condition's question marks and follows the
+// numbers of the statement's own arguments.
 func (q Filtered) Numbered(w *Where, mark string, own int) string {
 	var b strings.Builder
 	b.WriteString(q.Head)

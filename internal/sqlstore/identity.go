@@ -11,7 +11,7 @@ import (
 
 // An Identifier is a store whose meta table holds a random id.
 type Identifier interface {
-	// SetID replaces the id. The schema must have the step that adds it.
+	// SetID replaces the id. The migration that adds the id must have been applied.
 	SetID(ctx context.Context, db dialect.DB, id [16]byte) error
 }
 

@@ -10,15 +10,15 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// Looks keeps the statements of [dialect.Watch.Look] prepared. They are large, so it closes
-// those that fall out of use.
+// Looks caches the prepared statements of [dialect.Watch.Look]. They are large, so it closes those
+// that are no longer used.
 type Looks struct {
 	Session *sql.Conn
 	// Render returns a query for the indexes of the outboxes that have work.
 	Render func([]dialect.Tables) string
 
 	calls    int
-	prepared map[dialect.Tables]*look // by first outbox
+	prepared map[dialect.Tables]*look // keyed by the statement's first outbox
 }
 
 type look struct {
@@ -27,7 +27,7 @@ type look struct {
 	used     int
 }
 
-// lookKept is the number of calls that an unused statement survives.
+// lookKept is the number of calls after which an unused statement is closed.
 const lookKept = 256
 
 // Look runs the query for outboxes.
@@ -37,7 +37,7 @@ func (l *Looks) Look(ctx context.Context, outboxes []dialect.Tables) (work []int
 	}
 	for first, old := range l.prepared {
 		if l.calls-old.used > lookKept || first == outboxes[0] && !slices.Equal(old.outboxes, outboxes) {
-			_ = old.Close() // the session's end frees it too
+			_ = old.Close() // if this fails, the end of the session frees the statement
 			delete(l.prepared, first)
 		}
 	}

@@ -49,8 +49,8 @@ func Each(ctx context.Context, q Querier, scan func(*sql.Rows) error, statement 
 	return rows.Err()
 }
 
-// Query returns every row of a query. The function into lists a row's scan destinations.
-// Query calls it once, and every row starts with the fields that it has set.
+// Query returns every row of a query. The function into lists a row's scan destinations. Query calls
+// into only once, and any fields that into sets are the initial values of every row.
 func Query[T any](ctx context.Context, q Querier, into func(*T) []any, statement string, args ...any) (list []T, err error) {
 	var row T
 	columns := into(&row)

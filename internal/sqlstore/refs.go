@@ -16,7 +16,7 @@ func Refs(failures []dialect.Failure) []dialect.Ref {
 	return refs
 }
 
-// Places returns the place of each ref.
+// Places returns each ref's Place, the number that locates its row in a table.
 func Places(refs []dialect.Ref) []int64 {
 	places := make([]int64, len(refs))
 	for i := range refs {
@@ -32,8 +32,8 @@ func ByPlace(rows []dialect.Ref) []dialect.Ref {
 	return rows
 }
 
-// OnlyPublished returns the rows, sorted by place, if a settlement has only published ready
-// ones. Otherwise it returns nil.
+// OnlyPublished returns a settlement's rows, sorted by place, if all of them were ready and are
+// published. Otherwise it returns nil.
 func OnlyPublished(s dialect.Settlement) []dialect.Ref {
 	if len(s.PublishedParked)+len(s.Hold)+len(s.Failed)+len(s.FailedParked) > 0 {
 		return nil

@@ -28,8 +28,8 @@ func ReplayStart(filter dialect.Filter, cursor *dialect.Cursor, micros func(time
 	return dialect.FirstCursor(filter, now, micros), err
 }
 
-// ReplayPage takes a page that was read from the cursor at. It returns the rows to replay and
-// the next cursor, which is nil if the page has fewer than limit rows.
+// ReplayPage processes a page of done rows; at is the cursor where the page began. It returns the
+// rows to replay and the next cursor, which is nil if the page has fewer than limit rows.
 func ReplayPage(at dialect.Cursor, page []Done, limit int) (rows []Done, next *dialect.Cursor) {
 	for _, row := range page {
 		at.DoneAt, at.Pos = row.DoneAt, row.Pos

@@ -8,8 +8,8 @@ import (
 )
 
 // RaiseRevisions raises the revision of each run's key, on an engine that first creates a key's row
-// and then updates it. If any run has a first revision, it locks and reads all rows with last
-// before it raises any, so a refusal leaves them unchanged.
+// and then updates it. If any run specifies its first revision, RaiseRevisions first calls last to
+// lock and read all the rows, so a refusal leaves them unchanged.
 func RaiseRevisions(runs []dialect.Run, create, raise func(*dialect.Run) error, last func(*dialect.Run) (int64, error)) (*dialect.Refusal, error) {
 	given := slices.ContainsFunc(runs, func(r dialect.Run) bool { return r.First > 0 })
 	for i := range runs {

@@ -54,8 +54,8 @@ func (c timeColumn) Scan(value any) error {
 	return err
 }
 
-// Ended scans the end of an audited action, which is NULL until the action ends.
-// It passes any other value to at, which must fill a.EndedAt.V.
+// Ended scans the end of an audited action, which is NULL until the action ends. It passes any other
+// value to the scanner at, which must fill a.EndedAt.V.
 func Ended(a *dialect.Audited, at sql.Scanner) sql.Scanner { return endedColumn{a, at} }
 
 type endedColumn struct {

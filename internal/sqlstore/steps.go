@@ -11,8 +11,8 @@ import (
 
 // The built-in engines have the same versions of the schema.
 const (
-	Required   = 3 // the oldest that this program runs on; later steps are optional
-	Identified = 5 // the one that adds the id
+	Required   = 3 // the oldest version that this program runs on; later steps are optional
+	Identified = 5 // the version that adds the outbox's id
 	Newest     = 5
 )
 
@@ -65,8 +65,8 @@ func Statements(script string, expand func(string) string) (list []string) {
 	return list
 }
 
-// UpTo returns the names that a schema version has, given the names each version adds.
-// A version out of range counts as the first or the last.
+// UpTo returns all names that exist in a schema version, given the names that each version adds. A
+// version out of range counts as the first or the last.
 func UpTo(version int, names [][]string) []string {
 	return slices.Concat(names[:min(max(version, 1), len(names))]...)
 }
@@ -77,18 +77,18 @@ func Bare(placeholder string, t dialect.Tables) string {
 	return dialect.Expand(placeholder, t, func(name string) string { return name })
 }
 
-// TooNew is the error of Migrate on a schema that no longer serves this program.
+// TooNew returns Migrate's error for a schema that is too new for this program.
 func TooNew(version int) error {
 	return fmt.Errorf("schema has version %d, this library knows %d: update the library", version, Newest)
 }
 
-// Incomplete is the error of Migrate on a schema that has lost tables.
+// Incomplete returns Migrate's error for a schema with missing tables.
 func Incomplete(missing []string) error {
 	return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
 		strings.Join(missing, ", "))
 }
 
-// ExtraLanes is the problem of a lane table with rows beyond the schema's number of lanes.
+// ExtraLanes describes a lane table that has more rows than the schema has lanes.
 func ExtraLanes(rows int, table string, lanes int) string {
 	return fmt.Sprintf("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d", rows, table, lanes, lanes-1)
 }

@@ -57,8 +57,8 @@ func ContextError(ctx context.Context, err error) error {
 	return err
 }
 
-// Pin returns one connection of db, and the function that gives it back. conn is nil if
-// db hides its connections.
+// Pin returns one connection of db, and the function that releases it. conn is nil if db does not
+// expose its connections.
 func Pin(ctx context.Context, db dialect.DB) (conn *sql.Conn, release func(), err error) {
 	if pool, ok := db.(*sql.DB); ok {
 		conn, err = pool.Conn(ctx)

@@ -1,5 +1,5 @@
-// Package stall lets tests tell a machine that stood still from a publisher that failed. A stall
-// can trip a publisher's own timeouts although its broker is well.
+// Package stall lets tests distinguish a frozen machine from a failed publisher. A stall can trigger
+// a publisher's own timeouts although its broker is healthy.
 package stall
 
 import (
@@ -19,7 +19,7 @@ const (
 	least = time.Second
 )
 
-// Watch watches this process until ctx ends. stalled reports whether it has stood still so far.
+// Watch watches this process until ctx ends. stalled reports whether the process has been frozen at any time so far.
 func Watch(ctx context.Context) (stalled func() bool) {
 	var mu sync.Mutex
 	last, seen := time.Now(), false
@@ -38,8 +38,8 @@ func Watch(ctx context.Context) (stalled func() bool) {
 	return stalled
 }
 
-// Await reports whether done is closed within d. It waits in short steps, so that a stall costs
-// only one step and a busy machine gets longer.
+// Await reports whether done is closed within d. It waits in short steps, so that a stall uses up
+// only one step and a busy machine gets more time.
 func Await(d time.Duration, done <-chan struct{}) bool {
 	for range d / step {
 		select {
@@ -51,8 +51,7 @@ func Await(d time.Duration, done <-chan struct{}) bool {
 	return false
 }
 
-// Publish calls p with a limit that only a hang reaches. It repeats a call that met a timeout
-// during a stall.
+// Publish calls p with a timeout so long that only a hang reaches it. It repeats a call that timed out during a stall.
 func Publish(ctx context.Context, p relay.Publisher, ms []relay.Message) []error {
 	for {
 		call, cancel := context.WithTimeout(ctx, 2*time.Minute)

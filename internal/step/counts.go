@@ -6,7 +6,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// Stats counts up to most, or as far as the server allows. It returns that limit too.
+// Stats counts messages up to the limit most, or up to a lower limit that the server allows. It also
+// returns the limit that it used.
 func (s *Size) Stats(ctx context.Context, store dialect.Store, db dialect.DB, most int64) (stats dialect.Stats, limit int64, err error) {
 	err = s.Do(ctx, store, int(most), func(n int) (err error) {
 		limit = int64(n)

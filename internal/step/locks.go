@@ -11,8 +11,8 @@ import (
 // patience is how long Insist retries after conflicts.
 const patience = 15 * time.Second
 
-// Insist runs do again for a while if it fails with a [dialect.Conflict], so that a short lock
-// timeout does not end the work.
+// Insist retries do for a while if do fails with a [dialect.Conflict], so that a short lock timeout
+// does not end the work.
 func Insist(ctx context.Context, d dialect.Dialect, do func() error) error {
 	patient, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -35,7 +35,7 @@ const growAfter = 16
 // concurrent use.
 type Size struct {
 	mu     sync.Mutex
-	most   int // 0 for any
+	most   int // 0 means no limit
 	fitted int
 }
 
@@ -97,8 +97,8 @@ func (s *Size) Do(ctx context.Context, store dialect.Store, most int, do func(n 
 	}
 }
 
-// All runs steps of up to most rows until one comes up short or limit rows are done. A limit
-// of 0 means all. do returns the rows it has changed, even with an error, and so does All.
+// All runs steps of up to most rows, until a step changes fewer rows than its size or limit rows are done. A limit of 0
+// means no limit. Both do and All return the number of changed rows, even with an error.
 func (s *Size) All(ctx context.Context, store dialect.Store, most, limit int, do func(n int) (int, error)) (total int, err error) {
 	for more := true; more && err == nil && (limit == 0 || total < limit); {
 		err = s.Do(ctx, store, most, func(n int) error {

@@ -63,13 +63,13 @@ func (c Condition) State() string {
 	return OK
 }
 
-// HasMoved reports whether problems are those of a moved outbox. One that is still moving
-// needs attention.
+// HasMoved reports whether the problems show that the outbox has moved. It is false during a move,
+// because such an outbox needs attention.
 func HasMoved(problems []string) bool {
 	return len(problems) > 0 && strings.HasPrefix(problems[0], dialect.MovedTo)
 }
 
-// Compare orders conditions worst first. Healthy ones are equal, so that a list keeps its order.
+// Compare orders conditions worst first. Healthy conditions compare equal, so that a list keeps its order.
 func Compare(a, b Condition) int {
 	return cmp.Or(
 		slices.Index(States, a.State())-slices.Index(States, b.State()),

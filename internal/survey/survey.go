@@ -13,12 +13,12 @@ import (
 // width is the number of concurrent visits to one pool, which a relay may share.
 const width = 4
 
-// A Server is a pool during one call of [Each].
+// A Server is the state of one pool during a call of [Each].
 type Server struct {
 	db      *sql.DB
 	suspect atomic.Bool // a read has failed since the last ping
 
-	turn chan struct{} // guards down
+	turn chan struct{} // a lock that guards the field down
 	down error
 }
 
@@ -44,8 +44,8 @@ func Each(pools []*sql.DB, visit func(i int, s *Server)) {
 	wg.Wait()
 }
 
-// Ask is like [Within], but fails at once if s is known to be down. A silent server thus
-// costs two timeouts, however many outboxes it has.
+// Ask is like [Within], but fails at once if s is known to be down. A server that does not answer
+// thus costs two timeouts, however many outboxes it has.
 func Ask[T any](ctx context.Context, s *Server, timeout time.Duration, read func(context.Context) (T, error)) (answer T, err error) {
 	if err := s.check(ctx, timeout); err != nil {
 		return answer, err

@@ -10,11 +10,11 @@ import (
 
 // Statement is one step on a connection.
 type Statement struct {
-	// Ctx is the statement's context. A commit and a rollback have the transaction's.
-	Ctx context.Context //nolint:containedctx // of this Statement
+	// Ctx is the statement's context. A commit and a rollback use the transaction's context.
+	Ctx context.Context //nolint:containedctx // it is the context of this Statement
 	// Kind is begin, exec, query, commit or rollback.
 	Kind string
-	// SQL is the text of an exec or a query, unless that was prepared.
+	// SQL is the text of an exec or a query, unless the statement was prepared.
 	SQL  string
 	Args []driver.NamedValue
 	// InTx reports whether a transaction is open on the connection.
@@ -36,7 +36,7 @@ type Hooks struct {
 // h around every statement. Closing it does not close db.
 func Open(db *sql.DB, h Hooks) *sql.DB {
 	tapped := sql.OpenDB(&tapConnector{db, h})
-	// Idle connections do not return to db, so a caller beyond its limit would wait for ever.
+	// Idle connections are not returned to db, so a caller beyond db's connection limit would wait forever.
 	tapped.SetMaxOpenConns(db.Stats().MaxOpenConnections)
 	return tapped
 }
@@ -53,10 +53,9 @@ func (c *tapConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	tc := &tapConn{owner: owner, hooks: c.hooks}
-	// The connection stays taken from its pool until the tap closes it, so
-	// nobody else uses it meanwhile.
+	// The connection stays checked out of its pool until the tap closes it, so nobody else uses it meanwhile.
 	err = owner.Raw(func(dc any) error {
-		tc.conn = dc.(driver.Conn) //nolint:forcetypeassert // what Raw is documented to hand out
+		tc.conn = dc.(driver.Conn) //nolint:forcetypeassert // Raw is documented to pass a driver.Conn
 		return nil
 	})
 	if err != nil {
@@ -76,7 +75,7 @@ type tapConn struct {
 	conn  driver.Conn
 	hooks Hooks
 	lost  bool            // a hook has failed a statement
-	tx    context.Context //nolint:containedctx // the open transaction's, which Commit is not given
+	tx    context.Context //nolint:containedctx // the open transaction's context, since Commit takes none
 }
 
 // Raw returns the underlying driver connection.
@@ -121,7 +120,7 @@ func (c *tapConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx
 		if b, ok := c.conn.(driver.ConnBeginTx); ok {
 			tx, err = b.BeginTx(ctx, opts)
 		} else {
-			tx, err = c.conn.Begin() //nolint:staticcheck // the only way such a driver has
+			tx, err = c.conn.Begin() //nolint:staticcheck // such a driver has no BeginTx
 		}
 		begun = err == nil
 		return err

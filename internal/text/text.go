@@ -3,7 +3,7 @@ package text
 
 import "math"
 
-// Clip shortens s to at most n characters. The last one is then an ellipsis.
+// Clip shortens s to at most n characters. A shortened string ends in an ellipsis.
 func Clip(s string, n int) string {
 	if r := []rune(s); len(r) > n {
 		return string(r[:n-1]) + "…"

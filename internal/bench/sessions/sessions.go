@@ -23,7 +23,7 @@ type Session func() (id int64, err error)
 // Threads are the threads that serve some sessions.
 type Threads struct {
 	proc fs.FS
-	used map[string]time.Duration // by directory
+	used map[string]time.Duration // CPU time, by the thread's directory in /proc
 }
 
 // Find looks for the sessions' threads in proc, which is /proc. Nothing else may use the
@@ -42,14 +42,14 @@ func Find(ctx context.Context, proc fs.FS, all []Session) (*Threads, error) {
 		}
 		t.used[dir] = 0
 	}
-	if len(t.used) < len(all) { // they share threads
+	if len(t.used) < len(all) { // some sessions share a thread
 		return nil, ErrHidden
 	}
 	return t, nil
 }
 
-// identify returns the one candidate that runs whenever the session is asked. The id alone
-// proves nothing, because other containers and machines use the same ones.
+// identify returns the only candidate thread that uses CPU time whenever the session runs a query.
+// The id alone proves nothing, because other containers and machines use the same ids.
 func (t *Threads) identify(ctx context.Context, s Session, id int64, candidates []string) (string, error) {
 	const least, most, patience = 2, 20, time.Second
 	for asked := 0; len(candidates) > 0 && asked < most; asked++ {
@@ -63,7 +63,7 @@ func (t *Threads) identify(ctx context.Context, s Session, id int64, candidates 
 		if again, err := s(); err != nil || again != id {
 			return "", errors.Join(ErrHidden, err)
 		}
-		// The kernel adds a thread's time when it stops running, which can be after its reply.
+		// The kernel accounts a thread's time when the thread stops running, which can be after it has replied.
 		var ran []string
 		for began := time.Now(); len(ran) == 0 && time.Since(began) < patience; {
 			if ctx.Err() != nil {
@@ -77,7 +77,7 @@ func (t *Threads) identify(ctx context.Context, s Session, id int64, candidates 
 	return "", ErrHidden
 }
 
-// CPU returns the time that the threads have run so far. One that has ended keeps its last figure.
+// CPU returns the time that the threads have run so far. A thread that has ended counts with its last known time.
 func (t *Threads) CPU() (sum time.Duration) {
 	for dir, last := range t.used {
 		t.used[dir] = max(last, t.read(dir))

@@ -1,8 +1,8 @@
 // Package sqlkey finds and erases the messages of a key in SQL databases.
 //
-// An index on the key would slow every enqueue and settle, so it walks the tables' own order
-// in short transactions. It sends the server only the key's hash and compares the key itself,
-// which is exact under any collation and keeps the key out of the server's logs and errors.
+// An index on the key would slow every enqueue and settle, so the package scans each table in its
+// existing order, in short transactions. It sends the server only the key's hash and compares the key
+// itself, which is exact under any collation and keeps the key out of the server's logs and errors.
 package sqlkey
 
 import (
@@ -42,15 +42,17 @@ type Engine struct {
 	Mark string
 	// ID, Key and State select the id's bytes, the key, and the name of a parked row's state.
 	ID, Key, State string
-	// Now is the time. Micros converts a time to Unix microseconds, and Time a placeholder back.
+	// Now is the SQL for the current time. Micros converts a time to Unix microseconds, and Time
+	// converts a placeholder with microseconds to a time.
 	Now          string
 	Micros, Time func(string) string
-	// Limit is a format that limits a SELECT, given the text after that word and a number.
+	// Limit is a format string for a SELECT with a row limit. Its arguments are the text after the
+	// word SELECT, and the limit.
 	Limit string
-	// Before and After hold the hints that make a SELECT follow a table's order. They go after
-	// the word SELECT and after the table's alias, t.
+	// Before and After hold the hints that make a SELECT follow a table's order. Before follows the
+	// word SELECT, and After follows the table's alias, t.
 	Before, After map[dialect.Table]string
-	// As precedes the alias.
+	// As is the keyword, if any, that precedes a table's alias.
 	As string
 	// Erase holds the assignments that erase a row. NotErased is the condition that a row has its
 	// content.
@@ -80,7 +82,7 @@ func (e *Engine) and(s statement, column, operator string, value int64) statemen
 // where begins a list of conditions.
 var where = statement{text: " WHERE 1 = 1"}
 
-// doneAt is the only time that orders a table.
+// doneAt is the only time column by which a table is ordered.
 const doneAt = "done_at"
 
 // number converts a value of the column to a number.
@@ -91,7 +93,7 @@ func (e *Engine) number(column, value string) string {
 	return value
 }
 
-// selection returns a SELECT without that word.
+// selection returns a SELECT statement without the word SELECT.
 func (e *Engine) selection(table dialect.Table, what string, where statement) string {
 	return e.Before[table] + what + " FROM {" + string(table) + "} " + e.As + "t" + e.After[table] + where.text
 }

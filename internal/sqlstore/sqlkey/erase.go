@@ -18,8 +18,8 @@ const eraseRows = 100
 
 // Erase erases the key's done and dead messages. After an error, only Erased is set.
 //
-// It walks twice, because a replay may copy a message before it is erased and after ready was
-// read. The second walk reads only the end of done.
+// It scans the tables twice, because a replay may copy a message into the ready table after that table was scanned and
+// before the message is erased. The second scan reads only the end of the done table.
 func (s *Search) Erase(ctx context.Context) (n Erasure, err error) {
 	end, err := s.end(ctx, donePath)
 	if err != nil {
@@ -34,7 +34,7 @@ func (s *Search) Erase(ctx context.Context) (n Erasure, err error) {
 				case !ended(r):
 				case !r.Erased:
 					todo = append(todo, r)
-				case pass == 0 && (r.table == dialect.DoneTable || !dead[r.pos]): // parked is read twice
+				case pass == 0 && (r.table == dialect.DoneTable || !dead[r.pos]): // a walk reads the parked table twice
 					n.Earlier++
 				}
 			}
@@ -89,7 +89,7 @@ func (s *Search) Erasable(ctx context.Context) (n Erasure, err error) {
 	return n, nil
 }
 
-// ended reports whether no relay will deliver r.
+// ended reports whether r is done or dead, so that no relay will deliver it.
 func ended(r *Row) bool { return r.table == dialect.DoneTable || r.State == dialect.Dead }
 
 // erase erases rows of one table, marks them and returns their number.

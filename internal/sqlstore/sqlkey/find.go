@@ -56,9 +56,9 @@ type trip struct {
 	created, seq int64
 }
 
-// note replaces what was seen of r's trip before.
+// note records r, replacing any earlier row of the same trip.
 func (w waiting) note(r *Row) {
-	delete(w, trip{r.ID, r.Replay, r.created, 0}) // it was scheduled then
+	delete(w, trip{r.ID, r.Replay, r.created, 0}) // the row had no seq while it was scheduled
 	if t := (trip{r.ID, r.Replay, r.created, r.Seq}); r.table == dialect.DoneTable {
 		delete(w, t)
 	} else {

@@ -49,17 +49,17 @@ type Row struct {
 	pos, created, at int64 // at is when the row entered its table
 }
 
-// A visitor gets the key's rows of one step, outside any transaction.
+// A visitor receives the key's rows that one step found. It runs outside any transaction.
 type visitor func([]Row) error
 
 // start is below every seq, pos and time.
 const start = -1
 
-// walk visits the key's waiting rows, and its done ones from the time since on.
+// walk visits the key's waiting rows, and its done rows starting at the time since.
 //
-// Messages move meanwhile: scheduled ones from parked to ready, others from ready to parked,
-// and all to done. The walk reads the tables in that order, so it finds a message that has left
-// one table in a later one. It may find a message more than once.
+// Messages move meanwhile: scheduled ones from parked to ready, others from ready to parked, and all
+// to done. The walk reads the tables in that order, so it finds a message that has left one table in
+// a later one. It may find a message more than once.
 func (s *Search) walk(ctx context.Context, since int64, visit visitor) error {
 	var lanes []int
 	err := s.read(ctx, func(tx *sql.Tx, _ int) (err error) {
@@ -90,7 +90,7 @@ type path struct {
 
 var donePath = path{dialect.DoneTable, where, doneAt}
 
-// follow visits the key's rows on a path, from after a value to where the path ends now.
+// follow visits the key's rows on a path, starting after a value and stopping at the path's current end.
 func (s *Search) follow(ctx context.Context, p path, after int64, visit visitor) error {
 	end, err := s.end(ctx, p)
 	for err == nil && after < end {
@@ -121,8 +121,8 @@ func (s *Search) end(ctx context.Context, p path) (end int64, err error) {
 	return end, err
 }
 
-// step examines the next n rows of a path. It returns the last one's value and the key's rows.
-// If that value is a time, it leaves out the rows that have it.
+// step examines the next n rows of a path. It returns the last row's value in the ordering column,
+// and the key's rows. If that value is a time, it omits the rows with exactly that time.
 func (s *Search) step(ctx context.Context, tx *sql.Tx, p path, after, end int64, n int) (edge int64, rows []Row, err error) {
 	rest := s.e.and(p.where, p.column, ">", after)
 	next := fmt.Sprintf(s.e.Limit, s.e.selection(p.table, "t."+p.column, rest)+" ORDER BY t."+p.column, n)
@@ -137,7 +137,8 @@ func (s *Search) step(ctx context.Context, tx *sql.Tx, p path, after, end int64,
 	return edge, rows, err
 }
 
-// value returns the number that a query selects, or none if there is no row or it is NULL.
+// value returns the number that a query selects. If there is no row or the number is NULL, it returns
+// the argument none.
 func (s *Search) value(ctx context.Context, tx *sql.Tx, none int64, query string, args []any) (int64, error) {
 	list, err := sqlstore.Query(ctx, tx, sqlstore.One[sql.NullInt64], s.e.Expand(query), args...)
 	if len(list) == 0 || !list[0].Valid {
@@ -186,7 +187,7 @@ func (s *Search) rows(ctx context.Context, tx *sql.Tx, table dialect.Table, wher
 	return list, err
 }
 
-// read runs do in a transaction, with the number of rows that fit the server's limits.
+// read runs do in a transaction, and passes it a number of rows that fits the server's limits.
 func (s *Search) read(ctx context.Context, do func(tx *sql.Tx, n int) error) error {
 	return s.reads.Do(ctx, s.store, s.Step, func(n int) error {
 		return s.try(ctx, s.e.Read, func(tx *sql.Tx) error { return do(tx, n) })

@@ -14,8 +14,8 @@ import (
 // Kind is the type of a column, whatever an engine calls it.
 type Kind int
 
-// The kinds. Number, Flag and Time are passed as [sql.NullInt64], Word as a string, and the
-// others as bytes, with nil for NULL.
+// These are the kinds of columns. Number, Flag and Time are passed as [sql.NullInt64], Word as a
+// string, and the others as bytes, with nil for NULL.
 const (
 	Number Kind = iota
 	Flag
@@ -168,7 +168,7 @@ func message(own ...Column) []Column {
 	})
 }
 
-// layouts has each table's columns, and a unique order that an index provides.
+// layouts holds each table's columns, and a unique sort order that an index provides.
 var layouts = map[dialect.Table]struct {
 	columns, order []Column
 	messages       bool

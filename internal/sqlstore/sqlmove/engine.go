@@ -21,20 +21,20 @@ type Engine struct {
 	// Expand fills in the names.
 	Expand   func(text string) string
 	Classify func(error) dialect.Class
-	// Read, Write and Alter each run a transaction. The fence must admit Write's. Alter's is for DDL
-	// and should not wait long for a table, because other users queue after it.
+	// Read, Write and Alter each run a transaction. The move's fence must let Write's transaction through. Alter is for
+	// DDL and should not wait long for a table lock, because other sessions queue behind it.
 	Read, Write, Alter sqlstore.Reader
 
-	// Create creates {object:move}. Its columns are one, the primary key; mover, the token of
-	// the last claim; pass, which is 1 only inside Write; and state. Drop undoes Create.
+	// Create creates {object:move}, and Drop drops it. The table has four columns: "one" is the primary key, "mover" is
+	// the token of the last claim, "pass" is 1 only inside Write, and "state" is the move's state.
 	Create, Drop []string
-	// Trigger returns the statements that create a trigger, and Untrigger the one that drops
-	// it. Needless, if set, reports whether their error means that there was nothing to do.
+	// Trigger returns the statements that create a trigger, and Untrigger returns the statement that drops it.
+	// Needless, if set, reports whether an error from these statements means that there was nothing to do.
 	Trigger   func(Trigger) []string
 	Untrigger func(Trigger) string
 	Needless  func(error) bool
 
-	// Now is the time, and Never a fixed time centuries later.
+	// Now is the SQL for the current time, and Never for a fixed time centuries ahead.
 	Now, Never string
 	// Mark begins a numbered placeholder. If it is empty, placeholders are question marks.
 	Mark string
@@ -42,8 +42,8 @@ type Engine struct {
 	Key string
 	// Limit limits a SELECT. The default appends LIMIT.
 	Limit func(query string, rows int) string
-	// SeqIndex reports whether an index orders ready by seq alone. If none does, AnyLane is a
-	// condition that makes the server search the primary key once for each t.lane.
+	// SeqIndex reports whether an index orders the ready table by seq alone. If none does, AnyLane is
+	// a condition that makes the server search the primary key once for each t.lane.
 	SeqIndex bool
 	AnyLane  string
 	// Length is the function that counts a value's bytes.
@@ -53,7 +53,7 @@ type Engine struct {
 	Select func(c Column, name string) string
 	Value  func(c Column, mark string) string
 	Arg    func(c Column, value any) any
-	// NullHeaders is what NULL stands for in the column headers.
+	// NullHeaders is the value that a NULL in the headers column represents.
 	NullHeaders string
 	// Extra lists columns that only this engine has. Order replaces a table's unique order.
 	Extra, Order map[dialect.Table][]Column

@@ -57,8 +57,8 @@ func (m *Move) Unfence(ctx context.Context, table dialect.Table) error {
 	return m.alter(ctx, list...)
 }
 
-// HoldLanes implements [dialect.Move]. A lane without an owner has no lease to wait for, even
-// if the clock was set back since its release.
+// HoldLanes implements [dialect.Move]. It does not wait for the lease of a lane without an owner,
+// even if the clock was set back since its release.
 func (m *Move) HoldLanes(ctx context.Context, owner string, force bool) error {
 	var hold, name statement
 	// served_at comes first, because some servers assign from left to right.
@@ -71,11 +71,11 @@ func (m *Move) HoldLanes(ctx context.Context, owner string, force bool) error {
 	return m.write(ctx, hold, name)
 }
 
-// cutShort is a lane's owner until a lease that a move took by force has expired. Without an
-// owner, the lane would be free at once.
+// cutShort is the owner of a lane that a move took by force, until the original lease has expired.
+// Without an owner, the lane would be free at once.
 const cutShort = "a relay that a move stopped"
 
-// FreeLanes implements [dialect.Move]. A lease that was cut short still runs out first.
+// FreeLanes implements [dialect.Move]. A lane that the move took by force stays taken until its original lease expires.
 func (m *Move) FreeLanes(ctx context.Context, epochs int64) error {
 	free := func(owner, which string) (s statement) {
 		s.text = "UPDATE {lane} SET lease_until = served_at, owner = " + m.owner(&s, owner) +

@@ -41,7 +41,7 @@ func (m *Move) State(ctx context.Context) ([]byte, error) {
 	return state, err
 }
 
-// Claim implements [dialect.Move]. Its update waits for a write of the previous mover.
+// Claim implements [dialect.Move]. Its update waits until any write by the previous mover has ended.
 func (m *Move) Claim(ctx context.Context) error {
 	_, table, row, err := m.state(ctx)
 	if err != nil {

@@ -9,9 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Placed returns e with a schema in every name, for a server that looks for a bare name in
-// several schemas. If e has no schema, its first transaction calls place for an Expand that
-// names the outbox's.
+// Placed returns e with a schema in every name, for a server that looks for a bare name in several schemas. If e has no
+// schema, its first transaction calls place to get an Expand function that uses the outbox's schema.
 func Placed(e Engine, place func(context.Context, *sql.Tx) (expand func(string) string, err error)) Engine {
 	if e.Tables.Schema != "" {
 		return e

@@ -91,7 +91,7 @@ func (e *Engine) ranges(span dialect.Span, after *record) (list []statement) {
 	return list
 }
 
-// window returns a range of ready that holds the next row and is small enough to sort.
+// window returns a range of the ready table that holds the next row and is small enough to sort.
 func (e *Engine) window(ctx context.Context, tx *sql.Tx, span dialect.Span, after *record, rows int) ([]statement, error) {
 	if after != nil {
 		span.From = after.Seq + 1

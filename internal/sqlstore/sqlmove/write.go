@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// admitSQL opens the fence for this transaction, which closes it again before it commits.
+// admitSQL lets this transaction through the move's fence. The transaction undoes this before it commits.
 const admitSQL = "UPDATE {object:move} SET pass = 1 WHERE one = 1"
 
 // insertBytes bounds an insert of several rows.
@@ -37,7 +37,7 @@ func (m *Move) apply(ctx context.Context, change dialect.Change, more ...Column)
 	if change.Table == dialect.ReadyTable || change.Table == dialect.ParkedTable {
 		key = []Column{lane, key[0], id}
 	}
-	// One row at a time: a list could become a scan, which waits for producers.
+	// Delete one row at a time. A list of rows could cause a table scan, which would wait for producers' locks.
 	for i := range change.Delete {
 		s := statement{text: "DELETE FROM " + placeholder(change.Table) + " WHERE 1 = 1"}
 		for _, c := range key {

@@ -14,9 +14,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
-// Load returns the AWS SDK's default configuration. It uses region if that names none.
+// Load returns the AWS SDK's default configuration. It uses region if the configuration names no region.
 func Load(region string) (aws.Config, error) {
-	// The SDK reads these without a limit. A pipe yields its text only once, so it is left to the SDK.
+	// The SDK reads these files without a size limit, so check them first. Skip pipes, which can be read only once.
 	for _, name := range []string{
 		cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()),
 		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()),

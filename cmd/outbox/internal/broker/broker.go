@@ -35,8 +35,8 @@ const Forms = `  stdout:              one CloudEvent per line; accepted when wri
   discard:             accepted and thrown away
 `
 
-// Open returns the publisher for a URL and applies its defaults to unset fields of
-// cfg. Errors never show the URL, which may hold a secret.
+// Open returns the publisher for a URL and applies the publisher's defaults to unset fields of cfg.
+// Errors never show the URL, which may hold a secret.
 func Open(p *cli.Process, url, source string, cfg *relay.Config) (relay.Publisher, error) {
 	url = secret.Trim(url)
 	switch err := cloudevents.CheckSource(source); {

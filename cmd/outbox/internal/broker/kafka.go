@@ -35,7 +35,7 @@ var kafkaCodecs = map[string]kgo.CompressionCodec{
 // kafkaClient returns the client's options for TLS, login and compression.
 func kafkaClient(b *brokerURL) (options []kgo.Opt) {
 	config, how := b.tls(), b.options["sasl"]
-	// Anyone who reads an OAuth or IAM login can repeat it, so these use TLS by default.
+	// An eavesdropper could replay an OAuth or IAM login, so these logins use TLS by default.
 	switch encrypted := b.boolean("tls", config != nil || how == saslOAuth || how == saslIAM); {
 	case encrypted:
 		options = append(options, kgo.DialTLSConfig(cmp.Or(config, &tls.Config{MinVersion: tls.VersionTLS12})))

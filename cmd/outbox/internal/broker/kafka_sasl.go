@@ -19,7 +19,7 @@ const (
 	saslIAM   = "aws-msk-iam"
 )
 
-// kafkaLogin returns how a connection logs in, or nil.
+// kafkaLogin returns the SASL mechanism for logging in, or nil.
 func kafkaLogin(b *brokerURL) sasl.Mechanism {
 	switch how := b.options["sasl"]; {
 	case how != saslOAuth && (b.has("token_file") || b.has("sasl_extensions")):

@@ -31,13 +31,13 @@ func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
 	return nats.Connect(b.urls(), cfg, options...)
 }
 
-// A NATSClient is what a connection to NATS needs.
+// A NATSClient holds the settings for a connection to NATS.
 type NATSClient struct {
 	Servers, Domain string
 	Options         []natsgo.Option
 }
 
-// ParseNATS reads a NATS URL that has only options of the connection.
+// ParseNATS parses a NATS URL that has only connection options.
 func ParseNATS(p *cli.Process, url string) (NATSClient, error) {
 	b := newURL(p, url)
 	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "nkey", "password_file", "token_file")
@@ -60,8 +60,8 @@ func natsOptions(b *brokerURL) []natsgo.Option {
 	return options
 }
 
-// natsLogin returns how a connection logs in. Files are read at every connection. If one
-// cannot be read, the server refuses the login and the client tries again.
+// natsLogin returns the options for logging in. Files are read at every connection. If one cannot be
+// read, the server refuses the login and the client tries again.
 func natsLogin(b *brokerURL) natsgo.Option {
 	switch access := b.access("OUTBOX_NATS"); {
 	case b.has("creds"):
@@ -83,7 +83,7 @@ func natsLogin(b *brokerURL) natsgo.Option {
 	})
 }
 
-// natsSigner logs in with the seed in the file of option creds or nkey.
+// natsSigner logs in with the seed from the file that the option creds or nkey names.
 func natsSigner(b *brokerURL, option string) natsgo.Option {
 	file := b.secret(option, "")
 	key := func() (nkeys.KeyPair, error) {

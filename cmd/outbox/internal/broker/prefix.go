@@ -13,8 +13,8 @@ func HasSchemaName(text string) bool { return strings.Contains(text, shop.Schema
 // WithSchema replaces the placeholder in text with a tenant's schema.
 func WithSchema(text, schema string) string { return strings.ReplaceAll(text, shop.SchemaName, schema) }
 
-// CutSchemaPrefix cuts the option prefix of a broker's URL before the schema's name. It returns
-// the URL with the first part, and the second part.
+// CutSchemaPrefix splits the option prefix of a broker's URL before the schema placeholder. shared is
+// the URL with only the part before the placeholder, and rest is the remainder of the prefix.
 func CutSchemaPrefix(publish string) (shared, rest string) {
 	if prefix := OptionsOf(publish)["prefix"]; len(prefix) == 1 && HasSchemaName(prefix[0]) {
 		i := strings.Index(prefix[0], shop.SchemaName)
@@ -30,6 +30,6 @@ func WithPrefix(publish, prefix string) string {
 	if options.Del("prefix"); prefix != "" {
 		options.Set("prefix", prefix)
 	}
-	// openPublisher must still see the placeholder in other options.
+	// Keep the placeholder unescaped, so that opening the publisher still detects it in other options.
 	return base + "?" + strings.ReplaceAll(options.Encode(), url.QueryEscape(shop.SchemaName), shop.SchemaName)
 }

@@ -40,7 +40,7 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	return rabbitmq.Connect(b.urls(), cfg, options)
 }
 
-// rabbitLogin returns how a connection logs in, or nil for the default guest user.
+// rabbitLogin returns the login method, or nil for the default guest user.
 func rabbitLogin(b *brokerURL) []amqp.Authentication {
 	switch access, how := b.access("OUTBOX_RABBITMQ"), b.options["sasl"]; {
 	case how == "external":

@@ -85,7 +85,7 @@ type silent struct{}
 
 func (silent) Printf(context.Context, string, ...any) {}
 
-// withPort adds the port to a server that has none.
+// withPort adds the port to a server address that has no port.
 func withPort(server, port string) string {
 	if _, given, err := net.SplitHostPort(server); err == nil && given != "" {
 		return server

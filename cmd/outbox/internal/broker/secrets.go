@@ -16,8 +16,8 @@ type renewable[T any] struct {
 	read  func() (T, error)
 }
 
-// renew calls read now, and again at each use if all its files are regular. It reads nothing
-// after an earlier mistake.
+// renew calls read now. If all the files are regular files, the result also calls read at each use.
+// If b already has an error, renew reads nothing.
 func renew[T any](b *brokerURL, what string, read func() (T, error), files ...string) (r renewable[T]) {
 	r.read = func() (T, error) { return r.first, nil }
 	if b.err != nil {
@@ -53,7 +53,7 @@ func (b *brokerURL) secret(option, variable string) renewable[string] {
 // access is a user with a password. Each connection calls read.
 type access struct {
 	user string
-	// hasPassword is also true for a password file, which may be filled later.
+	// hasPassword is also true if there is a password file, since an empty file may be filled later.
 	hasPassword bool
 	read        func() (string, error)
 }
@@ -94,7 +94,7 @@ func (b *brokerURL) tls() *tls.Config {
 	return config
 }
 
-// tlsUnless is like tls, but refuses the options if the scheme is the one without TLS.
+// tlsUnless is like tls, but refuses the TLS options if the URL has the given plain-text scheme.
 func (b *brokerURL) tlsUnless(plain string) *tls.Config {
 	config := b.tls()
 	if b.scheme == plain && config != nil {
@@ -103,7 +103,7 @@ func (b *brokerURL) tlsUnless(plain string) *tls.Config {
 	return config
 }
 
-// tlsFiles reads the options ca, cert and key. A result is zero without its options.
+// tlsFiles reads the options ca, cert and key. Each result is zero if its options are absent.
 func (b *brokerURL) tlsFiles() (roots renewable[*x509.CertPool], pair renewable[tls.Certificate]) {
 	ca, cert, key := b.options["ca"], b.options["cert"], b.options["key"]
 	if ca != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/telemetry"
 )
 
-// Telemetry describes the broker of a URL that openPublisher has accepted.
+// Telemetry describes the broker of a URL that [Open] has accepted.
 func Telemetry(publish string) telemetry.Config {
 	publish = secret.Trim(publish)
 	cfg := telemetry.Config{System: System(publish)}

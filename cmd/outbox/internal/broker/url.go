@@ -31,7 +31,7 @@ func newURL(p *cli.Process, publish string) *brokerURL {
 	return &brokerURL{scheme: strings.ToLower(scheme), rest: rest, getenv: p.Getenv}
 }
 
-// failf records a mistake, unless there is one already.
+// failf records a mistake, unless an earlier mistake is recorded.
 func (b *brokerURL) failf(format string, args ...any) {
 	if b.err == nil {
 		b.err = fmt.Errorf("%s: %w", b.scheme, fmt.Errorf(format, args...))
@@ -72,7 +72,7 @@ func (b *brokerURL) parsePath(known ...string) (path string) {
 	return path
 }
 
-// parseOptions reads what follows the ? of a broker or the # of a webhook.
+// parseOptions parses the options, which follow the ? in a broker's URL and the # in a webhook's URL.
 func (b *brokerURL) parseOptions(query string, known ...string) {
 	values, err := url.ParseQuery(query)
 	if err != nil {
@@ -97,8 +97,8 @@ func (b *brokerURL) urls() string {
 	return b.scheme + "://" + strings.ReplaceAll(b.servers, ",", ","+b.scheme+"://")
 }
 
-// destination returns the topic mapping. The option prefix is prepended to each topic; the
-// option named by one sends all topics to one destination.
+// destination returns the topic mapping. The option prefix is prepended to each topic; the parameter
+// one names the option that sends all topics to a single destination.
 func (b *brokerURL) destination(one string) func(topic string) string {
 	switch prefix, all := b.options["prefix"], b.options[one]; {
 	case prefix != "" && all != "":
@@ -129,7 +129,7 @@ func (b *brokerURL) duration(name string) time.Duration {
 	return d
 }
 
-// boolean returns a boolean option, or absent.
+// boolean returns a boolean option, or the value absent if the option is not set.
 func (b *brokerURL) boolean(name string, absent bool) bool {
 	yes, err := strconv.ParseBool(cmp.Or(b.options[name], strconv.FormatBool(absent)))
 	if err != nil {

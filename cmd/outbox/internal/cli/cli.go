@@ -18,8 +18,8 @@ import (
 // A Program is a set of commands. It adds help, completion, man and version.
 type Program struct {
 	Commands []Command           // in the order of the help
-	DSNForms string              // for the help
-	TrimDSN  func(string) string // for OUTBOX_DSN
+	DSNForms string              // the syntax of DSNs, shown in the help
+	TrimDSN  func(string) string // cleans the value of OUTBOX_DSN
 }
 
 // Main runs the process's command line and exits.
@@ -61,7 +61,7 @@ type Command struct {
 	Summary string // one line
 	Args    string // follows the flags in the usage line
 	Help    string // what it does, and an example
-	// words lists the valid values of the positional argument; nil if there is none.
+	// Words lists the valid values of the positional argument; nil if there is none.
 	Words []string
 	// Setup defines the flags and returns the action that uses them.
 	Setup func(fs *flag.FlagSet) Action

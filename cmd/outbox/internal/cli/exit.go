@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// Exit codes, as documented in `outbox help` and docs/cli.md.
+// These are the exit codes that `outbox help` and docs/cli.md document.
 const (
 	ExitOK           = 0
 	ExitFailed       = 1

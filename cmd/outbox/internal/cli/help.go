@@ -96,7 +96,7 @@ func (c Command) usage(fs *flag.FlagSet) string {
 type describedFlag struct {
 	name  string
 	value string // the argument's name; empty for a switch
-	usage string // with the default
+	usage string // includes the default value
 }
 
 // form returns the flag with its argument.

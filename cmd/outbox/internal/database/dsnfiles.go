@@ -16,7 +16,7 @@ import (
 // A driverFile is a file that a driver reads by itself, without any limit.
 type driverFile struct {
 	option   string
-	variable string // stands in for a missing option
+	variable string // the environment variable that applies if the option is missing
 	inside   string // the file's name, if the option names a folder
 }
 
@@ -49,8 +49,8 @@ func (f driverFile) paths(dsn string) (source string, paths []string) {
 	return "dsn option " + f.option, paths
 }
 
-// checkFiles refuses devices and large files. It returns the sources of named pipes, which
-// only the driver may read.
+// checkFiles refuses devices and large files. It returns the options and variables that name a named
+// pipe, because only the driver may read a pipe.
 func checkFiles(dsn string, files []driverFile) (pipes string, err error) {
 	null, _ := os.Stat(os.DevNull)
 	for _, f := range files {
@@ -72,8 +72,8 @@ func checkFiles(dsn string, files []driverFile) (pipes string, err error) {
 	return strings.TrimPrefix(pipes, " or "), nil
 }
 
-// bounded wraps open to limit the files that the driver reads, as package secret limits
-// all others. wait bounds the wait for a named pipe.
+// bounded wraps open so that the files that the driver reads have the same limits as in package
+// secret. wait is the timeout for a named pipe.
 func bounded(open func(dsn string) (*sql.DB, error), files []driverFile, wait time.Duration) func(dsn string) (*sql.DB, error) {
 	type result struct {
 		db  *sql.DB

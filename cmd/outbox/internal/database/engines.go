@@ -28,7 +28,7 @@ type Engine struct {
 	form    string // DSN syntax, for the help
 	Dialect func() dialect.Dialect
 	Open    func(dsn string) (*sql.DB, error)
-	// File returns the path of an embedded database, "" in memory. It is nil for a server.
+	// File returns the path of an embedded database, or "" for one in memory. File is nil for a server.
 	File func(dsn string) (string, error)
 	// Savepoint and rollbackTo replace the standard statements, if set.
 	Savepoint, RollbackTo string
@@ -123,7 +123,7 @@ func TrimDSN(dsn string) string {
 	return secret.Trim(dsn)
 }
 
-// DSNForms returns the syntax of each DSN, one on a line.
+// DSNForms returns the syntax of each DSN, one per line.
 func DSNForms() string {
 	var b strings.Builder
 	for _, e := range engines {

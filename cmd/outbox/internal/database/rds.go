@@ -63,14 +63,14 @@ func openMySQL(dsn string) (*sql.DB, error) {
 		return mysql.Open(dsn)
 	}
 	_, query, _ := strings.Cut(dsn, "?")
-	options, _ := url.ParseQuery(query) // the engine refuses what is malformed
+	options, _ := url.ParseQuery(query) // the engine refuses malformed options
 	is := func(name string, values ...string) bool {
-		all := options[name] // the driver takes the last
+		all := options[name] // the driver uses the last value
 		return len(all) > 0 && slices.Contains(values, strings.ToLower(all[len(all)-1]))
 	}
 	encrypted := (options.Has("ca") || is("tls", "true", "1", "skip-verify")) && !is("allowFallbackToPlaintext", "true", "1")
 	if encrypted && !options.Has("allowCleartextPasswords") {
-		dsn += "&allowCleartextPasswords=true" // the server's plugin asks for the token as it is
+		dsn += "&allowCleartextPasswords=true" // the server's plugin needs the token in clear text
 	}
 	return openRDS(dsn, region, mysql.OpenWithPassword, func() (address, user string, err error) {
 		if !encrypted {
@@ -117,7 +117,7 @@ type rdsLogin struct {
 	credentials           aws.CredentialsProvider
 }
 
-// rdsHost finds the region in an endpoint. In China it may follow "rds".
+// rdsHost matches the region in an endpoint's host name. In China the region may follow "rds".
 var rdsHost = regexp.MustCompile(`\.([a-z]+(?:-[a-z]+)+-\d+)\.(?:rds\.)?amazonaws\.com(?:\.cn)?\.?:\d+$`)
 
 func (l *rdsLogin) configure(region string) error {
@@ -127,7 +127,7 @@ func (l *rdsLogin) configure(region string) error {
 	if m := rdsHost.FindStringSubmatch(strings.ToLower(l.address)); region == "" && m != nil {
 		region = m[1]
 	}
-	// A role is assumed in the configuration's region, or else in the database's.
+	// The SDK assumes a role in the configuration's region, or else in the database's region.
 	cfg, err := awsconfig.Load(region)
 	if err != nil {
 		return err

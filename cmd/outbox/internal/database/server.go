@@ -4,7 +4,7 @@ import (
 	"database/sql"
 )
 
-// Server is the database of an entry.
+// Server is the database of a shop file's entry.
 type Server struct {
 	DSN    string
 	Engine Engine

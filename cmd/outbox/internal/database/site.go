@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// Site is where a DSN says that its sessions are.
+// Site is the server and schema that a DSN connects to.
 type Site struct {
-	Server string // all that sessions need in common to see the same schemas; "" if unknown
-	Schema string // the session's; "" if unknown
+	Server string // equal for DSNs whose sessions see the same schemas; "" if unknown
+	Schema string // the session's default schema; "" if unknown
 	Only   bool   // the session has no other schema, and its name needs no quotes
 }
 
 var (
-	// searchPath finds the first schema of PostgreSQL's setting, also within the option options.
+	// searchPath matches the first schema in PostgreSQL's search_path, even inside the DSN option "options".
 	searchPath = regexp.MustCompile(`search_path="?([^",& ]+)(.?)`)
 	mysqlSite  = regexp.MustCompile(`(?:^|@)tcp[46]?\(([^()]+)\)(/[^?]*)`)
 	plainName  = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 )
 
-// Site reads the DSN.
+// Site returns the server and schema that the DSN names.
 func (s Server) Site() Site {
 	dsn := s.DSN
 	if m := mysqlSite.FindStringSubmatch(dsn); m != nil && mysqlDriverForm(dsn) {

@@ -105,7 +105,8 @@ func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error
 		return nil, err
 	}
 	if t.Lanes == 0 && found.Lanes > 0 && found.Lanes != o.Tables().Lanes {
-		// Inspect again: with the wrong number of lanes, an engine may look no further.
+		// Inspect again with the stored number of lanes. An engine may have skipped checks because
+		// the number was wrong.
 		right := *t
 		right.Lanes = found.Lanes
 		return right.Bind(ctx, db, e)
@@ -122,7 +123,7 @@ func (t *Target) Open(ctx context.Context, p *cli.Process) (*Opened, error) {
 	return o.checked(ctx)
 }
 
-// Examine opens an outbox that exists, for commands that report its problems.
+// Examine opens an existing outbox even if it has problems, for commands that report those problems.
 func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
 	e, err := t.Engine(p)
 	if err = cmp.Or(err, e.exists(t.DSN)); err != nil {
@@ -132,7 +133,7 @@ func (t *Target) Examine(ctx context.Context, p *cli.Process) (*Opened, error) {
 	if err != nil || o.Found.Version > 0 {
 		return o, err
 	}
-	return o.checked(ctx) // names what is missing
+	return o.checked(ctx) // the error names what is missing
 }
 
 // Engine fills in unset flags from the environment, and returns the engine of the DSN.
@@ -143,7 +144,7 @@ func (t *Target) Engine(p *cli.Process) (Engine, error) {
 	return EngineOf(t.DSN)
 }
 
-// SetDSN refuses an empty flag, which would otherwise fall back on the environment.
+// SetDSN refuses an empty value, because the command would then silently use the environment's DSN.
 func SetDSN(dsn *string) func(string) error {
 	return func(s string) error {
 		if *dsn = TrimDSN(s); *dsn == "" {

@@ -14,10 +14,10 @@ import (
 // Position is a place in the input of enqueue.
 type Position struct {
 	unit   string // "line", or "object" where lines do not separate messages
-	Number int    // from 1
+	Number int    // counted from 1
 }
 
-// From names the range from first to p.
+// From describes the range of positions from first to p.
 func (p Position) From(first int) string { return fmt.Sprintf("%ss %d-%d", p.unit, first, p.Number) }
 
 // Wrap adds the position to err.
@@ -67,7 +67,7 @@ func tooLong(most int) error {
 type lines struct {
 	r      *bufio.Reader
 	most   int
-	number int // of the line last read
+	number int // the number of the line last read
 	buf    []byte
 }
 
@@ -107,7 +107,7 @@ type objects struct {
 	window  io.LimitedReader // bounds what the decoder reads for one message
 	array   bool
 	most    int
-	number  int // of the object last read
+	number  int // the number of the object last read
 }
 
 func (o *objects) Next() ([]byte, Position, error) {

@@ -64,7 +64,7 @@ func Parse(line []byte) (m outbox.Message, given bool, err error) {
 	return m, given, nil
 }
 
-// syntax reports what is wrong with the JSON.
+// syntax returns an error that describes invalid JSON.
 func syntax(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 		return errors.New("is not valid JSON: it ends too early")

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// asUTF8 returns JSON text as UTF-8. Windows PowerShell writes UTF-16, which shows in a
-// byte order mark or, because JSON begins with an ASCII character, in a zero byte.
+// asUTF8 returns JSON text as UTF-8. Windows PowerShell writes UTF-16, which asUTF8 detects by a byte
+// order mark or by a zero byte in the first character, since JSON begins with ASCII.
 func asUTF8(in io.Reader) (*bufio.Reader, error) {
 	r := bufio.NewReaderSize(in, 64<<10)
 	head, err := r.Peek(4)
@@ -43,7 +43,7 @@ type utf16Reader struct {
 	err  error
 }
 
-// Read waits for one character and converts whatever else has arrived.
+// Read blocks until one character is available, and also converts any further input that has arrived.
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for u.err == nil && u.out.Len() < len(p) && (u.out.Len() == 0 || u.r.Buffered() >= 4) {
 		var c rune

@@ -18,7 +18,7 @@ import (
 type content struct {
 	ContentType string            `json:"content_type"`
 	Headers     map[string]string `json:"headers"`
-	// RawHeaders is the stored text if that is not an object of strings.
+	// RawHeaders holds the stored headers if they are not a JSON object of strings.
 	RawHeaders   string `json:"raw_headers,omitempty"`
 	PayloadBytes int64  `json:"payload_bytes"`
 	Erased       bool   `json:"erased,omitempty"`
@@ -61,7 +61,7 @@ func readableJSON(b []byte) bool {
 	return false
 }
 
-// erasedText stands for the content of an erased message.
+// erasedText is printed instead of the content of an erased message.
 const erasedText = "(erased)"
 
 // headerText returns the headers on one line.

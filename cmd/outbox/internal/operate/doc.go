@@ -1,2 +1,2 @@
-// Package operate has the operators' commands. Each is in the file of its name.
+// Package operate has the operators' commands. Each command is in a file of the same name.
 package operate

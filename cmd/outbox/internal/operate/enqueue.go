@@ -65,9 +65,9 @@ const chunkBytes = 4 << 20
 // chunk is a part of a transaction.
 type chunk struct {
 	messages []outbox.Message
-	at       []input.Position // of the messages
+	at       []input.Position // each message's position in the input
 	given    bool             // the input set an id, which may be a duplicate
-	last     input.Position   // of the transaction's last message so far
+	last     input.Position   // the position of the transaction's last message so far
 	end      bool             // the transaction is complete; messages may be empty
 	err      error            // the input ended with an error; nothing else is set
 }
@@ -79,9 +79,9 @@ type enqueuer struct {
 
 	out          *database.Opened
 	tx           *sql.Tx
-	enqueued     int // committed
+	enqueued     int // the number of committed messages
 	transactions int
-	last         input.Position // committed
+	last         input.Position // the position of the last committed message
 	open         int            // messages in the open transaction
 	ids          []uuid.UUID
 }
@@ -99,7 +99,7 @@ func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
 	chunks := make(chan chunk) // parse and write concurrently
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	go e.read(reading, p.Stdin, ChunkMessages, chunks) // may outlive this call: stdin may be silent
+	go e.read(reading, p.Stdin, ChunkMessages, chunks) // may outlive this call, since a read of stdin can block
 	err = e.write(ctx, p, chunks)
 	if e.tx != nil {
 		_ = e.tx.Rollback() // the original error matters more
@@ -193,7 +193,7 @@ func (e *enqueuer) write(ctx context.Context, p *cli.Process, chunks <-chan chun
 		var ok bool
 		select {
 		case c, ok = <-chunks:
-		case <-ctx.Done(): // the input may be silent
+		case <-ctx.Done(): // a read of the input can block
 			return context.Cause(ctx)
 		}
 		switch {
@@ -257,7 +257,7 @@ func named(c chunk, err error) error {
 	if wrong := (*outbox.RevisionError)(nil); errors.As(err, &wrong) {
 		line := c.at[wrong.Index]
 		wrong.Index = 0                             // the position replaces the index
-		return line.Wrap(errors.New(wrong.Error())) // bad input is no usage error
+		return line.Wrap(errors.New(wrong.Error())) // bad input is not a usage error
 	}
 	return fmt.Errorf("%s: %w", c.last.From(c.at[0].Number), err)
 }

@@ -87,7 +87,8 @@ func (e erasure) reply() scope.Reply {
 	}
 }
 
-// eraseAdvice says what remains to do. It advises ids, because the audit would record a key.
+// eraseAdvice tells the operator what remains to do. It recommends selecting by id, because the audit
+// would record a key.
 func eraseAdvice(all []scope.Outcome) (text string, _ error) {
 	some := func(field string) bool {
 		return slices.ContainsFunc(all, func(o scope.Outcome) bool {

@@ -59,7 +59,7 @@ Example:
 	},
 }
 
-// keyFlag holds a key. It refuses nothing, because package flag would quote the key in its error.
+// keyFlag holds a key. It accepts any value, because package flag would quote the key in its error.
 type keyFlag struct {
 	text  string
 	given int
@@ -129,7 +129,7 @@ func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
 				return scope.Reply{}, err
 			}
 			own := contentOf(c)
-			if m.Erased { // a later copy may not be
+			if m.Erased { // the content may come from a later copy that is not erased
 				own = content{ContentType: c.ContentType, Headers: map[string]string{}, Erased: true}
 			}
 			found[i] = foundOf(m.ID, m.Standing, own)

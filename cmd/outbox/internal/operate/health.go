@@ -67,7 +67,7 @@ Example:
 	},
 }
 
-// troubled lists the states that have a limit of their own.
+// troubled lists the states for which the command has a separate limit.
 var troubled = []string{outbox.Dead, outbox.Held, outbox.Retry}
 
 type healthReport struct {
@@ -79,14 +79,14 @@ type healthReport struct {
 	NotCounted         []notCounted `json:"not_counted"`
 }
 
-// notCounted holds the messages of a state that has no limit, and so cannot be a finding.
+// notCounted counts the messages in a state for which no limit is set. They do not affect the verdict.
 type notCounted struct {
 	State    string `json:"state"`
 	Messages int64  `json:"messages"`
 	Flag     string `json:"flag"`
 }
 
-// notCountedInAll returns a line on what the verdict leaves out, or "".
+// notCountedInAll returns a line about the messages that the verdict ignores, or "".
 func notCountedInAll(all []scope.Outcome) (string, error) {
 	sums, more := make(map[string]int64), make(map[string]string)
 	for _, o := range all {
@@ -144,7 +144,7 @@ func health(ctx context.Context, o *database.Opened, maxAge time.Duration, most 
 	case len(problems) > 0:
 		err = fmt.Errorf("%w: %s", outbox.ErrNotReady, cli.Printable(strings.Join(problems, "; ")))
 	case len(findings) > 0:
-		r.State, err = "unhealthy", cli.ErrFinding // the reply names them
+		r.State, err = "unhealthy", cli.ErrFinding // the reply lists the findings
 	default:
 		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", cli.Age(max(s.OldestReady, 0)), s.text(s.Dead))}
 		if s.Dead > 0 {
@@ -188,7 +188,7 @@ func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time
 		"start a relay, or see its log", maxAge), nil
 }
 
-// movement says whether a backlog drains, and what to do.
+// movement reports whether a backlog is draining, and advises what to do.
 func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (string, error) {
 	idle, err := idleLanes(ctx, o, viewer, survey.TooOld)
 	if err != nil {
@@ -199,7 +199,7 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 		return "", fmt.Errorf("done: %w", err)
 	case len(idle) == o.Tables().Lanes:
 		return "the backlog stands still, and no relay works on it: start a relay, or see its log", nil
-	case len(done) == 0: // relays may keep nothing
+	case len(done) == 0: // relays may be set to keep no published messages
 		return "no publish is on record: see the relay's log, and check that it reaches the broker", nil
 	case within(done[0].Ago, survey.TooOld):
 		return "a message was published in the last minute: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
@@ -225,7 +225,7 @@ func idleLanes(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer, d t
 	return idle, nil
 }
 
-// hasAgeless reports whether one of the lanes starts with a message that does not age.
+// hasAgeless reports whether the first message of any of the lanes has an age that stays at or below 0.
 func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error) {
 	for _, lane := range lanes {
 		first, err := database.Head(ctx, o, lane)
@@ -235,7 +235,7 @@ func hasAgeless(ctx context.Context, o *outbox.Outbox, lanes []int) (bool, error
 		if first == nil || first.Age > 0 {
 			continue
 		}
-		time.Sleep(50 * time.Millisecond) // it may be as new as the clock's last tick
+		time.Sleep(50 * time.Millisecond) // the message may be newer than the clock's last tick
 		if again, err := database.Head(ctx, o, lane); err != nil || again != nil && again.ID == first.ID && again.Age <= 0 {
 			return err == nil, err
 		}

@@ -85,7 +85,7 @@ func canPartition(e database.Engine, t database.Target) error {
 }
 
 func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (scope.Reply, error) {
-	// Outbox.Migrate only warns if it may not apply an optional step. The command must fail.
+	// Outbox.Migrate only warns if it lacks permission for an optional step. The command must fail instead.
 	applied, err := o.Store().Migrate(ctx, o.DB())
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)

@@ -148,7 +148,7 @@ func (r *moveRun) freeTarget(ctx context.Context, p *cli.Process) error {
 	return r.say(p, "abandoned", "the target is open and holds no unfinished copy; a source that still exists stays fenced until you cancel")
 }
 
-// canceled says how a cancellation has left both sides.
+// canceled describes the state of source and target after a cancellation.
 func (r *moveRun) canceled(ctx context.Context, p *cli.Process, from *database.Opened, to *outbox.Outbox) error {
 	text := "the source is open, and this target holds no copy of it; a copy on any other target stays until you cancel with that one"
 	if now, err := from.Inspect(ctx); err == nil && len(now.Problems) > 0 {
@@ -160,7 +160,7 @@ func (r *moveRun) canceled(ctx context.Context, p *cli.Process, from *database.O
 	return r.say(p, "canceled", text)
 }
 
-// say prints a text, or with --json that key is true.
+// say prints text. With --json it prints an object in which key is true.
 func (r *moveRun) say(p *cli.Process, key, text string) error {
 	if r.asJSON {
 		return cli.WriteJSON(p.Stdout, map[string]bool{key: true})
@@ -212,7 +212,7 @@ func placeName(e database.Engine, path string, t database.Target) string {
 	if path != "" {
 		name += " " + filepath.Base(path)
 	} else if u, err := url.Parse(t.DSN); err == nil && u.Host != "" && !strings.Contains(u.RawQuery+u.Fragment, "@") && !notInName.MatchString(u.Host+u.Path) {
-		// With a later @, the host and path could be parts of a password.
+		// If an @ follows the host, the host and path could be parts of a password.
 		name += " " + u.Host + u.Path
 	}
 	if t.Schema != "" {

@@ -8,8 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/move"
 )
 
-// moveProgress shows a move on one line of a terminal. Elsewhere it prints a line for each
-// stage, its first and last count, and one every ten seconds.
+// moveProgress shows a move on one line of a terminal. Without a terminal, it prints a line for each
+// stage, for the stage's first and last count, and every ten seconds.
 type moveProgress struct {
 	p     *cli.Process
 	line  *cli.ProgressLine

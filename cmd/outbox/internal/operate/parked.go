@@ -92,7 +92,7 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		next = &list[len(list)-1].Pos
 	}
 	r := scope.Reply{JSON: map[string]any{"messages": forJSON(list, payload), "next_after": next}}
-	if o.Name != "" && len(list) > 0 { // to rank it in its shop
+	if o.Name != "" && len(list) > 0 { // the counts rank the outbox within its shop
 		if r.Condition.Stats, err = o.Stats(ctx); err != nil {
 			return scope.Reply{}, err
 		}

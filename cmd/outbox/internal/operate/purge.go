@@ -81,7 +81,7 @@ func purge(ctx context.Context, p *cli.Process, store dialect.Store, o *outbox.O
 	if limit == 0 {
 		var err error
 		switch kept, err = o.KeepPartitions(ctx, olderThan); {
-		case step.OverLimit(ctx, store, err): // rows can go in smaller steps
+		case step.OverLimit(ctx, store, err): // deleting rows works in smaller steps
 			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
 		case err != nil && kept.Dropped > 0:
 			return scope.Reply{}, fmt.Errorf("%w (%d partitions dropped before)", err, kept.Dropped)

@@ -106,8 +106,7 @@ func whyNone(n int, f outbox.Filter, done string) string {
 	return ""
 }
 
-// changed reports how many messages were changed, even after an error. Text output ends with
-// why.
+// changed reports how many messages were changed, even after an error. Text output ends with the argument why.
 func changed(done string, n int, err error, why string) (scope.Reply, error) {
 	if err != nil {
 		return scope.Reply{}, fmt.Errorf("%w (%s %s before)", err, cli.Messages(n), done)

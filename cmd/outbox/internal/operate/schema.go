@@ -115,7 +115,7 @@ func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON 
 	return err
 }
 
-// bound binds an engine to tables without a database.
+// bound returns a store for the tables without connecting to a database.
 func bound(e database.Engine, tables dialect.Tables) (dialect.Store, error) {
 	if tables.Prefix == "" {
 		tables.Prefix = "outbox"

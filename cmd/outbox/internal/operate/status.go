@@ -98,15 +98,15 @@ func publishedText(r outbox.Recent) string {
 	return fmt.Sprintf("%d in the last %s, the latest %s ago", r.Published, within, cli.Age(r.Last.V))
 }
 
-// runningRelay is a relay that sends heartbeats. An idle one holds no lane.
+// runningRelay is a relay that sends heartbeats. It holds no lane while it is idle.
 type runningRelay struct {
 	Owner       string  `json:"owner"`
 	Idle        bool    `json:"idle"`
 	SeenSeconds float64 `json:"seen_seconds"`
 }
 
-// addRelays adds the running relays to the report and returns their table rows. An older
-// schema or older grants lack the list, and the rest of the report must still appear.
+// addRelays adds the running relays to the report and returns their table rows. With an older schema
+// or older grants the relays cannot be listed, but the rest of the report must still appear.
 func (r *statusReport) addRelays(ctx context.Context, o *database.Opened) [][]string {
 	list, err := o.Relays(ctx)
 	if err != nil {
@@ -162,7 +162,7 @@ type counted struct {
 	limit int64
 }
 
-// count counts messages. If that fails, it prefers the error of Check, which has a remedy.
+// count counts messages. If that fails, it prefers the error of Check, which names a remedy.
 func count(ctx context.Context, o *database.Opened) (counted, error) {
 	s, limit, err := new(step.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
 	if err != nil {
@@ -171,7 +171,7 @@ func count(ctx context.Context, o *database.Opened) (counted, error) {
 	return counted{s, limit}, err
 }
 
-// text formats n and notes if counting stopped there.
+// text formats the count n, and marks it if counting stopped at the limit.
 func (c counted) text(n int64) string {
 	if n >= c.limit {
 		return fmt.Sprintf("%d or more", n)

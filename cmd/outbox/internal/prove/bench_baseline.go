@@ -40,7 +40,7 @@ func baselineOf(ctx context.Context, engine string, db *sql.DB) (*bench.Baseline
 	}
 }
 
-// placeholders returns n groups of seven placeholders. one formats argument i, counted from 1.
+// placeholders returns n groups of seven placeholders. The function one formats argument i, counted from 1.
 func placeholders(n int, one func(i int) string) string {
 	const columns = 7
 	var b strings.Builder
@@ -159,7 +159,7 @@ func postgresBaseline() *bench.Baseline {
 			return n, err
 		},
 		Thread: "SELECT pg_backend_pid()",
-		// A row keeps its xmax after the transaction ends, so count only running ones.
+		// A row keeps its xmax after the transaction ends, so count only running transactions.
 		Locked: func(ctx context.Context, db *sql.DB, tables []string) (n int64, err error) {
 			for _, t := range tables {
 				var rows int64
@@ -234,7 +234,7 @@ func mysqlBaseline(mariaDB bool) *bench.Baseline {
 			}
 			return mysqlPurged(ctx, db, mariaDB)
 		},
-		// MySQL counts a block again each time it writes it, so prefer the log's position.
+		// MySQL's counter includes a log block each time the block is rewritten, so prefer the log's position.
 		LogBytes: func(ctx context.Context, db *sql.DB) (int64, error) {
 			n, err := mysqlStatus(ctx, db, "Innodb_redo_log_current_lsn")
 			if errors.Is(err, sql.ErrNoRows) { // MariaDB, or MySQL before 8.0.30
@@ -250,7 +250,7 @@ func mysqlBaseline(mariaDB bool) *bench.Baseline {
 			return n, err
 		},
 		Thread: "SELECT thread_os_id FROM performance_schema.threads WHERE processlist_id = CONNECTION_ID()",
-		// The server's own count, over all tables.
+		// This is the server's own count, which covers all tables.
 		Locked: func(ctx context.Context, db *sql.DB, _ []string) (n int64, err error) {
 			err = db.QueryRowContext(ctx, "SELECT COALESCE(SUM(trx_rows_locked), 0) FROM information_schema.innodb_trx").Scan(&n)
 			return n, err
@@ -266,7 +266,7 @@ func mysqlBaseline(mariaDB bool) *bench.Baseline {
 		delete(b.Goals, "drain/delete/0")
 		b.Settings[len(b.Settings)-1].Query = "SELECT @@tx_isolation"
 		b.Thread = "SELECT tid FROM information_schema.processlist WHERE id = CONNECTION_ID() AND @@thread_handling = 'one-thread-per-connection'"
-		// A transaction that writes takes one number when it begins and one when it commits.
+		// A transaction that writes uses two transaction ids, one at its start and one at its commit.
 		b.Commits = func(ctx context.Context, db *sql.DB) (int64, error) {
 			n, err := mysqlStatus(ctx, db, "Innodb_max_trx_id")
 			return n / 2, err

@@ -123,8 +123,8 @@ func onlySoaks(match *regexp.Regexp) bool {
 	return soaks > 0
 }
 
-// rerun returns a function that formats the command to repeat one scenario. The command takes
-// the DSN from the environment, and says so if this run used --dsn.
+// rerun returns a function that formats the command to repeat one scenario. That command takes the DSN from OUTBOX_DSN.
+// If this run used --dsn, the command begins with a placeholder for the variable.
 func (c conformanceRun) rerun(t database.Target, getenv func(string) string) func(scenario string, seed uint64) string {
 	return func(scenario string, seed uint64) string {
 		var b strings.Builder
@@ -144,7 +144,7 @@ func (c conformanceRun) rerun(t database.Target, getenv func(string) string) fun
 		if c.patience > 0 {
 			fmt.Fprintf(&b, " --patience %v", c.patience)
 		}
-		if c.timeout > 10*time.Minute { // a short one would end the rerun too
+		if c.timeout > 10*time.Minute { // a short timeout would end the rerun too
 			fmt.Fprintf(&b, " --timeout %v", c.timeout)
 		}
 		if c.soak > 0 {
@@ -221,7 +221,7 @@ func conform(ctx context.Context, p *cli.Process, t database.Target, c conforman
 	}
 	opts := conformance.Options{Match: c.match, Parallel: c.parallel, Rerun: c.rerun(t, p.Getenv)}
 	if e.File != nil && opts.Parallel == 0 {
-		opts.Parallel = 1 // writers of one file wait for each other
+		opts.Parallel = 1 // writers to one database file would only wait for each other
 	}
 	printer := newSuitePrinter(p, names, c.asJSON)
 	opts.OnStart, opts.OnProgress = printer.start, printer.progress

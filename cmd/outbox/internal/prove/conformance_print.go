@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 )
 
-// longestSilence is how long a run without a terminal goes without output.
+// longestSilence is the longest time between two lines of output when there is no terminal.
 const longestSilence = 30 * time.Second
 
 // suitePrinter shows a conformance run as it goes. It is safe for concurrent use.
@@ -93,7 +93,7 @@ func (s *suitePrinter) progress(name, how string) {
 	}
 }
 
-// result prints a scenario's line, and below it the details of one that needs attention.
+// result prints a scenario's line, followed by details if the scenario needs attention.
 func (s *suitePrinter) result(r conformance.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func (s *suitePrinter) result(r conformance.Result) error {
 	return err
 }
 
-// breakSilence says what is running.
+// breakSilence prints which scenarios are running.
 func (s *suitePrinter) breakSilence() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +140,7 @@ func (s *suitePrinter) breakSilence() {
 	s.silence.Reset(longestSilence)
 }
 
-// advised returns r with what the command's user can do about its reason.
+// advised returns r with advice for the user appended to its reason.
 func advised(r conformance.Result, e database.Engine, parallel int) conformance.Result {
 	needs := func(list ...conformance.Need) bool { return slices.Contains(list, r.Lacks) }
 	switch {

@@ -97,7 +97,7 @@ func showMainJob(ctx context.Context, p *cli.Process, cfg demo.Config, dsns []st
 		cfg.Environ = demoAccess(p)
 	}
 	if !wholeShop && len(dsns) > 1 {
-		dsns = dsns[len(dsns)-1:] // the last one wins, as for any flag
+		dsns = dsns[len(dsns)-1:] // the last value wins, as for any flag
 	}
 	servers, err := demoServers(p, dsns)
 	if err != nil {

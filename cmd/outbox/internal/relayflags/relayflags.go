@@ -1,4 +1,4 @@
-// Package relayflags defines the flags of outbox relay. A shop file has the same as its settings.
+// Package relayflags defines the flags of outbox relay. The settings of a shop file are the same flags.
 package relayflags
 
 import (
@@ -47,7 +47,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	// optional is a duration that 0 turns off.
+	// optional is a duration flag for which 0 means off.
 	optional := func(p *time.Duration, off time.Duration, name, advice, usage string) {
 		fs.Func(name, usage, func(s string) error {
 			d, err := time.ParseDuration(s)
@@ -117,7 +117,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	c.Log.Flags(fs)
 }
 
-// OfProcess are the flags of relay that concern the whole process.
+// OfProcess lists the relay's flags that apply to the whole process.
 var OfProcess = []string{"config", "connections", "http", "log-format", "log-keys", "log-level", "metric-topics", "owner", "timeout", "until-empty"}
 
 // ForFile returns the flags that parse the values of a shop file.

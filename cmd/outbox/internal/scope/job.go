@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
-// Job is what a command does with an outbox. [scope.run] applies it to one outbox or to a shop.
+// Job is what a command does with an outbox. [Scope.Run] applies it to one outbox or to a shop.
 type Job struct {
 	// Do may return a reply together with an error. In a shop, calls are concurrent.
 	Do    func(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error)
@@ -23,16 +23,16 @@ type Job struct {
 	// Admit, if set, may refuse an outbox before its database is touched.
 	Admit func(database.Engine, database.Target) error
 
-	Changes  bool   // it needs consent to reach outboxes that are not named
-	Long     bool   // the timeout covers only the opening
-	Position string // a given flag that makes sense for one outbox only
+	Changes  bool   // the job changes outboxes, so it needs consent for those that are not named
+	Long     bool   // the job may take long, so the timeout covers only opening the outbox
+	Position string // the name of a flag that is set and is valid only for a single outbox
 
 	AsJSON bool
-	// List is the heading of a job that lists rows, and may be empty. If it is nil, each outbox
-	// of a shop gets one line, under columns.
+	// List holds the column headings of a job that lists rows, and may be empty. If List is nil, each
+	// outbox of a shop gets one line, with the headings in Columns.
 	List, Columns []string
-	ByTime        bool // the first column of list is a time; the newest row goes first
-	// end, if set, returns the text that follows the output, or an error that replaces it.
+	ByTime        bool // the first column of List is a time; the newest row goes first
+	// End, if set, returns the text that follows the output, or an error that replaces it.
 	End func([]Outcome) (string, error)
 }
 
@@ -42,7 +42,7 @@ type need int
 // A job needs a ready outbox unless it asks for less.
 const (
 	needsReady  need = iota
-	NeedsTables      // they may have problems
+	NeedsTables      // the tables must exist, but may have problems
 	NeedsNothing
 )
 
@@ -50,16 +50,16 @@ const (
 type Reply struct {
 	JSON any
 	Rows [][]string
-	Text string // follows the rows
+	Text string // printed after the rows
 
-	// The rest matters only in a shop.
+	// The remaining fields matter only in a shop.
 	State     string   // default: ok
-	Cells     []string // under the job's columns; default: text
+	Cells     []string // the values for Job.Columns; default: Text
 	Weight    int      // outboxes are sorted by falling weight, then by condition
 	Condition survey.Condition
 }
 
-// Outcome is a reply with its origin.
+// Outcome is a reply together with the outbox that it came from.
 type Outcome struct {
 	Reply
 	name, engine string
@@ -186,7 +186,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 	return r, err
 }
 
-// refuses makes the checks that must precede a connection, which creates an embedded database.
+// refuses runs the checks that must come before connecting, because connecting creates an embedded database.
 func (j Job) refuses(server database.Server, t database.Target) (err error) {
 	if j.Admit != nil {
 		err = j.Admit(server.Engine, t)
@@ -197,7 +197,7 @@ func (j Job) refuses(server database.Server, t database.Target) (err error) {
 	return err
 }
 
-// check names what o lacks.
+// check returns an error if o does not meet the requirement n.
 func (n need) check(ctx context.Context, o *database.Opened) error {
 	if n == needsReady && len(o.Problems(o.Found)) > 0 || n == NeedsTables && o.Found.Version == 0 {
 		return o.Check(ctx)
@@ -205,7 +205,7 @@ func (n need) check(ctx context.Context, o *database.Opened) error {
 	return nil
 }
 
-// labeled begins each write with a name.
+// labeled is a writer that prefixes each write with a name.
 type labeled struct {
 	w    io.Writer
 	name string

@@ -56,7 +56,7 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 					if found, err = shop.Expand(ctx, entries[i:i+1], 0); err == nil && len(found) == 0 {
 						err = errNoSchema
 					}
-					return nil, err // or narrower entries have them all
+					return nil, err // err is nil if narrower entries cover all matching schemas
 				}
 				for _, f := range found {
 					one := Member{Name: f.Name, Server: m.Server, Tables: m.Tables}
@@ -74,8 +74,8 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 	return list, nil
 }
 
-// Expand calls got with the outboxes of each entry, concurrently. A pattern that cannot be
-// expanded stays one member, with the error.
+// Expand calls got with the outboxes of each entry, concurrently. If a pattern cannot be expanded,
+// got receives it as one member with the error.
 func (s *Scope) Expand(ctx context.Context, entries []Member, got func(i int, list []Member)) {
 	survey.Each(poolsOf(entries), func(i int, server *survey.Server) {
 		m := entries[i]

@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
-// print writes r, which sums up all.
+// print writes r, which summarizes the outcomes in all.
 func (j Job) print(w io.Writer, r Reply, all []Outcome) error {
 	if j.End != nil {
 		text, err := j.End(all)
@@ -56,7 +56,7 @@ func (j Job) printShop(p *cli.Process, all []Outcome) error {
 	r := Reply{JSON: map[string]any{"outboxes": list}}
 	if j.List == nil {
 		r.Rows, r.Text = j.summary(all, cli.IsTerminal(p.Stdout))
-		if len(all) == 1 && all[0].Rows != nil { // there is room for the details
+		if len(all) == 1 && all[0].Rows != nil { // with a single outbox, there is room for details
 			o := all[0]
 			r.Rows, r.Text = append([][]string{{"outbox", o.name}, {"state", o.State}}, o.Rows...), ""
 		}
@@ -93,7 +93,7 @@ func (j Job) merged(all []Outcome) (rows [][]string, text string) {
 	return rows, strings.ReplaceAll(more.String(), "\n\n", "\n")
 }
 
-// screenRows is how many outboxes a terminal shows before it leaves out those with no news.
+// screenRows is how many outboxes a terminal shows before it omits those with nothing to report.
 const screenRows = 20
 
 // summary returns a table of the outboxes and a line that counts them by state.
@@ -147,7 +147,7 @@ var lineBreaks = strings.NewReplacer(":\n\t", ": ", "\n\t", "; ", "\n", "; ")
 
 func oneLine(text string) string { return lineBreaks.Replace(strings.TrimSpace(text)) }
 
-// IfNoRows returns a job's end that prints a line if no outbox listed anything.
+// IfNoRows returns a function for Job.End that prints a line if no outbox listed anything.
 func IfNoRows(line string) func([]Outcome) (string, error) {
 	return func(all []Outcome) (string, error) {
 		if slices.ContainsFunc(all, func(o Outcome) bool { return len(o.Rows) > 0 }) {

@@ -26,13 +26,14 @@ import (
 type Scope struct {
 	database.Target
 	Config  string
-	Names   []string // patterns; none selects all
+	Names   []string // name patterns; an empty list selects all outboxes
 	all     bool     // consent to change outboxes that are not named in full
 	Timeout time.Duration
-	told    bool // the warning about OUTBOX_CONFIG is printed
-	// explains makes patterns say which schemas they leave out.
+	told    bool // the warning about OUTBOX_CONFIG has been printed
+	// explains turns on a note about the schemas that match a pattern but have no outbox.
 	explains bool
-	// seen maps each identity to the first name it had. twins maps that name to a second one.
+	// seen maps each outbox's identity to the first name under which it was opened. twins maps that
+	// name to a second name of the same outbox.
 	seen, twins sync.Map
 }
 
@@ -81,8 +82,8 @@ func (s *Scope) ChangeFlags(fs *flag.FlagSet) {
 	fs.BoolVar(&s.all, "all-outboxes", false, "with --config: change every outbox of the file, or all that --outbox matches")
 }
 
-// Resolve decides between one outbox and a shop. OUTBOX_DSN beats OUTBOX_CONFIG, unless a flag
-// asks for a shop.
+// Resolve decides between one outbox and a shop. OUTBOX_DSN takes precedence over OUTBOX_CONFIG,
+// unless a flag asks for a shop.
 func (s *Scope) Resolve(p *cli.Process) error {
 	asked := len(s.Names) > 0 || s.all
 	if s.Config == "" && s.DSN == "" && (asked || p.Getenv("OUTBOX_DSN") == "") {
@@ -104,12 +105,13 @@ func (s *Scope) Resolve(p *cli.Process) error {
 // IgnoredConfig is the warning for an environment that names both an outbox and a shop.
 const IgnoredConfig = "OUTBOX_DSN is set, so OUTBOX_CONFIG is ignored: give --config to use the shop file"
 
-// passesOver reports whether j skips o because it has moved. A change that names o must fail.
+// passesOver reports whether j skips o because o has moved. A change to an outbox that is named
+// explicitly is not skipped, so that it fails.
 func (s *Scope) passesOver(o *database.Opened, j Job) bool {
 	return survey.HasMoved(o.Found.Problems) && (!j.Changes || !slices.Contains(s.Names, o.Name))
 }
 
-// once fails if the command has met o's outbox under another name.
+// once fails if the command has already opened the same outbox under another name.
 func (s *Scope) once(o *database.Opened) error {
 	if first, met := s.seen.LoadOrStore(o.Found.Identity, o.Name); met && o.Found.Identity != "" && first != o.Name {
 		s.twins.Store(first, o.Name)
@@ -118,7 +120,7 @@ func (s *Scope) once(o *database.Opened) error {
 	return nil
 }
 
-// markTwins flags the first name of an outbox too, since chance decides which one comes first.
+// markTwins also reports the error for the first name of an outbox with two names, since the order is random.
 func (s *Scope) markTwins(all []Outcome) {
 	for i := range all {
 		if twin, ok := s.twins.Load(all[i].name); ok && all[i].err == nil {
@@ -165,7 +167,7 @@ func (s *Scope) Only(ctx context.Context, p *cli.Process) (*database.Opened, err
 	return m.Tables.Open(ctx, &own)
 }
 
-// IsShop reports whether the outboxes come from a shop file. It is valid after resolve.
+// IsShop reports whether the outboxes come from a shop file. It is valid after Resolve.
 func (s *Scope) IsShop() bool { return s.Config != "" }
 
 // selects reports whether the scope includes m.
@@ -173,8 +175,8 @@ func (s *Scope) selects(m Member) bool {
 	return len(s.Names) == 0 || slices.ContainsFunc(s.Names, m.matches)
 }
 
-// matches reports whether pattern matches m or its entry. If m stands for outboxes that are
-// not known yet, it reports whether pattern could match one of them.
+// matches reports whether pattern matches m or its entry. If m is not expanded yet, it reports
+// whether pattern could match any of m's outboxes.
 func (m Member) matches(pattern string) bool {
 	hide := func(s string) string { return strings.ReplaceAll(s, "/", "\x00") } // so that * matches a slash
 	entry, _, _ := strings.Cut(m.Name, "/")

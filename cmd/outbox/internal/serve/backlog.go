@@ -9,17 +9,17 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
-// lookEvery is the time between two looks at a backlog.
+// lookEvery is the time between two checks of a backlog.
 const lookEvery = 10 * time.Second
 
-// backlog is the result of a look at an outbox.
+// backlog is the result of checking an outbox for waiting messages.
 type backlog struct {
 	waits  bool // messages are ready or due
-	stands bool // messages are ready, and no relay has moved any since the previous look
+	stands bool // messages are ready, and no relay has made progress since the previous check
 }
 
-// laneHeads holds the id of each lane's first ready message. Unlike ages, these show progress
-// whatever the database's clock does.
+// laneHeads holds the id of each lane's first ready message. Unlike ages, the ids show progress even
+// if the database's clock jumps.
 type laneHeads map[int][16]byte
 
 func (h *laneHeads) look(ctx context.Context, o *outbox.Outbox) (b backlog, err error) {
@@ -43,7 +43,7 @@ func (h *laneHeads) look(ctx context.Context, o *outbox.Outbox) (b backlog, err 
 	return b, nil
 }
 
-// counts follows a backlog through the counts of a shop, whose probes send no statements.
+// counts tracks a backlog by the counts that a shop already has, because a shop's probes must not query the database.
 type counts struct{ ready int64 }
 
 // look compares s with the previous counts. s is nil if the counts are unknown.

@@ -38,9 +38,9 @@ type fleet interface {
 	wake(name string) bool
 	// stuck says why the process needs a restart, or returns "".
 	stuck() string
-	// unready says why the named outbox, or any for "", is not delivering, or returns "".
+	// unready says why the named outbox is not delivering, or returns "". An empty name asks about the whole fleet.
 	unready(ctx context.Context, name string) string
-	// look tells the pulses how their backlogs move.
+	// look checks the backlogs and reports their progress to each [pulse].
 	look(ctx context.Context)
 }
 
@@ -112,8 +112,8 @@ func (h *host) choose() (fleet, error) {
 	return &single{host: h}, nil
 }
 
-// serve starts the HTTP site, with the operator's page if that has a password or stays on
-// this machine.
+// serve starts the HTTP site. It includes the operator's page if the page has a password or is
+// reachable only from this machine.
 func (h *host) serve(ctx context.Context, f fleet) error {
 	cfg, err := new(uiAccess).config(h.p)
 	if err != nil {

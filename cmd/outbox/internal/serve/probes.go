@@ -19,9 +19,9 @@ import (
 
 // patience holds the limits of a [pulse].
 type patience struct {
-	quiet   time.Duration // the longest healthy silence
+	quiet   time.Duration // the longest time without a poll that counts as healthy
 	between time.Duration // the longest gap between failures of one streak
-	still   time.Duration // the longest healthy standstill of ready messages
+	still   time.Duration // the longest time without progress on ready messages that counts as healthy
 }
 
 // pulse tracks a relay's progress through its events.
@@ -32,10 +32,10 @@ type pulse struct {
 	mu      sync.Mutex
 	polled  bool
 	last    time.Time         // the latest poll, failed or not
-	lanes   int               // the number that the relay holds
+	lanes   int               // the number of lanes that the relay holds
 	failing map[string]streak // the steps that have failed since their last success
 	away    bool              // the broker is unavailable, or does not answer
-	since   time.Time         // when the backlog was first seen to stand; zero if it moves
+	since   time.Time         // when the backlog was first seen without progress; zero while it drains
 }
 
 // streak is a period of repeated failures.
@@ -44,8 +44,8 @@ type streak struct{ first, last time.Time }
 const (
 	// failsFor is how long a step may fail before the relay is not ready.
 	failsFor = 30 * time.Second
-	// failsEvery is the longest gap between failures of one streak. Flags that lengthen the
-	// pause after an error, or the next try, extend it.
+	// failsEvery is the longest gap between failures of one streak. It is extended by flags that
+	// lengthen the pause after an error or the next attempt.
 	failsEvery = 2 * time.Minute
 )
 
@@ -88,7 +88,7 @@ func (p *pulse) Observe(e relay.Event) {
 			if !p.waits(e.Err) { // waiting for an open transaction is not a fault
 				p.failed(e.Op)
 			}
-		default: // other failures show elsewhere
+		default: // other failures are reported elsewhere
 		}
 	case relay.Claimed:
 		delete(p.failing, "claim")
@@ -113,7 +113,7 @@ func (p *pulse) Observe(e relay.Event) {
 	}
 }
 
-// saw records a look at the tables. Parking messages for an unavailable broker does not count as progress.
+// saw records the result of a backlog check. Parking messages for an unavailable broker does not count as progress.
 func (p *pulse) saw(b backlog) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +134,7 @@ func (p *pulse) failed(step string) {
 	p.failing[step] = s
 }
 
-// failure describes a step that has failed, or a backlog that has stood, for too long, or returns "".
+// failure describes a step that has failed for too long or a backlog that has not moved for too long, or returns "".
 func (p *pulse) failure() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,8 +154,7 @@ func (p *pulse) failure() string {
 	}
 }
 
-// stuck describes a relay that has stopped polling, or returns "". A relay of a shop rests
-// while it holds no lane.
+// stuck describes a relay that has stopped polling, or returns "". In a shop, a relay that holds no lane need not poll.
 func (p *pulse) stuck(inShop bool) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -186,8 +185,8 @@ const (
 	checkTimeout = 3 * time.Second
 )
 
-// withinLimits returns o's check. It ignores the server's own timeouts, since they show that
-// the server answers. If they also stop delivery, the pulse reports that.
+// withinLimits returns a function that checks o. It ignores the server's own timeouts, since they
+// show that the server answers. If they also stop delivery, the pulse reports that.
 func withinLimits(o *outbox.Outbox) func(context.Context) error {
 	return func(ctx context.Context) error {
 		err := o.Check(ctx)
@@ -198,8 +197,8 @@ func withinLimits(o *outbox.Outbox) func(context.Context) error {
 	}
 }
 
-// database describes what is wrong with the database, or returns "". It leaves the driver's
-// error to the log, because that may name servers and users.
+// database describes what is wrong with the database, or returns "". It leaves the driver's error to
+// the log, because the error may name servers and users.
 func (c *checks) database(ctx context.Context) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -60,7 +60,7 @@ func (s *webServer) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
 	defer s.interrupt()
-	// A longer action stops between two steps and records that in the audit.
+	// A longer action is canceled. It stops between two steps and records the interruption in the audit.
 	defer time.AfterFunc(grace/2, s.interrupt).Stop()
 	if err := s.Shutdown(ctx); err != nil {
 		return errors.Join(err, s.Close())

@@ -25,9 +25,9 @@ import (
 type shopFleet struct {
 	*host
 	file      *shopfile.Loader
-	refused   atomic.Bool // the file has a mistake, so an earlier one is in use
+	refused   atomic.Bool // the file has a mistake, so its previous version is in use
 	shop      *shop.Shop
-	views     sync.Map // a *memberView by name
+	views     sync.Map // maps each outbox's name to its *memberView
 	beside    sync.WaitGroup
 	closePage func()
 }
@@ -98,7 +98,7 @@ const reloadEvery = time.Second
 func (r *shopFleet) follow(ctx context.Context) {
 	var last, loaded, refused string
 	for backoff.Sleep(ctx, reloadEvery) {
-		// A half-written file may be valid too, so wait until it stays the same.
+		// A half-written file may look valid, so wait until two reads return the same text.
 		before := last
 		if last = r.file.Fingerprint(); last != before || last == loaded && refused == "" {
 			continue
@@ -121,7 +121,7 @@ func (r *shopFleet) follow(ctx context.Context) {
 	}
 }
 
-// probe logs what each new publisher finds at its broker.
+// probe checks each new publisher's broker and logs the result.
 func (r *shopFleet) probe(ctx context.Context) {
 	for _, e := range r.file.Served {
 		prober := e.Unprobed()

@@ -16,12 +16,12 @@ import (
 	"github.com/outbox-suite/outbox/ui"
 )
 
-// memberView is what the site keeps for one outbox. A registry of its own lets its series
-// disappear with it.
+// memberView holds the site's state for one outbox. It has its own metrics registry, so that its
+// series disappear when the outbox is removed.
 type memberView struct {
 	pulse    *pulse
 	registry *prometheus.Registry
-	counts   counts // only the site's watch uses it
+	counts   counts // used only by site.watch
 }
 
 func (r *shopFleet) measure(s *site) (err error) {
@@ -32,7 +32,8 @@ func (r *shopFleet) measure(s *site) (err error) {
 	return err
 }
 
-// page returns a page that reads only while somebody looks. Metrics and probes send no statements.
+// page returns the operator's page, which queries the database only while someone views it. Metrics
+// and probes send no queries.
 func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err error) {
 	if r.ShopFile != "" {
 		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
@@ -49,7 +50,7 @@ func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err 
 	return page, cli.Usage(err)
 }
 
-// look tells each outbox's pulse what the shop has counted.
+// look passes the shop's latest counts to each outbox's pulse.
 func (r *shopFleet) look(context.Context) {
 	for _, s := range r.shop.Status() {
 		if found, ok := r.views.Load(s.Name); ok {
@@ -69,8 +70,8 @@ func (r *shopFleet) stuck() string {
 	return ""
 }
 
-// unready returns "" without a name if at least one outbox delivers. Errors stay in the log,
-// since they may name servers and users.
+// unready says why the named outbox is not delivering. For an empty name, it returns "" if at least
+// one outbox is delivering. Errors stay in the log, since they may name servers and users.
 func (r *shopFleet) unready(_ context.Context, name string) (problem string) {
 	if name != "" {
 		problem = "no outbox has this name"

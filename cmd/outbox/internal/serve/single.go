@@ -24,7 +24,7 @@ type single struct {
 	publisher relay.Publisher
 	gauges    tailGauges
 
-	// The rest is set only with --http.
+	// The remaining fields are set only with --http.
 	observer relay.Observer // feeds the pulse and the metrics
 	pulse    *pulse
 	checks   checks
@@ -45,16 +45,16 @@ func (s *single) open(ctx context.Context) (err error) {
 	return err
 }
 
-// bound sizes the pool so that the relay opens at most --connections, those outside the pool
-// included.
+// bound sizes the pool so that the relay opens at most --connections connections, counting those outside the pool.
 func (s *single) bound() error {
 	if s.Connections == 0 {
-		// A worker renews its lease while it reads or settles. The rest is for polls, purges and HTTP.
+		// Each worker needs two connections, because it renews its lease while it reads or settles.
+		// The others are for polls, purges and HTTP.
 		s.o.Reserve(2*s.Relay.Workers + 12)
 		return nil
 	}
 	pool, least, uses := s.Connections, 1, "one to deliver"
-	if s.Relay.Listen { // it keeps one of the pool's
+	if s.Relay.Listen { // listening occupies one of the pool's connections
 		least, uses = least+1, uses+", one for --listen"
 	}
 	if s.Tail {
@@ -66,7 +66,7 @@ func (s *single) bound() error {
 	if s.Connections < least {
 		return cli.Usagef("connections is %d, but this relay needs %d (%s): give more, or leave out an option", s.Connections, least, uses)
 	}
-	if s.o.Engine.File != nil { // more would only wait for the file's lock
+	if s.o.Engine.File != nil { // more connections would only wait for the file's lock
 		pool = min(pool, cmp.Or(s.o.DB().Stats().MaxOpenConnections, pool))
 	}
 	s.o.DB().SetMaxOpenConns(pool)

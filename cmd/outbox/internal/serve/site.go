@@ -28,7 +28,7 @@ type site struct {
 	*webServer
 	provider *sdkmetric.MeterProvider
 	registry *prometheus.Registry
-	more     sync.Map // its keys are further registries
+	more     sync.Map // the keys are additional metrics registries
 	unwatch  func() error
 }
 
@@ -81,8 +81,8 @@ func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *s
 	return s, nil
 }
 
-// watch looks at the backlogs until ctx ends, so that /readyz knows at its first request how
-// long they have stood still.
+// watch checks the backlogs until ctx ends, so that even the first request to /readyz knows how long
+// they have been stalled.
 func watch(ctx context.Context, f fleet) {
 	for backoff.Sleep(ctx, lookEvery) {
 		call, cancel := context.WithTimeout(ctx, lookEvery)
@@ -127,8 +127,8 @@ func answer(w http.ResponseWriter, problem string) {
 	_, _ = fmt.Fprintln(w, problem) //nolint:gosec // it is plain text, and fails only if the prober is gone
 }
 
-// These settings make old and new versions of OpenTelemetry export the same metrics. Only the new
-// ones have options for them.
+// These settings make old and new versions of OpenTelemetry export the same metrics. They are global
+// because the old versions have no options for them.
 func init() { //nolint:gochecknoinits // both are global, and must be set before any use
 	// Write dots in names as underscores.
 	model.NameValidationScheme = model.LegacyValidation

@@ -44,7 +44,7 @@ func tailFrom(ctx context.Context, p *cli.Process, o *database.Opened, wake func
 		_ = tail.Publish(ctx, o.DB(), o.Tables()) // if this fails, Check names the remedy
 		err = t.Check(ctx)
 	}
-	// A tail that would be a synchronous standby warns and waits, and the relay polls.
+	// If the tail would become a synchronous standby, it only warns and waits. The relay polls meanwhile.
 	if err != nil && !errors.Is(err, tail.ErrSynchronous) {
 		stop()
 		return nil, err

@@ -30,7 +30,7 @@ func tracesTo(ctx context.Context, p *cli.Process, log *slog.Logger) (_ trace.Tr
 	if p.Getenv(endpoint) == "" && p.Getenv(ofTraces) == "" || strings.EqualFold(p.Getenv("OTEL_SDK_DISABLED"), "true") {
 		return nil, func() {}, nil
 	}
-	// Platforms set these variables for all their programs, so they must not stop the relay.
+	// Platforms set these variables for all their programs, so an unsupported value must not stop the relay.
 	exporters := strings.ToLower(cmp.Or(p.Getenv("OTEL_TRACES_EXPORTER"), "otlp"))
 	if !slices.Contains(strings.Fields(strings.ReplaceAll(exporters, ",", " ")), "otlp") {
 		if exporters != "none" {

@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/ui"
 )
 
-// shopPage returns the page of the outboxes in a shop file that match names, or of all. The
-// page follows changes to the file, and sends no statement while nobody looks.
+// shopPage returns the page of the outboxes in a shop file that match names, or of all. The page
+// follows changes to the file, and queries the databases only while someone views it.
 func shopPage(ctx context.Context, p *cli.Process, path string, cfg ui.Config, names ...string) (page *ui.Shop, closePools func(), err error) {
 	l := &pageList{
 		scope: scope.Scope{Config: path, Names: names, Timeout: scope.DefaultTimeout}, p: p,
@@ -48,14 +48,14 @@ type pageList struct {
 	p     *cli.Process
 	log   *slog.Logger
 
-	boxes sync.Map // the latest outbox of each name; a new one renders all its statements
+	boxes sync.Map // the latest outbox by name, cached because creating one renders all its SQL
 
 	mu      sync.Mutex
 	pools   shopfile.Pools
 	entries []scope.Member
 	lists   map[string][]ui.Member // by entry
-	began   time.Time              // the latest refresh
-	done    chan struct{}          // closed when it has ended
+	began   time.Time              // when the latest refresh began
+	done    chan struct{}          // closed when the latest refresh has ended
 }
 
 func (l *pageList) close() {
@@ -64,7 +64,7 @@ func (l *pageList) close() {
 	l.pools.Close()
 }
 
-// members returns the outboxes. A pattern whose server is slow keeps its previous ones.
+// members returns the outboxes. If a pattern's server is slow, it returns that pattern's previous outboxes.
 func (l *pageList) members(ctx context.Context) (all []ui.Member) {
 	l.mu.Lock()
 	if time.Since(l.began) > relistAfter {

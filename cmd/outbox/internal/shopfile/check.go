@@ -17,7 +17,7 @@ func (s *Served) samePrefix(other *Served) bool {
 	return cmp.Or(s.Prefix, outbox.DefaultPrefix) == cmp.Or(other.Prefix, outbox.DefaultPrefix)
 }
 
-// checkSharing refuses settings that cannot work beside the others.
+// checkSharing refuses entries whose settings conflict with those of other entries.
 func (s *Served) checkSharing(others []*Served) error {
 	id := s.client.transactionalID()
 	if id != "" && (s.isPattern() || slices.ContainsFunc(others, func(other *Served) bool { return other.client.transactionalID() == id })) {
@@ -48,15 +48,16 @@ func (s *Served) finds(other *Served) bool {
 	return schema != "" && s.Schema != other.Schema
 }
 
-// nameSchema gives s the schema that its DSN implies, if a pattern of the file matches that. The
-// pattern then leaves the schema alone even while s cannot log in.
+// nameSchema sets the schema of s to the one that its DSN implies, if a pattern in the file matches
+// that schema. The pattern then skips the schema, even while s cannot log in.
 func (s *Served) nameSchema(entries []*Entry) {
 	if s.Schema == "" && s.site.Only && slices.ContainsFunc(entries, func(e *Entry) bool { return pattern.Match(e.Flags.Target.Schema, s.site.Schema) }) {
 		s.Schema = s.site.Schema
 	}
 }
 
-// checkOverlaps refuses two patterns that send a schema to different places if neither is narrower.
+// checkOverlaps refuses two patterns that match the same schema but publish it differently, unless
+// one pattern is narrower.
 func checkOverlaps(list []*Served) error {
 	patterns := slices.DeleteFunc(slices.Clone(list), func(e *Served) bool { return !e.isPattern() })
 	for i, b := range patterns {

@@ -20,12 +20,12 @@ import (
 // A Loader turns a shop file into entries that a shop can serve. It is not safe for concurrent use.
 type Loader struct {
 	P     *cli.Process
-	Flags *relayflags.Flags // of the process; without --config they describe the only entry
+	Flags *relayflags.Flags // the process's flags; without --config they describe the only entry
 	dry   bool              // only check the file
 
 	Stop     context.CancelCauseFunc // called when standard output is closed
-	Observer relay.Observer          // of all relays
-	// attach becomes [shop.Entry.Attach], and also gets the entry's flags, database and publisher.
+	Observer relay.Observer          // observes all relays
+	// Attach becomes [shop.Entry.Attach], and also gets the entry's flags, database and publisher.
 	Attach func(ctx context.Context, m *shop.Member, flags *relayflags.Flags, server database.Server, publish string) relay.Observer
 
 	Served  []*Served // the entries in use, which the caller sets
@@ -38,7 +38,7 @@ type Served struct {
 	shop.Entry
 	file    *Entry
 	client  *client
-	publish string // as given
+	publish string // the publisher's URL, as given
 	site    database.Site
 }
 
@@ -104,7 +104,7 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 	for _, old := range l.Served {
 		if old.Name == e.Name && old.DB == server.DB && old.client == client && old.publish == s.publish && old.Schema == s.Schema &&
 			maps.EqualFunc(old.file.settings, e.settings, func(a, b setting) bool { return a.value == b.value }) {
-			old.file = e // its lines may have moved
+			old.file = e // its line numbers may have changed
 			return old, nil
 		}
 	}
@@ -176,9 +176,9 @@ func (l *Loader) CloseUnused(list []*Served) {
 	})
 }
 
-// Fingerprint returns the text of the shop file and of the files with its URLs.
+// Fingerprint returns the text of the shop file and of the files that hold its URLs.
 func (l *Loader) Fingerprint() string {
-	text, _ := secret.ReadBytes(l.Flags.ShopFile, maxSize) // load reports errors
+	text, _ := secret.ReadBytes(l.Flags.ShopFile, maxSize) // Load reports errors
 	for _, e := range l.Served {
 		dsn, _ := e.file.url(l.P, "dsn")
 		publish, _ := e.file.url(l.P, "publish")

@@ -20,11 +20,11 @@ type client struct {
 	probed      bool
 }
 
-// transactionalID returns Kafka's option of that name, or "".
+// transactionalID returns the transactional id from a Kafka URL, or "".
 func (c *client) transactionalID() string { return broker.OptionsOf(c.url).Get("transactional_id") }
 
-// Unprobed returns the entry's publisher if it can probe its broker, once for all entries that
-// share it. Otherwise it returns nil.
+// Unprobed returns the entry's publisher if it is a [relay.Prober] that no earlier call has returned.
+// Otherwise it returns nil. Entries that share a publisher thus probe its broker only once.
 func (s *Served) Unprobed() (prober relay.Prober) {
 	if !s.client.probed {
 		prober, _ = s.Publisher.(relay.Prober)
@@ -55,7 +55,7 @@ func (l *Loader) connect(s *Served) (err error) {
 	}
 	var shared string
 	if shared, s.Relay.Prefix = broker.CutSchemaPrefix(s.publish); s.Relay.Prefix != "" {
-		var trial client // some options exclude any prefix
+		var trial client // open a trial publisher, since some options cannot be combined with a prefix
 		if trial.publisher, err = broker.Open(l.P, s.publishOf("tenant"), source, &trial.defaults); err != nil {
 			return e.at("publish").errorf("%w", err)
 		}

@@ -22,9 +22,9 @@ import (
 type reader struct {
 	path  string
 	errs  []error
-	flags *flag.FlagSet // for trying values
-	// read holds the settings of each node, so that aliases cost no more than their text. The
-	// value is nil while the node is being read.
+	flags *flag.FlagSet // used to validate values
+	// read caches the settings of each node, so that a YAML alias is not parsed again. The value is
+	// nil while the node is being read.
 	read map[*yaml.Node]map[string]setting
 }
 
@@ -36,7 +36,8 @@ func (r *reader) failf(line int, format string, args ...any) {
 
 func (r *reader) gaveUp() bool { return len(r.errs) >= maxMistakes }
 
-// appendNew adds err unless errs has it. A mistake in the defaults shows in every entry.
+// appendNew appends err unless errs already has it. Otherwise a mistake in the defaults would be
+// repeated for every entry.
 func appendNew(errs []error, err error) []error {
 	if slices.ContainsFunc(errs, func(e error) bool { return e.Error() == err.Error() }) {
 		return errs
@@ -109,7 +110,7 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 			maps.Copy(defaults, r.once(p.value, r.settings))
 		case key == "outboxes":
 			outboxes = r.pairs(p.value, "`name:`, without a dash, each with its settings below")
-		case !strings.HasPrefix(key, "x-"): // a place for anchors
+		case !strings.HasPrefix(key, "x-"): // keys that begin with x- only hold YAML anchors
 			r.failf(p.key.Line, "section %s is unknown: use defaults and outboxes, and indent what belongs to them", cli.Shown(key))
 		}
 	}
@@ -126,7 +127,7 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 		fs := e.Flags.ForFile()
 		for key, s := range e.settings {
 			if !slices.Contains(secretKeys, key) {
-				_ = fs.Set(key, s.value) // settings has tried it
+				_ = fs.Set(key, s.value) // reader.settings has validated the value
 			}
 		}
 		entries = append(entries, e)
@@ -192,7 +193,7 @@ func (r *reader) settings(n *yaml.Node) map[string]setting {
 	return merged
 }
 
-// check tries the setting on fs, and spells a boolean as flags do.
+// check validates the setting against fs, and converts a boolean to the spelling that package flag accepts.
 func (s *setting) check(fs *flag.FlagSet) error {
 	f, isSecret := fs.Lookup(s.key), slices.Contains(secretKeys, s.key)
 	switch {

@@ -31,7 +31,7 @@ func (at place) errorf(format string, args ...any) error {
 	return cli.Usagef("%s:%d: %w", at.path, at.line, fmt.Errorf(format, args...))
 }
 
-// beside resolves a path that the file names.
+// beside resolves a path relative to the shop file's folder.
 func (at place) beside(path string) string {
 	if at.path == "" || filepath.IsAbs(path) {
 		return path
@@ -51,11 +51,11 @@ type setting struct {
 type Entry struct {
 	place
 	Name     string
-	settings map[string]setting // dsn-env and the like are under dsn and publish
+	settings map[string]setting // dsn-env and similar keys are stored under dsn and publish
 	Flags    relayflags.Flags
 }
 
-// secretKeys are the keys that hold a URL or say where it is.
+// secretKeys are the keys whose value is a URL, or names the file or variable that holds a URL.
 var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "publish", "publish-env", "publish-file"}
 
 var (
@@ -75,7 +75,7 @@ const (
 func Read(path string) ([]*Entry, error) {
 	data, err := secret.ReadBytes(path, maxSize)
 	if failed, ok := errors.AsType[*os.PathError](err); ok && strings.ContainsAny(path, "@=") {
-		failed.Path = cli.Shown(path) // it may be a DSN
+		failed.Path = cli.Shown(path) // the path may be a misplaced DSN
 	}
 	if err != nil {
 		return nil, cli.Usagef("config: %w: `outbox config example` prints a file to start from", err)
@@ -107,7 +107,7 @@ func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
 		}
 	case key + "-file":
 		url, err = secret.ReadFile(s.beside(s.value))
-		if err != nil { // without the path, which may be a misplaced URL
+		if err != nil { // omit the path, which may be a misplaced URL
 			return "", s.errorf("%s: %w: name a readable file", s.key, errors.Unwrap(err))
 		}
 		if url == "" {
