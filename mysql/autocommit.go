@@ -8,12 +8,11 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// This file runs single statements without BEGIN and COMMIT, which would be most of their
-// cost. Each pins a session: with autocommit=0 the statement opens a transaction, which
-// must end before the session returns to the pool.
+// This file runs single statements without BEGIN and COMMIT, which would be most of their cost. Each function holds on
+// to one session. With autocommit=0 the statement opens a transaction, which must end before the session returns to the
+// pool.
 
-// session returns one session of db and a function that releases it, or nil if db hides its
-// sessions.
+// session returns one session of db and a function that releases it. The session is nil if db cannot provide one.
 func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err error) {
 	switch db := db.(type) {
 	case *sql.Conn:
@@ -29,8 +28,8 @@ func session(ctx context.Context, db dialect.DB) (c *sql.Conn, back func(), err 
 	return nil, nil, nil
 }
 
-// endTx ends the session's transaction, and closes the session if that fails. Once ctx has
-// ended nothing is sent, and the pool would reuse the open transaction.
+// endTx ends the session's transaction, and closes the session if that fails. For example, the driver sends nothing
+// once ctx has ended, and the pool would then reuse a session with an open transaction.
 func endTx(ctx context.Context, c *sql.Conn, statement string) error {
 	_, err := c.ExecContext(ctx, statement)
 	if err != nil {
@@ -42,9 +41,9 @@ func endTx(ctx context.Context, c *sql.Conn, statement string) error {
 // discard closes a session instead of returning it to the pool.
 func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
 
-// readDirty is read at READ UNCOMMITTED. The driver sets that level before it begins the
-// transaction. If only the second step fails, the level would apply to the session's next
-// statement, so readDirty closes the session.
+// readDirty is like [read], but at READ UNCOMMITTED. The driver first sets the level and then begins the transaction.
+// If only the second step fails, the level would apply to the session's next statement, so readDirty closes the
+// session.
 func readDirty(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	c, back, err := session(ctx, db)
 	if err != nil {
@@ -102,8 +101,8 @@ func writeOne(ctx context.Context, db dialect.DB, statement string, args ...any)
 	})
 }
 
-// withoutTx runs do on one session, outside a transaction. It rolls back unless do reports that
-// nothing is open. ran is false if db hides its sessions.
+// withoutTx runs do on one session, outside a transaction. Afterwards it rolls back, unless do reports that no
+// transaction is open. ran is false if db cannot provide a single session.
 func withoutTx(ctx context.Context, db dialect.DB, do func(c *sql.Conn) (ended bool, err error)) (ran bool, err error) {
 	c, back, err := session(ctx, db)
 	if c == nil || err != nil {

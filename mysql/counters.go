@@ -11,15 +11,15 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// InnoDB keeps each AUTO_INCREMENT counter above the rows of its own table. Only the
-// ready table's can fall behind, because its numbers move on to parked and done. That
-// happens when the table is truncated, or the rows are copied into a new schema.
+// InnoDB keeps each AUTO_INCREMENT counter above the rows of its own table. Only the ready table's counter can fall
+// behind, because its rows keep their seq when they move to parked and done. That happens when the table is truncated,
+// or the rows are copied into a new schema.
 
 const (
 	// sampledRows bounds the search for the highest seq, which has no index outside the
 	// ready table.
 	sampledRows = 200
-	// counterGap lifts a repaired counter above the done rows outside the sample.
+	// counterGap is added to a repaired counter, so that it also exceeds the done rows outside the sample.
 	counterGap = 1_000_000_000
 )
 
@@ -58,8 +58,8 @@ func (s *store) definition(ctx context.Context, tx *sql.Tx) (create string, err 
 	return create, err
 }
 
-// raiseCounter repairs a counter that is behind. If parked messages are ahead of it, the
-// ready ones move after them, in seq order.
+// raiseCounter repairs a counter that is behind. If parked messages have a higher seq than the counter, it renumbers
+// the ready messages to follow them, keeping their order.
 func (s *store) raiseCounter(ctx context.Context, tx *sql.Tx) error {
 	c, err := s.counter(ctx, tx, math.MaxInt64)
 	if err != nil || !c.behind() {
@@ -69,8 +69,8 @@ func (s *store) raiseCounter(ctx context.Context, tx *sql.Tx) error {
 	if !c.harmful() {
 		return s.skipTo(ctx, tx, shift)
 	}
-	// Raising the counter hides the fault from the next Migrate. So first rehearse the
-	// update, which needs a privilege and waits for open producers.
+	// Once the counter is raised, the next Migrate no longer sees the fault. So first try the update with a shift of 0:
+	// it can fail, because it needs a privilege and waits for producers' open transactions.
 	if err := sqlstore.Exec(ctx, tx, s.sql.renumber, 0, shift); err != nil {
 		return err
 	}

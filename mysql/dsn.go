@@ -22,8 +22,8 @@ var errDSN = errors.New("dsn cannot be parsed: write it as mysql://user:password
 	"with special characters percent-encoded, or as user:password@tcp(host:port)/database?option=value, " +
 	"with the options of go-sql-driver/mysql")
 
-// driverForm matches the driver's form up to the options. The driver takes the last slash
-// for the database's, but a path in an option has slashes too.
+// driverForm matches a DSN in the driver's format, up to its options. The driver assumes that the last slash precedes
+// the database name, but a file path in an option has slashes too.
 var driverForm = regexp.MustCompile(`(?s)^(?:.*(?:\)|@|@tcp|@unix)|tcp|unix|)/[^/?]*`)
 
 // parse reads a DSN and the options that it names.
@@ -44,8 +44,8 @@ func parse(dsn string) (*mysql.Config, url.Values, error) {
 	if u.Path == "" && strings.Contains(u.RawQuery, "@") { // an unescaped question mark split the password
 		return nil, nil, errDSN
 	}
-	// The driver parses the options and the address, which gives TLS its server name. User,
-	// password and database may contain characters that its form cannot express.
+	// Let the driver parse only the options and the address, from which it takes the TLS server name. User, password
+	// and database may contain characters that the driver's DSN format cannot express.
 	address := net.JoinHostPort(cmp.Or(u.Hostname(), "127.0.0.1"), cmp.Or(u.Port(), "3306"))
 	config, options, err := parseDriverForm("tcp("+address+")/", u.RawQuery)
 	if err != nil {
@@ -57,7 +57,7 @@ func parse(dsn string) (*mysql.Config, url.Values, error) {
 	return config, options, nil
 }
 
-// parseDriverForm reads the driver's form, which is split before its options.
+// parseDriverForm parses a DSN in the driver's format, given as the part before the options and the options.
 func parseDriverForm(head, query string) (*mysql.Config, url.Values, error) {
 	options, err := url.ParseQuery(query)
 	if err != nil {
@@ -85,13 +85,12 @@ func parseDriverForm(head, query string) (*mysql.Config, url.Values, error) {
 
 var (
 	optionName = regexp.MustCompile(`^[@\w.$%+ -]+$`)
-	// notVariable matches the spellings of JDBC, .NET and the command-line client.
+	// notVariable matches option names in the style of JDBC, .NET or the command-line client.
 	notVariable = regexp.MustCompile(`[+ -]|%20|^[A-Za-z]*[a-z][A-Z][A-Za-z0-9]*$`)
 )
 
-// checkOption refuses a name=value that the driver would drop or cannot read. The driver
-// sets an option that it does not know as a session's variable, after the login: password=x
-// would change the user's password.
+// checkOption refuses a name=value that the driver would drop or cannot read. After the login, the driver sets every
+// unknown option as a session variable, so password=x would change the user's password.
 func checkOption(pair string) error {
 	name, _, hasValue := strings.Cut(pair, "=")
 	switch {
@@ -108,7 +107,7 @@ func checkOption(pair string) error {
 	switch {
 	case err != nil:
 		return login.BadValue(name)
-	case len(alone.Params) == 0: // the driver's own
+	case len(alone.Params) == 0: // one of the driver's own options
 		return nil
 	case login.AboutTLS(name):
 		return login.Unsupported(name, "use tls=true, or ca with a file of the authorities to trust")

@@ -86,7 +86,7 @@ func classifyServer(err *mysql.MySQLError) dialect.Class {
 		3024, // ER_QUERY_TIMEOUT: MySQL
 		3100, // ER_RUN_HOOK_ERROR: group replication, before the commit
 		4031, // ER_CLIENT_INTERACTION_TIMEOUT: MySQL; it was idle, so nothing ran
-		9001: // ProxySQL: no server in time
+		9001: // ProxySQL: timeout while connecting to a server
 		return dialect.Transient
 	case 1053, // ER_SERVER_SHUTDOWN
 		1152, 1184, // ER_ABORTING_CONNECTION, ER_NEW_ABORTING_CONNECTION
@@ -118,12 +118,11 @@ type classError struct {
 
 func (e classError) Unwrap() error { return e.error }
 
-// errReplica refuses messages from a read-only server, which may show some that are settled.
+// errReplica is the error for messages read from a read-only server, which may still show settled ones.
 var errReplica error = classError{errors.New("messages were read from a read-only server, such as a replica: " +
 	"connect to the primary, or make the proxy send whole transactions there"), dialect.ReadOnly}
 
-// insertError keeps an error from being a [dialect.Duplicate] unless the violated key is on the
-// id.
+// insertError classifies a unique violation as a [dialect.Duplicate] only if the violated key is on the id.
 func (s *store) insertError(err error) error {
 	if !isDuplicate(err) || violates(err, s.bare("{name:id}")) || violates(err, s.bare("{name:parked_scheduled_id}")) {
 		return err
@@ -146,8 +145,7 @@ func settleError(err error) error {
 
 var duplicateEntry = regexp.MustCompile(`(?s)^Duplicate entry '.*' for key`)
 
-// withoutEntry removes the value from a duplicate-key error. A user's key may cover the
-// payload.
+// withoutEntry removes the value from a duplicate-key error, because a user's unique index may include the payload.
 func withoutEntry(err error) error {
 	if server, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		server.Message = duplicateEntry.ReplaceAllString(server.Message, "Duplicate entry for key")

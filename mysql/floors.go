@@ -50,9 +50,8 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 	return lanes, err
 }
 
-// outdated reports whether a lane's state predates its last claim by this store. The cause
-// is a lagging replica, or a new primary that never saw the claim. A poll in a transaction
-// shows which.
+// outdated reports whether a polled lane has an older epoch than this store's last claim of it. The cause is a lagging
+// replica, or a new primary that never saw the claim. Only a poll in a transaction can tell which.
 func (s *store) outdated(lanes []dialect.Candidate) bool {
 	return slices.ContainsFunc(lanes, func(c dialect.Candidate) bool { return c.Epoch < s.claimed[c.Lane].Load() })
 }
@@ -137,7 +136,7 @@ func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floor
 	return h, nil
 }
 
-// lowest returns the floor for a scan of the index on seq, which covers all lanes.
+// lowest returns the lowest of the lanes' floors. A scan of the index on seq covers all lanes and must start there.
 func lowest(floors []int64) int64 {
 	if len(floors) == 0 {
 		return 0
@@ -154,8 +153,8 @@ func (s *store) oldest(floor int64) string {
 	return s.name("SELECT COALESCE(MIN(o.seq), 0) FROM (\n" + strings.Join(lanes, "\nUNION ALL ") + "\n) AS o")
 }
 
-// insertWait is how long an insert is expected to wait at most between getting its seq and
-// writing its row. It exceeds the default innodb_lock_wait_timeout.
+// insertWait is the longest expected time between an insert getting its seq and writing its row. It exceeds the default
+// innodb_lock_wait_timeout.
 const insertWait = time.Minute
 
 // monotonic returns the time since the process started, by the monotonic clock.

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// hintLifetime is how long a hint holds.
+// hintLifetime is how long a hint stays valid.
 const hintLifetime = 250 * time.Millisecond
 
-// A hint is a recent observation that selects a cheaper query. The zero hint does not hold.
+// A hint is a flag that expires. It records a recent observation that selects a cheaper query. The zero hint is unset.
 type hint struct{ until atomic.Int64 }
 
 // set renews the hint if observed is true, and ends it otherwise.

@@ -20,7 +20,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
 	}
 	var unseen []string
-	// A snapshot cannot read a table that a migration has altered since (error 1412).
+	// Use READ COMMITTED: a snapshot cannot read a table that a migration has altered since it began (error 1412).
 	err = readCommitted(ctx, db, func(tx *sql.Tx) error {
 		st, err := s.standing(ctx, tx)
 		found.Server, found.Schema = serverName(st.server), st.schema
@@ -53,7 +53,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if found.Warnings, err = s.foreignKeys(ctx, tx, st); err != nil {
 			return err
 		}
-		if len(st.strangers) > 0 { // only an optional step needs their names
+		if len(st.strangers) > 0 { // just a warning, because only an optional step needs these names
 			found.Warnings = append(found.Warnings, sqlstore.NotOurs(st.strangers...))
 		}
 		if st.version >= sqlstore.Identified && len(st.id) == 0 {
@@ -199,7 +199,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 	if _, ok := st.engines["{meta}"]; ok && !st.described {
 		problem("table %s is empty: "+restoreRemedy+"insert its row with the schema's version and number of lanes", s.name("{meta}"))
 	}
-	// Use the schema's number of lanes. The caller reports a mismatch with its own.
+	// Use the number of lanes in the schema. The caller reports it if its own number differs.
 	if _, ok := st.engines["{lane}"]; ok && st.described {
 		var there, beyond int
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&there, &beyond}, s.sql.lanes, st.lanes, st.lanes); err != nil {

@@ -7,7 +7,7 @@ import (
 
 const (
 	erased = `x'` + sqlkey.ErasedHex + `'`
-	// notErased is the condition that a row has its content.
+	// notErased is the condition that a row's content has not been erased.
 	notErased = `headers <> ` + erased
 )
 

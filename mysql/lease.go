@@ -14,15 +14,14 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
 }
 
-// Pending reports whether there is work, and whether other relays hold some.
+// Pending reports whether any lane has work, and whether other relays own such a lane.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{&work, &held}, s.sql.pending, []byte(owner))
 	return work, held, err
 }
 
-// Claim takes a lane, skipping it if it is locked. It needs a transaction: a lone
-// statement, abandoned while it waited for a table lock, would run later and end the same
-// owner's next lease.
+// Claim takes a lane, skipping it if it is locked. It needs a transaction. Without one, a statement that was abandoned
+// while it waited for a table lock would still run later, and end the same owner's next lease.
 func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error) {
 	ok, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		free, err := sqlstore.QueryRow(ctx, tx, []any{&epoch}, s.sql.claim, lane, []byte(owner))
@@ -44,7 +43,8 @@ func (s *store) Extend(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 	})
 }
 
-// Release ends a lease in one statement. If that skips the row, it waits at the fence.
+// Release ends a lease in one statement. If that statement skips the lane's row, Release uses a fenced transaction,
+// which waits for the lock.
 func (s *store) Release(ctx context.Context, db dialect.DB, lease dialect.Lease) error {
 	done, err := writeOne(ctx, db, s.sql.release, lease.Lane, []byte(lease.Owner), lease.Epoch)
 	if done || err != nil && !isOvertaken(err) {

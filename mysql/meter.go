@@ -10,7 +10,7 @@ import (
 
 var _ cost.Meter = (*store)(nil)
 
-// readsSQL needs no privilege.
+// readsSQL returns the session's counts of rows read. It needs no privilege.
 const readsSQL = `SHOW SESSION STATUS LIKE 'Handler_read%'`
 
 // Unit implements [cost.Meter]. InnoDB skips deleted rows before the server counts them, and

@@ -136,8 +136,8 @@ func (s *store) check(st standing) error {
 
 // alter runs do under the migration lock, waiting at most the given seconds for each table.
 func (s *store) alter(ctx context.Context, db dialect.DB, seconds int, wait time.Duration, do func(tx *sql.Tx) error) (err error) {
-	// The lock belongs to a session, and the transaction pins one. Its context does not
-	// end, so the lock is released before the session returns to the pool.
+	// The lock belongs to a session, and the transaction holds on to one. The transaction ignores cancellation, so that
+	// the lock is released before the session returns to the pool.
 	tx, err := db.BeginTx(context.WithoutCancel(ctx), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func inDDLMode(ctx context.Context, tx *sql.Tx, seconds int, do func(tx *sql.Tx)
 		return err
 	}
 	set := func(ctx context.Context, timeout int64, mode string) error {
-		// A step that fails must not leave the session able to pass a move's fence.
+		// Also clear the variable that bypasses a move's fence, in case a failed step left it set.
 		return sqlstore.Exec(ctx, tx, fmt.Sprintf("SET SESSION lock_wait_timeout = %d, sql_mode = '%s', @outbox_move = NULL", timeout, mode))
 	}
 	// With NO_ZERO_DATE, which is a default, MySQL before 8.0.24 refuses every ALTER TABLE where a

@@ -18,7 +18,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 	return sqlmove.New(db, sqlmove.Engine{
 		Tables: s.tables, Expand: s.moveNames, Classify: engine{}.Classify,
 		Read: read, Write: passFence,
-		// DDL commits, so only the migration lock keeps the DDL of two movers in order.
+		// DDL commits implicitly, so only the migration lock keeps two movers' DDL from interleaving.
 		Alter: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 			err := s.alter(ctx, db, 1, migrateWait, s.inSchema(ctx, do))
 			if hasNumber(err, 1419) { // ER_BINLOG_CREATE_ROUTINE_NEED_SUPER
@@ -38,7 +38,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 
 		Now: "UTC_TIMESTAMP(6)", Never: "TIMESTAMP'2200-01-01 00:00:00'",
 		Key: "{key}", Length: "OCTET_LENGTH", SeqIndex: true, Rows: 100,
-		// The fence is a trigger, so the column's default would be wrong: see failSQL.
+		// Set this column explicitly. The move's trigger would make its default wrong; see failSQL.
 		Scheduled: "scheduled",
 		Select: func(c sqlmove.Column, name string) string {
 			if c.Kind == sqlmove.Time {
@@ -69,8 +69,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 	})
 }
 
-// passFence runs do in a transaction that the fence admits. The transaction outlives ctx, so
-// that the session never returns to the pool with the variable set.
+// passFence runs do in a transaction that may write despite the move's fence. The transaction outlives ctx, so that the
+// session never returns to the pool with the bypass variable set.
 func passFence(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 	lasting := context.WithoutCancel(ctx)
 	_, err := sqlstore.InTx(lasting, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {

@@ -14,12 +14,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// This file runs the statements of a step so that programs can work meanwhile.
+// This file runs the statements of a migration step in a way that lets producers and relays keep working.
 
 const (
 	// markedRows is how many parked rows one transaction of step 5 locks.
 	markedRows = 1000
-	// tablePause lets the sessions that queued behind a statement pass before it tries again.
+	// tablePause is the pause before a statement is retried. It lets the sessions that queued behind it run.
 	tablePause = 200 * time.Millisecond
 )
 
@@ -29,16 +29,16 @@ func awaitChecks(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// apply runs one statement of a step on a schema that was found in the given state.
+// apply runs one statement of a migration step. found is the state of the schema before the migration.
 func (s *store) apply(ctx context.Context, tx *sql.Tx, statement string, found standing) error {
 	switch {
 	case strings.Contains(statement, s.name("UPDATE {parked} SET scheduled")):
 		return s.inRanges(ctx, tx, statement)
 	case strings.Contains(statement, s.name("ALTER TABLE {meta} DROP COLUMN step")) && found.version > 0:
-		// No older snapshot could read meta after this statement (error 1412), and programs of
-		// version 3 read it from a snapshot when they start.
+		// After this statement, older snapshots cannot read meta (error 1412). But programs of schema version 3 read
+		// meta from a snapshot when they start.
 		if strings.Contains(found.server, "MariaDB") {
-			// One by one, the changes need no rebuild. A swap would hide the table for a moment.
+			// Made one at a time, the changes need no table rebuild. A swap would hide the table for a moment.
 			return execPatiently(ctx, tx, s.name("ALTER TABLE {meta} ADD COLUMN IF NOT EXISTS outbox_id BINARY(16)"),
 				s.name("ALTER TABLE {meta} DROP COLUMN step"), s.name("ALTER TABLE {meta} ADD COLUMN step INT NOT NULL DEFAULT 5 AFTER purge_at"))
 		}
@@ -49,8 +49,8 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, statement string, found s
 	return execPatiently(ctx, tx, statement)
 }
 
-// execPatiently runs statements that may have run before. It waits for a table in several
-// short attempts, because the table's other users queue up behind each.
+// execPatiently runs statements that may have run before. It waits for a table lock in several short attempts, because
+// other sessions queue behind a waiting statement.
 func execPatiently(ctx context.Context, tx *sql.Tx, statements ...string) error {
 	for _, statement := range statements {
 		err := sqlstore.Exec(ctx, tx, statement)
@@ -107,8 +107,8 @@ func (s *store) swapMeta(ctx context.Context, tx *sql.Tx, alter, schema string) 
 	if _, err := sqlstore.QueryRow(ctx, tx, []any{&untouched}, untouchedMetaSQL, args...); err != nil || !untouched {
 		return cmp.Or(err, errTouched)
 	}
-	// MySQL lets only one table have a check of this name. It may be gone already, and
-	// servers before 8.0.16 have none.
+	// MySQL requires check names to be unique across tables. The check may be gone already, and servers before 8.0.16
+	// store no checks.
 	if err := run(s.name("ALTER TABLE {meta} DROP CHECK {name:meta_one}")); err != nil && !hasNumber(err, 3821, 1064) {
 		return err
 	}

@@ -98,8 +98,8 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 	}
 }
 
-// moveDone moves the oldest n rows in a transaction of their own, since DDL has ended tx. Nobody
-// else changes the table that they leave.
+// moveDone moves the oldest n rows in a transaction of their own, since DDL has ended tx. Nobody else changes the
+// source table.
 func moveDone(ctx context.Context, tx *sql.Tx, from, to string, n int) error {
 	for _, text := range []string{
 		"START TRANSACTION",
@@ -108,7 +108,7 @@ func moveDone(ctx context.Context, tx *sql.Tx, from, to string, n int) error {
 		"COMMIT",
 	} {
 		if err := sqlstore.Exec(ctx, tx, text); err != nil {
-			// A timeout undoes only its statement, and the next START would commit the rest.
+			// A timeout undoes only its own statement, and the next START TRANSACTION would commit the others.
 			if undone := sqlstore.Exec(ctx, tx, "ROLLBACK"); undone != nil {
 				return undone
 			}
@@ -118,7 +118,7 @@ func moveDone(ctx context.Context, tx *sql.Tx, from, to string, n int) error {
 	return nil
 }
 
-// partition is a partition of done. A daily one ends where the day today + next begins.
+// partition is a partition of done. A daily partition ends at the start of the day that is next days from today.
 type partition struct {
 	name, end string
 	old       bool
@@ -144,8 +144,8 @@ func (s *store) partitions(ctx context.Context, tx *sql.Tx, olderThan time.Durat
 	return list, nil
 }
 
-// days returns the ALTER TABLE definitions of the partitions from the given day, relative
-// to today, to the last day ahead. The result may be empty.
+// days returns the definitions of daily partitions for ALTER TABLE, up to daysAhead. from is the first day, relative to
+// today. The result may be empty.
 func (s *store) days(ctx context.Context, tx *sql.Tx, from int) (string, error) {
 	var list []string
 	for n := max(from, 0); n <= daysAhead; n++ {
@@ -175,7 +175,7 @@ func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan tim
 		return kept, nil
 	}
 	err = s.alter(ctx, db, 1, time.Second, func(tx *sql.Tx) error {
-		// Read them again under the lock.
+		// Read the partitions again under the lock.
 		if parts, err = s.partitions(ctx, tx, olderThan); err != nil || len(parts) == 0 {
 			return err
 		}
@@ -188,7 +188,7 @@ func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan tim
 	return kept, err
 }
 
-// newest returns the day, relative to today, at whose start the last daily partition ends.
+// newest returns where the last daily partition ends, in days from the start of today.
 func newest(parts []partition) int {
 	if len(parts) < 2 {
 		return 0

@@ -9,8 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// strangers returns the tables and views that have the outbox's names but not its columns. It
-// trusts those that the recorded version has made, and those that the user may not read.
+// strangers returns the tables and views that have the outbox's names but not its columns. It does not check the tables
+// of the recorded schema version, or tables that the user may not read.
 func (s *store) strangers(ctx context.Context, tx *sql.Tx, st standing) (names []string, err error) {
 	for _, tables := range sqlstore.TableNames[min(max(st.version, 0), len(sqlstore.TableNames)):] {
 		for _, table := range tables {

@@ -23,8 +23,8 @@ func (s *store) Purgeable(ctx context.Context, db dialect.DB, olderThan time.Dur
 // ClaimPurge marks the time of the purge under the lock of meta's row.
 func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Duration) (bool, error) {
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		// The first query may wait for another claim, whose time then looks like the future.
-		// The second has the lock, and so a fresh clock.
+		// Check twice. The first query may wait for another relay's claim, whose time then seems to be in the future.
+		// The second query already holds the lock, so its clock is current.
 		for range 2 {
 			due, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.purgeDue, sqlstore.Micros(every))
 			if err != nil || !due {

@@ -108,9 +108,8 @@ const nodeSQL = `
 -- identity.
 SELECT @@GLOBAL.auto_increment_increment > 1, ` + identity
 
-// oldestSQL finds a lane's oldest ready row above a floor. It uses the primary key, which
-// gets a row before any other index. Lane and floor are literals, because oldest joins one
-// copy per lane with UNION ALL.
+// oldestSQL finds a lane's oldest ready row above a floor. It uses the primary key, because an insert writes that index
+// first. Lane and floor are literals, because [store.oldest] joins one copy per lane with UNION ALL.
 const oldestSQL = `(SELECT r.seq FROM {ready} AS r FORCE INDEX (PRIMARY) WHERE r.lane = %d AND r.seq > %d ORDER BY r.seq LIMIT 1)`
 
 const pendingSQL = `
@@ -147,9 +146,9 @@ const endSQL = `
 -- any clock, for older relays, which ignore the owner.
 UPDATE {lane} SET owner = '', lease_until = ` + epoch + ` WHERE lane = ?`
 
-// releaseSQL runs outside a transaction. It skips a locked lane row, because a waiting
-// statement would continue after its caller gave up. Even a late one can end only the lease
-// it names. Its last insert id reports whether it found the row and whether it committed.
+// releaseSQL runs outside a transaction. It skips a locked lane row, because a waiting statement would continue after
+// its caller gave up. Even if it runs late, it can end only the lease that it names. Its last insert id reports whether
+// it found the row and whether it committed.
 const releaseSQL = `
 -- The inner query is the fence. It locks the lane row or skips it.
 UPDATE (
@@ -269,13 +268,13 @@ const deleteParkedSQL = `
 DELETE p FROM ` + parkedRefs + `
 WHERE p.lane = ?`
 
-// A turn reads messages in a packed form, because the driver allocates for every value
-// except NULL and small numbers; see unpack.go. Headers and payload come inline if they fit
-// the row's share of the limit. Otherwise only their size does and a second query reads
-// them, because the driver must read everything the server starts to send.
+// Messages are read in a packed form, because the driver allocates for every value except NULL and small numbers; see
+// unpack.go. Headers and payload are returned inline if they fit the row's share of the limit. Otherwise the row holds
+// only their size, and a second query fetches them. The reason is that the driver must read everything the server
+// starts to send.
 const (
-	// Common values come as NULL. The size is that of the headers, which is below 2^24,
-	// plus 2^24 times that of the payload.
+	// Common values are sent as NULL. The size column holds len(headers) + 2^24 * len(payload). Headers are shorter
+	// than 2^24 bytes.
 	packed = onReplica + `,
     CASE WHEN ` + bodyFits + ` THEN NULL ELSE LENGTH(m.headers) + COALESCE(LENGTH(m.payload), 0) * 16777216 END,
     CASE WHEN ` + bodyFits + ` THEN NULLIF(m.headers, '{}') END, CASE WHEN ` + bodyFits + ` THEN m.payload END,
@@ -396,8 +395,8 @@ FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS m FORCE INDEX (PRIMARY) ON m.pos = n.pos
 ORDER BY n.nth`
 
-// renewed renews the lease in a settle. Like the relay, it counts from before any wait for a
-// lock. It keeps a later renewal that got the lock first. A lease even further ahead means that
+// renewed is the SET clause that renews the lease in a settle. Like the relay, it counts the lease from before any lock
+// wait. It keeps a later expiry from a renewal that got the lock first. An expiry more than two leases ahead means that
 // the clock was set back, so it is replaced.
 const renewed = `
 SET lease_until = IF(lease_until BETWEEN UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND AND UTC_TIMESTAMP(6) + INTERVAL 2 * ? MICROSECOND,
@@ -465,8 +464,8 @@ FROM ` + parkedRefs + `
 WHERE p.lane = ?
 ORDER BY n.nth`
 
-// failSQL and holdSQL name the column scheduled. If parked has a BEFORE INSERT trigger, MySQL
-// computes a default before it has the row's values, and would take every row for scheduled.
+// failSQL and holdSQL set the column scheduled explicitly. If parked has a BEFORE INSERT trigger, MySQL computes the
+// default before it has the row's values, and would mark every row as scheduled.
 const failSQL = `
 INSERT INTO {parked} (scheduled, lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay,
     attempts, reason, blocking, state, available_at)
@@ -501,8 +500,8 @@ DELETE r FROM ` + readyRefs
 const deleteOneSQL = `
 DELETE FROM {ready} WHERE lane = ? AND seq = ? AND id = ?`
 
-// These statements settle a range of a lane; see moveRange. None reads beyond its last row,
-// which may be followed by an open producer's.
+// These statements settle a range of a lane; see moveRange. None reads beyond the range's last row, because the next
+// row may be a producer's uncommitted one.
 
 const readyRange = `
 FROM {ready} AS r FORCE INDEX (PRIMARY)
@@ -719,8 +718,8 @@ SELECT d.lane, d.id, d.topic, d.{key}, d.key_hash, d.type, d.content_type, d.pay
 FROM ` + doneList + `
 ORDER BY n.nth`
 
-// farAhead is the origin from which a purge counts done times backwards. Only times that
-// the server reported go back to it, and this form cannot be mistaken for a clock reading.
+// farAhead is a fixed future time. A purge reads each done time as its distance from farAhead, and sends only such
+// values back to the server. In this form they cannot be mistaken for a clock reading.
 const farAhead = `TIMESTAMP'2100-01-01 00:00:00'`
 
 const choosePurgeSQL = `
@@ -1048,8 +1047,7 @@ func render(t dialect.Tables) statements {
 	}
 }
 
-// expand fills names into a text. The column goes first, so that a name that looks
-// like its placeholder stays a name.
+// expand fills names into a text. It replaces {key} first, so that a table name containing "{key}" is left alone.
 func expand(text string, t dialect.Tables) string {
 	return dialect.Expand(strings.ReplaceAll(text, "{key}", quote("key")), t, quote)
 }

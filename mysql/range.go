@@ -13,9 +13,9 @@ import (
 // leastRange is the fewest rows for which a range is worth its two extra statements.
 const leastRange = 64
 
-// rangeAge is how old rows must be to be settled as a range. Among newer rows, a producer may
-// have taken a seq and not yet written its row. If it wrote the row after the lock, the delete
-// would wait for its transaction.
+// rangeAge is the minimum age of rows that are settled as a range. Among newer rows, a producer may have taken a seq
+// and not yet written its row. If it wrote the row after the range was locked, the delete would wait for the producer's
+// transaction.
 const rangeAge = time.Second
 
 // errNoRange ends a transaction whose rows cannot be settled as a range.
@@ -46,7 +46,7 @@ func (s *store) moveRange(ctx context.Context, tx *sql.Tx, lane int, rows []dial
 		return err
 	}
 	if deleted != int64(len(rows)-1) {
-		return errNoRange // a producer had its seq before the lock, and wrote its row after it
+		return errNoRange // a producer took its seq before the range was locked, and wrote its row afterwards
 	}
 	return sqlstore.Exec(ctx, tx, s.sql.deleteOne, lane, last.Place, last.ID[:])
 }

@@ -57,7 +57,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 	return u.rows, nil
 }
 
-// floorHere returns floor if it counts on tx's server, and 0 otherwise.
+// floorHere returns floor if it is valid for the server that runs tx, and 0 otherwise.
 func floorHere(ctx context.Context, tx *sql.Tx, floor, server int64) (int64, error) {
 	if floor == 0 || server == 0 {
 		return floor, nil
@@ -83,14 +83,14 @@ func (s *store) fewReady(ctx context.Context, tx *sql.Tx, floor int64) (bool, er
 	return n < readyAboveRows, nil
 }
 
-// counted notes how many ready rows a query found.
+// counted updates the hints s.few and s.many from the number of ready rows that a query found.
 func (s *store) counted(rows int) {
 	s.few.set(rows < readyAboveRows)
 	s.many.set(rows >= readyAboveRows)
 }
 
-// readExcept reads past the excepted keys. The server copies every seq in the window that
-// it may search, so a lane with a backlog tries a small window first.
+// readExcept reads ready rows whose keys are not in limit.Except. The server copies every seq in the range that it may
+// search, so a lane with a backlog tries a small range first.
 func (s *store) readExcept(ctx context.Context, tx *sql.Tx, u *unpacker, b *sqlstore.Budget, after int64, limit dialect.Limit) error {
 	margins := []int{dialect.MaxExcepted}
 	if s.backlog[u.lane].Load() {
@@ -109,8 +109,8 @@ func (s *store) readExcept(ctx context.Context, tx *sql.Tx, u *unpacker, b *sqls
 	return nil
 }
 
-// except returns the condition for limit.Except. It uses literals, which the server sorts
-// and bisects. It names as many keys as fit listBytes; the relay drops the others' rows.
+// except returns the condition for limit.Except. It uses literals, on which the server does a binary search. It lists
+// as many keys as fit in listBytes. The relay drops the rows of the remaining keys itself.
 func except(limit dialect.Limit) *sqlstore.Where {
 	const most = listBytes / len("-9223372036854775808,")
 	var w sqlstore.Where

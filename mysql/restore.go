@@ -14,8 +14,8 @@ import (
 // restoreRemedy begins the remedy for missing rows of the lane and meta tables.
 const restoreRemedy = "run `outbox migrate` or call Migrate if the message tables are empty, or else "
 
-// restore inserts the missing rows of the lane and meta tables if the outbox holds no
-// message, as after a test's cleanup. It reports whether it did, and has then committed.
+// restore inserts the missing rows of the lane and meta tables if the outbox holds no message, as after a test's
+// cleanup. It reports whether it inserted any. If so, it has committed them.
 func (s *store) restore(ctx context.Context, tx *sql.Tx, st standing) (bool, error) {
 	if st.complete() == 0 || st.described && st.version == 0 {
 		return false, nil // the first step inserts them

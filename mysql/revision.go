@@ -13,8 +13,8 @@ import (
 
 var _ dialect.Reviser = (*store)(nil)
 
-// Revise usually takes one statement to raise the revisions and one to insert. A run with a
-// first revision takes one more, or two for a new key.
+// Revise usually takes one statement to raise the revisions and one to insert. A run that specifies its first revision
+// takes one more, or two for a new key.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
 	most, err := statementBytes(ctx, tx, messages)
 	if err != nil {
@@ -83,7 +83,7 @@ func (s *store) next(ctx context.Context, tx dialect.Tx, runs []dialect.Run) err
 	return err
 }
 
-// given raises a key's revision if the run starts with the next one.
+// given raises a key's revision if the run starts with the key's next revision.
 func (s *store) given(ctx context.Context, tx dialect.Tx, run *dialect.Run) (*dialect.Refusal, error) {
 	if run.First == 1 {
 		if _, err := tx.ExecContext(ctx, s.sql.beginRevision, run.KeyHash, []byte(run.Key)); err != nil {
@@ -104,7 +104,7 @@ func (s *store) given(ctx context.Context, tx dialect.Tx, run *dialect.Run) (*di
 		case last.V != run.First-1:
 			return &dialect.Refusal{Last: sql.Null[int64]{V: last.V, Valid: true}}, nil
 		}
-		// The row was created between the two statements.
+		// Another transaction created the key's row between the two statements. Try again.
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
-// Advance takes one statement for the next revision, and one more for a key's first.
+// Advance takes one statement, or two for the first revision of a key.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	row := []any{[]byte(consumer), at.KeyHash, []byte(at.Key)}
 	if at.Number == 1 {
@@ -133,7 +133,7 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 		if last, err := dialect.LookUp(ctx, tx, s.sql.lastProgress, row...); err != nil || last.V != at.Number-1 {
 			return last.V, err
 		}
-		// The row was created between the two statements.
+		// Another transaction created the key's row between the two statements. Try again.
 	}
 }
 

@@ -18,9 +18,8 @@ var _ dialect.Rounder = (*store)(nil)
 // maxSkipped is how many skipped rows fit listBytes.
 const maxSkipped = listBytes / len("X'0123456789abcdef0123456789abcdef92233720368547758079223372036854775807',")
 
-// ReadRound reads a window of the index on seq, which covers all lanes. The window bounds the
-// cost. If it is full, any lane may have more. A lane ends before a row that is too large to
-// come inline.
+// ReadRound reads a limited range of the index on seq, which covers all lanes. If it reaches the limit, any lane may
+// have more rows. A lane's result stops before the first row that is too large to return inline.
 func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (rows []dialect.Row, more []int, err error) {
 	if len(r.Lanes) == 0 || len(r.Skip) > maxSkipped {
 		return nil, slices.Clone(r.Lanes), nil
@@ -60,7 +59,7 @@ func (s *store) ReadRound(ctx context.Context, db dialect.DB, r dialect.Round) (
 	return u.rows, more, nil
 }
 
-// A share is what one lane of a round may still return.
+// A share is the remaining budget of one lane in a round.
 type share struct {
 	floor int64
 	rows  int
@@ -104,14 +103,14 @@ func floorsHere(ctx context.Context, tx *sql.Tx, r dialect.Round) ([]int64, erro
 	return floors, err
 }
 
-// among returns the condition that a column holds one of the lanes.
+// among returns the condition that a column's value is one of the lanes.
 func among(column string, lanes []int) *sqlstore.Where {
 	var w sqlstore.Where
 	w.Add(column + " IN (" + strings.Trim(sqlstore.JSON(lanes), "[]") + ")")
 	return &w
 }
 
-// wanted returns the conditions for the rows of a round. It uses literals, like except.
+// wanted returns the conditions for the rows of a round. Like [except], it uses literals.
 func wanted(r dialect.Round) *sqlstore.Where {
 	w := among("w.lane", r.Lanes)
 	var list []byte

@@ -49,7 +49,7 @@ type standing struct {
 	engines map[string]string
 	// strangers holds the names of the existing tables that are not the outbox's.
 	strangers []string
-	// described reports whether meta has its row. Without it, only lanes may be known.
+	// described reports whether meta has its row. Without the row, at most the number of lanes is known.
 	described              bool
 	version, serves, lanes int
 	id                     []byte

@@ -88,8 +88,7 @@ func (s *store) move(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settle
 	return s.promote(ctx, tx, lane, keys)
 }
 
-// keysOf returns the keys whose parked rows a settlement changes. The servers have no
-// RETURNING in common.
+// keysOf returns the keys whose parked rows a settlement changes. It needs a query, because MySQL has no RETURNING.
 func (s *store) keysOf(ctx context.Context, tx *sql.Tx, lane int, t dialect.Settlement) (keys []int64, err error) {
 	for _, step := range []struct {
 		text string
@@ -119,7 +118,8 @@ func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys []int64)
 	return execList(ctx, tx, s.sql.promote, keys, lane)
 }
 
-// execReady runs one for a single ready row. Otherwise it runs many on the rows in seq order.
+// execReady runs the statement one if list has a single ready row. Otherwise it runs the statement many on the rows, in
+// seq order.
 func execReady(ctx context.Context, tx *sql.Tx, one, many string, list []dialect.Ref, lane int) error {
 	if len(list) == 1 {
 		return sqlstore.Exec(ctx, tx, one, lane, list[0].Place, list[0].ID[:])

@@ -15,14 +15,14 @@ type store struct {
 	sql    statements
 	// beforeSwap runs before Migrate swaps the meta table. Tests replace it.
 	beforeSwap func(context.Context) error
-	// polled holds after a poll in a transaction, if the session had autocommit.
+	// polled is set for a short time after a poll in a transaction, if the session had autocommit.
 	polled hint
-	// few holds after a query found fewer than readyAboveRows rows in all lanes, and many after
-	// one found more. Counting them again would pass every row that a drain has just deleted.
+	// few and many cache whether the last count found fewer than readyAboveRows ready rows in all lanes (few) or not
+	// (many). Counting again would scan every row that was just deleted from a backlog.
 	few, many hint
-	// For each lane, backlog reports whether its last read filled the batch. claimed is the epoch of
-	// this store's last claim. aged is the last seq of the latest batch that was at least rangeAge
-	// old. They cover all possible lanes, because the schema may gain some.
+	// These arrays are indexed by lane. backlog reports whether the lane's last read filled the batch. claimed is the
+	// epoch of this store's last claim. aged is the last seq of the latest batch that was at least rangeAge old. The
+	// arrays cover all possible lanes, because the schema may gain lanes.
 	backlog [dialect.MaxLanes]atomic.Bool
 	claimed [dialect.MaxLanes]atomic.Int64
 	aged    [dialect.MaxLanes]atomic.Int64
@@ -33,8 +33,8 @@ var (
 	_ dialect.Sweeper = (*store)(nil)
 )
 
-// listBytes bounds a list in one statement. It is far below any max_allowed_packet in
-// practical use, so the server need not be asked.
+// listBytes bounds the size of a list in one statement. It is far below any practical max_allowed_packet, so the store
+// need not query that setting.
 const listBytes = 128 << 10
 
 // execList runs a statement whose first argument is a list. It splits a long list, keeps

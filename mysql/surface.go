@@ -42,8 +42,8 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 		}
 		return err
 	})
-	// A change to the lane row may still roll back, so only the fence decides that a lease
-	// is lost.
+	// The dirty read may have seen a change to the lane row that later rolls back. So only the fence decides that a
+	// lease is lost.
 	if err != nil || held && !found {
 		return 0, err == nil, err
 	}

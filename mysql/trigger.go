@@ -11,9 +11,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// MariaDB dumps a trigger as it was written. If that named the schema, a restore under another
-// name would stop there, or fence the original. So a move creates its triggers from inside the
-// schema, with bare names.
+// MariaDB dumps a trigger as it was written. If the trigger named its schema, a restore under another schema name would
+// fail, or would put the trigger on the original table. So a move switches to the schema and creates its triggers with
+// unqualified names.
 
 // moveNames fills names into a statement of a move.
 func (s *store) moveNames(text string) string {

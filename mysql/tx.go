@@ -15,12 +15,12 @@ func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	return readAt(ctx, db, sql.LevelRepeatableRead, do)
 }
 
-// readCommitted is read with a new snapshot for each statement.
+// readCommitted is like [read], but takes a new snapshot for each statement.
 func readCommitted(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	return readAt(ctx, db, sql.LevelReadCommitted, do)
 }
 
-// readAt is read at another isolation level.
+// readAt is like [read], at the given isolation level.
 func readAt(ctx context.Context, db dialect.DB, level sql.IsolationLevel, do func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
 	if err != nil {

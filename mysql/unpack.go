@@ -27,13 +27,12 @@ func inlined(limit dialect.Limit) int64 {
 // or a payload retains its chunk.
 type unpacker struct {
 	lane int
-	// parked rows also carry their place and attempts.
+	// parked reports whether the rows are parked ones, which also carry their place and attempts.
 	parked bool
 	rows   []dialect.Row
 	// names interns topics and types.
 	names map[string]string
-	// text holds the keys and headers of the rows from index fresh on, and sizes their
-	// lengths.
+	// text buffers the keys and headers of rows[fresh:], and sizes holds their lengths.
 	text  []byte
 	sizes [][2]int
 	fresh int
@@ -93,7 +92,7 @@ func (u *unpacker) read(ctx context.Context, tx *sql.Tx, b *sqlstore.Budget, sta
 	return rows.Err()
 }
 
-// add takes a row and returns the size that counts against a limit.
+// add appends a row and returns the size that counts against the byte limit.
 func (u *unpacker) add(p *packedRow) (size int64, err error) {
 	var failed error
 	number := func(value any) int64 {
@@ -174,7 +173,7 @@ func (u *unpacker) name(text []byte) string {
 	return name
 }
 
-// flush gives the fresh rows their keys and headers.
+// flush sets the keys and headers of rows[fresh:] from the buffered text.
 func (u *unpacker) flush() {
 	text := string(u.text)
 	for i, size := range u.sizes {
@@ -193,7 +192,7 @@ func (u *unpacker) keep(payload []byte) []byte {
 		return bytes.Clone(payload)
 	}
 	if u.payloads == nil || len(u.payloads)+len(payload) > cap(u.payloads) {
-		// Chunks start small, because most reads of a relay that keeps up find one message.
+		// Chunks start small, because without a backlog most reads find only one message.
 		u.payloads = make([]byte, 0, min(chunk, 4*(cap(u.payloads)+len(payload))))
 	}
 	begin := len(u.payloads)

@@ -29,7 +29,7 @@ func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]
 	return sqlstore.List(ctx, db, read, sqlstore.StandingColumns, s.sql.viewMessage, id[:], id[:], id[:])
 }
 
-// ViewContent tries the three tables in one snapshot, so it finds a message that moves.
+// ViewContent searches the three tables in one snapshot, so it finds a message even while it moves between them.
 func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		for _, statement := range []string{s.sql.readyContent, s.sql.parkedContent, s.sql.doneContent} {

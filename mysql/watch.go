@@ -20,14 +20,14 @@ var (
 
 const findSchemasSQL = `SELECT table_schema FROM information_schema.tables WHERE table_name = ?`
 
-// watchSettingsSQL makes MariaDB wait for no table lock. MySQL waits at least a second, so
-// its queries have a time limit.
+// watchSettingsSQL keeps MariaDB from waiting for table locks. MySQL's lock timeout is at least a second, so queries on
+// MySQL carry their own time limit.
 const watchSettingsSQL = `
 SET SESSION autocommit = 1, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1, time_zone = '+00:00'
     /*!80000 , information_schema_stats_expiry = 0 */
     /*M! , lock_wait_timeout = 0, max_statement_time = 0.5 */`
 
-// watchOneSQL takes an outbox's index and its lanes.
+// watchOneSQL checks one outbox for work. It is a format that takes the outbox's index and its list of lanes.
 const watchOneSQL = `%d FROM DUAL WHERE (SELECT 1 FROM {ready} LIMIT 1) OR (
     SELECT 1 FROM {parked} FORCE INDEX ({name:parked_due_at})
     WHERE lane IN (%s) AND state IN ('retry', 'scheduled') AND available_at <= UTC_TIMESTAMP(6) LIMIT 1)`
@@ -78,7 +78,7 @@ func limitedUnion(rows []string) string {
 	return fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */ %s", min(100+20*len(rows), 400), strings.Join(rows, " UNION ALL SELECT "))
 }
 
-// Locked asks twice, because a busy server may spend the time limit on opening the tables.
+// Locked tries twice, because a busy server may use up the time limit just opening the tables.
 func (w *watch) Locked(ctx context.Context, t dialect.Tables) bool {
 	for range 2 {
 		_, err := sqlstore.Query(ctx, w.Session, sqlstore.One[int], expand(watchLockedSQL, t))

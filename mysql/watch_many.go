@@ -10,21 +10,21 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// By default MySQL keeps 250 tables open for a session, and opening another takes
-// milliseconds. So a watch over many outboxes asks InnoDB when each table last had a commit,
-// which opens none, and reads only those that changed. InnoDB may forget these times, so the
-// watch also reads every outbox now and then.
+// By default MySQL keeps 250 tables open for a session, and opening another takes milliseconds. So a watch over many
+// outboxes asks InnoDB for each table's last commit time, which opens no table. It then reads only the outboxes that
+// changed. InnoDB may forget these times, so the watch also rereads every outbox periodically.
 
 const (
 	manyOutboxes = 64
 	// readAtOnce is the number of outboxes in one read.
 	readAtOnce = 10
-	// A read looks readAhead seconds ahead for due messages. It is repeated after
-	// rereadAfter seconds, one statement per rereadPace seconds.
+	// A read finds messages that are due within readAhead seconds. An unchanged outbox is read again after rereadAfter
+	// seconds. These rereads are limited to one statement per rereadPace seconds.
 	readAhead, rereadAfter, rereadPace = 600, 300, 2
 )
 
-// commitTimesSQL takes lists of schemas and tables.
+// commitTimesSQL returns the tables' last commit times. It is a format that takes the placeholders for the lists of
+// schemas and tables.
 const commitTimesSQL = `
 SELECT /*+ MAX_EXECUTION_TIME(2000) */ table_schema, table_name, COALESCE(UNIX_TIMESTAMP(update_time), 0), UNIX_TIMESTAMP()
 FROM information_schema.tables WHERE table_schema IN (?%s) AND table_name IN (?%s)`
@@ -38,7 +38,7 @@ const readOneSQL = `%d, COALESCE((SELECT 1 FROM {ready} LIMIT 1), p.due <= UTC_T
 // reading is the last read of an outbox.
 type reading struct {
 	at    int64 // by the server's clock, in seconds
-	again bool  // it had work, or soon would
+	again bool  // the outbox had work, or a message that is due soon
 }
 
 func (w *watch) Look(ctx context.Context, outboxes []dialect.Tables) (work []int, err error) {

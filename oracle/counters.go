@@ -18,17 +18,16 @@ import (
 type counter struct {
 	table, column string // the table is a placeholder
 	sequence      string // qualified and quoted
-	ordered       bool   // across the instances of a cluster
-	// highest is the highest number in use, and next a number drawn after reading it. next
-	// is 0 if none was drawn.
+	ordered       bool   // numbers rise in order across the instances of a cluster
+	// highest is the highest number in use. next is a number taken from the sequence afterwards, or 0 if none was.
 	next, highest int64
 }
 
 func (c counter) behind() bool { return c.next > 0 && c.next <= c.highest }
 
-// counters reads the counters of the tables that the user sees. Unless thorough, it reads
-// only the newest parked rows, because no index orders them by seq. It then also avoids drawing
-// a number for done, because the operators' page would count the gap as a message.
+// counters reads the counters of the tables that the user can see. Unless thorough is set, it reads only the newest
+// parked rows, because no index orders them by seq. It also avoids taking a number from done's sequence, because the
+// web page would count the gap as a message.
 func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorough bool) (list []counter, err error) {
 	parkedRows := int64(1000)
 	if thorough {
@@ -43,7 +42,7 @@ func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorou
 	if err != nil {
 		return nil, err
 	}
-	// A new transaction, so that no lock on a sequence is held while waiting for its table.
+	// Use a new transaction, so that no lock on a sequence is held while waiting for its table.
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		for _, column := range []struct {
 			table, name, highest string
@@ -79,8 +78,8 @@ func (s *store) counters(ctx context.Context, db dialect.DB, st standing, thorou
 	return list, err
 }
 
-// compare reads the highest number in use and, if that is at least from, draws the next. In
-// this order, concurrent inserts raise no false alarm.
+// compare reads the highest number in use. If that is at least from, it then takes the sequence's next number. In this
+// order, concurrent inserts cannot make the counter look behind.
 func (c *counter) compare(ctx context.Context, tx *sql.Tx, from int64, highest string, args ...any) error {
 	_, err := sqlstore.QueryRow(ctx, tx, []any{&c.highest}, highest, args...)
 	if err == nil && c.highest >= from {
@@ -92,8 +91,8 @@ func (c *counter) compare(ctx context.Context, tx *sql.Tx, from int64, highest s
 	return err
 }
 
-// draw takes a number, which leaves a harmless gap. The dictionary only shows where the
-// sequence's cache ends.
+// draw takes the sequence's next number, which leaves a harmless gap. The data dictionary cannot be used instead: it
+// shows only where the sequence's cache ends.
 func (c *counter) draw(ctx context.Context, tx *sql.Tx) error {
 	_, err := sqlstore.QueryRow(ctx, tx, []any{&c.next}, fmt.Sprintf(drawSQL, c.sequence))
 	return err
@@ -111,7 +110,7 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB, st standing) e
 		return err
 	}
 	for _, c := range counters {
-		// Another migration may reset the step before this one draws.
+		// Loop, because another migration may reset the sequence's increment before this one takes a number.
 		for c.behind() {
 			if err := s.leap(ctx, db, &c); err != nil {
 				return fmt.Errorf("raise the counter of %s: %w", s.name(c.table), err)
@@ -121,8 +120,8 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB, st standing) e
 	return nil
 }
 
-// leap advances a counter by one long step. START WITH could move it backwards, if
-// producers or another migration got there first.
+// leap advances a counter by one large increment. START WITH could move it backwards, if producers or another migration
+// had advanced it first.
 func (s *store) leap(ctx context.Context, db dialect.DB, c *counter) error {
 	if err := s.make(ctx, db, s.increment(*c, c.highest-c.next+1)); err != nil {
 		return err

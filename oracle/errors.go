@@ -124,11 +124,11 @@ func classifyServer(code int) dialect.Class {
 	return dialect.Other
 }
 
-// overLimit are the errors of a call or transaction that was too large.
+// overLimit lists the error codes of a call or transaction that was too large.
 var overLimit = []int{
 	2393, 2395, // a profile's limits per call: CPU, reads
-	40, 41, 56735, 56736, 7455, // the Resource Manager's on time: active, elapsed, estimated
-	56720, 56721, 56722, 56723, 56733, 56734, // and on I/O: bytes, requests, logical reads
+	40, 41, 56735, 56736, 7455, // the Resource Manager's limits on time: active, elapsed, estimated
+	56720, 56721, 56722, 56723, 56733, 56734, // the Resource Manager's limits on I/O: bytes, requests, logical reads
 	30027, 30036, // undo: the quota, the tablespace
 }
 
@@ -161,8 +161,8 @@ var errOtherKey = errors.New("a unique key other than the id's refuses the messa
 // keyName finds (OWNER.CONSTRAINT) in ORA-00001, in any language.
 var keyName = regexp.MustCompile(`\(.+\..+\)`)
 
-// otherKey keeps the error of an insert from being a [dialect.Duplicate] if it names a key
-// that is not on the id.
+// otherKey keeps an insert's unique violation from being classified as a [dialect.Duplicate] if the violated key is not
+// on the id.
 func (s *store) otherKey(err error) error {
 	if !isDuplicate(err) || !keyName.MatchString(err.Error()) {
 		return err

@@ -12,8 +12,8 @@ import (
 // are filled in, so a name cannot be mistaken for the slot.
 type filtered struct {
 	head  string
-	binds int      // of head
-	tail  []string // between its binds
+	binds int      // the number of binds in head
+	tail  []string // the text after the slot, split at its binds
 }
 
 // with renders the statement with f's conditions.

@@ -45,7 +45,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	}
 	switch taken := st.taken(); {
 	case taken == "":
-	case st.described && slices.Equal(slices.Concat(st.foreign, st.synonyms), []string{s.name("{relay}")}): // its step is optional
+	case st.described && slices.Equal(slices.Concat(st.foreign, st.synonyms), []string{s.name("{relay}")}): // the migration step that creates this table is optional
 		warn("%s", taken)
 	default:
 		problem("%s", taken)
@@ -80,7 +80,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	return found, err
 }
 
-// inspectPool warns of a pool whose connections are not guarded.
+// inspectPool warns if the pool's connections are not wrapped by package guard.
 func inspectPool(ctx context.Context, db dialect.DB, warn func(string, ...any)) error {
 	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
@@ -167,8 +167,8 @@ func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
 	}
 }
 
-// inspectLanes checks the lane rows against the schema's number of lanes. The caller
-// reports a mismatch with its own.
+// inspectLanes checks the lane rows against the number of lanes in the schema. The caller reports it if its own number
+// differs.
 func (s *store) inspectLanes(ctx context.Context, db dialect.DB, lanes int, problem func(string, ...any)) error {
 	there, beyond, err := s.countLanes(ctx, db, lanes)
 	if err != nil {

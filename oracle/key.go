@@ -9,7 +9,7 @@ import (
 
 const (
 	erased = `HEXTORAW('` + sqlkey.ErasedHex + `')`
-	// notErased is the condition that a row has its content. The mark has six bytes.
+	// notErased is the condition that a row's content has not been erased. The marker of an erased row has six bytes.
 	notErased = `(headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> ` + erased + `)`
 )
 

@@ -38,7 +38,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		if err != nil {
 			return applied, fmt.Errorf("schema version %d: %w", version, st.explain(err))
 		}
-		// After meta was emptied, the steps that were there only record themselves again.
+		// If meta was emptied, a step whose objects already exist only records its version. Do not report it as
+		// applied.
 		there := st.hasID
 		if version != sqlstore.Identified {
 			there = st.tables[s.bare(sqlstore.TableNames[version-1][0])]
@@ -48,7 +49,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		}
 	}
 	if st.hasID && st.described && len(st.id) == 0 {
-		// Without the privilege, the repair can wait for the owner.
+		// If this user lacks the privilege, the table's owner can restore the id later.
 		if err := s.make(ctx, db, s.sql.restoreID); err != nil && !isDenied(err) {
 			return applied, st.explain(err)
 		}
@@ -157,7 +158,7 @@ const (
 	migratePause = 100 * time.Millisecond
 )
 
-// make runs a statement of the schema until its object exists.
+// make runs a DDL statement and retries it while the table is busy. An object that already exists counts as success.
 func (s *store) make(ctx context.Context, db dialect.DB, statement string) error {
 	for try := 1; ; try++ {
 		err := s.exec(ctx, db, statement)

@@ -51,7 +51,7 @@ func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filte
 	})
 }
 
-// change returns a requeue or a discard. find selects its lanes, and choose a lane's rows.
+// change builds a requeue or a discard. The query find selects the lanes, and choose selects the rows of one lane.
 func (s *store) change(f *sqlstore.Where, find, choose filtered) *sqlstore.Change {
 	return &sqlstore.Change{
 		Where: f, Read: read, InTx: s.inTx, LockLane: s.lockLane, Promote: s.promote, Lanes: find.with(f),

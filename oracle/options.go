@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/login"
 )
 
-// accepted lists the valid values of some options. go-ora would take any other for a default, or
-// for true.
+// accepted lists the valid values of some options. go-ora would silently treat any other value as the default, or as
+// true.
 var accepted = map[string]string{
 	"AUTH TYPE":     "NORMAL|OS|KERBEROS|TCPS",
 	"DBA PRIVILEGE": "NONE|SYSDBA|SYSOPER|SYSASM|SYSBACKUP|SYSDG|SYSKM|SYSRAC",
@@ -25,8 +25,8 @@ var accepted = map[string]string{
 }
 
 var (
-	// repeatable matches the lists, and the options that concern neither the login, nor the
-	// server's address, nor encryption.
+	// repeatable matches the options that may occur more than once: lists, and options that do not affect the login,
+	// the server's address or encryption.
 	repeatable = regexp.MustCompile(`^(SERVER|AUTH SERV|.*TIMEOUT|TRACE .*|.*_OOB|ENABLE URGENT .*|PREFETCH_ROWS|LOB FETCH|` +
 		`LANGUAGE|TERRITORY|.*CHARSET|PROGRAM|CID|SERVER LOCATION)$`)
 	// misread matches a harmless name=value that go-ora would take for true, or for its own default.
@@ -60,7 +60,7 @@ func checkOptions(options url.Values) error {
 	return nil
 }
 
-// driverLacks asks go-ora about an option's name.
+// driverLacks reports whether go-ora does not know the option.
 func driverLacks(name string) bool {
 	_, err := goora.ParseConfig("oracle://host:1/service?" + url.Values{name: {""}}.Encode())
 	return err != nil && (strings.HasPrefix(err.Error(), "unknown URL option") || strings.Contains(err.Error(), "this feature"))

@@ -10,10 +10,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// A name that the session's schema lacks may be a public synonym for another outbox's table.
-// Inspect checks that the required tables are in the schema. Statements on all others name it.
+// If the session's schema lacks a table, its name may resolve to a public synonym for another outbox's table. Inspect
+// checks that the required tables are in the schema. Statements on the other tables name the schema.
 
-// placed returns a store that names its schema.
+// placed returns a store whose statements name the schema.
 func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	if s.tables.Schema != "" {
 		return s, nil
@@ -39,7 +39,8 @@ func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) err
 	if err != nil {
 		return err
 	}
-	// In this order, a table that another process creates meanwhile is not taken for a view.
+	// Read the tables after the columns, so that a table that another process creates meanwhile is not mistaken for a
+	// view.
 	if err := s.standingTables(ctx, tx, st); err != nil {
 		return err
 	}

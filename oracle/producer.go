@@ -106,8 +106,8 @@ const maxRaw = 2000
 
 func large(data []byte) bool { return len(data) > maxRaw }
 
-// blobs is a column of one array: LOBs if its values are large, or else RAW, which the
-// server turns into a BLOB. nil and empty are NULL.
+// blobs returns one column of an array. Large values are sent as LOBs, and small ones as RAW, which the server turns
+// into a BLOB. nil and empty values are NULL.
 func blobs(list [][]byte) any {
 	if !large(list[0]) {
 		return list

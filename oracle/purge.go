@@ -9,8 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Purge deletes a batch in one transaction. It chooses rows, locks the free ones, and reads
-// on to replace those it could not lock.
+// Purge deletes a batch in one transaction. It chooses rows and locks them, and chooses further rows in place of those
+// that others have locked.
 func (s *store) Purge(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
 	return sqlstore.ChooseAndChange(ctx, db, s.inTx, func(tx *sql.Tx) (list []int64, err error) {
 		var last sqlstore.Done

@@ -99,7 +99,7 @@ SELECT c.lane, c.epoch, c.due FROM (
 ) c
 WHERE ROWNUM <= ?`
 
-// pendingSQL is poll over all lanes.
+// pendingSQL is like pollSQL, but covers all lanes.
 const pendingSQL = `
 SELECT NVL(MAX(c.work), 0), NVL(MAX(c.held), 0) FROM (
   SELECT
@@ -121,7 +121,7 @@ const freeSQL = `
 SELECT l.epoch FROM {lane} l
 WHERE l.lane = ? AND ` + isFree
 
-// ownSQL runs under the lock of claim.
+// ownSQL runs under the lock that claimSQL takes.
 const ownSQL = `
 UPDATE {lane}
 SET owner = ?, epoch = epoch + 1, served_at = ` + now + `, lease_until = ` + later + `
@@ -139,9 +139,8 @@ WHERE l.lane = ? AND l.owner = ? AND l.epoch = ?` + waitForLock
 const extendSQL = `
 UPDATE {lane} SET lease_until = ` + later + ` WHERE lane = ?`
 
-// releaseSQL runs after the fence. Once the owner is cleared, the lease no longer passes the
-// fence. Older relays look only at the time, so that must stay in the past even if the clock is
-// set back.
+// releaseSQL runs after the fence. Once the owner is cleared, the lease no longer passes the fence. Older relays check
+// only the expiry time, so it must stay in the past even if the clock is set back.
 const releaseSQL = `
 UPDATE {lane} SET owner = NULL, lease_until = ` + epoch + ` WHERE lane = ?`
 
@@ -190,9 +189,9 @@ UPDATE {parked} SET state = 4, available_at = NULL, reason = ? WHERE pos = ?`
 const deleteParkedSQL = `
 DELETE FROM {parked} WHERE lane = ? AND pos = ? AND id = ?`
 
-// A turn first chooses rows by size. One statement then reads everything it decides on.
+// A read first chooses rows by size. One statement then reads all the data that the relay acts on.
 
-// chooseReadySQL is one range of ready's primary key.
+// chooseReadySQL reads one range of ready's primary key.
 const chooseReadySQL = `
 SELECT c.seq, c.weight FROM (
   SELECT /*+ INDEX(r (lane seq)) */ r.seq,
@@ -236,9 +235,8 @@ const (
     CASE WHEN p.payload_empty = 1 OR DBMS_LOB.GETLENGTH(p.payload) = 0 THEN 1 ELSE 0 END, p.payload`
 )
 
-// readySQL reads a range of ready's primary key and one entry of parked_blocked per row. It
-// includes the payloads of blocked rows, which are not worth a second statement or a LOB in
-// a CASE.
+// readySQL reads a range of ready's primary key and one entry of parked_blocked per row. It also reads the payloads of
+// blocked rows. Omitting them is not worth a second statement or a LOB in a CASE.
 const readySQL = `
 SELECT /*+ INDEX(r (lane seq)) */ ` + readyColumns + `,
     CASE WHEN EXISTS (SELECT /*+ NO_UNNEST INDEX(p (blocking lane key_hash)) */ 1 FROM {parked} p
@@ -462,7 +460,7 @@ UPDATE {parked} SET state = 1, available_at = ` + now + `, attempts = 0 WHERE po
 const requeueKeylessSQL = `
 UPDATE {parked} SET state = 2, available_at = ` + now + `, attempts = 0 WHERE pos = ?`
 
-// requeueKeyedSQL holds the rows. demoteSQL and promoteSQL then choose each key's head.
+// requeueKeyedSQL sets the rows' state to held. demoteSQL and promoteSQL then choose each key's head.
 const requeueKeyedSQL = `
 UPDATE {parked} SET state = 3, blocking = 0, available_at = NULL, attempts = 0 WHERE pos = ?`
 
@@ -493,9 +491,8 @@ SELECT c.settled, c.pos, c.taken FROM (
 ) c
 WHERE ROWNUM <= ?`
 
-// replaySQL finds its row by done_pos. It inserts as a producer does, and locks no lane.
-// The count is above that of all done rows of the id (by done_id), so that a second
-// replay differs from the first.
+// replaySQL finds its row by done_pos. It inserts as a producer does, and locks no lane. The new replay count exceeds
+// that of all done rows with the id (found by done_id), so that a second replay differs from the first.
 const replaySQL = `
 INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
 SELECT d.lane, d.id, d.topic, d.key, d.key_hash, d.type, d.content_type, d.created_at, d.revision,
@@ -521,7 +518,7 @@ SELECT d.pos FROM {done} d
 WHERE d.pos IN ({list})
 FOR UPDATE SKIP LOCKED`
 
-// purgeSQL runs under the lock.
+// purgeSQL runs under the locks that lockPurgeSQL takes.
 const purgeSQL = `
 DELETE FROM {done} WHERE pos = ?`
 
@@ -531,19 +528,18 @@ SELECT COUNT(*) FROM (
   SELECT 1 AS old FROM {done} d WHERE d.done_at <= ` + ago + ` AND ROWNUM <= ?
 ) c`
 
-// purgeDueSQL locks meta's row. A relay that waited for the lock finds the row changed,
-// perhaps to a time after its own. Only a time a whole interval ahead means that the clock was
-// set back.
+// purgeDueSQL locks meta's row if a purge is due. After a wait for the lock, the last purge's time may be slightly in
+// the future. So only a time a whole interval ahead means that the clock was set back.
 const purgeDueSQL = `
 SELECT m.one FROM {meta} m
 WHERE m.one = 1 AND (m.purge_at <= ` + ago + ` OR m.purge_at > ` + later + `)` + waitForLock
 
-// claimPurgeSQL runs under the lock of purgeDue.
+// claimPurgeSQL runs under the lock that purgeDueSQL takes.
 const claimPurgeSQL = `
 UPDATE {meta} SET purge_at = ` + now + ` WHERE one = 1`
 
-// Revisions. An empty key is NULL and needs IS NULL, so a key takes two binds. They follow
-// its hash, which leads the unique index. A row is read under its lock and then written.
+// Revisions. An empty key is NULL and needs IS NULL, so a key takes two binds. They follow the key's hash, which is the
+// first column of the unique index. A row is read under its lock and then written.
 
 // beginRevisionSQL creates a key's row. Losing a race fails only this statement
 // (ORA-00001).
@@ -592,7 +588,7 @@ WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS
 const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
 
-// recordedSQL is one entry of the primary key.
+// recordedSQL reads one entry of the primary key.
 const recordedSQL = `
 SELECT COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id = ?`
 
@@ -611,7 +607,7 @@ SELECT i.consumer, i.message_id FROM {inbox} i
 WHERE (i.consumer, i.message_id) IN ({list})
 FOR UPDATE SKIP LOCKED`
 
-// purgeInboxSQL runs under the lock.
+// purgeInboxSQL runs under the locks that lockPurgeInboxSQL takes.
 const purgeInboxSQL = `
 DELETE FROM {inbox} WHERE consumer = ? AND message_id = ?`
 
@@ -765,8 +761,8 @@ const indexesSQL = `
 SELECT i.index_name, i.status FROM all_indexes i
 WHERE i.table_owner = ? AND i.table_name IN ` + eachTable
 
-// identitiesSQL reads the identity columns, and where the cache of each sequence ends: 0 if
-// the user may not use it.
+// identitiesSQL reads the identity columns and the end of each sequence's cache. The end is 0 if the user may not use
+// the sequence.
 const identitiesSQL = `
 SELECT c.table_name, c.sequence_name, c.identity_options,
     (SELECT NVL(MAX(q.last_number), 0) FROM all_sequences q WHERE q.sequence_owner = c.owner AND q.sequence_name = c.sequence_name)
@@ -788,7 +784,7 @@ SELECT NVL(MAX(h.seq), 0) FROM (
 // highestPos, followed by a table, reads the last entry of its index on pos.
 const highestPos = `SELECT NVL(MAX(pos), 0) FROM `
 
-// drawSQL and incrementSQL are formats: the server names the sequence, and DDL takes no binds.
+// drawSQL and incrementSQL are format strings, because the server chooses the sequence's name and DDL takes no binds.
 const (
 	drawSQL      = `SELECT %s.NEXTVAL FROM DUAL`
 	incrementSQL = `ALTER TABLE %s MODIFY (%s GENERATED ALWAYS AS IDENTITY (INCREMENT BY %d ORDER))`
@@ -811,7 +807,7 @@ WHERE k.owner = ? AND k.table_name IN ` + eachTable + `
 const conditionSQL = `
 SELECT k.search_condition_vc FROM all_constraints k WHERE k.owner = ? AND k.constraint_name = ?`
 
-// restoreLanesSQL starts epochs at the clock, so that no earlier lease passes the fence.
+// restoreLanesSQL sets each epoch to the current time, so that no earlier lease passes the fence.
 const restoreLanesSQL = `
 INSERT INTO {lane} (lane, epoch)
 SELECT n.lane, TRUNC({micros ` + now + ` - ` + epoch + `} / 1000)
@@ -981,15 +977,15 @@ var (
 // listed is a statement around a list of binds, or of tuples of binds.
 type listed struct {
 	head, tail string
-	binds      int // of head
-	width      int // of a tuple
+	binds      int // the number of binds in head
+	width      int // the number of binds in a tuple
 }
 
 // mostInList bounds a list. Oracle allows 1,000 elements up to version 21 (ORA-01795).
 const mostInList = 1000
 
-// lengths are the list sizes in use. There are few, so the server keeps their statements
-// parsed. A list is padded with its last element.
+// lengths lists the allowed list sizes. There are few, so that the server can cache all their statements. A shorter
+// list is padded with its last element.
 var lengths = []int{1, 10, 100, 500, mostInList}
 
 // padded returns the size of the list for n elements.

@@ -56,14 +56,14 @@ func exceptKeys(hashes []int64) sqlstore.Where {
 func exceptTopics(topics []string) sqlstore.Where {
 	var list [][]byte
 	for _, topic := range topics {
-		if topic != "" { // it would be NULL, and no row would pass
+		if topic != "" { // an empty topic would be NULL, and NOT IN would then match no row
 			list = append(list, raw(topic))
 		}
 	}
 	return notIn("p.topic NOT IN (%s)", list)
 }
 
-// notIn returns one condition for each list that values fill. In format, %s is the list.
+// notIn splits values into lists and returns one condition per list. In format, %s stands for the list.
 func notIn[T any](format string, values []T) (w sqlstore.Where) {
 	for part := range slices.Chunk(values, mostInList) {
 		args := make([]any, padded(len(part)))

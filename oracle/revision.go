@@ -11,8 +11,8 @@ import (
 
 var _ dialect.Reviser = (*store)(nil)
 
-// Revise takes two statements per key, to create and raise its row, and usually one to
-// insert. If any run has a first revision, tx must be able to read.
+// Revise takes two statements per key, to create its row and raise its revision, and usually one to insert. If any run
+// specifies its first revision, tx must be able to run queries.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
 	create := func(run *dialect.Run) error { return begin(ctx, tx, s.sql.beginRevision, run.KeyHash, raw(run.Key)) }
 	raise := func(run *dialect.Run) error {
@@ -47,8 +47,7 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
-// Advance creates the row if needed, locks and reads it, and updates it if the revision is
-// the next.
+// Advance creates the row if needed, then locks and reads it. It updates the row if the revision is the next one.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	row := []any{raw(consumer), at.KeyHash, raw(at.Key)}
 	if err := begin(ctx, tx, s.sql.beginProgress, row...); err != nil {

@@ -39,8 +39,8 @@ func (s *store) statementsOf(version int) (list []string) {
 // name fills names into a text.
 func (s *store) name(text string) string { return expand(text, s.tables) }
 
-// indexNames are the placeholders of the indexes that statements rely on, and of unique
-// keys, by the version that adds them.
+// indexNames lists the placeholders of the unique keys and of the indexes that statements rely on, grouped by the
+// schema version that adds them.
 var indexNames = [][]string{{
 	"{name:pk}", "{name:id}",
 	"{name:parked_pk}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
@@ -58,17 +58,16 @@ var indexNames = [][]string{{
 type standing struct {
 	product, release string // of the server
 	role             string // of the database
-	database         string // and its container
-	owner, user      string // of the tables, of the session
-	// sees reports whether the user sees all of the owner's tables, so that one not found is
-	// missing. Without a grant, the dictionary hides a table and the server calls it missing
-	// (ORA-00942).
+	database         string // the names of the database and its container
+	owner, user      string // the tables' owner and the session's user
+	// sees reports whether the user can see all of the owner's tables. Only then is a table that was not found really
+	// missing. Without a grant, the dictionary hides a table and the server reports ORA-00942.
 	sees   bool
 	tables map[string]bool
 	// deferred marks the tables without segments, and temporary those that keep no rows.
 	deferred, temporary map[string]bool
 	indexes             map[string]string // the status of each, by name
-	// foreign has the quoted names that other tables or views have taken, and synonyms those that
+	// foreign lists the outbox's names, quoted, that other tables or views have taken. synonyms lists the names that
 	// synonyms have taken.
 	foreign, synonyms []string
 	// described reports whether meta has its row, the source of version and lanes.
@@ -87,8 +86,8 @@ func isStandby(role string) bool { return role != "" && role != "PRIMARY" }
 // needed returns the version whose tables must exist.
 func (st standing) needed() int { return min(st.version, sqlstore.Required) }
 
-// standing reads the state of the schema. Another process may be migrating, so it reads
-// meta before the tables that its version implies, and again if other tables already exist.
+// standing reads the state of the schema. Another process may be migrating, so it reads meta first and the tables
+// afterwards. If meta had no row but other tables exist, it reads meta again.
 func (s *store) standing(ctx context.Context, db dialect.DB) (st standing, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.product, &st.release, &st.role, &st.owner, &st.user, &st.sees, &st.database}, s.sql.session); err != nil {

@@ -31,7 +31,7 @@ func (s *store) allocate(ctx context.Context, db dialect.DB, st standing) error 
 	return nil
 }
 
-// inspectStorage checks that the tables keep what was committed, and have their segments.
+// inspectStorage checks that the tables are durable and have their segments allocated.
 func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, problem, warn func(string, ...any)) error {
 	if names := s.marked(st.deferred); len(names) > 0 {
 		warn("the segments of %s are deferred, so a first insert at SERIALIZABLE fails with ORA-08177: run `outbox migrate` as the owner",

@@ -12,10 +12,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// An insert waits without limit for an open transaction that has inserted the same id, and
-// Surface holds the lane's lock meanwhile. So it inserts surfaceRows at a time and sends a
-// break when they take surfaceWait. The server may not notice the break, or a closed
-// socket, while it waits. The lane then stays locked until the other transaction ends.
+// An insert waits without limit for an open transaction that has inserted the same id, and Surface holds the lane's
+// lock meanwhile. So Surface inserts surfaceRows rows at a time, and interrupts an insert after surfaceWait. A waiting
+// server may notice neither the interrupt nor a closed socket. The lane then stays locked until the other transaction
+// ends.
 const (
 	surfaceRows = 20
 	surfaceWait = 2 * time.Second

@@ -76,7 +76,7 @@ func (t *transaction) end(how func() error) error {
 		t.undo(t.conn.ExecContext)
 	}
 	if err != nil || t.ctx.Err() != nil {
-		// A break may still be under way, so the pool must close the connection.
+		// A break may still be pending, so the pool must close the connection.
 		_ = t.conn.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	return err
@@ -105,8 +105,8 @@ func transact(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, err
 	}
 }
 
-// read runs do, which only reads, in a transaction that ends with it. Outside a
-// transaction a session at SERIALIZABLE would keep the snapshot of its first query.
+// read runs do in a transaction of its own. do must not write. Outside a transaction, a session at SERIALIZABLE would
+// keep the snapshot of its first query.
 func read(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	_, err := transact(ctx, db, func(tx *sql.Tx) (bool, error) { return false, do(tx) })
 	return err
@@ -136,9 +136,9 @@ func (s *store) inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bo
 	return ok, err
 }
 
-// readCurrent is like read, for messages to publish, which must not be out of date. It refuses a
-// standby, because Inspect sees only one connection of the pool. It fails with a
-// [dialect.Conflict] if the session's last user left a snapshot open, and ends that snapshot.
+// readCurrent is like [read], but for messages to publish, which must not be stale. It refuses a standby, because
+// Inspect sees only one connection of the pool. If the session's last user left a snapshot open, it ends that snapshot
+// and fails with a [dialect.Conflict].
 func (s *store) readCurrent(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) error) error {
 	_, err := s.inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		var role sql.NullString

@@ -46,7 +46,7 @@ func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]
 	}, s.sql.viewMessage, id[:], id[:], id[:])
 }
 
-// ViewContent asks the tables in the order in which messages pass through them.
+// ViewContent queries the tables in the order in which messages pass through them.
 func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
 	into := []any{textColumn{&c.ContentType}, &c.Size, headersColumn{&c.Headers}}
 	statements := []string{s.sql.readyHeaders, s.sql.parkedHeaders, s.sql.doneHeaders}

@@ -18,7 +18,7 @@ import (
 // connector is pgx's connector with clearer errors.
 type connector struct{ driver.Connector }
 
-// newConnector returns a connector that takes each password from source, unless that is nil.
+// newConnector returns a connector that gets the password for each connection from source, if source is not nil.
 func newConnector(config *pgx.ConnConfig, source login.Source) connector {
 	if source == nil {
 		return connector{stdlib.GetConnector(*config, pingIdle()...)}
@@ -27,7 +27,7 @@ func newConnector(config *pgx.ConnConfig, source login.Source) connector {
 		c.Password, err = source.Within(ctx, c.ConnectTimeout)
 		return err
 	}
-	// A tail connects with a copy of a pooled connection's settings, whose password may be old.
+	// Package tail connects with a copy of a pooled connection's settings, so the password in them may be outdated.
 	config.AfterNetConnect = func(ctx context.Context, c *pgconn.Config, conn net.Conn) (net.Conn, error) {
 		if c.RuntimeParams["replication"] == "" {
 			return conn, nil
@@ -47,8 +47,8 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, nil
 }
 
-// connectError shortens pgx's list of attempts to one line. By default pgx tries each
-// address with TLS and then without. So a server's lack of TLS is not why the connection failed.
+// connectError shortens pgx's list of connection attempts to one line. By default pgx tries each address with TLS and
+// then without, so "the server has no TLS" is not the real cause of the failure.
 type connectError struct{ err error }
 
 func (e connectError) Unwrap() error { return e.err }

@@ -13,8 +13,8 @@ import (
 // restores copy the rows and leave the sequence at its start.
 type counter struct {
 	table, column string
-	// live selects the highest number that a new row could collide with or overtake, and
-	// done the highest among done rows. They read the tables in reads.
+	// live is the query for the highest number that a new row could collide with or overtake. done is the query for the
+	// highest number among done rows. reads lists the tables that both queries use.
 	live, done string
 	reads      []string
 }
@@ -66,7 +66,7 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 			return true, s.raise(ctx, tx, c, r.harmful() && c.column == "seq")
 		})
 		if !r.harmful() && serverError(err).Code == "42501" { // insufficient_privilege
-			continue // the repair can wait for the owner
+			continue // the counter does no harm, so the table's owner can repair it later
 		}
 		if err != nil {
 			return fmt.Errorf("raise the counter of %s.%s: %w", s.name(c.table), c.column, err)
@@ -75,8 +75,8 @@ func (s *store) raiseCounters(ctx context.Context, db dialect.DB) error {
 	return nil
 }
 
-// raise repairs a counter. With renumber, it first gives the highest numbers to the ready
-// messages that were enqueued while the counter was behind.
+// raise repairs a counter. If renumber is set, it first renumbers the ready messages that were enqueued while the
+// counter was behind, so that they come last.
 func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool) error {
 	// Without the lock, writers could pass the highest number, and setval would set the
 	// counter back.
@@ -104,6 +104,6 @@ func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter, renumber bool)
 			return err
 		}
 	}
-	// This comes last, because a rollback does not undo it.
+	// setval comes last, because a rollback does not undo it.
 	return run(ctx, tx, "SELECT setval($1::text::regclass, $2::bigint)", r.sequence, highest)
 }

@@ -22,7 +22,7 @@ func portable(args []any) []any {
 		switch v := arg.(type) {
 		case []byte:
 			if v == nil {
-				args[i] = nil // lib/pq may send an empty value
+				args[i] = nil // lib/pq may send an empty value instead of NULL
 			}
 		case []bool:
 			args[i] = array[bool]{v}
@@ -63,9 +63,9 @@ func (a array[T]) Value() (driver.Value, error) {
 	return string(text), err
 }
 
-// statement renders a statement for the tables. pgdriver fills in arguments itself and
-// recognizes neither comments nor quoted names, so an apostrophe or a $1 in either would
-// mislead it. statement drops the comments and escapes such names.
+// statement fills the table names into a statement. pgdriver substitutes arguments itself and recognizes neither
+// comments nor quoted names, so an apostrophe or a $1 in either would mislead it. statement therefore drops the
+// comments and escapes such names.
 func statement(text string, t dialect.Tables) string {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
 		return strings.HasPrefix(strings.TrimLeft(line, " "), "--")

@@ -49,11 +49,11 @@ func parse(dsn string, password login.Source) (*pgx.ConnConfig, login.Source, er
 
 var settingName = regexp.MustCompile(`^[\pL\pN_.$ -]+$`)
 
-// checkSetting refuses an option about where or how to log in that pgx would send as a session's
-// setting. The server would refuse it too, but only after a login that ignored it.
+// checkSetting refuses an address or login option that pgx does not know. pgx would send it as a session setting, and
+// the server would refuse it only after a login that ignored the option.
 func checkSetting(name string) error {
 	switch folded := login.Fold(name); {
-	case !settingName.MatchString(name): // another form of DSN, which may show the password
+	case !settingName.MatchString(name): // the DSN is in another format, so the name may contain the password
 		return errDSN
 	case slices.Contains([]string{"host", "hostaddr", "server", "datasource", "port", "database", "dbname"}, folded):
 		return login.Unsupported(name, "write the DSN as postgres://user@host:port/database")
@@ -65,8 +65,8 @@ func checkSetting(name string) error {
 
 var keyValue = regexp.MustCompile(`(?s)([^\s=]+)\s*=\s*('(?:\\.|[^'\\])*'|(?:\\.|[^\s\\])*)`)
 
-// optionsOf counts the options that have a value in a DSN that pgx has accepted. The
-// settings that pgx returns include those of the environment.
+// optionsOf counts how often a valid DSN gives each option a value. It parses the DSN itself, because pgx mixes in
+// settings from the environment.
 func optionsOf(dsn string) map[string]int {
 	given := make(map[string]int)
 	scheme, rest, _ := strings.Cut(dsn, "://")

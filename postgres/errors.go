@@ -82,8 +82,8 @@ func classifyServer(err *pgconn.PgError) dialect.Class {
 		"57P03", // cannot_connect_now
 		"25P03", // idle_in_transaction_session_timeout
 		"57P05", // idle_session_timeout: it was idle, so nothing ran
-		"26000", // invalid_sql_statement_name: a pooler; see hint
-		"42P05": // duplicate_prepared_statement: the same
+		"26000", // invalid_sql_statement_name: caused by a pooler; see hint
+		"42P05": // duplicate_prepared_statement: also caused by a pooler
 		return dialect.Transient
 	case "57P01", // admin_shutdown
 		"57P02", // crash_shutdown

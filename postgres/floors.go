@@ -12,8 +12,8 @@ func (s *store) PollAbove(ctx context.Context, db dialect.DB, owner string, floo
 	return query(ctx, s.on(db), sqlstore.CandidateColumns, s.sql.poll, owner, limit, floors.Lanes, floors.Server)
 }
 
-// Horizon implements [dialect.Sweeper]. It reads the sequence first. Any transaction with a
-// seq by then already has a transaction id, so the second statement sees it.
+// Horizon implements [dialect.Sweeper]. It reads the sequence first. Any transaction that has taken a seq by then
+// already has a transaction id, so the second statement sees that transaction.
 func (s *store) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (h dialect.Horizon, err error) {
 	h.Sure = true
 	var first int64

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 )
 
-// idleLimitSQL returns milliseconds, and no row before PostgreSQL 14.
+// idleLimitSQL returns idle_session_timeout in milliseconds. Before PostgreSQL 14 it returns no row.
 const idleLimitSQL = `SELECT setting FROM pg_catalog.pg_settings WHERE name = 'idle_session_timeout'`
 
 // idleLimit returns how long the server lets the session be idle, or 0 for no known limit.
@@ -23,8 +23,8 @@ func idleLimit(ctx context.Context, c *pgx.Conn) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// pingIdle makes a pool ping each session that the server may have ended for being idle. By
-// itself, pgx pings only after a second.
+// pingIdle makes a pool ping a session before reuse if the server's idle timeout may have ended it. By default, pgx
+// pings only sessions that were idle for over a second.
 func pingIdle() []stdlib.OptionOpenDB {
 	var limit atomic.Int64
 	return []stdlib.OptionOpenDB{

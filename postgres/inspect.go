@@ -92,7 +92,7 @@ func (in *inspector) settings() {
 	}
 }
 
-// driver sends the types of a message through a driver other than pgx, and back.
+// driver checks that a message's column types survive a round trip through a driver other than pgx.
 func (in *inspector) driver(ctx context.Context) error {
 	pool, ok := in.db.(*sql.DB)
 	if !ok || isPgx(pool) {
@@ -147,7 +147,7 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 	return nil
 }
 
-// logged finds what the server empties or resets after a crash, and does not replicate.
+// logged reports UNLOGGED tables and sequences. The server resets them after a crash and does not replicate them.
 func (in *inspector) logged(ctx context.Context, on querier) error {
 	type object struct{ kind, name string }
 	tables := in.store.names(tablesOf(in.Version))
@@ -158,7 +158,7 @@ func (in *inspector) logged(ctx context.Context, on querier) error {
 	for _, o := range objects {
 		report := in.problemf
 		if name := strings.TrimSuffix(o.name, `"`); strings.HasSuffix(name, in.store.bare("{relay}")) || strings.HasSuffix(name, in.store.bare("{name:move}")) {
-			report = in.warnf // delivery does not depend on them
+			report = in.warnf // delivery does not depend on these two tables
 		}
 		report("%s %s is UNLOGGED, so a crash or a failover loses what was committed to it: run ALTER %s %[2]s SET LOGGED",
 			strings.ToLower(o.kind), o.name, o.kind)

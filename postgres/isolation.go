@@ -22,7 +22,7 @@ func (s *store) on(db dialect.DB) querier {
 // own transactions through a shared pool or a pooler.
 type readCommitted struct {
 	dialect.DB
-	first func(context.Context, *sql.Tx) error // if set, it starts the transaction
+	first func(context.Context, *sql.Tx) error // if set, it runs first in the transaction
 }
 
 // isolated runs one statement in a READ COMMITTED transaction.

@@ -10,7 +10,7 @@ import (
 
 const erased = `'` + sqlkey.Erased + `'`
 
-// keySettingsSQL makes a walk follow the primary key, whatever the statistics say.
+// keySettingsSQL makes a search by key scan in primary key order, whatever the table statistics say.
 const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
     set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
 

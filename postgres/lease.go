@@ -13,7 +13,7 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 	return s.PollAbove(ctx, db, owner, dialect.Floors{}, limit)
 }
 
-// Pending reports whether there is work, and whether other relays hold some.
+// Pending reports whether any lane has work, and whether other relays own such a lane.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
 	_, err = query1(ctx, s.on(db), []any{&work, &held}, s.sql.pending, owner)
 	return work, held, err

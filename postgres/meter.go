@@ -30,7 +30,7 @@ FROM (
     UNION ALL SELECT indexrelid FROM pg_catalog.pg_index WHERE indrelid IN (SELECT id FROM heaps)
 ) AS relations`
 
-// Unit implements [cost.Meter]. A dead index entry shows at least as part of a page.
+// Unit implements [cost.Meter]. Dead index entries are counted too, at least through the pages that hold them.
 func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages and rows of that table"} }
 
 // Reads implements [cost.Meter].

@@ -31,8 +31,8 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	return applied, s.raiseCounters(ctx, db)
 }
 
-// migrating is inTx under the lock that lets one process migrate at a time. It bounds
-// the wait for a table's lock, because the table's users queue up after it.
+// migrating is like inTx, but holds the lock that lets only one process migrate at a time. It sets a timeout for table
+// locks, because other sessions queue behind a waiting migration.
 func migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		if err := run(ctx, tx, migrateLimitsSQL); err != nil {
@@ -90,7 +90,8 @@ func (s *store) usable(ctx context.Context, on querier, version int) (schema, er
 	return found, err
 }
 
-// restore puts back the id, and the rows of the lane and meta tables if no message waits.
+// restore gives meta a new id if it has none. If no message is waiting, it also inserts the missing rows of the lane
+// and meta tables.
 func (s *store) restore(ctx context.Context, tx *sql.Tx) error {
 	found, err := s.usable(ctx, tx, sqlstore.Required)
 	if err != nil || found.version == 0 {
@@ -149,7 +150,7 @@ func (s *store) migrateError(ctx context.Context, db dialect.DB, err error) erro
 	case code == "25006":
 		return fmt.Errorf("%w: sessions of role %s are read-only: set default_transaction_read_only to off, or migrate as another role", err, role)
 	case code == "42501": // insufficient_privilege
-		p, _ := s.locate(ctx, db) // only for the text
+		p, _ := s.locate(ctx, db) // only used in the error message
 		return fmt.Errorf("%w: role %s may not migrate: use the role that owns the tables; to create them, GRANT USAGE, CREATE ON SCHEMA %s TO %[2]s, "+
 			"or GRANT CREATE ON DATABASE %[4]s TO %[2]s if the schema does not exist", withoutHint(err), role, quote(cmp.Or(s.tables.Schema, p.home())), quote(on.database))
 	case code == "3F000": // invalid_schema_name

@@ -20,13 +20,13 @@ const (
 	moveReadSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
     set_config('jit', 'off', true), set_config('row_security', 'off', true), set_config('lock_timeout', '1s', true),
     set_config('idle_in_transaction_session_timeout', '60s', true)`
-	// Writes are durable, because the other database acts on them.
+	// Commits are synchronous, because the move's next step in the other database relies on them.
 	moveWriteSQL = `SELECT set_config('outbox.move', 'on', true), set_config('synchronous_commit', 'on', true),
     set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '60s', true)`
 )
 
-// Move implements [dialect.Mover]. The fence checks a setting, so that a refused user needs no
-// privilege on the move's table.
+// Move implements [dialect.Mover]. The trigger that blocks writes during a move checks a session setting, so the
+// writing user needs no privilege on the move's table.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	untrigger := func(t sqlmove.Trigger) string { return "DROP TRIGGER IF EXISTS " + t.Name + " ON " + t.Table }
 	return sqlmove.New(db, sqlmove.Engine{

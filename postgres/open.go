@@ -123,7 +123,7 @@ func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.T
 		return hint(err)
 	}
 	if tag.String() != "COMMIT" {
-		return pgx.ErrTxCommitRollback // do continued after an error
+		return pgx.ErrTxCommitRollback // the function do ignored a failed statement
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func InTx(ctx context.Context, conn *pgx.Conn, do func(tx pgx.Tx, last dialect.T
 // deferred is a transaction whose statements run with the commit.
 type deferred struct {
 	batch   pgx.Batch
-	explain []func(error) error // for the error of each statement
+	explain []func(error) error // one per statement, to translate its error
 }
 
 func (d *deferred) queue(query string, args ...any) {

@@ -93,9 +93,8 @@ type table struct {
 
 func (t *table) columns() []any { return []any{&t.partitioned, &t.allowed, &t.owner, &t.mine} }
 
-// partitionWait bounds a partition change's wait for a lock, and so the wait of relays
-// queued after it. partitionWork bounds the change itself, which scans the default
-// partition. That may hold a day's rows.
+// partitionWait is the lock timeout of a partition change. It also bounds the wait of relays queued behind the change.
+// partitionWork is the timeout of the change itself, which scans up to a day's rows in the default partition.
 const (
 	partitionWait = 500 * time.Millisecond
 	partitionWork = 3 * time.Second
@@ -163,8 +162,8 @@ func (s *store) KeepPartitions(ctx context.Context, db dialect.DB, olderThan tim
 	return kept, err
 }
 
-// partitionTx is inTx with timeouts, for a partition change. It does nothing while another
-// change runs in this database: that one may do the same work, and a later call catches up.
+// partitionTx is like inTx, with the timeouts for a partition change. It does nothing while another change runs in this
+// database. The other change may be doing the same work; if not, a later call does it.
 func partitionTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error)) (bool, error) {
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		if _, err := exec(ctx, tx, bounded(partitionWait, partitionWork)); err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Without Tables.Schema, the server looks each name up in the search path, which may hold
-// several outboxes. Ours is the first. Inspect makes sure that the path leads to its tables.
-// Whatever creates a table, or uses one that may be missing, is confined to its schema.
+// Without Tables.Schema, the server looks up each table name in the search path, which may hold several outboxes. The
+// store uses the first one, and Inspect checks that the names resolve to its tables. A statement that creates a table,
+// or uses one that may be missing, is confined to that outbox's schema.
 
 // A relation is a table, view, index or the like that has one of the outbox's names.
 type relation struct {
@@ -21,16 +21,16 @@ type relation struct {
 	table, temporary      bool
 }
 
-// place holds the relations that the outbox's names lead to in a session.
+// place holds the relations that a session finds under the outbox's names.
 type place struct {
 	store *store
 	// found is in the order of the search path.
 	found []relation
-	// own starts with the outbox's schema. The schemas before it in the path follow: they hold
-	// no outbox, but older programs created its newer tables there. Last come later schemas
-	// without an outbox, if a user has moved one of its tables there.
+	// own lists the schemas that may hold the outbox's tables. Its own schema is first. Next are the schemas before it
+	// in the search path, where older programs created its newer tables. Last are later schemas that hold no other
+	// outbox, if a user has moved one of the tables there.
 	own []string
-	// alone reports that the path has no other schema.
+	// alone reports whether all found relations, apart from temporary ones, are in one schema.
 	alone bool
 }
 
@@ -106,7 +106,7 @@ func (p place) ours(r *relation, table string) bool {
 	return r != nil && sqlstore.Resembles(table, strings.Split(r.columns, ","))
 }
 
-// shadows returns what the server finds in place of the outbox's tables.
+// shadows returns the relations that hide the outbox's tables, because the server finds them first.
 func (p place) shadows() (list []*relation) {
 	for _, table := range tablesOf(sqlstore.Newest) {
 		if first, own := p.in("", table), p.get(table); first != own && (own != nil || first.temporary) {
@@ -116,8 +116,8 @@ func (p place) shadows() (list []*relation) {
 	return list
 }
 
-// taken returns the names that other objects use and that an upgrade between the two versions
-// needs. That includes a table later in the path, which a new one would hide from its users.
+// taken returns the foreign objects whose names an upgrade between the two versions needs. That includes tables later
+// in the search path, because a new table of the same name would hide them.
 func (p place) taken(from, to int) (names []string) {
 	for _, v := range versions[min(from, to):to] {
 		begun := false
@@ -149,7 +149,7 @@ func (r *relation) hides() string {
 	return r.String() + " hides the outbox's table, which is later in the search_path: name the outbox's schema with --schema or Config.Schema"
 }
 
-// confine keeps the rest of a transaction in the outbox's schema.
+// confine restricts the search path to the outbox's schema for the rest of the transaction.
 func (s *store) confine(ctx context.Context, tx *sql.Tx) error {
 	if s.tables.Schema != "" {
 		return nil
@@ -165,7 +165,8 @@ func (s *store) confine(ctx context.Context, tx *sql.Tx) error {
 	return run(ctx, tx, confineSQL, strings.Join(path, ", "))
 }
 
-// confined is like on, for a statement on a table that an older schema lacks.
+// confined is like [store.on], but confines the statement to the outbox's schema. Use it for a table that older schema
+// versions lack.
 func (s *store) confined(db dialect.DB) querier {
 	if s.tables.Schema != "" || s.direct.Load() {
 		return s.on(db)
@@ -173,7 +174,7 @@ func (s *store) confined(db dialect.DB) querier {
 	return readCommitted{db, s.confine}
 }
 
-// direct reports whether no name leads to a table of another outbox.
+// direct reports whether none of the table names resolves to a table of another outbox.
 func (p place) direct() bool {
 	return !slices.ContainsFunc(tablesOf(sqlstore.Newest), func(table string) bool { return p.in("", table) != p.get(table) })
 }

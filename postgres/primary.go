@@ -9,7 +9,7 @@ import (
 // A standby still shows messages that were settled, so a relay that read there would publish
 // them again. Statements ask a proxy for the primary, and a relay's reads fail on a standby.
 
-// toPrimary marks a statement so that Pgpool-II does not balance it. An insert needs no mark.
+// toPrimary marks a statement so that Pgpool-II sends it to the primary. An insert needs no mark.
 func toPrimary(text string) string {
 	if strings.HasPrefix(text, "\nINSERT ") {
 		return text
@@ -17,8 +17,8 @@ func toPrimary(text string) string {
 	return "/*NO LOAD BALANCE*/" + text
 }
 
-// primarySQL is true on a primary and fails on a standby. Its functions are volatile, so the
-// planner does not call them.
+// primarySQL is true on a primary and fails on a standby. Its functions are volatile, so they run at each execution and
+// not during planning.
 const primarySQL = `(CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)`
 
 // onStandby reports whether err is the failure of primarySQL, or of lib/pq's BEGIN READ WRITE.
@@ -27,6 +27,6 @@ func onStandby(err *pgconn.PgError) bool {
 		err.Code == "0A000" && err.Routine == "call_bool_check_hook" // feature_not_supported
 }
 
-// standbyRemedy is for every statement that reaches a standby.
+// standbyRemedy is the advice in the error of any statement that reaches a standby.
 const standbyRemedy = "connect to the primary, for example with target_session_attrs=read-write, " +
 	"and let no proxy send this role's reads to a standby"

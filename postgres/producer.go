@@ -51,7 +51,7 @@ func (s *store) insert(ctx context.Context, tx dialect.Tx, query string, args ..
 // errOtherKey marks a unique violation that must not be mistaken for a duplicate message.
 var errOtherKey = errors.New("the violated key is not the message's id")
 
-// insertError tells a duplicate id from other unique violations.
+// insertError distinguishes a duplicate id from other unique violations.
 func (s *store) insertError(err error) error {
 	if err == nil {
 		return nil

@@ -30,7 +30,7 @@ const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND 
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)`
 
-// startedSQL is the server's start time, which distinguishes it from its successor.
+// startedSQL is the server's start time. It changes with a restart or failover, and so identifies the server.
 const startedSQL = `(date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint`
 
 const pollSQL = `
@@ -294,8 +294,8 @@ FROM (
 ) AS b
 ORDER BY b.seq`
 
-// readyRestSQL ends a ready row. Every value but NULL costs an output call, so the usual 0
-// and false come as NULL.
+// readyRestSQL lists the last columns of a ready row. The server calls an output function for every value except NULL,
+// so the common values 0 and false are sent as NULL.
 const readyRestSQL = `created_at, revision, nullif(replay, 0),
     ` + ageSQL + `, nullif(blocked, false)`
 
@@ -307,8 +307,8 @@ const readyRangeSQL = `FROM {ready} AS m
     WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + startedSQL + `) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq`
 
-// readyBlockedSQL reports whether the ready row's key is blocked. If the lane has any blocked
-// key, it reads one entry of parked_blocked. LIMIT keeps that from becoming a hash of them all.
+// readyBlockedSQL reports whether the ready row's key is blocked. If the lane has any blocked key, it reads one entry
+// of parked_blocked. LIMIT keeps the planner from hashing all entries instead.
 const readyBlockedSQL = `CASE WHEN (
         SELECT true FROM {parked} AS p WHERE p.lane = $1::int AND p.blocking
         ORDER BY p.lane, p.key_hash, p.seq LIMIT 1) IS NULL
@@ -373,8 +373,7 @@ FROM (
 WHERE before < $3::bigint AND (SELECT ` + primarySQL + `)
 ORDER BY place, nth`
 
-// A settlement starts with one of these two statements. It needs no other if it only has
-// published ready rows.
+// A settlement starts with one of these two statements. If it holds only published ready rows, it needs no other.
 
 const settleSQL = `
 -- The fence locks and renews the newest version of the lane row before any other row
@@ -815,8 +814,8 @@ const relaysSQL = `
 SELECT owner, (extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint
 FROM {relay} WHERE expires_at > statement_timestamp()`
 
-// migrateLimitsSQL replaces a role's timeouts for one transaction. A step cannot be split to fit
-// them, and a process that waits for another's migration holds no lock.
+// migrateLimitsSQL overrides the role's timeouts for one transaction. A migration step cannot be split to fit them.
+// Waiting for another process's migration is harmless, because the waiter holds no lock.
 const migrateLimitsSQL = `SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; ` + idleTimeoutSQL
 
 const migrateLockSQL = `
@@ -958,7 +957,7 @@ SELECT current_setting('server_version_num')::int, current_setting('server_versi
 
 const echoSQL = `SELECT $1::text::uuid, ($2::bytea[])[1], timestamptz 'epoch'`
 
-// idleTimeoutSQL frees a transaction's locks if the network cuts its client off.
+// idleTimeoutSQL makes the server free a transaction's locks if a network failure cuts off the client.
 const idleTimeoutSQL = `SET LOCAL idle_in_transaction_session_timeout = '30s'`
 
 const rowSecuritySQL = `
@@ -1009,7 +1008,7 @@ SELECT greatest(
     (SELECT max(p.seq) FROM {lane} AS l, (VALUES ('retry'), ('held'), ('dead')) AS s(state), LATERAL (
         SELECT seq FROM {parked} WHERE lane = l.lane AND state = s.state ORDER BY available_at DESC LIMIT 4) AS p))`
 
-// highestSeqSQL is exact for all messages that wait. It reads the whole of parked.
+// highestSeqSQL returns the exact highest seq of all ready and parked messages. It scans the whole parked table.
 const highestSeqSQL = `SELECT greatest((` + sampleSeqSQL + `), (SELECT max(seq) FROM {parked}))`
 
 // highestDoneSQL selects a column's highest value among the newest done rows.

@@ -8,8 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Ready first assumes that no row exceeds an even share of the bytes, which is cheaper to check
-// than their sum.
+// Ready first tries a query that gives each row an equal share of the byte limit, which is cheaper than summing the
+// sizes. If a row exceeds its share, Ready uses the query that sums them.
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	batch, bytes := batchOf{lane, limit, readyColumns, decodeReady}, sqlstore.MaxBytes(limit)
 	if len(limit.Except) == 0 && s.summing.Add(-1) < 0 {
@@ -24,7 +24,7 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 		lane, after, limit.Rows, bytes, limit.Server, limit.Except, sqlstore.Reach(limit))
 }
 
-// Due reads the due heads and the rows held after them in one statement.
+// Due reads the first row of each key, if it is due, and the rows held behind it. It takes one statement.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
 	return messages(ctx, s.on(db), batchOf{lane, limit, parkedColumns, decodeParked}, s.sql.due, lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused)
 }

@@ -12,9 +12,8 @@ import (
 
 var _ dialect.Reviser = (*store)(nil)
 
-// Revise takes one statement if no run has a first revision, so it then works in [InTx]
-// too. Otherwise it takes one for a single existing key, and one more for several keys or a
-// new one.
+// Revise needs one statement if no run specifies its first revision. Only then does it work in [InTx]. Otherwise it
+// needs one statement for a single existing key, and one more for several keys or a new key.
 func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Message, runs []dialect.Run) (*dialect.Refusal, error) {
 	var c columns
 	for i := range messages {
@@ -47,20 +46,20 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 			return nil, s.insertError(err)
 		}
 		if !taken && runs[0].First == 1 {
-			taken = true // it may be the key's first
+			taken = true // the key may be new, so create its row and try again
 			continue
 		}
 		refusal, err := s.refused(ctx, tx, runs)
 		if err != nil || refusal != nil {
 			return refusal, err
 		}
-		// The row was created between the two statements.
+		// Another transaction created the key's row between the two statements. Try again.
 	}
 }
 
-// refused finds the run whose revision is not the next. If tx cannot read, it returns the
-// first candidate. A row created after the transaction's snapshot is a conflict, because
-// its revision is unknown here.
+// refused finds the run that does not start with its key's next revision. If tx cannot run queries, it returns the
+// first run that specifies a revision. A key's row that was created after the transaction's snapshot causes a conflict,
+// because tx cannot read it.
 func (s *store) refused(ctx context.Context, tx dialect.Tx, runs []dialect.Run) (*dialect.Refusal, error) {
 	for i := range runs {
 		if runs[i].First == 0 {
@@ -103,7 +102,7 @@ func (s *store) LastRevision(ctx context.Context, tx dialect.Tx, at dialect.Revi
 	return last.V, err
 }
 
-// Advance is one statement, and one more for the first revision of a key.
+// Advance takes one statement, or two for the first revision of a key.
 func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at dialect.Revision) (int64, error) {
 	for {
 		last, err := lookUp(ctx, tx, s.sql.advance, consumer, at.KeyHash, at.Key, at.Number)
@@ -114,7 +113,7 @@ func (s *store) Advance(ctx context.Context, tx dialect.Tx, consumer string, at 
 		if err != nil || n == 1 {
 			return 0, err
 		}
-		// The row was created between the two statements.
+		// Another transaction created the key's row between the two statements. Try again.
 	}
 }
 

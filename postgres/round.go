@@ -16,9 +16,9 @@ import (
 
 var _ dialect.Rounder = (*store)(nil)
 
-// These statements run many times a second, so the server must keep one plan for each. A
-// parameter that would change an estimate hides in a subquery or behind a volatile function.
-// Otherwise a plan for its value would look cheaper, and the server would plan every call.
+// These statements run many times a second, so the server must cache one generic plan for each. Parameters that affect
+// row estimates are hidden in a subquery or behind a volatile function. Otherwise a custom plan would look cheaper, and
+// the server would plan every call anew.
 
 //nolint:unqueryvet // columns that pass through the inner queries
 const readRoundSQL = `
@@ -74,8 +74,8 @@ WITH fence AS (
       AND (lane = ANY (ARRAY(SELECT lane FROM fence))) IS TRUE
       AND ((lane, seq, id) IN (SELECT unnest((SELECT $5::int[])), unnest((SELECT $6::bigint[])), unnest((SELECT $7::uuid[])))) IS TRUE`
 
-// settledSQL ends a round. If the network cuts the client off before the commit, the server
-// must not keep the lanes locked.
+// settledSQL is the last part of the statement that settles a round. If a network failure cuts off the client before
+// the commit, the server must not keep the lanes locked.
 const settledSQL = `
 SELECT lane FROM fence WHERE (SELECT set_config('idle_in_transaction_session_timeout', '30s', true)) IS NOT NULL`
 
@@ -124,10 +124,10 @@ func (s *store) readLanes(ctx context.Context, db dialect.DB, r dialect.Round, l
 		lanes, r.Floors.Lanes, r.Floors.Server, skipped[0], skipped[1], limit, r.Bytes/int64(limit))
 }
 
-// Up to fewSkipped rows are cheaper to read again than to leave out.
+// fewSkipped is the most skipped rows that are cheaper to read and discard than to exclude in SQL.
 const fewSkipped = 8
 
-// readLane serves a wake-up. Its statement costs a fifth less to start than that of readLanes.
+// readLane reads a single lane, as after a wake-up. Its statement starts 20% faster than that of readLanes.
 func (s *store) readLane(ctx context.Context, db dialect.DB, r dialect.Round, limit int) ([]dialect.Row, error) {
 	lane, floor, most := r.Lanes[0], int64(0), limit+len(r.Skip)
 	if lane < len(r.Floors.Lanes) {
@@ -174,9 +174,9 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 
 const noScanSQL = `SELECT set_config('enable_seqscan', 'off', true)`
 
-// byIndex returns the numbers that a statement selects. pgx keeps plans, and one that was made
-// for a small table would scan a backlog until the next ANALYZE. No wording of a DELETE
-// prevents that, so a setting goes with the statement, in the same round trip.
+// byIndex runs a statement without table scans and returns the numbers that it selects. Query plans are cached, so a
+// plan made for a small table would scan a whole backlog until the next ANALYZE. No way of writing a DELETE prevents
+// that, so byIndex sends a planner setting in the same round trip.
 func byIndex(ctx context.Context, db querier, text string, args ...any) (list []int, err error) {
 	if pool, ok := db.(*sql.DB); ok && isPgx(pool) {
 		var batch pgx.Batch

@@ -125,7 +125,7 @@ func binaryRows(ctx context.Context, conn *pgx.Conn, b batchOf, text string, arg
 type decoder struct {
 	values [][]byte
 	texts  map[string]string
-	last   [9]string // by column
+	last   [9]string // the previous string of each column
 	room   []byte
 	err    error
 }

@@ -16,7 +16,7 @@ var files embed.FS
 
 // versions describes the schema's steps. A step's version is its index plus one.
 var versions = [sqlstore.Newest]struct {
-	// tables and indexes are what it creates, apart from those that the server names.
+	// tables and indexes list what the step creates, except objects whose names the server chooses.
 	tables, indexes []string
 	serves          int // the oldest version whose programs still run after it
 }{
@@ -79,7 +79,7 @@ type schema struct {
 	id string
 	// missing lists the tables of the version that do not exist, quoted.
 	missing []string
-	// emptied reports that meta has no row. The numbers then come from the catalog.
+	// emptied reports whether meta has no row. The version and lanes are then inferred from the catalog.
 	emptied bool
 }
 
@@ -92,7 +92,7 @@ func (s schema) obstacle(version int) string {
 		return shadows[0].hides()
 	}
 	if s.version == 0 {
-		version = sqlstore.Newest // create nothing unless all fits
+		version = sqlstore.Newest // a new schema needs the names of all versions to be free
 	}
 	if taken := s.taken(s.version, version); len(taken) > 0 {
 		return sqlstore.NotOurs(taken...)
@@ -106,7 +106,7 @@ func (s *store) schema(ctx context.Context, on querier) (found schema, err error
 	}
 	if meta := found.get("{meta}"); found.ours(meta, "{meta}") {
 		text := s.sql.meta
-		if meta != found.in("", "{meta}") { // it is hidden
+		if meta != found.in("", "{meta}") { // another relation hides the meta table
 			text = statement(metaSQL, dialect.Tables{Schema: meta.schema, Prefix: s.tables.Prefix, Lanes: 1})
 		}
 		ok, err := query1(ctx, on, []any{&found.version, &found.serves, &found.lanes, &found.id}, text)
@@ -128,7 +128,7 @@ func (s *store) schema(ctx context.Context, on querier) (found schema, err error
 	return found, nil
 }
 
-// infer takes the version from the tables that exist, and the lanes from their constraint.
+// infer derives the version from the tables that exist, and the number of lanes from a check constraint.
 func (s *store) infer(ctx context.Context, on querier, found *schema) error {
 	found.emptied, found.lanes = true, s.tables.Lanes
 	hasID := slices.Contains(strings.Split(found.get("{meta}").columns, ","), "outbox_id")

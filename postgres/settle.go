@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Settle takes one statement in the usual case, when it only has published ready rows.
-// Otherwise it takes a transaction.
+// Settle takes one statement in the usual case, when the settlement holds only published ready rows. Otherwise it takes
+// a transaction.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (_ bool, err error) {
 	defer func() { err = settleError(err) }()
 	if len(t.PublishedParked)+len(t.Hold)+len(t.Failed)+len(t.FailedParked) == 0 {

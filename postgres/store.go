@@ -18,9 +18,9 @@ type store struct {
 	channel string
 	// strict reports whether sessions default to a level above READ COMMITTED.
 	strict atomic.Bool
-	// direct reports whether Inspect has found that no name leads to another outbox.
+	// direct reports whether Inspect has found that no table name resolves to another outbox.
 	direct atomic.Bool
-	// summing counts the further reads that expect large rows, and so add up their sizes.
+	// summing is how many more calls of Ready will expect large rows and use the query that sums their sizes.
 	summing atomic.Int64
 }
 

@@ -31,9 +31,8 @@ func inTx(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, error))
 	return true, nil
 }
 
-// ended adds the context's error to an error that the context's end caused but that does not
-// wrap it. database/sql says that the transaction is over, lib/pq that the statement was
-// canceled, and pgdriver that a read timed out.
+// ended wraps ctx's error into err if the end of ctx caused err and err does not show it. In that case database/sql
+// reports a finished transaction, lib/pq a canceled statement, and pgdriver a read timeout.
 func ended(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil || errors.Is(err, ctx.Err()) {
 		return err

@@ -17,9 +17,9 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// channel returns the notification channel for the tables. Tables with the same name in
-// different schemas of the search path share one, so a signal names the schema. Older programs'
-// signals name no schema and wake every listener.
+// channel returns the notification channel for the tables. Outboxes with the same table names in different schemas of
+// the search path share a channel, so each notification names its schema. Notifications from older programs name no
+// schema and wake every listener.
 func channel(t dialect.Tables) string {
 	name := "outbox " + t.Prefix
 	if t.Schema != "" {
@@ -83,7 +83,7 @@ func listen(ctx context.Context, driverConn any, outboxes []dialect.Tables, wake
 		channels[name] = append(channels[name], i)
 		statements = append(statements, "LISTEN "+quote(name))
 	}
-	// Notifications do not keep a session from being idle, so repeat the statements in time.
+	// The server counts a listening session as idle, so repeat the statements before its idle timeout.
 	every := cmp.Or(idleLimit(ctx, c)/3, math.MaxInt64)
 	for {
 		if _, err := c.Exec(ctx, strings.Join(statements, ";")); err != nil {

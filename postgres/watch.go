@@ -20,20 +20,20 @@ const findSchemasSQL = `
 SELECT n.nspname::text FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
 WHERE c.relname = $1::text::name AND c.relkind = 'r'`
 
-// watchSettingsSQL sets up a session, or with $1 a transaction. The plans must use indexes,
-// because they are made for empty tables and kept. Heartbeats need not wait for the disk.
+// watchSettingsSQL applies the watch's settings to the session or, if $1 is true, to the transaction. It forces index
+// scans, because plans made for empty tables stay cached. Heartbeats need not wait for the disk.
 const watchSettingsSQL = `
 SELECT set_config(name, value, $1::boolean) FROM (VALUES
     ('lock_timeout', '20ms'), ('statement_timeout', '500ms'), ('default_transaction_isolation', 'read committed'),
     ('jit', 'off'), ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('max_parallel_workers_per_gather', '0'),
     ('synchronous_commit', 'off')) AS s (name, value)`
 
-// watchOneSQL takes an outbox's index and its lanes.
+// watchOneSQL checks one outbox for work. It is a format that takes the outbox's index and its list of lanes.
 const watchOneSQL = `(%d,
     (SELECT lane FROM {ready} ORDER BY lane DESC, seq DESC LIMIT 1) IS NOT NULL
     OR EXISTS (SELECT FROM {parked} WHERE lane IN (%s) AND state IN ('retry', 'scheduled') AND available_at <= statement_timestamp()))`
 
-// watchLockedSQL times out on a lock that blocks reads, and lists those that block only writes.
+// watchLockedSQL times out if a table lock blocks reads, and returns a row for each lock that blocks only writes.
 const watchLockedSQL = `
 SELECT 1 FROM {ready}, {parked}, {lane}, {meta}, {done} WHERE false
 UNION ALL
@@ -42,7 +42,8 @@ WHERE mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock') AND lockty
   AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())
   AND relation IN (to_regclass($1::text), to_regclass($2::text), to_regclass($3::text), to_regclass($4::text))`
 
-// watchRenewSQL takes an index, microseconds and the number of the owner's argument.
+// watchRenewSQL renews one heartbeat. It is a format that takes the heartbeat's index, its lifetime in microseconds,
+// and the number of the parameter that holds the owner.
 const watchRenewSQL = `r%d AS (
     UPDATE {relay} SET seen_at = clock_timestamp(), expires_at = clock_timestamp() + %d * interval '1 microsecond'
     WHERE owner = $%d::text RETURNING 1)`
@@ -65,13 +66,13 @@ func (engine) Schemas(ctx context.Context, db dialect.DB, prefix string) ([]stri
 // watch implements [dialect.Watch].
 type watch struct {
 	looks sqlstore.Looks
-	// direct reports that the session is ours alone. A pooler would pass its settings on to
-	// other clients, so there each statement gets a transaction.
+	// direct reports whether the session has no pooler in between. A pooler would pass session settings on to other
+	// clients, so behind a pooler each statement runs in its own transaction.
 	direct bool
 }
 
-// Watch implements [dialect.Watcher]. It detects a pooler by the process id, which a pooler
-// makes up for its clients.
+// Watch implements [dialect.Watcher]. It detects a pooler by the backend process id, because a pooler gives its clients
+// a fake one.
 func (engine) Watch(ctx context.Context, session *sql.Conn) (dialect.Watch, error) {
 	var pid uint32
 	if _, err := query1(ctx, session, []any{&pid}, `SELECT pg_backend_pid()`); err != nil {

@@ -17,7 +17,7 @@ import (
 
 const (
 	memory = ":memory:"
-	scheme = "sqlite:" // of the command's DSN
+	scheme = "sqlite:" // the prefix of the outbox command's DSN
 )
 
 // File returns the path of the file that [Open] would open for name, or "" for a
@@ -40,8 +40,8 @@ func (s source) inMemory() bool {
 	return s.path == memory || s.options.Get("mode") == "memory" || s.options.Get("vfs") == "memdb"
 }
 
-// resolve parses name. Earlier versions took every name as a path, so a file of exactly
-// that name may hold the user's data. resolve never silently opens another database instead.
+// resolve parses name. Earlier versions treated every name as a path, so a file with exactly that name may hold the
+// user's data. resolve never silently opens another database instead of that file.
 func resolve(name string) (source, error) {
 	src, err := parse(secret.Trim(name))
 	switch {
@@ -98,7 +98,7 @@ func parse(name string) (source, error) {
 	return source{path, options}, nil
 }
 
-// knownOptions are those of SQLite's URIs and of the driver. Both ignore any other.
+// knownOptions lists the options of SQLite's URIs and of the driver. Both silently ignore all others.
 var knownOptions = strings.Fields(`cache immutable mode modeof nolock psow vfs
 	_auto_vacuum _busy_timeout _defensive _dqs _error_rc _fk _foreign_keys _inttotime _journal _journal_mode
 	_pragma _query_only _sync _synchronous _texttotime _time_format _time_integer_format _timeout _timezone

@@ -44,7 +44,7 @@ func resultCode(err error) int {
 	return 0
 }
 
-// Remedies. They are errors so that hint can tell whether it has added one already.
+// These remedies are error values, so that hint can check with errors.Is whether it has already added one.
 var (
 	errCannotOpen = errors.New("check that the file exists (`outbox migrate` creates it, but not its folder), and that this process may read and write both; and unset nolock")
 	errReadOnly   = errors.New("run as the file's owner, or let this user write the file, its -wal and -shm files " +

@@ -18,8 +18,8 @@ func (c *condition) and(text string, args ...any) {
 	c.args = append(c.args, args...)
 }
 
-// content returns the conditions on content columns and reports whether the filter selects
-// anything so far.
+// content returns the filter's conditions on id, key, topic and type. set reports whether there is any, or filter.All
+// is true.
 func (s *store) content(filter dialect.Filter) (c condition, set bool) {
 	if len(filter.IDs) > 0 {
 		ids := make([]string, len(filter.IDs))

@@ -49,8 +49,8 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	return in, nil
 }
 
-// deferred reports whether tx, which has run no statement yet, holds no lock. No pragma
-// says so, but SQLite refuses a checkpoint to a connection that holds one.
+// deferred reports whether tx, which has run no statement yet, began without taking a lock. No pragma reveals that, but
+// SQLite refuses a checkpoint on a connection that holds a lock.
 func deferred(ctx context.Context, tx *sql.Tx) bool {
 	_, err := tx.ExecContext(ctx, `PRAGMA main.wal_checkpoint(NOOP)`)
 	return err == nil

@@ -11,7 +11,7 @@ import (
 
 const (
 	erased = `'` + sqlkey.Erased + `'`
-	// notErased is the condition that a row has its content.
+	// notErased is the condition that a row's content has not been erased.
 	notErased = `headers <> ` + erased
 )
 

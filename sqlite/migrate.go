@@ -101,19 +101,19 @@ func (s *store) check(st standing) error {
 type repair struct {
 	problem  string
 	harmless bool // only a warning
-	// statements fix it. They share args.
+	// statements fix the damage. All of them take args.
 	statements []string
 	args       []any
 }
 
-// Limits for the search of the highest seq in use, which no index serves.
+// These limits bound the search for the highest seq in use, because no index covers it.
 const (
 	newestRows = 1000
 	allRows    = -1
 )
 
-// repairs finds what a test cleaner or a row-by-row copy did to a complete schema. It
-// reads up to parkedRows of the newest parked rows.
+// repairs finds the damage that a test cleaner or a row-by-row copy did to a complete schema. It reads up to parkedRows
+// of the newest parked rows.
 func (s *store) repairs(ctx context.Context, tx *sql.Tx, st standing, parkedRows int) ([]repair, error) {
 	var lanes int
 	if err := tx.QueryRowContext(ctx, s.sql.countLanes).Scan(&lanes); err != nil {

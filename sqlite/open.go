@@ -47,7 +47,8 @@ func Open(path string) (*sql.DB, error) {
 		return nil, fmt.Errorf("sqlite: open %q: %w", src.path, err)
 	}
 	db := sql.OpenDB(connector{base})
-	// Keep enough for a relay's workers, its poll and a producer. A new connection parses the whole schema.
+	// Keep enough idle connections for a relay's workers, its poll and a producer. Each new connection has to parse the
+	// whole schema.
 	db.SetMaxIdleConns(6)
 	if src.inMemory() {
 		// Each connection would be a database of its own, gone when it closes.

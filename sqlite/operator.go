@@ -124,9 +124,9 @@ func (s *store) eachLane(
 	})
 }
 
-// Replay implements [dialect.Operator]. It selects and inserts in two statements, and skips
-// a row that is purged in between. A message with several done rows is replayed once, with
-// a count above them all, so that each replay is distinct.
+// Replay implements [dialect.Operator]. It selects and inserts in two statements, and skips a row that is purged in
+// between. A message with several done rows is replayed once. Its new replay count exceeds that of all those rows, so
+// that each replay is distinct.
 func (s *store) Replay(ctx context.Context, db dialect.DB, filter dialect.Filter, cursor *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
 	rows, next, err := s.chooseReplay(ctx, db, filter, cursor, limit)
 	if err != nil || len(rows) == 0 {

@@ -22,7 +22,7 @@ import "github.com/outbox-suite/outbox/dialect"
 // and stops the clock for the length of one statement.
 const now = `(CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)`
 
-// once is now as a subquery, so it is evaluated once instead of per row.
+// once wraps the expression now in a subquery, so that SQLite evaluates it once instead of per row.
 const once = `(SELECT ` + now + `)`
 
 // content lists the columns that ready, parked and done share.
@@ -76,15 +76,15 @@ const restoreIDSQL = `UPDATE {meta} SET outbox_id = coalesce(nullif(outbox_id, x
 
 const recordIDSQL = `UPDATE {meta} SET step = 5`
 
-// restoreLanesSQL starts epochs at the clock, so that no earlier lease passes the fence.
+// restoreLanesSQL sets each epoch to the current time, so that no earlier lease passes the fence.
 const restoreLanesSQL = `
 INSERT OR IGNORE INTO {lane} (lane, epoch)
 WITH RECURSIVE l (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM l WHERE n + 1 < {lanes})
 SELECT n, ` + now + ` / 1000 FROM l`
 
-// counterSQL returns the last seq given out, and the highest among the newest ?2 parked
-// and ?3 done rows. No other counter can fall behind: SQLite numbers a new row above
-// those of its own table, and only seq moves to other tables.
+// counterSQL returns the last seq given out, and the highest seq among the newest ?2 parked and ?3 done rows. No other
+// counter can fall behind: SQLite numbers a new row above the rows of its own table, and only seq is copied to other
+// tables.
 const counterSQL = `
 SELECT
   max(ifnull((SELECT seq FROM sqlite_sequence WHERE lower(name) = lower(?1)), 0),
@@ -92,8 +92,8 @@ SELECT
   ifnull((SELECT max(seq) FROM (SELECT seq FROM {parked} ORDER BY pos DESC LIMIT ?2) AS m), 0),
   ifnull((SELECT max(seq) FROM (SELECT seq FROM {done} ORDER BY pos DESC LIMIT ?3) AS m), 0)`
 
-// renumberSQL moves ready messages, in their order, after the highest number in use, ?1.
-// Some may have been enqueued while the counter was behind.
+// renumberSQL shifts the seq of all ready messages above ?1, the highest number in use. Some of them may have been
+// enqueued while the counter was behind.
 const renumberSQL = `UPDATE {ready} SET seq = seq + ?1`
 
 const dropCounterSQL = `DELETE FROM sqlite_sequence WHERE lower(name) = lower(?2)`
@@ -136,7 +136,7 @@ WHERE (l.owner = '' OR l.lease_until <= ` + now + ` OR l.owner = ?1)
 ORDER BY iif(l.served_at <= ` + now + `, l.served_at, 0), l.lane
 LIMIT ?2 + 0`
 
-// pendingSQL costs what pollSQL does.
+// pendingSQL has the same cost as pollSQL.
 const pendingSQL = `
 SELECT
   EXISTS (SELECT 1 FROM {lane} AS l
@@ -294,8 +294,8 @@ ORDER BY seq`
 
 // These statements settle one whole range of ready_lane; see moveRange.
 
-// intactSQL returns when the range's last row was created, if the range has ?4 rows and ends with
-// id ?5. It counts in the index, and reads one row of the table.
+// intactSQL returns the creation time of the range's last row, if the range has ?4 rows and ends with id ?5. It counts
+// index entries, and reads only one row of the table.
 const intactSQL = `
 SELECT created_at FROM {ready} WHERE seq = ?3 AND +id = ?5
   AND (SELECT count(*) FROM {ready} WHERE lane = ?1 AND seq BETWEEN ?2 AND ?3) = ?4`
@@ -437,8 +437,8 @@ WHERE EXISTS (SELECT 1 FROM {parked} AS p WHERE p.lane = l.lane`
 // lockLaneSQL starts every operator transaction, to keep settlements out.
 const lockLaneSQL = `UPDATE {lane} SET epoch = epoch WHERE lane = ?1`
 
-// selectParkedOfIDsSQL and selectParkedSQL select a lane's matching rows in order, so a
-// limit omits only a key's last rows.
+// selectParkedOfIDsSQL and selectParkedSQL select a lane's matching rows in order, so a limit omits only a key's last
+// rows.
 const selectParkedOfIDsSQL = `
 SELECT pos FROM {parked} WHERE +lane = ?`
 
@@ -459,7 +459,7 @@ UPDATE {parked} SET
   state = 'retry', available_at = ` + now + `, attempts = CASE state WHEN 'dead' THEN 0 ELSE attempts END
 WHERE pos IN (SELECT value FROM json_each(?1)) AND seq IS NOT NULL AND key_hash IS NULL`
 
-// requeueKeyedSQL holds the rows. demoteSQL and promoteSQL then choose each key's head.
+// requeueKeyedSQL sets the rows' state to held. demoteSQL and promoteSQL then choose each key's head.
 const requeueKeyedSQL = `
 UPDATE {parked} SET
   state = 'held', blocking = 0, available_at = NULL, attempts = CASE state WHEN 'dead' THEN 0 ELSE attempts END
@@ -495,8 +495,8 @@ const newestDone = `NOT EXISTS (
 const selectDoneOrderSQL = `
 ORDER BY done_at, pos LIMIT ?`
 
-// replaySQL counts replays by the newest done row of the id, so that a second
-// replay differs from the first.
+// replaySQL sets the replay count to one more than that of any done row with the same id, so that a second replay
+// differs from the first.
 const replaySQL = `
 INSERT INTO {ready} (lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload)
 SELECT lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision,
@@ -679,7 +679,7 @@ type statements struct {
 
 func newStore(tables dialect.Tables) *store {
 	render := func(text string) string { return dialect.Expand(text, tables, quote) }
-	// SQLite looks for a table that an older schema lacks in attached files too.
+	// Qualify the table with main. If an older schema lacks it, SQLite would otherwise search attached files too.
 	inMain := func(text string) string {
 		return dialect.Expand(text, dialect.Tables{Schema: "main", Prefix: tables.Prefix, Lanes: tables.Lanes}, quote)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// span is a lane's last read, which had no gaps.
+// span records the rows of a lane's last read, if that read skipped none.
 type span struct {
 	rows    []dialect.Ref
-	created time.Time // of the last row
+	created time.Time // the creation time of the last row
 }
 
-// remember notes a read for moveRange.
+// remember records a read, so that moveRange can recognize its settlement.
 func (s *store) remember(lane int, rows []dialect.Row, limit dialect.Limit) {
 	if len(rows) == 0 || len(limit.Except) > 0 {
 		s.spans.Delete(lane)

@@ -186,7 +186,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			if !head.KeyHash.Valid {
 				continue
 			}
-			// Each key gets an even share. Any unused part goes to the later keys.
+			// Each key gets an equal share of the row limit. Any unused part goes to the later keys.
 			share := max(1, b.Rows/keys)
 			keys--
 			if !b.Left() {

@@ -36,7 +36,7 @@ func (s *store) Revise(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 	return nil, s.insert(ctx, tx, s.sql.insertReady, s.sql.revisedValues, columns(revisedValuesSQL), args)
 }
 
-// refuse undoes the runs before the refused one.
+// refuse undoes the revision increments of the runs before the refused one.
 func (s *store) refuse(ctx context.Context, tx dialect.Tx, runs []dialect.Run, wrong int) (*dialect.Refusal, error) {
 	for i := range runs[:wrong] {
 		run := &runs[i]

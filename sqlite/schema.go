@@ -46,23 +46,23 @@ type standing struct {
 	// id is the random id in meta, and hasID reports that meta has the column for it.
 	id    []byte
 	hasID bool
-	// inferred reports that meta is empty, and the numbers come from the tables themselves.
+	// inferred reports whether meta is empty, so that version and lanes were inferred from the tables.
 	inferred bool
-	// missing lists the version's missing objects, or those of any version if it is 0.
+	// missing lists the missing objects of this version. At version 0 it lists those of all versions.
 	missing []string
 	// none reports that no object exists.
 	none bool
 	// hidden lists the temporary tables that have the outbox's names.
 	hidden []string
-	// taken lists other objects that have a name that a required step needs, and takenLater those
-	// whose name an optional step needs.
+	// taken lists foreign objects whose names a required migration step needs. takenLater does the same for optional
+	// steps.
 	taken, takenLater []string
 }
 
 // standing reads the state of the schema. Without a meta table the version is 0.
 func (s *store) standing(ctx context.Context, q sqlstore.Querier) (standing, error) {
 	var st standing
-	// there holds the objects that are ours, and others the rest.
+	// The set there holds the outbox's own objects. The set others holds foreign objects with the same names.
 	there, others := make(map[string]bool), make(map[string]bool)
 	placeholders := make(map[string]string)
 	for _, object := range objects() {

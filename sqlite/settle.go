@@ -48,12 +48,13 @@ func (w *settlements) remove(one *settlement) bool {
 	return i >= 0
 }
 
-// maxGroupRows bounds the rows of a group commit: one large batch for each default lane.
-// Their rows share pages, which are then written once. An archived row counts as several,
-// because it touches other pages while producers wait.
+// maxGroupRows bounds the rows of a group commit, to one large batch for each default lane. The lanes share pages,
+// which a group commit writes only once. A row that is archived counts as several rows, because it touches more pages
+// while producers wait.
 const maxGroupRows, archived = 4000, 4
 
-// take dequeues one, if it is still waiting, and other calls on the same pool.
+// take dequeues the given call together with other waiting calls on the same pool. It returns nil if the call is no
+// longer queued.
 func (w *settlements) take(one *settlement) (group []*settlement) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -135,8 +136,8 @@ func (s *store) settle(one *settlement) {
 	}
 }
 
-// settleTogether is all or nothing. It keeps the leading call's deadline but ignores its
-// cancellation, which must not fail the others.
+// settleTogether runs a group of settlements in one transaction. It keeps the leading call's deadline but ignores its
+// cancellation, which must not fail the other calls.
 func (s *store) settleTogether(ctx context.Context, db dialect.DB, group []*settlement) error {
 	together := context.WithoutCancel(ctx)
 	if end, ok := ctx.Deadline(); ok {
@@ -173,8 +174,7 @@ type failure struct {
 	Reason   string `json:"reason"`
 }
 
-// failures returns the JSON array for parkFailedSQL and failParkedSQL, omitting taken
-// places.
+// failures returns the JSON array for parkFailedSQL and failParkedSQL. It omits places that now hold another message.
 func failures(all []dialect.Failure, taken places) string {
 	rows := make([]failure, 0, len(all))
 	for _, f := range all {
@@ -312,7 +312,7 @@ func (k *keys) of(ctx context.Context, tx *sql.Tx, statement string, args ...any
 	return len(hashes), nil
 }
 
-// promote gives each of the keys one head, the first of its rows.
+// promote makes the first parked row of each key that key's only head.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, lane int, keys keys) error {
 	if len(keys) == 0 {
 		return nil

@@ -49,9 +49,9 @@ type Dialect struct{}
 
 var _ dialect.Dialect = Dialect{}
 
-// defaultLanes equals a relay's default number of workers. With one writer, more lanes only
-// cost: rows are stored by seq, so a batch rewrites pages that mostly hold other lanes'
-// rows. Draining 16 lanes is two to three times slower (docs/decisions.md, 10).
+// defaultLanes equals a relay's default number of workers. With one writer, more lanes only add cost: rows are stored
+// by seq, so a batch rewrites pages that mostly hold other lanes' rows. Draining 16 lanes is two to three times slower
+// (docs/decisions.md, 10).
 const defaultLanes = 4
 
 // New returns the SQLite dialect.

@@ -15,13 +15,13 @@ import (
 type store struct {
 	tables dialect.Tables
 	sql    statements
-	// writing is held by the store's running write transaction.
+	// writing is the lock that the store's current write transaction holds.
 	writing chan struct{}
-	// settlements wait for a group commit.
+	// settlements queues the calls of Settle for a group commit.
 	settlements settlements
 	// spans holds each lane's [span].
 	spans sync.Map
-	// unpackable counts the further reads that skip readPacked.
+	// unpackable is how many more reads will skip readPacked, after a batch could not be packed.
 	unpackable atomic.Int64
 }
 
@@ -61,7 +61,7 @@ func query(ctx context.Context, q sqlstore.Querier, scan func(rows *sql.Rows) (m
 			return err
 		}
 	}
-	// A writing statement commits in its last step.
+	// A writing statement commits in its last step, so rows.Err may report a failed commit.
 	return rows.Err()
 }
 

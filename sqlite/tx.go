@@ -36,7 +36,7 @@ func (s *store) write(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) err
 	return hint(s.transaction(ctx, db, f))
 }
 
-// transaction is write for a caller that holds the store's lock.
+// transaction is like [store.write], for a caller that already holds the store's lock.
 func (s *store) transaction(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) error) error {
 	tx, end, err := begin(ctx, db)
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *store) read(ctx context.Context, db dialect.DB, f func(tx *sql.Tx) erro
 		if _, err := tx.ExecContext(ctx, "PRAGMA read_uncommitted = 0"); err != nil {
 			return ended(ctx, err)
 		}
-		defer func() { _, _ = tx.ExecContext(ctx, "PRAGMA read_uncommitted = 1") }() // off is safe too
+		defer func() { _, _ = tx.ExecContext(ctx, "PRAGMA read_uncommitted = 1") }() // if this fails, the setting stays off, which is safe
 	}
 	return ended(ctx, f(tx))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/login"
 )
 
-// harmless holds the settings of other clients, folded, that concern neither the login, nor the
-// server's address, nor encryption. Those that adopt does not read have no effect.
+// harmless lists the settings of other clients that do not affect the login, the server's address or encryption. The
+// names are normalized by login.Fold. A setting has no effect unless adopt reads it.
 var harmless = strings.Fields(`
 	app appname applicationname wsid workstationid logintimeout connecttimeout connectiontimeout timeout maxpoolsize
 

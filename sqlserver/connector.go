@@ -48,7 +48,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	own.SessionInitSQL = sessionSQL
-	// Nothing cancels attempt once it has succeeded.
+	// Canceling attempt closes the sockets. After a successful login it is never canceled.
 	attempt, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, hangUp)
 	own.Dialer = dialFunc(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -75,7 +75,8 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 var errNegativeSerial = errors.New("SQL Server generates certificates with a negative serial number, which Go refuses even with trustservercertificate: " +
 	"set GODEBUG=x509negativeserial=1, put //go:debug x509negativeserial=1 above package main, or give the server another certificate")
 
-// hasNegativeSerial reads the error's text, because the driver keeps nothing else.
+// hasNegativeSerial reports whether err is about a certificate's negative serial number. It matches the text, because
+// the driver drops the underlying error.
 func hasNegativeSerial(err error) bool {
 	return strings.Contains(err.Error(), "x509: negative serial number")
 }

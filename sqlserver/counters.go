@@ -9,17 +9,17 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// A counter is the identity of a table. TRUNCATE, a reseed or replication can leave it
-// behind the numbers in use.
+// A counter is the generator of a table's identity column. TRUNCATE, a reseed or replication can leave it behind the
+// numbers in use.
 type counter struct {
-	// tables hold the counter's numbers. The first one has the identity.
+	// tables lists the tables that hold the counter's numbers. The first one has the identity column.
 	tables []string
-	// sample selects the highest number of the newest rows, and highest that of all
-	// rows. lock locks the first table.
+	// sample is the query for the highest number among the newest rows, and highest is the query over all rows. lock is
+	// the statement that locks the first table.
 	sample, highest, lock string
 }
 
-// harmless reports whether the numbers may repeat. The key of done begins with the time.
+// harmless reports whether repeated numbers do no harm. That is so in done, whose primary key begins with the time.
 func (c counter) harmless() bool { return c.tables[0] == "{done}" }
 
 // lagging returns the counters that would hand out a number in use, or a lower one. It
@@ -40,7 +40,7 @@ func (s *store) lagging(ctx context.Context, tx *sql.Tx) (list []counter, err er
 		if slices.ContainsFunc(c.tables, func(table string) bool { return hidden[table] }) {
 			continue
 		}
-		// Read the rows before the counter, so that a concurrent insert raises no alarm.
+		// Read the rows before the counter, so that a concurrent insert cannot make the counter look behind.
 		used, err := value[int64](ctx, tx, c.sample)
 		if err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func (s *store) lagging(ctx context.Context, tx *sql.Tx) (list []counter, err er
 	return list, nil
 }
 
-// lags reports whether the counter has yet to pass the number used.
+// lags reports whether the counter is still behind the given number in use.
 func (s *store) lags(ctx context.Context, tx *sql.Tx, c counter, used sql.Null[int64]) (bool, error) {
 	if !used.Valid {
 		return false, nil

@@ -71,9 +71,9 @@ func classOf(err *mssql.Error) dialect.Class {
 		3928, 3930, 3971, 3998, // the transaction cannot be committed, or is rolled back
 		41301, 41302, 41305, 41325: // memory-optimized tables: dependency and validation
 		return dialect.Conflict
-	case 0: // the driver, before it sends anything
+	case 0: // an error of the driver itself, before it sends anything
 		if strings.HasPrefix(err.Message, "server does not have an active transaction") {
-			return dialect.Conflict // an earlier error has undone it
+			return dialect.Conflict // an earlier error has rolled the transaction back
 		}
 	case 976, 978, 979, // a secondary of an availability group
 		3906, // the database is read-only
@@ -93,7 +93,7 @@ func classOf(err *mssql.Error) dialect.Class {
 		921, 922, 924, 926, 927, 942, 945, 951, 952, 954, 983, // a database that is not up, or not yet
 		1101, 1105, // no space in a filegroup
 		1138, 8649, 10961, // the governors: space in tempdb, estimated cost, CPU time
-		17809, 17892, // too many connections; a logon trigger, which is how a login's are limited
+		17809, 17892, // too many connections; refused by a logon trigger, the usual way to limit a login's connections
 		1203, 1204, 1221, // locks cannot be taken
 		4060,                // cannot open the database
 		4221,                // login to a secondary that waits

@@ -33,7 +33,7 @@ func match(w *sqlstore.Where, column string, value any) {
 		case column != "d.outcome":
 			column = strings.Replace(column, "key", quote("key"), 1)
 			w.Add(column+" = ? AND DATALENGTH("+column+") = DATALENGTH(?)", []byte(v))
-		case v == dialect.Published: // in literals, like states
+		case v == dialect.Published: // use literals, as for states
 			w.Add("d.outcome = 'published'")
 		default:
 			w.Add("d.outcome = 'discarded'")

@@ -23,7 +23,7 @@ type server struct {
 	updateability string
 }
 
-// readOnly is the updateability of a secondary.
+// readOnly is the value of the Updateability property on a secondary replica.
 const readOnly = "READ_ONLY"
 
 // errSecondary is a [dialect.ReadOnly] error.
@@ -62,8 +62,8 @@ func (v *server) name() string {
 	return "SQL Server " + v.version
 }
 
-// problems lists unsuitable settings. It ignores the version of a cloud's edition, because
-// Azure SQL Database has reported 12 for years.
+// problems lists unsuitable settings. It ignores the version of cloud editions, because Azure SQL Database has reported
+// version 12 for years.
 func (v *server) problems() (list []string) {
 	const oldest, openJSON = 14, 130
 	major, _, _ := strings.Cut(v.version, ".")
@@ -142,7 +142,7 @@ func (s *store) inspectObjects(ctx context.Context, tx *sql.Tx, found *dialect.I
 	}
 	_, migrated := all["{meta}"]
 	switch names := s.foreign(all); {
-	case migrated && slices.Equal(names, []string{s.name("{relay}")}): // its step is optional
+	case migrated && slices.Equal(names, []string{s.name("{relay}")}): // the migration step that creates this table is optional
 		found.Warnings = append(found.Warnings, sqlstore.NotOurs(names...))
 	case len(names) > 0:
 		found.Problems = append(found.Problems, sqlstore.NotOurs(names...))
@@ -204,7 +204,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 			}
 		}
 	}
-	// Use the schema's number of lanes. The caller reports a mismatch with its own.
+	// Use the number of lanes in the schema. The caller reports it if its own number differs.
 	if !absent[s.name("{lane}")] && found.Lanes > 0 {
 		var there, beyond int
 		if _, err := query1(ctx, tx, []any{&there, &beyond}, s.sql.lanes, number(found.Lanes)); err != nil {
@@ -259,8 +259,8 @@ func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder stri
 	return nil
 }
 
-// inspectAttached warns of foreign keys to a table and of row filters on it. A filter is
-// only a warning: it applies to every user, and the catalog does not show whom it admits.
+// inspectAttached warns of foreign keys to a table and of row filters on it. A filter causes only a warning, because
+// the catalog does not show which users it hides rows from.
 func (s *store) inspectAttached(ctx context.Context, tx *sql.Tx, table string, found *dialect.Inspection) error {
 	return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
 		var filter bool

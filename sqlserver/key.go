@@ -7,12 +7,12 @@ import (
 
 const (
 	erased = `0x` + sqlkey.ErasedHex
-	// notErased is the condition that a row has its content.
+	// notErased is the condition that a row's content has not been erased.
 	notErased = `headers <> ` + erased
 )
 
-// Keys implements [sqlkey.Store]. Without READ_COMMITTED_SNAPSHOT, a walk waits for the rows
-// that others have locked, because it must not skip any.
+// Keys implements [sqlkey.Store]. Without READ_COMMITTED_SNAPSHOT, a search waits for rows that others have locked,
+// because it must not skip any.
 func (s *store) Keys() sqlkey.Engine {
 	const clustered = " WITH (INDEX (1))"
 	return sqlkey.Engine{

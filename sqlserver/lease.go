@@ -14,7 +14,7 @@ func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int
 	return sqlstore.List(ctx, db, read, sqlstore.CandidateColumns, s.sql.poll, []byte(owner), int64(limit))
 }
 
-// Pending reports whether there is work, and whether other relays hold some.
+// Pending reports whether any lane has work, and whether other relays own such a lane.
 func (s *store) Pending(ctx context.Context, db dialect.DB, owner string) (work, held bool, err error) {
 	err = readRow(ctx, db, []any{&work, &held}, s.sql.pending, []byte(owner))
 	return work, held, err

@@ -46,12 +46,12 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 		})
 		for i := 0; err == nil && i < len(lagging); i++ {
 			if err = s.raise(ctx, db, lagging[i]); lagging[i].harmless() && isDenied(err) {
-				err = nil // the repair can wait for the owner
+				err = nil // the counter does no harm, so the table's owner can repair it later
 			}
 		}
 		if err == nil && step == 0 && found.Identity == "" {
 			if err = write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.restoreID) }); isDenied(err) {
-				err = nil // this too can wait
+				err = nil // the table's owner can restore the id later
 			}
 		}
 		switch {

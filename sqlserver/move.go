@@ -11,8 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
 )
 
-// Move implements [dialect.Mover]. A trigger reads the move's table through the ownership
-// chain. Its hint keeps a READ UNCOMMITTED session from seeing a mover's uncommitted pass = 1.
+// Move implements [dialect.Mover]. Its triggers read the move's table through ownership chaining. A table hint keeps a
+// READ UNCOMMITTED session from seeing a mover's uncommitted pass = 1.
 func (s *store) Move(db dialect.DB) dialect.Move {
 	inboxKey := []sqlmove.Column{
 		{Name: "consumer_hash", Kind: sqlmove.Bytes, Field: func(r *dialect.Record) any { return new(hash(string(r.Consumer))) }},
@@ -57,8 +57,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		Extra: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey, dialect.ParkedTable: {twin}},
 		Order: map[dialect.Table][]sqlmove.Column{dialect.InboxTable: inboxKey},
 		Rows:  20,
-		// Each row has its own statement, because a VALUES list may get its identities in any
-		// order. The SET ends with the call.
+		// Each row has its own statement, because a VALUES list may get its identity values in any order. The SET lasts
+		// only for this call.
 		Insert: func(into string, rows []string, numbered bool) string {
 			text := into + " VALUES " + strings.Join(rows, ";\n"+into+" VALUES ")
 			if numbered {

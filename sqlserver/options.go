@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/login"
 )
 
-// known are the options that the driver or Open reads. The driver ignores all others.
+// known lists the options that the driver or Open reads. The driver ignores all others.
 var known = []string{
 	msdsn.AppName, msdsn.Certificate, msdsn.ChangePassword, msdsn.ConnectionTimeout, msdsn.Database, msdsn.DialTimeout,
 	msdsn.DisableRetry, msdsn.Encrypt, msdsn.EpaEnabled, msdsn.FailoverPartner, msdsn.FailoverPartnerSpn, msdsn.FailOverPort,
@@ -24,11 +24,10 @@ var known = []string{
 	login.PasswordFile, login.TokenFile,
 }
 
-// verifying are the options that encrypt=disable would cancel.
+// verifying lists the TLS options that would have no effect with encrypt=disable.
 var verifying = []string{msdsn.Certificate, msdsn.ServerCertificate, msdsn.HostNameInCertificate, msdsn.TLSMin}
 
-// checkOptions refuses an option that would be ignored, unless it is harmless or asks for what
-// happens anyway.
+// checkOptions refuses an option that the driver would ignore, unless it is harmless or requests the default behavior.
 func checkOptions(dsn string, config *msdsn.Config) error {
 	for _, name := range slices.Sorted(maps.Keys(config.Parameters)) {
 		switch remedy, recognized := judge(name, config); {

@@ -11,11 +11,11 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// The server looks up a name without a schema in the user's default schema and then in dbo,
-// and creates it in the first. So the tables of one prefix could come from two outboxes.
-// Inspect checks that the required tables do not. Statements on all others name the schema.
+// The server looks up an unqualified name in the user's default schema and then in dbo, but creates new tables in the
+// default schema. So one prefix could resolve to the tables of two outboxes. Inspect rules that out for the required
+// tables. Statements on the other tables name the schema.
 
-// placed returns a store that names its schema: the meta table's, or else the user's default.
+// placed returns a store whose statements name the schema. That is the meta table's schema, or else the user's default.
 func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	if s.tables.Schema != "" {
 		return s, nil
@@ -28,8 +28,8 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	return &store{tables: tables, sql: render(tables)}, nil
 }
 
-// Path implements [sqlstore.Searcher]. It identifies the site by the outbox that the session
-// finds without a schema, and reports that outbox's schema in place of dbo.
+// Path implements [sqlstore.Searcher]. The site is identified by the outbox that the session finds with unqualified
+// names. The returned path has that outbox's schema in place of dbo.
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {
 	tables := s.tables
 	tables.Schema = ""
@@ -83,7 +83,7 @@ func (s *store) objects(ctx context.Context, tx *sql.Tx) (objects, error) {
 	return found, err
 }
 
-// foreign returns the quoted names that a user's own tables or views have taken.
+// foreign returns the quoted names of the user's own tables and views that clash with the outbox's names.
 func (s *store) foreign(found objects) (names []string) {
 	for _, placeholder := range everyTable {
 		if o, ok := found[placeholder]; ok && (o.view || !sqlstore.Resembles(placeholder, o.columns)) {
@@ -93,8 +93,7 @@ func (s *store) foreign(found objects) (names []string) {
 	return names
 }
 
-// hidden returns a problem for each of own's tables that a name without a schema does not lead
-// to.
+// hidden returns a problem for each table of the store own that its unqualified name does not resolve to.
 func (s *store) hidden(ctx context.Context, tx *sql.Tx, own *store) (problems []string, err error) {
 	reached, err := s.ids(ctx, tx)
 	if err != nil {

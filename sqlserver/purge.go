@@ -42,8 +42,8 @@ func (s *store) ClaimPurge(ctx context.Context, db dialect.DB, every time.Durati
 // 5,000 locks escalate to a table lock unless LOCK_ESCALATION is DISABLE.
 const purgeRows = 1000
 
-// purge calls some until limit is reached or no rows remain. Each call deletes up to n rows
-// and returns their number.
+// purge calls the function some until limit is reached or no rows remain. Each call deletes up to n rows and returns
+// their number.
 func purge(ctx context.Context, db dialect.DB, limit int, some func(tx *sql.Tx, n int) (int, error)) (total int, err error) {
 	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		for total < limit {

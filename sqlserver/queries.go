@@ -78,15 +78,15 @@ const (
 	probePast = `READPAST, ROWLOCK, READCOMMITTEDLOCK`
 )
 
-// seek uses an index.
+// seek returns the table hints that force an index seek.
 func seek(index string) string { return `WITH (FORCESEEK, INDEX ({name:` + index + `}))` }
 
-// probe uses an index and skips locked rows.
+// probe returns the table hints that force an index and skip locked rows.
 func probe(index string) string {
 	return `WITH (FORCESEEK, INDEX ({name:` + index + `}), ` + probePast + `)`
 }
 
-// dirty uses an index and sees uncommitted rows.
+// dirty returns the table hints that force an index and read uncommitted rows.
 func dirty(index string) string {
 	return `WITH (FORCESEEK, INDEX ({name:` + index + `}), READUNCOMMITTED)`
 }
@@ -780,8 +780,7 @@ DELETE FROM {relay} WHERE owner = @p1`
 var relaysSQL = `
 SELECT r.owner, ` + age(`r.seen_at`) + ` FROM {relay} AS r WHERE r.expires_at > ` + now
 
-// Counters. A sample reads a bounded number of rows and waits for none. Only a repair
-// scans or locks a table.
+// Counters. A sample reads a bounded number of rows and waits for no lock. Only a repair scans or locks a table.
 
 const readableSQL = `
 SELECT HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'SELECT')`
@@ -800,7 +799,7 @@ SELECT MAX(n.pos) FROM (
     SELECT TOP (1000) d.pos FROM {done} AS d ` + probePK + `
     WHERE d.done_at > ` + epoch + ` ORDER BY d.done_at DESC, d.pos DESC) AS n`
 
-// sampleSQL is for a table whose primary key is pos.
+// sampleSQL returns the query that samples the counter of a table whose primary key is pos.
 func sampleSQL(table string) string {
 	return `SELECT TOP (1) t.pos FROM ` + table + ` AS t ` + probePK + ` WHERE t.pos > 0 ORDER BY t.pos DESC`
 }

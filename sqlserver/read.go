@@ -131,8 +131,8 @@ func (s *store) heldAfter(ctx context.Context, tx *sql.Tx, lane int, head sqlsto
 	return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeld, number(lane), head.Key.V, barrier, int64(limit))
 }
 
-// lockToRead is lockLane before a read of messages. It refuses a secondary, which ignores the
-// lock and may still show published messages. Inspect sees only one connection of the pool.
+// lockToRead locks the lane's row before messages are read. It refuses a secondary replica, which ignores the lock and
+// may still show published messages. Inspect cannot rule that out, because it sees only one connection.
 func (s *store) lockToRead(ctx context.Context, tx *sql.Tx, lane int) error {
 	var updateability string
 	if _, err := query1(ctx, tx, []any{&updateability}, s.sql.updateability); err != nil {

@@ -18,7 +18,7 @@ func (s *store) Surface(ctx context.Context, db dialect.DB, lease dialect.Lease,
 	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		type scheduled struct {
 			dialect.Ref
-			taken, there bool // a ready row has its id: a committed one, or any
+			taken, there bool // a ready row has the same id; taken counts only committed rows
 		}
 		due, err := sqlstore.Query(ctx, tx, func(r *scheduled) []any { return []any{&r.Place, sqlstore.ID(&r.ID), &r.taken, &r.there} },
 			s.sql.dueScheduled, number(lease.Lane), int64(limit))

@@ -95,7 +95,7 @@ func (t *transaction) end(how func() error) error {
 	return callersError(t.ctx, how())
 }
 
-// callersError reports the end of a transaction's inner contexts as the end of ctx.
+// callersError returns ctx's error in place of an error from the transaction's internal contexts.
 func callersError(ctx context.Context, err error) error {
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		return ctx.Err()
@@ -103,9 +103,9 @@ func callersError(ctx context.Context, err error) error {
 	return sqlstore.ContextError(ctx, err)
 }
 
-// timedOut reports a context's end as a timeout. Only then does the driver discard a
-// connection with an unanswered rollback. Otherwise its next user waits for that answer,
-// whatever its own context says.
+// timedOut is a context that always reports its end as a timeout. Only after a timeout does the driver discard a
+// connection whose rollback is unanswered. Otherwise the connection's next user would wait for that answer, ignoring
+// its own context.
 type timedOut struct {
 	context.Context //nolint:containedctx // it is a context
 }

@@ -70,7 +70,7 @@ func (t *Tail) Check(ctx context.Context) error {
 	return t.asynchronous(ctx)
 }
 
-// levelSQL reads the level of the log. effective_wal_level is new in PostgreSQL 19.
+// levelSQL reads the server's WAL level. effective_wal_level is new in PostgreSQL 19.
 const levelSQL = `
 SELECT current_setting('wal_level'), coalesce(current_setting('effective_wal_level', true), ''), pg_is_in_recovery()`
 

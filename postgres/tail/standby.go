@@ -21,7 +21,7 @@ var ErrSynchronous = errors.New("the tail would be a synchronous standby that st
 // applicationName is the tail's name as a standby.
 const applicationName = "outbox tail"
 
-// asynchronous returns nil unless the server would let the tail confirm commits.
+// asynchronous returns an error if the server could choose the tail as a synchronous standby.
 func (t *Tail) asynchronous(ctx context.Context) error {
 	var names string
 	if err := t.db.QueryRowContext(ctx, "SELECT current_setting('synchronous_standby_names')").Scan(&names); err != nil {
@@ -40,9 +40,9 @@ var standbyName = regexp.MustCompile(`"(?:[^"]|"")*"|\*`)
 
 // report tells the server how far the log was read, and how much of it may be removed.
 //
-// Only a flush position moves the slot. But the server may pick any client whose last
-// report had one as a synchronous standby. So a report without one follows at once.
-// pglogrepl cannot send that.
+// Only a report with a flush position advances the slot. But the server may choose a client as a synchronous standby if
+// its last report had a flush position. So report follows up at once with a second report that has none. pglogrepl
+// cannot send such a report.
 func report(conn *pgconn.PgConn, r *reader, wantReply bool) error {
 	if released := r.released.Swap(0); released != 0 {
 		conn.Frontend().Send(status(released, released, false))

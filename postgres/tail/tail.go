@@ -23,9 +23,8 @@ import (
 
 // Config configures a [Tail]. The zero value works.
 type Config struct {
-	// Every is how often the tail reports its position, so that the server can remove old
-	// log, and reads its lag. A stream that is silent for three times as long is closed. At
-	// least 10ms. Default: 10s.
+	// Every is how often the tail measures its lag and reports its position, so that the server can remove old log. A
+	// stream that is silent for three times as long is closed. At least 10ms. Default: 10s.
 	Every time.Duration
 	// RetryMin and RetryMax bound the pause before a stream restarts. The pause doubles,
 	// with jitter. Defaults: 250ms, 30s.
@@ -67,8 +66,8 @@ type (
 		Slot string
 		// Behind is the log not yet read, and Retained the log kept for the slot, in bytes.
 		Behind, Retained int64
-		// Status is the slot's wal_status, empty before PostgreSQL 13. From
-		// "unreserved" on, the server is about to take the slot away.
+		// Status is the slot's wal_status, or empty before PostgreSQL 13. "unreserved" means that the server is about
+		// to invalidate the slot.
 		Status string
 	}
 	// Unwatched reports a failure to read the slot's state. Six in a row end the stream.
@@ -87,8 +86,8 @@ type Tail struct {
 	tables dialect.Tables
 	wake   func()
 	cfg    Config
-	// again is the delay of one extra wake-up after the last commit. A commit reaches the
-	// log just before it becomes visible.
+	// again is the delay of one extra wake-up after the last commit. It is needed because a commit reaches the log just
+	// before it becomes visible to queries.
 	again time.Duration
 }
 
@@ -144,14 +143,15 @@ func (t *Tail) stream(ctx context.Context) error {
 	if err := t.checkClient(ctx, conn); err != nil {
 		return err
 	}
-	// Creating the slot may wait long for locks. That blocks nobody, and cannot be done in steps.
+	// Turn the timeouts off. Creating the slot may wait a long time for locks, but blocks nobody and cannot be split
+	// into steps.
 	if err := conn.Exec(ctx, "SET lock_timeout = 0; SET statement_timeout = 0").Close(); err != nil {
 		return err
 	}
 
 	// Slot names must be unique across the server's databases.
 	slot := fmt.Sprintf("outbox_tail_%016x", rand.Uint64())
-	// This waits for the transactions that are writing.
+	// Creating the slot waits for all open transactions that have written.
 	if _, err := pglogrepl.CreateReplicationSlot(ctx, conn, slot, "pgoutput", pglogrepl.CreateReplicationSlotOptions{
 		Temporary: true, Mode: pglogrepl.LogicalReplication, SnapshotAction: "NOEXPORT_SNAPSHOT",
 	}); err != nil {
@@ -179,9 +179,8 @@ func (t *Tail) stream(ctx context.Context) error {
 	return err
 }
 
-// checkClient makes the server check the connection while a command waits. Creating a slot
-// may wait for hours, and each process killed meanwhile would otherwise leave a slot until
-// then.
+// checkClient makes the server check the connection while a command waits. Creating a slot may wait for hours. Without
+// the check, each process that is killed meanwhile would occupy a slot for that long.
 func (t *Tail) checkClient(ctx context.Context, conn *pgconn.PgConn) error {
 	// The checks start with the statement after SET.
 	err := conn.Exec(ctx, fmt.Sprintf("SET client_connection_check_interval = %d; SELECT 1", t.cfg.Every.Milliseconds())).Close()
@@ -240,7 +239,7 @@ func (t *Tail) receive(ctx context.Context, conn *pgconn.PgConn, r *reader) erro
 // commit order.
 type reader struct {
 	read     atomic.Uint64 // the log position reached
-	released atomic.Uint64 // what the next report lets the server remove, or 0
+	released atomic.Uint64 // the position up to which the next report lets the server remove log, or 0
 	enqueued bool          // the current transaction has an insert
 }
 
@@ -318,7 +317,7 @@ func (t *Tail) watch(ctx context.Context, slot string, r *reader) error {
 		cancel()
 		switch {
 		case err == nil:
-			// The position is older than the check, so no commit up to it waits for the tail.
+			// The position was read before the check passed, so no commit up to it is waiting for the tail.
 			r.released.Store(read)
 			failures = 0
 		case errors.Is(err, errUnpublished), errors.Is(err, ErrSynchronous):
@@ -371,7 +370,7 @@ func (t *Tail) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	config.RuntimeParams["replication"] = "database"
 	config.RuntimeParams["application_name"] = applicationName
 	conn, err := pgconn.ConnectConfig(ctx, config)
-	if code(err) == "28P01" { // invalid_password: a newer session may have a newer one
+	if code(err) == "28P01" { // invalid_password: a newer pooled session may have the current password
 		_ = pooled.Raw(func(any) error { return driver.ErrBadConn })
 	}
 	return conn, err

@@ -61,16 +61,15 @@ type Conn interface {
 	driver.SessionResetter
 }
 
-// A guardedConn never logs off inside a transaction, and never returns to its pool with a
-// break under way.
+// A guardedConn never logs off inside a transaction, and never returns to its pool while a break may be pending.
 type guardedConn struct {
 	Conn
 	socket      net.Conn
 	inTx        bool // the server may have a transaction open
-	interrupted bool // a break may be under way
+	interrupted bool // a break may be pending
 }
 
-// watch runs after each call that was given ctx.
+// watch marks the connection as interrupted if ctx has ended. It runs after each call that was given ctx.
 func (c *guardedConn) watch(ctx context.Context) {
 	if ctx.Err() != nil {
 		c.interrupted = true
@@ -91,7 +90,7 @@ func (c *guardedConn) ResetSession(ctx context.Context) error {
 	return c.Conn.ResetSession(ctx)
 }
 
-// Close implements [driver.Conn]. A server that loses the socket rolls back.
+// Close implements [driver.Conn]. It relies on the server to roll back when the socket closes.
 func (c *guardedConn) Close() error {
 	if c.IsValid() {
 		return c.Conn.Close()
@@ -230,9 +229,8 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	return connection{c}, nil
 }
 
-// A connection closes itself when a read fails and reports that it has ended. After a
-// TIMEOUT go-ora would keep it in the pool, and the next statement would read the late
-// reply.
+// A connection is a socket that closes itself when a read fails, and then reports that it has ended. Otherwise go-ora
+// would keep it in the pool after a TIMEOUT, and the next statement would read the late reply.
 type connection struct{ net.Conn }
 
 // Read implements [net.Conn].
