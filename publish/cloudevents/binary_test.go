@@ -48,7 +48,7 @@ func ExampleAttributes() {
 	// headers {%22X-Tenant%22:%22acme%22}
 }
 
-// fuzzed builds a message from a fuzzer's arguments. If none is set, it has no payload.
+// fuzzed builds a message from a fuzzer's arguments. If the argument none is true, the payload is nil.
 func fuzzed(topic, key, typ, contentType string, payload []byte, name, value string, revision int64, replay int, none bool) relay.Message {
 	m := message()
 	m.Topic, m.Key, m.EmptyKey, m.Type, m.ContentType = topic, key, key == "", typ, contentType
@@ -81,7 +81,7 @@ func FuzzAttributes(f *testing.F) {
 		}
 		got, err := cloudevents.FromAttributes(attributes, append([]byte(nil), payload...))
 		if err != nil {
-			t.Fatalf("%q: %v", attributes, err)
+			t.Fatalf("FromAttributes(%q): %v", attributes, err)
 		}
 		if !reflect.DeepEqual(got, m) {
 			t.Errorf("sent %+v and got %+v", m, got)

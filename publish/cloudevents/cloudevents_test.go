@@ -97,13 +97,13 @@ func TestAttributes(t *testing.T) {
 func decode(tb testing.TB, line []byte) map[string]string {
 	tb.Helper()
 	if bytes.ContainsAny(line, "\r\n") {
-		tb.Fatalf("more than one line: %q", line)
+		tb.Fatalf("the event has more than one line: %q", line)
 	}
 	if !utf8.Valid(line) || !json.Valid(line) {
-		tb.Fatalf("not JSON: %q", line)
+		tb.Fatalf("the event is not valid JSON: %q", line)
 	}
 	if !bytes.HasPrefix(line, []byte(cloudevents.Start)) {
-		tb.Fatalf("does not begin with Start: %q", line)
+		tb.Fatalf("the event does not begin with cloudevents.Start: %q", line)
 	}
 	event := make(map[string]string)
 	d := json.NewDecoder(bytes.NewReader(line))
@@ -185,13 +185,13 @@ func FuzzAppend(f *testing.F) {
 	})
 }
 
-// utf8Text is s with each bad byte replaced.
+// utf8Text returns s with each invalid byte replaced by U+FFFD.
 func utf8Text(s string) string { return string([]rune(s)) }
 
 func TestCheckSource(t *testing.T) {
 	for _, good := range []string{cloudevents.DefaultSource, "orders", "urn:acme:orders", "https://acme.test/a?b#c", "/%C3%A9"} {
 		if err := cloudevents.CheckSource(good); err != nil {
-			t.Errorf("%q: %v", good, err)
+			t.Errorf("CheckSource(%q) = %v, want nil", good, err)
 		}
 	}
 	for _, bad := range []string{"", "a b", "/é", "/a\n", "%zz", "http://[::1", "a|b"} {

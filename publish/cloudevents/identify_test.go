@@ -25,7 +25,7 @@ func TestForeignIDs(t *testing.T) {
 		id:  id, strings.ToUpper(id): id, "urn:uuid:" + id: id, "{" + id + "}": id, strings.ReplaceAll(id, "-", ""): id,
 	} {
 		if got := decode("/shop", given); got != want {
-			t.Errorf("%s becomes %s, want %s", given, got, want)
+			t.Errorf("event id %s maps to message id %s, want %s", given, got, want)
 		}
 	}
 	seen := map[string]bool{uuid.Nil.String(): true, id: true}
@@ -33,7 +33,7 @@ func TestForeignIDs(t *testing.T) {
 		for _, given := range []string{"1", "11", "null", "a" + id + "1", "a" + id + "2", id[:35] + "x"} {
 			got := decode(source, given)
 			if seen[got] {
-				t.Errorf("%s of %s becomes %s, which another id already has", given, source, got)
+				t.Errorf("event id %s of source %s maps to %s, as another event does, want distinct ids", given, source, got)
 			}
 			seen[got] = true
 		}
@@ -48,7 +48,7 @@ func TestRequiredAttributesAreStrings(t *testing.T) {
 	for name, value := range map[string]string{"specversion": `"1.0"`, "id": `"1"`, "source": `"/a"`, "type": `"t"`} {
 		for _, wrong := range []string{"null", "1.0", "true", "{}", "[]"} {
 			if _, err := cloudevents.Parse([]byte(strings.Replace(event, value, wrong, 1))); err == nil || !strings.Contains(err.Error(), "attribute "+name) {
-				t.Errorf("%s is %s: got %v, want an error that names it", name, wrong, err)
+				t.Errorf("with %s set to %s, Parse returned %v, want an error that names the attribute", name, wrong, err)
 			}
 		}
 	}

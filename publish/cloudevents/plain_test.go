@@ -24,7 +24,7 @@ func TestPlainHeaders(t *testing.T) {
 		{[]string{"*"}, "[{X-Tenant é} {region } {traceparent p} {tracestate a=1, b=2}]"},
 	} {
 		if got := fmt.Sprint(cloudevents.PlainHeaders(&m, c.names)); got != c.want {
-			t.Errorf("%q: got %s, want %s", c.names, got, c.want)
+			t.Errorf("PlainHeaders(%q) = %s, want %s", c.names, got, c.want)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestIsStructured(t *testing.T) {
 		"application/json": false, "": false,
 	} {
 		if got := cloudevents.IsStructured(contentType); got != want {
-			t.Errorf("%q: got %v, want %v", contentType, got, want)
+			t.Errorf("IsStructured(%q) = %v, want %v", contentType, got, want)
 		}
 	}
 }

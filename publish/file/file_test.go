@@ -21,7 +21,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// batch returns messages of the key with seq from..from+n-1.
+// batch returns n messages of the key, with consecutive seq numbers that start at from.
 func batch(key string, from, n int) []relay.Message {
 	messages := make([]relay.Message, n)
 	for i := range messages {
@@ -149,7 +149,7 @@ func TestForeignTextIsKept(t *testing.T) {
 		errs := open(t, path).Publish(t.Context(), batch("a", 1, 2))
 		unavailable(t, errs, 2)
 		if !strings.Contains(errs[0].Error(), "no relay wrote") {
-			t.Errorf("error %q does not say what is wrong", errs[0])
+			t.Errorf("error %q does not say that no relay wrote the last line", errs[0])
 		}
 		holds(t, path, text)
 	}
@@ -255,7 +255,7 @@ func TestStream(t *testing.T) {
 	errs := s.Publish(t.Context(), messages)
 	unavailable(t, errs, 3)
 	if !errors.Is(errs[0], io.ErrClosedPipe) {
-		t.Errorf("error %v hides its cause", errs[0])
+		t.Errorf("error %v does not wrap io.ErrClosedPipe", errs[0])
 	}
 	if _, err := file.NewStream(&w, file.Config{Source: "a b"}); err == nil {
 		t.Error("NewStream accepted an invalid source, want an error")
@@ -270,7 +270,7 @@ func TestConcurrentCallsDoNotMix(t *testing.T) {
 	for c := range callers {
 		p := shared
 		if c%2 == 1 {
-			p = open(t, path) // as another process would
+			p = open(t, path) // use a separate publisher, as another process would
 		}
 		go func() {
 			var errs []error
@@ -314,7 +314,7 @@ func ordered(t *testing.T, text string) map[string]int {
 			t.Fatal(err)
 		}
 		if seq > seen[e.Subject]+1 {
-			t.Fatalf("line %d: key %s has %d after %d", n, e.Subject, seq, seen[e.Subject])
+			t.Fatalf("line %d: key %s has seq %d after seq %d, want no gap", n, e.Subject, seq, seen[e.Subject])
 		}
 		seen[e.Subject] = max(seen[e.Subject], seq)
 	}

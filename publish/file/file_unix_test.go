@@ -69,7 +69,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 		if err != nil {
 			t.Fatalf("start writer %d: %v", writer, err)
 		}
-		after := 1 + rand.IntN(5) // kill during the batch after this many
+		after := 1 + rand.IntN(5) // the number of batches to accept before the kill
 		go func() {
 			accepted := from - 1
 			lines := bufio.NewScanner(out)
@@ -185,7 +185,7 @@ func opened(t *testing.T, path string) bool {
 	return n == 2
 }
 
-// TestFullDisk lets the system refuse the second half of a write.
+// TestFullDisk makes the operating system refuse the second half of a write.
 func TestFullDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "out.ndjson")
 	p := open(t, path)

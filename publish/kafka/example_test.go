@@ -24,7 +24,7 @@ func Example() {
 	defer cancel()
 	const brokers = "127.0.0.1:9092"
 
-	// The service.
+	// The service enqueues a message.
 	db, err := sqlite.Open(":memory:")
 	if err != nil {
 		log.Fatal(err)
@@ -45,7 +45,7 @@ func Example() {
 		log.Fatal(err)
 	}
 
-	// The relay.
+	// The relay publishes the message.
 	publisher, err := kafka.Connect(brokers, kafka.Config{Source: "/shop", Topic: func(topic string) string { return "shop." + topic }})
 	if err != nil {
 		log.Fatal(err)
@@ -75,7 +75,7 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		// Here the inbox removes duplicates, by m.ID.
+		// A real consumer would use the inbox here, to drop duplicates by m.ID.
 		fmt.Printf("%s: %s of %s: %s\n", record.Topic, m.Type, record.Key, m.Payload)
 		if err := consumer.CommitRecords(ctx, record); err != nil {
 			log.Fatal(err)

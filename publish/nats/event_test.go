@@ -39,7 +39,7 @@ func TestPrefixOfMessage(t *testing.T) {
 	m := suite.Message("orders", "key")
 	m.Prefix = "acme."
 	if got, err := nats.Encode(&m); err != nil || got.Subject != "acme.orders" || got.Header.Get("ce-topic") != "orders" {
-		t.Errorf("got %+v, %v", got, err)
+		t.Errorf("Encode = %+v, %v, want subject acme.orders and ce-topic orders", got, err)
 	}
 }
 

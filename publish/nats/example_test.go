@@ -39,7 +39,7 @@ func Example() {
 		log.Fatal(err)
 	}
 
-	// The service.
+	// The service enqueues a message.
 	db, err := sqlite.Open(":memory:")
 	if err != nil {
 		log.Fatal(err)
@@ -60,7 +60,7 @@ func Example() {
 		log.Fatal(err)
 	}
 
-	// The relay.
+	// The relay publishes the message.
 	publisher, err := nats.Connect(address, nats.Config{Source: "/shop", Subject: func(topic string) string { return "shop." + topic }})
 	if err != nil {
 		log.Fatal(err)
@@ -87,7 +87,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Here the inbox removes duplicates, by m.ID.
+	// A real consumer would use the inbox here, to drop duplicates by m.ID.
 	fmt.Printf("%s: %s of %s: %s\n", got.Subject(), m.Type, m.Key, m.Payload)
 	if err := got.Ack(); err != nil {
 		log.Fatal(err)

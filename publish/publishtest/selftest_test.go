@@ -26,14 +26,14 @@ import (
 type breach struct {
 	// fails lists the scenarios that must detect it.
 	fails []string
-	// touched matches the scenarios that may detect it by chance.
+	// touched is a pattern for the scenarios that may or may not detect the defect.
 	touched string
 
 	// Defects of the broker.
-	lazy       bool // answers before what it took is durable
-	shuffled   bool // puts messages before earlier ones
+	lazy       bool // acknowledges messages before they are durable
+	shuffled   bool // stores a message ahead of an earlier one
 	repeats    bool // answers a duplicate with an error
-	forgetful  bool // takes a replay for a duplicate
+	forgetful  bool // drops a replay as if it were a duplicate
 	foldsKeys  bool
 	trims      bool // removes white space from payloads
 	nilIsEmpty bool
@@ -42,18 +42,18 @@ type breach struct {
 
 	// Defects of the publisher.
 	swallows    bool // reports success whatever happened
-	goesOn      bool // publishes what follows a failure in a run
-	noDeadline  bool // waits for the broker for as long as it takes
-	keepsDead   bool // keeps the connection of a call that ran out of time
-	neverDials  bool // makes one connection and no other
+	goesOn      bool // keeps publishing a key's messages after one has failed
+	noDeadline  bool // ignores the context's deadline
+	keepsDead   bool // reuses a connection after a call on it timed out
+	neverDials  bool // never reconnects
 	scribbles   bool // changes the caller's message
-	closedTakes bool // accepts what it is given after Close
-	busyLoses   bool // accepts and drops when many calls are under way
+	closedTakes bool // accepts messages after Close
+	busyLoses   bool // accepts and drops messages when many calls are active
 	readsOnce   bool // never reads a renewed credential
 	miscounts   bool // leaves the last result out
 	verdict     func(topic string, err error) error
 	results     func(errs []error)
-	sentence    string // precedes the text of every error
+	sentence    string // a prefix for the text of every error
 }
 
 var (
@@ -90,7 +90,7 @@ var breaches = map[string]breach{
 	"acks before durable": {
 		lazy:  true,
 		fails: []string{"Accept/AckedIsDurable"},
-		// Affects anything published just before a kill.
+		// This defect can lose any message published just before a kill.
 		touched: "Outage/.*|Order/AcrossOutage",
 	},
 	"goes on after a failure": {
@@ -254,7 +254,7 @@ var breaches = map[string]breach{
 	"a duplicate is an error": {
 		repeats: true,
 		fails:   []string{"Duplicate/IsSuccess", "Duplicate/ArrivesOnce", "Duplicate/ReplayGetsThrough"},
-		// Affects any retry of a stored message.
+		// This defect can affect any retry of a message that the broker has stored.
 		touched: "Outage/.*|Network/.*|Order/.*|Slow/.*",
 	},
 	"a replay is a duplicate": {forgetful: true, fails: []string{"Duplicate/ReplayGetsThrough"}},
@@ -288,7 +288,7 @@ func TestBrokenPublishersAreFound(t *testing.T) {
 				matches = append(matches, only(scenario))
 			}
 		}
-		for _, match := range matches { // these mostly wait, so avoid t.Parallel's limit
+		for _, match := range matches { // these runs mostly wait, so use goroutines, which -parallel does not limit
 			all.Go(func() {
 				r, err := publishtest.Check(t.Context(), target(t, b, patience), match)
 				if err != nil {
@@ -345,8 +345,8 @@ func only(name string) *regexp.Regexp {
 	return regexp.MustCompile("^" + regexp.QuoteMeta(name) + "$")
 }
 
-// A call that returns late once may be the machine's fault. One that always does is not,
-// even if it returns in the end.
+// One late call may be caused by a slow machine, so the scenario is repeated and passes. Calls that
+// are always late fail the scenario, even though they return in the end.
 func TestLateCallsAreRepeated(t *testing.T) {
 	for late, want := range map[int32]publishtest.Status{1: publishtest.Passed, 100: publishtest.Failed} {
 		bubble.Test(t, func(t *testing.T) {
@@ -383,7 +383,7 @@ func TestLateCallsAreRepeated(t *testing.T) {
 			if err != nil || results[0].Status != want {
 				t.Errorf("%d late calls: %s (%v), want %s: %s", late, results[0].Status, err, want, results[0].Got)
 			}
-			time.Sleep(time.Minute) // the abandoned calls end
+			time.Sleep(time.Minute) // let the abandoned calls finish
 		})
 	}
 }
@@ -407,7 +407,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// Skips name what the target lacks, and Known inverts a scenario.
+// A skipped scenario names the hook that the target lacks. A scenario listed in Known must fail.
 func TestSkipsAndKnown(t *testing.T) {
 	full := target(t, breach{nilIsEmpty: true}, time.Minute)
 	full.Known = map[string]string{"Accept/NilIsNotEmpty": "issue 9", "Accept/PayloadIsExact": "issue 10"}
@@ -489,7 +489,7 @@ func target(t *testing.T, b breach, patience time.Duration) publishtest.Target {
 
 const maxPayload = 1 << 20
 
-// request and answer are the wire messages.
+// request is what the publisher sends to the broker.
 type request struct {
 	Received publishtest.Received
 	Expired  bool
@@ -509,7 +509,7 @@ type broker struct {
 	conns    map[net.Conn]bool
 	topics   map[string][]publishtest.Received
 	seen     map[string]bool
-	fresh    []publishtest.Received // not durable until the next read
+	fresh    []publishtest.Received // messages that become durable only at the next read
 	serial   int
 	refusals sync.Map // by topic: a func() string that returns the answer
 }
@@ -686,11 +686,11 @@ func (k *broker) take(r *request) string {
 	return ""
 }
 
-// publisher is correct except for its breach.
+// publisher behaves correctly except for the defect that its breach selects.
 type publisher struct {
 	breach
 	addr    string
-	expired atomic.Bool // its credential
+	expired atomic.Bool // whether its credential has expired
 
 	mu     sync.Mutex
 	closed bool

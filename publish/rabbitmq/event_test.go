@@ -20,7 +20,7 @@ func TestEncode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if exchange != "" || key != "orders" || p.DeliveryMode != amqp.Persistent || p.MessageId != m.ID.String() || p.ContentType != "application/json" || p.Type != "tried" || !p.Timestamp.Equal(m.CreatedAt) {
-		t.Errorf("got exchange %q, routing key %q, %+v", exchange, key, p)
+		t.Errorf("Encode = exchange %q, key %q, %+v, want the default exchange, key orders and the message's properties", exchange, key, p)
 	}
 	want := amqp.Table{
 		"cloudEvents_specversion": "1.0", "cloudEvents_id": m.ID.String(), "cloudEvents_source": "/outbox", "cloudEvents_type": "tried",
@@ -34,7 +34,7 @@ func TestEncode(t *testing.T) {
 	}
 	got, err := rabbitmq.Decode(&amqp.Delivery{ContentType: p.ContentType, Headers: p.Headers, Body: p.Body})
 	if err != nil || got.ID != m.ID || got.Payload != nil || got.Replay != 2 || got.Revision != m.Revision || !got.CreatedAt.Equal(m.CreatedAt) || !maps.Equal(got.Headers, m.Headers) {
-		t.Errorf("%v: sent %+v and got %+v", err, m, got)
+		t.Errorf("Decode (error %v) does not restore the message: sent %+v, got %+v", err, m, got)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestPrefixOfMessage(t *testing.T) {
 	m := suite.Message("orders", "42")
 	m.Prefix = "acme."
 	if _, key, p, err := rabbitmq.Encode(&m); err != nil || key != "acme.orders" || p.Headers["cloudEvents_topic"] != "orders" {
-		t.Errorf("got %q, %v, %v", key, p.Headers, err)
+		t.Errorf("Encode = key %q, headers %v, %v, want key acme.orders and topic orders", key, p.Headers, err)
 	}
 }
 
@@ -66,10 +66,10 @@ func FuzzDecode(f *testing.F) {
 			"cloudEvents_specversion": "1.0", "cloudEvents_id": "7", "cloudEvents_source": "/a", "cloudEvents_type": "t", name: value,
 		}, Body: body})
 		if err == nil && m.Payload != nil && string(m.Payload) != string(body) {
-			t.Errorf("a body of %q is decoded as %q", body, m.Payload)
+			t.Errorf("Decode changed the body %q to the payload %q", body, m.Payload)
 		}
 		if err != nil && strings.Contains(err.Error(), "%!") {
-			t.Errorf("%v", err)
+			t.Errorf("Decode's error has a bad format verb: %v", err)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func TestFilesOfURLAreLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := p.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "larger than") {
-			t.Errorf("%v: got %v", query, err)
+			t.Errorf("%v: Probe = %v, want an error that the file is too large", query, err)
 		}
 		_ = p.Close()
 	}

@@ -39,13 +39,13 @@ func TestCluster(t *testing.T) {
 		t.Cleanup(func() { _ = p.Close() })
 		return p
 	}
-	const onLow, onHigh, moving = "b", "a", "d" // by their slots
+	const onLow, onHigh, moving = "b", "a", "d" // topics named after where their hash slots are
 	p := join(redis.Config{})
 	deliver(t, p, message(onLow))
 	deliver(t, p, message(onHigh))
 	high.must(t, "config", "set", "appendonly", "no")
 	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 1 {
-		t.Errorf("found %+v, %v, want a warning of the second master", found, err)
+		t.Errorf("Probe = %+v, %v, want one warning, about the second master", found, err)
 	}
 	if err := suite.Publish(t, connect(t, low, redis.Config{}), message(onHigh))[0]; !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "cluster=true") {
 		t.Errorf("without the cluster client: %v, want a pause and the remedy", err)

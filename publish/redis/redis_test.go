@@ -73,13 +73,13 @@ func TestPublisher(t *testing.T) {
 
 func message(topic string) relay.Message { return suite.Message(topic, "key") }
 
-// deliver publishes m until it is accepted. No try may cost an attempt.
+// deliver publishes m until it is accepted. It fails the test on any error other than Unavailable.
 func deliver(t *testing.T, p relay.Publisher, m relay.Message) {
 	t.Helper()
 	await.True(t, "a message to be accepted", func() bool {
 		err := suite.Publish(t, p, m)[0]
 		if err != nil && !relay.IsUnavailable(err) {
-			t.Fatalf("%v, want it accepted or unavailable", err)
+			t.Fatalf("Publish = %v, want nil or an Unavailable error", err)
 		}
 		return err == nil
 	})
@@ -108,7 +108,7 @@ func TestRefusals(t *testing.T) {
 	topic := newTopic()
 	errs := suite.Publish(t, p, message("text"), message(topic), message(""))
 	if !relay.IsPermanent(errs[0]) || errs[1] != nil || !relay.IsPermanent(errs[2]) {
-		t.Errorf("%v, want the first and the last refused permanently", errs)
+		t.Errorf("Publish = %v, want the first and last messages refused permanently", errs)
 	}
 	if _, ok := p.(relay.Orderer); ok {
 		t.Error("the publisher is a relay.Orderer, but cannot keep order")
@@ -193,7 +193,7 @@ func TestDeduplicate(t *testing.T) {
 	t.Parallel()
 	b := launch(t, recent(t), "")
 	topic := newTopic()
-	ms := make([]relay.Message, 1000) // more than one IDMP producer remembers
+	ms := make([]relay.Message, 1000) // more ids than Redis remembers per IDMP producer
 	for i := range ms {
 		ms[i] = message(topic)
 	}
@@ -202,7 +202,7 @@ func TestDeduplicate(t *testing.T) {
 		err := errors.Join(suite.Publish(t, connect(t, b, c), ms...)...)
 		got, _ := strconv.Atoi(b.must(t, "xlen", topic))
 		if c.NoDeduplicate {
-			got = min(got, want) // a call that a stall interrupted is repeated
+			got = min(got, want) // allow extra entries: a call is repeated after a stall
 		}
 		if err != nil || got != want {
 			t.Fatalf("%s: %d entries (%v), want %d", what, got, err, want)
@@ -244,15 +244,15 @@ func TestProbe(t *testing.T) {
 	b := newBroker(t)
 	p := connect(t, b, redis.Config{}).(relay.Prober)
 	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 0 || !strings.HasSuffix(found.Summary, b.address()) {
-		t.Errorf("a safe server: %+v, %v", found, err)
+		t.Errorf("Probe of a safe server = %+v, %v, want its address and no warnings", found, err)
 	}
 	b.must(t, "config", "set", "appendonly", "no", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru")
 	if found, err := p.Probe(t.Context()); err != nil || len(found.Warnings) != 2 {
-		t.Errorf("a cache: %+v, %v, want two warnings", found, err)
+		t.Errorf("Probe of a server configured as a cache = %+v, %v, want two warnings", found, err)
 	}
 	b.must(t, "acl", "setuser", "default", "-info")
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "INFO not allowed") {
-		t.Errorf("without INFO: %+v, %v", found, err)
+		t.Errorf("Probe without the INFO permission = %+v, %v, want a summary that says so", found, err)
 	}
 	_ = b.Kill(t.Context())
 	if _, err := p.Probe(t.Context()); err == nil {
@@ -265,7 +265,7 @@ func TestPermission(t *testing.T) {
 	b := newBroker(t)
 	b.must(t, "acl", "setuser", "default", "resetkeys", "~mine")
 	if errs := suite.Publish(t, connect(t, b, redis.Config{}), message("other"), message("mine")); !relay.IsBackpressure(errs[0]) || errs[1] != nil {
-		t.Errorf("%v, want backpressure for the first only", errs)
+		t.Errorf("Publish = %v, want backpressure for the first message only", errs)
 	}
 }
 
@@ -275,7 +275,7 @@ func TestPrefixOfMessage(t *testing.T) {
 	m.Prefix = "acme."
 	deliver(t, connect(t, b, redis.Config{}), m)
 	if n := b.must(t, "xlen", "acme.orders"); n != "1" {
-		t.Errorf("the stream has %s entries", n)
+		t.Errorf("stream acme.orders has %s entries, want 1", n)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestPlainHeaders(t *testing.T) {
 	m.Headers = map[string]string{"traceparent": "00-1", "X-Tenant": "acme", "id": "7", "data": "x", "nodata": "true"}
 	deliver(t, connect(t, b, redis.Config{PlainHeaders: []string{"*"}}), m)
 	if raw := b.must(t, "xrange", m.Topic, "-", "+"); !strings.Contains(raw, " X-Tenant acme ") || strings.Count(raw, " traceparent 00-1 ") != 1 {
-		t.Errorf("the entry is %s", raw)
+		t.Errorf("the entry is %s, want the field X-Tenant and exactly one traceparent", raw)
 	}
 	if got, err := b.consume(t.Context(), m.Topic); err != nil || got[0].ID != m.ID || !maps.Equal(got[0].Headers, m.Headers) {
 		t.Errorf("decoded %+v (%v), want %+v", got, err, m)
@@ -318,7 +318,7 @@ func TestDecodeForeign(t *testing.T) {
 }
 
 func ExampleDecode() {
-	// An entry, as XREADGROUP gives it.
+	// This is an entry as XREADGROUP returns it.
 	m, err := redis.Decode(map[string]any{
 		"specversion": "1.0", "id": "0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11", "source": "/shop", "type": "order.placed", "subject": "42",
 		"topic": "orders", "attempt": "2", "headers": `{"X-Tenant":"acme"}`, "data": `{"total":7}`,
@@ -334,8 +334,7 @@ func ExampleDecode() {
 	// {"total":7}
 }
 
-// BenchmarkPublish publishes calls of 500 messages, as a relay hands them over, to
-// a server that flushes each of them.
+// BenchmarkPublish publishes 500 messages per call, as a relay does, to a server that syncs every write.
 func BenchmarkPublish(b *testing.B) {
 	server := newBroker(b)
 	p, err := open(server.address(), redis.Config{MaxLen: 10_000})

@@ -35,7 +35,7 @@ func installed(tb testing.TB) string {
 	return long.Program(tb, "redis-server")
 }
 
-// recent returns a redis-server that knows IDMP.
+// recent returns a redis-server that supports IDMP.
 func recent(tb testing.TB) string {
 	tb.Helper()
 	binary, err := exec.LookPath(os.Getenv("OUTBOX_TEST_REDIS_8"))

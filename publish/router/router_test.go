@@ -142,10 +142,10 @@ func TestPrecedence(t *testing.T) {
 	}
 	outer := newRouter(t, router.Route{Pattern: "orders.*", Publisher: r, Name: "inner"})
 	if got := outer.Destination("orders.eu.x"); got != "inner/eu" {
-		t.Errorf("a router behind a router is %q, want inner/eu", got)
+		t.Errorf("Destination through two routers = %q, want inner/eu", got)
 	}
 	if got := outer.Destination("other"); got != "" {
-		t.Errorf("a topic without a route is %q, want none", got)
+		t.Errorf("Destination of a topic without a route = %q, want it empty", got)
 	}
 }
 

@@ -34,7 +34,7 @@ func Example() {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		// Here the inbox removes duplicates, by m.ID.
+		// A real receiver would use the inbox here, to drop duplicates by m.ID.
 		fmt.Printf("%s %s: %s\n", m.Type, m.Key, m.Payload)
 		w.WriteHeader(http.StatusNoContent)
 	}))
@@ -51,7 +51,7 @@ func Example() {
 	}
 	defer publisher.Close()
 
-	// A relay does this: relay.New(o, publisher, relay.Config{PublishSize: 1}).
+	// In a real program a relay makes this call: relay.New(o, publisher, relay.Config{PublishSize: 1}).
 	for _, err := range publisher.Publish(context.Background(), []relay.Message{{Message: outbox.Message{
 		ID: uuid.New(), Topic: "orders", Key: "42", Type: "order.placed", ContentType: "application/json", Payload: []byte(`{"total":7}`),
 	}}}) {

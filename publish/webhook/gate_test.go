@@ -14,8 +14,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// simulated returns a publisher to an endpoint without a network, for tests on a fake clock.
-// The function gets the number of requests in flight, and returns the latency and the status.
+// simulated returns a publisher to an endpoint without a network, for tests on a fake clock. The
+// endpoint function gets the number of requests in flight, and returns the latency and the status.
 func simulated(t *testing.T, header http.Header, endpoint func(active int) (time.Duration, int)) *webhook.Publisher {
 	t.Helper()
 	var active atomic.Int64
@@ -58,8 +58,8 @@ func TestConcurrencyAdapts(t *testing.T) {
 	const fast = 20 * time.Millisecond
 	for name, c := range map[string]struct {
 		took        func(active int) time.Duration
-		capacity    int // more requests fail
-		least, most int // the peak
+		capacity    int // the endpoint fails concurrent requests beyond this number
+		least, most int // the expected range of the peak concurrency
 		failures    int64
 	}{
 		"keeps up":           {func(int) time.Duration { return fast }, 128, 128, 128, 0},
@@ -88,7 +88,7 @@ func TestConcurrencyAdapts(t *testing.T) {
 	}
 }
 
-// A timeout is backpressure, unless the request had its full time.
+// A timeout counts as backpressure if the request first had to wait for a slot. Otherwise it costs an attempt.
 func TestWaitingCostsNoAttempt(t *testing.T) {
 	for took, want := range map[time.Duration]int64{time.Hour: 4, 4 * time.Second: 0} {
 		bubble.Test(t, func(t *testing.T) {
@@ -117,15 +117,15 @@ func TestRetryAfterPausesTheEndpoint(t *testing.T) {
 				return time.Second, http.StatusOK
 			})
 			if failures := load(t, p, 8); failures != 0 || requests.Load() != 4 {
-				t.Errorf("%d: %d requests and %d failed attempts, want 4 and none", status, requests.Load(), failures)
+				t.Errorf("status %d: %d requests and %d failed attempts, want 4 and none", status, requests.Load(), failures)
 			}
 			time.Sleep(59 * time.Minute)
 			if err := publishOne(t, p); !relay.IsUnavailable(err) || relay.AskedDelay(err) != time.Minute {
-				t.Errorf("%d: got %v, want a pause of another minute", status, err)
+				t.Errorf("status %d: got %v, want a pause of another minute", status, err)
 			}
 			time.Sleep(time.Minute)
 			if err := publishOne(t, p); err != nil {
-				t.Errorf("%d: after the pause: got %v, want it accepted", status, err)
+				t.Errorf("status %d: after the pause: got %v, want it accepted", status, err)
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func TestRefusalsPauseOnlyAtFirst(t *testing.T) {
 				time.Sleep(step.after)
 				err := publishOne(t, p)
 				if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) != step.pauses {
-					t.Errorf("%d, %v later: %q, want a pause: %v", status, step.after, relay.ErrorKind(err), step.pauses)
+					t.Errorf("status %d, %v later: the error's kind is %q, want unavailable = %v", status, step.after, relay.ErrorKind(err), step.pauses)
 				}
 			}
 		})

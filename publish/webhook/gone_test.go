@@ -34,12 +34,12 @@ func TestGoneStopsOneEndpoint(t *testing.T) {
 			errs := p.Publish(t.Context(), list)
 			for _, err := range errs[:2] {
 				if relay.IsBackpressure(err) != waits || relay.AskedDelay(err) > 0 || waits && !strings.Contains(err.Error(), "410 Gone") {
-					t.Errorf("%s: got %v, want backpressure that names the 410 and has no delay: %v", when, err, waits)
+					t.Errorf("%s: got %v, want no delay, and backpressure that names the 410 = %v", when, err, waits)
 				}
 				secretFree(t, err)
 			}
 			if errs[2] != nil || asked.Load() != requests {
-				t.Errorf("%s: %d requests, want %d; the other endpoint: %v", when, asked.Load(), requests, errs[2])
+				t.Errorf("%s: %d requests, want %d; the other endpoint returned %v, want nil", when, asked.Load(), requests, errs[2])
 			}
 		}
 		if counted := load(t, p, 2); counted > 0 {

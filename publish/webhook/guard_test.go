@@ -66,7 +66,7 @@ func TestNamesAreCheckedWhenDialled(t *testing.T) {
 		h := openHosts(t, func(string) string { return "http://" + host + port }, webhook.Config{})
 		err := publishOne(t, h)
 		if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "name the address in allow") {
-			t.Errorf("%s: %v, want it unavailable and the remedy", host, err)
+			t.Errorf("%s: %v, want an Unavailable error that names the remedy", host, err)
 		}
 	}
 	if got.Load() != 0 {
@@ -104,7 +104,7 @@ func TestProxy(t *testing.T) {
 	}
 	good := through(strings.Replace(px.URL, "http://", "http://user:secret@", 1))
 
-	// The proxy may be anywhere, and looks names up itself.
+	// The proxy may have any address, and it resolves host names itself.
 	if err := try("http://hooks.invalid/x", good); err != nil || len(asked) != 1 || asked[0] != "POST hooks.invalid" {
 		t.Errorf("by name: got %v, and the proxy was asked for %v, want one POST to hooks.invalid", err, asked)
 	}
@@ -236,7 +236,7 @@ func TestContextEndsInHandshake(t *testing.T) {
 	})
 	err := first(open(t, "https://"+address, webhook.Config{}).Publish(ctx, messages(1)))
 	if !costsAttempt(err) {
-		t.Errorf("got %v, want an error that is tried again", err)
+		t.Errorf("got %v, want an error that costs an attempt", err)
 	}
 }
 
@@ -245,7 +245,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// If an idle connection fails, the new connection decides the outcome.
+// If a request fails on an idle connection and is retried on a new one, the new connection decides the outcome.
 func TestSecondConnectionFails(t *testing.T) {
 	p := open(t, "http://host.invalid", webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		trace := httptrace.ContextClientTrace(r.Context())
@@ -273,6 +273,6 @@ func TestAwayIsTriedOnce(t *testing.T) {
 		}
 	}
 	if n := tries.Load(); n != 1 {
-		t.Errorf("%d tries, want 1", n)
+		t.Errorf("the unreachable host was tried %d times, want 1", n)
 	}
 }

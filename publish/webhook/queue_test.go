@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/webhook"
 )
 
-// tenant is a topic of a relay, and how long the host takes for it.
+// tenant is one relay's topic, and how long the host takes to answer its requests.
 type tenant struct {
 	relay, topic string
 	took         time.Duration
@@ -22,7 +22,7 @@ type tenant struct {
 
 type tookKey struct{}
 
-// sharedHost is a publisher to a host that takes as long as each tenant says.
+// sharedHost is a publisher to a simulated host whose latency depends on the tenant.
 type sharedHost struct {
 	*webhook.Publisher
 	mu           sync.Mutex
@@ -66,7 +66,7 @@ func (h *sharedHost) send(ctx context.Context, from tenant) error {
 	return err
 }
 
-// backlog keeps 16 calls of each tenant under way until stop is called.
+// backlog keeps 16 calls of each tenant active until stop is called.
 func (h *sharedHost) backlog(t *testing.T, tenants ...tenant) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -129,7 +129,7 @@ func TestSlowTenantsHoldUpNoOther(t *testing.T) {
 	}
 }
 
-// Slow answers do not shrink the window of a tenant with a backlog, and slow tenants go on too.
+// Slow tenants do not shrink the window of a healthy tenant with a backlog, and they make progress too.
 func TestTenantsKeepTheirRates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		h, healthy, slow := newSharedHost(t, 1000), tenant{"shop", "orders", 200 * time.Millisecond}, several(6, "", "orders", 3*time.Second)
@@ -163,7 +163,7 @@ func TestLimitHoldsForManyTenants(t *testing.T) {
 				stop := h.backlog(t, c.tenants...)
 				time.Sleep(30 * time.Second)
 				h.with(func() {
-					if h.peak > 4+12 { // the slow limit, plus the quick limit for each of a request's three seconds
+					if h.peak > 4+12 { // 4 slow slots, plus 4 quick slots for each of the 3 seconds that a request lasts
 						t.Errorf("%d requests at a time at first, want at most 16", h.peak)
 					}
 					h.peak = 0

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// startEndpoint serves the store in a folder.
+// startEndpoint starts an HTTP server that stores the events it receives in folder.
 func startEndpoint(address, folder string) error {
 	// Remove the lines that a kill left unfinished. They were never accepted.
 	names, err := filepath.Glob(filepath.Join(folder, "*"))
@@ -75,7 +75,7 @@ type store struct {
 	mu     sync.Mutex
 }
 
-// request is a line of a file.
+// request is a received request, stored as one line of its topic's file.
 type request struct {
 	Header http.Header
 	Body   []byte
@@ -149,8 +149,8 @@ func unusedAddress(t *testing.T) string { return freeport.Address(freeport.For(t
 
 func newTopic(context.Context) (string, error) { return "topic/" + uuid.NewString(), nil }
 
-// refusing returns a hook that makes a topic. The endpoint answers its messages with status
-// until end is called.
+// refusing returns a Target hook that creates a topic. The endpoint answers that topic's messages
+// with status until end is called.
 func (e *endpoint) refusing(status int) func(context.Context) (topic string, end func(context.Context) error, err error) {
 	return func(context.Context) (string, func(context.Context) error, error) {
 		topic := uuid.NewString()
@@ -187,7 +187,7 @@ func (e *endpoint) consume(_ context.Context, topic string) ([]publishtest.Recei
 	var all []publishtest.Received
 	for line := range bytes.Lines(text) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
-			break // it is being written
+			break // the last line is still being written
 		}
 		var r request
 		if err := json.Unmarshal(line, &r); err != nil {

@@ -266,7 +266,7 @@ func TestUnknownOutcome(t *testing.T) {
 	errs := open(t, s.URL, webhook.Config{}).Publish(t.Context(), messages(2))
 	for i, err := range errs {
 		if !costsAttempt(err) {
-			t.Errorf("message %d: %v, want an error that is tried again", i, err)
+			t.Errorf("message %d: %v, want an error that costs an attempt", i, err)
 		}
 	}
 }
@@ -294,14 +294,14 @@ func TestContextEnds(t *testing.T) {
 	}
 	for i, err := range errs[1:] {
 		if !costsAttempt(err) {
-			t.Errorf("message %d: %v, want an error that is tried again", i+1, err)
+			t.Errorf("message %d: %v, want an error that costs an attempt", i+1, err)
 		}
 	}
 	if !errors.Is(errs[3], cause) {
-		t.Errorf("error %v does not tell why it was not sent", errs[3])
+		t.Errorf("error %v does not wrap the context's cause", errs[3])
 	}
 	if n := requests.Load(); n != 2 {
-		t.Errorf("%d requests, want 2: nothing is sent after the end", n)
+		t.Errorf("%d requests, want 2: none may be sent after the context ends", n)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestConnectionIsUsedAgain(t *testing.T) {
 		_ = p.Publish(t.Context(), messages(4))
 	}
 	if n := connections.Load(); n != 1 {
-		t.Errorf("%d connections for requests one after the other, want 1", n)
+		t.Errorf("sequential requests used %d connections, want 1", n)
 	}
 }
 
@@ -402,7 +402,7 @@ func TestHugeHeader(t *testing.T) {
 	})
 	err := publishOne(t, open(t, s.URL, webhook.Config{}))
 	if !costsAttempt(err) {
-		t.Errorf("got %v, want an error that is tried again", err)
+		t.Errorf("got %v, want an error that costs an attempt", err)
 	}
 }
 
@@ -416,7 +416,7 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 		})
 		err := publishOne(t, open(t, s.URL, webhook.Config{}))
 		if !relay.IsUnavailable(err) {
-			t.Errorf("%d: %v, want unavailable", status, err)
+			t.Errorf("status %d: got %v, want unavailable", status, err)
 		}
 		secretFree(t, err)
 	}
@@ -452,15 +452,15 @@ func TestHosts(t *testing.T) {
 		switch ms[i].Topic {
 		case "here":
 			if err != nil {
-				t.Errorf("%d: %v, want it accepted", i, err)
+				t.Errorf("message %d: got %v, want it accepted", i, err)
 			}
 		case "away":
 			if !relay.IsUnavailable(err) {
-				t.Errorf("%d: %v, want unavailable", i, err)
+				t.Errorf("message %d: got %v, want unavailable", i, err)
 			}
 		default:
 			if !relay.IsPermanent(err) || !strings.Contains(err.Error(), ms[i].Topic) {
-				t.Errorf("%d: %v, want it refused for good, with its topic", i, err)
+				t.Errorf("message %d: got %v, want a permanent error that names its topic", i, err)
 			}
 		}
 	}

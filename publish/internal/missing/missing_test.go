@@ -18,7 +18,7 @@ func TestGrace(t *testing.T) {
 			time.Sleep(d)
 			err := topics.Missing(topic, errors.New("unknown"))
 			if relay.IsPermanent(err) != permanent || relay.IsBackpressure(err) == permanent {
-				t.Errorf("the error is %s, want permanent %v", relay.ErrorKind(err), permanent)
+				t.Errorf("the error's kind is %s, want permanent = %v", relay.ErrorKind(err), permanent)
 			}
 		}
 		after(0, "a", false)
@@ -27,7 +27,7 @@ func TestGrace(t *testing.T) {
 		after(0, "b", false)
 		topics.Found("a")
 		after(0, "a", false)
-		after(time.Hour, "a", false) // it may have existed in between
+		after(time.Hour, "a", false) // the topic may have existed during that hour
 		topics.Grace = -time.Hour
 		after(0, "c", true)
 	})

@@ -33,7 +33,7 @@ var oauthConfig = `[
 
 func base64URL(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 
-// token logs in with a JWT. The first one is issued at its first use.
+// token logs in with a JWT. It issues the first JWT when it is first used.
 type token struct{ expires atomic.Int64 }
 
 func (k *token) issue(life time.Duration) { k.expires.Store(time.Now().Add(life).Unix()) }
@@ -54,7 +54,7 @@ func (b *broker) expiring(context.Context) (_ relay.Publisher, expire, renew fun
 	k := new(token)
 	p, err := rabbitmq.Connect("amqp://"+b.Address, rabbitmq.Config{}, amqp.Config{SASL: []amqp.Authentication{k}})
 	expire = func(ctx context.Context) error {
-		// The server caches permissions, so only its answer shows the expiry.
+		// The server caches permissions, so publish until its answer shows that the token has expired.
 		for ctx.Err() == nil && relay.IsBackpressure(p.Publish(ctx, []relay.Message{suite.Message("nowhere", "")})[0]) {
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -74,8 +74,8 @@ func (*login) Mechanism() string { return "PLAIN" }
 
 func (l *login) Response() string { return "\x00" + l.user.Load().(string) + "\x00" + password }
 
-// The server keeps the connection open and refuses everything on it, as older versions do
-// after a token expires. The first call with a new credential succeeds.
+// The server keeps the connection open and refuses everything on it, as older versions do after a
+// token expires. The first call with a new credential must succeed.
 func testRenewal(t *testing.T, b *broker) {
 	b.control(t, "add_user", "spent", password)
 	b.control(t, "set_permissions", "spent", "", "", "")

@@ -45,7 +45,7 @@ func (b *broker) halfFull(t *testing.T) string {
 	full := b.topic(t, amqp.QueueTypeQuorum, limit(1))
 	p := connect(t, b.URL(), rabbitmq.Config{})
 	for suite.Publish(t, p, suite.Message(full, "filler"))[0] == nil {
-		time.Sleep(time.Millisecond) // a quorum queue notices its limit late
+		time.Sleep(time.Millisecond) // a quorum queue needs a moment to notice that it is full
 	}
 	b.bind(t, topic, exchange, "1", nil)
 	b.bind(t, full, exchange, "1", nil)
@@ -63,7 +63,7 @@ func burst(t *testing.T, p relay.Publisher, topic string) (accepted []uuid.UUID)
 		if err == nil {
 			accepted = append(accepted, ms[i].ID)
 		} else if !relay.IsBackpressure(err) && !t.Failed() {
-			t.Errorf("%v, want backpressure", err)
+			t.Errorf("Publish = %v, want backpressure", err)
 		}
 	}
 	return accepted
@@ -108,14 +108,14 @@ func (b *broker) drain(t *testing.T, queue string) func(accepted []uuid.UUID) {
 	}
 }
 
-// The full queue nacks at once. The other sends a later multiple ack that covers those tags.
+// The full queue nacks at once. The other queue later sends a multiple ack whose range includes the nacked tags.
 func testNackAmongAcks(t *testing.T, b *broker) {
 	topic := b.halfFull(t)
 	accepted := burst(t, connect(t, b.URL(), rabbitmq.Config{Route: route}), topic)
 	b.drain(t, topic)(accepted)
 }
 
-// One queue mixes nacks and acks too, while a consumer keeps making room.
+// A single queue also mixes nacks and acks, if a consumer keeps making room in it.
 func testNackWhileConsuming(t *testing.T, b *broker) {
 	topic := b.topic(t, amqp.QueueTypeClassic, limit(10))
 	check := b.drain(t, topic)
@@ -126,7 +126,7 @@ func testNackWhileConsuming(t *testing.T, b *broker) {
 		accepted = append(accepted, burst(t, p, topic)...)
 	}
 	if len(accepted) == bursts*1000 {
-		t.Error("nothing was nacked")
+		t.Error("all messages were accepted, want some nacked")
 	}
 	check(accepted)
 }

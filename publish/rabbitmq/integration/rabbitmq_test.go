@@ -23,7 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// route sends exchange!key where it says, and any other topic to its queue.
+// route splits a topic of the form exchange!key into its parts. Any other topic goes to the queue of its name.
 func route(topic string) (exchange, key string) {
 	if exchange, key, found := strings.Cut(topic, "!"); found {
 		return exchange, key
@@ -158,7 +158,7 @@ func testReturns(t *testing.T, b *broker) {
 				}
 				for i, err := range suite.Publish(t, p, ms...) {
 					if away := ms[i].Topic == "nowhere"; away != relay.IsPermanent(err) || !away && err != nil {
-						t.Errorf("topic %s: %v", ms[i].Topic, err)
+						t.Errorf("topic %s: got %v, want a permanent error for topic nowhere and nil for others", ms[i].Topic, err)
 						return
 					}
 					if err == nil {
@@ -205,7 +205,7 @@ func testRefusals(t *testing.T, b *broker) {
 	} {
 		errs := suite.Publish(t, p, suite.Message(there, "x"), c.m, suite.Message(there, "y"))
 		if err := errs[1]; !relay.IsPermanent(err) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%v, want it refused for good, and %q", err, c.want)
+			t.Errorf("Publish = %v, want a permanent error that contains %q", err, c.want)
 		}
 		if err := errs[1]; err != nil && strings.Contains(err.Error(), "channel closed") {
 			t.Errorf("the message was sent and the server closed the channel, want it refused first: %v", err)
@@ -227,10 +227,10 @@ func testCreateQueues(t *testing.T, b *broker) {
 		t.Fatal(err)
 	}
 	if got := b.arrived(t, fresh); len(got) != 1 {
-		t.Errorf("%d messages arrived at the new queue", len(got))
+		t.Errorf("%d messages arrived at the new queue, want 1", len(got))
 	}
 	if err := b.declare(fresh, amqp.QueueTypeQuorum, nil); err != nil {
-		t.Errorf("the new queue is no durable quorum queue: %v", err)
+		t.Errorf("the new queue is not a durable quorum queue: %v", err)
 	}
 	ch, err := b.channel()
 	if err != nil {
@@ -242,10 +242,10 @@ func testCreateQueues(t *testing.T, b *broker) {
 	}
 	m := suite.Message(fresh, "a")
 	if err := suite.Publish(t, p, m)[0]; !relay.IsBackpressure(err) {
-		t.Errorf("when the queue was deleted: %v, want it tried again", err)
+		t.Errorf("Publish to a deleted queue = %v, want backpressure", err)
 	}
 	if err := suite.Publish(t, p, m)[0]; err != nil {
-		t.Errorf("at the next attempt: %v", err)
+		t.Errorf("second Publish to a deleted queue = %v, want nil", err)
 	}
 }
 
@@ -261,14 +261,14 @@ func testServersOwnLimit(t *testing.T, b *broker) {
 	}
 	ms[7].Payload, ms[31].Payload = make([]byte, 20001), make([]byte, 30000)
 	var calls sync.WaitGroup
-	calls.Go(func() { // on another channel
+	calls.Go(func() { // a concurrent call, which uses another channel
 		if err := errors.Join(suite.Publish(t, p, ms[8:31]...)...); err != nil {
 			t.Error(err)
 		}
 	})
 	for i, err := range suite.Publish(t, p, ms...) {
 		if bad := i == 7 || i == 31; bad && (!relay.IsPermanent(err) || !strings.Contains(err.Error(), "raise the server's max_message_size")) || !bad && err != nil {
-			t.Errorf("message %d: %v", i, err)
+			t.Errorf("message %d: got %v, want only messages 7 and 31 refused permanently, with the remedy", i, err)
 		}
 	}
 	calls.Wait()
@@ -282,7 +282,7 @@ func testMissingGrace(t *testing.T, b *broker) {
 	p := connect(t, b.URL(), rabbitmq.Config{Route: route, MissingGrace: time.Hour})
 	for _, err := range suite.Publish(t, p, suite.Message("nowhere", "a"), suite.Message("nowhere!a", "b"), suite.Message("amq.topic!unbound", "c")) {
 		if !relay.IsBackpressure(err) {
-			t.Errorf("%v, want backpressure", err)
+			t.Errorf("Publish = %v, want backpressure", err)
 		}
 	}
 	// An unroutable message must not pause its topic forever while others get through.
@@ -315,7 +315,7 @@ func testHeaders(t *testing.T, b *broker) {
 	}
 	for name, want := range plain {
 		if got := d.Headers[name] == "a b"; got != want {
-			t.Errorf("header %s is plain: %t, want %t", name, got, want)
+			t.Errorf("header %s was sent under its own name: %t, want %t", name, got, want)
 		}
 	}
 	if got, err := rabbitmq.Decode(&d); err != nil || got.ContentType != m.ContentType || !maps.Equal(got.Headers, m.Headers) {
@@ -326,10 +326,10 @@ func testHeaders(t *testing.T, b *broker) {
 func testProbe(t *testing.T, b *broker) {
 	found, err := connect(t, b.URL(), rabbitmq.Config{}).Probe(t.Context())
 	if err != nil || !strings.HasPrefix(found.Summary, "RabbitMQ 4.") || !strings.HasSuffix(found.Summary, b.Address+", virtual host /") {
-		t.Errorf("found %+v, %v", found, err)
+		t.Errorf("Probe = %+v, %v, want a summary with the version, address and virtual host", found, err)
 	}
 	if _, err := connect(t, "amqp://app:sesame@"+b.Address, rabbitmq.Config{}).Probe(t.Context()); err == nil || strings.Contains(err.Error(), "sesame") {
-		t.Errorf("%v, want an error without the password", err)
+		t.Errorf("Probe = %v, want an error without the password", err)
 	}
 }
 
@@ -356,11 +356,11 @@ func testExchangeGoes(t *testing.T, b *broker) {
 	}
 	errs := suite.Publish(t, p, suite.Message(there, "b"), suite.Message("gone!a", "a"), suite.Message(there, "c"))
 	if errs[0] != nil || errs[2] != nil || !relay.IsPermanent(errs[1]) || !strings.Contains(errs[1].Error(), "declare the exchange") {
-		t.Errorf("%v, want the second refused for good and the others accepted", errs)
+		t.Errorf("Publish = %v, want the second message refused permanently and the others accepted", errs)
 	}
 	declare()
 	if err := suite.Publish(t, p, suite.Message("gone!a", "a"))[0]; err != nil {
-		t.Errorf("when the exchange is back: %v", err)
+		t.Errorf("Publish after the exchange was recreated = %v, want nil", err)
 	}
 }
 
@@ -380,7 +380,7 @@ func testAccess(t *testing.T, b *broker) {
 		err := suite.Publish(t, connect(t, c.url, rabbitmq.Config{Route: route}), suite.Message(c.topic, "a"))[0]
 		if !relay.IsUnavailable(err) || relay.IsBackpressure(err) == c.everyTopic || !strings.Contains(err.Error(), c.want) ||
 			strings.Contains(err.Error(), "sesame") || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%v, want a pause (of every topic: %t) and %q", err, c.everyTopic, c.want)
+			t.Errorf("Publish = %v, want a pause (of every topic: %t) with %q and no password", err, c.everyTopic, c.want)
 		}
 	}
 	// Only the second server works.
@@ -403,13 +403,13 @@ func testAlarm(t *testing.T, b *broker) {
 	ms := make([]relay.Message, 40)
 	for i := range ms {
 		ms[i] = suite.Message(there, fmt.Sprintf("key-%d", i))
-		ms[i].Payload = make([]byte, 200_000) // more than the buffers on the way hold
+		ms[i].Payload = make([]byte, 200_000) // in total, more than the network buffers hold
 	}
 	blocked := func(err error) bool {
 		return relay.IsUnavailable(err) && strings.Contains(err.Error(), "blocks publishers")
 	}
-	// The first call ends when the publisher knows of the alarm. A message for a missing exchange
-	// shows that, and is never sent.
+	// Cancel the first call once the publisher has noticed the alarm. To find out when, keep publishing
+	// to a missing exchange: such a message is never sent, but its error changes.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() {
@@ -463,7 +463,7 @@ func testConnectionForced(t *testing.T, b *broker) {
 				case err == nil:
 					accepted = append(accepted, ms[i].ID)
 				case !relay.IsUnavailable(err):
-					t.Errorf("%v, want it unavailable", err)
+					t.Errorf("Publish = %v, want an Unavailable error", err)
 				}
 			}
 		}
@@ -523,7 +523,7 @@ func testHungWrite(t *testing.T, b *broker) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := p.Publish(ctx, ms)[0]; err == nil || relay.IsPermanent(err) {
-		t.Errorf("%v, want it tried again", err)
+		t.Errorf("Publish = %v, want an error that is not permanent", err)
 	}
 	select {
 	case <-closed:

@@ -31,7 +31,7 @@ type broker struct {
 	spare []string // unused quorum queues
 
 	mu   sync.Mutex
-	conn *amqp.Connection // the test's own
+	conn *amqp.Connection // the test's own connection
 	read map[string][]publishtest.Received
 }
 
@@ -81,7 +81,7 @@ func (b *broker) bind(tb testing.TB, queue, exchange, key string, args amqp.Tabl
 	}
 }
 
-// declare makes a queue of a type and with arguments.
+// declare creates a queue of the given type, with the given arguments.
 func (b *broker) declare(queue, kind string, args amqp.Table) error {
 	ch, err := b.channel()
 	if err != nil {
@@ -94,8 +94,8 @@ func (b *broker) declare(queue, kind string, args amqp.Table) error {
 	return err
 }
 
-// newTopic returns a new queue that survives a crash. The server saves the names of quorum
-// queues late, and making it do so is slow, so they are declared in batches.
+// newTopic returns a new queue that survives a crash. The server persists a new quorum queue's name
+// only after a delay, and forcing that is slow, so newTopic declares quorum queues in batches.
 func (b *broker) newTopic(ctx context.Context, kind string) (string, error) {
 	if kind != amqp.QueueTypeQuorum {
 		topic := "topic." + uuid.NewString()
