@@ -1,6 +1,5 @@
-// Package test is the root of the tests that need modules which the product does not, such as
-// embedded brokers, a browser and other drivers. They have a module of their own so that
-// those modules stay out of users' go.sum files. Run them with
+// Package test is the root of the tests that need extra dependencies, such as embedded brokers, a browser and other
+// drivers. They have a module of their own so that those modules stay out of users' go.sum files. Run them with
 //
 //	go test -C test ./...
 package test

@@ -90,11 +90,11 @@ func browse(t *testing.T, page http.Handler) *browser {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, w := range b.wrong {
-			t.Errorf("the browser says: %s", w)
+			t.Errorf("unexpected console message: %s", w)
 		}
 		for _, asked := range b.asked {
 			if v, err := url.Parse(asked); err != nil || v.Host != u.Host {
-				t.Errorf("the page asked for %s", asked)
+				t.Errorf("the page requested %s, want only its own host", asked)
 			}
 		}
 	})
@@ -170,17 +170,17 @@ func TestBrowserRequeue(t *testing.T) {
 	b.tabTo("Parked")
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.await("document.title.startsWith('Parked')")
-	b.tabTo("0") // the scrollable table of reasons or the id
+	b.tabTo("0") // focuses either the scrollable table of reasons or the message's id
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.await("document.querySelector('h1').innerText.startsWith('Message')")
 	if text := js[string](b, "document.body.innerText"); !strings.Contains(text, "no <b>such</b> queue") || strings.Contains(text, `"a"`) {
-		t.Errorf("the message is shown as\n%s", text)
+		t.Errorf("the page does not show the reason's HTML as plain text:\n%s", text)
 	}
 	b.tabTo("Requeue")
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.await("document.querySelector('h1').innerText == 'Requeue 1 message?'")
-	b.await("document.activeElement.id == 'why'") // autofocus comes with the first frame, after the load
-	// Without a reason the browser does not send it.
+	b.await("document.activeElement.id == 'why'") // autofocus takes effect in the first frame after the page loads
+	// The browser does not submit the form without a reason.
 	b.tabTo("Requeue 1 message")
 	b.do(chromedp.KeyEvent(kb.Enter))
 	b.await("document.activeElement.id == 'why'")
@@ -196,11 +196,11 @@ func TestBrowserRequeue(t *testing.T) {
 	}
 	uitest.Drain(t, box, func(m relay.Message) error { return nil })
 	if s, err := box.Stats(t.Context()); err != nil || s.Dead != 0 {
-		t.Errorf("%d messages are dead, %v", s.Dead, err)
+		t.Errorf("after the requeue, %d messages are dead (%v), want 0", s.Dead, err)
 	}
 }
 
-// The overview refreshes until that is turned off.
+// The overview refreshes itself until the user turns refreshing off.
 func TestBrowserLive(t *testing.T) {
 	long.Skip(t)
 	box := uitest.NewBox(t, 4)
@@ -222,7 +222,7 @@ func TestBrowserLive(t *testing.T) {
 	b.await("document.getElementById('live-toggle').ariaPressed == 'false'")
 }
 
-// unnamed finds what a screen reader could not name or find, and text that is hard to read.
+// unnamed is a script that lists elements a screen reader could not name or find, and text that is hard to read.
 const unnamed = `(() => {
 	const wrong = []
 	const say = (what, e) => wrong.push(what + ': ' + e.outerHTML.slice(0, 120))
@@ -263,7 +263,7 @@ const unnamed = `(() => {
 	return wrong
 })()`
 
-// TestBrowserAccessible looks at every page, light and dark, wide and narrow.
+// TestBrowserAccessible checks every page in the light and dark themes, on a wide and a narrow screen.
 func TestBrowserAccessible(t *testing.T) {
 	long.Skip(t)
 	box := uitest.NewBox(t, 16)
@@ -362,7 +362,7 @@ func (b *browser) screenshot(file, scheme, path string, width, height int64, sca
 	var png []byte
 	b.do(chromedp.CaptureScreenshot(&png))
 	if len(png) > 150_000 {
-		b.Errorf("%s has %d bytes", file, len(png))
+		b.Errorf("%s has %d bytes, want at most 150,000", file, len(png))
 	}
 	if err := os.WriteFile(filepath.Join("..", "..", "docs", file), bytes.Clone(png), 0o644); err != nil {
 		b.Fatal(err)

@@ -30,7 +30,7 @@ type historyStore struct {
 	n       int           // samples so far
 	settled int64
 	median  time.Duration
-	over    bool // the hour has been sampled
+	over    bool // set once the whole hour has been sampled
 }
 
 func (h *historyStore) Unwrap() dialect.Store { return h.Store }

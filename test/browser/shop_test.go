@@ -36,7 +36,7 @@ func TestBrowserShop(t *testing.T) {
 	b := browse(t, uitest.NewShop(t, ui.Config{Token: uitest.Token}, ui.Member{Name: name, Outbox: stuck}, ui.Member{Name: "fine", Outbox: fine}, ui.Member{Name: "away"}))
 	b.accessible("/", "/find?id="+id.String(), "/find?key="+key, "/outboxes/"+name+"/", "/outboxes/"+name+"/parked")
 	if text := js[string](b, "document.querySelector('.list').innerText"); !strings.Contains(text, reason) {
-		t.Errorf("the reason is cut:\n%s", text)
+		t.Errorf("the list does not show the whole reason:\n%s", text)
 	}
 	b.onPhone("/?name=stuck", "#dead-count", ".outboxes [data-label=Dead]", ".outboxes .note")
 	b.do(chromedp.SendKeys("[name=key]", key+kb.Enter))

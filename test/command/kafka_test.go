@@ -37,7 +37,7 @@ func TestRelayToKafka(t *testing.T) {
 	s.EnqueueKeys("nowhere", 1, "lost")
 	r := s.Run(nil, "relay", "--publish", "kafka://app:hunter2@"+addrs+"?missing_grace=1ms", "--until-empty")
 	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "--create --topic nowhere") || strings.Contains(r.Err, "hunter2") {
-		t.Errorf("%d dead: %v", s.Status("dead"), r)
+		t.Errorf("got %d dead messages, want 1, exit code 0, and the remedy but no password in the log: %v", s.Status("dead"), r)
 	}
 
 	k, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.SASL(scram.Auth{User: "app", Pass: "hunter2"}.AsSha256Mechanism()),
@@ -57,16 +57,16 @@ func TestRelayToKafka(t *testing.T) {
 		f.EachRecord(func(r *kgo.Record) {
 			n[r.Topic]++
 			if m, err := kafka.Decode(r); err != nil || m.Topic != "orders" || r.Attrs.IsTransactional() != (r.Topic == "all") {
-				t.Errorf("%v: %+v", err, m)
+				t.Errorf("Decode (error %v) = %+v, want topic orders, and a transaction only in Kafka topic all", err, m)
 			}
 		})
 	}
 	if n["shop.orders"] != 6 || n["all"] != 1 {
-		t.Errorf("got %v", n)
+		t.Errorf("records by topic = %v, want 6 in shop.orders and 1 in all", n)
 	}
 }
 
-// kafkaWithLogin starts kfake with a SASL mechanism that it lacks, and returns its URL.
+// kafkaWithLogin starts kfake, adds a SASL mechanism that kfake itself lacks, and returns the broker's URL.
 func kafkaWithLogin(t *testing.T, mechanism, reply string, valid func(login string) bool) string {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
@@ -103,7 +103,7 @@ func TestKafkaOAuthTokenIsRenewed(t *testing.T) {
 	}) + "?sasl=oauthbearer&clients=1&sasl_extensions=pool=7&token_file=" + file
 	s := cmdtest.Migrated(t)
 	s.EnqueueKeys("orders", 1, "a")
-	s.RunUntilSaid("destination is left alone", "relay", "--publish", url, "--grace", "1s") // it insists on TLS
+	s.RunUntilSaid("destination is left alone", "relay", "--publish", url, "--grace", "1s") // the login requires TLS
 	p := s.Go("relay", "--publish", url+"&tls=false", "--breaker-max", "1s", "--max-attempts", "1")
 	delivered := func() bool { return s.Status("ready")+s.Status("retry")+s.Status("held")+s.Status("dead") == 0 }
 	p.Await("the first delivery", delivered)
@@ -157,10 +157,10 @@ func TestKafkaRecordOptions(t *testing.T) {
 			records = k.PollFetches(ctx).Records()
 		}
 		if len(records) != 1 {
-			t.Fatalf("%s: %d records", name, len(records))
+			t.Fatalf("%s: got %d records, want 1", name, len(records))
 		}
 		if r := records[0]; int(r.Attrs.CompressionType()) != code || r.Partition != 0xcbf43926%31 || r.Headers[len(r.Headers)-1].Key != "X-Tenant" {
-			t.Errorf("%s: codec %d, partition %d, headers %s", name, r.Attrs.CompressionType(), r.Partition, r.Headers)
+			t.Errorf("%s: got codec %d, partition %d, headers %s, want that codec, the CRC32 partition and X-Tenant last", name, r.Attrs.CompressionType(), r.Partition, r.Headers)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/nats"
 )
 
-// natsServer is a server with a stream for the subjects shop.>.
+// natsServer starts a server with a stream for the subjects "shop.>".
 func natsServer(t *testing.T) (addr string, js jetstream.JetStream) {
 	t.Helper()
 	return natsServerWith(t, &server.Options{Username: "app", Password: "hunter2"}, natsgo.UserInfo("app", "hunter2"))
@@ -63,12 +63,12 @@ func TestRelayToNATS(t *testing.T) {
 	s.EnqueueKeys("nowhere", 1, "lost")
 	r := s.Run(nil, "relay", "--publish", "nats://127.0.0.1:1,"+addr+"?prefix=shop.&password_file="+path, "--until-empty")
 	if r.Code != 0 || s.Status("dead") != 0 {
-		t.Errorf("%v", r)
+		t.Errorf("want exit code 0 and no dead messages, got %v", r)
 	}
 	s.EnqueueKeys("nowhere", 1, "lost")
 	r = s.Run(nil, "relay", "--publish", "nats://app:hunter2@"+addr+"?missing_grace=1ms", "--until-empty")
 	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "no stream takes subject") || strings.Contains(r.Err, "hunter2") {
-		t.Errorf("%d dead: %v", s.Status("dead"), r)
+		t.Errorf("got %d dead messages, want 1, exit code 0, and the cause but no password in the log: %v", s.Status("dead"), r)
 	}
 
 	stream, err := js.Stream(t.Context(), "SHOP")
@@ -85,7 +85,7 @@ func TestRelayToNATS(t *testing.T) {
 	}
 	m, err := nats.Decode(raw.Header, raw.Data)
 	if err != nil || raw.Subject != "shop.orders" || m.Topic != "orders" || raw.Header.Get("ce-source") != "/shop" {
-		t.Errorf("%v: got %s %v %+v", err, raw.Subject, raw.Header, m)
+		t.Errorf("Decode (error %v): got %s %v %+v, want subject shop.orders, source /shop and topic orders", err, raw.Subject, raw.Header, m)
 	}
 }
 
@@ -96,12 +96,12 @@ func TestRelayToNATSWithoutAccess(t *testing.T) {
 	s.EnqueueKeys("shop.orders", 1, "a")
 	r := s.RunUntilSaid("Authorization Violation", "relay", "--publish", "nats://app:sesame@"+addr)
 	if !strings.Contains(r.Err, "Authorization Violation") || strings.Contains(r.Err, "sesame") || s.Status("dead") != 0 {
-		t.Errorf("%v", r)
+		t.Errorf("want no dead messages, and the refused login but no password in the log, got %v", r)
 	}
 }
 
 func TestNATSLogins(t *testing.T) {
-	// Making and encoding keys does not fail.
+	// Creating and encoding keys cannot fail, so their errors are ignored.
 	key := func(kind nkeys.PrefixByte) (nkeys.KeyPair, string) {
 		pair, _ := nkeys.CreatePair(kind)
 		public, _ := pair.PublicKey()
@@ -138,7 +138,7 @@ func TestNATSLogins(t *testing.T) {
 			s.EnqueueKeys("shop.orders", 1, "a")
 			s.OK("", "relay", "--publish", "nats://"+addr+"?inbox_prefix=mine&"+option+"="+file, "--until-empty")
 			if n := s.Status("dead"); n != 0 {
-				t.Errorf("%d messages are dead", n)
+				t.Errorf("%d messages are dead, want 0", n)
 			}
 		})
 	}
@@ -152,7 +152,7 @@ func TestRelayWarnsOfInterestStream(t *testing.T) {
 	const want = "NEWS has interest retention"
 	r := cmdtest.Migrated(t).RunUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+addr+"?prefix=news.")
 	if !strings.Contains(r.Err, want) || !strings.Contains(r.Err, addr+", stream NEWS") {
-		t.Errorf("%v", r)
+		t.Errorf("want a log with %q that names the server and stream NEWS, got %v", want, r)
 	}
 }
 
@@ -188,6 +188,6 @@ func TestRelayWarnsOfOldNATS(t *testing.T) {
 	}()
 	const want = "NATS 2.10.27 is older than 2.11, so a cluster can acknowledge"
 	if r := cmdtest.Migrated(t).RunUntilSaid(want, "relay", "--publish", "nats://app:hunter2@"+l.Addr().String()); !strings.Contains(r.Err, want) {
-		t.Errorf("%v", r)
+		t.Errorf("want a log with %q, got %v", want, r)
 	}
 }

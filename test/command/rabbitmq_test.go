@@ -46,7 +46,7 @@ func TestRelayToRabbitMQ(t *testing.T) {
 	s.EnqueueKeys("nowhere", 1, "lost")
 	r := s.Run(nil, "relay", "--publish", "amqp://app:hunter2@"+addr+"?missing_grace=1ms", "--until-empty")
 	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "rabbitmqadmin declare queue --name nowhere") || strings.Contains(r.Err, "hunter2") {
-		t.Errorf("%d dead: %v", s.Status("dead"), r)
+		t.Errorf("got %d dead messages, want 1, exit code 0, and the remedy but no password in the log: %v", s.Status("dead"), r)
 	}
 	s.EnqueueKeys("made", 1, "a")
 	s.OK("", "relay", "--publish", "amqp://"+addr+"?create=true&token_file="+cmdtest.PasswordFile(t), "--until-empty")
@@ -61,11 +61,11 @@ func TestRelayToRabbitMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m, err := rabbitmq.Decode(&d); err != nil || m.Topic != "orders" || d.Headers["cloudEvents_source"] != "/shop" {
-		t.Errorf("%v: got %+v", err, m)
+		t.Errorf("Decode (error %v) = %+v, want topic orders and source /shop", err, m)
 	}
 	s.EnqueueKeys("made", 1, "b")
 	r = s.RunUntilSaid("username or password not allowed", "relay", "--publish", "amqp://app:sesame@"+addr)
 	if !strings.Contains(r.Err, "username or password not allowed") || strings.Contains(r.Err, "sesame") || s.Status("dead") != 1 {
-		t.Errorf("%v", r)
+		t.Errorf("want 1 dead message, and the refused login but no password in the log, got %v", r)
 	}
 }

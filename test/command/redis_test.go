@@ -46,21 +46,21 @@ func TestRelayToRedis(t *testing.T) {
 	s.EnqueueKeys("nowhere", 1, "lost")
 	r := s.Run(nil, "relay", "--publish", "redis://:hunter2@"+addr+"?create=false&missing_grace=1ms", "--until-empty")
 	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "MKSTREAM") || strings.Contains(r.Err, "hunter2") {
-		t.Errorf("%d dead: %v", s.Status("dead"), r)
+		t.Errorf("got %d dead messages, want 1, exit code 0, and the remedy but no password in the log: %v", s.Status("dead"), r)
 	}
 	c := goredis.NewClient(&goredis.Options{Addr: addr, Password: "hunter2", DB: 3})
 	defer c.Close()
 	entries, err := c.XRange(t.Context(), "shop:orders", "-", "+").Result()
 	if err != nil || len(entries) != 6 {
-		t.Fatalf("%v: got %v", err, entries)
+		t.Fatalf("reading the stream (error %v) returned %v, want 6 entries", err, entries)
 	}
 	if m, err := redis.Decode(entries[0].Values); err != nil || m.Topic != "orders" || entries[0].Values["source"] != "/shop" {
-		t.Errorf("%v: got %+v", err, m)
+		t.Errorf("Decode (error %v) = %+v, want topic orders and source /shop", err, m)
 	}
 	s.EnqueueKeys("orders", 1, "b")
 	r = s.RunUntilSaid("WRONGPASS", "relay", "--publish", "redis://:sesame@"+addr+"?replicas=1&replica_timeout=100ms")
 	if !strings.Contains(r.Err, "WRONGPASS") || strings.Contains(r.Err, "sesame") {
-		t.Errorf("%v", r)
+		t.Errorf("want WRONGPASS but no password in the log, got %v", r)
 	}
 }
 

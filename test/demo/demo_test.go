@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-var programs string // the folder of what the tests build
+var programs string // the folder for the programs that the tests build
 
 // build builds the outbox command once.
 var build = sync.OnceValue(func() error { return cmdtest.Build(programs) })
@@ -89,7 +89,7 @@ func empty(t *testing.T, folder string) {
 	t.Helper()
 	left, err := filepath.Glob(filepath.Join(folder, "*"))
 	if err != nil || len(left) > 0 {
-		t.Errorf("left behind: %q, %v", left, err)
+		t.Errorf("the demo left the files %q (%v), want none", left, err)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestKeep(t *testing.T) {
 	t.Parallel()
 	r, folder := run(t, nil, "--orders", "12", "--writers", "2", "--keep")
 	if filepath.Dir(r.Folder) != folder || r.Prefix != "outbox" {
-		t.Errorf("kept in %s, tables %s", r.Folder, r.Prefix)
+		t.Errorf("the demo kept folder %s and prefix %s, want a folder in %s and prefix outbox", r.Folder, r.Prefix, folder)
 	}
 	for _, name := range []string{"shop.db", "billing.db", "messages.ndjson"} {
 		if _, err := os.Stat(filepath.Join(r.Folder, name)); err != nil {
@@ -120,14 +120,14 @@ func TestServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer db.Close()
-			// A schema of its own shows whether anything is left.
+			// Use a separate schema: dropping it fails if the demo leaves any table behind.
 			schema := "demo_" + strings.ToLower(rand.Text()[:10])
 			if _, err := db.ExecContext(t.Context(), "CREATE SCHEMA "+schema); err != nil {
 				t.Fatal(err)
 			}
 			defer func() {
 				if _, err := db.ExecContext(context.Background(), "DROP SCHEMA "+schema); err != nil {
-					t.Errorf("something is left: %v", err)
+					t.Errorf("cannot drop the schema, so the demo left something in it: %v", err)
 				}
 			}()
 			u, err := url.Parse(server.DSN)
@@ -161,7 +161,7 @@ func TestNATS(t *testing.T) {
 	_, folder := run(t, env, "--orders", "60", "--publish", "env")
 	empty(t, folder)
 	if left := streams(t, js); len(left) > 0 {
-		t.Errorf("left behind: %q", left)
+		t.Errorf("the demo left the streams %q, want none", left)
 	}
 	r, _ := run(t, nil, "--orders", "12", "--writers", "2", "--keep", "--publish", server.URL())
 	if left := streams(t, js); len(left) != 1 || left[0] != r.Topic {
@@ -172,7 +172,7 @@ func TestNATS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := stream.CachedInfo().State.Msgs; n != uint64(r.Published+r.Duplicates) {
-		t.Errorf("the stream has %d messages, and %d were published", n, r.Published)
+		t.Errorf("the stream has %d messages, want %d published plus %d duplicates", n, r.Published, r.Duplicates)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestNATSRefusals(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != 1 || !strings.Contains(string(out), want) || strings.Contains(string(out), "sesame") {
-			t.Errorf("got %v: %s", err, out)
+			t.Errorf("got %v, want exit code 1, %q and no password in: %s", err, want, out)
 		}
 		empty(t, folder)
 	}
@@ -218,7 +218,7 @@ func TestInterrupted(t *testing.T) {
 		}
 	}
 	if running < 2 && runtime.GOOS == "linux" {
-		t.Errorf("%d relays run, want at least 2", running) // the later check must be able to see relays
+		t.Errorf("%d relays run, want at least 2", running) // otherwise the check for leftover relays below proves nothing
 	}
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -226,12 +226,12 @@ func TestInterrupted(t *testing.T) {
 	var exit *exec.ExitError
 	err := cmd.Wait()
 	if !errors.As(err, &exit) || exit.ExitCode() != 130 || !strings.HasSuffix(noise.String(), ": stopped before its end\n") {
-		t.Errorf("got %v: %s", err, noise.Bytes())
+		t.Errorf("got %v, want exit code 130 and a last line that reports the stop: %s", err, noise.Bytes())
 	}
 	empty(t, folder)
 	for _, line := range commandLines(t) {
 		if strings.Contains(line, folder) {
-			t.Errorf("still runs: %s", line)
+			t.Errorf("a process of the demo is still running: %s", line)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func commandLines(t *testing.T) []string {
 	}
 	var lines []string
 	for _, f := range files {
-		if text, err := os.ReadFile(f); err == nil { // else it has just ended
+		if text, err := os.ReadFile(f); err == nil { // an error means that the process has just ended
 			lines = append(lines, strings.ReplaceAll(string(text), "\x00", " "))
 		}
 	}
@@ -269,7 +269,7 @@ func TestRefusals(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != 2 || !strings.Contains(string(out), c.want) {
-			t.Errorf("%q: got %v: %s", c.args, err, out)
+			t.Errorf("%q: got %v, want exit code 2 and %q in: %s", c.args, err, c.want, out)
 		}
 		empty(t, folder)
 	}

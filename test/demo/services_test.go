@@ -22,7 +22,7 @@ func TestShop(t *testing.T) {
 			var r demo.ShopReport
 			if err != nil || json.Unmarshal(out, &r) != nil || !r.OK || r.RelaysKilled != 1 || len(r.Outboxes) != outboxes ||
 				r.Move.To != engine || r.Outboxes[0].Engine != engine || r.Move.Waiting == 0 || !r.Move.Refused {
-				t.Fatalf("%v: %s", err, out)
+				t.Fatalf("the demo (error %v) did not report success with one killed relay and a move: %s", err, out)
 			}
 			for _, o := range r.Outboxes {
 				if want := 5*12 + 1; o.Committed != want || o.Published != want || o.Effects != want {

@@ -1,4 +1,4 @@
-// These tests run the PostgreSQL engine with lib/pq and bun beside pgx, and behind PgBouncer.
+// These tests run the PostgreSQL engine with the drivers of lib/pq and bun as well as pgx, and behind PgBouncer.
 package drivers_test
 
 import (
@@ -78,7 +78,7 @@ func TestDriversKeepText(t *testing.T) {
 		f.Is("rows", len(rows), len(messages))
 		for i, r := range rows {
 			if !storetest.Same(r.Message, messages[i]) {
-				t.Errorf("%q came back as %+v", messages[i].Topic, r.Message)
+				t.Errorf("the message with topic %q was read back as %+v, want it unchanged", messages[i].Topic, r.Message)
 			}
 		}
 	})
@@ -90,7 +90,7 @@ func TestDriverIsRefusedByName(t *testing.T) {
 			found, err := f.Store.Inspect(t.Context(), f.Open(dsns.With(f.DSN, option, value)+"#pgdriver"))
 			f.OK(err)
 			if !strings.Contains(fmt.Sprint(found.Problems), "pgdriver.Driver") {
-				t.Errorf("%s: problems are %q", option, found.Problems)
+				t.Errorf("%s: Inspect found the problems %q, want one that names pgdriver.Driver", option, found.Problems)
 			}
 		}
 	})
@@ -147,7 +147,7 @@ func TestForeignKey(t *testing.T) {
 			for _, s := range []dialect.Settlement{{Published: f.Refs("named")}, {Failed: []dialect.Failure{{Ref: f.Ref("named")}}}} {
 				ok, err := f.Store.Settle(t.Context(), f.DB, lease, time.Hour, s)
 				if ok || !errors.Is(err, dialect.ErrConstraint) || postgres.New().Classify(err) != dialect.Other {
-					t.Errorf("%s: Settle returned %t, %v", kind, ok, err)
+					t.Errorf("%s: Settle = %t, %v, want false and ErrConstraint of class Other", kind, ok, err)
 				}
 			}
 			f.Exec(`DROP TABLE {schema}.event`)
@@ -155,8 +155,8 @@ func TestForeignKey(t *testing.T) {
 	})
 }
 
-// TestSerializableDefault builds the cycle that fails a serializable producer: a relay
-// reads what the producer writes, after another transaction changed what the producer read.
+// TestSerializableDefault builds the dependency cycle that can abort a serializable producer. First another
+// transaction changes a row that the producer has read. Then a relay reads the table that the producer writes.
 func TestSerializableDefault(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, f *storetest.Fixture) {
 		f.DB = f.Open(dsns.With(f.DSN, "default_transaction_isolation", "serializable"))
@@ -183,8 +183,8 @@ func TestSerializableDefault(t *testing.T) {
 	})
 }
 
-// TestReadsFailOnAStandby runs a relay's reads where a proxy might send them, with and
-// without messages to find.
+// TestReadsFailOnAStandby runs a relay's reads on a standby, where a proxy might route them. It does
+// so with and without ready messages.
 func TestReadsFailOnAStandby(t *testing.T) {
 	f := pgtest.New(t, pgcluster.Primary(t))
 	f.Migrate()
@@ -222,7 +222,7 @@ func TestReadsFailOnAStandby(t *testing.T) {
 
 			for name, err := range errs {
 				if text := fmt.Sprint(err); postgres.New().Classify(err) != dialect.ReadOnly || !strings.Contains(text, "standby") || !strings.Contains(text, "proxy") {
-					t.Errorf("%s with %s and %d messages: %v", name, driver, messages, err)
+					t.Errorf("%s with %s and %d messages: got %v, want a ReadOnly error that mentions a standby and a proxy", name, driver, messages, err)
 				}
 			}
 		}

@@ -176,18 +176,18 @@ func TestPooler(t *testing.T) {
 	})
 }
 
-// again is the same message under another id.
+// again returns a copy of m with a new id.
 func again(m dialect.Message) dialect.Message {
 	m.ID = storetest.Message("", "").ID
 	return m
 }
 
-// TestPoolerHint names the remedy where a pooler mixes up prepared statements.
+// TestPoolerHint checks that the error names the remedy when a pooler mixes up prepared statements.
 func TestPoolerHint(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		db := f.Open(dsns.With(pooled(t, f.DSN), "default_query_exec_mode", "cache_statement"))
-		// Sessions move between clients that prepare statements under the same names. Old versions of
-		// PgBouncer do not track them.
+		// The pooler moves sessions between clients that use the same names for prepared statements. Old
+		// versions of PgBouncer do not track prepared statements.
 		var mu sync.Mutex
 		var hinted error
 		var wg sync.WaitGroup
@@ -211,12 +211,12 @@ func TestPoolerHint(t *testing.T) {
 			t.Errorf("the error names no remedy: %v", hinted)
 		}
 		if got := postgres.New().Classify(hinted); got != dialect.Transient {
-			t.Errorf("%v is %v", hinted, got)
+			t.Errorf("Classify(%v) = %v, want Transient", hinted, got)
 		}
 	})
 }
 
-// A pooler would hand a watch's short timeouts to the application.
+// A watch must not leave its short timeouts on a session, because a pooler would pass that session to the application.
 func TestWatchLeavesPooledSessionsAlone(t *testing.T) {
 	onEach(t, func(t *testing.T, f *storetest.Fixture) {
 		ctx := f.Context()

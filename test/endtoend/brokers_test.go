@@ -10,13 +10,13 @@ import (
 // broker is a broker under test. Each keeps a key's order for a single consumer.
 type broker struct {
 	name string
-	// launch gives a test a server and its URL.
+	// launch starts a server for a test, and returns it with its URL.
 	launch func(t *testing.T) (server, string)
 	// prepare creates the topic's destination.
 	prepare   func(ctx context.Context, url, topic string) error
 	publisher func(url string) (relay.Publisher, error)
 	subscribe func(ctx context.Context, url, topic string) (subscription, error)
-	// with is the only engine to pair it with, unless OUTBOX_FULL is set. Empty means all.
+	// with is the only engine that this broker is tested with, unless OUTBOX_FULL is set. Empty means all engines.
 	with string
 }
 

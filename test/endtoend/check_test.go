@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// evidence is the final content of both databases. check uses nothing else.
+// evidence is the final content of both databases. It is the only input of check.
 type evidence struct {
 	plan    []planned
 	journal []change // committed business changes
@@ -22,14 +22,14 @@ type change struct {
 	order, revision int
 }
 
-// effect is the row that the consumer wrote for a message. place counts the effects on the order.
+// effect is the row that the consumer wrote for a message. place is its position among the order's effects.
 type effect struct {
 	change
 	place int
 }
 
-// finding is a broken promise: business, left, lost, repeated, unexpected, altered,
-// order, or twice (a redelivery that no fault explains).
+// finding is a broken promise. Its kind is one of business, left, lost, repeated, unexpected,
+// altered, order and twice. Twice means a redelivery that no fault explains.
 type finding struct {
 	kind     string
 	count    int
@@ -40,7 +40,7 @@ func (f finding) String() string {
 	return fmt.Sprintf("%s: %d, such as %q", f.kind, f.count, f.examples)
 }
 
-// findings collects them by kind.
+// findings collects the findings of a run.
 type findings struct{ all []finding }
 
 func (f *findings) add(kind, format string, args ...any) {
@@ -61,7 +61,7 @@ func (f *findings) kinds() (kinds []string) {
 	return kinds
 }
 
-// check compares the plan with the business tables, and those with the effects.
+// check compares the plan with the business tables, and the business tables with the consumer's effects.
 func check(e evidence) *findings {
 	var f findings
 	committed := make(map[string]change)

@@ -17,33 +17,33 @@ import (
 
 const envChild = "OUTBOX_ENDTOEND_CHILD"
 
-// spec says what a child process is.
+// spec configures a child process.
 type spec struct {
 	Role   string // relay or consumer
 	Name   string
 	Engine string
 	Broker string
-	DSN    string // of its database
-	URL    string // of the broker
+	DSN    string // the DSN of the child's database
+	URL    string // the broker's URL
 	Topic  string // where all messages go
-	// Broken is what a test of the suite itself breaks on purpose.
+	// Broken names the defect that a self-test injects, if any.
 	Broken string
 }
 
 // report is a line from a child to its parent.
 type report struct {
-	Kind string // ready, settled, applied, duplicate, or one that begins with fault
+	Kind string // ready, settled, applied, duplicate, or "fault " and a description
 	ID   string
 	Text string
 }
 
-// What a parent may tell its child, besides stop.
+// These are the commands that a parent may send to its child, in addition to stop.
 const (
-	tellDie  = "die"  // at the next critical point
-	tellFail = "fail" // once
+	tellDie  = "die"  // kill yourself at the next critical point
+	tellFail = "fail" // fail one time
 )
 
-// parent is the child's side of the pipes.
+// parent is a child process's connection to its parent.
 type parent struct {
 	mu   sync.Mutex
 	out  *json.Encoder
@@ -59,7 +59,7 @@ func (p *parent) say(kind, id, text string) {
 // fault reports an error that may explain a duplicate.
 func (p *parent) fault(what string, err error) { p.say("fault "+what, "", fmt.Sprint(err)) }
 
-// take reports whether the parent sent word, and consumes it.
+// take reports whether the parent has sent the command word, and consumes the command.
 func (p *parent) take(word string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,21 +114,20 @@ func childMain(text string) error {
 	return fmt.Errorf("there is no role %q", s.Role)
 }
 
-// child is the parent's side of the pipes.
+// child is the parent's handle on a child process.
 type child struct {
 	spec
 	cmd  *exec.Cmd
 	in   io.WriteCloser
-	gone chan struct{} // closed when it has ended and all it said was heard
-	err  error         // how it ended, valid after gone
+	gone chan struct{} // closed when the process has exited and all its reports are read
+	err  error         // the exit error; valid once gone is closed
 
 	mu   sync.Mutex
-	said map[string]int // by kind
-	why  chan struct{}  // closed before it is made to end
+	said map[string]int // counts of its reports, by kind
+	why  chan struct{}  // closed when its exit is expected
 }
 
-// spawn starts a child process and returns when it is ready. heard is called for each
-// line it says.
+// spawn starts a child process and returns when it is ready. heard is called for each report from the child.
 func spawn(tb testing.TB, s spec, heard func(c *child, r report)) (*child, error) {
 	tb.Helper()
 	text, err := json.Marshal(s)
@@ -155,7 +154,7 @@ func spawn(tb testing.TB, s spec, heard func(c *child, r report)) (*child, error
 		for {
 			var r report
 			if err := lines.Decode(&r); err != nil {
-				break // it ended, perhaps in the middle of a line
+				break // the child exited, perhaps in the middle of a line
 			}
 			c.mu.Lock()
 			c.said[r.Kind]++
@@ -185,7 +184,7 @@ func (c *child) count(kind string) int {
 
 func (c *child) tell(word string) { _, _ = fmt.Fprintln(c.in, word) }
 
-// alive reports whether the child runs. An unexpected end is an error.
+// alive reports whether the child is running. It returns an error if the child has exited unexpectedly.
 func (c *child) alive() (bool, error) {
 	select {
 	case <-c.gone:
@@ -200,7 +199,7 @@ func (c *child) alive() (bool, error) {
 	}
 }
 
-// expectEnd says that the child is about to end.
+// expectEnd marks the child's exit as expected.
 func (c *child) expectEnd() {
 	select {
 	case <-c.why:
@@ -209,7 +208,7 @@ func (c *child) expectEnd() {
 	}
 }
 
-// kill is kill -9. It returns when the process is gone.
+// kill sends SIGKILL and waits for the process to exit.
 func (c *child) kill() {
 	c.expectEnd()
 	_ = c.cmd.Process.Kill() // it may have ended

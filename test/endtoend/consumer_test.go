@@ -25,7 +25,7 @@ type subscription interface {
 type delivery struct {
 	relay.Message
 	ack func() error
-	// again gives the message back. After an error, the consumer subscribes again.
+	// again returns the message to the broker for redelivery. If it fails, the consumer subscribes again.
 	again func() error
 	// late marks a redelivery after an acknowledgement timeout.
 	late bool
@@ -34,8 +34,7 @@ type delivery struct {
 // errAgain ends the subscription, which returns all unacknowledged messages.
 var errAgain = errors.New("given back with the subscription")
 
-// runConsumer is the consumer process. It goes on through every outage of the broker
-// and of its database.
+// runConsumer is the consumer process. It keeps running through outages of the broker and of its database.
 func runConsumer(ctx context.Context, p *parent, s spec) error {
 	e := engineNamed(s.Engine)
 	db, err := e.open(s.DSN)
@@ -75,7 +74,7 @@ type consumer struct {
 
 var errHandler = errors.New("the handler fails")
 
-// consume goes on until the subscription breaks.
+// consume handles messages until the subscription fails.
 func (c *consumer) consume(ctx context.Context, sub subscription) error {
 	for {
 		d, err := sub.next(ctx)
@@ -89,7 +88,7 @@ func (c *consumer) consume(ctx context.Context, sub subscription) error {
 		if err != nil {
 			c.fault("handler", err)
 			if !errors.Is(err, errHandler) {
-				backoff.Sleep(ctx, retryPause) // the database is away
+				backoff.Sleep(ctx, retryPause) // the database is down
 			}
 			if err := d.again(); err != nil {
 				return err
@@ -110,7 +109,7 @@ func (c *consumer) consume(ctx context.Context, sub subscription) error {
 	}
 }
 
-// handle applies a message in one transaction with the record of its id.
+// handle applies a message and records its id, in one transaction.
 func (c *consumer) handle(ctx context.Context, m relay.Message) (bool, error) {
 	var about struct{ Order, Revision int }
 	if err := json.Unmarshal(m.Payload, &about); err != nil {

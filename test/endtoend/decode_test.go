@@ -79,7 +79,7 @@ func TestDecodersRequireAttributes(t *testing.T) {
 			empty[name] = ""
 			for _, e := range []foreign{absent, empty} {
 				if _, err := decode(e); err == nil || !strings.Contains(err.Error(), "attribute "+name) {
-					t.Errorf("%s decodes %v: %v", decoder, e, err)
+					t.Errorf("%s: decoding %v returned %v, want an error about attribute %s", decoder, e, err, name)
 				}
 			}
 		}
@@ -120,7 +120,7 @@ func TestForeignOrdersAreNoDuplicates(t *testing.T) {
 				}
 			}
 			if effects != 1 {
-				t.Errorf("order %s of %s had %d effects", id, source, effects)
+				t.Errorf("order %s of %s had %d effects, want 1", id, source, effects)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	kafkatest.Serve()
 	// The driver prints an error for each connection that a restart cuts.
 	_ = mysqldriver.SetLogger(log.New(io.Discard, "", 0))
-	goredis.SetLogger(quiet{}) // and Redis's for each dial that fails
+	goredis.SetLogger(quiet{}) // the Redis client prints an error for each failed dial
 	if text := os.Getenv(envChild); text != "" {
 		if err := childMain(text); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -55,7 +55,7 @@ func seedOf(t *testing.T) uint64 {
 	return seed
 }
 
-// everyFault is what each pair goes through, in an order that the seed decides.
+// everyFault lists the faults injected for each pair of engine and broker. The seed decides their order.
 var everyFault = []fault{relayDies, relayKilled, consumerDies, consumerKilled, handlerFails, brokerKilled, serverKilled}
 
 func sizeOf(restarts bool) scale {
@@ -95,7 +95,7 @@ func TestPairs(t *testing.T) {
 					// A consumer that dies between its commit and its
 					// acknowledgement must have received its message again.
 					if r.duplicates == 0 {
-						t.Error("no message came twice, so the faults had no effect")
+						t.Error("no message was delivered twice, want at least one redelivery caused by the faults")
 					}
 				})
 			}

@@ -21,7 +21,7 @@ type engine struct {
 	name    string
 	dialect func() dialect.Dialect
 	open    func(dsn string) (*sql.DB, error)
-	// drop removes a database; empty for an engine whose databases are files.
+	// drop is the statement that removes a database. It is empty for an engine whose databases are files.
 	drop string
 }
 
@@ -41,8 +41,8 @@ func engineNamed(name string) engine {
 	panic("there is no engine " + name)
 }
 
-// databases returns the DSNs of two empty databases, the shop's and the consumer's,
-// and the server that holds them, or nil if there is none that can be restarted.
+// databases returns the DSNs of two empty databases, one for the shop and one for the consumer. It
+// also returns their server, or nil if the server cannot be restarted.
 func (e engine) databases(t *testing.T) (shop, billing string, server *containers.Server) {
 	t.Helper()
 	if e.drop == "" {

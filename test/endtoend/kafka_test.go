@@ -34,7 +34,7 @@ func publishKafka(address string) (relay.Publisher, error) {
 type subscriptionKafka struct{ client *kgo.Client }
 
 func subscribeKafka(_ context.Context, address, topic string) (subscription, error) {
-	// A static member that comes back gets its partitions at once.
+	// Join as a static group member, which gets its partitions back at once when it reconnects.
 	k, err := kgo.NewClient(
 		kgo.SeedBrokers(address), kafkatest.Auth(), kgo.ConsumerGroup("billing"), kgo.InstanceID("billing-1"), kgo.ConsumeTopics(topic),
 		kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond),
@@ -64,5 +64,5 @@ func (s *subscriptionKafka) next(ctx context.Context) (delivery, error) {
 	}
 }
 
-// close leaves the group to the next subscription, as a static member does.
+// close closes the client. As a static member it stays in the group, and the next subscription takes its place.
 func (s *subscriptionKafka) close() { s.client.CloseAllowingRebalance() }

@@ -17,12 +17,12 @@ const (
 
 // planned is one business transaction: a change of an order, and a message about it.
 type planned struct {
-	id    uuid.UUID // of the message
+	id    uuid.UUID // the message's id
 	order int
 	fate  fate
 }
 
-// fault is what happens while messages are under way.
+// fault is a failure that the test injects while messages are in flight.
 type fault string
 
 const (
@@ -36,10 +36,10 @@ const (
 	serverStopped  fault = "the database server is stopped and started"
 )
 
-// plan is all that the seed decides.
+// plan holds the transactions and faults of a run. The seed determines it.
 type plan struct {
 	orders int
-	// before and after are written while nothing goes wrong.
+	// before and after are the transactions written before the first fault and after the last.
 	before, after []planned
 	storm         []blow
 }
@@ -53,7 +53,7 @@ type blow struct {
 // scale says how large a plan is.
 type scale struct {
 	orders int
-	calm   int // transactions before and after
+	calm   int // transactions before the faults, and again after them
 	storm  int // transactions for each fault
 	faults []fault
 }

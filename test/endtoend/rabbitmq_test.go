@@ -60,8 +60,7 @@ func prepareRabbitMQ(ctx context.Context, url, topic string) error {
 	if err != nil {
 		return err
 	}
-	// The server persists a quorum queue's name half a second after creating it, with no
-	// signal.
+	// The server persists a quorum queue's name half a second after creating it, and does not signal when it has.
 	backoff.Sleep(ctx, time.Second)
 	return ctx.Err()
 }

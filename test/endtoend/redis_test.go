@@ -43,8 +43,8 @@ type quiet struct{}
 
 func (quiet) Printf(context.Context, string, ...any) {}
 
-// clientRedis disables retries. A retried XREADGROUP returns the next entry, leaving
-// the one in the lost answer pending and unseen.
+// clientRedis returns a client that does not retry. If an answer is lost, a retried XREADGROUP
+// returns the next entry, and the lost entry stays pending without the consumer having seen it.
 func clientRedis(address string) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{Addr: address, DisableIdentity: true, Protocol: 2, MaxRetries: -1})
 }
@@ -59,8 +59,8 @@ func publishRedis(address string) (relay.Publisher, error) {
 	return redis.Connect(&goredis.Options{Addr: address}, redis.Config{})
 }
 
-// subscriptionRedis is the group's only consumer. Its name is fixed, so it reads its
-// pending entries first. Any error must end it, because those are then unknown.
+// subscriptionRedis is the group's only consumer. Its name is fixed, and it starts by reading its pending
+// entries. Any error must end the subscription, because an entry may then be pending that it has not seen.
 type subscriptionRedis struct {
 	client  *goredis.Client
 	topic   string
@@ -97,8 +97,8 @@ func (s *subscriptionRedis) next(ctx context.Context) (delivery, error) {
 
 func (s *subscriptionRedis) close() { _ = s.client.Close() }
 
-// TestRedisLostAnswer loses each request of the consumer in turn, and each answer. Every
-// message still arrives, in order.
+// TestRedisLostAnswer drops each of the consumer's requests in turn, and then each answer. Every
+// message must still arrive, in order.
 func TestRedisLostAnswer(t *testing.T) {
 	_, address := launchRedis(t)
 	publisher, err := publishRedis(address)
@@ -149,7 +149,7 @@ func TestRedisLostAnswer(t *testing.T) {
 		}
 		// One request asks what is pending, and each message needs a read and an acknowledgement.
 		if requests <= 5 {
-			t.Errorf("only %d requests were lost", requests-1)
+			t.Errorf("only %d requests were dropped, want at least 5", requests-1)
 		}
 	}
 }

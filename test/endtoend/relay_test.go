@@ -84,8 +84,8 @@ func (p *parent) observe(e relay.Event) {
 	}
 }
 
-// mortal kills its process on request, after the broker has accepted messages that
-// are not yet settled.
+// mortal is a publisher that kills its process on request, after the broker has accepted messages
+// and before the relay settles them.
 type mortal struct {
 	relay.Publisher
 	parent *parent
@@ -108,7 +108,7 @@ func (m *mortal) KeepsOrder() bool {
 	return ok && o.KeepsOrder()
 }
 
-// reverser says that it keeps order, and does the opposite.
+// reverser is a publisher that claims to keep order but reverses it.
 type reverser struct {
 	relay.Publisher
 	mu sync.Mutex

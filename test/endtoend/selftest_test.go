@@ -30,13 +30,14 @@ func TestBreakages(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			e, b := engineNamed("sqlite"), brokerNamed(c.broker)
-			// A stall can hide a defect: it excuses duplicates, and lets a kill come late.
+			// Try up to three times, because a stalled machine can hide the defect. The trial accepts duplicates
+			// after a stall, and a delayed kill may miss the critical moment.
 			for try := 1; ; try++ {
 				shop, billing, _ := e.databases(t)
 				r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
 				r.broken = c.broken
 				if c.want == "lost" {
-					r.patience = 4 * time.Second // lost messages never arrive
+					r.patience = 4 * time.Second // do not wait long for messages that are lost on purpose
 				}
 				found := r.run()
 				t.Logf("%s: %v", c.broken, found.all)
@@ -44,7 +45,7 @@ func TestBreakages(t *testing.T) {
 					return
 				}
 				if try == 3 {
-					t.Fatalf("%s: found %q, want %q", c.broken, found.kinds(), c.want)
+					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.kinds(), c.want)
 				}
 			}
 		})
@@ -96,6 +97,6 @@ func TestPlanIsOfTheSeed(t *testing.T) {
 	}
 	s := sizeOf(true)
 	if !same(newPlan(1, s), newPlan(1, s)) || same(newPlan(1, s), newPlan(2, s)) {
-		t.Error("the plan does not follow the seed")
+		t.Error("want equal plans for equal seeds, and different plans for different seeds")
 	}
 }

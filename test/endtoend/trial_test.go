@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// What the suite's own tests break.
+// These are the defects that the self-tests inject.
 const (
 	noInbox        = "the consumer knows no inbox"
 	acceptsAll     = "the publisher accepts whatever the broker says"
@@ -29,7 +29,7 @@ const (
 
 const writers = 4
 
-// trial is a run of a pair.
+// trial is one run with one engine and one broker.
 type trial struct {
 	*testing.T
 	engine   engine
@@ -37,26 +37,26 @@ type trial struct {
 	plan     plan
 	database *containers.Server // nil if it cannot be restarted
 	broken   string
-	patience time.Duration // without any progress
+	patience time.Duration // how long to wait without any progress
 
 	topic               string
 	shopDSN, billingDSN string
 	shop                *outbox.Outbox
 	billing             *sql.DB
 	server              server
-	url                 string // of the server
+	url                 string // the broker's URL
 	relays              []*child
 	consumer            *child
-	begun               int // relays, for their names
+	begun               int // the number of relays started, used to name them
 	began               time.Time
 
 	mu         sync.Mutex
 	seen       map[string]int // deliveries by message
-	duplicates int            // that the inbox recognised
-	troubles   map[string]int // by kind
-	last       string         // trouble
+	duplicates int            // the number of duplicates that the inbox dropped
+	troubles   map[string]int // counts of the errors that children reported, by kind
+	last       string         // the most recent of those errors
 	written    []planned
-	found      findings // on the way
+	found      findings // the findings made during the run
 }
 
 func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *trial {
@@ -122,7 +122,7 @@ func (r *trial) prepare() {
 		_, err := db.ExecContext(r.Context(), query)
 		r.must(err)
 	}
-	// The business state, and the business's own record of every change.
+	// Create the business state, and a journal in which the business records every change.
 	exec(r.shop.DB(), "CREATE TABLE orders (id integer PRIMARY KEY, revision integer NOT NULL)")
 	exec(r.shop.DB(), "CREATE TABLE journal (message_id varchar(36) PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL)")
 	// The consumer's tables. Only the inbox prevents a duplicate effect.
@@ -221,7 +221,7 @@ func (r *trial) awaitFor(patience time.Duration, ask func() bool) bool {
 	return true
 }
 
-// allSeen reports whether every message of these has come to the consumer.
+// allSeen reports whether the consumer has received the message of every item.
 func (r *trial) allSeen(items []planned) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -239,8 +239,8 @@ func (r *trial) someSeen(items []planned) bool {
 	return committing(items) == 0 || slices.ContainsFunc(items, func(item planned) bool { return r.seen[item.id.String()] > 0 })
 }
 
-// logMissing logs the outbox state of a few missing messages. A published one was lost
-// by the broker or consumer.
+// logMissing logs the outbox state of a few missing messages. If the state is published, the broker
+// or the consumer lost the message.
 func (r *trial) logMissing() {
 	r.Helper()
 	n := 0
@@ -268,7 +268,7 @@ func (r *trial) calm(when string, items []planned) bool {
 	twice := r.twice(items)
 	trouble := func() bool { return r.troubleCount() > before }
 	if twice > 0 && r.broken != publishesTwice {
-		// A stalled relay notices its lost lane only when it resumes.
+		// Wait for an error that explains the duplicates. A stalled relay reports its lost lane only when it resumes.
 		r.await(trouble)
 	}
 	switch {
@@ -280,7 +280,7 @@ func (r *trial) calm(when string, items []planned) bool {
 	return true
 }
 
-// twice counts the messages that have come more than once.
+// twice counts the items whose messages were delivered more than once.
 func (r *trial) twice(items []planned) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -321,7 +321,7 @@ func (r *trial) strike(b blow) bool {
 func (r *trial) begin(b blow) (heal func()) {
 	r.Helper()
 	consumer := r.consumer
-	// More messages follow, so every fault has an effect.
+	// More messages are written during the fault, so every fault must have an effect.
 	await := func(struck func() bool) {
 		if !r.awaitFor(time.Minute, struck) {
 			r.Errorf("the fault had no effect: %s", b.fault)
@@ -410,7 +410,7 @@ func (r *trial) replaceRelay(c *child) {
 	r.startRelay()
 }
 
-// watchErrors returns a function that reports whether any process has met an error since.
+// watchErrors returns a function that reports whether any process has reported an error since this call.
 func (r *trial) watchErrors() func() bool {
 	before := r.troubleCount()
 	return func() bool { return r.troubleCount() > before }
@@ -445,7 +445,7 @@ var errRollsBack = errors.New("this transaction was to roll back")
 // writeOne retries a transaction until it has its planned outcome. After an error, it
 // asks the database whether it committed.
 func (r *trial) writeOne(item planned) error {
-	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Minute) // a server may be away meanwhile
+	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Minute) // long enough for a server to restart
 	defer cancel()
 	for {
 		err := r.change(ctx, item)
@@ -529,7 +529,7 @@ func (r *trial) collect(complete bool) (e evidence) {
 		r.Fatal(err)
 	}
 	if !complete {
-		e.left = outbox.Stats{} // it was cut short
+		e.left = outbox.Stats{} // the run ended early, so leftover messages are expected
 	}
 	each(r, r.shop.DB(), "SELECT message_id, order_id, revision FROM journal", func(scan func(...any) error) error {
 		var c change

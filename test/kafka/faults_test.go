@@ -27,7 +27,7 @@ import (
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
-// newCluster is kfake in the test's own process, for faults inside the broker.
+// newCluster starts kfake in the test's own process, so that the test can inject faults inside the broker.
 func newCluster(tb testing.TB, options ...kfake.Opt) (*kfake.Cluster, reader) {
 	tb.Helper()
 	c, err := kfake.NewCluster(options...)
@@ -38,7 +38,7 @@ func newCluster(tb testing.TB, options ...kfake.Opt) (*kfake.Cluster, reader) {
 	return c, reader{addr: c.ListenAddrs()[0]}
 }
 
-// eachWay runs a test without transactions, with them, and with their protocol before Kafka 4.
+// eachWay runs a test three times: without transactions, with them, and with the transaction protocol before Kafka 4.
 func eachWay(t *testing.T, test func(t *testing.T, c kafka.Config, options ...kfake.Opt)) {
 	t.Parallel()
 	t.Run("plain", func(t *testing.T) { t.Parallel(); test(t, kafka.Config{}) })
@@ -166,9 +166,9 @@ func checkRuns(t *testing.T, r reader, topics []string, ms []relay.Message, errs
 		case after && err == nil:
 			t.Errorf("message %d was accepted after a failure of its key", i)
 		case !after && bad != relay.IsPermanent(err), !after && !bad && err != nil:
-			t.Errorf("message %d, bad: %t, ended with %v", i, bad, err)
+			t.Errorf("message %d (bad: %t): got %v, want a permanent error if it is bad and nil otherwise", i, bad, err)
 		case err == nil && at[m.ID] != 1, err != nil && at[m.ID] != 0:
-			t.Errorf("message %d ended with %v and arrived %d times", i, err, at[m.ID])
+			t.Errorf("message %d: got %v and %d arrivals, want 1 arrival if it was accepted and 0 otherwise", i, err, at[m.ID])
 		}
 		failed[m.Key] = failed[m.Key] || err != nil
 	}
@@ -192,11 +192,11 @@ func testTopicsOwnLimit(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 		switch {
 		case i == 21:
 			if !relay.IsPermanent(err) || !strings.Contains(err.Error(), "max.message.bytes") {
-				t.Errorf("the large message: %v, want it refused for good, with the remedy", err)
+				t.Errorf("the large message: %v, want a permanent error that names max.message.bytes", err)
 			}
 		case i > 21 && i%4 == 1:
 			if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) {
-				t.Errorf("message %d, which follows the refused one of its key: %v", i, err)
+				t.Errorf("message %d, after a refused message of its key: got %v, want an error that is neither permanent nor Unavailable", i, err)
 			}
 		case err != nil:
 			t.Errorf("message %d: %v", i, err)
@@ -282,7 +282,7 @@ func testLeadersMove(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 	slices.SortStableFunc(arrived, byKey)
 	slices.SortStableFunc(sent, byKey)
 	if !slices.Equal(arrived, sent) {
-		t.Errorf("%d messages were sent and %d arrived, or not in order", len(sent), len(arrived))
+		t.Errorf("%d messages were sent and %d arrived, want the same messages in the same order", len(sent), len(arrived))
 	}
 }
 
@@ -319,17 +319,17 @@ func testAnswers(t *testing.T, config kafka.Config, options ...kfake.Opt) {
 			h := cluster.Fault(kfake.Fault{Keys: keys, Topic: name, Err: c.err, Count: -1})
 			errs := suite.Publish(t, p, suite.Message(name, "a"), suite.Message(other, "b"))
 			if err := errs[0]; err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) != c.unavailable || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v, want it unavailable: %t, and %q", err, c.unavailable, c.want)
+				t.Errorf("Publish = %v, want a retryable error with unavailable = %t and the text %q", err, c.unavailable, c.want)
 			}
 			if want := c.err == kerr.TopicAuthorizationFailed || c.err == kerr.NotEnoughReplicas; relay.IsBackpressure(errs[0]) != want {
-				t.Errorf("%v, want backpressure: %t", errs[0], want)
+				t.Errorf("Publish = %v, want backpressure = %t", errs[0], want)
 			}
 			if errs[1] != nil {
-				t.Errorf("another topic: %v", errs[1])
+				t.Errorf("Publish to a healthy topic = %v, want nil", errs[1])
 			}
 			h.Remove()
 			if err := suite.Publish(t, p, suite.Message(name, "a"))[0]; err != nil {
-				t.Errorf("after the fault ended: %v", err)
+				t.Errorf("Publish after the fault ended = %v, want nil", err)
 			}
 		})
 	}
@@ -342,7 +342,7 @@ func TestWrongPassword(t *testing.T) {
 	p := connect(t, r, kafka.Config{}, kgo.SASL(plain.Auth{User: user, Pass: "sesame"}.AsMechanism()))
 	err := suite.Publish(t, p, suite.Message("topic", "key"))[0]
 	if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), "another user or password") || strings.Contains(err.Error(), "sesame") {
-		t.Errorf("%v, want it unavailable, and why", err)
+		t.Errorf("Publish = %v, want an Unavailable error about the login that hides the password", err)
 	}
 }
 
@@ -417,8 +417,7 @@ func ExampleDecode() {
 	// {"total":7}
 }
 
-// BenchmarkPublish publishes calls of 500 messages, as a relay hands them over,
-// of many keys and of one.
+// BenchmarkPublish publishes 500 messages per call, as a relay does, with many keys and with a single key.
 func BenchmarkPublish(b *testing.B) {
 	server := kafkatest.New(b)
 	r := reader{server.Address, []kgo.Opt{kafkatest.Auth()}}

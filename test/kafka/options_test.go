@@ -49,7 +49,7 @@ func TestHeaders(t *testing.T) {
 		t.Errorf("plain headers are %v, want %v", plain, want)
 	}
 	if got, err := kafka.Decode(records[0]); err != nil || got.ContentType != m.ContentType || !maps.Equal(got.Headers, m.Headers) {
-		t.Errorf("decoded %+v, %v", got, err)
+		t.Errorf("Decode = %+v, %v, want the original content type and headers", got, err)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestPrefixOfMessage(t *testing.T) {
 		t.Fatal(records, err)
 	}
 	if got, err := kafka.Decode(records[0]); err != nil || got.Topic != "orders" {
-		t.Errorf("decoded %+v, %v", got, err)
+		t.Errorf("Decode = %+v, %v, want topic orders", got, err)
 	}
 }
 

@@ -38,9 +38,9 @@ type reader struct {
 	options []kgo.Opt
 }
 
-// committed returns the committed and non-transactional records, judging only by the markers. A
-// restarted kfake writes no marker for the transactions it aborts, so a normal client would
-// skip the same producer's later commits.
+// committed returns the committed and non-transactional records, judging only by the commit and
+// abort markers. A restarted kfake writes no marker for the transactions it aborts, so a normal
+// client would skip the same producer's later commits.
 func committed(all []*kgo.Record) []*kgo.Record {
 	type producer struct {
 		partition int32
@@ -53,7 +53,7 @@ func committed(all []*kgo.Record) []*kgo.Record {
 		switch before := open[p]; {
 		case r.Attrs.IsControl():
 			for _, b := range before {
-				keep[b] = b.ProducerEpoch <= r.ProducerEpoch && r.Key[3] == 1 // a commit, which Kafka 4 marks with the next epoch
+				keep[b] = b.ProducerEpoch <= r.ProducerEpoch && r.Key[3] == 1 // a commit marker; in Kafka 4 it carries the next epoch
 			}
 			delete(open, p)
 		case !r.Attrs.IsTransactional():

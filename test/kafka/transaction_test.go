@@ -41,7 +41,7 @@ func transactionally(t *testing.T, test func(t *testing.T, cluster *kfake.Cluste
 	}
 }
 
-// leased is a message of lane 3 under a lease.
+// leased returns a message of lane 3 with the given lease epoch.
 func leased(topic, key string, epoch int64) relay.Message {
 	m := suite.Message(topic, key)
 	m.Epoch = epoch
@@ -67,7 +67,7 @@ func sees(t *testing.T, r reader, topic string, keys ...string) {
 	for len(got) == 0 || got[len(got)-1] != "end" {
 		f := k.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("the consumer waits behind an open transaction and has %q", got)
+			t.Fatalf("the consumer timed out, probably behind an open transaction, after reading %q", got)
 		}
 		f.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Key)) })
 	}
@@ -87,7 +87,7 @@ func fenced(t *testing.T, errs []error) {
 	t.Helper()
 	for _, err := range errs {
 		if !relay.IsUnavailable(err) || !strings.Contains(err.Error(), `another relay has the lane's transactional id "shop-3"`) {
-			t.Errorf("%v, want it fenced", err)
+			t.Errorf("Publish = %v, want an Unavailable error saying that another relay has the transactional id", err)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func TestFirstMessageOfTopicIsCommitted(t *testing.T) {
 			calls.Wait()
 			accepted := int64(len(topics)) - late.Load()
 			if accepted == 0 || commits.Load() < accepted || commits.Load()+aborts.Load() > int64(len(topics))+late.Load() {
-				t.Errorf("%d transactions were accepted, %d committed and %d aborted", accepted, commits.Load(), aborts.Load())
+				t.Errorf("%d transactions were accepted, %d committed and %d aborted, want one commit for each accepted transaction", accepted, commits.Load(), aborts.Load())
 			}
 		})
 	}
@@ -196,8 +196,8 @@ func TestStaleCommitIsFenced(t *testing.T) {
 	})
 }
 
-// A relay that wakes before its first call takes the producer from the lane's owner, which
-// takes it back.
+// A relay that stalled before its first call fences the lane's new owner when it resumes. The
+// owner's next call fences that relay in turn.
 func TestOwnerTakesTheProducerBack(t *testing.T) {
 	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) {
 		late, owner := connect(t, r, kafka.Config{TransactionalID: "shop"}), connect(t, r, kafka.Config{TransactionalID: "shop"})
@@ -229,7 +229,7 @@ func TestCommitFails(t *testing.T) {
 			cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Err: c.err, Count: 1})
 			for _, err := range suite.Publish(t, p, leased(name, "lost", 5), leased(name, "lost, too", 5)) {
 				if err == nil || relay.IsPermanent(err) || relay.IsUnavailable(err) != c.unavailable || !strings.Contains(err.Error(), c.want) {
-					t.Errorf("%v, want it unavailable: %t, and %q", err, c.unavailable, c.want)
+					t.Errorf("Publish = %v, want a retryable error with unavailable = %t and the text %q", err, c.unavailable, c.want)
 				}
 			}
 		}
@@ -242,7 +242,7 @@ func TestCommitFails(t *testing.T) {
 			return nil, errors.New("the connection is gone"), true
 		})
 		if err := p.Publish(ctx, []relay.Message{leased(name, "lost", 5)})[0]; err == nil || relay.IsPermanent(err) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a commit without an answer: %v", err)
+			t.Errorf("a commit without an answer: got %v, want a retryable error", err)
 		}
 		close(hold)
 		accepted(t, p, leased(name, "b", 5))
@@ -252,7 +252,7 @@ func TestCommitFails(t *testing.T) {
 		}
 		for i := range got {
 			if key := got[i].Key; key != "a" && key != "b" {
-				t.Errorf("the consumer gets %q", key)
+				t.Errorf("the consumer got key %q, want only a and b", key)
 			}
 		}
 		if len(got) != 2 {
@@ -261,7 +261,7 @@ func TestCommitFails(t *testing.T) {
 	})
 }
 
-// A lane keeps its producer unless there are too many or another relay may have held the lane.
+// A lane keeps its producer, unless too many producers are idle or another relay may have held the lane.
 func TestProducersAreKept(t *testing.T) {
 	t.Parallel()
 	cluster, r := newCluster(t, kfake.NumBrokers(1))
@@ -278,8 +278,8 @@ func TestProducersAreKept(t *testing.T) {
 		epoch int64
 		made  int32
 	}{
-		{1, 5, 1}, {1, 5, 1}, {2, 5, 2}, {1, 6, 2}, // the next lease
-		{1, 8, 3}, {1, 7, 4}, // another owner; then a server that lost its last commits
+		{1, 5, 1}, {1, 5, 1}, {2, 5, 2}, {1, 6, 2}, // the next epoch keeps the producer
+		{1, 8, 3}, {1, 7, 4}, // a skipped epoch, then a lower one, as after a database lost commits
 		{3, 1, 5}, {1, 7, 5}, // evicts lane 2's producer
 		{2, 5, 6}, {1, 7, 6}, {3, 1, 7},
 	} {
@@ -294,7 +294,7 @@ func TestProducersAreKept(t *testing.T) {
 	b.Lane++
 	for _, err := range suite.Publish(t, p, a, b) {
 		if err == nil || !strings.Contains(err.Error(), "several lanes") {
-			t.Errorf("a call with several lanes: %v", err)
+			t.Errorf("a call with several lanes: got %v, want an error that says so", err)
 		}
 	}
 }
@@ -375,14 +375,14 @@ func TestRelayGoesOn(t *testing.T) {
 	for _, record := range got {
 		m, err := kafka.Decode(record)
 		if err != nil || m.Attempt != 1 {
-			t.Errorf("key %s, revision %d, is published at attempt %d: %v", m.Key, m.Revision, m.Attempt, err)
+			t.Errorf("key %s, revision %d: published at attempt %d (decode error %v), want attempt 1", m.Key, m.Revision, m.Attempt, err)
 		}
 		if m.Key != "other" && m.Revision != last[m.Key] && m.Revision != last[m.Key]+1 {
-			t.Errorf("key %s: revision %d follows %d", m.Key, m.Revision, last[m.Key])
+			t.Errorf("key %s: revision %d follows %d, want the same or the next revision", m.Key, m.Revision, last[m.Key])
 		}
 		last[m.Key] = m.Revision
 	}
-	if fences.Load() != 1 || len(last) != keys+1 || len(got) != 2*keys+2 { // one was accepted twice
-		t.Errorf("%d records of %d keys behind %d fences", len(got), len(last), fences.Load())
+	if fences.Load() != 1 || len(last) != keys+1 || len(got) != 2*keys+2 { // one message was accepted twice
+		t.Errorf("got %d records, %d keys and %d fences, want %d, %d and 1", len(got), len(last), fences.Load(), 2*keys+2, keys+1)
 	}
 }

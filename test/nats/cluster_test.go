@@ -70,8 +70,7 @@ func startNodes(t *testing.T, program, account string) (nodes []*natstest.Server
 	return nodes, strings.Join(addresses, ",")
 }
 
-// eventually waits until try succeeds. Each try has a short limit, since a server without a
-// leader does not answer.
+// eventually waits until try succeeds. Each try has a short timeout, since a server without a leader does not answer.
 func eventually(tb testing.TB, what string, try func(context.Context) error) {
 	tb.Helper()
 	await.NoError(tb, what, func(ctx context.Context) error {
@@ -161,7 +160,7 @@ func TestCluster(t *testing.T) {
 	eventually(t, "one node of three to be unavailable", func(ctx context.Context) error {
 		err := p.Publish(ctx, []relay.Message{message(topic)})[0]
 		if err == nil || relay.IsPermanent(err) {
-			t.Fatalf("with one node of three: %v, want it tried again", err)
+			t.Fatalf("with one node of three: %v, want a retryable error", err)
 		}
 		if !relay.IsUnavailable(err) {
 			return err
@@ -176,7 +175,7 @@ func TestCluster(t *testing.T) {
 	eventually(t, "a publish to succeed after two nodes came back", func(ctx context.Context) error {
 		err := p.Publish(ctx, []relay.Message{message(topic)})[0]
 		if relay.IsPermanent(err) {
-			t.Fatalf("while two nodes come back: %v", err)
+			t.Fatalf("while two nodes restart: got %v, want no permanent error", err)
 		}
 		return err
 	})
@@ -207,7 +206,7 @@ func TestAckWithoutSequence(t *testing.T) {
 	p := dial(t, nodes[leader], nats.Config{})
 	eventually(t, "a first message", func(ctx context.Context) error { return try(ctx, p, message(topic)) })
 	if found, _ := p.Probe(t.Context()); len(found.Warnings) != 1 || !strings.Contains(found.Warnings[0], "older than 2.11") {
-		t.Errorf("the warnings are %q", found.Warnings)
+		t.Errorf("Probe warned %q, want one warning, about the server's version", found.Warnings)
 	}
 	for _, follower := range slices.Delete(nodes, leader, leader+1) {
 		_ = follower.Kill(t.Context())
@@ -216,7 +215,7 @@ func TestAckWithoutSequence(t *testing.T) {
 	eventually(t, "an acknowledgement without a sequence", func(ctx context.Context) error {
 		err := try(ctx, p, m)
 		if err == nil || relay.IsPermanent(err) {
-			t.Fatalf("with one node of three: %v, want it tried again", err)
+			t.Fatalf("with one node of three: %v, want a retryable error", err)
 		}
 		return says(err, "without a sequence")
 	})
@@ -248,7 +247,7 @@ func TestMappedSubject(t *testing.T) {
 		t.Errorf("the named stream is down: %v, want it unavailable", err)
 	}
 	if err := answer(dial(t, nodes[0], nats.Config{}), m, "no stream takes"); !relay.IsBackpressure(err) {
-		t.Errorf("an unnamed stream is down: %v, want a grace period", err)
+		t.Errorf("an unnamed stream is down: %v, want backpressure during the grace period", err)
 	}
 	if err := answer(dial(t, nodes[0], nats.Config{Stream: "NONE", MissingGrace: -1}), m, "no stream takes"); !relay.IsPermanent(err) {
 		t.Errorf("the named stream is missing: %v, want it refused permanently", err)

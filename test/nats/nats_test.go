@@ -44,7 +44,8 @@ func TestPublisher(t *testing.T) {
 		Network: &publishtest.Network{
 			Address: b.Address,
 			New: func(_ context.Context, addr string) (relay.Publisher, error) {
-				// A late pong closes the connection. Only these scenarios tolerate that.
+				// With so short a ping interval, a late pong closes the connection. Only the network scenarios
+				// tolerate that.
 				return open(addr, natsgo.PingInterval(time.Second))
 			},
 		},
@@ -154,7 +155,7 @@ func TestRefusals(t *testing.T) {
 	}
 	errs = suite.Publish(t, p, message(full), message(full))
 	if errs[0] != nil || !relay.IsBackpressure(errs[1]) {
-		t.Errorf("a full stream: %v, want backpressure for the second", errs)
+		t.Errorf("a full stream: %v, want backpressure for the second message", errs)
 	}
 	if err := suite.Publish(t, p, message(sealed))[0]; !relay.IsPermanent(err) {
 		t.Errorf("a sealed stream: %v, want it refused permanently", err)
@@ -162,17 +163,17 @@ func TestRefusals(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := p.Publish(ctx, []relay.Message{message(silent)})[0]; !errors.Is(err, context.DeadlineExceeded) || relay.IsPermanent(err) {
-		t.Errorf("a stream without acknowledgements: %v, want the end of the context", err)
+		t.Errorf("a stream without acknowledgements: %v, want context.DeadlineExceeded", err)
 	}
 	if n := reflect.ValueOf(p).Elem().FieldByName("window").Len(); n != 0 {
 		t.Errorf("%d slots of the window are taken after all calls returned, want 0", n)
 	}
 	if err := suite.Publish(t, connectWith(nats.Config{Stream: "OTHER"}), message(small))[0]; !relay.IsPermanent(err) || !strings.Contains(err.Error(), "OTHER") {
-		t.Errorf("another stream than configured: %v, want it refused permanently", err)
+		t.Errorf("a stream other than Config.Stream: %v, want it refused permanently", err)
 	}
 	mapped := connectWith(nats.Config{Subject: func(topic string) string { return "topic." + topic }, Stream: streamOf(small), Window: 1})
 	if errs := suite.Publish(t, mapped, message(streamOf(small)), message(streamOf(small))); errors.Join(errs...) != nil {
-		t.Errorf("a mapped topic: %v", errs)
+		t.Errorf("a mapped topic: got %v, want both messages accepted", errs)
 	}
 	for _, bad := range []string{"", "a b", "a..b", ".a", "a.", "a.*", "a.>", "$JS.API.INFO", "_INBOX.x", "a\r\nPUB b 1", "a\xff"} {
 		err := suite.Publish(t, p, message(bad))[0]
@@ -182,7 +183,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// The relay logs only the first error of an outage at once.
+// The first error must name the cause, because it is the only error of an outage that the relay logs at once.
 func TestFirstErrorHasTheCause(t *testing.T) {
 	b := natstest.New(t, natstest.Config{NoStreams: true})
 	p, err := nats.Connect("nats://"+user+":sesame@"+b.Address, nats.Config{})
@@ -238,7 +239,7 @@ func TestFullAccount(t *testing.T) {
 		suite.Publish(t, p, m)
 	}
 	if err := suite.Publish(t, p, m)[0]; !relay.IsBackpressure(err) || says(err, "10002") != nil {
-		t.Errorf("%v, want backpressure", err)
+		t.Errorf("Publish = %v, want backpressure with code 10002", err)
 	}
 }
 
@@ -261,7 +262,7 @@ func TestPermissions(t *testing.T) {
 	p := dial(t, b, nats.Config{}, narrow, natsgo.CustomInboxPrefix("mine"))
 	pauses(p, "other", `may not publish to "other"`)
 	if found, err := p.Probe(t.Context()); err != nil || !strings.Contains(found.Summary, "no permission") {
-		t.Errorf("found %+v, %v", found, err)
+		t.Errorf("Probe = %+v, %v, want a summary that mentions the missing permission", found, err)
 	}
 	if err := suite.Publish(t, p, message(topic))[0]; err != nil {
 		t.Error(err)
@@ -274,7 +275,7 @@ func TestProbe(t *testing.T) {
 	probe := func(c nats.Config) []string {
 		found, err := dial(t, b, c).Probe(t.Context())
 		if err != nil || !strings.Contains(found.Summary, b.Address) {
-			t.Fatalf("found %+v, %v", found, err)
+			t.Fatalf("Probe = %+v, %v, want a summary with the server's address", found, err)
 		}
 		return found.Warnings
 	}
@@ -288,11 +289,11 @@ func TestProbe(t *testing.T) {
 		topic := stream(t, js, c)
 		for _, c := range []nats.Config{{Stream: streamOf(topic)}, {ProbeSubject: topic}} {
 			if got := probe(c); len(got) != 1 || !strings.Contains(got[0], want) {
-				t.Errorf("got %q, want one warning of %s", got, want)
+				t.Errorf("Probe warned %q, want one warning about %s", got, want)
 			}
 		}
 	}
-	// These three are no cause for a warning.
+	// These three streams must not cause a warning.
 	stream(t, js, jetstream.StreamConfig{})
 	read := stream(t, js, risky["interest retention"])
 	if _, err := js.CreateConsumer(t.Context(), streamOf(read), jetstream.ConsumerConfig{Durable: "reader"}); err != nil {

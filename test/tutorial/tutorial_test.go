@@ -71,7 +71,7 @@ type terminal struct {
 	cmd     *exec.Cmd
 	output  string        // the file that the command prints to
 	ended   chan struct{} // closed when the command has ended
-	want    string        // a pattern of the command's lines that the page has shown so far
+	want    string        // a pattern for the output that the page has shown so far
 }
 
 // start runs a command, once the previous one has succeeded.
@@ -88,7 +88,7 @@ func (term *terminal) start(t *testing.T, dir, command string) {
 		_ = cmd.Wait()
 		close(ended)
 	}()
-	t.Cleanup(func() { <-ended }) // the end of the test's context kills it
+	t.Cleanup(func() { <-ended }) // the command is killed when the test's context ends
 	*term = terminal{exports: term.exports, command: command, cmd: cmd, output: output.Name(), ended: ended}
 }
 
@@ -112,11 +112,11 @@ func (term *terminal) hasEnded() bool {
 	}
 }
 
-// looks matches the commands that change nothing. They are repeated until the relay has
-// caught up with the page.
+// looks matches the read-only commands. The test repeats them until their output matches the page,
+// because the relay may lag.
 var looks = regexp.MustCompile(`^outbox (find|parked|status)\b`)
 
-// expect waits until the command has printed the line, after those that came before it.
+// expect waits until the command has printed line, following the lines expected earlier.
 func (term *terminal) expect(t *testing.T, line string) {
 	pattern := strings.NewReplacer("…", ".*", " ", " +").Replace(regexp.QuoteMeta(line))
 	want := term.want + `(?s:.*)(?m:^` + pattern + ` *$)`

@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 )
 
-// The server's only user.
+// These are the credentials of the server's only user.
 const (
 	User     = "app"
 	Password = "hunter2"

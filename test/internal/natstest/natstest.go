@@ -31,7 +31,7 @@ type Config struct {
 	Name        string
 	ClusterPort int
 	Routes      []string
-	// NoStreams leaves JetStream out.
+	// NoStreams disables JetStream.
 	NoStreams bool
 	// Users, Account and Limits add users, settings and JetStream limits to the account, in the
 	// server's configuration language.
