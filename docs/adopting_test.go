@@ -91,12 +91,12 @@ func TestSnapshots(t *testing.T) {
 			before := "new"
 			for _, m := range broker.ByKey(fmt.Sprint(i)) {
 				if m.Type == "order.snapshot" && string(m.Payload) != before {
-					t.Errorf("order %d: a snapshot says %q after the change to %q", i, m.Payload, before)
+					t.Errorf("order %d: a snapshot has state %q, want %q from the preceding change", i, m.Payload, before)
 				}
 				before = string(m.Payload)
 			}
 			if got := len(broker.ByKey(fmt.Sprint(i))); got != changes+1 || before != fmt.Sprint("state ", changes-1) {
-				t.Errorf("order %d: %d messages, the last says %q", i, got, before)
+				t.Errorf("order %d: got %d messages ending in %q, want %d ending in the last state", i, got, before, changes+1)
 			}
 		}
 	})

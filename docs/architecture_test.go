@@ -27,13 +27,13 @@ func TestArchitectureTables(t *testing.T) {
 			}
 		}
 		if !strings.HasSuffix(row[2], strings.TrimPrefix(label, "ENGINE")) {
-			t.Errorf("the link %s leads to %s", label, row[2])
+			t.Errorf("the link %s leads to %s, want the file that its text names", label, row[2])
 		}
 		for _, file := range files {
 			if _, err := os.Stat(file); err != nil {
 				t.Error(err)
 			}
-			text, _ := os.ReadFile(file) // a folder declares nothing
+			text, _ := os.ReadFile(file) // reading a folder fails, and a folder declares no names
 			for _, name := range regexp.MustCompile(`\w+`).FindAllString(row[3], -1) {
 				if !regexp.MustCompile(`(?m)^(func (\(.*?\) )?|type |var )` + name + `\b`).Match(text) {
 					t.Errorf("%s does not declare %s", file, name)

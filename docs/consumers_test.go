@@ -65,7 +65,7 @@ func TestConsumerTakesABacklog(t *testing.T) {
 	consumer := command("consumer")
 	consumer.Stderr = t.Output()
 	check(consumer.Start())
-	t.Cleanup(func() { _ = consumer.Wait() }) // the end of ctx kills it
+	t.Cleanup(func() { _ = consumer.Wait() }) // the consumer is killed when ctx ends
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err == nil || time.Now().After(deadline) {

@@ -80,8 +80,8 @@ func documented() []outbox.Message {
 	}
 }
 
-// drained publishes the ready messages, then the delayed ones, and returns them by id. They
-// were written after began.
+// drained publishes the ready messages, then the delayed ones, and returns them by id. began is a
+// time before the messages were written.
 func drained(t *testing.T, o *outbox.Outbox, began time.Time) map[string]relay.Message {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -96,11 +96,11 @@ func drained(t *testing.T, o *outbox.Outbox, began time.Time) map[string]relay.M
 	}
 	for _, m := range scheduled {
 		if due := m.DueIn.V; m.State != outbox.Scheduled || due > 15*time.Minute || due < 15*time.Minute-time.Since(began)-time.Second {
-			t.Errorf("%s is %s, due in %v", uuid.UUID(m.ID), m.State, due)
+			t.Errorf("%s is %s, due in %v, want it scheduled and due in 15m", uuid.UUID(m.ID), m.State, due)
 		}
 	}
 	if len(scheduled) != 1 {
-		t.Errorf("%d delayed messages", len(scheduled))
+		t.Errorf("got %d delayed messages, want 1", len(scheduled))
 	}
 	if _, err := o.Requeue(ctx, outbox.Filter{States: []string{outbox.Scheduled}}, 0); err != nil {
 		t.Fatal(err)
@@ -117,7 +117,7 @@ func drained(t *testing.T, o *outbox.Outbox, began time.Time) map[string]relay.M
 		}
 		// These fields differ between runs.
 		if m.Seq == 0 || m.CreatedAt.IsZero() {
-			t.Errorf("%s has seq %d, created at %v", id, m.Seq, m.CreatedAt)
+			t.Errorf("%s has seq %d, created at %v, want both set", id, m.Seq, m.CreatedAt)
 		}
 		m.Seq, m.Epoch, m.CreatedAt, m.Age = 0, 0, time.Time{}, 0
 		byID[id], place[id] = m, i
@@ -226,8 +226,8 @@ func TestStatementsAreDelivered(t *testing.T) {
 	everywhere(t, func(t *testing.T, db *sql.DB, d dialect.Dialect, heading string) {
 		plain, began := migrated(t, db, d, outbox.Config{}), time.Now()
 		statements := blocks(section(t, document(t, "producers.md"), heading), "sql")
-		if len(statements) != len(documented())-1 { // one has two rows
-			t.Fatalf("%d statements", len(statements))
+		if len(statements) != len(documented())-1 { // one statement inserts two rows
+			t.Fatalf("producers.md has %d statements, want %d", len(statements), len(documented())-1)
 		}
 		for _, statement := range statements {
 			if _, err := db.ExecContext(t.Context(), statement); err != nil {
@@ -244,7 +244,7 @@ func TestStatementsAreDelivered(t *testing.T) {
 		}
 		got, want := drained(t, plain, began), drained(t, enqueued, began)
 		if len(want) != len(documented()) {
-			t.Fatalf("%d messages", len(want))
+			t.Fatalf("Enqueue delivered %d messages, want %d", len(want), len(documented()))
 		}
 		for id, w := range want {
 			if g := got[id]; !reflect.DeepEqual(g, w) {
@@ -252,7 +252,7 @@ func TestStatementsAreDelivered(t *testing.T) {
 			}
 		}
 		if len(got) != len(want) {
-			t.Errorf("got %v", slices.Sorted(maps.Keys(got)))
+			t.Errorf("the statements delivered the ids %v, want %d ids", slices.Sorted(maps.Keys(got)), len(want))
 		}
 	})
 }
@@ -301,29 +301,29 @@ func TestWrongLaneIsRefused(t *testing.T) {
 		o := migrated(t, db, d, outbox.Config{Lanes: 6})
 		refused := 0
 		for _, statement := range blocks(section(t, document(t, "producers.md"), heading), "sql") {
-			if !strings.Contains(statement, "key_hash") || strings.Contains(statement, "日本語") { // see below
+			if !strings.Contains(statement, "key_hash") || strings.Contains(statement, "日本語") { // that key is tested below
 				continue
 			}
 			_, err := db.ExecContext(t.Context(), statement)
 			if err == nil {
-				t.Errorf("not refused:\n%s", statement)
+				t.Errorf("a statement with a wrong lane succeeded, want an error:\n%s", statement)
 				continue
 			}
 			refused++
 			if !strings.Contains(strings.ToLower(err.Error()), "lane") {
-				t.Errorf("refused for another reason: %v", err)
+				t.Errorf("the statement failed with %v, want an error about the lane", err)
 			}
 		}
 		if refused != 3 {
-			t.Errorf("%d statements are refused", refused)
+			t.Errorf("%d statements were refused, want 3", refused)
 		}
-		// A lane that exists, but is another key's.
+		// This statement uses a lane that exists but is the wrong one for its key.
 		statement := blocks(section(t, document(t, "producers.md"), heading), "sql")[3]
 		if _, err := db.ExecContext(t.Context(), statement); err == nil || !strings.Contains(strings.ToLower(err.Error()), "lane") {
-			t.Errorf("a wrong lane below 6: got %v", err)
+			t.Errorf("insert into an existing but wrong lane: got %v, want an error about the lane", err)
 		}
 		if s, err := o.Stats(t.Context()); err != nil || s.Ready+s.Scheduled != 0 {
-			t.Errorf("left: %+v, %v", s, err)
+			t.Errorf("Stats = %+v, %v, want no ready or scheduled messages", s, err)
 		}
 	})
 }
@@ -364,7 +364,7 @@ func vectors(t *testing.T) map[string][3]string {
 func TestVectors(t *testing.T) {
 	keys := vectors(t)
 	if len(keys) != 9 {
-		t.Errorf("%d keys", len(keys))
+		t.Errorf("producers.md lists %d keys, want 9", len(keys))
 	}
 	for key, want := range keys {
 		hash := dialect.KeyHash(key)
@@ -375,7 +375,7 @@ func TestVectors(t *testing.T) {
 	}
 	ids := rows(t, document(t, "producers.md"), "id of a message")
 	if len(ids) != 3 {
-		t.Errorf("%d ids", len(ids))
+		t.Errorf("producers.md lists %d ids, want 3", len(ids))
 	}
 	for _, row := range ids {
 		id := uuid.MustParse(row[0])
@@ -412,7 +412,7 @@ func TestHashInSQL(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := len(broker.Messages()); got != len(keys) {
-			t.Errorf("%d messages", got)
+			t.Errorf("got %d messages, want %d", got, len(keys))
 		}
 		for _, m := range broker.Messages() {
 			if want, found := keys[m.Key]; !found || strconv.Itoa(m.Lane) != want[1] {
@@ -421,7 +421,7 @@ func TestHashInSQL(t *testing.T) {
 		}
 		var wrong int
 		if err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM outbox_done WHERE key_hash IS NULL").Scan(&wrong); err != nil || wrong > 0 {
-			t.Errorf("%d without a hash, %v", wrong, err)
+			t.Errorf("%d done rows have no key hash (%v), want 0", wrong, err)
 		}
 		for key, want := range keys {
 			var hash string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestManualIsShort keeps the README and the pages readable as a whole. It counts as wc -w does.
+// TestManualIsShort limits the total number of words in the README and the pages. It counts words as wc -w does.
 func TestManualIsShort(t *testing.T) {
 	const limit = 30_000
 	words := len(strings.Fields(document(t, "../README.md")))

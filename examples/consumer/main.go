@@ -40,7 +40,7 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "not a message", http.StatusBadRequest)
 		return
 	}
-	// One transaction records the id and has the effect.
+	// Handle records the id and updates the balance in one transaction.
 	_, err = b.in.Handle(r.Context(), b.db, "billing", m.ID.String(), func(ctx context.Context, tx *sql.Tx) error {
 		var order struct{ Cents int64 }
 		if err := json.Unmarshal(m.Payload, &order); err != nil {
@@ -51,7 +51,7 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	})
 	if err != nil {
 		log.Print(err)
-		http.Error(w, "try again", http.StatusInternalServerError) // a repeat is safe
+		http.Error(w, "try again", http.StatusInternalServerError) // the inbox makes a redelivery safe
 	}
 }
 

@@ -97,7 +97,7 @@ func TestCleaner(t *testing.T) {
 
 		truncate(append(safe, "_lane", "_meta")...)
 		if box.Check(t.Context()) == nil {
-			t.Error("Check passes without lanes")
+			t.Error("Check succeeded although the lanes' rows are missing, want an error")
 		}
 		_, err := box.Migrate(t.Context())
 		check(t, err)

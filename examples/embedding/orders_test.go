@@ -49,7 +49,7 @@ func verifyGORM(t *testing.T, d database, dialector gorm.Dialector, cfg *gorm.Co
 	t.Cleanup(func() { _ = pool.Close() })
 	box := d.outbox(t, pool)
 	if PlaceWithGORM(t.Context(), box, db, 1) == nil {
-		t.Error("an order was placed outside a transaction")
+		t.Error("PlaceWithGORM succeeded outside a transaction, want an error")
 	}
 	verify(t, box, func(ctx context.Context, then more) error {
 		return db.Transaction(func(tx *gorm.DB) error {

@@ -13,14 +13,14 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// more is further work in a library's transaction. An error rolls the transaction back.
+// more does additional work in a library's transaction. An error rolls the transaction back.
 type more func(outbox.Tx) error
 
-// awkward breaks a library that formats arguments into statements.
+// awkward is a message that breaks any library that formats arguments into the statement's text.
 var awkward = outbox.Message{Topic: "bytes", Key: `it's ? $1 \`, Type: "t", ContentType: "application/octet-stream", Payload: []byte("\x00\xff?'\\")}
 
-// verify places an order twice: once rolled back and once committed. In the same
-// transaction it calls every other method that takes one.
+// verify places an order twice: once rolled back and once committed. In the same transaction it
+// calls every other method that accepts a transaction.
 func verify(t *testing.T, box *outbox.Outbox, place func(context.Context, more) error) {
 	ctx := t.Context()
 	in, err := inbox.New(box.Dialect(), inbox.Config{})

@@ -27,15 +27,15 @@ type KEK interface {
 	Unwrap(ctx context.Context, keyID string, wrapped []byte) (dataKey []byte, err error)
 }
 
-// The headers of a sealed message.
+// These are the headers of a sealed message.
 const (
-	headerKeyID       = "enckeyid"       // the key-encryption key
-	headerDataKey     = "encdatakey"     // wrapped by it, in base64
-	headerContentType = "enccontenttype" // of the plaintext
+	headerKeyID       = "enckeyid"       // the id of the key-encryption key
+	headerDataKey     = "encdatakey"     // the wrapped data key, in base64
+	headerContentType = "enccontenttype" // the plaintext's content type
 )
 
-// Limits on a data key's use. AES-GCM with random nonces is safe for 2^32 messages, and
-// a leaked key should expose few.
+// These constants limit the use of a data key. AES-GCM with random nonces is safe for only 2^32
+// messages, and a leaked key should expose few messages.
 const (
 	sealsPerKey = 1 << 20
 	ageOfKey    = time.Hour
@@ -64,15 +64,14 @@ type dataKey struct {
 	until   time.Time
 }
 
-// New returns an envelope under kek.
+// New returns an envelope whose data keys are wrapped by kek.
 func New(kek KEK) *Envelope {
 	return &Envelope{kek: kek, now: time.Now, opened: make(map[string]cipher.AEAD)}
 }
 
-// Seal assigns m an id if needed and encrypts its payload. The id, key, topic, type and
-// content type stay readable and are bound to the payload. Other headers are neither
-// encrypted nor bound. A nil payload, which some brokers treat as a deletion, stays
-// nil. Seal may call the KEK, so use it before the transaction.
+// Seal assigns m an id if needed and encrypts its payload. The id, key, topic, type and content type stay
+// readable and are bound to the payload. Other headers are neither encrypted nor bound. A nil payload, which some
+// brokers treat as a deletion, stays nil. Seal may call the KEK, so call Seal before the transaction begins.
 func (e *Envelope) Seal(ctx context.Context, m outbox.Message) (outbox.Message, error) {
 	if m.ID == (uuid.UUID{}) {
 		id, err := uuid.NewV7()

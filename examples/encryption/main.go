@@ -73,7 +73,7 @@ func run(ctx context.Context, path string, w io.Writer) (err error) {
 		}
 	}
 
-	// The relay, which has no key.
+	// The relay publishes the sealed messages. It has no key.
 	var broker bytes.Buffer
 	publisher, err := file.NewStream(&broker, file.Config{Source: "/examples/encryption"})
 	if err != nil {
@@ -87,7 +87,7 @@ func run(ctx context.Context, path string, w io.Writer) (err error) {
 		return err
 	}
 
-	// The consumer.
+	// The consumer opens the messages.
 	consumer := New(keys)
 	for event := range bytes.Lines(broker.Bytes()) {
 		sealed, err := cloudevents.Parse(event)

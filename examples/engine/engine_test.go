@@ -33,8 +33,8 @@ func TestConformance(t *testing.T) {
 		// not wait for each other's writes.
 		Place: func(_ context.Context, own *conformance.Target, suffix string) (func(context.Context) error, error) {
 			reach(own, filepath.Join(folder, suffix+".db"))
-			own.Prefix = `odd "name" {lane}`                       // that must be quoted, and is no placeholder
-			return func(context.Context) error { return nil }, nil // the folder goes in the end
+			own.Prefix = `odd "name" {lane}`                       // needs quoting, and must not be read as a placeholder
+			return func(context.Context) error { return nil }, nil // the folder is removed after the test
 		},
 	}
 	reach(&target, filepath.Join(folder, "outbox.db"))
@@ -120,8 +120,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// expiring is a context that ends at its 50th check. The driver checks that often only while
-// a statement waits or works.
+// expiring is a context that ends the 50th time it is checked. The driver checks it that often only
+// while a statement is waiting or running.
 type expiring struct {
 	context.Context
 	checks int
@@ -163,9 +163,9 @@ func TestNamesThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestFenceLocks lets another relay claim the lane just before a settle gets the lock.
-// A fence checked earlier would let both write. That moment depends on the engine, so
-// the test is here and not in the suite.
+// TestFenceLocks lets another relay claim the lane just before a settle gets the lock. If the settle
+// checked its lease before locking, both relays could write. The moment of locking depends on the
+// engine, so this test is not in the shared suite.
 func TestFenceLocks(t *testing.T) {
 	ctx, db := t.Context(), open(t, filepath.Join(t.TempDir(), "outbox.db"))
 	box, err := outbox.New(db, engine.New(), outbox.Config{Lanes: 1})

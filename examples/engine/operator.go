@@ -20,7 +20,7 @@ func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (st diale
 	return st, err
 }
 
-// condition is SQL about a table named m, and its arguments.
+// condition is an SQL condition on a table with the alias m, and its arguments.
 type condition struct {
 	terms []string
 	args  []any
@@ -85,9 +85,8 @@ func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter
 	}, s.sql.parkedWhere+c.String(), c.args...)
 }
 
-// choose runs do on the matching parked rows and then promotes, in one transaction.
-// With a single writer, that locks every lane. An engine with row locks would use one
-// transaction per lane.
+// choose runs do on the matching parked rows and then calls promote, in one transaction. With a single
+// writer, that transaction locks every lane. An engine with row locks would use one transaction per lane.
 func (s *store) choose(ctx context.Context, db dialect.DB, c *condition, limit int, do func(tx *sql.Tx, positions string) error) (n int, err error) {
 	type chosen struct {
 		pos, lane int64
@@ -193,11 +192,11 @@ func (s *store) Replayable(ctx context.Context, db dialect.DB, filter dialect.Fi
 	return replayable, next, nil
 }
 
-// chooseReplay examines up to limit done rows after the cursor. It returns those whose
-// messages are neither pending nor settled again since the replay began.
+// chooseReplay examines up to limit done rows after the cursor. It skips a row if its message is pending
+// or has been settled again since the replay began, and returns the positions of the other rows.
 func (s *store) chooseReplay(ctx context.Context, tx *sql.Tx, filter dialect.Filter, cursor *dialect.Cursor, limit int) (positions []int64, next *dialect.Cursor, err error) {
 	if filter.DoneWithin > 0 || filter.DoneBefore > 0 {
-		// Time bounds also count as a selection, but the function where ignores them.
+		// A filter with only time bounds is not empty, but where ignores time bounds and would match nothing.
 		filter.All = true
 	}
 	filter.States = nil // states apply only to parked messages

@@ -38,14 +38,14 @@ const row = "m.lane, m.id, m.topic, m.key, m.key_hash, m.type, m.content_type, m
 // blocked is true if a parked row blocks the key of row m.
 const blocked = `EXISTS (SELECT 1 FROM {parked} AS b WHERE b.lane = m.lane AND b.key_hash = m.key_hash AND b.blocking = 1)`
 
-// named is the list of rows that a settle names, as [place, id, …].
+// named unpacks the JSON list of a settle's rows. Each row is an [outcome].
 const named = `WITH named AS (
   SELECT value ->> 0 AS place, unhex(value ->> 1) AS id, value ->> 2 AS state, value ->> 3 AS attempts,
          value ->> 4 AS delay, value ->> 5 AS blocking, value ->> 6 AS reason
   FROM json_each(?1))
 `
 
-// positions and keys are lists of pos and of [lane, key_hash].
+// positions unpacks a JSON list of pos values, and keys unpacks a JSON list of [lane, key_hash] pairs.
 const (
 	positions = "(SELECT value FROM json_each(?1))"
 	keys      = "(SELECT value ->> 0 AS lane, value ->> 1 AS key_hash FROM json_each(?1))"
@@ -63,9 +63,9 @@ func render(r func(text string) string) statements {
 		insertScheduled: r(`INSERT INTO {parked} (` + content + `, state, blocking, attempts, available_at, reason, parked_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, {now}, ?, 'scheduled', 0, 0, {now} + ?, '', {now})`),
 
-		// Reads one entry of ready_by_lane and two of parked_by_time for each lane. The clock may
-		// have been set back: a lane without an owner is free whatever its lease_until says, and
-		// one served in the future comes first.
+		// Reads one entry of ready_by_lane and two of parked_by_time for each lane. The clock may have been
+		// set back. So a lane without an owner is free whatever its lease_until says, and a lane whose
+		// served_at is in the future sorts first.
 		poll: r(`SELECT l.lane, l.epoch, ` + due + ` FROM {lane} AS l
 			WHERE (l.owner = '' OR l.lease_until <= {now} OR l.owner = ?1) AND (` + work + `)
 			ORDER BY iif(l.served_at <= {now}, l.served_at, 0), l.lane LIMIT ?2`),
@@ -88,8 +88,8 @@ func render(r func(text string) string) statements {
 			ORDER BY available_at, pos LIMIT ?2`),
 		parkedRow: r(`SELECT ifnull(m.seq, 0), m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload
 			FROM {parked} AS m WHERE m.pos = ?1`),
-		// Uses parked_by_key. It stops at a second blocking row, such as a dead one after the
-		// head.
+		// Reads the held rows behind a key's head, using parked_by_key. It stops at the next blocking row,
+		// such as a dead message after the head.
 		heldBehind: r(`SELECT m.seq, m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload
 			FROM {parked} AS m
 			WHERE m.lane = ?1 AND m.key_hash = ?2 AND m.state = 'held'
@@ -100,7 +100,7 @@ func render(r func(text string) string) statements {
 		surfaceable: r(`SELECT pos FROM {parked}
 			WHERE lane = ?1 AND state = 'scheduled' AND available_at <= {now}
 			ORDER BY available_at, pos LIMIT ?2`),
-		// A scheduled message whose id is already ready becomes dead. It has no seq yet, so it gets 0.
+		// A scheduled message becomes dead if a ready message has the same id. It has no seq yet, so it gets 0.
 		surfaceTwins: r(`UPDATE {parked} SET state = 'dead', seq = 0, available_at = NULL, parked_at = {now},
 				reason = 'when it was due a message with its id was ready'
 			WHERE pos IN ` + positions + ` AND EXISTS (SELECT 1 FROM {ready} AS r WHERE r.id = {parked}.id)`),
@@ -139,8 +139,7 @@ func render(r func(text string) string) statements {
 				reason = named.reason, parked_at = {now}
 			FROM named WHERE m.pos = named.place AND m.id = named.id AND m.lane = ?2`),
 
-		// The first held row of each key becomes its head, unless a row blocks the key
-		// before it.
+		// The first held row of each key becomes the key's head, unless an older row blocks the key.
 		promote: r(`UPDATE {parked} AS h SET state = 'retry', blocking = 1, available_at = {now}
 			WHERE h.pos IN (SELECT (SELECT f.pos FROM {parked} AS f
 			                        WHERE f.lane = k.lane AND f.key_hash = k.key_hash AND f.state = 'held'
@@ -148,7 +147,7 @@ func render(r func(text string) string) statements {
 			                FROM ` + keys + ` AS k)
 			  AND NOT EXISTS (SELECT 1 FROM {parked} AS b
 			                  WHERE b.lane = h.lane AND b.key_hash = h.key_hash AND b.blocking = 1 AND b.seq < h.seq)`),
-		// A retry that is no longer the first one to block its key waits like the others.
+		// A row in state retry becomes held if an older row now blocks its key.
 		demote: r(`UPDATE {parked} AS h SET state = 'held', blocking = 0, available_at = NULL
 			WHERE h.pos IN (SELECT b.pos FROM ` + keys + ` AS k CROSS JOIN {parked} AS b
 			                ON b.lane = k.lane AND b.key_hash = k.key_hash AND b.blocking = 1 WHERE b.state = 'retry')
@@ -200,7 +199,7 @@ func render(r func(text string) string) statements {
 		purge: r(`DELETE FROM {done} WHERE pos IN (
 			SELECT pos FROM {done} WHERE done_at <= {now} - ?1 ORDER BY done_at, pos LIMIT ?2)`),
 		purgeable: r("SELECT count(*) FROM (SELECT 1 FROM {done} WHERE done_at <= {now} - ?1 LIMIT ?2)"),
-		// A purge more than one interval away means that the clock was set back.
+		// If the next purge is more than one interval away, the clock was set back, and the purge is due now.
 		takePurge: r("UPDATE {meta} SET purge_at = {now} + ?1 WHERE purge_at <= {now} OR purge_at > {now} + ?1"),
 
 		record: r(`INSERT INTO {inbox} (consumer, message_id, recorded_at) VALUES (?1, ?2, {now})

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// micros converts d to microseconds, rounding up so that nothing is early.
+// micros converts d to microseconds, rounding up so that no delay ends early.
 func micros(d time.Duration) int64 { return int64((d + time.Microsecond - 1) / time.Microsecond) }
 
 // list encodes items as a JSON argument.
@@ -20,8 +20,8 @@ func list[T any](items []T) (string, error) {
 	return string(text), err
 }
 
-// Insert implements [dialect.Producer]. An embedded database has no round trips, so it
-// runs one statement per message. A server would need one for all.
+// Insert implements [dialect.Producer]. An embedded database has no round trips, so Insert runs one
+// statement per message. An engine for a server should insert all messages in one statement.
 func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Message) error {
 	for i := range messages {
 		m := &messages[i]
@@ -254,8 +254,8 @@ func failures(failed []dialect.Failure) []outcome {
 // key is a lane and a key's hash.
 type key [2]int64
 
-// promote updates which parked row of each key is its head. Every transaction that
-// adds or removes parked rows must end with it.
+// promote updates each key's head, the parked row that is tried next. Every transaction that adds or
+// removes parked rows must call promote last.
 func (s *store) promote(ctx context.Context, tx *sql.Tx, keys []key) error {
 	if len(keys) == 0 {
 		return nil
@@ -333,7 +333,7 @@ func (r *reader) read(ctx context.Context, q querier, text string, args ...any) 
 	return rows.Err()
 }
 
-// scanRow scans a message's columns, followed by more.
+// scanRow scans a message's columns into m, and any further columns into more.
 func scanRow(rows *sql.Rows, m *dialect.Row, more ...any) error {
 	var id []byte
 	var age, createdAt int64

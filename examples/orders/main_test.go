@@ -11,7 +11,7 @@ import (
 func TestRun(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "orders.db")
 	types := map[string][]string{}
-	for range 2 { // the second start publishes nothing again
+	for range 2 { // the second run must not republish the first run's events
 		var out bytes.Buffer
 		if err := run(t.Context(), path, 3, &out); err != nil {
 			t.Fatal(err)

@@ -53,7 +53,7 @@ func committed(all []*kgo.Record) []*kgo.Record {
 		switch before := open[p]; {
 		case r.Attrs.IsControl():
 			for _, b := range before {
-				keep[b] = b.ProducerEpoch <= r.ProducerEpoch && r.Key[3] == 1 // a commit marker; in Kafka 4 it carries the next epoch
+				keep[b] = b.ProducerEpoch <= r.ProducerEpoch && r.Key[3] == 1 // a commit; Kafka 4 uses the next epoch
 			}
 			delete(open, p)
 		case !r.Attrs.IsTransactional():

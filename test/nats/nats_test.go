@@ -293,7 +293,7 @@ func TestProbe(t *testing.T) {
 			}
 		}
 	}
-	// These three streams must not cause a warning.
+	// The following streams must not cause a warning.
 	stream(t, js, jetstream.StreamConfig{})
 	read := stream(t, js, risky["interest retention"])
 	if _, err := js.CreateConsumer(t.Context(), streamOf(read), jetstream.ConsumerConfig{Durable: "reader"}); err != nil {

@@ -29,7 +29,7 @@ func consume(ctx context.Context, url string, handle func(relay.Message) error) 
 	if err != nil {
 		return err
 	}
-	// With more than one unacknowledged message, a newer one could pass a redelivery.
+	// Allow only one unacknowledged message. Otherwise a newer message could overtake a redelivery.
 	consumer, err := stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
 		Durable: "billing", MaxAckPending: 1, AckWait: 5 * time.Second,
 	})
@@ -53,7 +53,7 @@ func consume(ctx context.Context, url string, handle func(relay.Message) error) 
 		if err := handle(m); err != nil {
 			return err
 		}
-		// Acknowledge only after the commit. If that fails, the inbox drops the redelivery.
+		// Acknowledge only after the commit. If the acknowledgement fails, the inbox drops the redelivery.
 		if err := delivery.Ack(); err != nil {
 			log.Print(err)
 		}
