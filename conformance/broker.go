@@ -15,13 +15,13 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// broker receives the publishes of all of a scenario's relays, including child
-// processes, and records them in one order. Rules make it misbehave.
+// broker is the fake broker of a scenario. It receives the publishes of all relays, including child
+// processes, and records them in a single order. Rules make it misbehave.
 type broker struct {
 	mu    sync.Mutex
 	log   []accepted
-	times map[uuid.UUID]int // accepted, by id
-	tries map[uuid.UUID]int // tried, by id
+	times map[uuid.UUID]int // how often each message was accepted
+	tries map[uuid.UUID]int // how often each message was tried
 	rules []*rule           // the newest last
 	// unsettled holds, by relay and lane, the messages accepted but not settled. They may
 	// repeat after a fault of that relay.
@@ -30,8 +30,8 @@ type broker struct {
 	dead map[string]bool
 	// mayRepeat is how many duplicates of each message the faults explain.
 	mayRepeat map[uuid.UUID]int
-	// inTry lists the relays publishing each key. overlaps records keys with two at once,
-	// which only a relay's fault can explain.
+	// inTry lists, for each key, the relays that are publishing it now. overlaps records each time two
+	// relays published one key at once, which is allowed only after a fault of one of them.
 	inTry    map[string][]string
 	overlaps []overlap
 	faults   map[string]bool // the relays that had any fault
@@ -67,7 +67,7 @@ func newBroker() *broker {
 // publish handles one call from the named relay.
 func (b *broker) publish(ctx context.Context, name string, messages []relay.Message) []error {
 	errs := make([]error, len(messages))
-	failed := make(map[string]bool) // keys, for a publisher that keeps order
+	failed := make(map[string]bool) // the keys that have failed, for a publisher that keeps order
 	for i := range messages {
 		m := &messages[i]
 		if m.HasKey() && failed[m.Key] {
@@ -139,7 +139,7 @@ func (b *broker) accept(name string, m *relay.Message) {
 	b.unsettled[name][m.Lane] = append(b.unsettled[name][m.Lane], m.ID)
 }
 
-// settled notes that a relay recorded the outcomes of some messages in a lane.
+// settled records that a relay has settled some messages in a lane.
 func (b *broker) settled(name string, lane int, s *dialect.Settlement) {
 	ids := make(map[uuid.UUID]bool)
 	for _, ref := range slices.Concat(s.Published, s.PublishedParked) {
@@ -180,8 +180,8 @@ func (b *broker) died(name string) {
 	b.dead[name] = true
 }
 
-// gaveUp declares that the relay gave up waiting for an answer, as when this process
-// stalls. The messages may repeat, even before the publish ends.
+// gaveUp declares that the relay stopped waiting for an answer, which happens when this process
+// stalls. The messages may then repeat, even before the publish ends.
 func (b *broker) gaveUp(name string, messages []relay.Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -239,7 +239,7 @@ func (b *broker) tried(id uuid.UUID) int {
 	return b.tries[id]
 }
 
-// publisher is the broker as one relay's publisher.
+// publisher connects one relay to the broker.
 type publisher struct {
 	b    *broker
 	name string

@@ -29,7 +29,7 @@ type call struct {
 // reaction handles one message. It may call accept, and its result goes to the relay.
 type reaction func(c *call) error
 
-// acceptIt is a healthy broker's reaction.
+// acceptIt accepts the message, as a healthy broker does.
 func acceptIt(c *call) error {
 	c.accept()
 	return nil
@@ -71,7 +71,7 @@ func ofID(ids ...uuid.UUID) match {
 	return func(m *relay.Message) bool { return slices.Contains(ids, m.ID) }
 }
 
-// rule is a reaction for some messages.
+// rule applies a reaction to the messages that it matches.
 type rule struct {
 	b     *broker
 	match match
@@ -94,7 +94,7 @@ func (b *broker) rule(m match, r reaction, n int) *rule {
 	return ru
 }
 
-// remove ends the rule. Calls that it has already matched go on.
+// remove ends the rule. Calls that it has already matched are not affected.
 func (r *rule) remove() {
 	r.b.mu.Lock()
 	defer r.b.mu.Unlock()

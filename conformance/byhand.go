@@ -12,13 +12,13 @@ import (
 
 // This file makes a relay's calls to the store directly, so that a scenario decides each step.
 
-// holder is the owner that hold uses.
+// holder is the owner name under which trial.hold claims lane 0.
 const holder = "holder"
 
 // hold claims or reclaims lane 0 with a long lease.
 func (t *trial) hold() dialect.Lease { return t.awaitClaim(t.box, holder, longTime) }
 
-// claim takes lane 0 of box, which must be free or the owner's.
+// claim claims lane 0 of box. The lane must be free or already belong to owner.
 func (t *trial) claim(box *outbox.Outbox, owner string, ttl time.Duration) dialect.Lease {
 	epoch, ok, err := box.Store().Claim(t.ctx, box.DB(), 0, owner, ttl)
 	t.must(err, "claim lane 0")
@@ -28,7 +28,7 @@ func (t *trial) claim(box *outbox.Outbox, owner string, ttl time.Duration) diale
 	return dialect.Lease{Lane: 0, Owner: owner, Epoch: epoch}
 }
 
-// awaitClaim claims lane 0 as soon as the previous lease ends, or a lost session unlocks it.
+// awaitClaim claims lane 0, waiting until the previous lease ends or a lost session releases its lock.
 func (t *trial) awaitClaim(box *outbox.Outbox, owner string, ttl time.Duration) dialect.Lease {
 	lease := dialect.Lease{Lane: 0, Owner: owner}
 	t.await(fmt.Sprintf("%q to get lane 0", owner), func() bool {
@@ -73,7 +73,7 @@ func refs(rows []dialect.Row) []dialect.Ref {
 	return list
 }
 
-// settle stores a settlement and must succeed.
+// settle stores a settlement, and ends the scenario if that fails.
 func (t *trial) settle(lease dialect.Lease, s dialect.Settlement) {
 	t.must(refused(t.store().Settle(t.ctx, t.db, lease, longTime, s)), "settle under a valid lease (epoch %d)", lease.Epoch)
 }

@@ -13,15 +13,15 @@ import (
 // Status is how a scenario ended.
 type Status string
 
-// The statuses.
+// These are the ways in which a scenario can end.
 const (
 	Passed  Status = "passed"
 	Failed  Status = "failed"
 	Skipped Status = "skipped"
 	// Known is a failure that Target.Known expects.
 	Known Status = "known"
-	// Inconclusive is a scenario that ran out of time, or that the server did not serve. It
-	// neither breaks nor proves its promise.
+	// Inconclusive marks a scenario that ran out of time, or was stopped by a busy or unreachable
+	// server. It neither breaks nor proves its promise.
 	Inconclusive Status = "inconclusive"
 )
 
@@ -30,12 +30,12 @@ type Result struct {
 	Name    string `json:"name"`
 	Promise string `json:"promise"`
 	Status  Status `json:"status"`
-	// Reason says why it was skipped or inconclusive, or which issue explains a known failure.
+	// Reason says why the scenario was skipped or inconclusive, or which issue explains a known failure.
 	// For a scenario that passed, it names any part that could not be tested.
 	Reason string `json:"reason,omitempty"`
 	// TimedOut reports whether an inconclusive scenario reached Target.Timeout.
 	TimedOut bool `json:"timed_out,omitempty"`
-	// Lacks is the need that a skipped scenario missed, if any.
+	// Lacks is the need that the target did not meet, if that is why the scenario was skipped.
 	Lacks Need `json:"lacks,omitempty"`
 	// Got is what was observed instead of the promise.
 	Got string `json:"got,omitempty"`
@@ -43,7 +43,7 @@ type Result struct {
 	Rerun string `json:"rerun,omitempty"`
 	// Notes are measurements and counts worth reading.
 	Notes []string `json:"notes,omitempty"`
-	// Took is in nanoseconds in JSON.
+	// Took is the scenario's duration. In JSON it is in nanoseconds.
 	Took time.Duration `json:"took"`
 }
 
@@ -57,12 +57,12 @@ func (r Result) shared() scenario.Result {
 
 // Report is the outcome of a [Check].
 type Report struct {
-	// Engine is the dialect's name, and Server the server's reported name and version.
+	// Engine is the dialect's name, and Server is the name and version that the server reports.
 	Engine string `json:"engine"`
 	Server string `json:"server"`
-	// MovesTo is the server of Target.MoveTo, if a Move scenario was chosen and it answered.
+	// MovesTo names the server of Target.MoveTo, if a Move scenario was selected and that server answered.
 	MovesTo string `json:"moves_to,omitempty"`
-	// Program is what ran the check: the module's version, Go's, and the system.
+	// Program describes what ran the check: this module's version, the Go version and the system.
 	Program string    `json:"program"`
 	Began   time.Time `json:"began"`
 	Seed    uint64    `json:"seed"`
@@ -76,8 +76,8 @@ type Report struct {
 	Took    time.Duration `json:"took"`
 }
 
-// Failed returns the results of scenarios that failed. A run without any may still have
-// [Inconclusive] ones; see [Report.Counts].
+// Failed returns the results of the scenarios that failed. Even if there are none, some results may
+// be [Inconclusive]; see [Report.Counts].
 func (r Report) Failed() []Result {
 	var failed []Result
 	for _, res := range r.Results {
@@ -133,7 +133,7 @@ func Check(ctx context.Context, target Target, opts Options) (Report, error) {
 		return report, fmt.Errorf("conformance: no scenario matches %q", opts.Match)
 	}
 
-	// Without tables, every scenario would fail for a reason that breaks no promise.
+	// First check that tables can be created. Otherwise every scenario would fail, though no promise is broken.
 	if res := try(ctx, &target, &Scenario{run: func(*trial) {}}); res.Status == Failed {
 		return report, fmt.Errorf("conformance: set up tables: %s", res.Got)
 	}

@@ -29,11 +29,11 @@ type child struct {
 	gone chan struct{}
 	ctx  context.Context //nolint:containedctx // ends the child's publishes when it exits
 	end  context.CancelFunc
-	// expires is set if the relay's leases are so long that the scenario must end them itself.
+	// expires is set if the relay's leases are so long that the scenario must force them to expire.
 	expires bool
-	// proxied is set if the scenario can cut its connections.
+	// proxied is set if the child connects through a proxy, so that the scenario can cut its connections.
 	proxied bool
-	// stopExpiry lets the relay keep its leases again after a pause.
+	// stopExpiry stops the forced expiry of the relay's leases that pause started.
 	stopExpiry func()
 
 	up      atomic.Bool
@@ -52,7 +52,7 @@ type childWith struct {
 	stopAt point
 	// source replaces Target.Source for a child that connects through a proxy.
 	source string
-	// produce makes it a producer, and move a mover.
+	// If move is set, the child runs a move instead of a relay. If produce is set, it is a producer.
 	move    *moveAttempt
 	produce *production
 	config  func(c *relay.Config)
@@ -189,7 +189,7 @@ func (c *child) publish(line fromChild) {
 	c.send(answer)
 }
 
-// awaitStop waits until the child has stopped at its point.
+// awaitStop waits until the child has reached its stop point.
 func (c *child) awaitStop() {
 	c.t.await("the child process to stop at its point", func() bool {
 		if closed(c.gone) {
@@ -201,7 +201,7 @@ func (c *child) awaitStop() {
 	})
 }
 
-// resume releases the child from its point.
+// resume lets the child continue from its stop point.
 func (c *child) resume() { c.send(toChild{Resume: true}) }
 
 // kill sends SIGKILL and waits for the process to exit.
@@ -214,7 +214,7 @@ func (c *child) kill() {
 	c.expire()
 }
 
-// expire ends the child's long leases until stop is called.
+// expire keeps forcing the child's long leases to expire until stop is called.
 func (c *child) expire() (stop func()) {
 	if !c.expires {
 		return func() {}
@@ -230,7 +230,7 @@ func (c *child) killedItself() bool {
 	if !errors.As(c.status, &exit) || exit.Exited() {
 		return false // an exit status means an error
 	}
-	c.killed = true // as intended
+	c.killed = true // the kill was intended
 	return true
 }
 

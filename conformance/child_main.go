@@ -23,14 +23,14 @@ import (
 // Reopen opens, in a child process, the database that Target.Source names.
 type Reopen func(source string) (dialect.Dialect, *sql.DB, error)
 
-// envChild makes a process a child of the suite.
+// envChild is the environment variable that marks a process as a child of the suite.
 const envChild = "OUTBOX_CONFORMANCE_CHILD"
 
 // exitUnserved is the exit code of a child process that ends on an [unserved] error.
 const exitUnserved = 75
 
-// childReady records that the program calls Child. Otherwise a child process would run
-// the program's normal main.
+// childReady records that the program calls Child. Without that call, a child process would run the
+// program's normal main.
 var childReady atomic.Bool
 
 // Child returns at once, unless the suite started this process. In that case it does the
@@ -138,7 +138,7 @@ func produceAndDie(out *json.Encoder, d dialect.Dialect, db *sql.DB, spec childS
 	if err := self.Kill(); err != nil {
 		return err
 	}
-	select {} // until the signal comes
+	select {} // wait for the signal
 }
 
 // worker is the child's side of the pipe.
@@ -220,7 +220,7 @@ func (w *worker) publish(ctx context.Context, messages []relay.Message) []error 
 	return errs
 }
 
-// at waits for the parent if p is where the child must stop. It stops only once.
+// at waits for the parent if p is the child's stop point. It waits only the first time.
 func (w *worker) at(p point) {
 	w.mu.Lock()
 	if p != w.spec.StopAt || w.stopped {

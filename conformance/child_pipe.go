@@ -43,7 +43,7 @@ type production struct {
 	Commit   bool
 }
 
-// Lines from the child to its parent, and back.
+// These types are the lines that a child sends to its parent, and the parent's replies.
 type (
 	fromChild struct {
 		Call     int                 `json:",omitempty"` // numbers the publishes, from 1

@@ -8,16 +8,16 @@ import (
 	"github.com/google/uuid"
 )
 
-// belowSkew is longer than any stall, and shorter than the error of a wrong clock or time zone.
+// belowSkew is a tolerance for times: longer than any stall, but shorter than the error of a wrong clock or time zone.
 const belowSkew = 10 * time.Minute
 
-// resolution returns the coarsest step of a stored time.
+// resolution returns the precision with which the engine stores times.
 func (t *trial) resolution() time.Duration { return t.target.Dialect.Capabilities().TimeStep }
 
-// since returns the most that the database's clock can have advanced since began.
+// since returns an upper bound on how far the database's clock has advanced since began.
 func (t *trial) since(began time.Time) time.Duration {
 	took := time.Since(began)
-	return took + took/100 + t.resolution() + 10*time.Millisecond // the clocks may run or tick apart
+	return took + took/100 + t.resolution() + 10*time.Millisecond // allow for drift and rounding
 }
 
 // pass waits until at least d has passed on the program's clock and on the database's.

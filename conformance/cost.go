@@ -14,46 +14,47 @@ import (
 )
 
 const (
-	// samples is how many counts of each call a comparison needs. A server may settle on a
-	// plan only after several runs.
+	// samples is how many times each call is measured for a comparison. A server may choose its final
+	// query plan only after several runs.
 	samples = 13
 	// A call may read costFactor times as much in a large table, plus costSlack, because its
 	// indexes are deeper. A scan reads hundreds of pages or thousands of rows.
 	costFactor, costSlack = 2, 30
 )
 
-// extraRows describes rows that must not make an outbox's calls read more.
+// extraRows describes rows that are added to one of two outboxes. The store's calls must not read
+// much more data because of them.
 type extraRows struct {
-	// what names them, as in "500 done messages".
+	// what describes the rows, as in "500 done messages".
 	what string
-	// table is the placeholder of the table that holds them.
+	// table is the placeholder of the table that holds the rows.
 	table string
 	// floor, if positive, is where polls and reads start in the outbox with these rows.
 	floor int64
-	// pollsOnly is set if reads do not use the floor. Their cost is then not compared.
+	// pollsOnly is set if only polls use the floor. The cost of reads is then not compared.
 	pollsOnly bool
 	// also makes further calls to compare. It may be nil.
 	also func(g *gauge)
 }
 
-// gauge counts what the calls of one outbox read.
+// gauge measures how much data each call to one outbox reads.
 type gauge struct {
 	t     *trial
 	box   *outbox.Outbox
 	conn  *sql.Conn
-	meter cost.Meter // nil if there is none
+	meter cost.Meter // nil if the engine cannot count reads
 	table string
-	// floor is used if floored is set.
+	// floor is where polls and reads start, if floored is set.
 	floor   int64
 	floored bool
 
-	calls []string // in order
+	calls []string // the names of the measured calls, in order
 	reads map[string][]int64
 	took  map[string][]time.Duration
 }
 
-// compareCosts makes the same calls in t.box, which holds the rows b, and in the plain outbox. It
-// fails for each call that reads much more in t.box. Neither outbox may have work or a relay.
+// compareCosts makes the same calls in t.box, which holds the extra rows b, and in plain, which does not. It fails
+// for each call that reads much more in t.box. Both outboxes must be idle: no waiting messages and no relay.
 func (t *trial) compareCosts(plain *outbox.Outbox, b extraRows) {
 	t.do("compared the costs with and without %s", b.what)
 	conn, err := t.db.Conn(t.ctx)
@@ -97,7 +98,7 @@ func (t *trial) compareCosts(plain *outbox.Outbox, b extraRows) {
 // median returns the middle of a list that is not empty.
 func median[T ~int64](list []T) T { return slices.Sorted(slices.Values(list))[len(list)/2] }
 
-// newGauge returns a gauge and, if it can only time the calls, the reason.
+// newGauge returns a gauge. If the gauge can only time the calls and not count their reads, the error says why.
 func (t *trial) newGauge(box *outbox.Outbox, conn *sql.Conn, b extraRows) (*gauge, error) {
 	g := &gauge{
 		t: t, box: box, conn: conn, table: b.table, floored: b.floor > 0,
@@ -114,7 +115,7 @@ func (t *trial) newGauge(box *outbox.Outbox, conn *sql.Conn, b extraRows) (*gaug
 	return g, nil
 }
 
-// enough reports whether each call has been counted often enough.
+// enough reports whether each call has been measured often enough.
 func (g *gauge) enough() bool {
 	return g.meter == nil || !slices.ContainsFunc(g.calls, func(call string) bool { return len(g.reads[call]) < samples })
 }
@@ -142,7 +143,7 @@ func (g *gauge) count(call string, do func() error) {
 	g.reads[call] = append(g.reads[call], n)
 }
 
-// poll counts a poll, which must offer want lanes.
+// poll measures a poll, which must return want lanes.
 func (g *gauge) poll(call string, want int) (lanes []dialect.Candidate) {
 	g.count(call, func() (err error) {
 		if sweeper, ok := dialect.As[dialect.Sweeper](g.box.Store()); ok && g.floored {
@@ -159,7 +160,7 @@ func (g *gauge) poll(call string, want int) (lanes []dialect.Candidate) {
 	return lanes
 }
 
-// read counts a read, which must return want rows.
+// read measures a read, which must return want rows.
 func (g *gauge) read(call string, want int, do func() ([]dialect.Row, error)) (rows []dialect.Row) {
 	g.count(call, func() (err error) {
 		rows, err = do()
@@ -171,7 +172,7 @@ func (g *gauge) read(call string, want int, do func() ([]dialect.Row, error)) (r
 	return rows
 }
 
-// leased counts a call that needs a lease. The store must not refuse it.
+// leased measures a call that needs a lease. The store must accept the lease.
 func (g *gauge) leased(call string, do func() (bool, error)) {
 	g.count(call, func() error { return refused(do()) })
 }

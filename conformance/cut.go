@@ -37,7 +37,7 @@ type statementCutter struct {
 	mu     sync.Mutex
 	left   int
 	answer bool
-	now    bool // cut the current statement
+	now    bool // whether to cut the current statement
 }
 
 // CutAt schedules a cut at the nth statement from now.
@@ -78,7 +78,7 @@ func (s *statementCutter) after(_ tap.Statement, err error) error {
 	return err
 }
 
-// operation is a call that is to lose its connection.
+// operation is a call whose connection cutAtEveryStep cuts.
 type operation struct {
 	name string
 	// prepare sets up the initial state before each try.
@@ -87,8 +87,8 @@ type operation struct {
 	do func(ctx context.Context, box *outbox.Outbox) error
 }
 
-// cutAtEveryStep repeats the operation and cuts it before and after each step in turn. Each cut
-// must leave the initial or the final state. If the error says that nothing happened, it must be
+// cutAtEveryStep repeats the operation and cuts it before and after each step in turn. Each cut must
+// leave the initial or the final state. If the error says that nothing happened, the state must be
 // the initial one. A retry on a good connection must reach the final state.
 func (t *trial) cutAtEveryStep(o operation) {
 	s, db, d := t.cuttable()
@@ -120,7 +120,7 @@ func (t *trial) cutAtEveryStep(o operation) {
 		class := classOf(d, err)
 		found := t.counts()
 		if found != before && found != after {
-			found = t.counts() // the lost session may have committed between the two reads of counts
+			found = t.counts() // read again: the lost session may have committed while counts was reading
 		}
 		switch {
 		case err == nil && found != after:

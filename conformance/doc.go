@@ -11,10 +11,9 @@
 //
 // # Slow or broken
 //
-// No verdict rests on the clock. Scenarios compare counts and the order of events; times
-// appear only in notes. A wait fails only if nothing moves for Target.Patience, and still
-// nothing while the server commits ten writes to another table. A scenario that reaches
-// Target.Timeout is [Inconclusive].
+// No verdict depends on the clock. Scenarios compare counts and the order of events; times appear only in
+// notes. A wait fails only if the scenario makes no progress for Target.Patience, and still makes none while
+// the server commits ten writes to another table. A scenario that reaches Target.Timeout is [Inconclusive].
 //
 // # Names
 //

@@ -18,15 +18,14 @@ func (t *trial) endLease(lease dialect.Lease) {
 	t.must(err, "end the lease of lane %d", lease.Lane)
 }
 
-// expire makes owner's leases in box expire as soon as their lanes have work, until stop is
-// called or the scenario ends. Once is not enough: the last claim or settle of a dead
-// relay may still commit.
+// expire keeps expiring owner's leases in box, whenever their lanes have work, until stop is called or the
+// scenario ends. Expiring them once is not enough, because a dead relay's last claim or settle may still commit.
 func (t *trial) expire(box *outbox.Outbox, owner string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for more := true; more; more = backoff.Sleep(ctx, pollTime) {
-			expireOnce(t.ctx, box, owner) //nolint:contextcheck // a statement that stop canceled could take effect later
+			expireOnce(t.ctx, box, owner) //nolint:contextcheck // a statement canceled by stop could take effect later
 		}
 	})
 	stop = func() {
@@ -74,7 +73,7 @@ func (t *trial) leasesEndWithin(owner string, most time.Duration) {
 	asked := time.Now()
 	lanes, err := viewer.ViewLanes(t.ctx, t.db)
 	t.must(err, "view lanes")
-	slack := time.Since(asked) + t.resolution() // a renewal may be younger than the view's clock
+	slack := time.Since(asked) + t.resolution() // a renewal may commit after the query has read the clock
 	for _, l := range lanes {
 		if l.Owner == owner && l.Left > most+slack {
 			t.error("the lease of lane %d has %v left, and the relay's lease is %v", l.Lane, l.Left, most)

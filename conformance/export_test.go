@@ -5,5 +5,5 @@ import "time"
 // Hurry shortens the pause between control writes, so that a wait fails sooner.
 func Hurry() { controlPause = 100 * time.Millisecond }
 
-// Small makes the loads of all scenarios as small as they get.
+// Small reduces the loads of all scenarios to their minimum.
 func Small() { small = true }

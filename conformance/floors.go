@@ -16,18 +16,18 @@ type floorWatch struct {
 	mu sync.Mutex
 	// quiet is set while nothing is being enqueued.
 	quiet bool
-	// sure reports whether the last horizon allows floors for reads.
+	// sure reports whether the last horizon lets the relay use floors for reads as well as for polls.
 	sure bool
-	// pending is the next horizon to reach. running is the Running field of the latest horizon.
+	// pending is the horizon being waited for. It is reached once all transactions begun before it have
+	// ended. running is the Running field of the latest horizon.
 	pending dialect.Horizon
 	running int64
-	// reached counts how often the pending horizon was reached. behind counts the horizons read
-	// since the last time.
+	// reached counts the horizons reached so far. behind counts the horizons read since one was last reached.
 	reached, behind int
-	// floor is the lowest floor of the last poll. polledAt is what reached was at that poll.
+	// floor is the lowest floor of the last poll. polledAt is the value of the reached counter at that poll.
 	floor    int64
 	polledAt int
-	// newest is the highest seq read. after is the highest floor of any read that found rows.
+	// newest is the highest seq that the relay has read. after is the highest floor used by a read that found rows.
 	newest, after int64
 }
 
@@ -56,8 +56,8 @@ type watchedStore struct {
 // Unwrap keeps the optional interfaces; see [dialect.As].
 func (s watchedStore) Unwrap() dialect.Store { return s.Store }
 
-// Horizon implements [dialect.Sweeper]. An engine that cannot see every open transaction holds
-// the horizon back for a while. Horizon skips that wait while nothing is being enqueued.
+// Horizon implements [dialect.Sweeper]. An engine that cannot see every open transaction delays its
+// horizon to be safe. This wrapper skips that delay while nothing is being enqueued.
 func (s watchedStore) Horizon(ctx context.Context, db dialect.DB, floors dialect.Floors) (dialect.Horizon, error) {
 	w, quiet := s.w, false
 	w.locked(func() { quiet = w.quiet })
@@ -101,13 +101,13 @@ func (s watchedStore) Ready(ctx context.Context, db dialect.DB, lane int, after 
 	return rows, err
 }
 
-// awaitFloors waits until the relay polls above all that it has read, and returns that floor.
-// The outbox must be empty. It counts horizons instead of time, because the relay spaces them
-// by their duration, and any open write on the server may hold them back.
+// awaitFloors waits until the relay polls with a floor that covers every seq it has read, and returns
+// that floor. The outbox must be empty. The wait is limited by a number of horizons, not by time: the
+// relay reads horizons less often when they are slow, and any open write on the server may delay them.
 func (w *floorWatch) awaitFloors(endSnapshot func()) (floor int64) {
 	const (
-		enough = 8   // horizons reached; the relay needs three
-		stuck  = 240 // horizons in a row that are not reached; a minute or more
+		enough = 8   // how many horizons must be reached; the relay needs three
+		stuck  = 240 // how many in a row may stay unreached; that takes a minute or more
 	)
 	var from, reached, behind int
 	var newest, begun int64

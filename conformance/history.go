@@ -19,7 +19,7 @@ type fate int
 
 const (
 	committed  fate = iota
-	rolledBack      // or refused before anything was written
+	rolledBack      // also for a message refused before anything was written
 	inDoubt         // the commit's outcome is not known: the message may exist or not
 )
 
@@ -28,7 +28,7 @@ type written struct {
 	id       uuid.UUID
 	key      string
 	keyed    bool
-	revision int64 // the place among the messages of its key, from 1
+	revision int64 // its position among its key's messages, from 1
 	sum      [sha256.Size]byte
 	fate     fate
 }
@@ -49,18 +49,18 @@ type accepted struct {
 
 // findings lists the messages that break a promise, in one sentence each.
 type findings struct {
-	// lost were committed and never accepted.
+	// lost lists messages that were committed but never accepted.
 	lost []string
-	// unexpected were accepted and never committed.
+	// unexpected lists messages that were accepted but never committed.
 	unexpected []string
-	// duplicated were accepted more often than a fault explains.
+	// duplicated lists messages that were accepted more often than the faults explain.
 	duplicated []string
-	// disordered were first published before an earlier revision of their key.
+	// disordered lists messages that were first published before an earlier revision of their key.
 	disordered []string
-	// altered were accepted with other content than was written.
+	// altered lists messages whose accepted content differs from what was written.
 	altered []string
-	// recovered are messages in doubt that were delivered; explained counts
-	// duplicates that a fault explains. Both are allowed.
+	// recovered counts messages that were delivered after a commit with an unknown outcome. explained
+	// counts duplicates that a fault explains. Both are allowed.
 	recovered, explained int
 }
 
@@ -157,7 +157,7 @@ func judge(wrote []written, took []accepted, mayRepeat map[uuid.UUID]int) findin
 	return f
 }
 
-// String names the message for people.
+// String describes the message in a failure text.
 func (w *written) String() string {
 	if !w.keyed {
 		return w.id.String()

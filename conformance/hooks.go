@@ -23,7 +23,7 @@ type op struct {
 	settlement dialect.Settlement
 	// past reports whether a read leaves out keys in flight.
 	past bool
-	// others returns the further lanes that a finished settle has covered. It may be nil.
+	// others returns an op for each additional lane that a finished settle covered. It may be nil.
 	others func() []op
 }
 
@@ -64,8 +64,8 @@ func (e *injected) Error() string { return "injected fault: " + e.what }
 // inject makes an error that the hooked dialect classifies as class.
 func inject(class dialect.Class, what string) error { return &injected{class, what} }
 
-// errKilled is what a killed relay gets. Its settle reports a lost lease instead, so that
-// the relay ends without retries.
+// errKilled is the error that a killed relay gets from its store. A settle reports a lost lease
+// instead, so that the relay ends without retries.
 var errKilled = inject(dialect.Other, "the relay is dead")
 
 // hooked wraps d so that h runs around each operation of a relay.
@@ -131,7 +131,7 @@ type hookedStore struct {
 	hooks hooks
 }
 
-// Unwrap keeps the store's optional interfaces, so that faults hit the production path.
+// Unwrap exposes the store's optional interfaces, so that the relay under test uses the same code as in production.
 func (s *hookedStore) Unwrap() dialect.Store { return s.Store }
 
 // hookedSweeper also hooks the poll of a relay that uses floors.

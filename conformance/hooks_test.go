@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// future stands for any optional interface, also one that does not exist yet.
+// future stands for any optional interface, including one that is added later.
 type future interface{ Future() }
 
 type fullStore struct {
@@ -40,7 +40,7 @@ func TestHooksKeepOptionalInterfaces(t *testing.T) {
 	}
 }
 
-// A type assertion would not see through the hooks.
+// The code must use dialect.As, because a type assertion does not find the optional interfaces of a wrapped store.
 func TestOptionalInterfacesAreFoundByAs(t *testing.T) {
 	assertion := regexp.MustCompile(`\.\(dialect\.\w+\)`)
 	for _, folder := range []string{"..", "../relay", "../inbox"} {

@@ -22,12 +22,12 @@ import (
 // moveAttempt is one run of a move. It stops at the first point that is not in Seen. Each change
 // to either database has two points: one at a random statement, and one at its end.
 type moveAttempt struct {
-	// Source and Tables name the target for a child process.
+	// Source and Tables tell a child process how to reach the move's target.
 	Source string
 	Tables dialect.Tables
 	Cancel bool
 	Seen   []point
-	// Seed chooses the statements. It also chooses the points to stop at: one in Every, on average.
+	// Seed chooses the random statements and the points to stop at. On average, one point in a.Every is chosen.
 	Seed  uint64
 	Every int
 }
@@ -70,7 +70,7 @@ func moveAndWait(stdin io.Reader, out *json.Encoder, d dialect.Dialect, db *sql.
 	}
 	stop := func(p point) {
 		_ = out.Encode(fromChild{Stopped: p})
-		_, _ = io.Copy(io.Discard, stdin) // ends with the parent
+		_, _ = io.Copy(io.Discard, stdin) // returns when the parent exits
 	}
 	if err := spec.Move.run(context.Background(), from, to, stop); err != nil {
 		return err
@@ -110,7 +110,7 @@ type stepper struct {
 	attempt    *moveAttempt
 	side       string
 	stop       func(point)
-	statements int // how many are left before the point inside the current change
+	statements int // statements left until the stop point inside the current change
 }
 
 func (s *stepper) at(name string) error {

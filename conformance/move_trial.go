@@ -25,7 +25,7 @@ func moveConfig() move.Config {
 	return move.Config{Name: newHome, Batch: 7, Grace: 20 * time.Millisecond}
 }
 
-// destination makes an empty outbox on Target.MoveTo, with another number of lanes.
+// destination creates an empty outbox on Target.MoveTo, with a different number of lanes.
 func (t *trial) destination() *trial {
 	target := *t.target.MoveTo
 	if target.Dialect == nil || target.Open == nil {
@@ -63,7 +63,7 @@ func movesTo(ctx context.Context, from Target, chosen []Scenario) string {
 	return name
 }
 
-// dropMove removes what a move has left beside the dropped tables.
+// dropMove drops the table in which a move keeps its state.
 func (t *trial) dropMove(box *outbox.Outbox) {
 	if mover, ok := dialect.As[dialect.Mover](box.Store()); ok && t.target.MoveTo != nil {
 		if err := mover.Move(box.DB()).Drop(context.WithoutCancel(t.ctx)); err != nil {
@@ -82,7 +82,7 @@ func (t *trial) startOn(side *trial) {
 	t.await("the relay to poll", func() bool { return closed(p.polled) })
 }
 
-// when returns a progress callback that calls f once, at a stage and table.
+// when returns a progress callback that calls f once, when the move reaches the given stage and table.
 func when(stage move.Stage, table dialect.Table, f func()) func(move.Progress) {
 	called := false
 	return func(p move.Progress) {
@@ -93,7 +93,7 @@ func when(stage move.Stage, table dialect.Table, f func()) func(move.Progress) {
 	}
 }
 
-// each returns a progress callback that calls all the others.
+// each returns a progress callback that calls all the given callbacks.
 func each(callbacks ...func(move.Progress)) func(move.Progress) {
 	return func(p move.Progress) {
 		for _, f := range callbacks {
@@ -150,7 +150,7 @@ func (t *trial) populate() {
 	odd[4].Delay = time.Hour
 	t.enqueueAll(odd...)
 
-	// The newest seqs are in done.
+	// Put the highest seqs in the done table.
 	done := t.enqueue("done", 9)
 	t.inLane("done", func(rows []dialect.Ref) dialect.Settlement { return dialect.Settlement{Archive: true, Published: rows} })
 	for _, m := range done {
@@ -181,8 +181,8 @@ func handled(yield func(consumer string, at dialect.Revision) bool) {
 	}
 }
 
-// describe lists a side's contents as relays, operators and consumers read them, so it does
-// not depend on the move's own comparison.
+// describe lists a side's contents as relays, operators and consumers read them. It is independent
+// of the move's own comparison of the two sides.
 func (t *trial) describe(side *trial) (lines []string) {
 	add := func(err error, what ...any) {
 		t.must(err, "read %v", what[0])
@@ -195,7 +195,7 @@ func (t *trial) describe(side *trial) (lines []string) {
 		add(err, "places", w.id, len(places))
 		for _, p := range places {
 			if p.State == dialect.Dead && p.Attempts == 0 {
-				p.Seq = 0 // it was never ready
+				p.Seq = 0 // the message died without ever being ready
 			}
 			add(nil, "place", w.id, p.State, p.Seq, p.Topic, p.Key, p.Type, p.Attempts, p.Replay, p.Reason, p.Age-p.Since, p.DueIn.V.Round(time.Hour))
 		}

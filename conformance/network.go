@@ -6,8 +6,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/proxy"
 )
 
-// proxied returns a TCP proxy to the server and a pool that uses it. The proxy closes
-// after the scenario, which must need Networked.
+// proxied returns a TCP proxy to the server and a pool that uses it. The proxy closes after the
+// scenario. The scenario must list Networked in its Needs.
 func (t *trial) proxied() (*proxy.Proxy, *sql.DB) {
 	p := t.newProxy()
 	db, err := t.target.Network.Open(t.ctx, p.Addr())

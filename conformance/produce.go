@@ -76,7 +76,7 @@ func (t *trial) spread(n int, key func(i int) string) []outbox.Message {
 	return all
 }
 
-// mixed returns n messages of a topic. Every second one has no key, the others one of their own.
+// mixed returns n messages of a topic. Every second message has no key, and the others each have their own key.
 func (t *trial) mixed(topic string, n int) []outbox.Message {
 	all := t.spread(n, func(i int) string { return []string{"", fmt.Sprint(topic, "-", t.rand.Uint64())}[i%2] })
 	for i := range all {
@@ -85,7 +85,7 @@ func (t *trial) mixed(topic string, n int) []outbox.Message {
 	return all
 }
 
-// inTurn returns a key function for spread that takes n keys in turn.
+// inTurn returns a key function for spread that cycles through n keys.
 func inTurn(n int) func(i int) string {
 	return func(i int) string { return fmt.Sprint("key-", i%n) }
 }
@@ -114,14 +114,14 @@ func (t *trial) beginTx(db *sql.DB) *sql.Tx {
 	return tx
 }
 
-// enqueue writes messages and must succeed.
+// enqueue writes messages, and ends the scenario if that fails.
 func (w *write) enqueue(messages ...outbox.Message) {
 	w.messages = append(w.messages, messages...)
 	_, err := w.box.Enqueue(w.t.ctx, w.tx, messages...)
 	w.t.must(err, "enqueue %d messages", len(messages))
 }
 
-// commit commits and must succeed.
+// commit commits the transaction, and ends the scenario if that fails.
 func (w *write) commit() {
 	err := w.tryCommit()
 	w.t.must(err, "commit a producer's transaction")
@@ -143,7 +143,7 @@ func (w *write) tryCommit() error {
 	return nil
 }
 
-// rollBack rolls back and must succeed.
+// rollBack rolls the transaction back, and ends the scenario if that fails.
 func (w *write) rollBack() {
 	err := w.tx.Rollback()
 	w.t.record(rolledBack, w.messages...)
@@ -203,12 +203,12 @@ func (t *trial) tryEnqueue(box *outbox.Outbox, messages ...outbox.Message) error
 
 // load describes what produce writes. Zero fields have small defaults.
 type load struct {
-	// messages is the total, spread over keys keys ("key-0" …), with perTx per
-	// transaction. If unkeyed is n > 0, every nth message has no key.
+	// messages is the total number of messages, keys the number of keys ("key-0" …), and perTx the
+	// number of messages per transaction. If unkeyed is n > 0, every nth message has no key.
 	messages, keys, perTx, unkeyed int
 	// rollBack is the share of transactions that are rolled back.
 	rollBack float64
-	// topics are used in turn by key. Default: conformance.
+	// topics are assigned to the keys round-robin. Default: conformance.
 	topics []string
 }
 
@@ -289,7 +289,7 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 			}
 			pause := time.Millisecond
 			if err != nil {
-				pause = 20 * time.Millisecond // the server is away
+				pause = 20 * time.Millisecond // the server is down
 			}
 			backoff.Sleep(running, pause)
 		}
@@ -297,7 +297,7 @@ func (t *trial) keepProducing(keys, perTx int) (stop func() (committed, refused,
 	end := func() {
 		defer cancel()
 		halt()
-		defer time.AfterFunc(t.target.Patience, cancel).Stop() // the server may be away
+		defer time.AfterFunc(t.target.Patience, cancel).Stop() // the server may be unreachable
 		producer.Wait()
 	}
 	t.onStop(end)

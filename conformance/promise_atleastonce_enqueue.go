@@ -17,7 +17,7 @@ var lateCommitIsDelivered = Scenario{
 			t.finish()
 			return
 		}
-		// With one lane, the reader has certainly moved past the late seq.
+		// Deliver newer messages first. There is only one lane, so the relay reads past the late message's seq.
 		for range 3 {
 			t.enqueue("other", 20)
 		}

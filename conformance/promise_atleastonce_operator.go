@@ -38,8 +38,7 @@ var auditKeeps = Scenario{
 		if n != 1 || m != 3 {
 			t.error("discarded %d and requeued %d, want 1 and 3", n, m)
 		}
-		// One action whose process died and one that failed halfway, with maximum-length
-		// texts.
+		// Record two actions with texts of the maximum length: one whose process died, and one that failed halfway.
 		died := dialect.AuditEntry{ID: uuid.New(), Who: strings.Repeat("w", dialect.MaxWho), Action: strings.Repeat("a", dialect.MaxAction), Selection: strings.Repeat("s", dialect.MaxSelection)}
 		failed := dialect.AuditEntry{ID: uuid.New(), Who: "w", Action: "a", Selection: "s", Why: strings.Repeat("y", dialect.MaxWhy)}
 		t.must(auditor.WriteAudit(t.ctx, t.operator.DB(), died), "begin")

@@ -34,7 +34,7 @@ var purgeOnlyDone = Scenario{
 		if n, err := t.operator.Purge(t.ctx, time.Since(old)+time.Hour, 0); err != nil || n != 0 {
 			t.error("a purge with a retention above every message's age removed %d, want 0 (error: %v)", n, err)
 		}
-		// Bounded purges, while producers and a relay run.
+		// Run purges with a limit while producers and a relay are active.
 		const most = 200
 		r := t.start(func(c *relay.Config) { c.MaxAttempts = 1000 })
 		stop := t.keepProducing(10, 5)

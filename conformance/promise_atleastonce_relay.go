@@ -16,7 +16,7 @@ var markNeverPrecedesAck = Scenario{
 	Name:    "Relay/MarkNeverPrecedesAck",
 	Promise: "no message is settled as published before the broker acknowledges it",
 	run: func(t *trial) {
-		// Acknowledged messages by seq, which is how a settle names them.
+		// Track the acknowledged messages by seq, because a settle identifies them by seq.
 		var mu sync.Mutex
 		told := make(map[int64]bool)
 		dice := t.dice("answers")
@@ -122,7 +122,7 @@ var killedRelayIsTakenOver = Scenario{
 			t.produce(load{messages: 200, keys: 40, perTx: 20})
 			victim := t.spawn(childWith{stopAt: at})
 			victim.awaitStop()
-			if at != inSettle { // where it may lock the lanes
+			if at != inSettle { // inside a settle, the relay may hold locks on the lanes
 				t.leasesEndWithin(victim.name, longTime)
 			}
 			victim.kill()
@@ -143,7 +143,7 @@ func (t *trial) leaseEndsByItself() {
 	t.await("the lease to be over", func() bool { return time.Since(killed) > leaseTime+pollTime+t.resolution() })
 	held, err := leasesOf(t.ctx, t.box, victim.name)
 	t.must(err, "poll")
-	// A claim that timed out may take effect at any later moment.
+	// Skip the check if the relay reported an error: a claim that timed out may take effect at any later moment.
 	if len(held) > 0 && victim.saw("Erred") == 0 {
 		t.fail("lane %d is still held %v after its relay was killed, and the lease is %v", held[0].Lane, time.Since(killed), leaseTime)
 	}
@@ -198,7 +198,7 @@ var lostWakeUps = Scenario{
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			c.PollMin, c.PollMax, c.Listen = interval, interval, listens
 		}})
-		// Producers wake only their own Outbox's relays, so use another one.
+		// A producer wakes only the relays of its own Outbox value, so use a separate Outbox.
 		separate := t.newBox(t.db, t.target.Dialect)
 		var emptyAtPublish atomic.Int64
 		t.broker.when(anyMessage, func(c *call) error {

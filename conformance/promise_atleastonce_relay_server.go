@@ -18,9 +18,9 @@ var connectionLost = Scenario{
 	Needs:   []Need{Networked},
 	run: func(t *trial) {
 		p, db := t.proxied()
-		// Each statement is a few protocol messages. Round n counts them from the next claim or read,
-		// so the rounds together reach every step of a turn. Cuts alternate between a message and
-		// its answer.
+		// Each statement takes a few protocol messages. Iteration n cuts the connection n steps after the
+		// next claim or read begins, so the iterations together cover every step of a turn. The cuts
+		// alternate between a protocol message and its answer.
 		var armed atomic.Int64
 		d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 			if o.name == "claim" || o.name == "ready" {
@@ -42,8 +42,8 @@ var connectionLost = Scenario{
 	},
 }
 
-// sessionTime is how long a silent session lasts in a scenario. On a real server, an idle
-// timeout or TCP keepalive ends it.
+// sessionTime is how long a session survives after its client goes silent. On a real server, an idle
+// timeout or TCP keepalive ends such a session.
 const sessionTime = 3 * leaseTime
 
 var silentConnection = Scenario{
@@ -73,7 +73,7 @@ var silentConnection = Scenario{
 		next.stop()
 		p.Silence(false)
 		t.produce(load{messages: 100, keys: 20})
-		t.awaitPublished() // only the relay that was silent is left to do it
+		t.awaitPublished() // only the relay that was cut off is still running
 		if cut.ended() {
 			t.fail("the relay that went silent has ended")
 		}
@@ -127,10 +127,10 @@ var slowConnection = Scenario{
 	},
 }
 
-// outlastsLease checks that a relay renews its lease during a longer publish, and lets the
-// publish finish. It reports false if a statement failed: the relay may then give the publish up.
+// outlastsLease checks that a relay renews its lease during a publish that takes longer than the lease, and lets
+// the publish finish. It returns false if a statement failed, because the relay may then abandon the publish.
 func (t *trial) outlastsLease(db *sql.DB, lease time.Duration) bool {
-	var renewals atomic.Int64 // of the message's lane
+	var renewals atomic.Int64 // counts the renewals of the message's lane
 	m := t.message("long")
 	lane := dialect.LaneOfKey(dialect.KeyHash(m.Key), t.tables.Lanes)
 	d := hooked(t.target.Dialect, hooks{after: func(_ context.Context, o op, ok bool, err error) error {
@@ -220,7 +220,7 @@ var serverCrash = Scenario{
 	run:       func(t *trial) { restartUnderLoad(t, t.target.Kill) },
 }
 
-// restart takes the server down and starts it again, at the latest when the scenario ends.
+// restart takes the server down and starts it again. If the scenario ends in between, the clean-up starts the server.
 func (t *trial) restart(down func(context.Context) error) {
 	isDown := true
 	t.onStop(func() {

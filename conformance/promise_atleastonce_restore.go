@@ -47,7 +47,7 @@ var dumpedAndRestored = Scenario{
 				t.error("remove the restored copy: %v", err)
 			}
 		})
-		own := *t.target // from here on everything goes to the copy
+		own := *t.target // from here on, the scenario uses the restored copy
 		own.Open, own.As = copied.Open, nil
 		t.target = &own
 		t.use(t.open())
@@ -61,7 +61,7 @@ var dumpedAndRestored = Scenario{
 
 		// Producers continue on the copy, including with the blocked keys.
 		t.broker.mu.Lock()
-		t.broker.rules = nil // the broker takes everything now
+		t.broker.rules = nil // the broker now accepts everything
 		t.broker.mu.Unlock()
 		t.produce(load{messages: 100, keys: 30})
 		t.enqueue("dead", 2)

@@ -22,7 +22,8 @@ var exactlyTheRowsNamed = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		for _, archive := range []bool{true, false} {
-			// Name every second row, so each has unnamed neighbours, and one missing row.
+			// Settle every second row, so that each has neighbours that must stay. Also include one row that
+			// does not exist.
 			for i := range 20 {
 				t.enqueue(fmt.Sprint("key-", i), 1)
 			}
@@ -47,7 +48,7 @@ var exactlyTheRowsNamed = Scenario{
 			if n := len(t.parkedOf(t.box)); n != 3 {
 				t.error("a settle that parks three rows (archive %v) parked %d", archive, n)
 			}
-			// A settle of parked rows must be exact too.
+			// A settle of parked rows must also change only the rows that it names.
 			due := t.due()
 			t.settle(lease, dialect.Settlement{Archive: archive, PublishedParked: []dialect.Ref{due[0].Ref()}})
 			if n := len(t.parkedOf(t.box)); n != 2 {
@@ -188,7 +189,7 @@ var archiveFails = Scenario{
 		t.awaitDelivered()
 		t.drop(t.box, isDone)
 
-		// A batch with nothing but successes, then one with every outcome.
+		// Test a batch with only successes, then a batch with every outcome.
 		t.produce(load{messages: 100, keys: 10})
 		t.awaitDelivered()
 		t.broker.first(1, ofKey("retry"), refuse(errors.New("not now")))

@@ -23,7 +23,7 @@ var twoDatabases = Scenario{
 
 		// Settle with a lease of the other outbox: lane, owner and rows match, and only the epoch differs.
 		t.claim(t.box, "same", leaseTime)
-		mine := t.claim(t.box, "same", leaseTime) // one epoch more than in the other
+		mine := t.claim(t.box, "same", leaseTime) // its epoch is now one higher than in the other outbox
 		theirs := t.claim(other, "same", time.Minute)
 		if theirs.Epoch == mine.Epoch {
 			t.fail("both lanes have epoch %d, though one was claimed twice and the other once", mine.Epoch)

@@ -77,7 +77,7 @@ var duplicateID = Scenario{
 	Name:    "Enqueue/DuplicateID",
 	Promise: "enqueuing a pending id returns ErrDuplicateID; the transaction can roll back and its connection stays usable",
 	run: func(t *trial) {
-		// Use one connection, to expose any state that a rejection leaves.
+		// Use a single connection, to expose any session state that a rejected enqueue leaves behind.
 		db := t.open()
 		db.SetMaxOpenConns(1)
 		box := t.newBox(db, t.target.Dialect)
@@ -124,8 +124,8 @@ var duplicateID = Scenario{
 	},
 }
 
-// atTheSameMoment enqueues one id in two open transactions. The second one's result
-// depends on the first.
+// atTheSameMoment enqueues one id in two open transactions. The second enqueue's result depends on
+// whether the first transaction commits.
 func (t *trial) atTheSameMoment() {
 	for _, commits := range []bool{true, false} {
 		m := t.message("moment")

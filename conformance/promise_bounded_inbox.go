@@ -30,7 +30,7 @@ var duplicatesCostNoNumbers = Scenario{
 		if gap := rows[1].Seq - rows[0].Seq; gap > many/2 {
 			t.error("%d duplicates between two messages have used up %d numbers", many, gap-1)
 		}
-		// A rejected enqueue may consume a seq; the column is wide enough.
+		// A rejected enqueue may use up a seq. That is harmless, because the column is wide enough.
 		duplicate := t.message("a")
 		t.enqueueAll(duplicate)
 		for range many / 10 {

@@ -16,7 +16,7 @@ var idleCostFlat = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		plain, n := t.second(), t.size(20_000, 4000)
-		// Pass the same load through both, so both have deleted rows awaiting cleanup.
+		// Pass the same load through both outboxes, so that both have deleted rows awaiting cleanup.
 		t.fill(t.box, n, true)
 		t.fill(plain, n, false)
 		t.compareCosts(plain, extraRows{what: fmt.Sprint(n, " done messages"), table: "{done}", also: func(g *gauge) {

@@ -20,7 +20,7 @@ var purgeOneOfMany = Scenario{
 	Name:    "Purge/OneRelayOfMany",
 	Promise: "one relay purges in each period",
 	run: func(t *trial) {
-		// Of several callers that claim the purge at once, one gets it.
+		// If several callers claim the purge at once, exactly one succeeds.
 		for range t.size(10, 3) {
 			var mine atomic.Int64
 			const every = 300 * time.Millisecond
@@ -40,7 +40,7 @@ var purgeOneOfMany = Scenario{
 			}
 			t.pass(every)
 		}
-		// Each relay asks about once per period, and one purges.
+		// Each relay tries to claim the purge about once per period, and only one succeeds.
 		began := time.Now()
 		relays := t.startMany(3, func(c *relay.Config) { c.PurgeEvery, c.Retention = time.Second, time.Millisecond })
 		t.produce(load{messages: 200, keys: 20})
@@ -71,8 +71,8 @@ var purgeUnderLoad = Scenario{
 	run: func(t *trial) {
 		gone := t.produceBesideOpenPurge()
 		r := t.start(func(c *relay.Config) { c.Retention, c.PurgeEvery = 100*time.Millisecond, time.Second })
-		// The load goes on until a purge removes some of it. The limit on transactions leaves time
-		// for at least fifteen purges, and for more on a slow server.
+		// Keep producing until a purge removes some of the new messages. The limit on transactions leaves
+		// time for at least fifteen purges, and for more on a slow server.
 		const perTx, pause, most = 20, 5 * time.Millisecond, 3000
 		waiting := len(t.wrote) - gone
 		var took []time.Duration
@@ -181,7 +181,7 @@ var partitionsLoseNothing = Scenario{
 		t.awaitPublished()
 		stop := t.keepProducing(10, 5)
 		t.await("producers and relays to be at work", func() bool { return t.broker.count() > 250 })
-		// A lock timeout is a conflict, and asks for another try.
+		// A lock timeout is classified as a conflict, so retry it.
 		partition := func() (did bool, err error) {
 			t.await("the locks that partitioning needs", func() bool {
 				did, err = t.box.PartitionDone(t.ctx)
@@ -212,7 +212,7 @@ var partitionsLoseNothing = Scenario{
 		ids := []uuid.UUID{took[0].id, took[len(took)-1].id}
 		t.expect("messages replayed by id", t.replay(withIDs(ids...)), 2)
 		t.finishWithoutDuplicates()
-		// A purge still goes by each row's age, not by its partition.
+		// A purge still selects rows by their age, not by their partition.
 		if n, err := t.operator.Purgeable(t.ctx, 0); err != nil || n != wrote+2 {
 			t.error("Purgeable counts %d rows, want %d (error: %v)", n, wrote+2, err)
 		}

@@ -25,7 +25,7 @@ var backToWork = Scenario{
 		d, polls := counted(t.target.Dialect, "poll")
 		const pause = longTime // a relay that waits for its next poll fails the scenario
 		t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
-			// Many small batches, and a turn that is over after each.
+			// Use many small batches, and a turn so short that it ends after each batch.
 			c.Workers, c.Batch, c.Turn, c.PollMin, c.PollMax = 3, 10, time.Millisecond, pause, pause
 		}})
 		t.await("the relay to have found nothing", func() bool { return polls.Load() > 0 })
@@ -74,7 +74,7 @@ var claimableAtOnce = Scenario{
 		t.enqueueAll(t.delayed("", time.Microsecond))
 		t.await("a scheduled message to be due", func() bool { return len(t.poll("hand")) > 0 })
 		t.pollsDue("a scheduled message")
-		// A ready message beside it must not hide it.
+		// A ready message in the same lane must not hide the due one from the poll.
 		t.enqueue("beside", 1)
 		t.pollsDue("a scheduled message beside a ready one")
 		// Order must hold among messages with the same timestamp. Commit a hundred in quick
@@ -170,8 +170,8 @@ var noTransactionWhilePublishing = Scenario{
 	lanes:   1,
 	run: func(t *trial) {
 		t.broker.first(1, ofKey("dead"), refuse(relay.Permanent(errors.New("never"))))
-		// With all its calls stalled, a relay needs the database only for a renewal, and that
-		// is twenty minutes away.
+		// With all its calls stalled, a relay needs the database only to renew its lease, which is not due
+		// for twenty minutes.
 		const calls = 10
 		r := t.start(func(c *relay.Config) {
 			c.Workers, c.PublishConcurrency, c.Lease, c.PublishTimeout, c.Heartbeat = 1, calls, time.Hour, time.Hour, relay.NoHeartbeat
@@ -298,7 +298,7 @@ var holdIsCheap = Scenario{
 			config: func(c *relay.Config) { config(c); c.PublishSize, c.Turn = c.Batch, longTime },
 		})
 		t.finishWithoutDuplicates()
-		if n, most := reads.Load(), int64(depth)*11/10+500; n > most { // a stall before a call begins costs a batch
+		if n, most := reads.Load(), int64(depth)*11/10+500; n > most { // a stall can make the relay reread a batch
 			t.error("to publish %d held messages %d were read", depth, n)
 		}
 	},

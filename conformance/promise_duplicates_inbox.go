@@ -21,12 +21,12 @@ var effectOnce = Scenario{
 	Promise: "a message delivered twice, in sequence or concurrently, takes effect once",
 	run: func(t *trial) {
 		in := t.inbox(inbox.Config{})
-		// One after the other.
+		// Deliver the same message several times in a row.
 		for n := range 3 {
 			t.handle(fmt.Sprint("delivery ", n+1), in, "consumer", "sequence", n == 0)
 		}
 		t.expect("effects of a message that came three times", t.effects(), 1)
-		// At the same moment.
+		// Deliver the same message to several handlers at once.
 		rounds := t.size(30, 8)
 		for round := range rounds {
 			var handled atomic.Int64
@@ -68,8 +68,8 @@ var effectOnce = Scenario{
 			both.Go(func() {
 				t.handle(fmt.Sprintf("second of two concurrent handlers (first commits: %v)", commits), in, "consumer", id, !commits)
 			})
-			// We cannot observe the second one waiting, so give it a moment. Too short a pause
-			// cannot cause a failure.
+			// We cannot observe the second handler waiting, so give it a moment. Too short a pause cannot cause
+			// a failure.
 			t.pass(20 * time.Millisecond)
 			close(second)
 			both.Wait()
@@ -178,7 +178,7 @@ var forgetsNothingTooSoon = Scenario{
 		for apart := 300 * time.Millisecond; ; apart *= 4 {
 			record("older")
 			t.pass(apart)
-			end := time.Now() // old ids are older than this by more than apart, new ones are younger
+			end := time.Now() // the old ids were recorded at least apart before end, the new ids after it
 			for n := range 3 {
 				record(fmt.Sprint("new-", n))
 			}
@@ -196,7 +196,7 @@ var forgetsNothingTooSoon = Scenario{
 			if slowest < apart {
 				t.fail("of 2 old and 3 new ids, purges with the limits 1, 1 and none removed %v, want [1 1 0]", forgot)
 			}
-			// A purge read the clock so late that it may have found the new ids old. Start over.
+			// A purge was so slow that the new ids may have been old enough to remove. Start over.
 			_, err := t.store().PurgeInbox(t.ctx, t.consumer, 0, 100)
 			t.must(err, "empty the inbox")
 			record("old")
@@ -280,13 +280,13 @@ var tooLongIsRefused = Scenario{
 	Promise: "an overlong consumer name or id is rejected before any write, never truncated; the longest valid ones are stored whole",
 	run: func(t *trial) {
 		in := t.inbox(inbox.Config{})
-		longest := strings.Repeat("ü", inbox.MaxMessageID/2) + "x" // in bytes
+		longest := strings.Repeat("ü", inbox.MaxMessageID/2) + "x" // the maximum length, in bytes
 		other := strings.TrimSuffix(longest, "x") + "y"            // differs in the last byte
 		for _, names := range [][2]string{{longest, "id"}, {"consumer", longest}, {longest, longest}, {other, "id"}, {"consumer", other}, {other, other}} {
 			t.handle("names of the maximum length, first delivery", in, names[0], names[1], true)
 			t.handle("names of the maximum length, second delivery", in, names[0], names[1], false)
 		}
-		// Names that differ only beyond the limit.
+		// Names that are too long must be refused, even if they differ only beyond the limit.
 		before := t.effects()
 		for _, names := range [][2]string{{longest + "a", "id"}, {"consumer", longest + "a"}, {"consumer", longest + "b"}, {longest + longest, longest}} {
 			handled, err := in.Handle(t.ctx, t.consumer, names[0], names[1], t.effect)

@@ -39,7 +39,7 @@ var outageInMidBatch = Scenario{
 		awaitSettled := func() {
 			t.await("what was accepted to be settled", func() bool { s := t.stats(); return s.Ready+s.Retry <= all-taken })
 		}
-		// finish checks what the relay has left, and delivers it.
+		// finish stops the relay, checks the messages that it left, and delivers them.
 		before := 0
 		finish := func(way string, r *process, away *rule) {
 			if n := t.broker.count() - before; n != taken {
@@ -71,8 +71,8 @@ var outageInMidBatch = Scenario{
 		r.stop()
 		finish("the broker is away and the relay is stopped", r, away)
 
-		// The publish hangs until the grace period ends. The relay then gives the database a second
-		// period. If that is too short, it is right to keep its lease, so try a longer period.
+		// The publish hangs until the grace period ends. The relay then has a second grace period for its database
+		// writes. If they take longer, the relay correctly keeps its lease, so try again with a longer period.
 		for grace, judged := 200*time.Millisecond, false; !judged; grace *= 5 {
 			r, away = interrupt(hang, grace)
 			awaitSettled()

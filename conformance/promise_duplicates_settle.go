@@ -24,7 +24,7 @@ var conflictIsRetried = Scenario{
 				return nil
 			}
 			faults[lane]++
-			if done { // it took effect, and the relay does not learn of it
+			if done { // the settle took effect, but the relay gets an error
 				return inject(dialect.OutcomeUnknown, "the answer to the settle was lost")
 			}
 			return inject(classes[dice.IntN(len(classes))], "the settle was refused")
@@ -40,7 +40,7 @@ var conflictIsRetried = Scenario{
 }
 
 // settleFaults returns hooks that call ask before each non-empty settle, and again with done set
-// after it took effect. The relay gets ask's error. Only one call of ask runs at a time.
+// after the settle took effect. The relay gets ask's error. Only one call of ask runs at a time.
 func settleFaults(ask func(lane int, done bool) error) hooks {
 	var mu sync.Mutex
 	fault := func(lane int, done bool) error {

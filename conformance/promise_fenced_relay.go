@@ -76,7 +76,7 @@ var pausedRelayIsFenced = Scenario{
 		paused := t.spawn(childWith{stopAt: atPublished, config: func(c *relay.Config) { c.Heartbeat = relay.NoHeartbeat }})
 		paused.awaitStop()
 		paused.pause()
-		// The next owner is in the middle of its first publish when the old one goes on.
+		// Resume the old owner while the next owner is in the middle of its first publish.
 		middle := t.gate()
 		again := t.broker.when(anyMessage, after(middle, acceptIt))
 		next := t.start()

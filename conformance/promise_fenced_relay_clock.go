@@ -34,7 +34,7 @@ var clockSkew = Scenario{
 			d := shifted{t.target.Dialect, skew}
 			box := t.newBox(own, d)
 
-			// Another owner's lease is respected to its end, and not beyond.
+			// Another owner's lease must be respected until it expires, and no longer.
 			began := time.Now()
 			other := t.awaitClaim(t.box, "other", belowSkew)
 			first, delayed := t.message("first"), t.message("delayed")
@@ -49,7 +49,7 @@ var clockSkew = Scenario{
 			polled, polls := counted(d, "poll")
 			renewed, renewals := counted(polled, "extend")
 			r := t.startWith(relayWith{db: own, dialect: renewed, config: func(c *relay.Config) {
-				shortLease(c) // so that it is renewed
+				shortLease(c) // a short lease forces renewals
 				c.Workers, c.PurgeEvery, c.Retention = 1, time.Second, time.Millisecond
 			}})
 			t.await("the relay to poll a few times", func() bool { return polls.Load() >= 3 })
@@ -62,7 +62,7 @@ var clockSkew = Scenario{
 			}
 			delayed.Delay = 2 * rest
 			t.enqueueOn(box, delayed)
-			// A relay that goes by its own clock is early, or so late that this wait fails.
+			// A relay that uses its own clock publishes too early, or so late that this wait fails.
 			t.await("both messages to be published", func() bool { _, n := tt.counts(); return n == 2 })
 			for _, m := range []*outbox.Message{&first, &delayed} {
 				if after, least := tt.first(m.ID).Sub(shortened), max(rest, m.Delay); after < least-t.resolution() {
@@ -240,7 +240,7 @@ func isInstant(v any, now time.Time) bool {
 			continue
 		}
 		for _, unit := range []int64{1e9, 1e6, 1e3, 1} { // seconds to nanoseconds
-			const near = 3 * time.Hour // skews, leases and delays included
+			const near = 3 * time.Hour // wide enough for skews, leases and delays
 			if n > now.Add(-near).UnixNano()/unit && n < now.Add(near).UnixNano()/unit {
 				return true
 			}

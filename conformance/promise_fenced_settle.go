@@ -83,7 +83,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 		return false
 	}
 	<-claimed
-	if claim.err != nil && t.target.Dialect.Classify(claim.err) != dialect.Conflict { // as when its wait times out
+	if claim.err != nil && t.target.Dialect.Classify(claim.err) != dialect.Conflict { // a lock timeout is allowed
 		t.must(claim.err, "claim as another owner before step %d of a settle", step)
 	}
 	won := claim.ok && claim.err == nil

@@ -46,7 +46,7 @@ var poisonIsolated = Scenario{
 			t.expect("tries of an undeliverable message", t.broker.tried(want.m.ID), want.attempts)
 		}
 		t.expect("blocked keys", int(t.stats().BlockedKeys), 2)
-		// A message that fails again after a requeue shows the new time.
+		// A message that fails again after a requeue must show the time of the new failure.
 		again := withIDs(lone.ID)
 		before := t.parked(again)[0].ParkedAt
 		t.requeue(again)
@@ -81,8 +81,7 @@ var poisonAhead = Scenario{
 		t.await("the messages behind the poison to be published", func() bool { return t.broker.count() == healthy })
 		t.await("the poison to be parked", func() bool { s := t.stats(); return s.Ready == 0 && s.Retry == poison })
 
-		// From now on there is nothing to do: polls are a pause apart, and nothing is
-		// tried.
+		// From now on the relay has nothing to do. It must pause between polls and try no message.
 		began, before := time.Now(), polls.Load()
 		const more = 12
 		t.await("some more polls", func() bool { return polls.Load() >= before+more })

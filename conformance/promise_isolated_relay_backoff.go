@@ -50,7 +50,7 @@ var backoffGrows = Scenario{
 				t.error("after attempt %d all %d delays are within %v: there is no jitter", n, messages, spread)
 			}
 		}
-		// The true ratio is 8, so 2 is a safe bound with 40 samples.
+		// The expected ratio of the two means is 8, so 2 is a safe bound with 40 samples.
 		if mean[attempts-1] < 2*mean[1] {
 			t.error("the mean delay does not grow: %v after the first attempt, %v after the last but one", mean[1], mean[attempts-1])
 		}
@@ -103,7 +103,7 @@ var retriesFollowOneSchedule = Scenario{
 		relays := t.startMany(3, func(c *relay.Config) {
 			c.MaxAttempts, c.RetryMin, c.RetryMax, c.PollMax = attempts, 100*time.Millisecond, 400*time.Millisecond, 5*time.Millisecond
 		})
-		t.produce(load{messages: 100, keys: 20}) // so that all have something to do
+		t.produce(load{messages: 100, keys: 20}) // give all relays some work
 		t.await("every failing message to be dead", func() bool { return t.stats().Dead == messages })
 		t.finish()
 		tries, _ := tt.counts()
@@ -186,7 +186,7 @@ func (t *trial) keepsSchedule(tt *timetable, relays ...*process) (checked int) {
 		tries := tt.tries[e.ID]
 		tt.mu.Unlock()
 		if e.Attempt >= len(tries) {
-			continue // there was no next one
+			continue // no attempt followed this failure
 		}
 		checked++
 		gap := tries[e.Attempt].began.Sub(tries[e.Attempt-1].ended)

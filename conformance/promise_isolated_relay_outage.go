@@ -21,8 +21,8 @@ var outageConsumesNoAttempts = Scenario{
 		t.produce(load{messages: messages, keys: 20, unkeyed: 5})
 		opened := func() int { return len(eventsOf[relay.BreakerOpened](relays...)) }
 		t.await("the relays to probe again and again", func() bool { return opened() >= probes })
-		// After each pause, a relay probes with one ready and one parked message. It also tries each
-		// message once, and again whenever the outage has lasted four times as long.
+		// After each pause, a relay probes with one ready and one parked message. It also tries each message
+		// once, and again each time the outage's duration quadruples.
 		tries, probed, took := away.seen(), opened(), time.Since(began)
 		if most := 4 * (5 + int(took/(mostPause*3/4))); probed > most {
 			t.error("during the outage two relays made %d probes in %v, more than %d", probed, took, most)
@@ -144,7 +144,7 @@ var slowPublish = Scenario{
 	},
 }
 
-// oneByOne gives each message a call of its own, in small batches.
+// oneByOne configures a relay to read small batches and publish one message per call.
 func oneByOne(c *relay.Config) { c.PublishSize, c.Batch = 1, 40 }
 
 // slowRun enqueues n messages of a new key in a lane. The first one's publish waits for the gate.

@@ -21,7 +21,7 @@ var moveCarriesEverything = Scenario{
 	run: func(t *trial) {
 		to := t.destination()
 		t.must(t.tryEnqueue(t.revising(t.box), t.message("counted"), t.message("counted")), "enqueue with revisions")
-		// A scheduled message dies without ever being ready if its id is taken.
+		// A scheduled message becomes dead, without ever being ready, if a ready message has its id.
 		twin := t.enqueue("twin", 1)[0]
 		twin.Delay = time.Microsecond
 		t.must(commitTo(t.ctx, t.box, twin), "schedule a twin")
@@ -83,7 +83,7 @@ var moveFencesBothSides = Scenario{
 		var lease dialect.Lease
 		var leased time.Time
 		var committed func()
-		// The lease should outlast the copy, also on a slow server. If it does not, nothing fails.
+		// The lease should outlast the copy, also on a slow server. If it does not, the scenario still passes.
 		ttl := max(2*time.Second, 2*time.Since(began))
 		cfg := moveConfig()
 		cfg.OnProgress = each(
@@ -116,8 +116,8 @@ var moveFencesBothSides = Scenario{
 	},
 }
 
-// commitSoon enqueues a message in a transaction that stays open for a while. If it commits
-// before the fence goes up, the test is weaker but does not fail.
+// commitSoon enqueues a message in a transaction that stays open for a while. If it commits before
+// the move fences the source, the test is weaker but does not fail.
 func (t *trial) commitSoon(key string) (wait func()) {
 	w := t.begin()
 	w.enqueue(t.message(key))
@@ -177,12 +177,12 @@ var moveForwards = Scenario{
 		hooks := each(
 			when(move.Fencing, dialect.ReadyTable, stayOpen),
 			when(move.Closing, "", func() {
-				committed[0]() // before the history is edited
+				committed[0]() // wait for that commit before editing the history
 				collision = t.message("collision")
 				collision.Delay = time.Hour
 				t.must(t.tryEnqueue(to.producer, collision), "enqueue on the target")
 				beside := t.delayed("beside", time.Hour)
-				t.wrote = t.wrote[:len(t.wrote)-1] // the history has each id once
+				t.wrote = t.wrote[:len(t.wrote)-1] // the history must hold each id only once
 				t.enqueueAll(collision, beside)
 				t.enqueue("busy", 2)
 			}),

@@ -18,7 +18,8 @@ var orderPerKey = Scenario{
 	Name:    "Relay/OrderPerKeyWithManyRelays",
 	Promise: "with four relays and active producers, each key's messages are first published in revision order, one at a time",
 	run: func(t *trial) {
-		// Two relays publish one message of a key at a time. Two leave the order to their publisher.
+		// Start two relays that publish one message of a key at a time, and two that leave the order to
+		// their publisher.
 		relays := t.startMany(2)
 		for range 2 {
 			relays = append(relays, t.startWith(relayWith{around: func(p publisher) relay.Publisher { return orderly{p} }}))
@@ -57,8 +58,8 @@ var laneMoves = Scenario{
 					t.enqueueAll(m)
 				}
 			}
-			var cut atomic.Bool       // the first owner cannot reach the database
-			var unsettled atomic.Bool // it has tried to settle meanwhile
+			var cut atomic.Bool       // set while the first owner cannot reach the database
+			var unsettled atomic.Bool // set if it tried to settle during that time
 			d := hooked(t.target.Dialect, hooks{before: func(_ context.Context, o op) error {
 				if cut.Load() && (o.name == "claim" || o.name == "extend" || o.name == "settle") {
 					unsettled.CompareAndSwap(false, o.name == "settle")
@@ -76,7 +77,7 @@ var laneMoves = Scenario{
 				}
 				c.accept()
 				last.Store(int64(t.broker.count()))
-				return nil // as if all was well
+				return nil // report success, though the relay has given up
 			})
 			old := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) { c.Workers, c.Lease = 1, leaseTime }})
 			t.await("the first owner to lose the database in the middle of a batch", cut.Load)
@@ -87,7 +88,7 @@ var laneMoves = Scenario{
 			if unsettled.Load() {
 				t.await("the first owner to find its lease lost", func() bool { return len(eventsOf[relay.LeaseLost](old)) > 0 })
 			} else {
-				t.broker.fault(old.name, 0) // with nothing to settle, it may never meet the fence
+				t.broker.fault(old.name, 0) // with nothing to settle, it may never notice the lost lease
 			}
 			t.await("the late publish to come in", func() bool { return last.Load() > 0 })
 			old.stop()
@@ -114,7 +115,7 @@ var killedBesideSlow = Scenario{
 			t.slowRun(slow, 0, 25)
 			victim := t.spawn(childWith{stopAt: at, config: oneByOne})
 			t.await("the slow publish to begin", func() bool { return slow.waiting() > 0 })
-			// One transaction: on some engines, a relay stopped in its settle blocks writers.
+			// Enqueue in one transaction, because on some engines a relay stopped in its settle blocks later writers.
 			others := t.spread(20, inTurn(5))
 			t.broker.first(1, ofID(others[5].ID), refuse(errRefused))
 			t.enqueueAll(others...)
@@ -201,20 +202,20 @@ var requeueKeepsOrder = Scenario{
 			r := t.start(func(c *relay.Config) { c.OnDead = relay.PassKey })
 			t.await("the run to be dead", func() bool { return t.stats().Dead == int64(len(run)) })
 			r.stop()
-			t.enqueue(w.name, 4) // newer ones
+			t.enqueue(w.name, 4) // newer messages of the key
 			no.remove()
 			n, err := w.requeue(w.name, run)
 			t.must(err, "requeue %s", w.name)
 			if n != len(run) {
 				t.error("requeue %s changed %d of %d messages", w.name, n, len(run))
 			}
-			// One in the middle fails again.
+			// A message in the middle of the run fails again.
 			again := t.broker.first(2, ofID(run[3].ID), refuse(errRefused))
 			t.deliver()
 			again.remove()
 		}
 
-		// Requeue a dead message that holds others, while relays run and newer messages arrive.
+		// Requeue a dead message with held messages behind it, while relays run and newer messages arrive.
 		no := t.broker.when(ofKey("head"), refuse(relay.Permanent(errRefused)))
 		t.startMany(2)
 		t.enqueue("head", 5)
@@ -246,7 +247,7 @@ var delayed = Scenario{
 				asked[messages[i].ID], delays[messages[i].ID] = at, messages[i].Delay
 			}
 		}
-		// The delayed one is enqueued first and is the third in the order.
+		// The delayed message is enqueued first, but must be published third.
 		direct := t.messages("k", 2)
 		late := t.delayed("k", delay)
 		enqueue(late, direct[0], direct[1])
@@ -263,7 +264,7 @@ var delayed = Scenario{
 		enqueue(t.message("k"))
 		t.await("the message behind the blocked one to be held", func() bool { return t.stats().Held == 1 })
 		no.remove()
-		t.requeueUntilPublished(outbox.Filter{Key: "blocked"}) // it may have died
+		t.requeueUntilPublished(outbox.Filter{Key: "blocked"}) // the blocking message may be dead by now
 		t.finishWithoutDuplicates()
 		// Both clocks run at the same speed, but the database's may round.
 		tolerance := t.resolution() + 2*time.Millisecond

@@ -72,7 +72,7 @@ var sickRelay = Scenario{
 				}
 				return acceptIt(c)
 			})
-			// Its leases never run out, and traffic keeps its lanes busy.
+			// The failing relay's leases never expire, and traffic keeps its lanes busy.
 			config := func(c *relay.Config) { c.Turn, c.MaxAttempts = 50*time.Millisecond, 1 }
 			sick := t.start(config)
 			t.enqueueAll(t.singles("far", 20)...)
@@ -110,7 +110,7 @@ func (t *trial) singles(topic string, n int) []outbox.Message {
 	return all
 }
 
-// ofMessages matches the messages.
+// ofMessages returns a match that selects the given messages.
 func ofMessages(all []outbox.Message) match {
 	return func(m *relay.Message) bool {
 		return slices.ContainsFunc(all, func(other outbox.Message) bool { return other.ID == m.ID })
@@ -126,7 +126,7 @@ func (t *trial) passes(topic, beside string) {
 
 // awaitDead keeps a topic busy until n messages are dead.
 func (t *trial) awaitDead(topic string, n int) {
-	const most = 3000 // healthy messages; a few dozen are enough
+	const most = 3000 // a limit on the healthy messages; a few dozen usually suffice
 	for sent := 0; t.stats().Dead < int64(n); sent++ {
 		if sent == most {
 			t.fail("%d of %d failing messages are dead after %d others of their topic got through", t.stats().Dead, n, most)

@@ -131,14 +131,14 @@ var producersTakeTurns = Scenario{
 					t.error("the second producer: %v", err)
 				}
 			})
-			if manyWriters { // a producer of another key goes on
+			if manyWriters { // a producer of another key must not be blocked
 				other := t.numbered(key + "-other")
 				err := commitTo(t.ctx, box, other)
 				t.must(err, "enqueue for another key beside an open transaction")
 				t.hasRevisions("beside an open transaction", other.Key, other)
 			}
-			// We cannot observe the second one waiting, so give it a moment. Too short a pause
-			// cannot cause a failure.
+			// We cannot observe the second producer waiting, so give it a moment. Too short a pause cannot cause
+			// a failure.
 			t.pass(50 * time.Millisecond)
 			if through.Load() {
 				t.error("a second producer of the key has not waited for the first")
@@ -253,7 +253,7 @@ var callersIsChecked = Scenario{
 		if want := len(kept) + 5; len(rows) != want {
 			t.error("after the refusals %d messages are ready, not %d", len(rows), want)
 		}
-		// Keys are told apart byte by byte.
+		// Keys are compared byte by byte.
 		for _, key := range []string{"Key", "key ", "ke\u0301y", "kéy"} {
 			t.must(commitTo(t.ctx, box, t.given(key, 1)), "enqueue the first of %q", key)
 		}
@@ -320,7 +320,7 @@ func (t *trial) revising(box *outbox.Outbox) *outbox.Outbox {
 	return revising
 }
 
-// numbered returns a message for the outbox to number.
+// numbered returns a message without a revision, so that the outbox assigns one.
 func (t *trial) numbered(key string) outbox.Message {
 	return outbox.Message{ID: uuid.New(), Topic: "conformance", Key: key, Type: "tried", Payload: []byte(key)}
 }

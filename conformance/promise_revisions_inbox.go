@@ -33,7 +33,7 @@ var revisionsInTurn = Scenario{
 			n.is(false, "mail", key, 1)
 		}
 		n.is(true, "mail", "key", 4)
-		// A handler that fails.
+		// A handler that fails must have no effect.
 		before := t.effects()
 		handled, err := in.HandleNext(t.ctx, t.consumer, "mail", "key", 5, t.failAfterEffect)
 		if handled || !errors.Is(err, errHandler) || t.effects() != before {
@@ -85,7 +85,7 @@ var revisionsAtOnce = Scenario{
 			together(4, func(n int) {
 				revision := round
 				if n == 3 {
-					revision++ // this one tries to overtake the others
+					revision++ // this handler tries to overtake the others
 				}
 				did, err := in.HandleNext(t.ctx, t.consumer, "consumer", "key", revision, t.effect)
 				switch {
@@ -100,7 +100,7 @@ var revisionsAtOnce = Scenario{
 			})
 			t.expect("concurrent handlers of one message that took effect", int(handled.Load()), 1)
 			if ahead.Load() == 1 {
-				round++ // the later revision came in order, so skip its round
+				round++ // the next revision was handled too, in order, so skip its round
 			}
 		}
 		last, err := in.Progress(t.ctx, t.consumer, "consumer", "key")

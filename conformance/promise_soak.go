@@ -25,8 +25,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// DefaultSoak is the length of a soak run on request, and ShortSoak its length as part
-// of the suite.
+// DefaultSoak is the duration of a soak that is requested explicitly. ShortSoak is the duration of
+// the soak that runs as part of the suite.
 const (
 	DefaultSoak = 30 * time.Minute
 	ShortSoak   = 20 * time.Second
@@ -66,8 +66,8 @@ var everythingAtOnce = Scenario{
 			}
 		}
 
-		// On a slow machine, starting can take longer than a short soak, and a turn longer than a
-		// short lease. So a relay with long leases publishes something before the clock starts.
+		// On a slow machine, the start can take longer than a short soak, and a turn can take longer than a
+		// short lease. So let a relay with long leases publish something before the soak's time starts.
 		steady := t.start()
 		t.await("the first commit and publish", func() bool { return s.fates[committed].Load() > 0 && t.broker.count() > 0 })
 		steady.stop()
@@ -119,7 +119,7 @@ type soak struct {
 	// fates counts the producers' transactions by fate; faults counts injected faults.
 	fates  [3]atomic.Int64
 	faults map[string]int
-	// inProcess holds the relays in this process, and children those in others.
+	// inProcess holds the relays in this process. children holds the relays in child processes.
 	inProcess []*process
 	children  []*child
 	replayed  map[uuid.UUID]bool
@@ -165,7 +165,8 @@ func (s *soak) newChild() *child {
 	return c
 }
 
-// tightLimits allows few attempts and little time, so messages die and faults cost leases.
+// tightLimits sets few attempts and short timeouts, so that some messages become dead and faults
+// make relays lose leases.
 func tightLimits(c *relay.Config) {
 	c.MaxAttempts, c.Lease, c.PublishTimeout, c.Grace = 3, leaseTime, 5*time.Second, 2*time.Second
 }
@@ -257,8 +258,8 @@ func (s *soak) brokerOutage() {
 	s.outage.Store(false)
 }
 
-// operate runs an operator's call. It bypasses the proxy and never runs during an
-// outage, so any error is a failure, except a wait for a lock that timed out.
+// operate runs an operator's call. It bypasses the proxy and never runs during an outage, so any
+// error except a lock timeout is a failure.
 func (s *soak) operate(doing string, call func() error) {
 	if err := call(); err != nil && classOf(s.target.Dialect, err) != dialect.Conflict {
 		s.must(err, "%s", doing)
@@ -385,7 +386,7 @@ func (s *soak) producer(ctx context.Context, number int, db *sql.DB, dice *rand.
 		case committed:
 			s.box.Wake() //nolint:contextcheck // the signal outlives the call
 		case inDoubt:
-			// The server may still commit it, so stop using its keys.
+			// The server may still commit the transaction, so stop using its keys.
 			for _, k := range used {
 				generation[k]++
 			}

@@ -33,7 +33,7 @@ var bytesAreExact = Scenario{
 		some := t.rand.IntN(4)
 		for i, c := range t.contents() {
 			if race.Enabled && i%4 != some {
-				continue // the race detector is slow, so try a quarter
+				continue // the race detector is slow, so test only a quarter of the contents
 			}
 			for n := range 3 {
 				m := t.message(fmt.Sprintf("content-%d", i))
@@ -145,7 +145,7 @@ func (t *trial) contents() []content {
 	return all
 }
 
-// bytes returns n random bytes, a multiple of 8.
+// bytes returns n random bytes. n must be a multiple of 8.
 func (t *trial) bytes(n int) []byte {
 	b := make([]byte, 0, n)
 	for len(b) < n {
@@ -157,7 +157,7 @@ func (t *trial) bytes(n int) []byte {
 // shown is how many characters of a text a failure shows.
 const shown = 24
 
-// parkedAreExact checks what operators see, and that a key matches only itself.
+// parkedAreExact checks that operators see parked messages unchanged, and that a key matches only itself.
 func (t *trial) parkedAreExact(names map[uuid.UUID]string, sums map[uuid.UUID][32]byte, keys map[string]int) {
 	list := t.parked(everything)
 	if len(list) != len(names) {
@@ -216,7 +216,7 @@ var largePayload = Scenario{
 
 		// Each key's first message fails once, so that the relay reads both ready and parked rows.
 		t.broker.first(2, anyMessage, refuse(errors.New("broker: not now")))
-		most := size * 3 / 2 // so that two fit
+		most := size * 3 / 2 // a byte limit that lets a read return two messages
 		t.startWith(relayWith{
 			dialect: reading(t.target.Dialect, func(op string, rows []dialect.Row) {
 				sum := 0

@@ -58,7 +58,7 @@ var sessionsAnywhere = Scenario{
 			}
 		}
 
-		// A lease that one session takes is respected, and ended, by all others.
+		// Sessions in all zones must agree on when a lease is held and when it is released.
 		for i, box := range boxes {
 			mine := t.claim(box, "mine", belowSkew)
 			for n, other := range boxes {
@@ -74,15 +74,15 @@ var sessionsAnywhere = Scenario{
 				}
 			}
 			t.must(box.Store().Release(t.ctx, box.DB(), mine), "release")
-			// A lease also expires for all of them.
+			// They must also agree on when a lease expires.
 			_, _, err := box.Store().Claim(t.ctx, box.DB(), 0, "mine", 200*time.Millisecond)
 			t.must(err, "claim")
 			next := boxes[(i+1)%len(boxes)]
 			t.must(next.Store().Release(t.ctx, next.DB(), t.awaitClaim(next, "other", time.Minute)), "release")
 		}
 
-		// A short delay holds between any two zones. A wrong zone makes it early, or so late that
-		// the wait fails.
+		// A short delay must be correct for any two zones. A zone error makes the message early, or so late
+		// that the wait fails.
 		const little = 300 * time.Millisecond
 		for _, box := range boxes {
 			t.startWith(relayWith{db: box.DB()})

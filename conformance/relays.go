@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// leaseTime is the shortest lease a relay allows. A stall can end it at any moment.
+	// leaseTime is the shortest lease that a relay allows. Any stall of the machine can make it expire.
 	leaseTime = time.Second
 	// longTime is a lease or timeout that outlasts the scenario.
 	longTime = time.Hour
@@ -62,7 +62,7 @@ type process struct {
 
 	cancel context.CancelFunc
 	config relay.Config
-	alive  context.Context //nolint:containedctx // ends the relay's publishes at a kill or the scenario's end
+	alive  context.Context //nolint:containedctx // cancels the relay's publishes at a kill or the scenario's end
 	end    context.CancelFunc
 	done   chan struct{}
 	polled chan struct{} // closed when it polls for the first time
@@ -192,7 +192,7 @@ func (p *process) after(_ context.Context, o op, ok bool, err error) error {
 		p.t.broker.settled(p.name, o.lane, &o.settlement)
 	}
 	if err != nil && p.alive.Err() != nil {
-		return errKilled // retries would delay the scenario's end by the grace
+		return errKilled // retries would delay the scenario's end by the grace period
 	}
 	return err
 }
@@ -219,7 +219,7 @@ func (p *process) observe(e relay.Event) {
 		if e.Lanes == 0 {
 			p.idlePolls.Add(1)
 		}
-		return // too many to keep
+		return // poll events are too frequent to keep
 	}
 	p.keep(e)
 }
@@ -289,7 +289,8 @@ func killable(p *process, inner relay.Publisher) relay.Publisher {
 		defer context.AfterFunc(p.alive, cancel)() //nolint:contextcheck // either context ends the publish
 		errs := inner.Publish(ctx, messages)
 		if ctx.Err() != nil && p.config.Lease == leaseTime {
-			// The lease may have run out, which only a refused write would report.
+			// The lease may have expired. The relay would report that only after a refused write, so allow
+			// duplicates now.
 			p.t.broker.gaveUp(p.name, nil)
 		}
 		return errs
@@ -346,8 +347,8 @@ func (t *trial) deliver() {
 // eventName returns the name of the event's type, without its package.
 func eventName(e relay.Event) string { return reflect.TypeOf(e).Name() }
 
-// distantRetry is a ceiling for retries that must not come due during a scenario. A delay
-// is random between zero and its ceiling, so an hour is not enough.
+// distantRetry is a maximum retry delay so long that no retry comes due during a scenario. Each
+// delay is random between zero and the maximum, so an hour is not enough.
 const distantRetry = 10_000 * time.Hour
 
 // drainOnce runs a relay until it finds the outbox empty.

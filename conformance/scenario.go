@@ -10,10 +10,10 @@ type Scenario struct {
 	Promise string
 	// Needs lists the optional features that the scenario requires.
 	Needs []Need
-	// Soak scenarios go on for as long as Target.Soak says.
+	// Soak marks a scenario that runs for the duration of Target.Soak.
 	Soak bool
 
-	// exclusive keeps other scenarios away from the server meanwhile.
+	// exclusive prevents other scenarios from running at the same time.
 	exclusive bool
 	// lanes is the number of lanes in the scenario's tables. Default: 8.
 	lanes int
@@ -22,7 +22,7 @@ type Scenario struct {
 
 // Scenarios returns all scenarios, in the order of a report.
 func Scenarios() []Scenario {
-	// Each stands in the file promise_PROMISE_AREA.go. The promises are those of
+	// Each scenario is defined in the file promise_PROMISE_AREA.go. The promises are those of
 	// docs/guarantees.md, and the area is the first part of the scenario's name.
 	return []Scenario{
 		wrongLanesAreRefused,

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A scenario stands in promise_PROMISE_AREA.go, and no other file has such a name. PROMISE is
+// Each scenario is defined in promise_PROMISE_AREA.go, and no other file has such a name. PROMISE is
 // part of a row's title in the table of guarantees.md, without spaces. A topic may follow AREA.
 func TestFilesAreNamedAfterPromises(t *testing.T) {
 	page, err := os.ReadFile("../docs/guarantees.md")
@@ -36,6 +36,6 @@ func TestFilesAreNamedAfterPromises(t *testing.T) {
 		}
 	}
 	if len(unused) > 0 {
-		t.Errorf("%q hold no scenario that Scenarios lists", unused)
+		t.Errorf("the files %q define no scenario that Scenarios returns", unused)
 	}
 }

@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. Exactly
-// the scenarios of that promise must fail. The race detector is slow, so under it only those run.
+// TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. Exactly the
+// scenarios of that promise must fail. The race detector is slow, so under it only those scenarios run.
 func TestBrokenStoresAreFound(t *testing.T) {
 	long.Skip(t)
 	conformance.Small()
@@ -49,7 +49,7 @@ func TestBrokenStoresAreFound(t *testing.T) {
 					t.Errorf("%q missed the breach in three runs, want them to fail", missed)
 					break
 				}
-				// These must fail, so little patience does no harm.
+				// These scenarios are expected to fail, so a short Patience does no harm.
 				for _, r := range results(t, name, b, missed, 5*time.Second) {
 					t.Logf("%s is %s: %.200q", r.Name, r.Status, r.Reason+r.Got)
 					if r.Status == conformance.Failed {
@@ -106,7 +106,7 @@ func results(t *testing.T, name string, b breach, names []string, patience time.
 	return report.Results
 }
 
-// spared returns the scenarios that must hold in spite of the breach.
+// spared returns the scenarios that must pass in spite of the breach.
 func (b breach) spared() (names []string) {
 	// Poll scenarios are slow and count costs, which no breach changes.
 	left := "Poll/.*|" + b.touched
@@ -124,11 +124,11 @@ func (b breach) spared() (names []string) {
 
 // breach is a deliberate bug in a store.
 type breach struct {
-	// fails are the scenarios that name the promise it breaks.
+	// fails lists the scenarios that must detect the breach.
 	fails []string
-	// touched scenarios may fail or not: the breach shows there by chance only.
+	// touched is a pattern for the scenarios that may pass or fail, because they detect the breach only by chance.
 	touched string
-	// area limits the run to the scenarios that can show it. Empty means all.
+	// area limits the run to the scenarios that can detect the breach. Empty means all.
 	area string
 	// noFence replaces the caller's lease with the lane's current one.
 	noFence bool
@@ -136,7 +136,7 @@ type breach struct {
 	watermark bool
 	// rangeSettle settles everything up to the highest seq, not only what is named.
 	rangeSettle bool
-	// ignoresID settles rows by place only.
+	// ignoresID settles rows by their seq or pos, without checking their id.
 	ignoresID bool
 	// markFirst removes rows when they are read, and puts them back only for their settle.
 	markFirst bool
@@ -156,7 +156,7 @@ type breach struct {
 	forgets bool
 	// ownCount numbers messages with a counter in memory, which no rollback resets.
 	ownCount bool
-	// believes accepts any revision from a producer.
+	// believes accepts any revision from a producer, without checking it.
 	believes bool
 	// backwards numbers the messages of a key from the last to the first.
 	backwards bool
@@ -166,7 +166,7 @@ type breach struct {
 	anyNext bool
 	// tellsNext makes LastRevision return the next revision.
 	tellsNext bool
-	// cutsNames keeps all but the last byte of the longest consumers and message ids.
+	// cutsNames drops the last byte of consumer names and message ids that have the maximum length.
 	cutsNames bool
 	// deadlocks simulates a deadlock at a handler's first write, since a single-writer
 	// engine has none. deadlockUnknown fails to classify it as a conflict.
@@ -178,8 +178,8 @@ type breach struct {
 // readers are scenarios that read ready rows without settling them, and need those rows later.
 var readers = []string{"Store/TwoDatabases", "Inbox/DuplicatesCostNoNumbers", "Purge/OnlyDone", "Settle/ExactlyTheRowsNamed", "Settle/OnlyTheMessageThatWasRead", "Revision/RollbackLeavesNoGap", "Revision/CallersIsChecked", "Revision/LastIsTold", "Relay/ReadsIntoRoom"}
 
-// anywhere marks a breach that loses messages whenever a relay settles part of what it has
-// read. A slow call makes a relay do so in any scenario.
+// anywhere matches all scenarios. It is for a breach that loses messages whenever a relay settles
+// only part of what it has read. A slow call can cause that in any scenario.
 const anywhere = ".*"
 
 var breaches = map[string]breach{
@@ -221,8 +221,8 @@ var breaches = map[string]breach{
 	"unordered": {
 		unordered: true,
 		fails:     []string{"Purge/OnlyDone"},
-		// Every scenario compares the order, and it breaks wherever a publish fails
-		// and a newer message of the key comes before the next try.
+		// Every scenario checks the order. This breach breaks it whenever a publish fails and a newer
+		// message of the key is published before the retry.
 		touched: "(Relay|Enqueue|Operator)/.*|Settle/OnlyTheMessageThatWasRead",
 	},
 	// Two relays want the same lane only by chance, unless a scenario forces it.
@@ -353,7 +353,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 func (s *store) lease(ctx context.Context, db dialect.DB, l dialect.Lease) dialect.Lease {
 	if s.breach.noFence {
 		row := db.QueryRowContext(ctx, s.sql(`SELECT owner, epoch FROM {lane} WHERE lane = ?`), l.Lane)
-		_ = row.Scan(&l.Owner, &l.Epoch) // otherwise l is as it was
+		_ = row.Scan(&l.Owner, &l.Epoch) // on an error, l stays unchanged
 	}
 	return l
 }
@@ -417,7 +417,7 @@ func (s *store) Claim(ctx context.Context, db dialect.DB, lane int, owner string
 func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64, limit dialect.Limit) ([]dialect.Row, error) {
 	if s.breach.watermark {
 		var mark int64
-		_ = db.QueryRowContext(ctx, s.sql(`SELECT seq FROM {name:mark} WHERE lane = ?`), lane).Scan(&mark) // 0 without one
+		_ = db.QueryRowContext(ctx, s.sql(`SELECT seq FROM {name:mark} WHERE lane = ?`), lane).Scan(&mark) // 0 if no row
 		after = max(after, mark)
 	}
 	var old []dialect.Row
@@ -503,7 +503,7 @@ func (s *store) upTo(ctx context.Context, db dialect.DB, lane int, what dialect.
 	return all, rows.Err()
 }
 
-// byPlace points a settlement at whichever rows are now at its places.
+// byPlace replaces the ids in a settlement with those of the rows that now have the same seq or pos.
 func (s *store) byPlace(ctx context.Context, db dialect.DB, what dialect.Settlement) (dialect.Settlement, error) {
 	there := func(statement string, row dialect.Ref) dialect.Ref {
 		var id []byte
@@ -549,7 +549,7 @@ func (s *store) putBack(ctx context.Context, db dialect.DB, what dialect.Settlem
 	return err
 }
 
-// passing returns the failures with no retry blocking its key.
+// passing returns a copy of failures in which only dead messages block their key.
 func passing(failures []dialect.Failure) []dialect.Failure {
 	failures = slices.Clone(failures)
 	for i := range failures {

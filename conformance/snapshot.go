@@ -44,7 +44,7 @@ func (t *trial) openSnapshot() (end func()) {
 		}
 		t.drainOnce(t.db)
 		stop := t.keepAwake(tx)
-		t.onCleanup(func() { // or the tables cannot be dropped
+		t.onCleanup(func() { // an open snapshot would block dropping the tables
 			stop()
 			_ = tx.Rollback()
 		})
@@ -60,8 +60,8 @@ func (t *trial) openSnapshot() (end func()) {
 	return nil
 }
 
-// beginAt begins a reader's transaction. Some drivers refuse ReadOnly, and some take a
-// level only as a statement.
+// beginAt begins a reader's transaction. Some drivers refuse ReadOnly, and some accept an isolation
+// level only through an SQL statement.
 func (t *trial) beginAt(db *sql.DB, level sql.IsolationLevel) (*sql.Tx, error) {
 	tx, err := db.BeginTx(t.ctx, &sql.TxOptions{Isolation: level, ReadOnly: true})
 	if err != nil {

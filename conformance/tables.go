@@ -14,8 +14,8 @@ import (
 
 // This file creates and drops a scenario's tables.
 
-// migrating holds a mutex for each engine's name. Some servers admit one migration at
-// a time and limit the wait for it, so scenarios queue here instead.
+// migrating holds a mutex for each engine's name. Some servers run one migration at a time and let
+// the others time out, so scenarios wait on this mutex instead.
 var migrating sync.Map
 
 // migrateInTurn waits for other scenarios' migrations, and then migrates.
@@ -66,7 +66,8 @@ func tableNames(box *outbox.Outbox) (names []string) {
 	return names
 }
 
-// metaTable returns the quoted name of the meta table in three parts. The middle one is "_meta".
+// metaTable returns the quoted name of the meta table, split into the text before "_meta", "_meta"
+// itself, and the text after it.
 func (t *trial) metaTable() (before, suffix, after string) {
 	for _, name := range tableNames(t.box) {
 		if i := strings.LastIndex(strings.ToLower(name), "_meta"); i >= 0 {
@@ -111,7 +112,7 @@ func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
 		time.Sleep(time.Second)
 		_, err = db.ExecContext(ctx, "DROP TABLE "+name)
 		if err != nil && classOf(t.target.Dialect, err) == dialect.Missing {
-			return // only the answer to an earlier try was lost
+			return // an earlier try dropped the table, but its answer was lost
 		}
 	}
 	if err != nil {

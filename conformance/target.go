@@ -27,7 +27,7 @@ type Target struct {
 	// proxies. The suite closes each pool. If As is nil, everything uses Open.
 	As func(ctx context.Context, tables dialect.Tables, roles ...Role) (*sql.DB, error)
 
-	// Schema holds the tables. Default: the session's.
+	// Schema is the schema for the tables. Default: the session's schema.
 	Schema string
 	// Prefix begins the names of the tables; every scenario adds a random
 	// suffix. Default: conformance.
@@ -42,8 +42,7 @@ type Target struct {
 	// Source is empty, scenarios with child processes are skipped.
 	Source string
 
-	// Network is how to reach the server through another address; nil for an
-	// engine without a network.
+	// Network says how to reach the server through a proxy. It is nil for an engine without a network.
 	Network *Network
 
 	// Stop shuts the server down cleanly, Kill ends it at once, and Start starts it again.
@@ -57,20 +56,20 @@ type Target struct {
 	// same names in an empty database, if possible on another server. It may be nil.
 	Restore func(ctx context.Context, tables dialect.Tables) (*Copy, error)
 
-	// Zones open pools in at least three time zones. One zone must set its clocks back at
-	// about this time. It may be nil.
+	// Zones open pools in at least three time zones. One zone must set its clocks back at about the time
+	// of the run. It may be nil.
 	Zones []func(ctx context.Context) (*sql.DB, error)
 
-	// Beside, if set, runs with each in-process relay until ctx ends and is its only source
-	// of wake-ups. The relay then polls at the default interval. db is the relay's pool.
+	// Beside, if set, runs alongside each in-process relay until ctx ends, and is that relay's only
+	// source of wake-ups. The relay then polls at the default interval. db is the relay's pool.
 	Beside func(ctx context.Context, db *sql.DB, tables dialect.Tables, wake func())
 
 	// MoveTo is the server that the Move scenarios move outboxes to. It may be nil. If Source is
 	// set, MoveTo needs one too, and [Reopen] must accept both.
 	MoveTo *Target
 
-	// Known maps a scenario to the issue that explains its failure. The scenario still runs,
-	// and fails if it passes, so that the entry gets removed.
+	// Known maps a scenario's name to the issue that explains its failure. The scenario still runs. If
+	// it passes, it is reported as failed, so that the entry gets removed.
 	Known map[string]string
 	// Skip maps a scenario to the reason why it cannot run here. It is reported as skipped.
 	Skip map[string]string
@@ -79,11 +78,10 @@ type Target struct {
 	Seed uint64
 	// Short makes loads small.
 	Short bool
-	// Soak is how long a soak goes on. Default: [ShortSoak].
+	// Soak is the duration of a soak. Default: [ShortSoak].
 	Soak time.Duration
-	// Patience is how long a scenario may stand still while it waits for something that must
-	// happen. It then fails, if the server commits ten other writes and still nothing moves.
-	// Default: 1m.
+	// Patience is how long a scenario may make no progress while it waits for something that must happen. After
+	// that, the scenario fails if it still makes no progress while the server commits ten other writes. Default: 1m.
 	Patience time.Duration
 	// Timeout is how long a scenario may take, not counting Soak. One that takes longer is
 	// [Inconclusive]. Default: 10m, or ten times Patience if that is longer.
@@ -98,7 +96,7 @@ type Target struct {
 // Role is what a connection is used for. [dialect.Granter] lists each role's privileges.
 type Role string
 
-// The roles.
+// These are the roles that a connection can have.
 const (
 	Producer Role = "producer"
 	Relay    Role = "relay"
@@ -129,7 +127,7 @@ type Copy struct {
 // Need is an optional feature that a scenario requires.
 type Need string
 
-// The needs. The target supplies the faults, and the dialect the rest.
+// These are the features that a scenario may require. The target supplies the faults, and the dialect the rest.
 const (
 	// Children is a program that can start child processes: Target.Source.
 	Children Need = "child processes"
@@ -165,8 +163,8 @@ const (
 	Moves Need = "a second database to move to"
 )
 
-// offer says whether a target meets a need. If it does not, why gives the reason, and hint names
-// the field or interface that is missing.
+// offer says whether a target meets a need. If it does not, the field why gives the reason, and the
+// field hint names what is missing: a field of Target or an interface.
 type offer struct {
 	ok        bool
 	why, hint string
@@ -174,7 +172,7 @@ type offer struct {
 
 // offer returns what the target offers for a need.
 func (t *Target) offer(need Need) offer {
-	store, _ := t.Dialect.Bind(dialect.Tables{Schema: t.Schema, Prefix: "x", Lanes: 1}) // nil offers nothing
+	store, _ := t.Dialect.Bind(dialect.Tables{Schema: t.Schema, Prefix: "x", Lanes: 1}) // a nil store meets no need
 	switch need {
 	case Children:
 		return offer{t.Source != "", "it needs child processes", "Target.Source"}

@@ -19,17 +19,15 @@ import (
 	"github.com/outbox-suite/outbox/internal/scenario"
 )
 
-// trial is one run of a scenario, with its tables, broker, relays and history. Only the
-// scenario's goroutine may call methods that can end it, such as fail, must and await.
-// error, breach and note are safe anywhere.
+// trial is one run of a scenario, with its tables, broker, relays and history. Only the scenario's goroutine may call
+// methods that can end it, such as fail, must and await. The methods error, breach and note are safe in any goroutine.
 type trial struct {
-	// ctx ends at the scenario's deadline, or when it gives up.
+	// ctx ends at the scenario's deadline, or when giveUp is called.
 	ctx    context.Context //nolint:containedctx // of this run
 	cancel context.CancelCauseFunc
 	// rand is the source of all random choices of the scenario's goroutine.
 	rand *rand.Rand
-	// box is the outbox over the scenario's own tables, and db its pool, as the
-	// owner of the tables.
+	// box is the outbox over the scenario's own tables. db is its pool, which connects as the tables' owner.
 	box *outbox.Outbox
 	db  *sql.DB
 	// producer, operator and consumer use restricted roles. The consumer may also enqueue.
@@ -44,7 +42,8 @@ type trial struct {
 	target *Target
 	tables dialect.Tables
 
-	// advanced counts progress. Control writes go to controlTable; see watch.go.
+	// advanced counts progress. controlTable receives the control writes, which show that the server
+	// works; see watch.go.
 	advanced     atomic.Int64
 	controlTable string
 	controlRows  int
@@ -62,15 +61,15 @@ type trial struct {
 	revision map[string]int64
 	serial   int
 	dropped  map[string]bool // tables, named as the engine quotes them
-	// left is set if tables may outlive the scenario.
+	// left is set if some tables may remain after the scenario.
 	left bool
 	// omitted says which part of the promise went untested.
 	omitted string
-	// firstMissing is where allPublished resumes; all earlier messages are published.
+	// firstMissing is the index in wrote at which allPublished resumes. All earlier messages are published.
 	firstMissing int
 }
 
-// stopper is a relay of the scenario.
+// stopper is a relay of the scenario, in this process or in a child process.
 type stopper interface{ stop() }
 
 const defaultOwnLane = 8
@@ -243,8 +242,8 @@ func (t *trial) error(format string, args ...any) {
 	t.breach(format, args...)
 }
 
-// breach records a broken promise and continues. Call it directly for what no lost connection
-// can excuse. After t.ctx has ended, it only adds a note.
+// breach records a broken promise and continues. Call it instead of error for a failure that a lost
+// connection cannot explain. After t.ctx has ended, it only adds a note.
 func (t *trial) breach(format string, args ...any) { t.run.Errorf(format, args...) }
 
 // note adds a measurement or a count to the result.
@@ -259,7 +258,7 @@ func (t *trial) inconclusive(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// omit reports a part of the promise that the target gives no way to test.
+// omit records a part of the promise that cannot be tested on this target.
 func (t *trial) omit(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -311,7 +310,8 @@ func together(n int, f func(i int)) {
 // small shrinks loads further, for the race detector and the suite's own tests.
 var small = race.Enabled
 
-// size returns the size of a load: full, short in a short run, or less if loads are small.
+// size returns the size of a load: normally the argument full, in a short run the argument short,
+// and even less if loads are small.
 func (t *trial) size(full, short int) int {
 	switch {
 	case small || t.target.small:

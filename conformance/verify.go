@@ -107,7 +107,7 @@ func (t *trial) committedIDs() (ids []uuid.UUID) {
 	return ids
 }
 
-// judge compares the history as it stands.
+// judge compares the messages written so far with the accepted publishes.
 func (t *trial) judge() findings {
 	took, mayRepeat := t.broker.history()
 	t.mu.Lock()

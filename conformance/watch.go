@@ -14,9 +14,9 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// This file tells a slow scenario from a broken promise. A wait fails only when the scenario
-// stands still while the server demonstrably works. Any other wait goes on until the scenario's
-// deadline, which makes it inconclusive.
+// This file distinguishes a slow scenario from a broken promise. A wait fails only if the scenario
+// makes no progress while the server still commits "control writes" to a separate table. Any other
+// wait continues until the scenario's deadline, which makes the scenario inconclusive.
 
 const (
 	// poll is the shortest pause in await. The pause is longer after a slow condition.
@@ -25,9 +25,8 @@ const (
 	controls = 10
 )
 
-// unserved reports whether err is a timeout, a lost connection, or the server's refusal for the
-// moment. A busy server causes these, so they break no promise. Faults and cancellations that
-// come from the suite do not count.
+// unserved reports whether err is a timeout, a lost connection, or a temporary refusal by the server. A busy
+// server causes these, so they break no promise. Faults and cancellations that come from the suite do not count.
 func unserved(d dialect.Dialect, err error) bool {
 	if _, own := errors.AsType[*injected](err); own || err == nil || errors.Is(err, context.Canceled) {
 		return false
@@ -39,7 +38,8 @@ func unserved(d dialect.Dialect, err error) bool {
 	return class == dialect.Transient || class == dialect.OutcomeUnknown
 }
 
-// classOf prefers the class that an outbox gave err, since a move has two engines.
+// classOf returns the class of err. It prefers the class in an [outbox.Error], because during a move
+// the error may come from an engine other than d.
 func classOf(d dialect.Dialect, err error) dialect.Class {
 	if e, ok := errors.AsType[*outbox.Error](err); ok {
 		return e.Class
@@ -71,14 +71,14 @@ func troubleOf(e relay.Event) error {
 }
 
 // disturbs reports whether err shows that the server refused or lost a connection. A call that
-// only ran out of its short lease does not count.
+// merely timed out at the end of its short lease does not count.
 func disturbs(d dialect.Dialect, err error) bool {
 	return unserved(d, err) && !errors.Is(err, context.DeadlineExceeded)
 }
 
-// disturb records a connection error of a background relay or producer. With the suite's long
-// leases and pauses, a relay may not recover in time. From then on, only breach can fail the
-// scenario; other findings make it inconclusive.
+// disturb records a connection error of a background relay or producer. With the suite's long leases
+// and pauses, a relay may not recover from one in time. So from then on only the method breach can
+// fail the scenario; other failures make it inconclusive.
 func (t *trial) disturb(why string) {
 	if !t.stopsServer {
 		t.disturbed.CompareAndSwap(nil, &why)
@@ -91,14 +91,14 @@ func (t *trial) advance() { t.advanced.Add(1) }
 // steps returns a count that grows while the scenario makes progress.
 func (t *trial) steps() int64 { return t.advanced.Load() + t.broker.steps.Load() }
 
-// await waits for cond. what completes the phrase "waited for". The scenario fails if it makes no
-// progress for Target.Patience, and still none while the control writes commit.
+// await waits until cond returns true. The argument what completes the phrase "waited for". The scenario
+// fails if it makes no progress for Target.Patience, and still makes none while the control writes commit.
 func (t *trial) await(what string, cond func() bool) {
 	t.do("waited for %s", what)
 	var (
 		steps   = t.steps()
 		began   = time.Now()
-		next    = began.Add(t.target.Patience) // of the next control write
+		next    = began.Add(t.target.Patience) // the time of the next control write
 		written int
 	)
 	for asked := began; !cond(); asked = time.Now() {
@@ -129,11 +129,11 @@ func (t *trial) await(what string, cond func() bool) {
 	t.do("went on after it had waited for %s", what)
 }
 
-// controlPause follows each control write. It gives relays time to catch up after a stall.
+// controlPause is the pause after each control write. It gives relays time to catch up after a stall.
 var controlPause = time.Second
 
-// awaitCall awaits the return of a call that must not block. call runs in its own goroutine. If
-// it ends the scenario, so does awaitCall.
+// awaitCall runs call in its own goroutine and waits for it, as await does. If call ends the
+// scenario, so does awaitCall.
 func (t *trial) awaitCall(what string, call func()) {
 	done, returned := make(chan struct{}), false
 	go func() {
@@ -202,16 +202,16 @@ func (t *trial) dropControlTable() {
 	t.dropTable(db, t.controlTable, new(dropRetries))
 }
 
-// returns guesses whether a call is free of lock waits. It reports whether done is closed within
-// the given number of pauses. A round trip to the server follows each, so a stall uses up only
-// one. The answer may still be wrongly false, so that must not fail a scenario.
+// returns reports whether done is closed within the given number of pauses, to guess whether a call is
+// waiting for a lock. It pings the server after each pause, so a stalled server uses up only one pause.
+// It may still return false for a call that is not blocked, so a false result must not fail a scenario.
 func (t *trial) returns(done <-chan struct{}, pauses int, pause time.Duration) bool {
 	for range pauses {
 		select {
 		case <-done:
 			return true
 		case <-time.After(pause):
-			_ = t.db.PingContext(t.ctx) // only its duration matters
+			_ = t.db.PingContext(t.ctx) // the ping only waits for the server; its result is irrelevant
 		}
 	}
 	return false

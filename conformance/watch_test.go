@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// lateConnector times out.
+// lateConnector is a connector whose connection attempts time out.
 type lateConnector struct{ driver.Connector }
 
 func (lateConnector) Connect(context.Context) (driver.Conn, error) {
@@ -155,7 +155,7 @@ func TestSlowOrBroken(t *testing.T) {
 					t.Errorf("got %+v, want %s with %q", res, c.want, c.says)
 				}
 				if res.TimedOut != strings.Contains(res.Reason, "ran out") {
-					t.Errorf("TimedOut is %v with the reason %q", res.TimedOut, res.Reason)
+					t.Errorf("TimedOut = %v with the reason %q, want true exactly if the reason says that time ran out", res.TimedOut, res.Reason)
 				}
 				db, err := sqlite.Open(path)
 				if err != nil {
@@ -164,7 +164,7 @@ func TestSlowOrBroken(t *testing.T) {
 				defer db.Close()
 				var left int
 				if err := db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM sqlite_schema WHERE name LIKE 'conformance%'").Scan(&left); err != nil || left > 0 {
-					t.Errorf("%d tables are left: %v", left, err)
+					t.Errorf("%d tables are left after the scenario (%v), want 0", left, err)
 				}
 			})
 		})

@@ -24,8 +24,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/freeport"
 )
 
-// These labels name a container's process, so a later process on the same host can
-// detect an abandoned container.
+// These labels identify the process that started a container, so that a later process on the same
+// host can detect an abandoned container.
 const (
 	labelHost = "outbox.containers.host"
 	labelPID  = "outbox.containers.pid"
@@ -37,7 +37,7 @@ const (
 	pollInterval = 50 * time.Millisecond
 )
 
-// obtain makes sure that the engine has the image, pulling it if need be.
+// obtain pulls the image unless Docker already has it.
 func obtain(ctx context.Context, daemon *client.Client, ref string) error {
 	if _, err := daemon.ImageInspect(ctx, ref); err == nil {
 		return nil
@@ -57,8 +57,8 @@ func startContainer(ctx context.Context, daemon *client.Client, name, ref string
 	const attempts = 5
 	for attempt := 1; ; attempt++ {
 		s, err := startContainerOnce(ctx, daemon, name, ref)
-		// Try another port if this one was taken in the meantime. On the host's network, the
-		// server then just exits.
+		// Try another port if this one was taken in the meantime. On the host's network, a taken port shows
+		// only as the server exiting.
 		if err == nil || attempt == attempts || errors.Is(err, context.DeadlineExceeded) || !portTaken(err) && !engines[name].onHost() {
 			return s, err
 		}
@@ -90,7 +90,7 @@ func startContainerOnce(ctx context.Context, daemon *client.Client, name, ref st
 	if err != nil {
 		return nil, err
 	}
-	password := rand.Text() + "-aA1" // which satisfies every engine's password rules
+	password := rand.Text() + "-aA1" // the suffix satisfies every engine's password rules
 
 	cmd, listens, network := e.cmd, strings.TrimSuffix(e.port, "/tcp"), docker.Bind(e.port, bind, hostPort)
 	if e.onHost() {
@@ -132,9 +132,8 @@ func startContainerOnce(ctx context.Context, daemon *client.Client, name, ref st
 	return s, nil
 }
 
-// addresses returns the host that reaches a container's ports and the address to bind
-// them to. For a local engine it uses the numeric loopback, because localhost may
-// resolve to ::1, where nothing listens.
+// addresses returns the host that reaches a container's ports and the address to bind them to. For a local
+// Docker daemon it uses the numeric loopback, because localhost may resolve to ::1, where nothing listens.
 //
 // testcontainers would guess from files such as /.dockerenv that the tests run in a
 // sibling container, and use a gateway address. If they really do, set

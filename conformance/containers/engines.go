@@ -19,12 +19,12 @@ type engine struct {
 	open     func(dsn string) (*sql.DB, error)
 	schemes  []string // a DSN of this engine begins with one of these and "://"
 	images   []image  // the versions to test, oldest first
-	port     string   // on which the server listens in its container
+	port     string   // the server's port inside its container
 	env      func(password string) map[string]string
 	cmd      []string
 	listen   func(port string) []string // arguments to listen on this loopback port only; may be nil
 	ready    string                     // the log line of a server that accepts connections
-	readyAt  int                        // how often the line appears at the first start
+	readyAt  int                        // how many times the ready line appears at the first start
 	dsn      func(password, address string) string
 	answer   string // readiness query; SELECT 1 if empty
 	version  func(context.Context, *sql.DB) (string, error)
@@ -41,8 +41,8 @@ type image struct {
 
 // engines lists every engine by the name that tests and OUTBOX_REQUIRE use.
 //
-// The servers write at every commit but do not sync. That survives a killed server, and
-// no test cuts the power. Measure commits on a different server.
+// The servers write at every commit but do not sync to disk. Their data survives a kill, and no test
+// cuts the power. Do not use these servers to measure commit times.
 var engines = map[string]engine{
 	"sqlite": {embedded: true},
 	"postgres": {
@@ -148,7 +148,7 @@ var engines = map[string]engine{
 		images: []image{{"21", "gvenzl/oracle-xe:21-slim-faststart", true}, {"23", "gvenzl/oracle-free:23-slim-faststart", false}},
 		port:   "1521/tcp",
 		env: func(password string) map[string]string {
-			return map[string]string{"ORACLE_PASSWORD": password, "ORACLE_DATABASE": "TEST"} // the images' own databases differ in name
+			return map[string]string{"ORACLE_PASSWORD": password, "ORACLE_DATABASE": "TEST"} // the images' default names differ
 		},
 		ready:   "DATABASE IS READY TO USE!",
 		readyAt: 1,

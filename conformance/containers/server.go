@@ -12,9 +12,8 @@ import (
 
 // A Server is a database server that tests may use, shared by all tests of a process.
 //
-// A server in a container can be made to fail. Its DSN is the same before and after,
-// and so is its data. A test that makes it fail must not run in parallel with another
-// test on the same server, and must leave it running.
+// A server in a container can be made to fail. Its DSN and its data stay the same afterwards. A test that makes
+// a server fail must not run in parallel with another test on that server, and must leave the server running.
 type Server struct {
 	// Engine is the engine's name, such as "postgres".
 	Engine string
@@ -40,9 +39,8 @@ func (s *Server) String() string {
 // GoString is String, so that no format prints the password.
 func (s *Server) GoString() string { return s.String() }
 
-// CanRestart reports whether the server can be stopped, killed, paused and started.
-// It is false for a server given by its DSN, whose methods all return an error that
-// is [errors.ErrUnsupported].
+// CanRestart reports whether the server can be stopped, killed, paused and started. It is false for a
+// server given by its DSN; those methods then return an error that matches [errors.ErrUnsupported].
 func (s *Server) CanRestart() bool { return s.ctr != nil }
 
 // Stop shuts the server down cleanly and waits. Its sessions end and new connections
@@ -51,8 +49,8 @@ func (s *Server) Stop(ctx context.Context) error {
 	if s.ctr == nil {
 		return s.unsupported("stop")
 	}
-	// The image's stop signal asks for a fast shutdown. Docker kills what has
-	// not ended after ten seconds.
+	// The image's stop signal asks for a fast shutdown. Docker kills the server if it is still running
+	// after ten seconds.
 	return s.explain("stop", s.ctr.Stop(ctx, nil))
 }
 
@@ -105,7 +103,7 @@ func (s *Server) Terminate(ctx context.Context) error {
 	if s.ctr == nil {
 		return s.unsupported("terminate")
 	}
-	// Without a grace period: nobody reads the data any more.
+	// Skip the grace period, because nobody will read the data again.
 	return s.explain("terminate", testcontainers.TerminateContainer(s.ctr,
 		testcontainers.StopContext(ctx), testcontainers.StopTimeout(0)))
 }

@@ -59,7 +59,7 @@ func TestServerFaults(t *testing.T) {
 	}
 }
 
-// A stop is orderly and a kill is not: only after the kill does the server recover.
+// Stop shuts the server down cleanly and Kill does not, so the server runs crash recovery only after Kill.
 func TestServerKillIsACrash(t *testing.T) {
 	s := restartable(t)
 	recovered := func() bool {
@@ -73,7 +73,7 @@ func TestServerKillIsACrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// What the server said since its last start.
+		// Look only at the log since the server's last start.
 		starts := strings.Split(string(text), "starting PostgreSQL")
 		return strings.Contains(starts[len(starts)-1], "was not properly shut down")
 	}
@@ -86,7 +86,7 @@ func TestServerKillIsACrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := recovered(); got != c.want {
-			t.Errorf("after %s: recovery is %v, want %v", c.name, got, c.want)
+			t.Errorf("after %s: the server ran crash recovery = %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestServerPause(t *testing.T) {
 	run(t, db, `SELECT 1`)
 }
 
-// No format prints the password.
+// No format verb prints the password.
 func TestServerFormatsWithoutPassword(t *testing.T) {
 	for _, s := range Servers(t, "postgres") {
 		u, err := url.Parse(s.DSN)

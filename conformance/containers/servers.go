@@ -28,8 +28,7 @@ func envImage(engine, version string) string {
 	return "OUTBOX_IMAGE_" + strings.ToUpper(engine) + "_" + strings.NewReplacer(".", "_", "-", "_").Replace(version)
 }
 
-// programs are what OUTBOX_REQUIRE may name besides engines. The tests that need one
-// look for it themselves.
+// programs are the names that OUTBOX_REQUIRE may list besides engines. A test that needs a program looks for it itself.
 var programs = []string{
 	"chromium", "docker", "fish", "kafka", "mandoc", "pgbouncer", "promtool", "rabbitmq", "redis-server", "redpanda", "systemd-analyze", "zsh",
 	"clusters", "dump-tools", "history", "oracle-standin", "pg_ctl", "redis-8", "sqlserver-standin",
@@ -39,7 +38,7 @@ var programs = []string{
 type fleet struct {
 	once    sync.Once
 	servers []*Server
-	notRun  []string // why a version of the built-in list is not among servers
+	notRun  []string // the reason for each listed version that was not started
 	err     error    // an unexpected setup failure
 }
 
@@ -188,7 +187,7 @@ func chosen(want, engine string, images []image) (some []image, left string, err
 	case "off":
 		return nil, envContainers + " is off", nil
 	}
-	wanted := make(map[string]bool) // by version, "" is all
+	wanted := make(map[string]bool) // keyed by version; "" means all versions
 	for entry := range strings.SplitSeq(want, ",") {
 		name, version, _ := strings.Cut(strings.TrimSpace(entry), ":")
 		e, known := engines[name]
@@ -254,7 +253,7 @@ func missing(require, engine string, servers []*Server) ([]string, error) {
 	return names, nil
 }
 
-// remedy says how to give the tests of an engine more servers.
+// remedy explains how to provide more servers for an engine's tests.
 func remedy(name string) string {
 	e := engines[name]
 	var images []string

@@ -11,8 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
-// envProbe makes this binary request servers like another package's test, and
-// optionally die.
+// envProbe makes this binary request servers, as another package's tests would, and optionally crash afterwards.
 const envProbe = "OUTBOX_CONTAINERS_PROBE"
 
 func TestProbe(t *testing.T) {
@@ -28,8 +27,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// probe runs TestProbe in a process with this environment on top, and returns what
-// it printed and whether it passed or skipped.
+// probe runs TestProbe in a child process, with env added to its environment. It returns the output,
+// and whether the test passed or was skipped.
 func probe(t *testing.T, what string, env ...string) (output string, ok bool) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProbe$", "-test.v")
@@ -43,8 +42,7 @@ func probe(t *testing.T, what string, env ...string) (output string, ok bool) {
 	return string(out), err == nil
 }
 
-// Where a server is missing, the outcome depends on what is required, and the text
-// says what would help.
+// If a server is missing, the test fails or skips depending on OUTBOX_REQUIRE, and its output names the remedy.
 func TestServersMissing(t *testing.T) {
 	const unreachable = "OUTBOX_TEST_POSTGRES_DSN=postgres://u:hushhush@127.0.0.1:1/db"
 	for _, c := range []struct {
@@ -103,7 +101,7 @@ func TestServersMissing(t *testing.T) {
 			t.Parallel()
 			out, ok := probe(t, c.engine, append([]string{"OUTBOX_TEST_CONTAINERS=off"}, c.env...)...)
 			if ok != c.ok {
-				t.Errorf("passed or skipped: %v, want %v", ok, c.ok)
+				t.Errorf("the probe passed or skipped = %v, want %v", ok, c.ok)
 			}
 			for _, want := range c.says {
 				if !strings.Contains(out, want) {
@@ -122,7 +120,7 @@ func TestServersMissing(t *testing.T) {
 
 // An unavailable image is reported like any other missing server.
 func TestServersWithoutImage(t *testing.T) {
-	restartable(t) // so there is an engine to ask for it
+	restartable(t) // skip unless Docker is available
 	const noImage = "OUTBOX_IMAGE_POSTGRES_18=127.0.0.1:1/no/such:image"
 	const one = "OUTBOX_TEST_CONTAINERS=postgres:18"
 	if out, ok := probe(t, "postgres", one, noImage); !ok || !strings.Contains(out, "SKIP") {
@@ -150,9 +148,9 @@ func TestServersByDSN(t *testing.T) {
 	}
 }
 
-// The next process removes a crashed one's container. A clean exit leaves none.
+// The next process removes the container of a process that crashed. A clean exit leaves no container.
 func TestContainersDoNotStay(t *testing.T) {
-	restartable(t) // so there is an engine and an image
+	restartable(t) // skip unless Docker and the image are available
 	daemon, err := docker.Connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +207,7 @@ func TestChosen(t *testing.T) {
 			t.Errorf("%q starts %q, want %q", c.want, got, c.some)
 		}
 		if !strings.Contains(left, c.left) || (c.left == "" && left != "") {
-			t.Errorf("%q says of what is left out %q, want %q", c.want, left, c.left)
+			t.Errorf("%q: the omitted versions are described as %q, want %q", c.want, left, c.left)
 		}
 		if (err != nil) != (c.err != "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%q: error %v, want %q", c.want, err, c.err)
