@@ -15,7 +15,7 @@ func TestNextSeq(t *testing.T) {
 		"CREATE TABLE `x` (\n  `a` int\n) AUTO_INCREMENT=99999999999999999999":                     1,
 	} {
 		if got := mysql.NextSeq(create); got != want {
-			t.Errorf("%s: %d, want %d", create, got, want)
+			t.Errorf("NextSeq(%q) = %d, want %d", create, got, want)
 		}
 	}
 }

@@ -45,9 +45,8 @@ func statementsOnly(ctx context.Context, db *sql.DB) error {
 	return byHand(context.WithoutCancel(ctx), db, func(tx *sql.Tx) error { return changeTwice(ctx, tx) })
 }
 
-// TestCancelledTransaction ends a context during each statement, with each timing of the
-// break. A transaction commits only if it reports success, and the pool's next user meets
-// no break.
+// TestCancelledTransaction cancels the context during each statement, and varies when the break arrives. A transaction
+// must commit only if it reports success, and the break must not fail the next call on the pool.
 func TestCancelledTransaction(t *testing.T) {
 	inTx := func(ctx context.Context, db *sql.DB, do func(context.Context, *sql.Tx) error) error {
 		box, err := outbox.New(db, oracle.New(), outbox.Config{})
@@ -93,12 +92,12 @@ func TestCancelledTransaction(t *testing.T) {
 			pools["Plain"] = sql.OpenDB
 		}
 		for pool, open := range pools {
-			for statement := range 3 { // 0 is never
+			for statement := range 3 { // 0 means that the context is never cancelled
 				for late := range 4 {
 					t.Run(fmt.Sprintf("%s/%s/Statement%d/Late%d", name, pool, statement, late), func(t *testing.T) {
 						got := emulate(t, open, statement, late, c.run)
 						if got.committed != (got.err == nil) || got.next != nil || statement == 0 && got.err != nil {
-							t.Errorf("returned %v; committed: %t; the pool's next user got %v", got.err, got.committed, got.next)
+							t.Errorf("the transaction returned %v, committed = %t, and the next call on the pool returned %v; want a commit exactly on success, and no error in the next call", got.err, got.committed, got.next)
 						}
 					})
 				}
@@ -113,23 +112,24 @@ func TestCancelledTransaction(t *testing.T) {
 			return inTx(context.WithoutCancel(ctx), db, func(_ context.Context, tx *sql.Tx) error { return changeTwice(ctx, tx) })
 		})
 		if got.err == nil || got.committed || got.next != nil {
-			t.Errorf("shorter context, statement %d: %+v", statement, got)
+			t.Errorf("shorter context ended in statement %d: got %+v, want an error, no commit, and no error in the next call", statement, got)
 		}
 	}
 }
 
-// TestUnguardedPool shows that the emulation finds both faults in plain go-ora.
+// TestUnguardedPool shows that the emulation reproduces both faults of plain go-ora: a partial commit, and a break that
+// fails the next call.
 func TestUnguardedPool(t *testing.T) {
 	if got := emulate(t, sql.OpenDB, 1, 1, statementsOnly); got.err == nil || !got.committed {
-		t.Errorf("want half a transaction committed, got %+v", got)
+		t.Errorf("without the guard: got %+v, want an error and a commit of the partial transaction", got)
 	}
 	if got := emulate(t, sql.OpenDB, 1, 2, statementsOnly); got.next == nil {
-		t.Errorf("want the next user interrupted, got %+v", got)
+		t.Errorf("without the guard: got %+v, want the late break to fail the next call on the pool", got)
 	}
 }
 
-// TestDriverIsNoValidator guards an update of go-ora. database/sql keeps a Validator's
-// connection after it has rolled back for an ended context, even with a break under way.
+// TestDriverIsNoValidator fails if an update of go-ora adds driver.Validator. database/sql would then reuse a
+// connection after the rollback for an ended context, even with a break pending.
 func TestDriverIsNoValidator(t *testing.T) {
 	if _, ok := any(new(goora.Connection)).(driver.Validator); ok {
 		t.Error("go-ora's connection is a driver.Validator: review package guard, tx.go and the advice for other pools")

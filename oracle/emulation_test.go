@@ -29,14 +29,14 @@ import (
 // a break between two calls fails the next one with ORA-01013, and a logoff commits.
 type emulation struct {
 	address   string
-	statement int // the context ends during this one, counted from 1
-	late      int // the break fails the call this many after that statement
+	statement int // the statement during which the context ends, counted from 1
+	late      int // how many calls after that statement the break takes effect
 	cancel    func()
 	committed atomic.Bool
 }
 
 type outcome struct {
-	err, next error // of the transaction, and of the pool's next user
+	err, next error // the errors of the transaction and of the next call on the pool
 	committed bool
 }
 
@@ -104,9 +104,9 @@ func (e *emulation) serve(c net.Conn) {
 		return append(head, body...)
 	}
 	var (
-		open       bool // a transaction
+		open       bool // a transaction is open
 		statements int
-		untilBreak int // calls
+		untilBreak int // the number of calls until the break takes effect
 	)
 	for packet := receive(); packet != nil; packet = receive() {
 		switch packet[4] {

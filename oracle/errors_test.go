@@ -48,8 +48,8 @@ func TestClassifyValues(t *testing.T) {
 	values.Check(t, oracle.New())
 }
 
-// TestOverLimit checks that only work that is too large counts as over the limit, not a wait or a
-// busy server.
+// TestOverLimit checks that OverLimit is true only for work that is too large, and not for a lock wait or a busy
+// server.
 func TestOverLimit(t *testing.T) {
 	for want, numbers := range map[bool][]int{
 		true:  {40, 41, 2393, 2395, 7455, 30027, 30036, 56720, 56721, 56722, 56723, 56733, 56734, 56735},
@@ -105,8 +105,8 @@ func TestRecordDuplicate(t *testing.T) {
 	}
 }
 
-// TestMigrateIsOneOfMany checks that Migrate skips what another process has done, and retries
-// when one blocks it.
+// TestMigrateIsOneOfMany checks that Migrate skips what another process has done, and retries when that process blocks
+// it.
 func TestMigrateIsOneOfMany(t *testing.T) {
 	r, db, store := recording(t)
 	r.answer = answer(t, store)

@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/oracle"
 )
 
-// usual and odd are names that need no quotes and names that do.
+// usual has names that need no quotes, and odd has names that need them.
 var (
 	usual = dialect.Tables{Prefix: "outbox", Lanes: 16}
 	odd   = dialect.Tables{Schema: `Odd x`, Prefix: "order", Lanes: storetest.GoldenLanes}
@@ -106,7 +106,7 @@ func TestLongest(t *testing.T) {
 		0: 0, 1: 1, -1: 0, time.Microsecond: 1, time.Hour + 1: 3600000001, 1<<63 - 1: longest, -1 << 63: -longest,
 	} {
 		if got := oracle.Micros(d); got != want {
-			t.Errorf("%v is %d, want %d", d, got, want)
+			t.Errorf("Micros(%v) = %d, want %d", d, got, want)
 		}
 	}
 	at := regexp.MustCompile(`TIMESTAMP '([-0-9 :]+)' \+ NUMTODSINTERVAL\(\(:\d+ - (\d+)\)`)
@@ -165,10 +165,10 @@ func TestNamesAreFolded(t *testing.T) {
 			quoted = strings.TrimSuffix(want[0], `"`) + `_lane"`
 		}
 		if text := peek.Statement(store, "deleteReady"); !strings.Contains(text, "FROM "+want[0]+" WHERE") {
-			t.Errorf("%s: %s, want %s", prefix, text, want[0])
+			t.Errorf("prefix %s: got the statement %s, want the table name %s", prefix, text, want[0])
 		}
 		if text := peek.Statement(store, "claim"); !strings.Contains(text, "FROM "+quoted+" l") {
-			t.Errorf("%s: %s, want %s", prefix, text, quoted)
+			t.Errorf("prefix %s: got the statement %s, want the table name %s", prefix, text, quoted)
 		}
 	}
 	store := bound(t, dialect.Tables{Schema: "app", Prefix: "outbox", Lanes: 1})

@@ -134,7 +134,7 @@ func (r *recorder) check(t *testing.T) {
 	t.Helper()
 	for _, s := range r.sent {
 		if n := len(bind.FindAllString(quotes.ReplaceAllString(names.ReplaceAllString(s.text, ""), ""), -1)); n != len(s.args) {
-			t.Errorf("%d binds, %d arguments: %.200s", n, len(s.args), s.text)
+			t.Errorf("the statement has %d binds and %d arguments, want equal numbers: %.200s", n, len(s.args), s.text)
 		}
 		columns := 0
 		for _, arg := range s.args {
@@ -143,19 +143,19 @@ func (r *recorder) check(t *testing.T) {
 			case v.Kind() == reflect.Slice:
 				columns++
 				if v.Len() < 2 || v.Len() > 1000 || v.Len() != s.rows() {
-					t.Errorf("a column of %d rows of %d: %.200s", v.Len(), s.rows(), s.text)
+					t.Errorf("an array argument has %d rows, want %d like the others, and 2 to 1,000: %.200s", v.Len(), s.rows(), s.text)
 				}
 			case v.Type() == reflect.TypeFor[driverpkg.Blob](), v.Kind() == reflect.String:
 			default:
-				t.Errorf("%T is an argument: %.200s", arg.Value, s.text)
+				t.Errorf("an argument has the type %T, want one that go-ora binds correctly: %.200s", arg.Value, s.text)
 			}
 		}
 		if columns > 0 && columns != len(s.args) {
-			t.Errorf("%d of %d arguments are columns: %.200s", columns, len(s.args), s.text)
+			t.Errorf("%d of %d arguments are arrays, want all or none: %.200s", columns, len(s.args), s.text)
 		}
 		for _, list := range lists.FindAllStringSubmatch(s.text, -1) {
 			if n := strings.Count(list[1], ",") + 1; n > 1000 {
-				t.Errorf("a list of %d: %.100s", n, s.text)
+				t.Errorf("a list has %d elements, want at most 1,000: %.100s", n, s.text)
 			}
 		}
 	}
@@ -163,7 +163,7 @@ func (r *recorder) check(t *testing.T) {
 
 var fence = regexp.MustCompile(`^SELECT l\.epoch`)
 
-// held answers the fence and the queries for keys.
+// held answers the fence query as if the lease were held. It also answers the queries for keys.
 func held(text string, args []driver.NamedValue) (rows [][]driver.Value) {
 	switch {
 	case fence.MatchString(text):
@@ -210,12 +210,12 @@ func recording(t *testing.T) (*recorder, *sql.DB, dialect.Store) {
 	return r, db, bound(t, usual)
 }
 
-// TestSettleSends checks that Settle sends one statement per kind of outcome and 1,000 rows,
-// and none for absent outcomes.
+// TestSettleSends checks that Settle sends one statement for every 1,000 rows of each kind of outcome, and none for a
+// kind without rows.
 func TestSettleSends(t *testing.T) {
 	for name, c := range map[string]struct {
 		s    dialect.Settlement
-		want int // statements between the fence's and the commit
+		want int // the number of statements between the fence and the commit
 	}{
 		"Nothing":       {dialect.Settlement{}, 1},
 		"One":           {dialect.Settlement{Published: refs(1, 1)}, 2},
@@ -223,8 +223,8 @@ func TestSettleSends(t *testing.T) {
 		"Batch":         {dialect.Settlement{Archive: true, Published: refs(1, 1000)}, 3},
 		"Published2500": {dialect.Settlement{Published: refs(1, 2500)}, 1 + 3},
 		"Archived2500":  {dialect.Settlement{Archive: true, Published: refs(1, 2500)}, 1 + 6},
-		// The keys' list three times, insert and delete three times, demote and promote
-		// twice: 1,500 keys.
+		// The query for keys, the insert and the delete run three times each. Demote and promote run twice each, for
+		// 1,500 keys.
 		"Failed2500": {dialect.Settlement{Failed: failures(refs(1, 2500))}, 1 + 3 + 6 + 4},
 		"Hold2500":   {dialect.Settlement{Hold: refs(1, 2500)}, 1 + 3 + 6 + 4},
 		"Parked2500": {dialect.Settlement{PublishedParked: refs(1, 2500)}, 1 + 3 + 3 + 4},
@@ -237,13 +237,13 @@ func TestSettleSends(t *testing.T) {
 			r, db, store := recording(t)
 			ok, err := store.Settle(t.Context(), db, dialect.Lease{Lane: 3, Owner: "me", Epoch: 7}, time.Minute, c.s)
 			if err != nil || !ok {
-				t.Fatal(ok, err)
+				t.Fatalf("Settle returned %t, %v, want true and no error", ok, err)
 			}
 			r.check(t)
 			texts := r.texts()
 			if len(texts) < 5 || texts[0] != "BEGIN" || texts[1] != "SET TRANSACTION ISOLATION LEVEL READ COMMITTED" ||
 				!fence.MatchString(texts[2]) || texts[len(texts)-1] != "COMMIT" {
-				t.Fatalf("sent %q", texts)
+				t.Fatalf("Settle sent %q, want BEGIN, the isolation level, the fence, its statements and COMMIT", texts)
 			}
 			if got := len(texts) - 4; got != c.want {
 				t.Errorf("sent %d statements, want %d:\n%.200q", got, c.want, texts)
@@ -273,12 +273,12 @@ func TestReadsSetTheirLevel(t *testing.T) {
 			_, err = store.Ready(t.Context(), db, 3, 0, dialect.Limit{Rows: 9})
 		}
 		if texts := r.texts(); err != nil || texts[1] != "SET TRANSACTION ISOLATION LEVEL READ COMMITTED" {
-			t.Errorf("sent %q: %v", texts, err)
+			t.Errorf("the read sent %q and returned %v, want READ COMMITTED set first and no error", texts, err)
 		}
 	}
 }
 
-// TestLostLeaseSendsNothing writes nothing without a row from the fence.
+// TestLostLeaseSendsNothing checks that no operation writes if the fence returns no row.
 func TestLostLeaseSendsNothing(t *testing.T) {
 	r, db, store := recording(t)
 	r.answer = nil
@@ -294,10 +294,10 @@ func TestLostLeaseSendsNothing(t *testing.T) {
 		r.sent = nil
 		ok, err := write()
 		if ok || err != nil {
-			t.Errorf("%s: %t, %v", name, ok, err)
+			t.Errorf("%s with a lost lease returned %t, %v, want false and no error", name, ok, err)
 		}
 		if texts := r.texts(); len(texts) != 4 || !fence.MatchString(texts[2]) || texts[3] != "ROLLBACK" {
-			t.Errorf("%s sent %q", name, texts)
+			t.Errorf("%s sent %q, want a rollback right after the fence", name, texts)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func TestInsertSends(t *testing.T) {
 				}
 			}
 			if fmt.Sprint(rows) != fmt.Sprint(c.rows) {
-				t.Errorf("rows %v, want %v", rows, c.rows)
+				t.Errorf("the statements have arrays of %v rows, want %v", rows, c.rows)
 			}
 			_ = tx.Rollback()
 		})
@@ -446,8 +446,7 @@ func ignore(err error) error {
 	return err
 }
 
-// answer gives two rows to every query, in go-ora's types: numbers as text, RAW and BLOB
-// as bytes, NULL as nil.
+// answer returns two rows for every query, in go-ora's types: numbers as text, RAW and BLOB as bytes, NULL as nil.
 func answer(t *testing.T, store dialect.Store) func(string, []driver.NamedValue) [][]driver.Value {
 	id := bytes.Repeat([]byte{7}, 16)
 	row := func(parked bool) []driver.Value {
@@ -515,11 +514,11 @@ func TestInspectUnseen(t *testing.T) {
 		}
 		found, err := store.Inspect(t.Context(), db)
 		if err != nil || found.Version != 1 || found.Lanes != 16 || found.Server != "Oracle Database 19c 19.0.0.0.0" || len(found.Problems) != c.want {
-			t.Errorf("%s: %+v, %v", name, found, err)
+			t.Errorf("%s: Inspect returned %+v, %v, want Oracle 19c, version 1, 16 lanes and %d problems", name, found, err, c.want)
 		}
 		_, err = store.Migrate(t.Context(), db)
 		if (err != nil) != (c.want > 0) {
-			t.Errorf("%s: migrate: %v", name, err)
+			t.Errorf("%s: Migrate returned %v, want an error: %t", name, err, c.want > 0)
 		}
 	}
 }
@@ -531,26 +530,26 @@ func TestEveryReadIsScanned(t *testing.T) {
 	r.answer = answer(t, store)
 	rows, err := store.Ready(t.Context(), db, 3, 0, dialect.Limit{Rows: 9})
 	if err != nil || len(rows) != 2 {
-		t.Fatal(rows, err)
+		t.Fatalf("Ready returned %+v, %v, want 2 rows", rows, err)
 	}
 	parked, err := store.Parked(t.Context(), db, dialect.Filter{
 		IDs: make([][16]byte, 2500), Key: sql.Null[string]{V: "k", Valid: true}, Topic: "t", Type: "t", States: []string{dialect.Dead},
 	}, 0, 9)
 	if err != nil || len(parked) != 2 {
-		t.Fatal(parked, err)
+		t.Fatalf("Parked returned %+v, %v, want 2 rows", parked, err)
 	}
 	for _, m := range []dialect.Row{rows[0], parked[0].Row} {
 		if m.Seq != 5 || m.Pos != 6 || m.Lane != 3 || m.Topic != "topic" || !m.Key.Valid || m.Key.V != "" || m.KeyHash.V != dialect.KeyHash("") ||
 			m.Type != "type" || m.ContentType != "" || m.Headers != "{}" || m.Payload == nil || len(m.Payload) != 0 || m.Revision != 0 ||
 			m.Age != time.Millisecond || !m.CreatedAt.Equal(time.Unix(1700000000, 0)) || m.CreatedAt.Location() != time.UTC {
-			t.Errorf("scanned %+v", m)
+			t.Errorf("scanned %+v, want the values of the scripted row", m)
 		}
 	}
 	if !rows[0].Blocked {
-		t.Error("the row is not blocked")
+		t.Error("the ready row has Blocked = false, want true")
 	}
 	if p := parked[0]; p.State != dialect.Retry || !p.Blocking || p.Reason != "" || !p.DueIn.Valid || p.DueIn.V != -5*time.Microsecond {
-		t.Errorf("scanned %+v", p)
+		t.Errorf("scanned %+v, want a blocking retry without a reason, due 5 µs ago", p)
 	}
 }
 
@@ -591,7 +590,7 @@ func TestBinds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			par := encoded(c.value)
 			if par.DataType != c.kind || !bytes.Equal(par.BValue, c.bytes) || (len(par.BValue) == 0) != (len(c.bytes) == 0) {
-				t.Errorf("%v is bound as %v, %v", c.value, par.DataType, par.BValue)
+				t.Errorf("%v is bound as %v, %v, want %v, %v", c.value, par.DataType, par.BValue, c.kind, c.bytes)
 			}
 		})
 	}
@@ -600,18 +599,18 @@ func TestBinds(t *testing.T) {
 		par := encoded(n)
 		number, err := driverpkg.NewNumber(n)
 		if err != nil || len(par.BValue) == 0 {
-			t.Fatal(n, err)
+			t.Fatalf("encoding %d gave %d bytes and the error %v, want some bytes and no error", n, len(par.BValue), err)
 		}
 		if back, err := number.String(); err != nil || back != fmt.Sprint(n) {
-			t.Errorf("%d comes back as %s, %v", n, back, err)
+			t.Errorf("%d is decoded as %s, %v, want the same number", n, back, err)
 		}
 	}
-	// The traps: an array of 16 bytes is 16 values, more than a RAW is a LONG RAW.
+	// These are the traps: a [16]byte is bound as 16 values, and bytes too long for RAW are bound as LONG RAW.
 	if par := encoded(id); par.MaxNoOfArrayElements != 16 {
-		t.Errorf("an array of 16 bytes is %d values", par.MaxNoOfArrayElements)
+		t.Errorf("a [16]byte is bound as %d values, want 16", par.MaxNoOfArrayElements)
 	}
 	if par := encoded(make([]byte, 1<<15)); par.DataType != driverpkg.LongRaw {
-		t.Errorf("32 KiB are bound as %v", par.DataType)
+		t.Errorf("32 KiB are bound as %v, want LONG RAW", par.DataType)
 	}
 	// database/sql passes a column on as it is, and turns a Valuer into its value.
 	for _, c := range []struct{ give, want any }{
@@ -622,11 +621,11 @@ func TestBinds(t *testing.T) {
 	} {
 		nv := driver.NamedValue{Value: c.give}
 		if err := conn.CheckNamedValue(&nv); err != nil || !reflect.DeepEqual(nv.Value, c.want) {
-			t.Errorf("%T becomes %v, %v", c.give, nv.Value, err)
+			t.Errorf("CheckNamedValue turned a %T into %v, %v, want it unchanged", c.give, nv.Value, err)
 		}
 	}
 	if err := conn.CheckNamedValue(&driver.NamedValue{Value: sql.NullInt64{}}); !errors.Is(err, driver.ErrSkip) {
-		t.Errorf("a Valuer: %v", err)
+		t.Errorf("CheckNamedValue of a Valuer returned %v, want ErrSkip", err)
 	}
 }
 
@@ -648,15 +647,15 @@ func surfaceGivesUp(t *testing.T) {
 	time.AfterFunc(oracle.SurfaceWait+200*time.Millisecond, func() { close(release) })
 	moved, ok, err := store.Surface(t.Context(), db, dialect.Lease{Lane: 3, Owner: "me", Epoch: 7}, 9)
 	if moved != 0 || ok || !errors.Is(err, oracle.ErrSurfaceWaits) || oracle.New().Classify(err) != dialect.Conflict {
-		t.Errorf("%d, %t, %v", moved, ok, err)
+		t.Errorf("Surface returned %d, %t, %v, want 0, false and the conflict ErrSurfaceWaits", moved, ok, err)
 	}
 	server := new(network.OracleError)
 	if !errors.As(err, &server) {
-		t.Errorf("%v hides the driver's error", err)
+		t.Errorf("Surface returned %v, want it to wrap the driver's error", err)
 	}
 	for _, text := range r.texts() {
 		if text == "COMMIT" {
-			t.Error("it was committed")
+			t.Error("Surface sent COMMIT after the insert hung, want a rollback")
 		}
 	}
 
@@ -664,6 +663,6 @@ func surfaceGivesUp(t *testing.T) {
 	r.fail = nil
 	moved, ok, err = store.Surface(t.Context(), db, dialect.Lease{Lane: 3, Owner: "me", Epoch: 7}, 9)
 	if moved != 2 || !ok || err != nil {
-		t.Errorf("%d, %t, %v", moved, ok, err)
+		t.Errorf("Surface returned %d, %t, %v, want 2, true and no error", moved, ok, err)
 	}
 }

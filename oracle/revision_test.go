@@ -22,7 +22,7 @@ func TestReviseSends(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		first int64 // of the second run
+		first int64 // the first revision of the second run
 		want  string
 	}{
 		"Any":   {0, "INSERT REVISION, UPDATE REVISION, INSERT REVISION, UPDATE REVISION, INSERT MESSAGE"},

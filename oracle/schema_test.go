@@ -15,7 +15,7 @@ func TestVersions(t *testing.T) {
 	} {
 		got := oracle.TooOld(version)
 		if (want == "") != (got == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: %q, want one that says %q", version, got, want)
+			t.Errorf("TooOld(%q) = %q, want a text with %q (empty for a supported version)", version, got, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestArraysCostPgxNothing compares pgx's work for a portable array and for a plain slice.
+// TestArraysCostPgxNothing checks that pgx allocates about as little for a portable array as for a plain slice.
 func TestArraysCostPgxNothing(t *testing.T) {
 	types, buffer := pgtype.NewMap(), make([]byte, 0, 1<<16)
 	for oid, plain := range map[uint32]any{
@@ -26,7 +26,7 @@ func TestArraysCostPgxNothing(t *testing.T) {
 			})
 		}
 		if got, want := allocations(postgres.Portable([]any{plain})[0]), allocations(plain); got > want+10 {
-			t.Errorf("%T: %v allocations, and %v as a plain slice", plain, got, want)
+			t.Errorf("%T: a portable array takes %v allocations, want at most 10 more than a plain slice's %v", plain, got, want)
 		}
 	}
 }

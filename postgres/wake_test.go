@@ -17,7 +17,7 @@ func TestChannel(t *testing.T) {
 	} {
 		name := postgres.Channel(tables)
 		if len(name) > 63 || seen[name] {
-			t.Errorf("channel %q of %+v", name, tables)
+			t.Errorf("got the channel %q for %+v, want a unique name of at most 63 bytes", name, tables)
 		}
 		seen[name] = true
 	}

@@ -95,7 +95,7 @@ func readStatus(b *testing.B, tx *sql.Tx) (last int64) {
 	return last
 }
 
-// BenchmarkIdlePoll finds nothing to do in 16 lanes.
+// BenchmarkIdlePoll polls 16 lanes that have no work.
 func BenchmarkIdlePoll(b *testing.B) {
 	for _, done := range []int{0, 500_000} {
 		b.Run(fmt.Sprintf("done=%d", done), func(b *testing.B) {
@@ -141,7 +141,7 @@ func BenchmarkDeepHold(b *testing.B) {
 					}
 				}
 				if ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, s); err != nil || !ok {
-					b.Fatalf("Settle returned %t, %v", ok, err)
+					b.Fatalf("Settle returned %t, %v, want true and no error", ok, err)
 				}
 			}
 		})

@@ -46,7 +46,7 @@ func TestConformance(t *testing.T) {
 	conformance.Run(t, target)
 }
 
-// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+// TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
 	long.Skip(t)
 	path := filepath.Join(t.TempDir(), "outbox.db")

@@ -161,7 +161,7 @@ func TestWALStaysSmall(t *testing.T) {
 		e.must(err)
 		largest = max(largest, info.Size())
 	}
-	// 1,000 pages of 4 KiB start a checkpoint, and one transaction more fits in.
+	// A checkpoint starts at 1,000 pages of 4 KiB. The limit leaves room for one more transaction.
 	if limit := int64(8 << 20); largest > limit {
 		t.Errorf("the log grew to %d bytes, want at most %d", largest, limit)
 	}
@@ -182,7 +182,7 @@ func TestWritersQueue(t *testing.T) {
 		_, err := e.store.Settle(e.ctx, &signal{DB: e.db, begins: begun}, lease, time.Minute, dialect.Settlement{})
 		first <- err
 	}()
-	<-begun // it is first in the queue, and waits for the file
+	<-begun // this write is first in the queue, and waits for the file's lock
 	ctx, cancel := context.WithCancel(e.ctx)
 	second := make(chan error)
 	go func() {
@@ -191,7 +191,7 @@ func TestWritersQueue(t *testing.T) {
 	}()
 	cancel()
 	if err := <-second; err == nil {
-		t.Error("the cancelled write succeeded")
+		t.Error("Extend succeeded after it was cancelled in the queue, want an error")
 	}
 	// Readers and producers are not in the queue.
 	e.must2(e.store.Poll(e.ctx, e.db, owner, 1))
@@ -201,7 +201,7 @@ func TestWritersQueue(t *testing.T) {
 	e.must2(e.store.Extend(e.ctx, e.db, lease, time.Minute))
 }
 
-// signal reports when a transaction begins.
+// signal is a pool that reports when a transaction begins.
 type signal struct {
 	dialect.DB
 	begins chan struct{}

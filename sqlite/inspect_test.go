@@ -20,7 +20,7 @@ func (e *env) inspect() dialect.Inspection {
 	return in
 }
 
-// findings fails unless each finding contains its wanted text.
+// findings fails the test unless each finding in got contains the corresponding text in want.
 func (e *env) findings(got []string, want ...string) {
 	e.Helper()
 	if !slices.EqualFunc(got, want, strings.Contains) {

@@ -25,7 +25,8 @@ func (e *env) poll(owner string, limit int) []int {
 	return storetest.LanesOf(lanes)
 }
 
-// TestPollFindsWork adds an expired lease, and ready messages beside due ones, to the store suite.
+// TestPollFindsWork covers two cases that the store suite lacks: an expired lease, and a lane with both ready and due
+// messages.
 func TestPollFindsWork(t *testing.T) {
 	e := fresh(t, 4)
 	e.insert(e.messageIn(0), e.messageIn(2))
@@ -67,7 +68,7 @@ func TestPending(t *testing.T) {
 // TestLeaseLength checks when a lease ends, and that its owner can renew it after that.
 func TestLeaseLength(t *testing.T) {
 	e := fresh(t, 1)
-	// lasts checks that the lease ends ttl after some moment of set.
+	// lasts calls set and checks that the lease then expires ttl after some moment during that call.
 	lasts := func(ttl time.Duration, set func()) {
 		t.Helper()
 		began := e.now()
@@ -98,7 +99,7 @@ func TestClaimRaced(t *testing.T) {
 		wg.Go(func() {
 			me := fmt.Sprint("relay-", i)
 			for range 20 {
-				epoch, ok, err := store.Claim(e.ctx, db, 0, me, 0) // ends at once
+				epoch, ok, err := store.Claim(e.ctx, db, 0, me, 0) // the lease expires at once
 				if err != nil {
 					t.Error(err)
 					return
@@ -108,7 +109,7 @@ func TestClaimRaced(t *testing.T) {
 				}
 				mu.Lock()
 				if other, taken := owners[epoch]; taken {
-					t.Errorf("epoch %d belongs to %s and %s", epoch, other, me)
+					t.Errorf("epoch %d was given to both %s and %s, want one owner", epoch, other, me)
 				}
 				owners[epoch] = me
 				mu.Unlock()
@@ -169,7 +170,7 @@ func TestLooksTakeNoLock(t *testing.T) {
 	}
 }
 
-// TestStaleLeaseChangesNothing adds two leases that no relay ever had to those of the store suite.
+// TestStaleLeaseChangesNothing extends the store suite's test with two leases that were never granted.
 func TestStaleLeaseChangesNothing(t *testing.T) {
 	f := fresh(t, storetest.Lanes).fixture()
 	held := f.PrepareWrites()
@@ -182,7 +183,7 @@ func TestStaleLeaseChangesNothing(t *testing.T) {
 	f.Is("state", f.State(), before)
 }
 
-// TestFenceWaitsForTheThief settles while the thief's claim is not yet committed.
+// TestFenceWaitsForTheThief settles while another relay's claim of the lane is not yet committed.
 func TestFenceWaitsForTheThief(t *testing.T) {
 	e := fresh(t, 1)
 	e.insert(e.messages("a")...)
@@ -209,7 +210,7 @@ func TestFenceWaitsForTheThief(t *testing.T) {
 		}
 		e.must(end())
 		if r := <-settled; r.err != nil || r.ok != want {
-			t.Errorf("the thief committed: %t; Settle returned %t, %v, want %t", commits, r.ok, r.err, want)
+			t.Errorf("the other relay's claim committed: %t; Settle returned %t, %v, want %t", commits, r.ok, r.err, want)
 		}
 	}
 }

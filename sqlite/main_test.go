@@ -23,7 +23,7 @@ import (
 // odd is the prefix of most tests. It needs quoting, and looks like a placeholder.
 const odd = `Odd "x" {ready} order`
 
-// patient is a busy timeout that only a hang uses up.
+// patient is a busy timeout so long that only a hung test reaches it.
 const patient = "_busy_timeout=300000"
 
 // env is a database with an outbox.
@@ -104,7 +104,7 @@ func (e *env) must(err error) {
 	}
 }
 
-// must2 ignores a value that comes with an error.
+// must2 fails the test if err is not nil, and ignores the first result.
 func (e *env) must2(_ any, err error) {
 	e.Helper()
 	e.must(err)
@@ -199,7 +199,7 @@ func (e *env) dump() map[string][]string {
 func (e *env) same(before map[string][]string, what string) {
 	e.Helper()
 	if after := e.dump(); !reflect.DeepEqual(before, after) {
-		e.Errorf("%s changed something:\nbefore %v\nafter  %v", what, before, after)
+		e.Errorf("%s changed the tables, want no change:\nbefore %v\nafter  %v", what, before, after)
 	}
 }
 
@@ -282,12 +282,12 @@ func (e *env) settle(lease dialect.Lease, s dialect.Settlement) {
 	ok, err := e.store.Settle(e.ctx, e.db, lease, time.Hour, s)
 	e.must(err)
 	if !ok {
-		e.Fatal("the lease is lost")
+		e.Fatal("Settle reported a lost lease, want the lease held")
 	}
 	e.invariants()
 }
 
-// invariants checks that every held row has a head, and every key at most one head that retries.
+// invariants checks that every held row has a head, and that every key has at most one head in state retry.
 func (e *env) invariants() {
 	e.Helper()
 	(&storetest.Fixture{TB: e.TB, Engine: engine, DB: e.db, Tables: e.tables}).Invariant()

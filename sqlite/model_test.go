@@ -173,7 +173,7 @@ func (m *model) settleTwice(lease dialect.Lease, s dialect.Settlement) {
 	if m.r.IntN(3) > 0 {
 		return
 	}
-	// The repeat changes only the due times of failed rows.
+	// Repeating the settle changes only the due times of failed rows.
 	const all = `SELECT pos, seq, state, blocking, attempts, reason FROM {parked}`
 	before := append(append(m.rows(all), m.rows(`SELECT * FROM {ready}`)...), m.rows(`SELECT * FROM {done}`)...)
 	m.settle(lease, s)
@@ -193,7 +193,7 @@ func (m *model) inOrder(rows []dialect.Row) {
 				SELECT seq FROM {parked} WHERE key_hash = ?1 AND seq < ?2 AND (state IN ('retry', 'held') OR blocking = 1)`,
 				row.KeyHash.V, row.Seq) {
 				if seq, _ := strconv.ParseInt(older, 10, 64); !run[seq] {
-					m.Errorf("%s with seq %d goes before seq %d", row.Payload, row.Seq, seq)
+					m.Errorf("message %s with seq %d would overtake the waiting seq %d of its key", row.Payload, row.Seq, seq)
 				}
 			}
 		}
@@ -206,6 +206,6 @@ func (m *model) conserved() {
 	got := m.one(`SELECT count(*), count(DISTINCT id) FROM (
 		SELECT id FROM {ready} UNION ALL SELECT id FROM {parked} UNION ALL SELECT id FROM {done})`)
 	if want := fmt.Sprint(m.inserted, m.inserted); got != want {
-		m.Errorf("messages and ids are %s, want %s", got, want)
+		m.Errorf("the numbers of rows and of distinct ids are %s, want %s", got, want)
 	}
 }

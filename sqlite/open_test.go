@@ -75,7 +75,7 @@ func TestOpenNamesTheFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-				t.Errorf("the file is not there: %v", err)
+				t.Errorf("%s is not a regular file after a write (Stat error: %v)", path, err)
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func TestOpenNamesTheFile(t *testing.T) {
 	}
 	for _, path := range []string{"", "a\x00b"} {
 		if _, err := sqlite.Open(path); err == nil {
-			t.Errorf("Open(%q) is accepted", path)
+			t.Errorf("Open(%q) succeeded, want an error", path)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestOpenSetsTheSession(t *testing.T) {
 		}
 	}
 	if _, err := read(t.Context(), db, `SELECT "no such name"`); err == nil {
-		t.Error("a double-quoted name that does not exist is taken for a string")
+		t.Error("an unknown double-quoted name was accepted as a string, want an error")
 	}
 	// BEGIN IMMEDIATE: a writer excludes others before it has written.
 	first, err := db.BeginTx(t.Context(), nil)
@@ -127,7 +127,7 @@ func TestOpenSetsTheSession(t *testing.T) {
 		t.Errorf("a second writer got %v, want a conflict", err)
 	}
 	if err := begin(&sql.TxOptions{ReadOnly: true}); err != nil {
-		t.Errorf("a reader waits for a writer: %v", err)
+		t.Errorf("a read-only transaction beside a writer got %v, want it to begin without waiting", err)
 	}
 	if err := first.Rollback(); err != nil {
 		t.Error(err)

@@ -159,7 +159,7 @@ func TestRequeue(t *testing.T) {
 	e.settle(lease, dialect.Settlement{Hold: storetest.RefsOf(e.ready(0)[:1])})
 	due := func() string {
 		t.Helper()
-		keys := make(map[string]string) // heads made due in one millisecond have no order
+		keys := make(map[string]string) // heads that became due in the same millisecond have no defined order
 		for _, row := range e.dueRows(0) {
 			keys[row.Key.V] += string(row.Payload) + " "
 		}
@@ -167,7 +167,7 @@ func TestRequeue(t *testing.T) {
 	}
 	e.equal(due(), "a/1 a/3 a/4 a/6 b/2 /5 ", "due")
 
-	// A retry that waits is due at once, and keeps its attempts.
+	// Requeue makes a waiting retry due at once, and keeps its count of attempts.
 	e.settle(lease, dialect.Settlement{FailedParked: []dialect.Failure{{
 		Ref: e.parkedAt(number(t, e.one(`SELECT pos FROM {parked} WHERE seq = 1`)))[0], Attempts: 3, Delay: time.Hour, Blocking: true,
 	}}})
@@ -253,7 +253,7 @@ func TestDiscard(t *testing.T) {
 	}, "done")
 }
 
-// TestReplay adds filters and the count of replays to the store suite.
+// TestReplay covers filters and the replay count, which the store suite does not.
 func TestReplay(t *testing.T) {
 	e := fresh(t, 2)
 	messages := []dialect.Message{e.messageIn(0), e.messageIn(1), e.message("k")}

@@ -18,7 +18,7 @@ func TestFileOfAnotherUser(t *testing.T) {
 	}
 	defer func() { _ = os.Chmod(folder, 0o700) }()
 	if os.Geteuid() == 0 {
-		// Root ignores modes, so this thread uses files as nobody.
+		// Root ignores file permissions, so this thread accesses files as the user nobody.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		e.must(syscall.Setfsuid(65534))

@@ -45,7 +45,7 @@ func TestAttachedOutboxIsLeftAlone(t *testing.T) {
 	ours := f.Store.(dialect.Mover).Move(f.DB)
 	f.OK(ours.Claim(ctx))
 	f.OK(ours.Unfence(ctx, dialect.ReadyTable))
-	f.OK(theirs.Write(ctx, dialect.Change{})) // its claim still holds
+	f.OK(theirs.Write(ctx, dialect.Change{})) // the other outbox's move is still claimed
 	f.Is("the other file", other.List(`SELECT name FROM sqlite_schema`), before)
 }
 
@@ -63,7 +63,8 @@ func TestIdentityOfAFile(t *testing.T) {
 	}
 }
 
-// TestIDComesBack covers an id that was cleared, and a row that an older program restored.
+// TestIDComesBack checks that Migrate restores the outbox's id after it was cleared, and after an older program
+// restored the row of meta.
 func TestIDComesBack(t *testing.T) {
 	for _, step := range []string{"5", "4"} {
 		f := fresh(t, 2).fixture()

@@ -32,7 +32,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 		want = append(want, m)
 	}
 	for _, key := range keys {
-		m := e.message(key + "k") // message treats an empty key as none
+		m := e.message(key + "k") // e.message treats an empty key as no key
 		m.Key.V, m.KeyHash.V = key, dialect.KeyHash(key)
 		want = append(want, m)
 	}
@@ -52,7 +52,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 	for i, row := range ready {
 		e.equal(row.Message, want[i], fmt.Sprint("ready message ", i))
 		if row.Seq != int64(i+1) || row.Pos != 0 || row.Blocked || row.Attempts != 0 {
-			t.Errorf("row %d is %+v, want seq %d and nothing of a parked row", i, row, i+1)
+			t.Errorf("row %d is %+v, want seq %d and no fields of a parked row set", i, row, i+1)
 		}
 		e.aged(row.CreatedAt.Sub(began), 0, began, "the time until it was created")
 		e.equal(row.CreatedAt.Location(), time.UTC, "time zone")
@@ -67,7 +67,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 		scheduled[i].Delay = 0 // not a column
 		e.equal(row.Message, scheduled[i], fmt.Sprint("scheduled message ", i))
 		if row.State != dialect.Scheduled || row.Seq != 0 || row.Pos != int64(i+1) || !row.DueIn.Valid {
-			t.Errorf("scheduled row %d: %s due in %v, seq %d, pos %d", i, row.State, row.DueIn, row.Seq, row.Pos)
+			t.Errorf("row %d: got state %s, due in %v, seq %d, pos %d; want scheduled, a due time, seq 0, pos %d", i, row.State, row.DueIn, row.Seq, row.Pos, i+1)
 		}
 		e.aged(time.Hour-row.DueIn.V, 0, began, "the part of the delay that has passed")
 	}
@@ -99,7 +99,7 @@ func TestInsertKeepsEverything(t *testing.T) {
 
 func TestInsertManyInOrder(t *testing.T) {
 	e := fresh(t, 1)
-	e.insert() // nothing
+	e.insert() // an empty insert must succeed
 	for _, n := range []int{1, 99, 100, 101, 250, 1000} {
 		before := len(e.ready(0))
 		messages := e.messages(make([]string, n)...)
@@ -124,7 +124,7 @@ func TestSeqIsNeverGivenTwice(t *testing.T) {
 		e.insert(e.messages("a", "b")...)
 		rows := e.ready(0)
 		if rows[0].Seq <= last {
-			t.Fatalf("seq %d comes after %d", rows[0].Seq, last)
+			t.Fatalf("a new row got seq %d, want more than the last seq %d", rows[0].Seq, last)
 		}
 		last = rows[1].Seq
 		e.settle(lease, dialect.Settlement{Published: storetest.RefsOf(rows)})
@@ -152,7 +152,7 @@ func TestInsertDuplicates(t *testing.T) {
 		e.must(tx.Rollback())
 		e.same(before, name)
 	}
-	// An id that is ready may be scheduled, and one that is dead may wait again.
+	// The id of a ready message may also be scheduled, and the id of a dead message may be enqueued again.
 	m.Delay = time.Hour
 	e.insert(m)
 	lease := e.claim(0)
@@ -188,7 +188,7 @@ func TestInsertIsNotInterrupted(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			for range round * 100 { // later each round
+			for range round * 100 { // cancel later in each round
 				_ = ctx.Err()
 			}
 			cancel()
@@ -202,7 +202,7 @@ func TestInsertIsNotInterrupted(t *testing.T) {
 		e.must(next)
 		e.must(tx.Rollback())
 		if n := e.one(`SELECT count(*) FROM orders`); n != "0" {
-			t.Fatalf("round %d: %s rows outlive the rollback, insert said %v", round, n, err)
+			t.Fatalf("round %d: %s rows remain after the rollback, want 0; Insert returned %v", round, n, err)
 		}
 	}
 	tx, err := e.db.BeginTx(e.ctx, nil)
@@ -211,10 +211,10 @@ func TestInsertIsNotInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	cancel()
 	if err := e.store.Insert(ctx, tx, e.messages("k")); !errors.Is(err, context.Canceled) {
-		t.Errorf("with a cancelled context: got %v, want context.Canceled", err)
+		t.Errorf("Insert with a cancelled context returned %v, want context.Canceled", err)
 	}
 	if _, err := e.store.Record(ctx, tx, "c", "m"); !errors.Is(err, context.Canceled) {
-		t.Errorf("with a cancelled context: got %v, want context.Canceled", err)
+		t.Errorf("Record with a cancelled context returned %v, want context.Canceled", err)
 	}
 }
 
@@ -240,20 +240,20 @@ func TestInterruptedTransactionsChangeNothing(t *testing.T) {
 		case err == nil && ok && got == after:
 			settled++
 		case err == nil:
-			t.Fatalf("round %d: settled %t, ready, parked and done have %s, want %s", round, ok, got, after)
+			t.Fatalf("round %d: Settle returned %t and the ready, parked and done counts are %s, want true and %s", round, ok, got, after)
 		case sqlite.New().Classify(err) != dialect.OutcomeUnknown:
-			t.Fatalf("round %d: %v is %v, want an unknown outcome", round, err, sqlite.New().Classify(err))
+			t.Fatalf("round %d: Settle returned %v of class %v, want an unknown outcome", round, err, sqlite.New().Classify(err))
 		case got == after:
 			settled++
 		case got != before:
-			t.Fatalf("round %d: %v: ready, parked and done have %s, want %s or %s", round, err, got, before, after)
+			t.Fatalf("round %d: after the error %v the ready, parked and done counts are %s, want %s or %s", round, err, got, before, after)
 		}
 		if err != nil {
 			interrupted++
 		}
 	}
 	if interrupted == 0 {
-		t.Error("nothing was interrupted")
+		t.Error("no settle was interrupted by its timeout, want at least one")
 	}
 	t.Logf("%d of 40 transactions were interrupted, %d settled", interrupted, settled)
 }
@@ -267,7 +267,7 @@ func TestRecord(t *testing.T) {
 		e.must(err)
 		fresh, err := e.store.Record(e.ctx, tx, consumer, id)
 		e.must(err)
-		e.must2(tx.ExecContext(e.ctx, e.text(`UPDATE {meta} SET purge_at = purge_at + 1`))) // it stays usable
+		e.must2(tx.ExecContext(e.ctx, e.text(`UPDATE {meta} SET purge_at = purge_at + 1`))) // the transaction stays usable
 		e.must(tx.Commit())
 		return fresh
 	}
@@ -283,7 +283,7 @@ func TestRecord(t *testing.T) {
 	}
 	e.equal(e.one(`SELECT purge_at FROM {meta}`), fmt.Sprint(4*len(ids)), "commits")
 
-	// Rolled back, it is forgotten.
+	// A record that was rolled back is forgotten.
 	tx, err := e.db.BeginTx(e.ctx, nil)
 	e.must(err)
 	fresh, err := e.store.Record(e.ctx, tx, "c", "rolled back")
@@ -322,7 +322,7 @@ func TestRecord(t *testing.T) {
 		e.equal(first, 1, "fresh results among eight")
 	}
 
-	// Purge goes by age, in batches.
+	// Purge selects records by age and deletes them in batches.
 	before := len(e.rows(`SELECT 1 FROM {inbox}`))
 	n, err := e.store.PurgeInbox(e.ctx, e.db, time.Hour, 100)
 	e.must(err)

@@ -21,12 +21,12 @@ func TestStatements(t *testing.T) {
 		fmt.Fprintf(&text, "-- %s\n%s;\n\n", s.Name, strings.TrimSpace(s.Text))
 	}
 	if left := regexp.MustCompile(`\{[a-z_:]+\}`).FindString(text.String()); left != "" {
-		t.Errorf("%s is not rendered", left)
+		t.Errorf("the placeholder %s is left in a statement, want all filled in", left)
 	}
 	storetest.Golden(t, "statements.sql", text.String())
 }
 
-// plans are the statements whose plans matter, as they are run.
+// plans returns the statements whose query plans matter, in the form in which they run.
 func plans(store dialect.Store) []sqlite.Statement {
 	byName := make(map[string]string)
 	var all []sqlite.Statement
@@ -83,7 +83,7 @@ func TestPlansReadNoTable(t *testing.T) {
 					SELECT lane, seq, id, topic, type, content_type, headers, created_at, replay, 1, 'published' FROM {ready}`)
 				e.exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
 				e.exec(`ANALYZE`)
-				e.db.SetMaxIdleConns(0) // connections that read the statistics
+				e.db.SetMaxIdleConns(0) // new connections load the statistics
 			}
 			var text strings.Builder
 			for _, s := range plans(e.store) {
@@ -96,7 +96,7 @@ func TestPlansReadNoTable(t *testing.T) {
 					detail := strings.Replace(strings.SplitN(line, " ", 4)[3], " main.", " ", 1)
 					fmt.Fprintf(&text, "\t%s\n", strings.ReplaceAll(detail, odd, "outbox"))
 					if !bounded(strings.ReplaceAll(detail, odd, "outbox"), s.Name) {
-						t.Errorf("%s: %s", s.Name, detail)
+						t.Errorf("the plan of %s has the step %q, want only steps that read a bounded number of rows", s.Name, detail)
 					}
 				}
 			}
@@ -108,7 +108,7 @@ func TestPlansReadNoTable(t *testing.T) {
 // bounded reports whether a plan line reads only the rows that the statement needs.
 func bounded(detail, name string) bool {
 	if operators := map[string]bool{"selectParked": true, "lanesOf": true}; operators[name] {
-		return !strings.HasPrefix(detail, "SCAN outbox") // by topic or type they read a lane
+		return !strings.HasPrefix(detail, "SCAN outbox") // a filter by topic or type may read a whole lane
 	}
 	// The due index must be searched by state, the ready index by seq or for its first row.
 	if strings.Contains(detail, "outbox_parked_due (lane=?)") || strings.Contains(detail, "outbox_parked_key (lane=?)") {
@@ -130,7 +130,7 @@ func bounded(detail, name string) bool {
 	case "CONSTANT", "outbox_meta": // one row
 		return true
 	}
-	// Operators' views: a table's newest rows, and all lanes.
+	// The operators' views may scan a table's newest rows, and all lanes.
 	if views := map[string]string{
 		"viewLanes": "SCAN outbox_lane", "viewDone": "SCAN outbox_done USING INDEX outbox_done_at", "viewReasons": "SCAN outbox_parked",
 	}; views[name] == detail {
@@ -139,7 +139,7 @@ func bounded(detail, name string) bool {
 	if name == "counter" { // the newest rows, up to a limit
 		return detail == "SCAN outbox_parked" || detail == "SCAN outbox_done"
 	}
-	// Counts that end at their limit.
+	// These counts may scan, because they stop at their limit.
 	return name == "purgeable" && strings.HasPrefix(detail, "SCAN (subquery-") || name == "stats" && (strings.HasPrefix(detail, "SCAN (subquery-") ||
 		detail == "SCAN outbox USING COVERING INDEX outbox_ready_lane" ||
 		detail == "SCAN outbox_parked USING COVERING INDEX outbox_parked_blocked")

@@ -53,7 +53,8 @@ func TestReadPacked(t *testing.T) {
 	}
 }
 
-// compare checks that a read by columns equals the usual one, and whether that one is packed.
+// compare checks that a read by columns equals the usual read, and that the usual read is packed exactly if packs is
+// set.
 func compare(e *env, after int64, limit dialect.Limit, packs bool) {
 	e.Helper()
 	began := e.now()
@@ -138,7 +139,7 @@ func TestReadyIgnoresReadUncommitted(t *testing.T) {
 	tx, err := open(t, dsn).BeginTx(e.ctx, nil)
 	e.must(err)
 	e.must(e.store.Insert(e.ctx, tx, e.messages("a")))
-	// The delay only gives a dirty read its chance.
+	// The delay gives a dirty read time to happen.
 	time.AfterFunc(100*time.Millisecond, func() { _ = tx.Rollback() })
 	rows, err := e.store.Ready(e.ctx, reader, 0, 0, dialect.Limit{Rows: 9})
 	if sqlite.New().Classify(err) != dialect.Conflict {
@@ -158,7 +159,7 @@ func TestReadyAfterTheLastRow(t *testing.T) {
 
 func TestDue(t *testing.T) {
 	e := fresh(t, 1)
-	// Heads of a, b and c with 5 held rows each, and one without a key. c is due first.
+	// Keys a, b and c each get a head and 5 held rows. One more row has no key. Key c is due first.
 	for range 6 {
 		e.insert(e.messages("a", "b", "c")...)
 	}
@@ -208,7 +209,8 @@ func TestDueSeesOneState(t *testing.T) {
 	e.equal(payloads(e.dueRows(0)), []string{"a/2", "a/3"}, "the next")
 }
 
-// hook is a pool that calls before ahead of each write, and after once a transaction has its snapshot.
+// hook is a pool with two callbacks. It calls h.before ahead of each write, and h.after once a transaction has its
+// snapshot.
 type hook struct {
 	dialect.DB
 	before, after func()

@@ -16,8 +16,8 @@ func BenchmarkRevise(b *testing.B) {
 	})
 }
 
-// TestReviseUnread checks that a write-only transaction still assigns revisions. Its refusals
-// carry no number.
+// TestReviseUnread checks that a transaction that cannot read still assigns revisions. Its refusals do not include the
+// key's last revision.
 func TestReviseUnread(t *testing.T) {
 	e := fresh(t, 4)
 	reviser := e.store.(dialect.Reviser)

@@ -79,7 +79,7 @@ func TestMigrate(t *testing.T) {
 	}
 }
 
-// TestMigrateRaced also races pools that Open has not set up.
+// TestMigrateRaced runs migrations concurrently, also on pools that do not come from Open.
 func TestMigrateRaced(t *testing.T) {
 	const racers, rounds = 8, 6
 	for round := range rounds {
@@ -117,8 +117,8 @@ func TestMigrateRaced(t *testing.T) {
 	}
 }
 
-// TestMigrateKeepsNoLock checks that Migrate needs no lock for a current schema. A table with the
-// lock's name would make it fail otherwise.
+// TestMigrateKeepsNoLock checks that Migrate takes no lock if the schema is current. The test creates a table with the
+// lock table's name, so any attempt to lock fails.
 func TestMigrateKeepsNoLock(t *testing.T) {
 	e := fresh(t, 2)
 	e.exec(`CREATE TABLE {name:migration} (x)`)

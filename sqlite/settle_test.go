@@ -153,7 +153,7 @@ func TestSettleLargeBatches(t *testing.T) {
 	}
 }
 
-// A message that returned with the same id at another seq in the range is not settled.
+// A message is not settled if it has moved to another seq within the range, even though its id is the same.
 func TestSettleRangeKnowsPlaces(t *testing.T) {
 	e := fresh(t, 4)
 	e.insert(e.messageIn(0), e.messageIn(1), e.messageIn(0))
@@ -165,7 +165,7 @@ func TestSettleRangeKnowsPlaces(t *testing.T) {
 	e.equal(e.rows(`SELECT seq FROM {ready}`), []string{"2"}, "what is left")
 }
 
-// A settlement of the whole last read leaves messages that took its places, as after a restore.
+// Settling a whole read must not remove other messages that have since taken the same seqs, as after a restore.
 func TestSettleWholeRead(t *testing.T) {
 	for name, c := range map[string]struct {
 		change string
@@ -189,7 +189,7 @@ func TestSettleWholeRead(t *testing.T) {
 	}
 }
 
-// Unnamed messages in the range stay, even one with the zero id that fills the gaps.
+// Messages in the range that the settlement does not name must stay, even one whose id is all zeros.
 func TestSettleRangeLeavesOthers(t *testing.T) {
 	for _, zero := range []bool{false, true} {
 		t.Run(fmt.Sprintf("zero=%t", zero), func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestSettleRangeLeavesOthers(t *testing.T) {
 			read := storetest.RefsOf(e.ready(0))
 			if zero {
 				e.exec(`UPDATE {ready} SET id = zeroblob(16) WHERE seq = 2`)
-				e.exec(`DELETE FROM {ready} WHERE seq = 3`) // there are as many rows as were named
+				e.exec(`DELETE FROM {ready} WHERE seq = 3`) // the range now has as many rows as the settlement names
 			}
 			e.settle(lease, dialect.Settlement{Archive: true, Published: []dialect.Ref{read[3], read[0], read[2]}})
 			e.equal(e.rows(`SELECT seq FROM {ready}`), []string{"2"}, "what is left")
@@ -274,7 +274,7 @@ func TestSettleMoves(t *testing.T) {
 	}
 }
 
-// A row that is held in the settlement in which its head dies without blocking becomes the head.
+// One settlement holds a row and makes its key's head dead without blocking. The held row must become the head.
 func TestSettlePromotes(t *testing.T) {
 	e := fresh(t, 1)
 	e.insert(e.messages("a", "a")...)
@@ -296,7 +296,7 @@ func TestRequeuedWhileInFlight(t *testing.T) {
 	e.equal(e.parkedRows(), []string{"a/1 retry blocking 0", "a/2 held - 1", "a/3 held - 0"}, "one head")
 	e.equal(payloads(e.dueRows(0)), []string{"a/1", "a/2", "a/3"}, "in order")
 
-	// If it dies, it holds the later rows.
+	// If the second row becomes dead, it blocks the later rows.
 	e.settle(lease, dialect.Settlement{FailedParked: []dialect.Failure{dead(e.dueRows(0)[1].Ref())}})
 	e.equal(e.parkedRows(), []string{"a/1 retry blocking 0", "a/2 dead blocking 1", "a/3 held - 0"}, "two that block")
 	e.equal(payloads(e.dueRows(0)), []string{"a/1"}, "due, but not what is behind the dead one")

@@ -13,7 +13,7 @@ func (e *env) surface(lease dialect.Lease, limit int) int {
 	moved, ok, err := e.store.Surface(e.ctx, e.db, lease, limit)
 	e.must(err)
 	if !ok {
-		e.Fatal("the lease is lost")
+		e.Fatal("Surface reported a lost lease, want the lease held")
 	}
 	return moved
 }
@@ -30,9 +30,9 @@ func TestSurface(t *testing.T) {
 	e.insert(messages...)
 	lease := e.claim(0)
 	e.equal(e.surface(lease, 10), 0, "none is due")
-	e.due() // by a day
+	e.due() // makes all scheduled rows due
 	e.exec(`UPDATE {parked} SET created_at = created_at - 3600000000`)
-	e.insert(e.message("k")) // it was there first
+	e.insert(e.message("k")) // this message is ready before the others surface
 	e.equal(e.surface(lease, 2), 2, "limited")
 	e.equal(e.surface(lease, 2), 1, "the rest")
 	e.equal(e.surface(lease, 2), 0, "none is left")
@@ -45,7 +45,7 @@ func TestSurface(t *testing.T) {
 	e.aged(rows[1].Age, 0, began, "age")
 	e.equal(e.parkedRows(), []string{"k/4 scheduled - 0"}, "left")
 
-	// In one batch, too.
+	// The order also holds within one batch.
 	for _, delay := range []time.Duration{3, 1, 2} {
 		m := e.message("k")
 		m.Delay = delay * time.Hour

@@ -23,7 +23,7 @@ type asking struct {
 	path    string
 	asked   atomic.Int64
 	failing atomic.Pointer[failing]
-	// bare connections lack the interfaces that let database/sql reuse them.
+	// bare makes connections lack the interfaces that let database/sql reuse them.
 	bare bool
 	// slower is how much longer an attempt takes than its busy timeout.
 	slower time.Duration
@@ -138,7 +138,7 @@ func (e *env) patience(db *sql.DB) (ms int) {
 // A writer retries at a steady rate instead of backing off, up to the connection's busy
 // timeout, and then restores that timeout.
 func TestWritesAskAnew(t *testing.T) {
-	// held starts a renewal on db while another transaction writes.
+	// held starts a lease renewal on db while another transaction holds the write lock.
 	held := func(e *env, ctx context.Context, db *sql.DB) (release func(), renewed chan outcome) {
 		lease := e.claim(0)
 		writer, err := e.db.BeginTx(e.ctx, nil)
@@ -222,8 +222,7 @@ func TestWritesAskAnew(t *testing.T) {
 		a.wrote = nil
 		e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
 	})
-	// If a driver cannot validate connections, database/sql closes one whose transaction's context
-	// ended.
+	// If a driver cannot validate connections, database/sql closes a connection once its transaction's context ends.
 	t.Run("until it is cancelled once begun", func(t *testing.T) {
 		e := fresh(t, 1)
 		db, a := e.asks("600000")
@@ -236,7 +235,7 @@ func TestWritesAskAnew(t *testing.T) {
 				t.Fatalf("got %t, %v, want only context.Canceled", ok, err)
 			}
 			if a.ended.Load() {
-				t.Fatal("database/sql ends the transaction while its connection is in use")
+				t.Fatal("cancelling the caller's context ended the transaction's context, want it to stay alive while the connection is in use")
 			}
 		}
 		a.begun = nil

@@ -181,8 +181,8 @@ func TestInsertCuts(t *testing.T) {
 	}
 }
 
-// TestRecordTellsDuplicates checks that Record distinguishes duplicates from other errors, and
-// ids that the server compares as equal.
+// TestRecordTellsDuplicates checks that Record distinguishes duplicates from other errors. It must also distinguish ids
+// that the server compares as equal.
 func TestRecordTellsDuplicates(t *testing.T) {
 	store := bind(t)
 	for number, want := range map[int32]string{0: "true", 2627: "false", 2601: "false", 1205: "error", 547: "error"} {
@@ -196,7 +196,7 @@ func TestRecordTellsDuplicates(t *testing.T) {
 			got = "error"
 		}
 		if got != want {
-			t.Errorf("%d: %s, want %s", number, got, want)
+			t.Errorf("after server error %d, Record returned %s, want %s", number, got, want)
 		}
 		if len(r.queries) != 1 || !strings.Contains(r.queries[0], "SET XACT_ABORT OFF;") {
 			t.Errorf("got the queries %q, want one that turns XACT_ABORT off", r.queries)
@@ -244,7 +244,7 @@ func TestMicros(t *testing.T) {
 		0: 0, 1: 1, 1000: 1, 1001: 2, -1: 0, -1001: -1, time.Hour: 3_600_000_000, math.MaxInt64: 9_223_372_036_854_776, math.MinInt64: -9_223_372_036_854_775,
 	} {
 		if got := sqlserver.Micros(d); got != want {
-			t.Errorf("%d ns are %d µs, want %d", d, got, want)
+			t.Errorf("Micros(%d ns) = %d, want %d", d, got, want)
 		}
 	}
 }
@@ -256,11 +256,11 @@ func TestSplitMicros(t *testing.T) {
 		micros, seconds, days := n%1_000_000, n/1_000_000%86_400, n/1_000_000/86_400
 		for _, part := range []int64{micros, seconds, days} {
 			if part > math.MaxInt32 || part < math.MinInt32 {
-				t.Errorf("%d has the part %d, which does not fit an int", n, part)
+				t.Errorf("splitting %d microseconds gives the part %d, want it to fit an int", n, part)
 			}
 		}
 		if sum := micros + 1_000_000*(seconds+86_400*days); sum != n {
-			t.Errorf("the parts of %d add up to %d", n, sum)
+			t.Errorf("the parts of %d microseconds add up to %d, want the same number", n, sum)
 		}
 	}
 }

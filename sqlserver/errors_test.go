@@ -40,7 +40,7 @@ func TestClassifyValues(t *testing.T) {
 	dial := &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	reset := &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ECONNRESET)}
 	values := storetest.Values{
-		// Of several messages, the first with a class decides.
+		// If an error has several messages, the first one with a known class decides.
 		dialect.Duplicate: {raised(2627, 3621)},
 		dialect.Missing:   {raised(8134, 208)},
 		dialect.Conflict: {
@@ -79,8 +79,8 @@ func TestClassifyValues(t *testing.T) {
 	values.Check(t, sqlserver.New())
 }
 
-// TestOverLimit checks that only work that is too large counts as over the limit, not a wait or a
-// busy server.
+// TestOverLimit checks that OverLimit is true only for work that is too large, and not for a lock wait or a busy
+// server.
 func TestOverLimit(t *testing.T) {
 	for want, numbers := range map[bool][]int32{
 		true:  {1138, 1204, 8649, 8657, 10961, 40549, 40550, 40551, 40552, 40553},

@@ -26,7 +26,7 @@ func Statements(s dialect.Store) func(yield func(name, text string) bool) {
 	all := peek.EveryCondition(1)
 	all.States = append(all.States, dialect.Retry)
 	parked, done := store.filters().Parked(all), store.filters().Done(all)
-	// own is the number of parameters before the filter's.
+	// own maps a statement to the number of its parameters that precede the filter's.
 	own := map[string]int{"parked": 2, "chooseRequeue": 2, "chooseDiscard": 2, "chooseReplay": 5}
 	v := reflect.ValueOf(store.sql)
 	return func(yield func(name, text string) bool) {

@@ -43,7 +43,7 @@ func TestOpenOptions(t *testing.T) {
 		"sqlserver://host?loginTimeout=30&ConnectRetryCount=3&sendStringParametersAsUnicode=false":              nil,
 		"odbc:server=host;APP=shop;MARS_Connection=yes":                                                         nil,
 
-		// These ask for what happens anyway.
+		// These options only request the default behavior.
 		pairs + "Persist Security Info=False;MultipleActiveResultSets=True;Pooling=true;Integrated Security=false": nil,
 		pairs + "Authentication=SqlPassword;ApplicationIntent=ReadWrite;tlsmin=1.2;Connect Timeout=30":             nil,
 		`server=host;user id=domain\me;authenticator=ntlm;password_file=` + file:                                   nil,

@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// TestReviseSends checks that Revise sends the keys' rows in run order, before the messages,
-// and queries only if a revision is given.
+// TestReviseSends checks that Revise writes the keys' rows in the order of the runs, before it inserts the messages. It
+// must run a query only if a revision is specified.
 func TestReviseSends(t *testing.T) {
 	reviser := bind(t).(dialect.Reviser)
 	message := func(key string, hash int64) dialect.Message {

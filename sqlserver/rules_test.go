@@ -39,7 +39,7 @@ func TestRules(t *testing.T) {
 		"sampleAudit", "sampleDone", "sampleParked", "sampleReady", "stats", "viewDone", "viewReasons",
 	}
 	locks := []string{"choosePurge", "choosePurgeInbox", "claim", "expiredRelays", "fence", "lastProgress", "lastRevision", "lockLane", "purgeDue"}
-	// The filter chooses the index of the rows themselves.
+	// In these statements the filter determines the index, so their main table has no index hint.
 	filters := []string{"chooseDiscard", "chooseReplay", "chooseRequeue", "discardLanes", "parked", "requeueLanes"}
 	var skip, lock []string
 	for name, text := range statements(t) {
@@ -138,10 +138,10 @@ func TestRules(t *testing.T) {
 	slices.Sort(skip)
 	slices.Sort(lock)
 	if !slices.Equal(skip, skips) {
-		t.Errorf("READPAST is in %q, want %q", skip, skips)
+		t.Errorf("the statements with READPAST are %q, want %q", skip, skips)
 	}
 	if !slices.Equal(lock, locks) {
-		t.Errorf("UPDLOCK is in %q, want %q", lock, locks)
+		t.Errorf("the statements with UPDLOCK are %q, want %q", lock, locks)
 	}
 }
 
@@ -160,26 +160,26 @@ func TestSchemaRules(t *testing.T) {
 		case strings.HasPrefix(text, "CREATE TABLE"):
 			tables++
 			if strings.Count(text, "PRIMARY KEY CLUSTERED") != 1 || strings.Count(text, "ALLOW_PAGE_LOCKS = OFF") != 1+strings.Count(text, "UNIQUE NONCLUSTERED") {
-				t.Errorf("%s: primary key is not clustered, or takes page locks", first)
+				t.Errorf("%s: want one clustered primary key, and ALLOW_PAGE_LOCKS = OFF on every key", first)
 			}
 			if regexp.MustCompile(`(?m)^\s+\S+ +AS `).MatchString(text) {
-				t.Errorf("%s: has a computed column", first)
+				t.Errorf("%s: has a computed column, want none", first)
 			}
 			if regexp.MustCompile(`datetime2(?:[^(]|\([^6])|[^_]datetime |nvarchar|uniqueidentifier|\bbit\b`).MatchString(text) {
-				t.Errorf("%s: a type that nothing here explains:\n%s", first, text)
+				t.Errorf("%s: has a column type that the schema must not use:\n%s", first, text)
 			}
 		case strings.HasPrefix(text, "CREATE NONCLUSTERED INDEX"), strings.HasPrefix(text, "CREATE UNIQUE NONCLUSTERED INDEX"):
 			if !strings.HasSuffix(text, "WITH (ALLOW_PAGE_LOCKS = OFF)") || strings.Contains(text, "WHERE") {
-				t.Errorf("filtered, or takes page locks: %s", text)
+				t.Errorf("want an index without WHERE and with ALLOW_PAGE_LOCKS = OFF, got: %s", text)
 			}
 		case strings.HasSuffix(text, "SET (LOCK_ESCALATION = DISABLE)"):
 			escalation++
 		case strings.HasPrefix(text, "INSERT INTO"), strings.HasPrefix(text, "WITH digit"), strings.HasPrefix(text, "UPDATE"), strings.HasPrefix(text, "ALTER TABLE [x_meta]"):
 		default:
-			t.Errorf("not foreseen: %s", text)
+			t.Errorf("this test has no rule for the statement: %s", text)
 		}
 	}
 	if tables != 10 || escalation != 9 {
-		t.Errorf("%d tables, %d without lock escalation", tables, escalation)
+		t.Errorf("got %d tables, %d of them with lock escalation disabled; want 10 and 9", tables, escalation)
 	}
 }

@@ -32,7 +32,7 @@ func TestProblems(t *testing.T) {
 	} {
 		got := strings.Join(sqlserver.Problems(c.version, c.edition, c.compatibility, c.delayed, c.updateability), "\n")
 		if (c.want == "") != (got == "") || !strings.Contains(got, c.want) || strings.Contains(got, "\n") {
-			t.Errorf("%s: %q, want one that says %q", name, got, c.want)
+			t.Errorf("%s: got the problems %q, want one that contains %q (none if that is empty)", name, got, c.want)
 		}
 	}
 }

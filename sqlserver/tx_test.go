@@ -17,8 +17,8 @@ import (
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// remote is a driver for one transaction at a time. Like go-mssqldb, it stops waiting for a reply
-// when the transaction's context ends.
+// remote is a fake driver that runs one transaction at a time. Like go-mssqldb, it stops waiting for a reply when the
+// transaction's context ends.
 type remote struct {
 	driver.Conn
 	delay  time.Duration // of the reply to a commit or rollback
@@ -73,7 +73,7 @@ func (r *remote) open(t *testing.T) *sql.DB {
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() {
 		if db.Stats().InUse > 0 {
-			t.Error("the connection is still in use")
+			t.Error("the connection is still in use at the end of the test, want it back in the pool")
 		}
 		db.Close()
 	})
@@ -117,7 +117,7 @@ func TestEndedContextAwaitsRollback(t *testing.T) {
 					synctest.Wait()
 				}
 				if err := end.Commit(); !errors.Is(err, sql.ErrTxDone) || !errors.Is(err, context.Canceled) {
-					t.Errorf("commit: %v, want a cancelled transaction", err)
+					t.Errorf("Commit returned %v, want both ErrTxDone and context.Canceled", err)
 				}
 				if took := time.Since(began); took != c.takes {
 					t.Errorf("commit took %v, want %v", took, c.takes)
@@ -128,7 +128,7 @@ func TestEndedContextAwaitsRollback(t *testing.T) {
 	}
 }
 
-// A caller that is busy with something else must not keep its locks.
+// When the context ends, the transaction must roll back at once, even if its caller is busy with something else.
 func TestEndedContextRollsBackAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := &remote{delay: time.Millisecond}
@@ -148,7 +148,7 @@ func TestCommitUnderWay(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(time.Second, cancel)
 			if err := begin(ctx, t, (&remote{delay: delay}).open(t)).Commit(); !errors.Is(err, want) {
-				t.Errorf("with a reply after %v: %v, want %v", delay, err, want)
+				t.Errorf("with a reply after %v, Commit returned %v, want %v", delay, err, want)
 			}
 		})
 	}
@@ -171,12 +171,12 @@ func TestContextEndsDuringBegin(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := &remote{begun: cancel}
 	if _, _, err := dialect.Begin(ctx, sqlserver.New(), r.open(t), nil); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want no transaction", err)
+		t.Errorf("Begin returned %v, want context.Canceled", err)
 	}
 	r.want(t, "rollback: <nil>")
 }
 
-// The rollback closes open rows, which then report a cancellation.
+// A rollback at the deadline closes open rows, which then report a cancellation. The caller must still get a timeout.
 func TestDeadlineStaysDeadline(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

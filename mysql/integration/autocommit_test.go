@@ -100,7 +100,7 @@ func TestAutocommit(t *testing.T) {
 	})
 }
 
-// endsAfter is a context that ends after a given number of checks.
+// endsAfter is a context that ends after it has been checked a given number of times.
 type endsAfter struct {
 	context.Context
 	left *atomic.Int64

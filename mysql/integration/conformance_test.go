@@ -23,7 +23,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+// TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
 	long.Skip(t)
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
@@ -67,8 +67,8 @@ func TestConformanceOddOptions(t *testing.T) {
 		odd := target(t, dsn, server)
 		odd.Short, odd.Skip = true, storetest.SkipForSessions()
 		odd.Soak = 5 * time.Second
-		// Without interpolation each statement takes two round trips. On the suite's slow network a
-		// renewal then exceeds its share of the lease.
+		// Without interpolateParams each statement takes two round trips. On the suite's slow network a lease renewal
+		// would then time out.
 		odd.Network = target(t, with(dsn, "interpolateParams", "true"), server).Network
 		conformance.Run(t, odd)
 	})

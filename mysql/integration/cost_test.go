@@ -13,8 +13,8 @@ import (
 func TestCost(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		const rows = 4_000
-		// All in lane 1: many ready rows, one key with many held rows, many other blocked keys, and
-		// many scheduled rows.
+		// Fill lane 1 with many ready rows, one key with many held rows, many other blocked keys, and many scheduled
+		// rows.
 		numbers := `(WITH RECURSIVE digit (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM digit WHERE n < 63)
 			SELECT a.n * 64 + b.n AS n FROM digit AS a CROSS JOIN digit AS b) AS n WHERE n.n < ?`
 		id := `UNHEX(LEFT(SHA2(CONCAT(RAND(), n.n), 256), 32))`
@@ -30,7 +30,7 @@ func TestCost(t *testing.T) {
 			SELECT 1, n.n, `+id+`, 't', 'y', '', '', UTC_TIMESTAMP(6), 0, 1, 'published' FROM `+numbers, rows)
 		f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'me', n.n FROM `+numbers, rows)
 
-		// One session, whose counters are read before and after.
+		// Use a single session, and read its counters before and after each operation.
 		db := f.Single()
 		reads := func() (n int64) {
 			f.OK(db.QueryRowContext(f.Context(), `SELECT SUM(variable_value) FROM `+f.sessionStatus()+` WHERE variable_name LIKE 'Handler_read%'`).Scan(&n))

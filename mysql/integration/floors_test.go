@@ -46,7 +46,7 @@ func TestHorizon(t *testing.T) {
 		f.Is("lanes above the first", above(first), []int{1})
 		f.Is("lanes above all", above(first+2), []int(nil))
 
-		// An uncommitted row counts. A rolled-back row does not, but its seq stays used.
+		// An uncommitted row limits the horizon. A rolled-back row does not, but its seq stays used.
 		late, lane2 := f.Begin(), storetest.Message("late", "")
 		lane2.Lane = 2
 		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{lane2}))
@@ -82,7 +82,7 @@ func TestHorizon(t *testing.T) {
 		oldest("of all deleted", 0, 0)
 		f.Is("newest of all deleted", horizon(0).Newest, first+7)
 
-		// An insert may wait for any time before it writes its row, so no read may use a floor.
+		// An insert may wait indefinitely before it writes its row, so reads must not use a floor.
 		h = horizon(0)
 		f.Is("sure", h.Sure, false)
 		f.Is("the horizon lags by at least a minute", h.Begun-h.Running >= time.Minute.Microseconds(), true)

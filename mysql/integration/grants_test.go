@@ -34,7 +34,7 @@ func TestGrants(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f, as := unmigrated(t, server.DSN), as(t, server, func(dsn string) string { return dsn })
 		f.Migrate()
-		f.CheckRoles(as, false) // Migrate takes the tables that a role cannot see for missing
+		f.CheckRoles(as, false) // Migrate treats tables that a role cannot see as missing
 		f.CheckPrivileges(as, storetest.Privileges{
 			Tables: f.List(`SELECT table_name FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema),
 			Columns: func(table string) []string {
@@ -45,7 +45,7 @@ func TestGrants(t *testing.T) {
 			Index:   "CREATE INDEX extra ON %s (lane)",
 			Trigger: "CREATE TRIGGER {schema}.extra BEFORE INSERT ON %s FOR EACH ROW SET @x = 1",
 			Denied: func(err error) bool {
-				// Denied on the table, on a column, or for a trigger when the binlog is on.
+				// The server denies access to a table, to a column, or to creating a trigger while the binlog is on.
 				e, ok := errors.AsType[*driver.MySQLError](err)
 				return ok && slices.Contains([]uint16{1142, 1143, 1419}, e.Number)
 			},

@@ -55,7 +55,7 @@ func TestNotOurs(t *testing.T) {
 	})
 }
 
-// TestOtherEngines gives the tables each storage engine that takes them, and follows the remedy.
+// TestOtherEngines converts the tables to each storage engine that accepts them, and applies the reported remedy.
 func TestOtherEngines(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		tried := 0

@@ -26,9 +26,9 @@ func TestClaim(t *testing.T) {
 func TestSettleLeavesALongerLease(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		lease := f.Claim(1, "me")
-		for minutes, want := range map[int]int{30: 60, 90: 90, 150: 60} { // shorter, longer, and far too long
+		for minutes, want := range map[int]int{30: 60, 90: 90, 150: 60} { // the current lease is shorter than the renewal, longer, or far too long
 			f.Exec(`UPDATE {lane} SET lease_until = UTC_TIMESTAMP(6) + INTERVAL ? MINUTE WHERE lane = 1`, minutes)
-			f.Settle(lease, dialect.Settlement{}) // by an hour
+			f.Settle(lease, dialect.Settlement{}) // renews the lease for an hour
 			f.Is("minutes that are left", f.Count(`SELECT ROUND(TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(6), lease_until) / 60) FROM {lane} WHERE lane = 1`), int64(want))
 		}
 	})
@@ -57,8 +57,8 @@ func TestSettleInTheSameMicrosecond(t *testing.T) {
 	})
 }
 
-// TestClaimPurgeAfterWaiting checks that a claim made during the wait is not taken for a clock
-// that was set back.
+// TestClaimPurgeAfterWaiting lets another relay claim the purge while ClaimPurge waits for the lock. ClaimPurge must
+// not mistake that claim's time for a sign that the clock was set back.
 func TestClaimPurgeAfterWaiting(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		first := f.Begin()

@@ -86,7 +86,7 @@ func (f *fixture) blocked(n int64) {
 	f.Await(fmt.Sprintf("%d sessions waiting", n), func() bool { return f.Count(waiting) == n })
 }
 
-// transactionsOf counts the transactions that do begins in a session.
+// transactionsOf counts the transactions that begin in a session while the function do runs.
 func (f *fixture) transactionsOf(session *sql.DB, do func()) int64 {
 	f.Helper()
 	begun := func() (n int64) {

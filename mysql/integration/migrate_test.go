@@ -29,7 +29,8 @@ func (f *fixture) recreate(version, n int) {
 	}
 }
 
-// TestOptionalStep runs without step 4, and completes it after each interruption.
+// TestOptionalStep checks that the store works without step 4, and that Migrate completes the step wherever it was
+// interrupted.
 func TestOptionalStep(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)
@@ -72,8 +73,8 @@ func TestInspectDuringRebuild(t *testing.T) {
 	})
 }
 
-// TestMigrateRemedies checks Migrate's advice for missing privileges, which it then follows, and for
-// a read-only session.
+// TestMigrateRemedies checks Migrate's advice for missing privileges and for a read-only session. It also checks that
+// following the advice on privileges works.
 func TestMigrateRemedies(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		user, dsn := f.newUser("")

@@ -50,8 +50,8 @@ func (f *fixture) isPlain() {
 	f.Is("tables", f.Count(`SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema), 10)
 }
 
-// TestIdentityStep stops step 5 after each change. The schema must work there, and Migrate
-// must complete it.
+// TestIdentityStep interrupts step 5 after each change. The half-migrated schema must work, and Migrate must complete
+// it.
 func TestIdentityStep(t *testing.T) {
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.beforeSwap(func() {})
@@ -93,7 +93,7 @@ func TestIdentityStepBesideProducers(t *testing.T) {
 			SELECT 0, LPAD(a.n * 50 + b.n, 16, '0'), 't', 'y', UTC_TIMESTAMP(6) FROM digit AS a, digit AS b`)
 		old := f.Snapshot("{lane}")
 
-		// This producer holds the table, so Migrate has to let others pass.
+		// This producer locks the table. Migrate must not block other sessions while it waits.
 		open := f.Begin()
 		f.OK(f.park(open, 5000, "scheduled"))
 		migrated := f.GoMigrate()
@@ -110,15 +110,15 @@ func TestIdentityStepBesideProducers(t *testing.T) {
 	})
 }
 
-// TestIdentityStepKeepsSnapshots reads meta as a program of version 3 does when it starts:
-// from a snapshot that is a moment older than the new table. It also interrupts the swap.
+// TestIdentityStepKeepsSnapshots reads meta from a snapshot taken just before the table is swapped, as a starting
+// program of version 3 does. It also interrupts the swap.
 func TestIdentityStepKeepsSnapshots(t *testing.T) {
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(3, 0)
 		var old *sql.Tx
 		snapshot := func() { old = f.Snapshot("{lane}") }
 		if f.isMariaDB() { // MariaDB swaps nothing, and keeps snapshots of any age
-			f.beforeSwap(func() { t.Error("meta was swapped") })
+			f.beforeSwap(func() { t.Error("Migrate swapped the meta table on MariaDB, want it altered in place") })
 			snapshot()
 		} else {
 			ctx, interrupt := context.WithCancel(t.Context())
@@ -174,8 +174,8 @@ func TestIdentityStepKeepsAdditions(t *testing.T) {
 	})
 }
 
-// TestIdentityStepBehindFence upgrades an outbox that has moved, and fails at first. The session must
-// not pass the fence after either attempt.
+// TestIdentityStepBehindFence upgrades an outbox that a move has fenced. The first attempt fails. After either attempt,
+// the fence must still refuse the session's writes.
 func TestIdentityStepBehindFence(t *testing.T) {
 	onEachEmpty(t, func(t *testing.T, f *fixture) {
 		f.recreate(4, 0)
@@ -205,8 +205,8 @@ func (f *fixture) fenceParked() dialect.Move {
 	return move
 }
 
-// TestParkingUnderTrigger lets a relay and a move park one id several times in a table that has
-// a BEFORE INSERT trigger. Only a scheduled row takes the id.
+// TestParkingUnderTrigger lets a relay and a move park one id several times in a table that has a BEFORE INSERT
+// trigger. The id must be unique only among scheduled rows.
 func TestParkingUnderTrigger(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		for version := 3; version <= 5; version++ {
@@ -242,8 +242,8 @@ func TestParkingUnderTrigger(t *testing.T) {
 	})
 }
 
-// TestScheduledFollowsState makes a scheduled message dead and requeues it. Its id is taken only
-// while it is scheduled.
+// TestScheduledFollowsState makes a scheduled message dead and requeues it. Its id is reserved only while it is
+// scheduled.
 func TestScheduledFollowsState(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		for _, migrate := range []bool{false, true} {

@@ -38,8 +38,8 @@ func TestOptions(t *testing.T) {
 	})
 }
 
-// TestDefaultIsolation takes a turn beside an open producer. The relay must neither wait
-// for the producer nor read its message.
+// TestDefaultIsolation runs a relay's turn while a producer's transaction is open. The relay must neither wait for the
+// producer nor read its message.
 func TestDefaultIsolation(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f := unmigrated(t, server.DSN)

@@ -87,7 +87,7 @@ func TestPartitions(t *testing.T) {
 	})
 }
 
-// splitAtYesterday gives the done table two partitions: a for the days before yesterday, and z.
+// splitAtYesterday gives the done table two partitions: "a" for the days before yesterday, and "z" for the rest.
 func (f *fixture) splitAtYesterday() {
 	f.Exec(`ALTER TABLE {done} PARTITION BY RANGE COLUMNS (done_at) (PARTITION a VALUES LESS THAN ('` + f.day(-1) + `'),
 		PARTITION z VALUES LESS THAN (MAXVALUE))`)
@@ -125,7 +125,7 @@ func TestPartitionsReturnSpace(t *testing.T) {
 		if f.isMariaDB() {
 			tablespaces = "innodb_sys_tablespaces"
 		}
-		// The table's files, except those of future days.
+		// files measures the table's files, except those of future days.
 		files := func(partition string) int64 {
 			return f.Count(`SELECT COALESCE(SUM(file_size), 0) FROM information_schema.`+tablespaces+`
 				WHERE LOWER(name) LIKE CONCAT(?, '/', ?, '#p#', ?)`, f.Tables.Schema, f.Tables.Prefix+"_done", partition)
@@ -202,7 +202,7 @@ func TestPartitionDoneInSmallerSteps(t *testing.T) {
 		lane := dialect.LaneOfKey(dialect.KeyHash("k"), lanes)
 		s := dialect.Settlement{Archive: true, Published: storetest.RefsOf(f.Ready(lane, 0, dialect.Limit{Rows: 20}))}
 		f.Settle(f.Claim(lane, "me"), s)
-		// The trigger follows the old table, and counts the rows of one statement.
+		// The trigger stays on the old table after the rename. It counts the rows of one statement.
 		f.Exec(`CREATE TRIGGER {schema}.slow BEFORE DELETE ON {done} FOR EACH ROW BEGIN
 			SET @n = IF(@at <=> NOW(6), @n + 1, 1), @at = NOW(6);
 			IF @n > 5 THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 3024; END IF;

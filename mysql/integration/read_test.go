@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// TestExceptWindows reads past more excepted rows than the first window holds. The second
-// read follows a full one, so it uses both windows.
+// TestExceptWindows skips more excepted rows than the first, small search range holds. The second read follows a full
+// batch, so it tries both ranges.
 func TestExceptWindows(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Insert(storetest.Message("before", ""))
@@ -30,8 +30,8 @@ func TestExceptWindows(t *testing.T) {
 	})
 }
 
-// TestLeftInSession reads in a session that another user of the pool has changed. An open
-// producer's message must never show, and a newly committed one always.
+// TestLeftInSession reads in a session whose state another user of the pool has changed. A read must never return an
+// uncommitted message, and must always return a newly committed one.
 func TestLeftInSession(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.OK(f.Store.Insert(t.Context(), f.Begin(), []dialect.Message{storetest.Message("open", "")}))
@@ -57,7 +57,7 @@ func TestLeftInSession(t *testing.T) {
 					f.Is(name+" after "+setting, storetest.Topics(rows), "[committed]")
 				}
 				check()
-				// A proxy may send anything but a transaction to a replica.
+				// Each read needs a transaction, because a proxy may send anything else to a replica.
 				f.Is("transactions of "+name, f.transactionsOf(db, check), 1)
 				f.Exec(`DELETE FROM {ready} WHERE id = ?`, m.ID[:])
 			}
@@ -94,13 +94,13 @@ func TestFailedDirtyRead(t *testing.T) {
 		_, err := db.ExecContext(context.WithoutCancel(t.Context()), "XA START '"+storetest.Random()+"'")
 		f.OK(err)
 		if _, err := f.Store.(dialect.Sweeper).Horizon(t.Context(), db, dialect.Floors{}); err == nil {
-			t.Fatal("a transaction began inside another")
+			t.Fatal("Horizon succeeded inside an XA transaction, want it to fail at BEGIN")
 		}
 		f.Is("the session is reused", id() == before, false)
 	})
 }
 
-// TestFloorOfAnotherServer checks that a floor counts only where it was found.
+// TestFloorOfAnotherServer checks that a floor applies only on the server where it was computed.
 func TestFloorOfAnotherServer(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Insert(storetest.Message("below", ""), storetest.Message("above", ""))
@@ -117,8 +117,8 @@ func TestFloorOfAnotherServer(t *testing.T) {
 	})
 }
 
-// TestOutdatedPoll checks that a stale poll is repeated in a transaction. Outside one, it may
-// have reached a replica that has not seen the claim.
+// TestOutdatedPoll checks that a stale poll is repeated in a transaction. Without a transaction, it may have reached a
+// replica that has not seen the claim.
 func TestOutdatedPoll(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(0), 1)
@@ -141,7 +141,7 @@ func TestOutdatedPoll(t *testing.T) {
 	})
 }
 
-// TestLaneBeyond reads a lane that the store was not bound with. A poll can return one after
+// TestLaneBeyond reads a lane beyond the number that the store was bound with. A poll can return such a lane after
 // lanes were added.
 func TestLaneBeyond(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
@@ -186,7 +186,7 @@ func TestBodies(t *testing.T) {
 			}
 			for i, r := range rows {
 				if !storetest.Same(r.Message, want[i]) {
-					t.Errorf("message %d came back with %d bytes and headers of %d, key %v, content type %q", i, len(r.Payload), len(r.Headers), r.Key, r.ContentType)
+					t.Errorf("message %d differs from the one inserted: got %d bytes of payload, %d of headers, key %v, content type %q", i, len(r.Payload), len(r.Headers), r.Key, r.ContentType)
 				}
 			}
 		}
@@ -213,7 +213,7 @@ func TestBodies(t *testing.T) {
 		f.Exec(`UPDATE {parked} SET available_at = '2020-01-01' + INTERVAL seq SECOND`)
 		rows, err := f.Store.Due(t.Context(), f.DB, 1, dialect.Limit{Rows: 100, Bytes: 1 << 30})
 		f.OK(err)
-		// A key's rows are adjacent, where its first row is due.
+		// Due returns the rows of a key together, at the position of the key's first row.
 		var parked []dialect.Message
 		for _, valid := range []bool{true, false} {
 			for _, m := range all[:28] {

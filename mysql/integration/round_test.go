@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// round reads a round that must be complete.
+// round reads a round and checks that no lane has more rows.
 func (f *fixture) round(r dialect.Round) []dialect.Row {
 	f.Helper()
 	r.Rows, r.Bytes = 10_000, 1<<30
@@ -18,7 +18,8 @@ func (f *fixture) round(r dialect.Round) []dialect.Row {
 	return rows
 }
 
-// TestRoundWindow checks that skipped rows widen the window, and that other lanes' rows fill it.
+// TestRoundWindow checks the range that ReadRound scans. Skipped rows must widen it, and other lanes' rows count
+// against it.
 func TestRoundWindow(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.fill(1, 1500)
@@ -34,7 +35,7 @@ func TestRoundWindow(t *testing.T) {
 		f.OK(err)
 		f.Is("a full window", []any{storetest.Topics(rows), more}, "[[first last edge] [0 1]]")
 
-		// More rows than one statement settles.
+		// Settle more rows than fit in one statement.
 		_, err = f.Store.(dialect.Rounder).SettleRound(t.Context(), f.DB, time.Hour, true, []dialect.Delivered{{Lease: f.Claim(1, "me"), Rows: r.Skip}})
 		f.OK(err)
 		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 1500)
@@ -42,7 +43,7 @@ func TestRoundWindow(t *testing.T) {
 	})
 }
 
-// TestRoundLargeRow checks that a row that is too large ends only its own lane.
+// TestRoundLargeRow checks that an oversized row stops the read of its own lane only.
 func TestRoundLargeRow(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		large, other := storetest.Message("large", ""), storetest.Message("other", "")

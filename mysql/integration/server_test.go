@@ -33,8 +33,8 @@ func onOwnServers(t *testing.T, test func(t *testing.T, f *fixture)) {
 	})
 }
 
-// onEachLimited is onEach with a packet limit that is quick to exceed, on the servers whose
-// settings may be changed.
+// onEachLimited is like onEach, but sets a small max_allowed_packet. It runs only on servers whose settings may be
+// changed.
 func onEachLimited(t *testing.T, test func(t *testing.T, f *fixture)) {
 	t.Helper()
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
@@ -170,11 +170,11 @@ func TestStatementBinlog(t *testing.T) {
 		f.OK(err)
 		logged := f.Count(`SELECT @@GLOBAL.log_bin`) == 1
 		if told := strings.Contains(fmt.Sprint(found.Problems), "binlog_format is STATEMENT"); told != logged {
-			t.Errorf("log_bin is %t and the problems are %q, want the format reported only with a log", logged, found.Problems)
+			t.Errorf("log_bin is %t and the problems are %q, want a problem about the binlog format only if log_bin is on", logged, found.Problems)
 		}
 		_, err = f.Store.Settle(t.Context(), db, f.Claim(1, "me"), time.Hour, dialect.Settlement{})
 		if failed := err != nil; failed != logged {
-			t.Errorf("log_bin is %t and Settle returned %v, want a failure only with a log", logged, err)
+			t.Errorf("log_bin is %t and Settle returned %v, want a failure only if log_bin is on", logged, err)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/mysql"
 )
 
-// batch is 200 messages of lane 1 that were read. Seq gap, in their middle, is free.
+// batch is 200 messages that were read from lane 1. gap is an unused seq in their middle.
 type batch struct {
 	*fixture
 	lease dialect.Lease
@@ -39,8 +39,8 @@ func (f *fixture) batch() batch {
 	return b
 }
 
-// fillGap inserts a row at a given seq. It needs a new id each time, because inserting one
-// that was just deleted locks its neighbor in the index.
+// fillGap inserts a row at a given seq. It needs a new id each time, because inserting a just-deleted id locks the
+// neighboring index entry.
 const fillGap = `INSERT INTO {ready} (lane, seq, id, topic, type) VALUES (1, ?, UNHEX(LEFT(SHA2(UUID(), 256), 32)), 'late', 'y')`
 
 func (b batch) archive(ctx context.Context) error {
@@ -54,7 +54,7 @@ func (b batch) settle() (transactions int64) {
 	return b.transactionsOf(b.db, func() { b.OK(b.archive(b.Context())) })
 }
 
-// left checks the committed rows of lane 1, and that only the batch's other rows are done.
+// left checks the topics that remain in lane 1 and the number of done rows. The late row must not be done.
 func (b batch) left(topics string, done int) {
 	b.Helper()
 	b.Is("ready", b.List(`SELECT topic FROM {ready} WHERE lane = 1 ORDER BY seq`), topics)
@@ -69,7 +69,7 @@ func TestSettleRange(t *testing.T) {
 			b.Is("transactions", b.settle(), 1)
 			b.left("[]", 200)
 			b.Is("archived in order", b.List(`SELECT seq FROM {done} ORDER BY pos`), b.List(`SELECT seq FROM {done} ORDER BY seq`))
-			b.settle() // as after an unknown outcome
+			b.settle() // repeat the settle, as after an unknown outcome
 			b.left("[]", 200)
 		},
 		"OpenProducerAfter": func(b batch) {
@@ -85,7 +85,7 @@ func TestSettleRange(t *testing.T) {
 			b.OK(tx.Commit())
 			b.left("[late]", 200)
 		},
-		// A range would fail at the producer's row, and cost a transaction.
+		// An attempt to settle these rows as a range would fail at the producer's row, and waste a transaction.
 		"NewRowsAreNoRange": func(b batch) {
 			b.Exec(`UPDATE {ready} SET ready_at = UTC_TIMESTAMP(6) + INTERVAL 1 HOUR`)
 			b.Bind()
@@ -122,7 +122,7 @@ func TestSettleRange(t *testing.T) {
 			b.OK(<-done)
 			b.left("[late]", 200)
 		},
-		// With such statistics MySQL would scan the table, and wait for the producer.
+		// With statistics of an empty table, MySQL would scan the table and wait for the producer.
 		"EmptyByStatistics": func(b batch) {
 			b.Exec("UPDATE mysql.innodb_table_stats SET n_rows = 0, clustered_index_size = 1 WHERE database_name = ? AND table_name = 'outbox'", b.Tables.Schema)
 			b.Exec(`FLUSH TABLES {ready}`)

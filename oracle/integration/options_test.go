@@ -64,7 +64,7 @@ func TestEmptyAndAbsent(t *testing.T) {
 			f.Is(what, storetest.Topics(rows), []string{"empty", "none"})
 			for i, want := range []dialect.Message{empty, none} {
 				if !storetest.Same(rows[i].Message, want) {
-					t.Errorf("%s: %s came back as %+v", what, want.Topic, rows[i].Message)
+					t.Errorf("%s: message %s was read as %+v, want %+v", what, want.Topic, rows[i].Message, want)
 				}
 			}
 		}
@@ -97,10 +97,10 @@ func TestEmptyAndAbsent(t *testing.T) {
 	})
 }
 
-// At SERIALIZABLE any insert can fail with ORA-08177, and a service then runs its transaction
-// again. The shared suites do not, so their connections do it for them.
+// At SERIALIZABLE any insert can fail with ORA-08177, and a real service then retries its transaction. The shared
+// suites do not retry, so the connections below do it for them.
 
-// openRetrying is open for sessions that may be SERIALIZABLE.
+// openRetrying is like open, but its connections retry after ORA-08177.
 func openRetrying(dsn string, settings ...string) (*sql.DB, error) {
 	connector, err := connectorOf(dsn)
 	if err != nil {
@@ -121,7 +121,7 @@ func (r retrying) Connect(ctx context.Context) (driver.Conn, error) {
 
 type retryingConn struct {
 	guard.Conn
-	writes []sent // of the transaction
+	writes []sent // the writes of the current transaction
 }
 
 func (c *retryingConn) ResetSession(ctx context.Context) error {

@@ -28,7 +28,7 @@ func TestLargeBatch(t *testing.T) {
 			f.Is("rows", len(rows), len(messages))
 			for i, m := range messages {
 				if !storetest.Same(rows[i].Message, m) {
-					t.Errorf("%s: message %d of %s bytes has %d bytes of payload, %d of headers", what, i, m.Topic, len(rows[i].Payload), len(rows[i].Headers))
+					t.Errorf("%s: message %d (size %s) differs from the one inserted: got %d bytes of payload and %d of headers", what, i, m.Topic, len(rows[i].Payload), len(rows[i].Headers))
 				}
 			}
 		}

@@ -123,8 +123,8 @@ func TestForeignKey(t *testing.T) {
 	})
 }
 
-// TestSurroundings inspects a standby, a foreign pool and a row policy. Only the stand-in can set
-// these up in one statement.
+// TestSurroundings runs Inspect on a standby, on a pool that does not come from Open, and with a row policy. Only the
+// stand-in can set these up in one statement.
 func TestSurroundings(t *testing.T) {
 	f := unmigrated(t, standInDSN(t))
 	t.Run("Standby", func(t *testing.T) {

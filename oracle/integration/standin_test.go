@@ -124,10 +124,10 @@ func TestMoveStatements(t *testing.T) {
 	storetest.Golden(t, "move.sql", f.MoveStatements(func() []string { return executed }))
 }
 
-// TestEveryStatementIsExecuted fails for each statement that the operations below have not
-// run with success. A new statement needs an operation here.
+// TestEveryStatementIsExecuted fails for each statement that the operations below never ran successfully. A new
+// statement needs an operation here.
 func TestEveryStatementIsExecuted(t *testing.T) {
-	// Lists of any length are one statement. Migrate adds a hint that the steps' SQL lacks.
+	// Treat lists of any length as the same statement, and ignore the hint that Migrate adds to the steps' SQL.
 	repeats := regexp.MustCompile(`(, :|, \(:, :\))+| /\*\+ DISABLE_PARALLEL_DML \*/`)
 	bind := regexp.MustCompile(`:\d+`)
 	shape := func(text string) string { return repeats.ReplaceAllString(bind.ReplaceAllString(text, ":"), "") }

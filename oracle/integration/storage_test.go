@@ -19,7 +19,7 @@ const (
 	ignoreHints  = "OPTIMIZER_IGNORE_HINTS = TRUE"
 )
 
-// migrateTo runs the first steps by hand. With deferred, they are as older programs ran them.
+// migrateTo runs the first steps by hand. If deferred is set, it defers segment creation, as older programs did.
 func (f *fixture) migrateTo(version int, deferred bool) {
 	f.Helper()
 	for v := 1; v <= version; v++ {
@@ -182,7 +182,7 @@ func TestNotOurs(t *testing.T) {
 	})
 }
 
-// TestPublicSynonyms checks that the store never takes another outbox's table for a missing one.
+// TestPublicSynonyms checks that the store never uses another outbox's table in place of a missing one.
 func TestPublicSynonyms(t *testing.T) {
 	other := unmigrated(t, standInDSN(t))
 	other.Tables.Prefix = "p" + storetest.Random()
@@ -205,5 +205,5 @@ func TestPublicSynonyms(t *testing.T) {
 		f.Is("roster", oracle.New().Classify(err), dialect.Missing)
 	}
 	f.OK(f.Store.(dialect.Mover).Move(f.DB).Claim(ctx))
-	f.OK(theirs.Write(ctx, dialect.Change{Table: dialect.ReadyTable})) // needs its claim
+	f.OK(theirs.Write(ctx, dialect.Change{Table: dialect.ReadyTable})) // succeeds only if the other outbox's move is still claimed
 }

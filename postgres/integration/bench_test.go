@@ -28,7 +28,7 @@ func benchEach(b *testing.B, bench func(b *testing.B, f *fixture)) {
 	}
 }
 
-// fill makes n ready messages in lane 1, of 1,000 keys.
+// fill inserts n ready messages with 1,000 different keys into lane 1.
 func (f *fixture) fill(n int) {
 	f.Helper()
 	f.Exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type, payload)
@@ -67,7 +67,7 @@ func BenchmarkBatch(b *testing.B) {
 					seqs = append(seqs, seq)
 				}
 				f.OK(rows.Err())
-				f.OK(rows.Close()) //nolint:sqlclosecheck // before the transaction goes on
+				f.OK(rows.Close()) //nolint:sqlclosecheck // the rows must be closed before the next statement
 				f.ExecIn(tx, `UPDATE {schema}.plain SET published_at = now() WHERE seq = ANY ($1)`, seqs)
 				f.OK(tx.Commit())
 				if len(seqs) != batch {

@@ -65,8 +65,7 @@ func TestWatermarkReaderIsFound(t *testing.T) {
 	}
 }
 
-// watermark is a dialect whose stores read only what comes after the last row
-// that was read.
+// watermark is a faulty dialect whose stores resume reading after the last row that they read.
 type watermark struct {
 	dialect.Dialect
 	mu   sync.Mutex
@@ -111,8 +110,7 @@ func TestLooseFenceIsFound(t *testing.T) {
 	}
 }
 
-// loose is a dialect whose stores check the lease, then settle under whichever lease is
-// current.
+// loose is a faulty dialect whose stores check the lease without a lock, then settle under whichever lease is current.
 type loose struct{ dialect.Dialect }
 
 // Bind implements [dialect.Dialect].
@@ -141,7 +139,7 @@ func (s *looseStore) Settle(ctx context.Context, db dialect.DB, lease dialect.Le
 	return s.Store.Settle(ctx, db, there, ttl, what)
 }
 
-// TestWasteIsFound checks that the scenarios about cost fail stores that read too much.
+// TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
 	costtest.Run(t, target(t, containers.Servers(t, "postgres")[0]), quote)
 }

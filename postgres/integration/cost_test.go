@@ -19,7 +19,7 @@ func TestPlans(t *testing.T) {
 		for _, table := range []string{"{ready}", "{parked}", "{done}", "{inbox}"} {
 			f.Exec(`ALTER TABLE ` + table + ` SET (autovacuum_enabled = false)`)
 		}
-		// All in lane 1: one key with many held rows, and many other blocked keys.
+		// Fill lane 1 with one key that has many held rows, and with many other blocked keys.
 		f.Exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
 			SELECT 1, {uuid}, 't', n::text, n / 8 * 4 + 1, 'y' FROM generate_series(1, $1::int) AS n`, rows)
 		f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
@@ -99,8 +99,8 @@ func many(element string) string {
 	return "'{" + strings.Repeat(element+",", 999) + element + "}'"
 }
 
-// statement returns a statement by name. The store does not keep sampleSeq, which is part of a
-// larger statement, so that one comes from the source.
+// statement returns a statement by name. The store keeps sampleSeq only as part of a larger statement, so it is read
+// from the source file.
 func (f *fixture) statement(name string) string {
 	if name != "sampleSeq" {
 		return peek.Statement(f.Store, name)

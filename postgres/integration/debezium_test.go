@@ -86,7 +86,7 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 		}
 		f.Is("revision", header(route(t, config, changes[0].columns), "revision"), 7)
 
-		// Check the document's table of log entries.
+		// Check the table of log entries in docs/debezium.md.
 		var seen []string
 		for _, c := range log.read(everything) {
 			seen = append(seen, c.op+" "+c.table)

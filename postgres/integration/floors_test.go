@@ -42,7 +42,7 @@ func TestHorizon(t *testing.T) {
 		f.Is("lanes above a floor just below the oldest", above(first-1), []int{1})
 		f.Is("lanes above all", above(first+2), []int(nil))
 
-		// Floors do not apply on another server.
+		// Floors that were computed on another server are ignored.
 		all := enginetest.Floors(first + 2)
 		for server, want := range map[int64]int{h.Server: 0, h.Server + 1: 1} {
 			all.Server = server
@@ -57,15 +57,15 @@ func TestHorizon(t *testing.T) {
 			f.Is("server", now.Server, h.Server)
 		}
 
-		// A later horizon reaches an earlier one only after the earlier writers have ended. A reader's
-		// snapshot does not matter.
+		// Running reaches an earlier horizon's Begun only after the writers that were open then have ended. A reader's
+		// snapshot does not delay that.
 		late := f.Begin()
 		f.OK(f.Store.Insert(t.Context(), late, []dialect.Message{storetest.Message("late", key)}))
 		f.Snapshot("{lane}")
 		before := horizon()
 		f.Is("newest with an open producer", before.Newest, first+3)
 		if now := horizon(); now.Running >= before.Begun {
-			t.Errorf("horizon %+v has reached %+v, although a transaction from back then is open", now, before)
+			t.Errorf("got the horizon %+v, want its Running below the Begun of %+v while an older writer is open", now, before)
 		}
 		f.OK(late.Commit())
 		// Other sessions may be writing too.

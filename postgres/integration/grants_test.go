@@ -34,7 +34,7 @@ func hasCode(err error, code string) bool {
 func grantsOf(tables dialect.Tables) string {
 	store, err := postgres.New().Bind(tables)
 	if err != nil {
-		panic(err) // the suite has bound them
+		panic(err) // the suite has already bound these tables without an error
 	}
 	return store.(dialect.Granter).Grants() //nolint:forcetypeassert // the engine has users
 }
@@ -58,7 +58,7 @@ func TestGrants(t *testing.T) {
 	})
 }
 
-// TestRelayMaySurfaceADuplicate covers the one statement that calls nextval itself.
+// TestRelayMaySurfaceADuplicate checks the relay's grants for the only statement that calls nextval explicitly.
 func TestRelayMaySurfaceADuplicate(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		m := storetest.Message("twice", "")

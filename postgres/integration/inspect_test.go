@@ -55,7 +55,7 @@ func TestRowSecurity(t *testing.T) {
 				f.Says(found, "row-level security", "{ready}", name)
 			}
 		}
-		// Hidden rows are not reported as missing too.
+		// Rows that a policy hides must not also be reported as missing.
 		f.Exec(`ALTER TABLE {meta} ENABLE ROW LEVEL SECURITY; ALTER TABLE {lane} ENABLE ROW LEVEL SECURITY`)
 		f.Is("problems", len(producer.Inspect().Problems), 2)
 		f.Is("the owner's problems", f.Inspect().Problems, "[]")
@@ -73,7 +73,7 @@ func TestCountersBehind(t *testing.T) {
 			f.Says(by.Findings(harmless), f.SQL(table)+"."+column, "outbox migrate")
 			f.Is("problems of a user who cannot see counters", producer.Inspect().Problems, "[]")
 			if harmless {
-				operator.Migrate() // it may not repair the counter, and does not fail either
+				operator.Migrate() // the operator lacks the privilege to repair the counter, but Migrate still succeeds
 			}
 			f.Migrate()
 			f.Is("findings after Migrate", f.Findings(true), "[]")
@@ -107,7 +107,7 @@ func TestCountersBehind(t *testing.T) {
 	})
 }
 
-// TestRepairKeepsOrder enqueues while the counter is behind.
+// TestRepairKeepsOrder checks that messages enqueued while the counter was behind follow older ones after the repair.
 func TestRepairKeepsOrder(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		for _, last := range []string{"2", "11"} { // the counter is below the older messages, or among them

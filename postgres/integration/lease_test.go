@@ -14,8 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// TestSettleBehindItself repeats a settle while the first one, whose client
-// has gone, is still under way.
+// TestSettleBehindItself repeats a settle while the first attempt, whose client has disconnected, is still running.
 func TestSettleBehindItself(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.InsertRun(storetest.Key(0), 3)
@@ -60,7 +59,7 @@ func TestRaisedIsolation(t *testing.T) {
 				g.Migrate()
 				g.everything()
 
-				// A statement that waited for a row's lock goes on with the row's new version.
+				// A statement that waited for a row lock must continue with the row's new version.
 				g.Clear()
 				for _, name := range slices.Sorted(maps.Keys(g.Writes(g.PrepareWrites()))) {
 					g.Clear()

@@ -31,8 +31,8 @@ func TestPoolStaysWithinConnectionLimit(t *testing.T) {
 	})
 }
 
-// idling returns a relay's fixture whose sessions end when they are idle for limit, and a function
-// that counts those sessions.
+// idling returns a fixture for a relay whose sessions have the given idle timeout. It also returns a function that
+// counts those sessions.
 func (f *fixture) idling(limit string) (*fixture, func() int64) {
 	f.Helper()
 	if f.Count(`SELECT current_setting('server_version_num')::int`) < 140000 {
@@ -65,7 +65,7 @@ func TestListenerIsNeverIdle(t *testing.T) {
 		defer cancel()
 		waker := f.Store.(dialect.Waker)
 		listening.Go(func() {
-			for ctx.Err() == nil { // a frozen machine may lose the session
+			for ctx.Err() == nil { // retry, because a stall of the test machine may let the session time out
 				_ = waker.Listen(ctx, relay.DB, func() { woken.Store(true) })
 			}
 		})

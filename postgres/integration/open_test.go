@@ -53,7 +53,7 @@ func TestNativeTx(t *testing.T) {
 						f.Is("fresh", fresh, want)
 					}
 					if postgres.Tx(tx).Commit() == nil || postgres.Tx(tx).Rollback() == nil {
-						t.Error("the adapter ended the caller's transaction")
+						t.Error("the adapter's Commit or Rollback succeeded, want both to fail")
 					}
 					if commit {
 						f.OK(tx.Commit(ctx))
@@ -100,7 +100,7 @@ func TestInTx(t *testing.T) {
 				insert := func(fails error, more ...dialect.Message) error {
 					n++
 					return postgres.InTx(ctx, conn, func(tx pgx.Tx, last dialect.Tx) error {
-						// Messages passed up front are written last.
+						// These messages are enqueued first, but written just before the commit.
 						if err := f.Store.Insert(ctx, last, more); err != nil {
 							return err
 						}
@@ -138,7 +138,7 @@ func TestInTx(t *testing.T) {
 					return f.Store.Insert(ctx, last, []dialect.Message{storetest.Message("f", "")})
 				})
 				if err == nil {
-					t.Error("a transaction that had failed was committed")
+					t.Error("InTx succeeded after a failed statement, want an error")
 				}
 				idle()
 				func() {
@@ -151,7 +151,7 @@ func TestInTx(t *testing.T) {
 						t.Error("Record succeeded before its statement had run, want an error")
 					}
 					if last.Commit() == nil || last.Rollback() == nil {
-						t.Error("the adapter ended the transaction")
+						t.Error("Commit or Rollback succeeded inside InTx, want both to fail")
 					}
 					return errOwn
 				})

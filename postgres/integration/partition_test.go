@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// persistent repeats upkeep that ran into its statement timeout, as a relay does.
+// persistent is a Partitioner that retries after a statement timeout, as a relay does.
 type persistent struct{ dialect.Partitioner }
 
 func (p persistent) KeepPartitions(ctx context.Context, db dialect.DB, olderThan time.Duration) (kept dialect.Partitions, err error) {
@@ -70,7 +70,7 @@ func TestPartitions(t *testing.T) {
 		f.Is("partitioned again", did, false)
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 5)
 		f.Is("partitions", f.bounds(), []string{"begin to 1", "rest"})
-		// Several sessions with odd time formats add the coming days at once.
+		// Several sessions with unusual time formats create the next days' partitions concurrently.
 		odd := f.Open(with(with(f.DSN, "timezone", "Asia/Kolkata"), "datestyle", "German"))
 		enginetest.KeepAtOnce(&f.Fixture, p, odd, 4*day)
 		f.Is("partitions", f.bounds(), []string{"1 to 2", "2 to 3", "3 to 4", "begin to 1", "rest"})
@@ -79,7 +79,7 @@ func TestPartitions(t *testing.T) {
 		f.everything()
 		f.Clear()
 
-		// Let the original table hold only what is older than two days.
+		// Make the original table the partition for rows older than two days.
 		f.Exec(`ALTER TABLE {done} DETACH PARTITION {schema}.{name:done_before}`)
 		f.Exec(`DELETE FROM {schema}.{name:done_before} WHERE done_at > now() - interval '2 days'`)
 		f.Exec(`ALTER TABLE {done} ATTACH PARTITION {schema}.{name:done_before} FOR VALUES FROM (MINVALUE) TO ('` + f.day(-2) + `')`)
@@ -104,8 +104,8 @@ func TestPartitions(t *testing.T) {
 	})
 }
 
-// TestPartitionsAfterAClockAhead checks that a table with future times is refused with a
-// reason, and partitioned once they are gone.
+// TestPartitionsAfterAClockAhead checks that PartitionDone refuses a table with future times and says why. It must
+// succeed once those rows are gone.
 func TestPartitionsAfterAClockAhead(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.utc()
@@ -169,7 +169,7 @@ func TestPartitionsReturnSpace(t *testing.T) {
 		f.OK(err)
 		f.Is("dropped", kept.Dropped, 1)
 		if after := size(); before < 4<<20 || after > before/10 {
-			t.Errorf("dropping 20,000 of 20,010 rows took done from %d to %d bytes, want at most a tenth of at least 4 MiB", before, after)
+			t.Errorf("done has %d bytes before and %d after dropping 20,000 of 20,010 rows, want at least 4 MiB before and at most a tenth of that after", before, after)
 		}
 		f.Is("files of the day", f.Count(`SELECT count(*) FROM pg_stat_file($1, true) AS s WHERE s.size > 0`, path), 0)
 		f.Is("done", f.Count(`SELECT count(*) FROM {done}`), 10)

@@ -27,7 +27,8 @@ func (f *fixture) contents() []string {
 		UNION ALL SELECT proname::text FROM pg_proc WHERE pronamespace = $1::text::regnamespace ORDER BY 1`, f.Tables.Schema)
 }
 
-// TestOtherOutboxInThePath locks every table of the second outbox, so any use of one fails.
+// TestOtherOutboxInThePath checks that the store never uses a second outbox in the search path. All of that outbox's
+// tables are locked, so any use fails.
 func TestOtherOutboxInThePath(t *testing.T) {
 	onEach(t, func(t *testing.T, other *fixture) {
 		ctx := t.Context()
@@ -70,8 +71,8 @@ func TestOtherOutboxInThePath(t *testing.T) {
 	})
 }
 
-// TestOutboxLaterInThePath checks that new tables are created beside the outbox. Tables that older
-// programs created in the first schema of the path still count.
+// TestOutboxLaterInThePath checks that new tables are created in the outbox's schema. The store must still find tables
+// that older programs created in the first schema of the path.
 func TestOutboxLaterInThePath(t *testing.T) {
 	onEach(t, func(t *testing.T, own *fixture) {
 		ctx, first := t.Context(), unmigrated(t, own.DSN)
@@ -108,8 +109,8 @@ func TestTableMovedDownThePath(t *testing.T) {
 	})
 }
 
-// TestWakeStaysInItsSchema checks that an outbox of the same prefix in another schema wakes nobody.
-// Signals come in order, so the one for a second outbox marks the end.
+// TestWakeStaysInItsSchema checks that an outbox with the same prefix in another schema wakes nobody. Notifications
+// arrive in order, so a final one for a second outbox shows that all earlier ones have arrived.
 func TestWakeStaysInItsSchema(t *testing.T) {
 	onEach(t, func(t *testing.T, own *fixture) {
 		other := unmigrated(t, own.DSN)
@@ -197,7 +198,7 @@ func TestUnlogged(t *testing.T) {
 	})
 }
 
-// TestMigrateUnderTimeouts waits for another migration until the role's timeouts have passed.
+// TestMigrateUnderTimeouts checks that Migrate waits for another migration for longer than the role's timeouts.
 func TestMigrateUnderTimeouts(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		g := unmigrated(t, f.DSN)
@@ -215,7 +216,8 @@ func TestMigrateUnderTimeouts(t *testing.T) {
 	})
 }
 
-// TestIDComesBack covers an id that was cleared, and a row that an older program restored.
+// TestIDComesBack checks that Migrate restores the outbox's id after it was cleared, and after an older program
+// restored the row of meta.
 func TestIDComesBack(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		for _, step := range []string{"5", "4"} {

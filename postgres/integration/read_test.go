@@ -18,7 +18,7 @@ func TestBatchBothWays(t *testing.T) {
 		blocked, other := storetest.Key(0), storetest.Key(1)
 		for i := range 600 {
 			m := storetest.Message(fmt.Sprint(i), []string{blocked, other, ""}[i%3])
-			m.Type = fmt.Sprint("type ", i%100) // more than a batch is expected to share
+			m.Type = fmt.Sprint("type ", i%100) // more distinct types than a batch usually has
 			if size := []int{-1, 0, 1, 7, 200, 1023, 1024, 1025, 5000}[i%9]; size < 0 {
 				m.Payload = nil
 			} else {
@@ -72,7 +72,7 @@ func TestBatchBothWays(t *testing.T) {
 				want[i].Payload = nil
 			}
 			if !storetest.Same(r.Message, want[i]) {
-				t.Fatalf("message %s came back as %+v", r.Topic, r)
+				t.Fatalf("message %s was read as %+v, want %+v", r.Topic, r.Message, want[i])
 			}
 		}
 	})

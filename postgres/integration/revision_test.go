@@ -113,7 +113,7 @@ func TestReviseIsolated(t *testing.T) {
 		reviser := f.Store.(dialect.Reviser)
 		for _, level := range []sql.IsolationLevel{sql.LevelRepeatableRead, sql.LevelSerializable} {
 			for _, known := range []bool{false, true} {
-				for _, first := range []int64{0, 1, 2, 3} { // 2 and 3 follow b
+				for _, first := range []int64{0, 1, 2, 3} { // 2 or 3 is the revision after that of message b
 					key := storetest.Key(int(first) + 4*int(level) + map[bool]int{true: 100}[known])
 					if known {
 						f.OK(f.revise(storetest.Message("a", key)))
@@ -126,7 +126,7 @@ func TestReviseIsolated(t *testing.T) {
 					m := storetest.Message("c", key)
 					refusal, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
 					if class := postgres.New().Classify(err); class != dialect.Conflict {
-						t.Errorf("%v, key known %v, first %d: got %v, %v, want a conflict", level, known, first, refusal, err)
+						t.Errorf("isolation %v, existing key %v, first revision %d: Revise returned %v, %v, want a conflict", level, known, first, refusal, err)
 					}
 					f.OK(tx.Rollback())
 				}
@@ -158,7 +158,7 @@ func TestReviseWaits(t *testing.T) {
 			f.blocked(pid, 1)
 			expire()
 			if err := <-done; !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {
-				t.Errorf("first %d: the second producer got %v, want its deadline to end the wait", first, err)
+				t.Errorf("first revision %d: the second producer got %v, want its deadline to end the wait", first, err)
 			}
 			_ = tx.Rollback()
 			f.OK(holder.Commit())

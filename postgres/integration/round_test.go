@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
-// session returns a fixture with one session, and with tables that nothing analyzes.
+// session returns a fixture with a single session, whose tables are never analyzed automatically.
 func (f *fixture) session(dsn string) *fixture {
 	f.Helper()
 	f.Exec(`ALTER TABLE {ready} SET (autovacuum_enabled = false)`)
@@ -19,10 +19,11 @@ func (f *fixture) session(dsn string) *fixture {
 	return &g
 }
 
-// preparedRounds ends a query for the round statements that a session has prepared.
+// preparedRounds is the FROM and WHERE clause that finds a session's prepared round statements.
 const preparedRounds = ` FROM pg_prepared_statements WHERE statement ~ 'width_[b]ucket|array_[p]osition' ORDER BY prepare_time`
 
-// TestRoundsKeepTheirPlans checks that the server stops planning rounds, whatever the backlog.
+// TestRoundsKeepTheirPlans checks that the server switches to a cached generic plan for the round statements, whatever
+// the size of the backlog.
 func TestRoundsKeepTheirPlans(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		if f.Count(`SELECT current_setting('server_version_num')::int`) < 140000 {
@@ -41,7 +42,7 @@ func TestRoundsKeepTheirPlans(t *testing.T) {
 	})
 }
 
-// TestRoundsOutgrowTheirPlans checks that the plans for empty tables would suit a backlog.
+// TestRoundsOutgrowTheirPlans checks that query plans made for empty tables are still efficient with a backlog.
 func TestRoundsOutgrowTheirPlans(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		g := f.session(with(f.DSN, "plan_cache_mode", "force_generic_plan"))

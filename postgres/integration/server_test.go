@@ -8,8 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestStatementsAskForThePrimary checks the mark that Pgpool-II looks for, on each path to
-// the server.
+// TestStatementsAskForThePrimary checks that statements carry Pgpool-II's NO LOAD BALANCE comment, however the store
+// sends them.
 func TestStatementsAskForThePrimary(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		ctx, name := t.Context(), storetest.Random()

@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// TestCompression checks that every payload column has lz4 if the server does.
+// TestCompression checks that every payload column uses lz4 if the server supports it.
 func TestCompression(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		if f.Count(`SELECT count(*) FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`) == 0 {
@@ -25,7 +25,7 @@ func TestCompression(t *testing.T) {
 	})
 }
 
-// TestCompressionIsOptional spoils the clause, so that any server fails like an old one.
+// TestCompressionIsOptional makes the compression clause invalid, so that any server rejects it as an old one would.
 func TestCompressionIsOptional(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Tables.Prefix = "plain"

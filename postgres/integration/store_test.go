@@ -19,8 +19,8 @@ func TestMutants(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) { storetest.Mutate(t, &unmigrated(t, server.DSN).Fixture) })
 }
 
-// TestReplayBesideItsSettle replays a message while its previous replay is being settled. The
-// two must get different replay numbers.
+// TestReplayBesideItsSettle replays a message while its previous replay is being settled. The two replays must get
+// different numbers.
 func TestReplayBesideItsSettle(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		leaving := map[string]string{

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// part is a piece of the log in the stream, at a position.
+// part returns a stream message with log data at the given position.
 func part(at uint64, content string) []byte {
 	data := append([]byte{'w'}, make([]byte, 24)...)
 	binary.BigEndian.PutUint64(data[1:], at)
@@ -33,10 +33,10 @@ func TestReader(t *testing.T) {
 		{part(13, "I"), false, false, 13},
 		{alive(14, 1), false, true, 14},
 		{part(15, "C"), true, false, 15},
-		{part(16, "B"), false, false, 16}, // before PostgreSQL 15: of other tables
+		{part(16, "B"), false, false, 16}, // before PostgreSQL 15, transactions on other tables arrive empty
 		{part(17, "C"), false, false, 17},
 		{alive(30, 0), false, false, 30},
-		{alive(20, 0), false, false, 30}, // never back
+		{alive(20, 0), false, false, 30}, // the position never moves back
 		{part(31, ""), false, false, 31},
 		{[]byte("?unknown"), false, false, 31},
 	} {

@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-// The race detector fails this test if the driver still reads the reply to a rollback when
-// the connection's next user arrives.
+// The race detector fails this test if the driver is still reading a rollback's reply when the pool reuses the
+// connection.
 func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		o, err := outbox.New(f.DB, sqlserver.New(), outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: lanes})
@@ -36,8 +36,8 @@ func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 	})
 }
 
-// A connection can go silent at any message, from the login to the rollback. The call must
-// return, and the next one must not wait for that connection.
+// The server may stop answering at any message, from the login to the rollback. The call must return, and the next call
+// must not wait for that connection.
 func TestSilenceAtEveryStep(t *testing.T) {
 	long.Skip(t)
 	onEach(t, func(t *testing.T, f *fixture) {
@@ -62,7 +62,7 @@ func TestSilenceAtEveryStep(t *testing.T) {
 						return
 					}
 				}
-				t.Errorf("no poll succeeded after silence at message %d", step)
+				t.Errorf("no poll succeeded after the server stopped answering at message %d", step)
 			})
 		}
 	})

@@ -12,7 +12,7 @@ func TestClassify(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
 		f.CheckClasses(storetest.Causes{
 			dialect.Missing: {"NoIndex": storetest.Runs(`SELECT id FROM {thing} WITH (INDEX (x))`)},
-			// The option gives the setting a pool of its own.
+			// The extra DSN option gives this case its own pool, so that the setting affects no other case.
 			dialect.Conflict: {"LockTimeout": storetest.Locked(storetest.Runs(`SET LOCK_TIMEOUT 1; `+storetest.LockThing, "app name", "impatient"))},
 		})
 	})

@@ -23,7 +23,7 @@ type database struct {
 	dsn  string
 	rcsi string // READ_COMMITTED_SNAPSHOT: ON or OFF
 
-	// Exactly one is set.
+	// Exactly one of these fields is set.
 	server  *containers.Server
 	standIn *tds.Server
 }

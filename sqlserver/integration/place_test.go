@@ -26,8 +26,8 @@ func (f *fixture) owner(kind string) string {
 	return u.String()
 }
 
-// twoSchemas returns three fixtures with one prefix: in a user's default schema, in dbo, and
-// as that user without a schema.
+// twoSchemas returns three fixtures with the same prefix. The first names a user's default schema, the second names
+// dbo, and the third connects as that user and names no schema.
 func twoSchemas(t *testing.T, d database) (usual, dbo, unqualified *fixture) {
 	t.Helper()
 	usual = unmigrated(t, d)
@@ -77,7 +77,7 @@ func TestMoveMustNotHideDBO(t *testing.T) {
 	f.Is("version of the target", usual.Inspect().Version, 0)
 }
 
-// TestOutboxBesideDBO checks that the store never takes a table of dbo for one that the default schema lacks.
+// TestOutboxBesideDBO checks that the store never uses a table in dbo in place of one that the default schema lacks.
 func TestOutboxBesideDBO(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
 		usual, dbo, f := twoSchemas(t, d)
@@ -94,7 +94,7 @@ func TestOutboxBesideDBO(t *testing.T) {
 		f.OK(ours.Claim(ctx))
 		f.OK(ours.Drop(ctx))
 		f.OK(ours.Drop(ctx))
-		f.OK(theirs.AllowSeq(ctx)) // needs its table and its claim
+		f.OK(theirs.AllowSeq(ctx)) // succeeds only if the other outbox's move table and claim are intact
 
 		usual.Exec(`DROP TABLE {done}`)
 		f.Says(f.Inspect().Problems, usual.SQL("{done} is missing"))
@@ -146,7 +146,7 @@ func TestMemoryOptimized(t *testing.T) {
 	}
 }
 
-// If sys.databases does not list the database, Inspect must fail rather than judge unread settings.
+// If sys.databases does not list the database, Inspect must fail instead of reporting on settings it could not read.
 func TestDatabaseUnlisted(t *testing.T) {
 	f := unmigrated(t, standIn(t))
 	_, err := f.Store.Inspect(t.Context(), f.Open(f.owner("unlisted")))

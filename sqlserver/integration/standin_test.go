@@ -57,7 +57,7 @@ func (d database) needsServer(t *testing.T, feature string) {
 	}
 }
 
-// watch returns a function that lists the batches that the stand-in has executed since.
+// watch returns a function that lists the batches that the stand-in has executed since watch was called.
 func (f *fixture) watch() (executed func() []string) {
 	var mu sync.Mutex
 	var list []string
@@ -89,7 +89,7 @@ func TestEveryStatementRuns(t *testing.T) {
 			if statement.Kind() == reflect.String {
 				return text == statement.String()
 			}
-			// A filter stands between the two parts.
+			// A filter's conditions are inserted between the statement's two parts.
 			return strings.HasPrefix(text, statement.Field(0).String()) && strings.HasSuffix(text, statement.Field(1).String())
 		}) {
 			t.Errorf("statement %s was not executed", field.Name)

@@ -58,7 +58,7 @@ func TestConformance(t *testing.T) {
 		Match: regexp.MustCompile("^(Relay/|Soak/|Enqueue/(CommitIsFound|LateCommitIsDelivered)$|Operator/InvariantHoldsUnderRaces$)"),
 		OnResult: func(r conformance.Result) {
 			if r.Status == conformance.Failed {
-				t.Errorf("%v", r)
+				t.Errorf("a scenario failed: %v", r)
 			}
 		},
 	})

@@ -129,8 +129,8 @@ type running struct {
 	events []tail.Event
 }
 
-// start runs a tail until stop or the end of the test. It calls wake at every wake-up. If wake
-// is nil, each commit wakes once.
+// start runs a tail until it is stopped or the test ends. It calls wake at every wake-up. If wake is nil, the extra
+// wake-up after a commit is turned off, so that each commit counts once.
 func (f *fixture) start(db *sql.DB, cfg tail.Config, wake func()) *running {
 	f.Helper()
 	r := &running{f: f}
@@ -199,7 +199,7 @@ func (r *running) latest() (n int, slot string) {
 	return n, r.streaming(n)
 }
 
-// gone waits until the server has no such slot.
+// gone waits until the server has dropped the slot.
 func (f *fixture) gone(slot string) {
 	f.Helper()
 	await.True(f, "the end of slot "+slot, func() bool {

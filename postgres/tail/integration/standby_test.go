@@ -36,7 +36,7 @@ func TestNeverASynchronousStandby(t *testing.T) {
 		}
 	}
 
-	// The setting changes under a running tail, and back.
+	// Change the setting while a tail runs, and then change it back.
 	f.standbys("")
 	r := f.start(f.db, tail.Config{Every: 200 * time.Millisecond, RetryMin: 10 * time.Millisecond, RetryMax: 50 * time.Millisecond}, nil)
 	slot := r.streaming(1)
@@ -48,7 +48,7 @@ func TestNeverASynchronousStandby(t *testing.T) {
 	r.stop()
 	f.gone(slot)
 
-	// A stall can end the stream before it reports, so try until one does.
+	// A stall of the machine can end the stream before its first report, so retry until a stream reports.
 	await.True(f, "a report from a tail that has not noticed the setting", f.confirmsNothing)
 }
 
@@ -81,7 +81,7 @@ func (f *fixture) confirmsNothing() (reported bool) {
 	return reported
 }
 
-// TestUnwatchedStreamEnds checks that a slot that cannot be advanced is given up.
+// TestUnwatchedStreamEnds checks that the tail drops a slot that it cannot advance.
 func TestUnwatchedStreamEnds(t *testing.T) {
 	onEach(t, func(f *fixture) {
 		db := f.open(f.server.DSN)

@@ -19,8 +19,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// TestWakesAtCommits checks which commits wake. The stream is in commit order, so an extra
-// wake-up shows at the next one.
+// TestWakesAtCommits checks which commits cause a wake-up. The stream is in commit order, so an unwanted wake-up is
+// counted before the next wanted one arrives.
 func TestWakesAtCommits(t *testing.T) {
 	onEach(t, func(f *fixture) {
 		r := f.start(f.db, tail.Config{}, nil)
@@ -103,8 +103,8 @@ func TestRelayIsWoken(t *testing.T) {
 		}
 		is("before")
 		await.True(f, "an idle relay", func() bool { return settled.Load() == 1 })
-		f.enqueue(message("unseen")) // no stream now: found when one starts
-		// A commit is logged before it is visible, so a wake-up waits for the commit to return.
+		f.enqueue(message("unseen")) // no stream runs yet; the first stream's wake-up finds this message
+		// A commit is logged before it is visible. This lock delays each wake-up until the commit has returned.
 		var committing sync.Mutex
 		tailing := f.start(f.db, tail.Config{}, func() {
 			committing.Lock()
@@ -138,13 +138,13 @@ func TestStreamIsBegunAgain(t *testing.T) {
 			n, slot := r.latest()
 			end(slot)
 			if next := r.streaming(n + 1); next == slot {
-				f.Errorf("slot %s is used again", slot)
+				f.Errorf("the new stream reuses the slot %s, want a new slot", slot)
 			}
 			f.gone(slot)
 			r.wakesAgain()
 			f.exec(`DELETE FROM {ready}`)
 		}
-		again(func(slot string) { // by an operator, or a failover
+		again(func(slot string) { // as an operator or a failover would end it
 			await.True(f, "the stream to fail with 57P01", func() bool {
 				f.exec(`SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1`, slot)
 				_, slot = r.latest()
@@ -152,7 +152,7 @@ func TestStreamIsBegunAgain(t *testing.T) {
 			})
 		})
 		again(func(string) { way.Cut() })
-		again(func(string) { // silently
+		again(func(string) { // the network drops the stream silently
 			way.Silence(true)
 			r.lost("the server was silent for")
 			way.Silence(false)
@@ -223,7 +223,7 @@ func TestSlotIsTakenAway(t *testing.T) {
 		defer goOn()
 		var r *running
 		ready := make(chan struct{})
-		// Each stream starts with a wake-up. Any other comes from a commit.
+		// Each stream starts with one wake-up. All further wake-ups come from commits.
 		stalls := func() bool { return r.woken() > len(seen[tail.Streaming](r)) }
 		wake := func() {
 			<-ready
@@ -258,7 +258,7 @@ func TestSlotIsTakenAway(t *testing.T) {
 		goOn()
 		r.streaming(n + 1)
 		if len(seen[tail.Lost](r)) < n {
-			f.Error("a stream that the server has ended was not observed as lost")
+			f.Error("got no Lost event for a stream that the server ended")
 		}
 		r.wakesAgain()
 	})
@@ -322,7 +322,7 @@ func TestPollingGoesOn(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	onEach(t, func(f *fixture) {
-		// finds runs the check as the user and expects all the texts in its findings.
+		// finds runs Check as the user and expects its error to contain all the texts.
 		finds := func(user string, texts ...string) {
 			f.Helper()
 			dsn := f.server.DSN
@@ -360,7 +360,7 @@ func TestCheck(t *testing.T) {
 		f.exec("DROP PUBLICATION " + f.publication())
 		finds("", "does not exist: run as the owner of the table: "+named)
 		if err := tail.Publish(f.Context(), f.open(dsns.WithUser(f.server.DSN, user, "secret")), f.tables); err == nil || !strings.Contains(err.Error(), "run as the owner of the table: "+named) {
-			f.Errorf("Publish without the privilege returned %v, want the statement to run", err)
+			f.Errorf("Publish without the privilege returned %v, want an error that shows the statement to run by hand", err)
 		}
 		f.exec("CREATE PUBLICATION " + f.publication() + " FOR TABLE {parked}")
 		finds("", "leaves out inserts into the outbox: drop it and run as the owner")
@@ -370,7 +370,7 @@ func TestCheck(t *testing.T) {
 		finds("", "leaves out inserts into the outbox")
 		f.exec("DROP PUBLICATION " + f.publication())
 
-		// Several processes may publish at once.
+		// Several processes may call Publish at once.
 		var starting sync.WaitGroup
 		for range 4 {
 			starting.Go(func() {
