@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -297,5 +298,20 @@ func TestRelayWithoutCollector(t *testing.T) {
 	if code != cli.ExitOK || !strings.Contains(out, "order.changed") || strings.Contains(errs, "hunter2") ||
 		!strings.Contains(errs, "traces are lost") && !strings.Contains(errs, "telemetry is incomplete") {
 		t.Errorf("exit code %d\n%s\n%s", code, out, errs)
+	}
+}
+
+// A log that nobody reads does not end the relay, not even before it delivers.
+func TestLogReaderGoesAway(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	_ = r.Close()
+	cmd := exec.CommandContext(t.Context(), cmdtest.Executable, "relay", "--publish", "discard:", "--until-empty", "--http", "127.0.0.1:0")
+	cmd.Env, cmd.Stderr = []string{cmdtest.MainVariable + "=1", "OUTBOX_DSN=" + cmdtest.Migrated(t).Env["OUTBOX_DSN"]}, w
+	if err := cmd.Run(); err != nil {
+		t.Errorf("the relay ended with %v, want exit code 0", err)
 	}
 }

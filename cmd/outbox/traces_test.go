@@ -96,6 +96,9 @@ func TestRelayTraceOptions(t *testing.T) {
 		setenv(s, name, "")
 	}
 	s.EnqueueKeys("orders", 1, "a")
+	ca, _ := cmdtest.Authority(t)
+	setenv(s, "OTEL_EXPORTER_OTLP_CERTIFICATE", ca)
+	s.Fails(cli.ExitFailed, "", relay, "the endpoint has no TLS")
 	for name, value := range map[string]string{"OTEL_TRACES_EXPORTER": "none", "OTEL_SDK_DISABLED": "true"} {
 		s.Env[name] = value
 		s.OK("", relay...)

@@ -176,7 +176,7 @@ func TestOptionsAreRefused(t *testing.T) {
 
 func TestTornPassword(t *testing.T) {
 	for _, scheme := range []string{"amqp", "kafka", "nats", "redis"} {
-		for _, password := range []string{"x@127.0.0.1:1/hunter2", "x@127.0.0.1:1?hunter2", "x@127.0.0.1:1#hunter2"} {
+		for _, password := range []string{"x@127.0.0.1:1/hunter2", "x@127.0.0.1:1?hunter2", "x@127.0.0.1:1#hunter2", "1?hunter2=1"} {
 			refusesURL(t, nil, scheme+"://app:"+password+"@127.0.0.1:1", "percent-encode them")
 		}
 		b := newURL(&cli.Process{}, scheme+"://me@shop:p@ss,word@host?prefix=a@b")

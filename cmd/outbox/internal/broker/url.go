@@ -61,13 +61,17 @@ func (b *brokerURL) parsePath(known ...string) (path string) {
 			b.user, b.servers = u.User, b.servers[at+1:]
 		}
 	}
+	if !torn && b.servers != "" {
+		b.parseOptions(query, known...)
+		if torn = b.err != nil && b.user == nil && strings.Contains(query, "@"); torn {
+			b.err = nil // it may quote a part of the password
+		}
+	}
 	switch {
 	case torn:
 		b.failf("user and password cannot be read: percent-encode them and any other @, or give them in the environment")
 	case b.servers == "":
 		b.malformed()
-	default:
-		b.parseOptions(query, known...)
 	}
 	return path
 }

@@ -70,6 +70,7 @@ func (h *host) run(ctx context.Context) (err error) {
 	if h.Timeout > 0 {
 		defer time.AfterFunc(h.Timeout, func() { h.stop(errNotEmpty) }).Stop()
 	}
+	defer cli.IgnoreBrokenPipe()() // so that the relay can release its lanes first
 	defer f.close()
 	if err := f.open(ctx); err != nil {
 		return err
@@ -85,7 +86,6 @@ func (h *host) run(ctx context.Context) (err error) {
 		}
 		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
 	}
-	defer cli.IgnoreBrokenPipe()() // so that the relay can release its lanes first
 	defer onWakeSignal(func() { f.wake("") })()
 	return f.run(ctx)
 }

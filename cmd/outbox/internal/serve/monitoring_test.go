@@ -17,6 +17,8 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/outbox-suite/outbox"
@@ -294,5 +296,21 @@ func enqueueMessages(t *testing.T, ob *outbox.Outbox, messages ...outbox.Message
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Newer versions of OpenTelemetry merge all series beyond 2,000, unless that limit is off.
+func TestSeriesHaveNoLimit(t *testing.T) {
+	s, _ := testSite(t.Context(), t, outboxtest.New(t, outbox.Config{}))
+	counter, err := s.provider.Meter("test").Int64Counter("many")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = 2500
+	for i := range want {
+		counter.Add(t.Context(), 1, metric.WithAttributes(attribute.Int("n", i)))
+	}
+	if _, text := ask(t, s, "/metrics"); strings.Count(text, "many_total{n=") != want {
+		t.Errorf("got %d series, want %d: pass WithCardinalityLimit(0) to the provider", strings.Count(text, "many_total{n="), want)
 	}
 }

@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -41,6 +42,12 @@ func tracesTo(ctx context.Context, p *cli.Process, log *slog.Logger) (_ trace.Tr
 	protocol := cmp.Or(p.Getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), p.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL"))
 	if protocol != "" && !strings.EqualFold(protocol, "http/protobuf") {
 		log.Warn("traces are sent as http/protobuf: set OTEL_EXPORTER_OTLP_TRACES_PROTOCOL to that, and use the collector's HTTP port, usually 4318", "unsupported", protocol)
+	}
+	// Older exporters ignore the certificates here, and would send the spans in plain text.
+	certificates := p.Getenv("OTEL_EXPORTER_OTLP_CERTIFICATE") + p.Getenv("OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE") +
+		p.Getenv("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE") + p.Getenv("OTEL_EXPORTER_OTLP_TRACES_CLIENT_CERTIFICATE")
+	if certificates != "" && strings.HasPrefix(strings.ToLower(cmp.Or(p.Getenv(ofTraces), p.Getenv(endpoint))), "http:") {
+		return nil, nil, errors.New("traces: a certificate is set, but the endpoint has no TLS: write https://, or unset the certificate")
 	}
 	logTelemetryErrors(log) // before anything reads the environment
 	exporter, err := otlptracehttp.New(ctx)
