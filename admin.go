@@ -26,14 +26,14 @@ const (
 	Discarded = dialect.Discarded
 )
 
-// DefaultCount is where [Outbox.Stats] stops counting by default.
+// DefaultCount is the number at which each count of [Outbox.Stats] stops.
 const DefaultCount = 1_000_000
 
 // adminBatch limits how many messages an operator's command changes per transaction.
 const adminBatch = 500
 
-// Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap
-// with any backlog. It stops sooner if the server's time limit allows no more.
+// Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap with any backlog.
+// The counts stop at a lower number if they would exceed the server's statement timeout.
 func (o *Outbox) Stats(ctx context.Context) (Stats, error) {
 	s, _, err := new(step.Size).Stats(ctx, o.store, o.db, DefaultCount)
 	return s, o.wrap("stats", err)
@@ -95,8 +95,8 @@ func (o *Outbox) Discard(ctx context.Context, f Filter, limit int) (int, error) 
 	return n, o.wrap("discard", err)
 }
 
-// inSteps calls do until a step comes up short or limit is reached. Zero means no limit. The
-// steps stay within the server's limits on statements and lock waits.
+// inSteps calls do until it changes fewer messages than asked for, or until the total reaches limit (0 means
+// no limit). It sizes the steps to stay within the server's statement and lock timeouts.
 func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, error)) (int, error) {
 	return step.Run(ctx, o.dialect, o.store, adminBatch, limit, do)
 }
@@ -146,5 +146,5 @@ func (o *Outbox) countParked(ctx context.Context, action string, f Filter, limit
 	}
 }
 
-// countBatch is small because counting reads the payloads too.
+// countBatch is the number of messages that a count reads at a time. It is small because the payloads are read too.
 const countBatch = 20

@@ -42,8 +42,7 @@ func (o *Outbox) warn(ctx context.Context, warning string) {
 	}
 }
 
-// Problems returns what keeps the outbox from working on an inspected database, each
-// with its remedy.
+// Problems returns the findings of an inspection that keep the outbox from working, each with its remedy.
 func (o *Outbox) Problems(in dialect.Inspection) []string {
 	problems := slices.Clone(in.Problems)
 	switch needed, newest := o.versions(); {
@@ -66,8 +65,8 @@ func (o *Outbox) Problems(in dialect.Inspection) []string {
 	return problems
 }
 
-// Warnings returns what deserves attention on an inspected database but does not stop
-// the outbox, each with its remedy.
+// Warnings returns the findings of an inspection that deserve attention but do not stop the
+// outbox, each with its remedy.
 func (o *Outbox) Warnings(in dialect.Inspection) []string {
 	warnings := slices.Clone(in.Warnings)
 	if needed, newest := o.versions(); needed <= in.Version && in.Version < newest {

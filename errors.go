@@ -88,8 +88,7 @@ type Error struct {
 	Err   error
 }
 
-// Error names the operation, the engine, what is wrong where that is known, and
-// the cause.
+// Error names the operation, the engine, the problem if it is known, and the cause.
 func (e *Error) Error() string {
 	text := e.Op + " (" + e.Engine + "): "
 	switch e.Class {

@@ -12,9 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// NewIdentity gives the outbox a new random id. Call it on a copy or a restored backup that
-// is used beside its original under the same names; until then the two count as one outbox.
-// See [dialect.Inspection.Identity].
+// NewIdentity gives the outbox a new random id. Call it on a copy or a restored backup that has
+// the same database and schema names as the original, if both are in use. Otherwise the two count
+// as one outbox. See [dialect.Inspection.Identity].
 //
 // If the engine stores no id, the error matches [errors.ErrUnsupported].
 func (o *Outbox) NewIdentity(ctx context.Context) error {

@@ -19,15 +19,14 @@ type KeyMessage struct {
 	Erased bool
 }
 
-// FindKey lists the messages of a key in every state, in the key's order. Scheduled messages
-// have no place in it yet and come last. A replayed message has an entry for each time. The
-// list holds the last limit messages (0 means all), and total counts them all.
+// FindKey lists the messages of a key in every state, in the key's order. Scheduled messages have no
+// place in that order yet and come last. A replayed message has one more entry for each replay. The list
+// holds the last limit messages (0 means all), and total counts them all.
 //
-// The key must match exactly; the empty string is the empty key. No index leads to it, so
-// FindKey reads the key's lane and all parked and done messages, without their payloads, in
-// short transactions. It finds every message that exists throughout the call, but may report a
-// state that the message has just left. After an error it returns no messages. For an engine
-// from another module, the error matches [errors.ErrUnsupported].
+// The key must match exactly; the empty string is the empty key. Keys have no index, so FindKey reads the key's lane
+// and all parked and done messages, without their payloads, in short transactions. It finds every message that exists
+// throughout the call, but may report a state that the message has just left. After an error it returns no messages.
+// For an engine from another module, the error matches [errors.ErrUnsupported].
 func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []KeyMessage, total int, err error) {
 	if limit < 0 {
 		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})

@@ -157,7 +157,7 @@ func (o *Outbox) record(ctx context.Context, m Message) (dialect.Message, error)
 	return r, nil
 }
 
-// headers merges and encodes the injected headers and the message's own, which win.
+// headers merges the injected headers with the message's own and encodes them. The message's own take precedence.
 func (o *Outbox) headers(ctx context.Context, own map[string]string) (string, error) {
 	all := own
 	if o.inject != nil {
@@ -207,5 +207,5 @@ func checkText(field, value string, most int) error {
 	return nil
 }
 
-// longestShown keeps a very long name from flooding an error text.
+// longestShown is how much of a name an error text shows.
 const longestShown = 65

@@ -18,9 +18,9 @@ type movedError struct{ error }
 
 func (e movedError) Unwrap() []error { return []error{e.error, ErrMoved} }
 
-// noteMove reports a move in place of other problems, whose remedies do not apply then. A
-// move leaves its note in the lanes, because producers, relays and operators may all read
-// them. Users who cannot read them learn of the move when their first write fails.
+// noteMove replaces the inspection's problems if the outbox is moving or has moved, since their remedies do not
+// apply then. It reads the move from the lanes' owners, because producers, relays and operators may all read the
+// lane table. Users who cannot read it learn of the move when their first write fails.
 func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	viewer, ok := dialect.As[dialect.Viewer](o.store)
 	if !ok || in.Version == 0 {
@@ -29,7 +29,7 @@ func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	lanes, _ := viewer.ViewLanes(ctx, o.db)
 	for _, lane := range lanes {
 		if lane.Left < 365*24*time.Hour {
-			continue // only a move holds a lane this long; a relay's name may look like a note
+			continue // only a move holds a lane this long; the owner alone could be a relay's name
 		}
 		if to, ok := strings.CutPrefix(lane.Owner, dialect.MovedTo); ok {
 			in.MovedTo, in.Problems = to, []string{lane.Owner + ": use it there"}
@@ -41,7 +41,7 @@ func (o *Outbox) noteMove(ctx context.Context, in *dialect.Inspection) {
 	}
 }
 
-// fenced reports whether a move's fence raised the error, with the given note.
+// fenced reports whether the error comes from a move's fence and contains the given text.
 func (e *Error) fenced(note string) bool {
 	return e.Err != nil && strings.Contains(e.Err.Error(), note)
 }

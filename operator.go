@@ -32,8 +32,7 @@ type Operator struct {
 	who, why string
 }
 
-// As returns an Operator that records who, such as a user name, and why in the audit
-// log. The reason may be empty.
+// As returns an Operator whose audit entries name who acts, such as a user name, and why. The reason may be empty.
 func (o *Outbox) As(who, why string) (*Operator, error) {
 	if who == "" {
 		return nil, fmt.Errorf("operator: %w", &InvalidError{Field: "who", Reason: "is empty: say who acts"})
@@ -137,7 +136,7 @@ func (p *Operator) Erase(ctx context.Context, key string) (n Erasure, err error)
 // hiddenKey stands for an erased key in the audit log.
 const hiddenKey = "(not recorded)"
 
-// hiding returns an Operator whose reason does not repeat the key.
+// hiding returns an Operator whose reason has the key replaced with hiddenKey.
 func (p *Operator) hiding(key string) *Operator {
 	if key == "" {
 		return p
@@ -198,7 +197,7 @@ const (
 	auditTime  = 10 * time.Second
 )
 
-// end writes the second entry, even if ctx has ended.
+// end writes the action's second audit entry, even if ctx has ended.
 func (p *Operator) end(ctx context.Context, auditor dialect.Auditor, entry dialect.AuditEntry) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTime)
 	defer cancel()

@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
-// Tx is the open transaction that carries the business change. A *sql.Tx is
-// one; an engine package may adapt its driver's native transaction.
+// Tx is the open transaction that carries the business change. *sql.Tx implements it, and an
+// engine package may adapt its driver's native transaction.
 type Tx = dialect.Tx
 
 // Config configures an [Outbox]. The zero value works.

@@ -58,10 +58,10 @@ func (e *ReplayError) Unwrap() error { return e.Err }
 // each and returns how many messages it replayed, or would replay. If ctx ends, it finishes the
 // current step.
 //
-// Once the steps have begun, any error is a [*ReplayError]. Resuming from any position, even
-// the first, replays no message twice: it skips messages that are waiting or were done since
-// the replay began. This relies on their new rows in done. If relays keep no published
-// messages, everything after the position is replayed again.
+// Once the steps have begun, any error is a [*ReplayError]. Resuming from any position, even the first, replays no
+// message twice: it skips messages that are waiting or were done since the replay began. It recognizes the latter by
+// their new rows in the done table. So if relays keep no published messages, everything after the position is replayed
+// again.
 func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (int, error) {
 	d, cursor, err := o.replayOf(f, opts)
 	if err != nil {
@@ -124,7 +124,7 @@ type replay struct {
 	size              step.Size
 }
 
-// next returns the size of the next step: with a rate, a tenth of a second's worth.
+// next returns the size of the next step. With a rate, a step holds the messages of a tenth of a second.
 func (r *replay) next() int {
 	n := adminBatch
 	if r.rate > 0 {

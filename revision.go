@@ -55,9 +55,8 @@ func (o *Outbox) LastRevision(ctx context.Context, tx Tx, key string) (int64, er
 	return last, o.wrap("last revision", err)
 }
 
-// runsOf groups messages by key. All producers sort the groups alike, which avoids
-// deadlocks. It rejects revisions that are not consecutive within a run, since they are
-// wrong whatever the database holds.
+// runsOf groups messages by key. All producers sort the groups in the same order, which avoids deadlocks. It rejects a
+// key's revisions if they are not consecutive, since no state of the database could make them right.
 func runsOf(keyed []dialect.Message) ([]dialect.Run, *RevisionError) {
 	byKey := make(map[string]int, len(keyed))
 	var runs []dialect.Run
@@ -75,7 +74,7 @@ func runsOf(keyed []dialect.Message) ([]dialect.Run, *RevisionError) {
 			switch {
 			case run.First == 0 && m.Revision > before:
 				run.First = m.Revision - before
-			case run.First == 0: // too low for any state of the key
+			case run.First == 0: // the revision is so low that the run would start below 1
 				return nil, &RevisionError{Index: i, Key: run.Key, Given: m.Revision}
 			case m.Revision != run.First+before:
 				return nil, &RevisionError{Index: i, Key: run.Key, Expected: run.First + before, Given: m.Revision}
@@ -89,7 +88,7 @@ func runsOf(keyed []dialect.Message) ([]dialect.Run, *RevisionError) {
 	return runs, nil
 }
 
-// refused turns a refusal into an error about the run's first message with a revision.
+// refused converts a refusal into an error that names the run's first message with an explicit revision.
 func refused(keyed []dialect.Message, run *dialect.Run, refusal *dialect.Refusal) *RevisionError {
 	e := &RevisionError{Key: run.Key, Given: run.First}
 	for n, i := range run.Messages {

@@ -16,8 +16,8 @@ type wakeups struct {
 	next   int
 	subs   map[int]func(lanes []int)
 	remote *notifier // nil without Config.Notify
-	// sending is true while a goroutine signals other processes; again asks it
-	// for one more signal, so that a wake-up during a signal is not lost.
+	// sending is true while a goroutine signals other processes. again asks that goroutine for one
+	// more signal, so that a wake-up during a signal is not lost.
 	sending, again bool
 }
 
@@ -130,8 +130,8 @@ func (w *written) begin(tx *sql.Tx) {
 	w.lanes[tx] = nil
 }
 
-// add notes the messages' lanes, if InTx began tx. Only a poll finds a delayed message, so
-// one of those makes the lanes unknown.
+// add records the messages' lanes, if InTx began the transaction. A delayed message marks the
+// lanes as unknown, because only a poll can find it.
 func (w *written) add(in Tx, messages []dialect.Message) {
 	tx, _ := in.(*sql.Tx)
 	w.mu.Lock()

@@ -49,7 +49,7 @@ const (
 // Audited combines an action's entries. Changed and Failure come from the second.
 type Audited struct {
 	AuditEntry
-	// Pos names the first entry.
+	// Pos is the position of the action's first entry in the log.
 	Pos int64
 	// BegunAt and EndedAt are the entries' database times, in UTC. If EndedAt is not
 	// valid, the action is still running or its process died, and the number of changed

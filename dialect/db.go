@@ -14,9 +14,8 @@ type DB interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// Tx is the caller's open transaction; *sql.Tx implements it. Commit and
-// Rollback are never called: they are required so that a *sql.DB or *sql.Conn,
-// which would write outside the business transaction, does not compile.
+// Tx is the caller's open transaction; *sql.Tx implements it. Commit and Rollback are never called. They make it a
+// compile error to pass a *sql.DB or *sql.Conn, which would write outside the business transaction.
 type Tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	Commit() error

@@ -2,11 +2,10 @@ package dialect
 
 import "context"
 
-// Sweeper is an optional interface of a Store whose indexes keep deleted rows while an
-// old snapshot is open. There, a scan for ready messages would cross every row settled
-// since. To avoid that, the relay derives a floor for each lane from two horizons: a
-// seq at or below which nothing is ready and nothing can be added. Scans start above
-// it. An engine may use just the lowest floor.
+// Sweeper is an optional interface of a Store whose indexes keep deleted rows while an old snapshot is open. In such
+// a store, a scan for ready messages would cross every row settled since the snapshot began. To avoid that, scans
+// start above the lane's floor: a seq at or below which nothing is ready and nothing can be added. The relay derives
+// floors from two horizons. An engine may use just the lowest floor.
 type Sweeper interface {
 	// Horizon looks for ready messages whose seq is above the floor of their lane.
 	Horizon(ctx context.Context, db DB, floors Floors) (Horizon, error)
@@ -18,28 +17,26 @@ type Sweeper interface {
 // Floors holds each lane's floor, indexed by lane. If Lanes is empty, all floors are 0.
 type Floors struct {
 	Lanes []int64
-	// Server identifies the server the floors came from. They count only there, because
-	// another may have lost commits and reuse their seqs. Server 0 matches any.
+	// Server identifies the server that the floors came from. They are valid only on that server,
+	// because another may have lost commits and reuse their seqs. Server 0 matches any.
 	Server int64
 }
 
-// Horizon is a snapshot of the server's writers. Once a later horizon's Running reaches
-// this one's Begun, every transaction given a seq up to Newest has ended, and the later
-// horizon sees its rows.
+// Horizon is a snapshot of the server's writing transactions. Take two horizons, a and then b. If b.Running >=
+// a.Begun, every transaction that got a seq up to a.Newest has ended, and b sees its rows.
 type Horizon struct {
 	// Newest is the highest seq assigned so far.
 	Newest int64
 	// Begun is a transaction number above those of all transactions that had begun to write.
 	Begun int64
-	// Running is the number of the oldest transaction that was still writing, or
-	// Begun.
+	// Running is the number of the oldest transaction that was still writing. It equals Begun if there was none.
 	Running int64
 	// Oldest is the smallest seq that was ready, 0 when none was.
 	Oldest int64
-	// Server distinguishes this server from a replacement. It is 0 if the engine cannot.
+	// Server distinguishes this server from one that replaces it. It is 0 if the engine cannot tell servers apart.
 	Server int64
-	// Sure reports whether the engine tracks every transaction, so that Running and Begun
-	// are conclusive. Otherwise they are estimates. Reads use floors only if Sure is set and
-	// Server is not 0. Polls always do, because a wrong floor only delays them.
+	// Sure reports whether the engine tracks every transaction, so that Running and Begun are exact.
+	// Otherwise they are estimates. Reads use floors only if Sure is set and Server is not 0. Polls
+	// always use floors, because in a poll a wrong floor only delays a message.
 	Sure bool
 }

@@ -31,19 +31,18 @@ type Candidate struct {
 type Lanes interface {
 	// Poll returns at most limit lanes that are free and have a ready message or
 	// a parked one that is due, least recently served first, without locking
-	// anything. Free means that the lane has no owner, or that its lease has
-	// ended or is owner's own. The cost depends on the number of lanes only.
+	// anything. A lane is free if it has no owner, its lease has expired, or the given owner holds it.
+	// The cost depends on the number of lanes only.
 	Poll(ctx context.Context, db DB, owner string, limit int) ([]Candidate, error)
 	// Pending reports whether any message is ready or due, and whether another owner holds
 	// any lane.
 	Pending(ctx context.Context, db DB, owner string) (work, held bool, err error)
-	// Claim leases the lane for ttl and returns its new, higher epoch. It marks the lane
-	// as served, so a stuck lane does not lead every poll. ok is false if the lane is not
-	// free (see Poll) or another session is changing it. Claim never waits for a lock that
-	// the engine can skip.
+	// Claim leases the lane for ttl and returns its new, higher epoch. It marks the lane as served, so that a
+	// stuck lane does not come first in every poll. ok is false if the lane is not free (see Poll) or another
+	// session is changing it. Claim never waits for a lock that the engine can skip.
 	Claim(ctx context.Context, db DB, lane int, owner string, ttl time.Duration) (epoch int64, ok bool, err error)
 	// Extend renews the lease to ttl from now. ok is false when it is lost.
 	Extend(ctx context.Context, db DB, lease Lease, ttl time.Duration) (ok bool, err error)
-	// Release clears the owner and stores a time long past. A lost lease is not an error.
+	// Release clears the owner and sets the lease's expiry to a time long past. A lost lease is not an error.
 	Release(ctx context.Context, db DB, lease Lease) error
 }

@@ -49,7 +49,7 @@ const (
 	Dead      = "dead"      // needs a person
 )
 
-// Ready is the state of a message that waits for nothing.
+// Ready is the state of a message that waits only for a relay.
 const Ready = "ready"
 
 // The outcomes of a message in the done table.

@@ -34,8 +34,8 @@ type Filter struct {
 	States []string // parked messages only
 	// Outcome selects the done messages that were Published or Discarded. Empty selects both.
 	Outcome string
-	// DoneWithin and DoneBefore select done messages by age: settled less than
-	// DoneWithin ago, and at least DoneBefore ago. 0 is no bound.
+	// DoneWithin and DoneBefore select done messages by age. A message matches if it was settled less
+	// than DoneWithin ago, and at least DoneBefore ago. 0 is no bound.
 	DoneWithin, DoneBefore time.Duration
 }
 

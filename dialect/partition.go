@@ -31,7 +31,7 @@ type Partitions struct {
 	Partitioned bool
 	// Made and Dropped count partitions.
 	Made, Dropped int
-	// Denied reports that nothing changed because the user may not alter the table. An
-	// engine that learns this by trying sets it only when there was work to do.
+	// Denied reports that nothing changed because the user may not alter the table. Some engines
+	// notice that only when they have a partition to create or drop.
 	Denied bool
 }

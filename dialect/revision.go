@@ -42,7 +42,7 @@ type Run struct {
 	Messages []int
 }
 
-// Behind returns, for each of n messages, how many follow it in its run.
+// Behind returns, for each of n messages, the number of later messages in the same run.
 func Behind(n int, runs []Run) []int64 {
 	behind := make([]int64, n)
 	for i := range runs {

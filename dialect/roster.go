@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Roster is an optional interface of a Store that lists running relays, so that an
-// operator can tell an idle relay from none. No promise depends on it. On a schema
-// without the table PREFIX_relay, its methods return a [Missing] error.
+// Roster is an optional interface of a Store that lists running relays, so that an operator can
+// see whether a relay is idle or not running. No guarantee depends on it. On a schema without the
+// table PREFIX_relay, its methods return a [Missing] error.
 type Roster interface {
 	// Announce lists owner as running for ttl from now, and deletes expired entries.
 	Announce(ctx context.Context, db DB, owner string, ttl time.Duration) error

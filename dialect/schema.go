@@ -25,8 +25,7 @@ type Step struct {
 	Name string
 	// SQL is the rendered text of the step's file, comments included.
 	SQL string
-	// Optional reports that a program also runs on a schema without this step, and
-	// lacks only what the step adds.
+	// Optional reports that programs also run on a schema without this step. They then lack only the step's feature.
 	Optional bool
 }
 
@@ -45,7 +44,7 @@ type Inspection struct {
 	// Warnings are findings that deserve attention but do not stop a program, worded
 	// as Problems are.
 	Warnings []string
-	// Serves is the oldest version whose programs still run on this schema. Zero means Version.
+	// Serves is the oldest schema version that a program may be built for and still run here. Zero means Version.
 	Serves int
 	// Schema names where the tables are or would be created, as the server resolves
 	// it: a schema, a database or a file. It is empty if the engine cannot tell.

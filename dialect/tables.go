@@ -1,8 +1,7 @@
 package dialect
 
-// DefaultLanes is the number of lanes unless the user or engine sets one. It is enough
-// for the workers of two relays; more would spread a batch over more pages
-// (docs/decisions.md, 20).
+// DefaultLanes is the number of lanes unless the user or engine sets one. It is enough for the workers of two
+// relays. More lanes would spread a batch over more database pages (docs/decisions.md, 20).
 const DefaultLanes = 8
 
 // Tables names the tables of one outbox.

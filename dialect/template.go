@@ -47,7 +47,7 @@ func Expand(text string, t Tables, quote func(string) string) string {
 		}
 		return "", false
 	}
-	// One pass, so that a name that looks like a placeholder stays a name.
+	// Replace in one pass, so that a name that looks like a placeholder is not replaced again.
 	parts := strings.SplitAfter(text, "}")
 	for i, part := range parts[:len(parts)-1] {
 		if open := strings.LastIndexByte(part, '{'); open >= 0 {

@@ -13,27 +13,26 @@ type Limit struct {
 	// Bytes stops the read once payloads and headers reach this total. The row that
 	// reaches it is included, so a large row is still returned. Zero means no limit.
 	Bytes int64
-	// Server identifies the server on which the starting seq of [Turn.Ready] is a floor;
-	// see [Floors]. On any other server the read starts from the beginning.
+	// Server identifies the server that the floor passed to [Turn.Ready] came from; see [Floors]. Any
+	// other server ignores the floor and reads from the beginning.
 	Server int64
 	// Room is a buffer that the engine may overwrite and return, which saves an allocation
 	// per batch. Keys and payloads from earlier reads stay valid.
 	Room []Row
-	// Except lists the hashes of keys that the relay is still publishing. The read should
-	// leave their rows out, and not count them. It may end after it has passed
-	// [MaxExcepted] of them. If an engine ignores Except, the relay drops those rows
-	// itself, and a lane waits once 1,000 of them are in the way.
+	// Except lists the hashes of keys that the relay is still publishing. The read should skip their rows, and not
+	// count them toward the limit. It may stop after skipping [MaxExcepted] rows. If an engine ignores Except, the
+	// relay drops those rows itself, and the lane waits once a read has to skip 1,000 of them.
 	Except []int64
-	// Paused lists up to [MaxPaused] topics. [Turn.Due] should leave out their retry rows and
-	// the rows held after those, and not count them. If an engine ignores some, the relay
-	// parks those rows again after every pause.
+	// Paused lists up to [MaxPaused] topics. [Turn.Due] should skip their retry rows and the held rows
+	// behind those, and not count them toward the limit. If an engine returns such rows anyway, the
+	// relay parks them again after every pause.
 	Paused []string
 }
 
-// MaxPaused is the longest [Limit.Paused].
+// MaxPaused is the maximum number of topics in [Limit.Paused].
 const MaxPaused = 1000
 
-// MaxExcepted bounds the cost of a read with [Limit.Except].
+// MaxExcepted is the number of rows that a read may skip for [Limit.Except] before it stops.
 const MaxExcepted = 10_000
 
 // Row is a stored message.
@@ -42,7 +41,7 @@ type Row struct {
 	// Seq orders the messages. The database assigns it, increasing within the table. It is
 	// 0 for a scheduled message.
 	Seq int64
-	// Pos names a parked row; 0 for a ready one.
+	// Pos identifies a parked row. It is 0 for a ready row.
 	Pos int64
 	// Attempts counts the publish attempts that failed so far.
 	Attempts int
@@ -86,9 +85,8 @@ type Turn interface {
 	Settle(ctx context.Context, db DB, lease Lease, ttl time.Duration, s Settlement) (ok bool, err error)
 }
 
-// ErrConstraint is wrapped by the error of a Settle that a constraint refused, such as
-// a user's foreign key to the ready table. The error's class is [Other]. Other rows of
-// the settlement may succeed without the refused ones.
+// ErrConstraint is wrapped by Settle's error if a constraint refused the change, such as a user's foreign key to the
+// ready table. The error's class is [Other]. Settling the other rows without the refused ones may succeed.
 var ErrConstraint = errors.New("a constraint refuses the change")
 
 // Settlement lists rows by outcome. No row appears twice.
@@ -126,7 +124,7 @@ type Failure struct {
 	Ref
 	// Attempts is the new number of failed attempts.
 	Attempts int
-	// Dead ends the attempts; otherwise the row is in state retry.
+	// Dead parks the row in state dead. Otherwise its state is retry.
 	Dead bool
 	// Delay is how long from now a retry is due.
 	Delay time.Duration

@@ -6,7 +6,7 @@ import (
 )
 
 // Waker is an optional interface of a Store whose engine can wake relays in
-// other processes. No promise depends on it: a lost wake-up costs one poll
+// other processes. No guarantee depends on it: a lost wake-up costs one poll
 // interval.
 type Waker interface {
 	// Wake signals all listeners. It runs outside any business transaction.

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Finder is an optional interface of a Dialect whose sessions reach many schemas.
+// Finder is an optional interface of a Dialect in which one session can access many schemas.
 type Finder interface {
 	// Schemas returns the schemas that hold an outbox with the prefix, in no order.
 	Schemas(ctx context.Context, db DB, prefix string) ([]string, error)
-	// SessionSchema returns the schema that an outbox with the prefix uses if it names none.
-	// It returns "" if there is no such schema.
+	// SessionSchema returns the schema that an outbox with this prefix uses when no schema is
+	// configured. It returns "" if there is no such schema.
 	SessionSchema(ctx context.Context, db DB, prefix string) (string, error)
 }
 
@@ -23,21 +23,20 @@ type Watcher interface {
 	Watch(ctx context.Context, session *sql.Conn) (Watch, error)
 }
 
-// Watch is a session that watches outboxes. Its statements soon give up on a table that is
-// locked or slow, and leave the session usable. It serves one goroutine at a time.
+// Watch is a session that watches outboxes. Its statements time out quickly on a table that is
+// locked or slow, and leave the session usable. It is not safe for concurrent use.
 type Watch interface {
-	// Look returns the indexes of the outboxes that have a ready or due message. One
-	// outbox that cannot be read may fail the call. A call is cheapest if an earlier one had the
-	// same list.
+	// Look returns the indexes of the outboxes that have a ready or due message. The whole call may fail if
+	// one outbox cannot be read. A call is cheapest if an earlier call had the same list.
 	Look(ctx context.Context, outboxes []Tables) ([]int, error)
 	// Locked reports whether a relay would wait for a lock on one of the outbox's tables.
 	Locked(ctx context.Context, outbox Tables) bool
-	// Renew extends entries that [Roster.Announce] made, each in another outbox, and reports
-	// whether it found all of them.
+	// Renew extends entries that [Roster.Announce] made, and reports whether it found all of them.
+	// Each heartbeat is for a different outbox.
 	Renew(ctx context.Context, beats []Heartbeat) (bool, error)
 }
 
-// The longest lists that a [Watch] takes. Each table costs the server locks and memory.
+// The maximum lengths of the lists that a [Watch] accepts. Each table costs the server locks and memory.
 const (
 	MaxLook  = 200
 	MaxRenew = 50

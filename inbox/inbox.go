@@ -172,7 +172,7 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, m mark, f func(ctx cont
 			unknown = false // the record was not there, so no earlier commit took effect
 		}
 		if err == nil {
-			// After a commit with an unknown outcome, assume that the record is ours.
+			// If an earlier commit had an unknown outcome, assume that it wrote the existing record.
 			return fresh || unknown, nil
 		}
 		class := in.dialect.Classify(err)
@@ -181,8 +181,8 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, m mark, f func(ctx cont
 			if recorded, readErr := readBack(ctx, db, m); readErr == nil && recorded {
 				return true, nil
 			}
-			// The server may still be committing. Recording again waits for it, which settles
-			// the question.
+			// The server may still be committing. The next try's insert waits for that commit, and so reveals
+			// its outcome.
 		} else if class != dialect.Conflict {
 			return false, in.explain(stage, unknown, err)
 		}
@@ -231,8 +231,8 @@ func (in *Inbox) attempt(ctx context.Context, db *sql.DB, m mark, f func(context
 
 var errEnded = errors.New("the handler ended the transaction: leave commit and rollback to Handle")
 
-// readBack asks a fresh connection whether the mark was set. It outlives the
-// caller's context for a moment, because that may be what broke the commit.
+// readBack asks a fresh connection whether the mark was set. It ignores the end of the caller's
+// context for a moment, because that may be what interrupted the commit.
 func readBack(ctx context.Context, db *sql.DB, m mark) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
 	defer cancel()

@@ -9,13 +9,12 @@ import (
 	"github.com/outbox-suite/outbox"
 )
 
-// Cancel calls a move off, even one that is running. It opens the source again, and then
-// deletes the copy and opens the target. The first part works without the target. Call Cancel
-// again after an error. It does nothing if no move has begun.
+// Cancel cancels a move, even one that is running. It first reopens the source, which works even
+// if the target is down. It then deletes the copy and reopens the target. Call Cancel again after
+// an error. It does nothing if no move has begun.
 //
-// Once the comparison has succeeded, Cancel returns [ErrRefused]. Finish the move, and move
-// back if necessary. If the source has since begun or finished a move to another target,
-// Cancel frees only the given one.
+// Once the comparison has succeeded, Cancel returns [ErrRefused]. Finish the move, and move back if necessary. If the
+// source has since begun or finished a move to another target, Cancel frees only the target passed to it.
 func Cancel(ctx context.Context, from, to *outbox.Outbox, cfg Config) error {
 	m, err := newMover(from, to, cfg)
 	if err != nil {
@@ -82,11 +81,11 @@ func (m *mover) abandonable(context.Context) error {
 // glanceTime bounds the wait for a target that may be down.
 const glanceTime = 10 * time.Second
 
-// glance reads the target's state if it can.
+// glance reads the target's state, and ignores a failure.
 func (m *mover) glance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, glanceTime)
 	defer cancel()
-	_ = m.to.peek(ctx) // clearing the target reports the error
+	_ = m.to.peek(ctx) // Cancel reports the error later, when it clears the target
 	return nil
 }
 
@@ -95,13 +94,13 @@ func (m *mover) awaited() bool {
 	return m.to.closed() && m.to.Source == m.from.Self && m.original(m.from, m.to) == nil
 }
 
-// bypassed reports whether the source has gone on to another move. It can never return to the
-// target's, so the target may open whatever the source does.
+// bypassed reports whether the source has since begun another move. The source can never return to
+// the target's move, so it is safe to open the target.
 func (m *mover) bypassed() bool {
 	return m.awaited() && !m.from.free() && m.from.Phase != staying && !m.paired()
 }
 
-// safe refuses to open the source if it is only a copy or an older backup.
+// safe fails if the source is only a copy or an older backup, which must not be opened.
 func (m *mover) safe(context.Context) error {
 	switch {
 	case m.to.Phase == idle || m.to.Source != m.from.Self:
@@ -140,7 +139,7 @@ func (m *mover) clearTarget(ctx context.Context) error {
 	if !m.awaited() {
 		return nil
 	}
-	// Saving proves that no new move has claimed the source meanwhile.
+	// Saving the source's state fails if a new move has claimed the source meanwhile.
 	return m.steps(ctx, Canceling, m.to.claim, m.from.save, func(ctx context.Context) error {
 		if !m.awaited() {
 			return nil
@@ -156,7 +155,7 @@ func (m *mover) empty(ctx context.Context) error {
 		return nil
 	}
 	if to.Phase == filling {
-		// A source that still counts on this copy must not resume on what is left of it.
+		// Forget the move first, so that the source cannot resume it on a partly deleted copy.
 		to.Move, to.Undecided = "", true
 		for _, table := range tables {
 			m.progress(table, 0)

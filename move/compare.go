@@ -10,7 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// compare reads both sides again. It also counts the source's rows, in case its reads miss one.
+// compare reads both sides again and checks that they are equal. It also counts the source's rows,
+// in case the reads miss one.
 func (m *mover) compare(ctx context.Context) error {
 	if err := m.measure(ctx, &m.from.state); err != nil {
 		return err
@@ -49,7 +50,7 @@ func (m *mover) compare(ctx context.Context) error {
 	return nil
 }
 
-// digest sums up a set of distinct records in any order, since engines sort keys differently.
+// digest is a checksum of distinct records. It does not depend on their order, since engines sort keys differently.
 type digest struct {
 	rows int64
 	sum  [sha256.Size]byte
@@ -58,7 +59,7 @@ type digest struct {
 func (d *digest) add(r dialect.Record) error {
 	d.rows++
 	if r.Pos != 0 {
-		r.Pos = d.rows // only the order carries over
+		r.Pos = d.rows // the target assigns new positions, so compare only the order
 	}
 	payload := sha256.Sum256(r.Payload)
 	r.Payload = payload[:]

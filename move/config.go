@@ -10,32 +10,32 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// Config configures a move. The zero value works. A resumed move keeps the Name and Done it
-// began with, and forwards only if it began with Forward.
+// Config configures a move. The zero value works. A resumed move keeps its original Name and Done.
+// It forwards only if Forward was set when it began.
 type Config struct {
 	// Name tells the source's users where the outbox went. It has at most [MaxName] ASCII
 	// letters, digits, spaces and any of _ - . , : / ( ) [ ], which rules out a DSN with a
 	// password. Default: the target's engine.
 	Name string
-	// Done limits the done messages to those settled within this time before the move. A
-	// negative value takes none. Default: all.
+	// Done limits the copied done messages to those settled within this time before the move. A
+	// negative value copies none. Default: all.
 	Done time.Duration
 	// Forward lets producers write to the source during the move, and for this long after the
 	// target opens. Their messages reach the target once each and in order per key. A message
 	// enqueued directly on the target can overtake one that is not yet forwarded. An outbox
 	// that counts revisions cannot forward. Default: producers are refused.
 	Forward time.Duration
-	// Grace is how long relays get to release their lanes. A lane that is then taken by force
-	// may have a batch published again. Default: 5s.
+	// Grace is how long relays get to release their lanes. The move then takes the remaining lanes by
+	// force, which may publish one batch per lane twice. Default: 5s.
 	Grace time.Duration
 	// Wait is how long one step waits for open transactions. It waits five minutes longer for
 	// a database that does not answer. Default: 1m.
 	Wait time.Duration
-	// Batch is the most rows in one transaction, which also stops at 4 MiB. Batches shrink
+	// Batch is the maximum number of rows in one transaction. A batch also ends at 4 MiB, and shrinks
 	// to fit a server's timeouts. Default: 500.
 	Batch int
-	// Renamed accepts a side that has other names than when the move began, such as a backup
-	// restored into another database. The outbox with the old names must never be used again.
+	// Renamed accepts a source or target whose database or schema name has changed since the move began, such as a
+	// backup restored into another database. The outbox with the old names must never be used again.
 	Renamed bool
 	// OnProgress is called before each step and after each batch. The move waits for it.
 	OnProgress func(Progress)

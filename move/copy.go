@@ -29,7 +29,7 @@ func (m *mover) measure(ctx context.Context, s *state) (err error) {
 	return err
 }
 
-// copy copies what is left.
+// copy copies the rows that the target does not have yet.
 func (m *mover) copy(ctx context.Context) error {
 	err := m.measure(ctx, &m.from.state)
 	for err == nil && m.to.Tables < len(tables) {
@@ -78,9 +78,9 @@ func (m *mover) copyTable(ctx context.Context) error {
 	return to.save(ctx)
 }
 
-// shift prepares the target for ready messages from seq lowest on. They keep their seqs, unless
-// the target has already used those. A relay that waits there may then have a higher floor, and
-// would skip them. Once the lowest message is copied, no floor can rise above it.
+// shift prepares the target for the ready messages, whose smallest seq is lowest. They keep their seqs, unless the
+// target has already used those numbers. In that case the seqs are shifted up, because a relay on the target may have a
+// higher floor and would skip them. Once the lowest message is copied, no floor can rise above it.
 func (m *mover) shift(ctx context.Context, lowest int64) error {
 	if _, floors := dialect.As[dialect.Sweeper](m.to.box.Store()); floors {
 		last, err := get(ctx, m.to, m.to.db.LastSeq)
@@ -113,7 +113,7 @@ func (m *mover) convert(table dialect.Table, r *dialect.Record) {
 	}
 }
 
-// raiseSeq puts the target's new messages after all that the source had or published.
+// raiseSeq makes the target's future seqs higher than every seq that the source has assigned.
 func (m *mover) raiseSeq(ctx context.Context) error {
 	if m.from.Forward {
 		return m.to.raiseSeq(ctx, m.highest()+spareSeqs)

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// fenceTarget closes the target. If somebody wrote to it first, it opens it again.
+// fenceTarget fences the target. If the target turns out not to be empty, it removes the fence again.
 func (m *mover) fenceTarget(ctx context.Context) error {
 	fence := func(ctx context.Context, table dialect.Table) error {
 		return m.to.db.Fence(ctx, table, dialect.MovingHere+": wait until the move is complete", false)
@@ -31,8 +31,8 @@ func (m *mover) fenceSource(ctx context.Context) error {
 	})
 	first, second := fence, step(m.cut)
 	if from.Forward {
-		// Inserts go on, and may commit out of order. But the fence waits for open writers, so
-		// after it no row can appear below an earlier cut.
+		// With forwarding, inserts continue and may commit out of order. So cut first: the fence waits for
+		// open writers, and after that no new row can appear below the cut.
 		first, second = second, first
 	}
 	return m.steps(ctx, Fencing, m.gatherLanes, from.hold(dialect.MovingTo+from.Name), first, second, func(ctx context.Context) error {
@@ -41,7 +41,7 @@ func (m *mover) fenceSource(ctx context.Context) error {
 	})
 }
 
-// cut fixes which rows are copied.
+// cut records the highest ready and parked positions. Rows up to them are copied, and later ones are forwarded.
 func (m *mover) cut(ctx context.Context) error {
 	if m.from.Cut != nil {
 		return nil
@@ -72,8 +72,8 @@ func (m *mover) gatherLanes(ctx context.Context) error {
 	return nil
 }
 
-// awaitLeases waits until the leases that were cut short would have ended. Until then, a relay
-// may still publish from the source.
+// awaitLeases waits until the leases that the move took by force would have expired. Until then, a
+// relay may still publish from the source.
 func (m *mover) awaitLeases(ctx context.Context) error {
 	lanes, err := m.from.lanes(ctx)
 	var longest time.Duration
@@ -84,8 +84,8 @@ func (m *mover) awaitLeases(ctx context.Context) error {
 	return cmp.Or(err, ctx.Err())
 }
 
-// openLanes admits the target's relays. A key may have changed its lane, so every epoch rises
-// above all of the source's.
+// openLanes frees the target's lanes for relays. It raises every epoch above the source's highest,
+// because a key may be in another lane now.
 func (m *mover) openLanes(ctx context.Context) error {
 	lanes, err := m.from.lanes(ctx)
 	if err != nil {

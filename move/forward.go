@@ -16,11 +16,12 @@ var produced = []dialect.Table{dialect.ReadyTable, dialect.ParkedTable}
 const (
 	forwardEvery = 100 * time.Millisecond
 	collided     = "forwarded by a move while a message with the same id was waiting"
-	// spareSeqs are set aside for collided messages, since only a ready row can draw a seq.
+	// spareSeqs is the number of seqs reserved for collided messages. They go straight to the parked
+	// table, where the database assigns no seq.
 	spareSeqs = 1_000_000
 )
 
-// forward carries new messages over until the time is up.
+// forward moves new messages to the target until Config.Forward has passed.
 func (m *mover) forward(ctx context.Context) error {
 	for began := time.Now(); m.from.Forward && time.Since(began) < m.cfg.Forward; backoff.Sleep(ctx, forwardEvery) {
 		m.stage = Forwarding
@@ -32,7 +33,7 @@ func (m *mover) forward(ctx context.Context) error {
 	return nil
 }
 
-// refuseProducers completes the source's fence.
+// refuseProducers extends the source's fence to inserts, which ends forwarding.
 func (m *mover) refuseProducers(ctx context.Context) error {
 	if !m.from.Forward {
 		return nil
@@ -96,9 +97,9 @@ func (m *mover) send(ctx context.Context, table dialect.Table, records []dialect
 	return nil
 }
 
-// insert adds the first records to the target and then deletes them from the source. The target
-// stores their names with them, so that a resumed move deletes them instead of sending them
-// again. The next read finds those that did not fit.
+// insert adds as many records as fit one transaction to the target, and then deletes them from the source.
+// The next read finds the rest. The same transaction lists the records in the target's state, so that a
+// resumed move deletes them from the source instead of sending them again.
 func (m *mover) insert(ctx context.Context, table dialect.Table, records []dialect.Record, dead bool) error {
 	to := m.to
 	_, err := to.writeSome(ctx, records, func(some []dialect.Record) dialect.Change {

@@ -9,11 +9,11 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// A copy of a side has the side's state, so the state alone cannot tell them apart. If both
-// took part in one move, two outboxes would open with the same messages. So each side records
-// the other's identity. A side without one, on an older schema, goes by its state alone.
+// A copy of a database includes the move's state, so the state cannot tell a copy from its original. If both
+// took part in one move, two outboxes would open with the same messages. So each side records the other's
+// identity. On an older schema there is no identity, and only the state is compared.
 
-// apart refuses a new move onto the source itself, before anything changes.
+// apart refuses a new move whose target is the source itself, before anything changes.
 func (m *mover) apart(context.Context) error {
 	if m.from.free() && m.from.identity != "" && m.from.identity == m.to.identity {
 		return refuse("the target is the source: name another database, schema or prefix; " +
@@ -22,7 +22,7 @@ func (m *mover) apart(context.Context) error {
 	return nil
 }
 
-// unhidden refuses a target whose tables the source's sessions would find before their own.
+// unhidden refuses a target whose schema comes before the source's on the search path, since it would hide the source.
 func (m *mover) unhidden(ctx context.Context) error {
 	from, to := m.from.box, m.to.box
 	source, searches := dialect.As[sqlstore.Searcher](from.Store())

@@ -71,7 +71,7 @@ func newMover(from, to *outbox.Outbox, cfg Config) (m *mover, err error) {
 	return m, err
 }
 
-// A step can be repeated after an interruption.
+// A step is one operation of a move. It can be repeated after an interruption.
 type step func(context.Context) error
 
 // steps runs the steps of a stage until one fails.
@@ -90,7 +90,7 @@ func (m *mover) progress(table dialect.Table, rows int64) {
 	m.cfg.OnProgress(Progress{Stage: m.stage, Table: table, Rows: rows})
 }
 
-// advance reports the rows handled of a measured table.
+// advance reports progress in a table whose rows measure has counted.
 func (m *mover) advance(table dialect.Table, rows int64) {
 	at := slices.Index(tables, table)
 	p := Progress{Stage: m.stage, Table: table, Rows: rows, Total: max(rows, m.totals[at])}
@@ -119,11 +119,11 @@ func (m *mover) each(s *side, op func(context.Context, dialect.Table) error) ste
 	}
 }
 
-// run chooses each next part by the stored state alone, so a resumed move takes the same path
-// as a new one.
+// run carries out the move. It chooses each stage from the stored state alone, so a resumed move
+// takes the same path as a new one.
 func (m *mover) run(ctx context.Context) error {
 	from, to := m.from, m.to
-	// Match before the claim too, so that a mistaken command disturbs no other move.
+	// Check the states before claiming too, so that a mistaken command does not take over another move.
 	err := m.steps(ctx, Checking, m.peek, m.apart, m.stillFenced, m.match, m.originals)
 	if err == nil && from.free() {
 		err = m.steps(ctx, Checking, m.prepare)
@@ -175,7 +175,7 @@ func (m *mover) leave(ctx context.Context) error {
 	return m.from.save(ctx)
 }
 
-// decide hands the outbox over. The target learns of it first, so that [Abandon] is safe.
+// decide hands the outbox over to the target. It updates the target first, so that [Abandon] refuses from then on.
 func (m *mover) decide(ctx context.Context) error {
 	m.to.Undecided = false
 	if err := m.to.save(ctx); err != nil {
@@ -184,7 +184,7 @@ func (m *mover) decide(ctx context.Context) error {
 	return m.from.enter(left)(ctx)
 }
 
-// advice says what an error has left behind.
+// advice returns a suffix for the error text that says what may still be fenced, and what to do.
 func (m *mover) advice(err error) string {
 	switch {
 	case errors.Is(err, ErrRefused), errors.Is(err, ErrDiffers), errors.Is(err, ErrTakenOver):

@@ -15,8 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Plan counts what [Run] would carry, and checks that the target is empty and can store every
-// row. It changes nothing, so it cannot try the privileges.
+// Plan counts what [Run] would carry, and checks that the target is empty and can store every row.
+// It changes nothing, so it cannot test the users' privileges.
 func Plan(ctx context.Context, from, to *outbox.Outbox, cfg Config) (Report, error) {
 	m, err := newMover(from, to, cfg)
 	if err == nil {
@@ -54,8 +54,8 @@ func (s *side) peek(ctx context.Context) error {
 	return s.asOwner(s.load)(ctx)
 }
 
-// stillFenced checks the source's state against its lanes. Restoring an older dump removes the
-// fence, but leaves the table with the state.
+// stillFenced checks that a source recorded as fenced still has its lanes held by the move. Restoring
+// an older dump removes the fence, but leaves the table with the move's state.
 func (m *mover) stillFenced(ctx context.Context) error {
 	if !m.from.Fenced || m.from.Phase == staying {
 		return nil
@@ -97,8 +97,8 @@ func (m *mover) match(context.Context) error {
 
 func (m *mover) gone() error { return refuse("%w to %s: use it there", outbox.ErrMoved, m.from.Name) }
 
-// distinct checks that claiming the target did not end the claim on the source. Addresses
-// prove nothing, and a restored backup has the same Self.
+// distinct checks that source and target are different outboxes. If they are the same, claiming the target has ended
+// the claim on the source. Comparing addresses would prove nothing, and a restored backup has the same Self.
 func (m *mover) distinct(ctx context.Context) error {
 	err := m.from.save(ctx)
 	if errors.Is(err, ErrTakenOver) && m.from.Self == m.to.Self {
@@ -107,7 +107,7 @@ func (m *mover) distinct(ctx context.Context) error {
 	return err
 }
 
-// asOwner adds the usual remedy to the error of a step that tries privileges.
+// asOwner wraps a step that needs privileges, and adds the required privileges to its error.
 func (s *side) asOwner(try step) step {
 	return func(ctx context.Context) error {
 		err := try(ctx)
@@ -118,7 +118,7 @@ func (s *side) asOwner(try step) step {
 	}
 }
 
-// rehearseSeq tries the privileges on both counters.
+// rehearseSeq checks that the users may read the source's seq counter and set the target's.
 func (m *mover) rehearseSeq(ctx context.Context) error {
 	if _, err := get(ctx, m.from, m.from.db.LastSeq); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (m *mover) plan(ctx context.Context) (report Report, err error) {
 	if err != nil {
 		return report, err
 	}
-	// Without an end, the scan could chase busy producers forever.
+	// Fix where the scan ends, or it might never catch up with busy producers.
 	marks, err := get(ctx, m.from, m.from.db.Marks)
 	if err != nil {
 		return report, err
@@ -185,7 +185,7 @@ func (m *mover) plan(ctx context.Context) (report Report, err error) {
 
 var errEnough = errors.New("end of the scan")
 
-// fits names the first record that the target cannot store.
+// fits returns an error that names the first record that the target cannot store, or nil.
 func fits(check func(dialect.Table, *dialect.Record) error, table dialect.Table, records []dialect.Record) error {
 	for i := range records {
 		if err := check(table, &records[i]); err != nil {

@@ -15,19 +15,19 @@ import (
 	limit "github.com/outbox-suite/outbox/internal/step"
 )
 
-// phase is how far one side has come.
+// phase is the progress of one side of a move.
 type phase string
 
 const (
 	idle phase = ""
 
-	// The source goes from leaving to left, or through staying to idle.
+	// The source's phases. A move goes from leaving to left. A canceled move goes from leaving through staying to idle.
 	leaving phase = "leaving"
 	left    phase = "left"
 	staying phase = "staying"
 
-	// A reserved target holds nothing of the move, and a filling one holds nothing else. An
-	// open one still takes forwarded messages.
+	// The target's phases. While reserved, it has no copied rows. While filling, it has only copied
+	// rows. While open, it is in use and still receives forwarded messages.
 	reserved phase = "reserved"
 	filling  phase = "filling"
 	open     phase = "open"
@@ -36,7 +36,7 @@ const (
 
 // state is what a side stores, as JSON.
 type state struct {
-	// Self identifies this outbox, and Move its last move.
+	// Self is a random id of this outbox. Move is the id of its last move.
 	Self, Move string
 	Phase      phase
 	// Peer is the identity of the other side.
@@ -47,22 +47,23 @@ type state struct {
 	Forward bool   `json:",omitempty"`
 	// Since is the time of the oldest done message to copy, or 0 for all.
 	Since int64 `json:",omitempty"`
-	// Cut divides the copied rows from the forwarded ones. LastSeq is the counter at that time.
+	// Cut holds the highest positions that are copied; later rows are forwarded. LastSeq is the seq counter at the cut.
 	Cut     *dialect.Marks `json:",omitempty"`
 	LastSeq int64          `json:",omitempty"`
 	Fenced  bool           `json:",omitempty"`
 
 	// The target's fields. Source is the source's Self.
 	Source string `json:",omitempty"`
-	// Undecided is cleared before the source may leave.
+	// Undecided is true while the source cannot have handed the outbox over, so that the copy may be abandoned.
 	Undecided bool `json:",omitempty"`
-	// Tables counts the copied tables. Rows counts the copied rows of the next, up to After.
+	// Tables counts the fully copied tables. Rows counts the copied rows of the next table, and After
+	// is the last of them.
 	Tables int             `json:",omitempty"`
 	Rows   int64           `json:",omitempty"`
 	After  *dialect.Record `json:",omitempty"`
-	// Shift is added to every seq, and Highest is the highest result.
+	// Shift is added to every copied seq. Highest is the highest seq after that shift.
 	Shift, Highest int64 `json:",omitempty"`
-	// Sent names the last forwarded rows of SentFrom, which the source may still have.
+	// Sent lists the rows last forwarded from the table SentFrom. They may not be deleted from the source yet.
 	Sent     []dialect.Record `json:",omitempty"`
 	SentFrom dialect.Table    `json:",omitempty"`
 	Report   Report           `json:",omitzero"`
@@ -99,12 +100,12 @@ func newSide(role string, box *outbox.Outbox, cfg Config) (*side, error) {
 	return &side{role: role, box: box, db: mover.Move(box.DB()), viewer: viewer, cfg: cfg}, nil
 }
 
-// answerTime is how much longer than Config.Wait an operation may take. Some count or clear a
-// whole table.
+// answerTime is how much longer than Config.Wait an operation may take. It is long because some
+// operations count or clear a whole table.
 const answerTime = 5 * time.Minute
 
-// do runs an operation, and repeats it while other transactions are in the way. The pauses let
-// the sessions that queued behind it go ahead. A statement timeout may also end a wait for a lock.
+// do runs an operation, and retries it after a lock conflict or a statement timeout, which a lock can also cause.
+// It pauses between tries, so that sessions that queued behind the operation can proceed.
 func (s *side) do(ctx context.Context, op func(context.Context) error) error {
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ctx.Err() == nil; pause = min(4*pause, time.Second) {
@@ -193,8 +194,8 @@ func (s *side) apply(ctx context.Context, change dialect.Change) (err error) {
 	return s.db.Write(ctx, change)
 }
 
-// writeSome writes as many of the first records as fit the server's limits, and returns the
-// rest. prepare returns their change and updates the state, which a failure restores.
+// writeSome writes as many of the first records as fit the server's limits, and returns the rest. prepare builds the
+// change for those records and updates the state. If the write fails, the state is restored.
 func (s *side) writeSome(ctx context.Context, records []dialect.Record, prepare func([]dialect.Record) dialect.Change) (rest []dialect.Record, err error) {
 	before := s.state
 	err = s.do(ctx, func(ctx context.Context) error {
@@ -269,7 +270,8 @@ func (s *side) read(ctx context.Context, span dialect.Span, after *dialect.Recor
 	return records, err
 }
 
-// scan passes the batches that follow after to visit, which may change them.
+// scan reads the span in batches, starting behind the record after, and calls visit with each.
+// visit may change the records.
 func (s *side) scan(ctx context.Context, span dialect.Span, after *dialect.Record, visit func([]dialect.Record) error) error {
 	for rows := s.cfg.Batch; ; {
 		records, err := s.read(ctx, span, after, rows)
@@ -277,7 +279,8 @@ func (s *side) scan(ctx context.Context, span dialect.Span, after *dialect.Recor
 			return err
 		}
 		after = place(&records[len(records)-1])
-		// Where few rows fill a batch, the server should not measure many each time.
+		// If large rows fill a batch early, ask for fewer, so that the server does not measure rows that
+		// it will not return.
 		rows = min(s.cfg.Batch, 8*len(records))
 		if err := visit(records); err != nil {
 			return err

@@ -46,7 +46,7 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 			continue
 		}
 		if decide != nil {
-			errs[i] = decide(clone(m)) // unlocked, since it may call the publisher
+			errs[i] = decide(clone(m)) // call it without the lock, since it may call the publisher
 		}
 		p.mu.Lock()
 		p.attempts++

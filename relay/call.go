@@ -57,7 +57,7 @@ func (r *Relay) call(ctx context.Context, messages []Message) []error {
 	return errs
 }
 
-// receive waits for a publisher's result until abandonAfter past the end of ctx.
+// receive waits for a publisher's result. It gives up once ctx has been done for abandonAfter.
 func receive[T any](ctx context.Context, done <-chan T) (result T, ok bool) {
 	select {
 	case result = <-done:
@@ -106,11 +106,11 @@ type abandoned struct {
 
 	mu    sync.Mutex
 	calls int
-	byID  map[uuid.UUID]int // by their first message
+	byID  map[uuid.UUID]int // the calls, counted by the id of their first message
 }
 
-// refusal returns why a call must not be made, or nil. Each message may leave only three calls
-// behind, so that a few messages cannot use up the limit.
+// refusal returns an error if too many calls are abandoned to make another. It allows only three
+// abandoned calls per message, so that a few messages cannot use up the limit.
 func (a *abandoned) refusal(id uuid.UUID) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -33,11 +33,11 @@ type Config struct {
 	// Owner names the relay in the lane table. It must be unique among running
 	// relays. Default: host name, process id and a random suffix.
 	Owner string
-	// Source and Prefix reach the publisher in each [Message]. They let outboxes share one and
-	// still be told apart. Default: none.
+	// Source and Prefix are passed to the publisher in each [Message]. They keep the messages of
+	// several outboxes apart when those share a publisher. Default: none.
 	Source, Prefix string
-	// Workers is how many lanes with a backlog the relay serves at a time. It holds any number
-	// of lanes without one. Default: 4.
+	// Workers is how many lanes with a backlog the relay serves at a time. Lanes without a backlog do
+	// not count toward this limit. Default: 4.
 	Workers int
 	// Batch is the most messages read and settled at a time. The relay holds at most one
 	// batch per worker. Default: 500.
@@ -45,17 +45,16 @@ type Config struct {
 	// BatchBytes bounds a batch by the size of its payloads and headers.
 	// Default: 16 MiB.
 	BatchBytes int64
-	// Lease is how long a crashed relay's lanes wait for another relay. That includes lanes
-	// it had just emptied, which it keeps for PollMax, or a third of the lease if that is
-	// shorter. At least 1s. Default: 15s.
+	// Lease is how long a crashed relay's lanes wait for another relay. That includes lanes that were just emptied,
+	// since a relay keeps an empty lane for PollMax or a third of Lease, whichever is shorter. At least 1s. Default:
+	// 15s.
 	Lease time.Duration
 	// Turn is how long the relay stays in a lane with a backlog. It then releases the lane, unless
 	// it has slow calls there and capacity to spare. Default: 2s.
 	Turn time.Duration
-	// PollMin and PollMax bound the pause between empty polls. The pause doubles from
-	// PollMin to PollMax, with jitter. After a poll of 5ms or more, the relay pauses at
-	// least ten times that long, up to 250ms. Lanes without a backlog are settled every
-	// 4 times PollMin, or 100ms if that is shorter. Defaults: 25ms, 1s.
+	// PollMin and PollMax bound the pause between empty polls. The pause doubles from PollMin to PollMax, with jitter.
+	// After a poll that takes 5ms or more, the relay pauses at least ten times that long, up to 250ms. Lanes without a
+	// backlog are settled at intervals of 4*PollMin, or 100ms if that is shorter. Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
 	// on a connection of its own. Default: false.
@@ -92,8 +91,8 @@ type Config struct {
 	// Heartbeat is how often the relay records that it runs, for operators to see.
 	// [NoHeartbeat] turns that off. Default: 10s.
 	Heartbeat time.Duration
-	// PurgeEvery is how often one of the relays purges messages past their retention. Below
-	// 30s, it also sets how often the relay checks the database again. Default: 1m.
+	// PurgeEvery is how often one of the relays purges messages past their retention. If it is below
+	// 30s, the relay also repeats its check of the database this often. Default: 1m.
 	PurgeEvery time.Duration
 	// Grace is how long a stop waits for publishes under way before it cancels
 	// them. Default: 10s.
@@ -172,14 +171,14 @@ func (c *Config) keep() time.Duration { return min(c.PollMax, c.Lease/3) }
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 
-// glance returns the time between two looks at messages that are paused.
+// glance returns the time between two reads of a lane whose messages are paused.
 func (c *Config) glance() time.Duration { return min(c.BreakerMin/2, patienceMost) }
 
 // settleEvery returns the period in which lanes without a backlog share one settle.
 func (c *Config) settleEvery() time.Duration { return 4 * min(c.PollMin, 25*time.Millisecond) }
 
-// settleTimeout grows with each try: a silent connection must not hold a lane, and a slow server
-// must get its time.
+// settleTimeout returns the timeout of a settle. It starts short, so that a dead connection does not
+// hold up a lane, and grows with each try, so that a slow server can finish.
 func (c *Config) settleTimeout(try int) time.Duration {
 	return backoff.Ceiling(try, c.Lease/3+time.Second, time.Minute)
 }

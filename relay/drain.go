@@ -14,8 +14,8 @@ import (
 // broker or for other relays. Pauses after failures last from one call to the next. Call
 // [Relay.Wake] if more work arrives during a call.
 //
-// Drain calls enough between polls, if it is not nil. If enough returns true, Drain lets the
-// lanes that it holds finish their turns and claims no more. If ctx ends, it stops as Run does.
+// If enough is not nil, Drain calls it between polls. Once it returns true, Drain lets the lanes that it
+// holds finish their turns and claims no more. If ctx ends, Drain stops as Run does.
 //
 // Drain returns an error only if Run was called or another Drain is running.
 func (r *Relay) Drain(ctx context.Context, enough func() bool) error {

@@ -7,29 +7,29 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// driver runs a relay once. Its goroutine owns all state and never blocks on the database or the
-// publisher. It starts each operation in another goroutine, which hands back the result. After
-// each result or deadline, step decides again from the state alone.
+// driver is the event loop of one Run or Drain. Its goroutine owns all state and never blocks on the database
+// or the publisher. It starts each operation in another goroutine, which hands back the result. After each
+// result or deadline, driver.step decides from the current state what to do next.
 type driver struct {
 	relay *Relay
 	cfg   *Config
-	// stop ends when the relay stops, and publish after the grace period. work lasts longest
-	// and is for the database.
+	// stop ends when the relay is told to stop. publish ends after the grace period. work ends last,
+	// and is used for database operations.
 	stop, publish, work context.Context //nolint:containedctx // the three ways in which a run ends
 	enough              func() bool     // set during Drain
 
 	now     time.Time
-	wake    time.Time // the earliest deadline that step has asked about
+	wake    time.Time // when to step again: the earliest future time passed to reached
 	results chan func()
 	running int // operations under way
 
-	holds           []*hold   // the next to get a call comes first
-	calls, doubtful int       // under way; see driver.fits
+	holds           []*hold   // the lanes held, in the order in which they get publish calls
+	calls, doubtful int       // publish calls under way: all, and those likely to hang
 	short           bool      // a read waits for room in Relay.budget
-	roundAt         time.Time // of the next read that lanes share
-	settleAt        time.Time // of the next settle that they share
-	stalled         bool      // nothing gets through, so lanes are left to other relays
-	ending          bool      // no more lanes are taken
+	roundAt         time.Time // the earliest time for the next round's read
+	settleAt        time.Time // the earliest time for the next round's settle
+	stalled         bool      // no publish succeeds, so lanes are left to other relays
+	ending          bool      // the run is ending, so no more lanes are claimed
 	polls           poller
 }
 
@@ -75,15 +75,14 @@ func (d *driver) step() {
 	d.poll()
 }
 
-// start runs an operation in a new goroutine. The driver's goroutine then calls the function
-// that it returns.
+// start runs operation in a new goroutine. The operation returns a function, apply, which then
+// runs on the driver's goroutine.
 func (d *driver) start(operation func() (apply func())) {
 	d.running++
 	go func() { d.results <- operation() }()
 }
 
-// query starts an operation on the database, which may take up to a lease. A failure goes to the
-// observer.
+// query starts a database operation with a timeout of one lease. It reports a failure to the observer.
 func (d *driver) query(ctx context.Context, op string, do func(context.Context) error, apply func(error)) {
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(ctx, d.cfg.Lease)
@@ -103,7 +102,7 @@ func (d *driver) apply(result func()) {
 	result()
 }
 
-// reached reports whether t has come. If not, the driver steps again at t.
+// reached reports whether the time is t or later. If not, it schedules a step at t.
 func (d *driver) reached(t time.Time) bool {
 	if !d.now.Before(t) {
 		return true
@@ -114,11 +113,11 @@ func (d *driver) reached(t time.Time) bool {
 	return false
 }
 
-// heed acts on a sign of a failover. The new server may have other seqs and other leases.
+// heed resets the floors after a sign of a failover, since the new server may have other seqs and other leases.
 func (d *driver) heed() {
 	if d.relay.failover.Swap(false) {
 		d.relay.floors.Reset()
-		d.polls.last = time.Time{} // the next round polls, and so checks the epochs
+		d.polls.last = time.Time{} // force a poll, which checks the epochs
 	}
 }
 

@@ -56,10 +56,9 @@ func Backpressure(err error) error { return Unavailable(mark(err, backpressure{}
 // IsBackpressure reports whether err was marked by [Backpressure].
 func IsBackpressure(err error) bool { return is[backpressure](err) }
 
-// RetryAfter marks err as the answer of a broker that asks for a pause. If err is also
-// [Unavailable] the destination pauses, and with [Backpressure] the topic, for the whole
-// time. Otherwise only this message waits, for at most Config.RetryMax. It has no effect
-// on a [Permanent] error. A nil err stays nil.
+// RetryAfter marks err as the answer of a broker that asks for a pause. If err is also [Unavailable], the whole
+// destination pauses for that long. With [Backpressure], only the topic does. Otherwise only this message waits, for at
+// most Config.RetryMax. RetryAfter has no effect on a [Permanent] error. A nil err stays nil.
 func RetryAfter(err error, after time.Duration) error { return mark(err, after) }
 
 // AskedDelay returns the delay given to [RetryAfter], or 0 if err has none.
@@ -85,7 +84,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("publisher panicked: %v
 const (
 	KindPermanent   = "permanent"   // marked by [Permanent]
 	KindUnavailable = "unavailable" // marked by [Unavailable]
-	KindTimeout     = "timeout"     // not within Config.PublishTimeout, or set aside with its topic
+	KindTimeout     = "timeout"     // exceeded Config.PublishTimeout, or parked untried because its topic is slow
 	KindInterrupted = "interrupted" // ended by a lost lease or the relay's stop
 	KindRefused     = "refused"     // any other
 )

@@ -33,17 +33,17 @@ type (
 	Started struct {
 		Owner string
 	}
-	// Probed is the result of asking a [Prober] at the start.
+	// Probed reports the result of [Prober.Probe], which a relay calls when it starts.
 	Probed struct {
 		Broker
 		Err error
 	}
-	// Checked is a changed result of the check that a running relay repeats. Err matches
+	// Checked reports that the relay's periodic check of the database has a new result. Err matches
 	// [outbox.ErrNotReady] and names the problems. It is nil when they are gone.
 	Checked struct {
 		Err error
 	}
-	// Polled is a poll and the number of lanes it offered.
+	// Polled reports a poll and the number of lanes with work that it found.
 	Polled struct {
 		Lanes int
 		Took  time.Duration
@@ -93,22 +93,21 @@ type (
 		Lane, Try int
 		Err       error
 	}
-	// ArchiveFailed is a settle whose messages left the outbox without being
-	// kept in done: the done table needs an operator.
+	// ArchiveFailed reports that published messages were deleted without a copy in the done table. An
+	// operator must repair that table.
 	ArchiveFailed struct {
 		Lane, Messages int
 		Err            error
 	}
-	// Pinned is a message that a user's constraint, or the server's time limit, keeps in its
-	// table. The relay reads past it and tries to settle it every 30 seconds. Unless it is
-	// Published, its key waits. Another relay, or this one after a restart, publishes it again.
+	// Pinned reports a message whose row cannot be removed, because of a user's constraint or the server's timeout. The
+	// relay skips the row and tries to settle it every 30 seconds. Unless Published is set, newer messages of its key
+	// wait. Another relay, or this one after a restart, publishes the message again.
 	Pinned struct {
 		Message
 		Published bool
 		Err       error
 	}
-	// Unlisted is a relay that cannot add itself to the list of running relays. It
-	// delivers as usual.
+	// Unlisted reports that the relay cannot add itself to the list of running relays. It delivers as usual.
 	Unlisted struct {
 		Err error
 	}
@@ -136,7 +135,7 @@ type (
 		Wait        time.Duration
 		Err         error
 	}
-	// BreakerClosed is a destination, or a topic, that is back.
+	// BreakerClosed reports that the pause of a destination or a topic has ended.
 	BreakerClosed struct {
 		Destination string
 		Topic       string

@@ -26,7 +26,7 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 		switch {
 		case it.Row.Blocked:
 			it.Outcome = window.Held
-		case outbox.IsErased(it.Row.Headers): // an older program has requeued or replayed it
+		case outbox.IsErased(it.Row.Headers): // an older version of the program has requeued or replayed an erased message
 			it.Kind, it.Err = window.Corrupt, Permanent(errors.New("erased"))
 		case it.Row.Headers != "{}":
 			// Only another program's insert can store invalid headers, and no retry fixes them.

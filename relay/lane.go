@@ -10,29 +10,28 @@ import (
 )
 
 const (
-	// patience is how long a lane with a backlog waits for its calls before it goes on
-	// without them.
+	// patience is how long a lane with a backlog waits for its publish calls before it reads more messages.
 	patience = 20 * time.Millisecond
-	// patienceMost replaces patience while most keys are moving. It also caps other short waits.
+	// patienceMost replaces patience while most keys in the window make progress. It also caps other short waits.
 	patienceMost = 250 * time.Millisecond
 	// restMost is the longest pause of a lane whose operations fail.
 	restMost = 5 * time.Second
 )
 
-// lane is what a relay knows about a lane, whether or not it holds it.
+// lane is a relay's state for one lane. It lasts whether or not the relay holds the lane.
 type lane struct {
 	hold    *hold
 	changed bool // it was claimed or released since the last poll began, so that poll's result is stale
 
-	rest     time.Time // no claim begins before it
+	rest     time.Time // the lane is not claimed or read before this time
 	failures int       // claims and reads in a row that failed or led to nothing
 	peekAt   time.Time
 
-	// hidden holds the topics that reads of due messages leave out, and until when.
+	// hidden maps the topics that reads of due messages skip to the time when that ends.
 	hidden  map[string]time.Time
 	dueLast bool // the last read was for due messages
 	pins    pins
-	unkept  bool // see settler
+	unkept  bool // the last settle could not write to the done table
 }
 
 func (l *lane) hide(topic string, until time.Time) {
@@ -42,7 +41,7 @@ func (l *lane) hide(topic string, until time.Time) {
 	l.hidden[topic] = until
 }
 
-// hold is a relay's stay in a lane, from before the claim until the release.
+// hold is a relay's state for a lane that it holds, from just before the claim until the release.
 type hold struct {
 	lane       *lane
 	lease      dialect.Lease
@@ -52,13 +51,14 @@ type hold struct {
 
 	leased bool // the claim has succeeded
 	closed bool // nothing more is read or sent
-	lost   bool // the fence has refused us, or a settle was given up
+	lost   bool // the fence refused a write, or a settle failed for good
 	unread bool // no read has begun
-	missed bool // work arrived after it closed
-	// until is the end of the lease by the local clock, counted from before the request.
+	missed bool // work remained or arrived after the hold was closed
+	// since is when the claim began. until is when the lease expires by the local clock, measured from
+	// before the request.
 	since, until, renewAt time.Time
 
-	// An operation of this kind is under way.
+	// Each field is true while that database operation is under way.
 	leasing, reading, settling bool
 	calls                      []*call
 	doubtful                   int
@@ -69,29 +69,29 @@ type hold struct {
 	misses     int                  // reads of due messages in a row that found nothing
 	filtered   map[string]time.Time // lane.hidden at the last read of due messages
 	urgent     bool                 // the last read was for a backlog or for due messages, so its settle does not wait
-	trickle    bool                 // its ready messages can be read with those of other lanes
-	passing    bool                 // rows of keys in the window may have stayed in the table
+	trickle    bool                 // the lane has little traffic, so it can be read in a round
+	passing    bool                 // a read may have skipped rows because their keys were in the window
 	lastRead   time.Time            // when rows last arrived
 	staleAt    time.Time            // when a lane with a backlog may next read past its slow calls
 	reserved   window.Load
 	rows       []dialect.Row // buffers, for the next read into an empty window
 	items      []window.Item
-	// The floor may rise to seq last once the window is empty.
+	// last is the highest seq read. The floor may rise to it once the window is empty.
 	last int64
 	mark floors.Mark
 
 	active time.Time // when it last had something to do
 	behind time.Time // when its backlog began, or zero
-	// The first and the last of a series of failures that another relay might not have.
+	// trouble and troubled are the first and last time in a series of failures that another relay might not have.
 	trouble, troubled time.Time
-	outcome           time.Time // of the oldest outcome that waits for a settle
+	outcome           time.Time // when the oldest unsettled outcome was first seen
 
 	published, unsettled int // accepted messages: those settled, and those that never will be
 }
 
-// source is the state of the reads of a lane's ready messages, or of its due ones.
+// source is the read state of a lane's ready messages, or of its due messages.
 type source struct {
-	wanted bool // there may be some
+	wanted bool // there may be messages to read
 	more   bool // the last read reached its limit
 	next   time.Time
 }
@@ -111,7 +111,7 @@ func (h *hold) want(c dialect.Candidate) {
 // busy reports whether anything is under way in the lane.
 func (h *hold) busy() bool { return h.leasing || h.unread || h.reading || h.window.Load.Rows > 0 }
 
-// prune removes the items that stay in the table, and reports whether there were any.
+// prune removes the items that are to be read again later, and reports whether there were any.
 func (h *hold) prune() bool {
 	left := h.window.Prune()
 	if left {

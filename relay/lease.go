@@ -10,16 +10,16 @@ import (
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
-// take claims the lanes that the last poll offered, while fewer than Config.Workers have a backlog.
+// take claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
 func (d *driver) take() {
 	workers := 0
 	for _, h := range d.holds {
-		// A lane that stays beyond its turn only waits for a slow call, so it needs no worker.
+		// A lane that is kept beyond its turn only waits for a slow call, so it does not count as a worker.
 		if !h.behind.IsZero() && (d.saturated() || !d.reached(h.behind.Add(d.cfg.Turn))) {
 			workers++
 		}
 	}
-	if workers >= d.cfg.Workers { // a poll would find little to add
+	if workers >= d.cfg.Workers { // all workers are busy, so delay the next poll
 		d.polls.calm = d.polls.last.Add(min(d.cfg.PollMax, patienceMost))
 	}
 	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
@@ -46,8 +46,8 @@ func (d *driver) open(c dialect.Candidate) *hold {
 	return h
 }
 
-// claim leases a lane. A stop does not cancel it: the claim might still commit and block its
-// lane for a whole lease.
+// claim leases a lane. Stopping the relay does not cancel the query, because a canceled claim
+// might still commit and block the lane for a whole lease.
 func (d *driver) claim(h *hold, p purpose) {
 	r, lease, began := d.relay, h.lease, d.now
 	h.leasing, h.purpose = true, p
@@ -76,7 +76,7 @@ func (d *driver) extended(h *hold, began time.Time) {
 	}
 }
 
-// guard renews a lease, and closes the lane at a stop or when the lease runs out.
+// guard renews a lane's lease when that is due. It closes the hold when the relay stops or the lease expires.
 func (d *driver) guard(h *hold) {
 	if d.stop.Err() != nil {
 		h.close()
@@ -85,16 +85,16 @@ func (d *driver) guard(h *hold) {
 		return
 	}
 	if d.reached(h.until) {
-		// Another relay may own the lane now. The fence decides about the settle.
+		// Another relay may own the lane now. The settle is still tried, and the fence refuses it in that case.
 		h.cancel(errLeaseLost)
 		h.close()
 	}
 	if h.leasing || h.closed && !h.busy() || !d.reached(h.renewAt) {
 		return
 	}
-	r, began, most := d.relay, d.now, d.cfg.Lease/3 // leave time to reconnect
+	r, began, most := d.relay, d.now, d.cfg.Lease/3 // a short timeout leaves time to reconnect
 	if left := h.until.Sub(began); left > 0 {
-		most = min(most, left/2) // and to try again
+		most = min(most, left/2) // leave time for another try
 	}
 	h.leasing = true
 	ok, settling, queued := false, h.settling, false
@@ -102,7 +102,8 @@ func (d *driver) guard(h *hold) {
 		ctx, cancel := context.WithTimeout(ctx, most)
 		defer cancel()
 		ok, err = r.store.Extend(ctx, r.db, h.lease, d.cfg.Lease)
-		// A short timeout may end the wait for our own settle, which renews the lease too.
+		// The renewal may time out waiting for our own settle's lock. That is no failure: the settle
+		// renews the lease too.
 		if queued = settling && (r.classify(err) == dialect.Conflict || step.OverLimit(ctx, r.store, err)); queued {
 			return nil
 		}
@@ -127,8 +128,8 @@ func (d *driver) lose(h *hold) {
 	d.relay.failover.Store(true)
 }
 
-// release ends a hold that has nothing under way. If that fails, the lease expires or we claim
-// the lane again.
+// release gives up a lane that has nothing under way. If the query fails, the lease expires or
+// this relay claims the lane again.
 func (d *driver) release(h *hold) {
 	r, lease := d.relay, h.lease
 	if h.close(); h.ready.next.After(h.lane.rest) {

@@ -8,8 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// errTooLarge replaces the error of a read or settle that was over the server's limit. It is not a
-// failure, because a smaller one follows.
+// errTooLarge replaces the error of a read or settle that exceeded the server's limit. It is not
+// reported as a failure, because the operation is retried with fewer rows.
 var errTooLarge = errors.New("over the server's limit")
 
 // fitting cuts a read down to what the server's limits have allowed lately.
@@ -18,8 +18,8 @@ func (r *Relay) fitting(load window.Load) window.Load {
 	return load
 }
 
-// shrink returns errTooLarge and lowers the size of later reads if err shows that this many rows
-// are over the server's limit. Otherwise it returns err.
+// shrink checks whether err means that an operation on this many rows exceeded the server's limit. If so,
+// it makes later reads smaller and returns errTooLarge. Otherwise it returns err.
 func (r *Relay) shrink(ctx context.Context, rows int, err error) error {
 	if rows <= 1 || !step.OverLimit(ctx, r.store, err) {
 		return err

@@ -26,8 +26,8 @@ type LogConfig struct {
 // a message has its id, topic, lane, epoch, seq, attempt and correlation headers. Payloads
 // and other headers are never logged. Errors keep the publisher's or driver's wording.
 //
-// Repeats of a failure are logged at debug level. Once a minute, the latest is logged at its own
-// level, with their count as "repeats". A Log is safe for concurrent use.
+// Repeats of a failure are logged at debug level. Once a minute, the latest repeat is logged at the failure's usual
+// level, with the number of repeats in the attribute "repeats". A Log is safe for concurrent use.
 type Log struct {
 	log      *slog.Logger
 	keys     bool
@@ -46,7 +46,7 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	return &Log{log: cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), classify: o.Dialect().Classify, store: o.Store(), repeats: repeats{log: cfg.Logger}}
 }
 
-// Flush logs the repeats that have no line yet. Call it after a run that ends by itself.
+// Flush logs the counts of repeats that are not reported yet. Call it after a run that ends without being stopped.
 func (l *Log) Flush() { l.repeats.report(nil) }
 
 // Observe implements [Observer].
@@ -99,7 +99,7 @@ func (l *Log) Observe(e Event) {
 	case Failed:
 		level := slog.LevelWarn
 		if untried(e.Err) || IsBackpressure(e.Err) {
-			level = slog.LevelDebug // the pause has one line for all its messages
+			level = slog.LevelDebug // the pause itself is logged, once for all its messages
 		}
 		l.repeats.add(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, append(l.message(e.Message),
 			"counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
@@ -139,8 +139,8 @@ func (l *Log) Observe(e Event) {
 	l.repeats.report(e)
 }
 
-// failed logs a database error: as a warning if it passes by itself, as an error if it
-// needs a person. The failures of an outage are of one kind, whatever their op.
+// failed logs a database error: as a warning if it is temporary, and as an error if it needs a person. All
+// failures during an outage count as repeats of one line, whatever the operation.
 func (l *Log) failed(message, op string, err error, args ...any) {
 	k := lineKind{slog.LevelWarn, message, inOutage}
 	switch l.classify(err) {
@@ -152,8 +152,8 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 		k.detail = op
 	default:
 	}
-	// An error over the limit is no outage, since the server has answered. A deadline may cause
-	// the same error code.
+	// Exceeding the server's limit is no outage, since the server has answered. Exclude our own
+	// deadline, which may cause the same error code.
 	if step.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
 		k.message, k.detail = "database operation is over the server's limit", op
 	}
@@ -163,7 +163,7 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	l.repeats.add(k, append(args, "op", op, "error", err)...)
 }
 
-// succeeded logs the end of an outage. That line counts all its failures.
+// succeeded logs the end of an outage, if there was one, with the number of failures during it.
 func (l *Log) succeeded(settle bool) {
 	if args := l.outage.succeed(settle); args != nil && l.repeats.add(lineKind{slog.LevelInfo, "database is back", ""}, args...) {
 		l.repeats.forget(inOutage)
@@ -192,7 +192,7 @@ func (l *Log) message(m Message) []any {
 // correlations are the headers that link the logs of several programs.
 var correlations = []string{"traceparent", "correlation-id", "correlationid", "x-correlation-id"}
 
-// named says what a breaker pauses, and returns the attribute of its name, if it has one.
+// named returns whether a breaker pauses a "topic" or a "destination", and a log attribute with its name, if any.
 func named(destination, topic string) (what string, args []any) {
 	if topic != "" {
 		return "topic", []any{"topic", topic}

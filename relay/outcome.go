@@ -15,13 +15,13 @@ import (
 // errSetAside is the reason of a message that is parked without a try.
 var errSetAside = errors.New("topic is set aside")
 
-// untried reports whether err comes from the relay instead of a publisher.
+// untried reports whether err means that the relay parked the message without calling the publisher.
 func untried(err error) bool { return errors.Is(err, errSetAside) }
 
 // interrupted reports whether the relay ended the call.
 func interrupted(err error) bool { return errors.Is(err, errLeaseLost) || errors.Is(err, errStopped) }
 
-// answered records the results of a call. In a run of one key, only the first failure counts.
+// answered records the results of a call. If several messages of one key fail, only the first failure counts.
 func (d *driver) answered(h *hold, c *call, errs []error) {
 	state, w := d.relay.health, &h.window
 	for i, it := range c.items {
@@ -82,7 +82,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	d.spend(h, it, err)
 }
 
-// spend counts an attempt.
+// spend counts a failed attempt, and schedules a retry or makes the message dead.
 func (d *driver) spend(h *hold, it *window.Item, err error) {
 	attempt := it.Row.Attempts + 1
 	it.Counted, it.Err = true, err
@@ -104,7 +104,7 @@ func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) 
 	d.stir()
 }
 
-// pass gives an outcome to a message that is not tried.
+// pass handles a message that is not tried now: it parks the message or leaves it in its table.
 func (d *driver) pass(h *hold, t *health.Topic, it *window.Item, verdict health.Verdict) {
 	roll := d.relay.dice
 	_, filtered := h.filtered[it.Row.Topic]
@@ -114,7 +114,7 @@ func (d *driver) pass(h *hold, t *health.Topic, it *window.Item, verdict health.
 		return
 	case !it.Parked():
 		h.ready.next = d.now.Add(d.cfg.glance())
-	case verdict == health.Park, filtered && h.due.more: // reads cannot leave it out, and it may hide others
+	case verdict == health.Park, filtered && h.due.more: // reads cannot skip the message, and it may keep them from reaching others
 		d.park(h, it, d.setAside(t), t.Asked(d.now)+roll.Jitter(d.cfg.BreakerMax))
 		return
 	case filtered:
@@ -152,7 +152,7 @@ func (r *Relay) report(c health.Change) {
 	r.observe(BreakerClosed{Destination: c.Destination, Topic: c.Topic})
 }
 
-// resume looks again at what was paused.
+// resume makes the lanes read their paused messages again, after a pause has ended.
 func (d *driver) resume() {
 	d.relay.resumed = false
 	for i := range d.relay.lanes {

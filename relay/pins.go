@@ -14,9 +14,9 @@ import (
 // remembers them, reads past them, and settles them again later.
 type pins struct {
 	rows map[dialect.Ref]pin
-	// keys holds the keys whose order depends on a pinned row, and the end of their wait.
+	// keys maps each key that is held up by a pinned row to the time of the next try.
 	keys map[int64]time.Time
-	// passed is the most that a read had to skip.
+	// passed is the largest load that one read had to skip.
 	passed window.Load
 }
 
@@ -28,7 +28,7 @@ type pin struct {
 const (
 	// pinFor is the time between two settles of a pinned row.
 	pinFor = 30 * time.Second
-	// A read skips at most this many rows and bytes. With more, the lane waits.
+	// A read skips at most this many rows and bytes. If more are in the way, the lane waits.
 	maxPassed      = 1000
 	maxPassedBytes = 64 << 20
 )
@@ -43,8 +43,8 @@ func (p *pins) allowance(known window.Known) window.Load {
 	return p.passed.AtLeast(known.Load)
 }
 
-// skip removes from a read the rows that are pinned or known. further reports whether the next
-// read reaches rows that this one did not.
+// skip removes the pinned and the known rows from a read's result. further reports whether another
+// read can get further than this one did.
 func (p *pins) skip(now time.Time, items []window.Item, known window.Known) (rest []window.Item, further bool) {
 	if p.none() && known.Empty() {
 		return items, true
@@ -68,7 +68,7 @@ func (p *pins) has(row *dialect.Row) bool { return !p.none() && !p.rows[row.Ref(
 // published reports whether a row is pinned although the broker has accepted it.
 func (p *pins) published(row *dialect.Row) bool { return !p.none() && p.rows[row.Ref()].published }
 
-// add pins a unit, and reports whether it is new.
+// add pins a group of items from units, and reports whether it was not pinned before.
 func (p *pins) add(now time.Time, unit []*window.Item) bool {
 	if p.none() {
 		p.rows, p.keys = make(map[dialect.Ref]pin), make(map[int64]time.Time)

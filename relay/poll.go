@@ -10,16 +10,16 @@ import (
 
 // poller is the state of the search for work.
 type poller struct {
-	next    time.Time     // of the next round
-	calm    time.Time     // only a wake-up starts a round before it
-	pause   time.Duration // after the next round
+	next    time.Time     // when the next poll is due
+	calm    time.Time     // only a wake-up starts a poll before this time
+	pause   time.Duration // the pause that will follow the next poll
 	hurried bool
 	running bool
 	last    time.Time // when the last poll began
 	// offers are the free lanes with work, least recently served first.
 	offers []dialect.Candidate
-	// clean reports that the relay was idle before the last poll, and has been since. checked
-	// reports that Config.UntilEmpty has been checked since then.
+	// clean is true if the relay has been idle since before the last poll. checked is true if
+	// Relay.Empty has been called since that poll, for Config.UntilEmpty.
 	clean, checked bool
 }
 
@@ -30,7 +30,7 @@ const (
 	searchShare = 10
 )
 
-// hurry starts a round at once.
+// hurry makes the next poll start at once.
 func (d *driver) hurry() {
 	d.polls.hurried = true
 	d.stir()
@@ -45,20 +45,20 @@ func (d *driver) stir() {
 	}
 }
 
-// searched delays the next round after a slow search for work, to spare the server.
+// searched delays the next poll after a slow search for work, to spare the server.
 func (d *driver) searched(took time.Duration) {
 	if took >= searchSlow {
 		d.polls.calm = d.now.Add(min(searchShare*took, patienceMost))
 	}
 }
 
-// searchTime returns how long a search of one lane took, for the pause that follows. It has a
-// cap, so that one stall stops reads for at most Config.BreakerMax.
+// searchTime returns how long a search of one lane took, from which callers compute a pause. The result is
+// capped, so that one very slow query pauses reads for at most Config.BreakerMax.
 func (d *driver) searchTime(began time.Time) time.Duration {
 	return min(d.now.Sub(began), d.cfg.BreakerMax/searchShare)
 }
 
-// poll begins a round when one is due, and takes the lanes that polls have offered.
+// poll starts a poll when one is due, and claims the lanes that earlier polls have found.
 func (d *driver) poll() {
 	p := &d.polls
 	if d.ending {
@@ -88,7 +88,7 @@ func (d *driver) poll() {
 	d.startPoll()
 }
 
-// holdsAll reports whether one read shows all that a poll would, except due messages.
+// holdsAll reports whether the relay holds every lane, so that a round's read can replace a poll for ready messages.
 func (d *driver) holdsAll() bool {
 	return d.relay.rounder != nil && len(d.holds) == len(d.relay.lanes) && d.enough == nil && !d.cfg.UntilEmpty
 }
@@ -122,7 +122,7 @@ func (d *driver) startPoll() {
 	})
 }
 
-// offered passes a poll's result to the lane's hold. It reports whether the lane is one to claim.
+// offered handles a lane that a poll found, and updates its hold, if any. It reports whether to claim the lane.
 func (d *driver) offered(c dialect.Candidate) bool {
 	if c.Lane >= len(d.relay.lanes) {
 		return false // the schema has changed, which the next check reports
@@ -143,7 +143,7 @@ func (d *driver) offered(c dialect.Candidate) bool {
 		h.want(c)
 		if len(l.hidden) > 0 && c.Due {
 			d.suspect(h)
-			h.active = d.now // every poll will offer the lane, so a release would be in vain
+			h.active = d.now // keep the lane: after a release, the next poll would find it again
 		}
 	}
 	return false
@@ -154,7 +154,7 @@ func (d *driver) idle() bool {
 	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.busy() || d.cfg.UntilEmpty })
 }
 
-// finishes ends a Drain, or a run with Config.UntilEmpty, once a poll has led to nothing.
+// finishes ends a Drain, or a run with Config.UntilEmpty, once a poll has found nothing to do.
 func (d *driver) finishes() {
 	r, p := d.relay, &d.polls
 	switch {

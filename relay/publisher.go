@@ -26,7 +26,7 @@ type Message struct {
 	// Age is how long the message had been ready when it was read, by the
 	// database's clock.
 	Age time.Duration
-	// Source, if set, replaces the publisher's own as the event's source.
+	// Source, if set, is the event's source. It overrides the source configured in the publisher.
 	Source string
 	// Prefix goes before Topic in the name of the broker's topic, subject, stream or routing
 	// key. The event's topic stays as it is.
@@ -68,16 +68,16 @@ type Serial interface {
 	OneByOne(topic string) bool
 }
 
-// Destinations is an optional interface of a [Publisher] that serves several brokers.
-// Destination names a topic's broker. Events name it, and a pause that one broker asks for
-// with [RetryAfter] leaves the others alone.
+// Destinations is an optional interface of a [Publisher] that serves several brokers. Destination
+// returns the name of a topic's broker. The name appears in events. If one broker asks for a pause
+// with [RetryAfter], the others are not paused.
 type Destinations interface {
 	Destination(topic string) string
 }
 
-// Prober is an optional interface of a [Publisher]. Probe contacts the broker without
-// publishing anything. A relay calls it once at its start, beside its first publishes,
-// and reports the result as a [Probed] event. An error does not stop the relay.
+// Prober is an optional interface of a [Publisher]. Probe contacts the broker without publishing
+// anything. A relay calls it once when it starts, concurrently with its first publishes, and reports
+// the result as a [Probed] event. An error does not stop the relay.
 type Prober interface {
 	Probe(ctx context.Context) (Broker, error)
 }

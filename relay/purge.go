@@ -20,7 +20,7 @@ func (r *Relay) purge(ctx context.Context) {
 func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 	retention := r.cfg.Retention
 	if retention == NoRetention {
-		// Nothing published is kept, but discarded messages are.
+		// Published messages are not kept, but discarded ones are, and need purging.
 		retention = 24 * time.Hour
 	}
 	mine, err := r.store.ClaimPurge(ctx, r.db, r.cfg.PurgeEvery/2)
@@ -32,7 +32,7 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 		return
 	}
 	began := time.Now()
-	// Use small batches, and finish before the next relay's period.
+	// Use small batches, and stop before another relay may start the next purge.
 	purge := func(op string, size *step.Size, age time.Duration, batch func(context.Context, dialect.DB, time.Duration, int) (int, error)) (total int) {
 		for more := true; more; more = more && time.Since(began) < r.cfg.PurgeEvery/2 {
 			if err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
@@ -60,9 +60,9 @@ const (
 	inboxGrace        = time.Hour
 )
 
-// keepPartitions creates and drops the partitions of done, if it has any. age is the
-// cutoff for deleting single rows. With partitions it is a day longer, so that only rows
-// outside a droppable partition are deleted.
+// keepPartitions creates and drops the partitions of the done table, if it has any. It returns the age
+// from which the caller should delete single rows. With partitions, that age is a day longer than the
+// retention, so that rows in a daily partition are dropped with it instead.
 func (r *Relay) keepPartitions(ctx context.Context, retention time.Duration) (dropped int, age time.Duration) {
 	p, ok := dialect.As[dialect.Partitioner](r.store)
 	if !ok {

@@ -13,10 +13,11 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// After a read that may have passed thousands of rows, wait readShare times its duration.
+// After a read that may have skipped thousands of rows, the lane waits readShare times the read's duration.
 const readShare = 4
 
-// read starts the reads that are wanted and have room. Lanes with a trickle share one.
+// read starts a read in each lane that may have messages and has room for them. Lanes with little
+// traffic share one read.
 func (d *driver) read() {
 	var round, alone []*hold
 	share, free := d.share(), d.relay.budget
@@ -67,7 +68,7 @@ func (d *driver) read() {
 
 func (d *driver) wants(s *source) bool { return s.wanted && d.reached(s.next) }
 
-// wantsDue reports whether to read due messages. Those that wait for a call come first.
+// wantsDue reports whether to read due messages. It is false while earlier retries still wait for a publish call.
 func (d *driver) wantsDue(h *hold) bool {
 	return d.wants(&h.due) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
 		return q.Kind == window.Retry && q.Len() > 0 && !d.relay.health.Topic(q.Topic).Slow()
@@ -86,8 +87,8 @@ func (d *driver) share() window.Load {
 	return d.relay.batch.AtMost(d.relay.budget.Part(max(1, lanes)))
 }
 
-// makeRoom reports whether the lane may read now. With a backlog it waits until its window is
-// empty. If calls are slow, it leaves their keys' other messages in the table and reads on.
+// makeRoom reports whether the lane may read now. A lane with a backlog normally waits until its window is empty. If
+// calls are slow, makeRoom drops the messages that wait behind them from the window, so that other keys can be read.
 func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	w, half := &h.window, share.Part(2)
 	if w.Load.Rows == 0 || !h.ready.more && !h.due.more && w.Load.Below(half) {
@@ -106,7 +107,7 @@ func (d *driver) makeRoom(h *hold, share window.Load) bool {
 	return w.Load.Below(half) || w.Load.Rows == w.Waiting && w.Load.Below(share)
 }
 
-// stale reports whether a lane's calls are slow. It returns true at most once per patience.
+// stale reports whether a lane has waited too long for its calls. After returning true, it returns false for patience.
 func (d *driver) stale(h *hold) bool {
 	if !d.reached(h.staleAt) {
 		return false
@@ -115,7 +116,7 @@ func (d *driver) stale(h *hold) bool {
 	return !d.reached(h.staleAt)
 }
 
-// reclaim takes budget back from the lanes whose calls take long.
+// reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
 func (d *driver) reclaim(most window.Load) {
 	for _, h := range d.holds {
 		if h.window.Waiting > 0 && d.reached(h.lastRead.Add(patience)) && d.trim(h, most, window.Ready, window.Retry, window.Suspect) {
@@ -139,7 +140,7 @@ type reading struct {
 	known window.Known
 	mark  floors.Mark
 	items []window.Item
-	rows  int // reserved for new rows
+	rows  int // the number of new rows that the budget allows
 }
 
 // begin notes the state before a read.
@@ -152,7 +153,7 @@ func (d *driver) begin(h *hold, s *source, mark floors.Mark) *reading {
 	return r
 }
 
-// limit returns the limit of a read that must get past the known and the pinned rows.
+// limit returns the read's limit, enlarged by the known and pinned rows that the read will skip.
 func (r *reading) limit() dialect.Limit {
 	most := r.hold.reserved.Plus(r.hold.lane.pins.allowance(r.known))
 	return dialect.Limit{Rows: most.Rows, Bytes: most.Bytes, Room: r.hold.rows[:0], Except: slices.Collect(maps.Keys(r.known.Keys))}
@@ -167,8 +168,8 @@ func (r *reading) fetched(rows []dialect.Row, limit dialect.Limit) (full bool) {
 	return full
 }
 
-// readReady starts at the lane's floor, not after the last row seen. Otherwise it could miss a
-// late commit and publish a newer message of that key first.
+// readReady reads a lane's ready messages. It starts at the lane's floor, not after the last row seen.
+// Otherwise it could miss a late commit and publish a newer message of that key first.
 func (d *driver) readReady(h *hold) {
 	relay := d.relay
 	if h.ready.more {
@@ -200,7 +201,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		round.Lanes, round.Skip = append(round.Lanes, h.lease.Lane), h.window.AppendReady(round.Skip)
 	}
 	var more []int
-	d.roundAt = began.Add(patienceMost) // wake-ups share the next round, unless this one hangs
+	d.roundAt = began.Add(patienceMost) // the next round waits for this one, but at most this long
 	d.query(d.stop, "read ready", func(ctx context.Context) (err error) {
 		var rows []dialect.Row
 		rows, more, err = relay.rounder.ReadRound(ctx, relay.db, round)
@@ -217,7 +218,7 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 			if err != nil {
 				r.items = nil
 			}
-			// Each lane that is left over, or may have caused the error, reads alone.
+			// After an error, or if the lane has more rows, the lane's next read is on its own.
 			h.trickle = err == nil && !slices.Contains(more, h.lease.Lane)
 			d.add(r, &h.ready, false, nil)
 			h.ready.wanted = h.ready.wanted || !h.trickle
@@ -272,8 +273,8 @@ func (d *driver) hiddenTopics(h *hold) []string {
 	return topics[:min(len(topics), dialect.MaxPaused)]
 }
 
-// surface moves scheduled messages that are due to their place. After an error, such as a wait
-// for an open transaction, the lane goes on with its other messages.
+// surface moves due scheduled messages to the ready table. It only reports an error, such as a
+// lock timeout, so that the lane continues with its other messages.
 func (r *Relay) surface(ctx context.Context, lease dialect.Lease) (moved int, held, more bool) {
 	err := r.surfaces.Do(ctx, r.store, r.cfg.Batch, func(limit int) (err error) {
 		moved, held, err = r.store.Surface(ctx, r.db, lease, limit)
@@ -315,7 +316,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 	var sum window.Load
 	for i := range items {
 		it := &items[i]
-		if !sum.Below(most) { // the allowance was not needed
+		if !sum.Below(most) { // fewer rows were skipped than expected, so drop the excess
 			items, full, further = items[:i], true, true
 			break
 		}

@@ -28,15 +28,15 @@ type Relay struct {
 	db        *sql.DB
 	store     dialect.Store
 	sweeper   dialect.Sweeper // nil if the engine needs no floors
-	rounder   dialect.Rounder // nil if it serves one lane at a time
+	rounder   dialect.Rounder // nil if the engine reads and settles one lane at a time
 	classify  func(error) dialect.Class
 	publisher Publisher
 	ordered   bool
-	serial    Serial // nil unless the publisher is one
+	serial    Serial // nil unless the publisher implements Serial
 	cfg       Config
 	observe   func(Event)
 	created   time.Time
-	// The most messages in one window and in all, and the most calls in one lane and in all.
+	// batch limits one window, and budget all windows. concurrency limits the calls of one lane, and slots all calls.
 	batch, budget      window.Load
 	concurrency, slots int
 
@@ -45,10 +45,10 @@ type Relay struct {
 	news                          news
 	abandoned                     abandoned
 	sessions                      chan struct{}
-	size                          step.Size // of reads, and so of settles
+	size                          step.Size // how many rows a read or settle may have within the server's limits
 	surfaces, purges, inboxPurges step.Size
 	failover                      atomic.Bool  // an error suggests that the server has changed
-	expected                      atomic.Int64 // when the last message that waits for a pause is due, counted from created
+	expected                      atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
 
 	// Only the driver uses these. They last from one Drain to the next.
 	dice     backoff.Dice
@@ -56,9 +56,9 @@ type Relay struct {
 	floors   *floors.Floors
 	health   *health.Health
 	resumed  bool // a pause has just ended
-	single   bool // see driver.alone
+	single   bool // no other relay is listed; see driver.alone
 	rosterAt time.Time
-	cool     time.Time // before it, no doubtful call begins that may be slow
+	cool     time.Time // with few calls per lane, no call that is likely to hang starts before this time
 }
 
 // New returns a relay. It checks cfg and does no I/O.
@@ -140,7 +140,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	return nil
 }
 
-// serve runs a driver with upkeep beside it, and stops gracefully when ctx ends.
+// serve runs a driver and, concurrently, upkeep. It stops gracefully when ctx ends.
 func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) {
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -162,7 +162,7 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 		}
 		cancelPublish(errStopped)
 		if backoff.Sleep(work, abandonAfter+r.cfg.Grace) {
-			cancelWork(errStopped) // the database does not answer either
+			cancelWork(errStopped) // the database does not answer, so give up the last settles
 		}
 	})
 	defer watch.Wait()
@@ -177,8 +177,8 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	d.run() //nolint:contextcheck // it holds its contexts
 }
 
-// connected runs do once few enough operations are under way, so that many lanes do not take
-// all of a pool's connections. If ctx ends first, do fails by itself.
+// connected calls do, but first waits while too many database operations are under way. That keeps many lanes from
+// taking all of a pool's connections. If ctx ends first, it still calls do, which then fails.
 func (r *Relay) connected(ctx context.Context, do func(context.Context) error) error {
 	select {
 	case r.sessions <- struct{}{}:
@@ -188,19 +188,19 @@ func (r *Relay) connected(ctx context.Context, do func(context.Context) error) e
 	return do(ctx)
 }
 
-// erred observes a failed operation.
+// erred reports a failed database operation to the observer.
 func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, errTooLarge) {
 		return // a stop and a lost lease have their own events
 	}
 	r.observe(Erred{Op: op, Err: err})
-	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // floors matter most when a sweep is slow
+	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // keep the floors after a slow horizon query: that is when they help most
 		r.suspectFailover(ctx, err)
 	}
 }
 
-// suspectFailover tells the driver of an error, unless it shows that the same server still
-// answers. It replaces connections that a failover has made read-only.
+// suspectFailover tells the driver that the server may have changed, unless err shows that the same
+// server still answers. It also closes connections that a failover has made read-only.
 func (r *Relay) suspectFailover(ctx context.Context, err error) {
 	class := r.classify(err)
 	if class != dialect.Conflict && class != dialect.Duplicate && !step.OverLimit(ctx, r.store, err) {

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// lineKind is what the repeats of a line share. There are few, since none holds a user's text.
+// lineKind identifies log lines that count as repeats of each other. It holds no user's text, so there are few kinds.
 type lineKind struct {
 	level           slog.Level
 	message, detail string
 }
 
-// The details of the failures of a database outage, and of the end of a pause.
+// Values of lineKind.detail, for failures during a database outage and for the end of a pause.
 const inOutage, recovery = "outage", "recovery"
 
 // repeats condenses the lines of each kind to one a minute.
 type repeats struct {
 	mu       sync.Mutex
 	log      *slog.Logger
-	lines    []repeated // the latest last, so that the log ends with the current state
-	began    time.Time  // of this minute
+	lines    []repeated // ordered by last occurrence, so that the log ends with the current state
+	began    time.Time  // the start of the current minute
 	stopping bool
 }
 
 type repeated struct {
 	lineKind
-	count int   // since its last line
-	args  []any // of the latest
+	count int   // repeats since this kind was last logged at its own level
+	args  []any // the attributes of the latest repeat
 }
 
 // add logs a line, at debug level if it is a repeat. It reports whether it is the first.
@@ -43,7 +43,7 @@ func (r *repeats) add(k lineKind, args ...any) (first bool) {
 	} else if len(r.lines) == 0 {
 		r.began = time.Now()
 	} else if k.detail == recovery {
-		r.flush() // or the log would end with failures that are over
+		r.flush() // report pending failures first, so that they do not appear after the recovery
 	}
 	r.lines = append(r.lines, line)
 	r.log.Log(context.Background(), level, k.message, args...)
@@ -93,10 +93,10 @@ type outage struct {
 	mu       sync.Mutex
 	began    time.Time
 	failures int
-	inTurn   bool // polls work and turns fail, as on a read-only server; only a settle ends that
+	inTurn   bool // polls work but a lane's operations fail, as on a read-only server; only a settle ends this
 }
 
-// fail counts a failure, and returns the outage's attributes unless it is the first.
+// fail counts a failure. It returns log attributes that describe the outage, or nil for the first failure.
 func (o *outage) fail(op string) []any {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -109,7 +109,7 @@ func (o *outage) fail(op string) []any {
 	return []any{"for", time.Since(o.began).Round(time.Millisecond), "failures", o.failures}
 }
 
-// succeed records a poll or a settle. If that ends an outage, it returns its attributes.
+// succeed records a successful poll or settle. If that ends an outage, it returns log attributes that describe it.
 func (o *outage) succeed(settle bool) (args []any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

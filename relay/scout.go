@@ -10,8 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// purpose is why a stalled relay claims a lane. Such a relay normally holds one lane. Since a try
-// may hang, it takes another lane if that has a higher purpose.
+// purpose is the reason why a stalled relay, one whose publishes all fail, claims a lane. Such a relay normally holds
+// one lane. Since a publish may hang there, it also claims a lane whose purpose ranks higher.
 type purpose int
 
 const (
@@ -26,8 +26,8 @@ func (d *driver) mayClaim(p purpose) bool {
 	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.purpose >= p })
 }
 
-// scout looks into a lane without a lease, and claims it only if a message may be tried. It
-// reports whether it has dealt with the offer.
+// scout lets a stalled relay read a lane without a lease, and claim it only if a message may be
+// tried. It returns false if the lane should be considered again later.
 func (d *driver) scout(c dialect.Candidate, workers *int) bool {
 	r, l, began := d.relay, &d.relay.lanes[c.Lane], d.now
 	if c.Due && l.unhidden(d.now) && d.mayClaim(parked) {
@@ -82,7 +82,7 @@ func (d *driver) purposeOf(rows []dialect.Row, full bool) (best purpose) {
 	return best
 }
 
-// unhidden reports whether a read of due messages may show anything new.
+// unhidden reports whether a read of due messages may find anything new: no topic is hidden, or a topic's time is up.
 func (l *lane) unhidden(now time.Time) bool {
 	for _, until := range l.hidden {
 		if !now.Before(until) {

@@ -13,12 +13,12 @@ type call struct {
 	queue    *window.Queue
 	items    []*window.Item
 	began    time.Time
-	doubtful bool // it is likely to hang: it has a suspect that hung before, or a message of a slow, paused topic
+	doubtful bool // the call is likely to hang: its message hung before, or its topic is slow and paused
 	health   *health.Call
 }
 
-// send starts calls while there are any to spare. Lanes take turns, and so do a lane's topics.
-// It then deals with the messages that get no call.
+// send starts publish calls until the limit is reached. Lanes take turns, and so do a lane's topics. It then
+// decides whether the remaining messages wait, are parked, or are left in their table.
 func (d *driver) send() {
 	for d.calls < d.relay.slots {
 		i := slices.IndexFunc(d.holds, d.sendOne)
@@ -32,7 +32,7 @@ func (d *driver) send() {
 		for i := 0; i < len(h.window.Queues()); i++ { // an outcome may add a queue
 			waiting := h.window.Waiting
 			if d.sift(h, h.window.Queues()[i], true); h.window.Waiting < waiting {
-				d.wake = d.now // it may also have queued a message
+				d.wake = d.now // step again, since an outcome may have queued the key's next message
 			}
 		}
 		h.prune()
@@ -45,7 +45,7 @@ func (d *driver) sendOne(h *hold) bool {
 	if h.closed || len(h.calls) == r.concurrency || h.window.Waiting == 0 || d.quits(h) {
 		return false
 	}
-	// A publisher that keeps order gets a second call only to pass a slow one.
+	// If the publisher keeps order, a lane starts another call only when its last call is slow.
 	if r.ordered && len(h.calls) > 0 && !d.reached(h.calls[len(h.calls)-1].began.Add(patience)) {
 		return false
 	}
@@ -59,7 +59,7 @@ func (d *driver) sendOne(h *hold) bool {
 		switch {
 		case !d.fits(h, q, t, c.doubtful, probe && !parked):
 		case probe:
-			c.items = q.Take(1, !parked) // the newest message is the most likely to be sound
+			c.items = q.Take(1, !parked) // the newest ready message is the least likely to be the cause of the failures
 		case paused:
 			c.items = d.takePaused(h, q, t)
 		default:
@@ -75,8 +75,9 @@ func (d *driver) sendOne(h *hold) bool {
 	return false
 }
 
-// probes reports whether the queue's next call is the probe of a paused topic. A lane that should
-// leave makes none, unless it only waits for parked messages and this one is ready.
+// probes reports whether the queue's next call is the probe of a paused topic. A lane that is
+// about to go to another relay makes no probes. The exception is a probe with a ready message,
+// while the lane only waits for calls with parked messages.
 func (d *driver) probes(h *hold, q *window.Queue, t *health.Topic) bool {
 	if h.closed || !t.ProbeDue(d.now, q.Kind != window.Ready) {
 		return false
@@ -85,9 +86,9 @@ func (d *driver) probes(h *hold, q *window.Queue, t *health.Topic) bool {
 		!slices.ContainsFunc(h.calls, func(c *call) bool { return c.queue.Kind == window.Ready })
 }
 
-// fits reports whether a queue may have another call. Doubtful calls leave a quarter of the
-// calls to others, or half of that if they probe with a ready message. If there are several
-// topics, each has at most three times the calls that are free, so that slow ones never take all.
+// fits reports whether a queue may start another call. Calls that are likely to hang must leave a quarter of all
+// calls free, or an eighth if they probe with a ready message. If there are several topics, each may use at most
+// three times the number of free calls, so that slow topics never take all.
 func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first bool) bool {
 	r := d.relay
 	part := 4
@@ -98,7 +99,7 @@ func (d *driver) fits(h *hold, q *window.Queue, t *health.Topic, doubtful, first
 	if doubtful && (h.doubtful >= most(min(r.concurrency, r.batch.Rows/2)) || d.doubtful >= most(r.slots)) {
 		return false
 	}
-	// A lane with so few calls cannot reserve any, so a doubtful call waits until there is no other work.
+	// With so few calls, a lane cannot keep any free. So a call that may hang waits until there is no other work.
 	if doubtful && min(r.concurrency, r.batch.Rows/4) <= 1 && (h.ready.more || h.ready.wanted || h.reading || !d.reached(r.cool)) {
 		return false
 	}
@@ -117,11 +118,11 @@ func (d *driver) size(h *hold, q *window.Queue) int {
 	}
 }
 
-// takeClear picks messages of a topic that is not paused. A publisher that keeps order also gets
-// whole runs of keys, and other topics unless one has lately failed.
+// takeClear picks the messages for a call of a topic that is not paused. If the publisher keeps order, it adds later
+// messages of the same keys, and messages of other topics. It mixes only topics without recent failures.
 func (d *driver) takeClear(h *hold, q *window.Queue, t *health.Topic) []*window.Item {
-	// After failures, half of the calls take the newest messages, so that a run of bad ones
-	// does not hold them up.
+	// After failures, half of the calls take the newest messages, so that a series of bad messages at
+	// the front does not hold them up.
 	state, n := d.relay.health, d.size(h, q)
 	items := q.Take(n, q.Kind == window.Ready && state.Troubled(d.now, t) && d.relay.dice(2) == 0)
 	if !d.relay.ordered || len(items) == n {
@@ -143,19 +144,19 @@ func (d *driver) takeClear(h *hold, q *window.Queue, t *health.Topic) []*window.
 func (d *driver) takePaused(h *hold, q *window.Queue, t *health.Topic) (items []*window.Item) {
 	n := d.size(h, q)
 	if t.Slow() {
-		n = 1 // or it might keep the whole window for a timeout
+		n = 1 // otherwise one call could tie up the whole window until it times out
 	}
 	for len(items) < n && d.sift(h, q, false) {
 		items = append(items, q.Take(1, false)...)
 	}
 	if len(items) > 0 && q.Kind != window.Ready && !t.Slow() {
-		h.lane.hide(q.Topic, d.now) // more may follow
+		h.lane.hide(q.Topic, d.now) // the topic may have more due messages, so let the next read include it
 	}
 	return items
 }
 
-// sift gives an outcome to the messages at the front of a queue that must not be tried, and
-// reports whether one is left to try. busy reports that the queue can get no call now.
+// sift removes the messages that must not be tried from the front of a queue, and gives each an outcome. It
+// reports whether a message is left to try. busy means that the queue can get no call now.
 func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 	if q.Len() == 0 {
 		return false
@@ -180,8 +181,8 @@ func (d *driver) sift(h *hold, q *window.Queue, busy bool) bool {
 	return false
 }
 
-// judge decides about the message at the front of a queue. One that gets no call must not keep
-// the lane from reading on.
+// judge decides whether the message at the front of a queue is tried, parked or left in its table. A message
+// that gets no call must not stay in the window if that keeps the lane from reading others.
 func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) health.Verdict {
 	state, blocks, verdict := d.relay.health, busy && h.source(it).more, health.Try
 	if t.Paused(d.now, it.Parked()) {
@@ -203,7 +204,7 @@ func (d *driver) judge(h *hold, t *health.Topic, it *window.Item, busy bool) hea
 	return health.Park
 }
 
-// publishCall makes a call.
+// publishCall starts a call of the publisher in the background.
 func (d *driver) publishCall(h *hold, c *call) {
 	r := d.relay
 	h.calls = append(h.calls, c)

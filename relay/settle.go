@@ -11,8 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// settle stores outcomes. A lane that waits for its settle gets one at once. The others share
-// one transaction per period.
+// settle stores outcomes. A lane that cannot continue without its settle is settled at once. The
+// other lanes share one transaction per period.
 func (d *driver) settle() {
 	var round []*hold
 	due, every := false, d.cfg.settleEvery()
@@ -43,8 +43,8 @@ func (h *hold) collect() []*window.Item {
 	return h.window.Collect()
 }
 
-// settleRound settles in one transaction the lanes that have only published ready messages. The
-// others, and those that the transaction leaves, settle alone.
+// settleRound settles, in one transaction, the lanes whose outcomes are all published ready messages.
+// Other lanes, and lanes that the transaction skips, are settled one by one.
 func (d *driver) settleRound(holds []*hold) {
 	r, began := d.relay, d.now
 	var lanes []dialect.Delivered
@@ -66,7 +66,7 @@ func (d *driver) settleRound(holds []*hold) {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
 		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
-		if err != nil && !step.OverLimit(ctx, r.store, err) { // a lane alone may fit
+		if err != nil && !step.OverLimit(ctx, r.store, err) { // over the limit is no failure: each lane is settled alone next
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
 		return func() {
@@ -113,7 +113,7 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 		if it.Outcome == window.Failed && !it.Counted { // the database counts its delay from the settle
 			r.expected.Store(max(r.expected.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
 		}
-		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // its key's next one may be due
+		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // the key's next held message may be due now
 	}
 	for _, unit := range s.refused {
 		if h.trickle = false; pins.add(d.now, unit) {

@@ -18,19 +18,19 @@ type settler struct {
 	relay  *Relay
 	lease  dialect.Lease
 	began  time.Time
-	pinned []*window.Item // since an earlier settle
+	pinned []*window.Item // the items that an earlier settle found to be pinned
 
 	stored  []*window.Item
 	renewed time.Time // when the last successful settle began
-	// refused lists what a constraint or a limit keeps in place; see units.
+	// refused lists the groups of items that a constraint or the server's limit kept from being settled; see units.
 	refused      [][]*window.Item
 	refusal, err error
-	// unkept reports whether the last settle had to skip the archive.
+	// unkept reports whether the last settle had to delete its messages without copying them to the done table.
 	unkept bool
 }
 
-// store settles the items. If a constraint or a limit refuses them, it splits them until it finds
-// the cause.
+// store settles the items. If a constraint or the server's limit refuses the settle, store splits
+// the items and tries each part, until it has isolated the rows at fault.
 func (s *settler) store(ctx context.Context, items []*window.Item) error {
 	err := errTooLarge
 	if s.relay.size.Of(len(items)) == len(items) {
@@ -58,7 +58,8 @@ func (s *settler) store(ctx context.Context, items []*window.Item) error {
 	return nil
 }
 
-// storeInOrder settles two parts of a unit. If the first stays, so does the rest.
+// storeInOrder settles two parts of one key's items in order. If the first part is refused, the
+// rest counts as refused too.
 func (s *settler) storeInOrder(ctx context.Context, first, rest []*window.Item) error {
 	n := len(s.refused)
 	if err := s.store(ctx, first); err != nil {
@@ -80,15 +81,15 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 	for try := 1; ctx.Err() == nil && !what.Empty(); try++ {
 		err := s.once(ctx, what, r.cfg.settleTimeout(try))
 		s.unkept = s.unkept && err != nil
-		if !s.unkept { // otherwise the archive is the likelier cause, not the size
+		if !s.unkept { // if the done table failed last time, it is a likelier cause than the size
 			err = r.shrink(ctx, len(items), err)
 		}
 		if err == nil || errors.Is(err, errLeaseLost) || errors.Is(err, errTooLarge) {
 			return err
 		}
 		r.settleFailed(ctx, s.lease.Lane, try, err)
-		// If only the archive fails, the messages leave without it. A full disk is
-		// Transient, so that class gets one lease to pass.
+		// If only the write to the done table fails, settle without it. A Transient error, such as a full
+		// disk, is first retried for the length of a lease.
 		class, over := r.classify(err), step.OverLimit(ctx, r.store, err)
 		late := time.Since(s.began) > r.cfg.Lease || over && (s.unkept || slices.Contains(s.pinned, items[0]))
 		if what.Archive && ctx.Err() == nil && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && late) {
@@ -96,7 +97,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 			bare.Archive = false
 			if err = s.once(ctx, bare, r.cfg.Lease); err == nil {
 				if s.unkept = true; over {
-					r.size.Reset() // a lock on the archive has shrunk it
+					r.size.Reset() // the timeouts came from a lock on the done table, not from the size
 				}
 				r.observe(ArchiveFailed{Lane: s.lease.Lane, Messages: len(what.Published) + len(what.PublishedParked), Err: archiveErr})
 				return nil

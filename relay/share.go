@@ -9,7 +9,7 @@ import (
 
 // This file decides when a lane is better off with another relay.
 
-// leave releases the lanes that are idle, have had their turn, or fail here.
+// leave releases the lanes that are idle, have had their turn, or keep failing in this relay.
 func (d *driver) leave() {
 	for _, h := range d.holds {
 		if !h.leased {
@@ -37,7 +37,7 @@ func (d *driver) leave() {
 		case !h.trouble.IsZero() && (d.stalled && !d.alone() || !d.stalled && d.yields(h)):
 			rest := d.cfg.keep() * 3 / 2 // long enough for another relay's next poll
 			if d.refuses(h) {
-				rest = max(rest, d.cfg.BreakerMax/3) // each visit costs attempts
+				rest = max(rest, d.cfg.BreakerMax/3) // each time this relay claims the lane, its messages lose attempts
 			}
 			h.lane.rest = d.now.Add(rest)
 		case d.stalled:
@@ -51,8 +51,8 @@ func (d *driver) leave() {
 	}
 }
 
-// leaving reports whether a lane should take no new messages. Its other keys would wait for a slow
-// call, so a lane with one stays, unless the relay is pressed.
+// leaving reports whether a lane is about to be released, and so should read no new messages. A lane with a slow call
+// is kept, since all its keys would have to wait for that call, unless the relay is ending or saturated.
 func (d *driver) leaving(h *hold) bool {
 	if len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.pressed() {
 		return false
@@ -67,8 +67,8 @@ func (d *driver) quits(h *hold) bool {
 	return d.leaving(h) && (h.window.Waiting == 0 || d.reached(h.lastRead.Add(patienceMost)))
 }
 
-// suspect notes a failure that may be this relay's own. A gap longer than the one between two
-// probes ends the series.
+// suspect records a failure that another relay might not have. It starts a new series of failures
+// if the last one was longer ago than the time between two probes.
 func (d *driver) suspect(h *hold) {
 	if d.now.Sub(h.troubled) > d.cfg.BreakerMax+d.cfg.PublishTimeout+2*d.cfg.PollMax {
 		h.trouble = d.now
@@ -76,9 +76,9 @@ func (d *driver) suspect(h *hold) {
 	h.troubled = d.now
 }
 
-// yields reports whether another relay should get the chance to publish what fails here.
+// yields reports whether to release a lane with failures, so that another relay can try its messages.
 func (d *driver) yields(h *hold) bool {
-	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // longer than the lane's pause afterwards
+	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // keep the lane for longer than it is left to others afterwards
 	switch {
 	case h.trouble.IsZero():
 	case d.alone():
@@ -92,13 +92,13 @@ func (d *driver) yields(h *hold) bool {
 	return h.troubled.Sub(h.trouble) >= stay
 }
 
-// refuses reports whether the lane's messages only lose attempts here. A backlog may be a run of
-// bad messages with good ones behind it, so the relay works it off.
+// refuses reports whether the broker refuses all of this relay's messages, so that keeping the lane only costs
+// attempts. It is false during a backlog, which may be a series of bad messages with good ones behind it.
 func (d *driver) refuses(h *hold) bool {
 	return d.relay.health.Refuses() && !h.ready.more && !h.ready.wanted
 }
 
-// alone reports whether the list of running relays has lately shown no other.
+// alone reports whether this relay was the only one on the list of running relays when that was last read.
 func (d *driver) alone() bool {
 	r := d.relay
 	if roster, ok := dialect.As[dialect.Roster](r.store); ok && !d.ending && d.now.After(r.rosterAt) {
@@ -113,10 +113,10 @@ func (d *driver) alone() bool {
 	return r.single
 }
 
-// saturated reports whether calls are the relay's bottleneck. With several topics some calls
-// always stay free, so three quarters can be enough. But quick messages would wait while their
-// lane changes owner. So if there are any, it also needs more waiting lanes than workers, and
-// another relay.
+// saturated reports whether publish calls are the relay's bottleneck. That is so if all calls are in use.
+// With several topics some calls always stay free, so three quarters in use can count too. But a lane's
+// change of owner delays quick messages. So if calls were quick lately, three quarters count only if more
+// lanes wait than there are workers, and another relay is running.
 func (d *driver) saturated() bool {
 	if most := d.relay.slots; d.calls == most || 4*(d.calls-d.doubtful) < 3*most {
 		return d.calls == most

@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// upkeep runs the jobs that go on beside delivery, until ctx ends.
+// upkeep runs the background jobs until ctx ends.
 func (r *Relay) upkeep(ctx context.Context) {
 	var jobs sync.WaitGroup
 	for _, job := range []func(context.Context){r.probeBroker, r.listen, r.announce, r.recheck, r.purge} {
@@ -22,7 +22,7 @@ func (r *Relay) upkeep(ctx context.Context) {
 	jobs.Wait()
 }
 
-// probeBroker reports what a [Prober] finds. A short run waits a moment for the answer.
+// probeBroker reports what a [Prober] finds. If the run ends first, it still waits a moment for the answer.
 func (r *Relay) probeBroker(ctx context.Context) {
 	p, ok := r.publisher.(Prober)
 	if !ok {
@@ -84,7 +84,7 @@ func (r *Relay) announce(ctx context.Context) {
 		case err == nil:
 			refusals = 0
 		case ctx.Err() == nil && (class == dialect.Missing || class == dialect.Other):
-			// An older schema or older grants: ask less and less often.
+			// The schema or the grants are too old for the list, so retry less and less often.
 			if refusals++; refusals == 1 {
 				r.observe(Unlisted{Err: err})
 			}
@@ -95,14 +95,14 @@ func (r *Relay) announce(ctx context.Context) {
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 	defer cancel()
-	_ = roster.Withdraw(call, r.db, r.cfg.Owner) // otherwise the entry expires
+	_ = roster.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
 }
 
 // recheckEvery is the longest time between two checks of a running relay.
 const recheckEvery = 30 * time.Second
 
-// recheck repeats the check that Run begins with. Emptied tables and row security cause no
-// errors: polls just find nothing.
+// recheck periodically repeats the check that Run begins with. It finds problems that cause no
+// errors, such as emptied tables or row security, where polls just find nothing.
 func (r *Relay) recheck(ctx context.Context) {
 	var last error
 	for backoff.Sleep(ctx, backoff.Shared.Jitter(min(r.cfg.PurgeEvery, recheckEvery))) {

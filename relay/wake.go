@@ -34,7 +34,7 @@ func (r *Relay) WakeLanes(lanes []int) {
 	}
 }
 
-// hear acts on wake-ups.
+// hear handles the pending wake-ups.
 func (d *driver) hear() {
 	n := &d.relay.news
 	n.mu.Lock()
@@ -42,7 +42,7 @@ func (d *driver) hear() {
 	for _, lane := range n.lanes {
 		if h := d.relay.lanes[lane].hold; h != nil && !h.closed {
 			h.ready.wanted = true
-			d.stir() // the same transaction may have written messages that it could not name
+			d.stir() // poll soon: the transaction may also have written to lanes that the wake-up does not name
 		} else {
 			n.all = true
 		}

@@ -18,28 +18,28 @@ import (
 type claims struct {
 	mu      sync.Mutex // take it before the locks of the shop and its servers
 	entries []*Entry
-	// seen holds the last sighting under each name. It outlasts a change of the entry's pool, so
-	// that a wrong password does not hand an outbox to a rival.
+	// seen holds the last sighting for each outbox name. A sighting is kept when the entry's pool
+	// changes, so that a wrong password does not hand the outbox to another entry.
 	seen    map[string]sighting
-	holders map[string]*Member // by identity
+	holders map[string]*Member // the member that serves each identity
 }
 
-// A sighting is what checks have found under a name.
+// A sighting is what checks have found out about the outbox with a given name.
 type sighting struct {
-	identity string // "" without an id
-	former   string // the identity before
+	identity string // "" if the outbox has no id
+	former   string // the previous identity
 	schema   string // as the server resolves it; "" without tables
-	// since is when the identity was first seen, and checked when the last check that saw it began.
+	// since is when the identity was first seen. checked is the start of the last check that saw it.
 	since, checked time.Time
 	// tried is when the last check began, even if it failed.
 	tried time.Time
 }
 
-// rivalWait is how long a member waits for an entry that may or may not lead to its outbox. It
-// bounds the delay that a silent server causes.
+// rivalWait is how long a member waits for the check of another entry that might lead to the same
+// outbox. It bounds the delay if that entry's server does not answer.
 const rivalWait = 5 * time.Second
 
-// update takes over the entries. The caller holds mu.
+// update replaces the entries. The caller holds mu.
 func (c *claims) update(entries []*Entry) {
 	next := make(map[string]*Entry)
 	for _, e := range entries {
@@ -94,7 +94,7 @@ func (c *claims) report(m *Member, began time.Time, found *dialect.Inspection, e
 	m.setErr(err)
 }
 
-// warn logs once if a narrower entry may lead to m's outbox, and there is no id to tell.
+// warn logs a warning, once, if a narrower entry may lead to m's outbox and the outbox has no id to compare.
 func (c *claims) warn(m *Member, mine sighting) {
 	for _, e := range c.entries {
 		name := m.nameUnder(e)
@@ -129,7 +129,7 @@ func (c *claims) claim(m *Member, mine sighting, ready bool) error {
 	if mine.identity == "" {
 		return doubt
 	}
-	// The holder may have the same owner, so it must have let go of its lanes.
+	// The previous holder may use the same owner name, so wait until it has released its lanes.
 	if holder := c.holders[mine.identity]; holder != nil && holder != m {
 		if holder.ctx.Err() != nil {
 			return ErrStarting
@@ -151,16 +151,16 @@ func (m *Member) nameUnder(e *Entry) string {
 	return e.Name
 }
 
-// mayMeet reports whether the names in e allow that it leads to m's outbox.
+// mayMeet reports whether e could lead to m's outbox, judging by its engine, prefix and schema.
 func (m *Member) mayMeet(e *Entry) bool {
 	return e.Dialect.Name() == m.source.Dialect.Name() && e.prefix() == m.source.prefix() &&
 		(e.Schema == "" || m.schema == "" || e.matches(m.schema))
 }
 
-// doubt returns why m must wait for e, which would win if both lead to one outbox. Waiting is
-// safer than publishing to the wrong broker. The doubt ends if e's schema has another name, or if
-// a check that began after m's outbox appeared shows that e leads elsewhere. That check must find
-// tables, since a user without grants sees none.
+// doubt returns an error if m must wait for a check of e, which would win if both lead to one outbox.
+// Waiting is safer than publishing to the wrong broker. The wait ends if e's schema has another name, or
+// if a check of e finds a different outbox. That check must have begun after m's outbox appeared. It
+// must also find tables, since a user without grants sees none.
 func (m *Member) doubt(e *Entry, mine, theirs sighting) error {
 	if theirs.schema != "" && (theirs.checked.After(mine.since) || theirs.schema != mine.schema) {
 		return nil
@@ -186,8 +186,8 @@ func servedAs(name string) error {
 		"if one is a copy, run `outbox migrate --new-identity` on the copy", outbox.ErrNotReady, name)
 }
 
-// inquire returns why the named outbox of e has not been seen since the given time. If no check
-// has run, it asks for one and returns [ErrStarting]. It returns nil if a search has not found it.
+// inquire returns the reason why e's outbox with this name has not been seen since the given time. If no check has run,
+// it requests one and returns [ErrStarting]. It returns nil if a search of e's pattern did not find the outbox.
 func (s *Shop) inquire(e *Entry, name string, since, tried time.Time) error {
 	s.mu.Lock()
 	srv := s.servers[e.DB]

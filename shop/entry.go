@@ -40,9 +40,9 @@ type Entry struct {
 	// for it. ctx ends after the outbox has left the shop. Default: none.
 	Attach func(ctx context.Context, m *Member) relay.Observer
 
-	// Sleep lets the database sleep after this long without work. The shop then closes the
-	// pool's idle connections and sends nothing until [Shop.Wake] is called or a message that
-	// it saw is due. A pool sleeps only if all its entries allow it. Default: never.
+	// Sleep lets the database sleep after this long without work. The shop then closes the pool's idle
+	// connections. It sends nothing until [Shop.Wake] is called or a known parked message is due. A
+	// pool sleeps only if all its entries allow it. Default: never.
 	Sleep time.Duration
 	// WakeEvery also ends a sleep at each multiple of this duration on the clock, in UTC.
 	// Default: never.

@@ -22,19 +22,19 @@ func (e *Entry) sharesNames(other *Entry) bool {
 	return e.DB == other.DB && e.prefix() == other.prefix()
 }
 
-// narrower reports whether e goes before other wherever both match.
+// narrower reports whether e is more specific than other, and so wins the schemas that both match.
 func (e *Entry) narrower(other *Entry) bool {
 	return other.isPattern() && (!e.isPattern() || pattern.Narrower(e.Schema, other.Schema))
 }
 
-// winner picks among the entries that lead to one outbox: the first that has no narrower rival.
+// winner picks one of several entries that lead to the same outbox: the first for which no other entry is narrower.
 func winner(rivals []*Entry) *Entry {
 	return rivals[slices.IndexFunc(rivals, func(e *Entry) bool {
 		return !slices.ContainsFunc(rivals, func(other *Entry) bool { return other.narrower(e) })
 	})]
 }
 
-// finder returns what finds the schemas of a pattern.
+// finder validates e's pattern and returns the engine's Finder.
 func (e *Entry) finder() (dialect.Finder, error) {
 	if !pattern.Valid(e.Schema) {
 		return nil, errors.New("schema is not a valid pattern: use * for any text, ? for one character, and [a-z] for a range")
@@ -59,7 +59,7 @@ func Expand(ctx context.Context, entries []Entry, i int) ([]Entry, error) {
 		return nil, err
 	}
 	schemas, err := finder.Schemas(ctx, e.DB, e.prefix())
-	var taken string // by an entry that relies on its session's schema
+	var taken string // the schema of an entry that names none and uses its session's
 	if err == nil && slices.ContainsFunc(entries, func(o Entry) bool { return o.Schema == "" && o.sharesNames(e) }) {
 		taken, err = finder.SessionSchema(ctx, e.DB, e.prefix())
 	}
@@ -68,7 +68,7 @@ func Expand(ctx context.Context, entries []Entry, i int) ([]Entry, error) {
 	}
 	slices.Sort(schemas)
 	var found []Entry
-	wins := make(map[string]bool) // by the indexes of the rivals, which many schemas share
+	wins := make(map[string]bool) // caches whether e wins, by the set of entries that match a schema
 	for _, schema := range schemas {
 		if !e.matches(schema) || schema == taken {
 			continue

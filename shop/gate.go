@@ -10,9 +10,9 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// gate shares a pool's connections among outboxes, in order of arrival. An outbox gets a
-// second connection only while more than half are free. So a noisy or blocked outbox leaves
-// room for the others, and one that waits for its broker holds nothing.
+// gate shares a pool's connections among outboxes, in order of arrival. An outbox gets a second
+// connection only while more than half are free, so a busy or blocked outbox leaves room for the
+// others. An outbox that waits for its broker holds no connection.
 type gate struct {
 	mu         sync.Mutex
 	size, used int
@@ -29,13 +29,12 @@ type share struct {
 	gate  *gate
 	used  int
 	moved time.Time // when a call last entered or left
-	// open is canceled while the outbox is locked. Only members have one.
+	// open is canceled while the outbox's tables are locked. It is nil in shares that belong to no member.
 	open context.Context //nolint:containedctx // ends calls that others make
 	shut context.CancelFunc
 }
 
-// stalled reports whether the share has held a connection for d without progress. The time
-// then starts again.
+// stalled reports whether the share has held a connection for d without progress. If so, it restarts that timer.
 func (s *share) stalled(d time.Duration) bool {
 	s.gate.mu.Lock()
 	defer s.gate.mu.Unlock()
@@ -46,7 +45,7 @@ func (s *share) stalled(d time.Duration) bool {
 	return true
 }
 
-// setLocked cancels the share's calls, now and later, or allows them again.
+// setLocked(true) cancels the share's current and future calls. setLocked(false) allows calls again.
 func (s *share) setLocked(locked bool) {
 	s.gate.mu.Lock()
 	defer s.gate.mu.Unlock()
@@ -58,7 +57,7 @@ func (s *share) setLocked(locked bool) {
 	}
 }
 
-// call is enter for a call that setLocked may cancel.
+// call is like enter, but also returns a context that setLocked can cancel.
 func (s *share) call(ctx context.Context) (_ context.Context, leave func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	s.gate.mu.Lock()
@@ -89,8 +88,7 @@ func (g *gate) admit() {
 	})
 }
 
-// enter waits for a connection. If ctx ends first, it returns too, and the call that follows
-// fails by itself.
+// enter waits until the share may use a connection. It also returns if ctx ends; the caller's query then fails.
 func (s *share) enter(ctx context.Context) (leave func()) {
 	g, w := s.gate, &waiter{s, make(chan struct{})}
 	g.mu.Lock()
@@ -115,7 +113,7 @@ func (s *share) enter(ctx context.Context) (leave func()) {
 	}
 }
 
-// gatedDialect binds to a store whose deliveries pass a gate.
+// gatedDialect wraps a dialect so that the relay's queries wait at the member's gate.
 type gatedDialect struct {
 	dialect.Dialect
 	member *Member
@@ -144,7 +142,7 @@ type gated struct {
 	inspection *atomic.Pointer[dialect.Inspection]
 }
 
-// Inspect keeps its result, which Check does not return.
+// Inspect saves the inspection for the member, because Outbox.Check does not return it.
 func (g gated) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
 	in, err := g.Store.Inspect(ctx, db)
 	if err == nil {

@@ -26,9 +26,9 @@ type Member struct {
 	log          *slog.Logger
 	share        share
 	born         time.Time
-	inspection   atomic.Pointer[dialect.Inspection] // of the running check
-	warned       bool                               // a possible rival has been logged; claims.mu guards it
-	// cfg and observer are set before binding is.
+	inspection   atomic.Pointer[dialect.Inspection] // saved by the check that is running
+	warned       bool                               // the warning about another entry has been logged; claims.mu guards it
+	// cfg and observer may be read once binding is set.
 	cfg      relay.Config
 	observer relay.Observer
 
@@ -42,8 +42,8 @@ type Member struct {
 	// The server's mu guards the rest.
 	binding    *binding  // nil until the member has started
 	err        error     // why it is not served
-	failures   int       // of checks, in a row
-	retryAt    time.Time // of the check, while err is set
+	failures   int       // failed checks in a row
+	retryAt    time.Time // when to check again, while err is set
 	delivering bool
 	again      bool // work was reported during the delivery
 	upkeep
@@ -70,7 +70,7 @@ func newMember(s *server, src *source, name, schema string) *Member {
 		defer close(m.done)
 		defer s.shop.names.CompareAndDelete(name, m)
 		if previous, ok := previous.(*Member); ok {
-			<-previous.done // it may have the same owner
+			<-previous.done // the previous member may use the same owner name
 		}
 		defer s.shop.claims.leave(m)
 		if m.occupy() {
@@ -89,8 +89,8 @@ type home struct {
 
 func (m *Member) home() home { return home{m.source.DB, m.schema, m.source.prefix()} }
 
-// occupy waits until no other member serves m's tables, as one may after an update renames the
-// outbox. It returns false if m is stopped first.
+// occupy waits until no other member serves m's tables, which can happen after an update renames
+// the outbox. It returns false if m is stopped first.
 func (m *Member) occupy() bool {
 	for {
 		found, _ := m.server.shop.homes.LoadOrStore(m.home(), m)
@@ -153,7 +153,7 @@ func (m *Member) live(ctx context.Context) {
 		m.cfg.Observer = relay.ObserverFunc(m.observe)
 		b, err = m.bind(m.source.Lanes)
 	}
-	if err != nil { // the name of a schema that a pattern found cannot be used
+	if err != nil { // the pattern matched a schema whose name cannot be used
 		m.with(func() { m.err = fmt.Errorf("%w: %w", outbox.ErrNotReady, err) })
 		m.log.ErrorContext(ctx, "outbox is not served", "error", err)
 		return
@@ -175,7 +175,7 @@ func (m *Member) live(ctx context.Context) {
 	m.server.woken.ring()
 
 	<-ctx.Done()
-	asleep := m.Status().Asleep // no job starts after this lock
+	asleep := m.Status().Asleep // Status takes the server's lock, after which no new job can start
 	m.jobs.Wait()
 	if !asleep {
 		m.withdraw(attached)
@@ -195,7 +195,7 @@ func (m *Member) bind(lanes int) (*binding, error) {
 	return &binding{o, r}, err
 }
 
-// observe notes what a relay's event means for upkeep, and passes it on.
+// observe marks the chores that a relay's event makes necessary, and passes the event on.
 func (m *Member) observe(e relay.Event) {
 	switch e := e.(type) {
 	case relay.Settled:
@@ -215,7 +215,7 @@ func (m *Member) observe(e relay.Event) {
 	m.observer.Observe(e)
 }
 
-// onlySlow reports whether the server answered, but a lock or a limit on time stopped the call.
+// onlySlow reports whether err is a lock conflict or a statement timeout, which shows that the server still answers.
 func (m *Member) onlySlow(ctx context.Context, err error) bool {
 	b, _ := m.bound()
 	return m.server.dialect.Classify(err) == dialect.Conflict || step.OverLimit(ctx, b.Store(), err)
@@ -232,10 +232,10 @@ func (m *Member) setErr(err error) {
 		}
 		most := 5 * time.Second
 		if errors.Is(err, outbox.ErrNotReady) {
-			most = 30 * time.Second // it needs a person
+			most = 30 * time.Second // a person must fix this, so check less often
 		}
 		m.retryAt = time.Now().Add(backoff.Ceiling(m.failures, time.Second, most))
-		if errors.Is(err, ErrStarting) { // it waits for a rival's check
+		if errors.Is(err, ErrStarting) { // the member waits for another entry's check
 			m.failures, m.retryAt = 0, time.Now().Add(min(time.Since(m.born)/4, time.Second))
 			time.AfterFunc(time.Until(m.retryAt), m.server.woken.ring)
 		}
@@ -265,8 +265,8 @@ func (m *Member) nudge() {
 	}
 }
 
-// deliver runs the relay until it has no work. If all of the entry's slots are taken, it gives
-// way after a turn and queues again.
+// deliver runs the relay until it has no work. If all of the entry's slots are taken, it frees its
+// slot after a turn and queues again.
 func (m *Member) deliver() {
 	slots := m.source.slots
 	for more := true; more; {

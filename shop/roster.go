@@ -9,8 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// heartbeat returns the time between heartbeats on a server with n outboxes. It rises in
-// steps, so that the statements rarely change.
+// heartbeat returns the time between heartbeats on a server with n outboxes. It rises in steps as
+// n grows, so that the statement texts rarely change.
 func (m *Member) heartbeat(n int) time.Duration {
 	return max(m.cfg.Heartbeat, time.Duration(n/dialect.MaxRenew)*3*time.Second)
 }
@@ -21,7 +21,7 @@ func (m *Member) announceDue(n int) bool {
 	switch {
 	case m.cfg.Heartbeat == relay.NoHeartbeat:
 		return false
-	case m.refusals > 0: // an older schema or older grants
+	case m.refusals > 0: // the schema or the grants are too old for the list of relays
 		period *= 30
 	case m.listed && m.grouped:
 		period *= 2
@@ -29,16 +29,16 @@ func (m *Member) announceDue(n int) bool {
 	return m.announcing.older(period)
 }
 
-// ttl returns how long an entry lasts: three heartbeats, which are sent between sweeps. The
-// caller holds the server's mu.
+// ttl returns how long an entry in the list of relays lasts: three heartbeats, or three sweeps if
+// those are rarer. The caller holds the server's mu.
 func (m *Member) ttl() time.Duration {
 	return 3 * max(m.heartbeat(len(m.server.members)), m.cfg.PollMax)
 }
 
 func (m *Member) announce(ctx context.Context, b *binding) { m.announceFor(ctx, b, 0) }
 
-// announceFor lists the relay as running. The entry lasts longer by silence, during which no
-// heartbeat is sent.
+// announceFor lists the relay as running. silence is a planned time without heartbeats, and is
+// added to the entry's lifetime.
 func (m *Member) announceFor(ctx context.Context, b *binding, silence time.Duration) {
 	roster, ok := dialect.As[dialect.Roster](b.Store())
 	if !ok || m.cfg.Heartbeat == relay.NoHeartbeat {

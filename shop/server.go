@@ -24,14 +24,14 @@ type server struct {
 	dialect dialect.Dialect
 	watcher dialect.Watcher // nil if each outbox polls for itself
 	gate    gate
-	// Chores and purges each share the gate as one outbox does.
+	// The gate treats all purges together as one outbox, and all other chores as another.
 	chores, purges share
 
 	ctx     context.Context //nolint:containedctx // the parent of members that are added later
 	stop    context.CancelFunc
 	done    chan struct{}
 	leaving sync.WaitGroup // counts members until they have stopped
-	// woken asks for a sweep, refind for a search, and relisten for a new listener.
+	// woken requests a sweep, refind a search for schemas, and relisten a restart of the listener.
 	woken, refind, relisten bell
 
 	// mu also guards the state of the members and sources.
@@ -47,20 +47,20 @@ type server struct {
 type source struct {
 	*Entry
 	slots chan struct{} // one for each outbox that is delivering
-	err   error         // of the last search
-	// searched is when the last search that succeeded began.
+	err   error         // the error of the last search for schemas
+	// searched is the start of the last successful search.
 	searched time.Time
 	// Only explain uses leftOut and explained.
 	leftOut   string
 	explained time.Time
-	// unsearched reports that the last search was before a sleep.
+	// unsearched is true from the end of a sleep until the next search.
 	unsearched bool
 }
 
 // callTimeout bounds a call that has no other limit.
 const callTimeout = 15 * time.Second
 
-// explainEvery is how many searches pass between looks for schemas without an outbox.
+// explainEvery is the number of searches between two checks for matching schemas that have no outbox.
 const explainEvery = 6
 
 func newServer(ctx context.Context, shop *Shop, entries []*Entry) *server {
@@ -71,7 +71,7 @@ func newServer(ctx context.Context, shop *Shop, entries []*Entry) *server {
 	s.ctx, s.stop = context.WithCancel(ctx)
 	size := min(shop.cfg.Connections, cmp.Or(s.db.Stats().MaxOpenConnections, shop.cfg.Connections))
 	if watcher, ok := s.dialect.(dialect.Watcher); ok && size >= 4 {
-		s.watcher, size = watcher, size-2 // one watches, one listens
+		s.watcher, size = watcher, size-2 // reserve one connection for sweeps and one for the listener
 	}
 	s.gate.size, s.chores.gate, s.purges.gate = size, &s.gate, &s.gate
 	s.update(entries)
@@ -96,7 +96,7 @@ func (s *server) run() {
 	s.leaving.Wait()
 }
 
-// lacks reports whether the pool has fewer than n connections to give.
+// lacks reports whether the pool is limited to fewer than n connections.
 func (s *server) lacks(n int) bool {
 	bound := s.db.Stats().MaxOpenConnections
 	return 0 < bound && bound < n
@@ -121,7 +121,7 @@ func (s *server) update(entries []*Entry) (leaving []chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if slices.EqualFunc(s.sources, entries, func(src *source, e *Entry) bool { return src.Entry == e }) {
-		return nil // nothing has changed, so a sleep goes on
+		return nil // nothing has changed, so do not wake a sleeping database
 	}
 	kept := make(map[*Entry]*source)
 	for _, src := range s.sources {
@@ -148,8 +148,8 @@ func (s *server) update(entries []*Entry) (leaving []chan struct{}) {
 	return leaving
 }
 
-// recheck ends the pauses of the members that are set aside, and checks those that an entry
-// of another pool has just named.
+// recheck schedules an immediate check of the members that are not served. It also schedules one for
+// each member whose schema matches a newly added, narrower entry of another pool.
 func (s *server) recheck(added []*Entry) {
 	for _, m := range s.list() {
 		named := slices.ContainsFunc(added, func(e *Entry) bool { return e.DB != s.db && e.matches(m.schema) && e.narrower(m.source.Entry) })
@@ -157,7 +157,7 @@ func (s *server) recheck(added []*Entry) {
 	}
 }
 
-// place makes found the members of src. The caller holds mu.
+// place starts and stops members so that src has one for each entry in found. The caller holds mu.
 func (s *server) place(src *source, found []Entry) (leaving []chan struct{}) {
 	src.err, src.unsearched = nil, false
 	names := make(map[string]bool, len(found))
@@ -178,7 +178,7 @@ func (s *server) place(src *source, found []Entry) (leaving []chan struct{}) {
 	return leaving
 }
 
-// find follows the schemas that match patterns, until ctx ends.
+// find periodically searches for the schemas that match patterns, until ctx ends.
 func (s *server) find(ctx context.Context) {
 	own := share{gate: &s.gate}
 	for s.refind.ring(); pause(ctx, s.shop.cfg.FindEvery, s.refind); {
@@ -198,7 +198,7 @@ func (s *server) find(ctx context.Context) {
 			began := time.Now()
 			found, err := Expand(call, entries, i)
 			matched := found
-			if err == nil && len(found) == 0 { // perhaps narrower entries have them all
+			if err == nil && len(found) == 0 { // check whether nothing matches, or narrower entries took all matches
 				matched, err = Expand(call, entries[i:i+1], 0)
 			}
 			if err == nil {
@@ -251,14 +251,15 @@ func (s *server) found(src *source, began time.Time, found []Entry, matched bool
 	}
 }
 
-// listen passes on the engine's signals until ctx ends. Sweeps cover its gaps.
+// listen passes on the engine's wake-up signals until ctx ends. Sweeps find the messages whose signals are missed.
 func (s *server) listen(ctx context.Context) {
 	listener, ok := s.dialect.(dialect.Listener)
 	for failures := 0; ok && ctx.Err() == nil; {
 		names := make(map[dialect.Tables]string)
 		for _, m := range s.list() {
 			if m.source.Relay.Listen {
-				// A producer that relies on its session's schema does not say which that is.
+				// A producer that uses its session's schema sends a signal without a schema, so that signal wakes
+				// all outboxes.
 				names[dialect.Tables{Prefix: m.source.prefix()}] = ""
 				if m.schema != "" {
 					names[dialect.Tables{Schema: m.schema, Prefix: m.source.prefix()}] = m.name

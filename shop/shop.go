@@ -25,8 +25,8 @@ import (
 
 // Config configures a [Shop]. The zero value works.
 type Config struct {
-	// Connections is the most connections in use for each pool. A smaller bound of the pool
-	// wins. Default: 10.
+	// Connections is the maximum number of connections in use for each pool. If the pool's own limit
+	// is lower, that applies. Default: 10.
 	Connections int
 	// Active is how many outboxes of one pattern deliver at a time, which bounds memory.
 	// If more have work, they take turns. Default: 64.
@@ -81,10 +81,9 @@ func (e *EntryError) Error() string { return e.Name + ": " + e.Err.Error() }
 
 func (e *EntryError) Unwrap() error { return e.Err }
 
-// Update replaces the entries. An entry that the shop already has, the same pointer, keeps
-// running; never modify one. Update returns when the outboxes of removed entries have stopped,
-// so the caller can close their pools and publishers. If an entry is wrong, Update changes
-// nothing and returns an [*EntryError].
+// Update replaces the entries. If the shop already has the same *Entry, its outboxes keep running; never modify an
+// entry after passing it. Update returns when the outboxes of removed entries have stopped, so the caller can close
+// their pools and publishers. If an entry is wrong, Update changes nothing and returns an [*EntryError].
 func (s *Shop) Update(entries ...*Entry) error {
 	for i, e := range entries {
 		err := e.Check()
@@ -114,7 +113,7 @@ func (s *Shop) Update(entries ...*Entry) error {
 	return nil
 }
 
-// apply hands the entries to their servers, and returns the done channels of what it stopped.
+// apply hands the entries to their servers, and returns the done channels of the servers and members that it stopped.
 func (s *Shop) apply() (leaving []chan struct{}) {
 	if s.ctx == nil || s.ctx.Err() != nil {
 		return nil
@@ -192,8 +191,8 @@ type Status struct {
 	Stats *outbox.Stats
 }
 
-// Status lists the outboxes by name, without I/O. A pattern is listed itself while the shop
-// finds no outbox for it.
+// Status lists the outboxes by name, without I/O. If the shop finds no outbox for a pattern, the
+// list has an item for the pattern's entry instead.
 func (s *Shop) Status() (list []Status) {
 	for _, srv := range s.all() {
 		list = append(list, srv.status()...)
@@ -202,8 +201,8 @@ func (s *Shop) Status() (list []Status) {
 	return list
 }
 
-// AwaitEmpty waits until a running shop has emptied each outbox that it can serve, as
-// relay.Config.UntilEmpty defines it. It returns the errors of the others, or that of ctx.
+// AwaitEmpty waits until a running shop has emptied each outbox that it can serve, as relay.Config.UntilEmpty
+// defines it. It returns the errors of the outboxes that cannot be served, or the error of ctx.
 func (s *Shop) AwaitEmpty(ctx context.Context) error {
 	emptied := make(map[string]bool)
 	for backoff.Sleep(ctx, 50*time.Millisecond) {

@@ -12,7 +12,7 @@ import (
 // forever is longer than any process runs.
 const forever = 100 * 365 * 24 * time.Hour
 
-// night is a planned sleep. A wake-up or work after from cancels it.
+// night is a planned period in which the database sleeps. Any work or wake-up later than night.from cancels it.
 type night struct{ from, until time.Time }
 
 func (s *server) idleFor() time.Duration {
@@ -21,8 +21,8 @@ func (s *server) idleFor() time.Duration {
 	return time.Since(s.active)
 }
 
-// drowsy reports whether the entries allow a sleep now. It returns the next wake-up of their
-// schedules, and the idle time that they ask for.
+// drowsy reports whether the entries allow the database to sleep now. until is the next wake-up by
+// Entry.WakeEvery, and after is the longest Entry.Sleep.
 func (s *server) drowsy(now time.Time) (until time.Time, after time.Duration, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,8 +77,8 @@ func (s *server) mayRest(ctx context.Context) (n night, ok bool) {
 	return n, true
 }
 
-// nextDue returns the time until the outbox has work, or 0 if it cannot tell. It stops
-// searching at a message that is due within soon.
+// nextDue returns the time until the outbox has work, or 0 if it cannot tell. It stops searching
+// once it finds a message that is due in no more than the duration soon.
 func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration {
 	b, served := m.bound()
 	if !served {
@@ -107,8 +107,8 @@ func (m *Member) nextDue(ctx context.Context, soon time.Duration) time.Duration 
 	return due - time.Since(began)
 }
 
-// tuckIn brings the counts up to date, and lists the relay for a sleep of length d. The limit
-// of a day lets the entry of a relay that never wakes expire.
+// tuckIn prepares the outbox for a sleep of length d: it updates the counts, and extends the relay's entry in the list
+// of relays. The extension is at most a day, so that the entry expires if the relay never wakes.
 func (m *Member) tuckIn(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

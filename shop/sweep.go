@@ -12,25 +12,24 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// sweeper finds the outboxes of a server that have work. It looks at a group of them with one
-// statement. An outbox that makes the statement fail leaves its group, and polls for itself
-// unless it is locked or broken.
+// sweeper finds the outboxes of a server that have work. It polls a whole group of outboxes with one statement. An
+// outbox that makes the statement fail leaves its group, and polls for itself unless it is locked or broken.
 type sweeper struct {
 	*server
 	session *sql.Conn
 	watch   dialect.Watch // nil without a session
 	groups  [][]*Member
-	logged  time.Time // the last line about an outage
+	logged  time.Time // when an outage was last logged
 	rounds
 }
 
 // watched is what the sweeper keeps about a member.
 type watched struct {
 	grouped  bool
-	tables   dialect.Tables // as of joining the group
-	strikes  int            // failed looks in a row
+	tables   dialect.Tables // the member's tables when it joined the group
+	strikes  int            // consecutive failures of Watch.Look that this member caused
 	rejoinAt time.Time
-	visited  time.Time // outside a group
+	visited  time.Time // when the member was last visited outside a group
 }
 
 // run sweeps until ctx ends or the database may sleep.
@@ -41,7 +40,7 @@ func (w *sweeper) run(ctx context.Context) night {
 		members, least, most := w.started()
 		had := w.session != nil
 		err := w.sweep(ctx, members, began.Add(most))
-		if err != nil && had && time.Since(began) < callTimeout { // a server may end an idle session
+		if err != nil && had && time.Since(began) < callTimeout { // retry once, since the server may have closed the idle session
 			w.hangUp()
 			err = w.sweep(ctx, members, began.Add(most))
 		}
@@ -55,7 +54,7 @@ func (w *sweeper) run(ctx context.Context) night {
 			wait = 0
 		}
 		wait = min(max(2*wait, least, 10*took), most)
-		backoff.Sleep(ctx, min(took, most/10)) // even under a flood of wake-ups
+		backoff.Sleep(ctx, min(took, most/10)) // pause at least this long, even under a flood of wake-ups
 		if pause(ctx, time.Until(began.Add(wait)), w.woken) && err == nil {
 			if n, ok := w.mayRest(ctx); ok {
 				return n
@@ -65,8 +64,8 @@ func (w *sweeper) run(ctx context.Context) night {
 	return night{}
 }
 
-// started returns the members that have started, and the bounds of the time between sweeps.
-// The upper one leaves time to publish a message within PollMax.
+// started returns the members that have started, and the minimum and maximum time between sweeps. The
+// maximum is below PollMax, so that a message is both found and published within PollMax.
 func (w *sweeper) started() (members []*Member, least, most time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,7 +75,7 @@ func (w *sweeper) started() (members []*Member, least, most time.Duration) {
 			members = append(members, m)
 			least, most = min(least, m.cfg.PollMin), min(most, m.cfg.PollMax*7/10)
 		}
-		if m.err != nil { // its next try does not wait for a long PollMax
+		if m.err != nil { // sweeps also retry failed members, which must not wait for a long PollMax
 			most = min(most, time.Second)
 		}
 	}
@@ -106,8 +105,8 @@ func (w *sweeper) report(ctx context.Context, err error) {
 	}
 }
 
-// sweep looks at all groups, and at the other members until the next sweep is due. It fails
-// only if the session does.
+// sweep polls all groups. It then visits the members outside groups, for as long as the time until
+// the next sweep allows. It fails only if the session is broken.
 func (w *sweeper) sweep(ctx context.Context, members []*Member, next time.Time) error {
 	if err := w.connect(ctx); err != nil {
 		return err
@@ -133,7 +132,7 @@ func (w *sweeper) sweep(ctx context.Context, members []*Member, next time.Time) 
 	return nil
 }
 
-// unblock takes the connections from relays that wait for a locked table.
+// unblock cancels the queries of relays that wait for a locked table, which frees their connections.
 func (w *sweeper) unblock(ctx context.Context, members []*Member) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -145,7 +144,7 @@ func (w *sweeper) unblock(ctx context.Context, members []*Member) {
 }
 
 func (w *sweeper) connect(ctx context.Context) (err error) {
-	if w.lacks(3) { // a server's limit has lowered the pool's bound, so each outbox polls
+	if w.lacks(3) { // the pool was shrunk to fit the server's connection limit, so each outbox polls for itself
 		w.hangUp()
 		for _, m := range slices.Concat(w.groups...) {
 			m.grouped = false
@@ -256,8 +255,8 @@ func (w *sweeper) visit(ctx context.Context, m *Member) {
 	}
 }
 
-// join adds a member to the first group with room, and reports whether it did. A member with
-// strikes must pass a look alone first.
+// join adds a member to the first group with room, and reports whether it did. A member that made
+// a group's statement fail must first pass that statement alone.
 func (w *sweeper) join(ctx context.Context, m *Member) bool {
 	if time.Now().Before(m.rejoinAt) {
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
-// upkeep is the state of the jobs that go on beside delivery.
+// upkeep is the state of a member's background jobs.
 type upkeep struct {
 	checking, counting, purging, announcing chore
 
@@ -17,7 +17,7 @@ type upkeep struct {
 	stats     *outbox.Stats
 	countSize step.Size
 	listed    bool // the relay has an entry in the list of relays
-	refusals  int  // of announcements, in a row
+	refusals  int  // heartbeats in a row that the database refused
 }
 
 // chore is a recurring job.
@@ -31,7 +31,8 @@ func (c *chore) older(d time.Duration) bool { return time.Since(c.last) >= d }
 
 func (u *upkeep) stale() { u.checking.stale, u.counting.stale, u.purging.stale = true, true, true }
 
-// rounds paces the upkeep of idle outboxes, so that its cost does not grow with their number.
+// rounds records when the server last checked, purged and counted an idle outbox. Pacing these
+// jobs per server keeps their cost from growing with the number of outboxes.
 type rounds struct{ checked, purged, counted time.Time }
 
 const (
@@ -41,10 +42,10 @@ const (
 	// A server checks and purges one idle outbox per tendPace, and counts one per countPace.
 	tendPace  = 10 * time.Second
 	countPace = 2 * time.Second
-	// busyPace stretches the period of checks and purges, for each outbox of the server.
-	// Counts take a fifth of it.
+	// busyPace, times the server's number of outboxes, is the shortest time between two checks or
+	// purges of a busy outbox. Counts may run five times as often.
 	busyPace = 300 * time.Millisecond
-	// manyPurged is the size of a purge that makes an outbox count as busy.
+	// manyPurged is the number of purged rows from which an outbox is purged again as if it were busy.
 	manyPurged = 1000
 	statsLimit = 100_000
 )
@@ -96,8 +97,8 @@ func (w *sweeper) plan(members []*Member) {
 	}
 }
 
-// countOverdue ranks idle outboxes for a count. Dead messages go first, since an alert waits
-// for an operator to discard them.
+// countOverdue returns the priority of an idle outbox for the next count. Outboxes with dead messages
+// rank higher, so that an alert clears soon after an operator discards them.
 func (m *Member) countOverdue() time.Duration {
 	if m.stats.Dead > 0 {
 		return 100 * time.Since(m.counting.last)
@@ -124,8 +125,8 @@ func (m *Member) start(c *chore, job func(context.Context, *binding)) {
 	})
 }
 
-// check decides whether the outbox is served. Tables that are not ready may be replaced, so
-// they get a new relay, with the number of lanes that the schema has.
+// check decides whether the outbox is served. If its tables are not ready, someone may recreate them,
+// so check builds a new relay with the number of lanes that the schema has now.
 func (m *Member) check(ctx context.Context, b *binding) {
 	m.with(func() { m.erred = false })
 	m.inspection.Store(nil)
@@ -143,7 +144,7 @@ func (m *Member) check(ctx context.Context, b *binding) {
 			m.with(func() { m.binding = fresh })
 		}
 	}
-	// An outbox that is served gets another chance if the server is only slow.
+	// Keep serving an outbox if its check only timed out or hit a lock.
 	if _, served := m.bound(); !served || ctx.Err() == nil && !m.onlySlow(ctx, err) {
 		m.server.shop.claims.report(m, began, m.inspection.Load(), err)
 	}
@@ -157,7 +158,7 @@ func (m *Member) count(ctx context.Context, b *binding) {
 		if m.stats = &stats; err != nil {
 			m.stats = nil
 		}
-		// These change without this relay's work, too.
+		// These counts can change while this relay does nothing, so count again soon.
 		m.counting.stale = m.counting.stale || stats.Ready > 0 || stats.OldestReady > 0 || stats.LanesHeld > 0
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// name returns the attribute of Config.Outbox, if that is set. The instruments below add it to
-// their measurements.
+// name returns the attribute for Config.Outbox, or none if that is empty. The instruments below
+// add it to their measurements.
 func (c Config) name() []attribute.KeyValue {
 	if c.Outbox == "" {
 		return nil

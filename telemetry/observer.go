@@ -69,14 +69,14 @@ func New(cfg Config) (*Observer, error) {
 	return o, nil
 }
 
-// operations are the values of relay.Erred.Op, and settle.
+// operations lists the values of relay.Erred.Op, plus "settle".
 var operations = []string{
 	"claim", "claim purge", "extend", "horizon", "listen", "partition", "poll", "purge",
 	"purge inbox", "read due", "read ready", "release", "settle", "surface",
 }
 
-// zero starts every counter at 0. An alert on an increase misses the first event of a series
-// that begins at 1.
+// zero starts every counter at 0. Otherwise a series would first appear at 1, and an alert on an
+// increase would miss that first event.
 func (o *Observer) zero(ctx context.Context) {
 	for _, c := range []metric.Int64Counter{o.polls, o.lost, o.unsettled, o.unarchived, o.purged} {
 		c.Add(ctx, 0)
@@ -157,7 +157,7 @@ func (o *Observer) attempted(ctx context.Context, e relay.Attempted) {
 	counts := make(map[class]int64, 1)
 	first := class{topic: o.topic(e.Messages[0].Topic)}
 	var accepted class
-	var of []metric.RecordOption // attributes of accepted; a batch rarely mixes classes
+	var of []metric.RecordOption // the attributes of the accepted messages; a batch rarely mixes classes
 	for i := range e.Messages {
 		c := class{o.topic(e.Messages[i].Topic), relay.ErrorKind(e.Errors[i])}
 		counts[c]++

@@ -38,8 +38,8 @@ func WatchShop(status func() []shop.Status, cfg Config) (stop func() error, err 
 }
 
 // Attach returns an observer for an outbox of a shop, and reports the metrics of [WatchTables]
-// until ctx ends. All carry the outbox's name. The counts are the shop's, so set
-// shop.Config.Stats; reading them sends no statement. Call it from shop.Entry.Attach.
+// until ctx ends. All metrics carry the outbox's name. The counts come from the shop, without a
+// query, so set shop.Config.Stats. Call Attach from shop.Entry.Attach.
 func Attach(ctx context.Context, m *shop.Member, cfg Config) (*Observer, error) {
 	cfg.Outbox = m.Name()
 	o, err := New(cfg) //nolint:contextcheck // metrics belong to no request

@@ -103,7 +103,7 @@ func (t *tables) stats(ctx context.Context) (outbox.Stats, error) {
 	if began.Before(t.next) {
 		return t.last, t.err
 	}
-	// Do not cache one reader's cancellation for the next.
+	// Ignore this reader's cancellation, or the next reader would get the cached error.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.cfg.StatsTimeout)
 	defer cancel()
 	t.last, _, t.err = t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)

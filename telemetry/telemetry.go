@@ -19,11 +19,11 @@ import (
 // scope names the instrumentation.
 const scope = "github.com/outbox-suite/outbox/telemetry"
 
-// schemaURL names the conventions that metrics and spans follow. The imported package is older,
-// so that services need no new OpenTelemetry. The names used here are the same in both.
+// schemaURL names the version of the conventions that metrics and spans follow. The imported semconv package is older,
+// so that services need not upgrade OpenTelemetry. The names used here are the same in both versions.
 const schemaURL = "https://opentelemetry.io/schemas/1.41.0"
 
-// other stands for every topic and destination that is not named.
+// other is the attribute value for topics and destinations that have no series of their own.
 const other = "_OTHER"
 
 // Config configures the instrumentation. The zero value works.
@@ -35,8 +35,8 @@ type Config struct {
 	// Propagator extracts a message's trace context from its headers. Default: W3C
 	// traceparent.
 	Propagator propagation.TextMapPropagator
-	// Outbox is the attribute outbox of all metrics and spans, for a process that serves
-	// several. Default: none.
+	// Outbox is the value of the attribute "outbox" on all metrics and spans. Set it if a process
+	// serves several outboxes. Default: none.
 	Outbox string
 	// System is the attribute messaging.system, for example kafka or rabbitmq.
 	// Default: outbox.

@@ -98,8 +98,8 @@ func (t tracing) parent(ctx context.Context, m *relay.Message) context.Context {
 	return t.propagator.Extract(ctx, propagation.MapCarrier(m.Headers))
 }
 
-// message makes the span of an attempt. The message carries its producer's context, not this
-// span's. For that case the conventions ask for the kind client and a link to that context.
+// message creates the span of a publish attempt. The message carries its producer's trace context, not this span's. For
+// that case, the conventions ask for a span of kind client with a link to the producer's context.
 func (t tracing) message(ctx context.Context, m *relay.Message, err error, began, end time.Time, links ...trace.Link) trace.SpanContext {
 	if creation := trace.LinkFromContext(ctx); creation.SpanContext.IsValid() {
 		links = append(links, creation)

@@ -61,8 +61,8 @@ type confirmData struct {
 	Name string
 	action
 	Count   int
-	AtLeast bool // counting stopped
-	AtMost  int  // 0 for all that match
+	AtLeast bool // the count stopped at its limit, so more may match
+	AtMost  int  // the most messages to change; 0 for all that match
 	Command string
 	Order   string
 	Why     string
@@ -138,7 +138,8 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// count returns how many messages an action would change. For a replay, resume pins the times.
+// count returns how many messages an action would change. For a replay, resume is a position that
+// fixes the time bounds.
 func (p *Page) count(ctx context.Context, a action, f outbox.Filter, most int) (n int, resume string, err error) {
 	if !a.done {
 		n, err = a.count(p.box, ctx, f, most)
@@ -174,7 +175,7 @@ func (p *Page) command(name string, f outbox.Filter, limit int) string {
 	return text
 }
 
-// maxForm limits the size of a form: a percent-encoded reason and an order's name.
+// maxForm limits the size of a form, which holds a percent-encoded reason and the name of a pending action.
 const maxForm = 16 << 10
 
 var errNoOrder = failure{

@@ -64,7 +64,7 @@ func same(want *[sha256.Size]byte, got string) bool {
 	return want != nil && subtle.ConstantTimeCompare(want[:], sum[:]) == 1
 }
 
-// ConfirmWithin is how long after its count an action may be confirmed.
+// ConfirmWithin is how long an operator has to confirm an action after its messages were counted.
 const ConfirmWithin = 15 * time.Minute
 
 // maxPending bounds how many actions wait for their confirmation.
@@ -75,7 +75,7 @@ type order struct {
 	who, action string
 	filter      outbox.Filter
 	limit       int
-	resume      string // for a replay, the position that pins the counted times
+	resume      string // for a replay, the position that fixes the time bounds of the count
 	until       time.Time
 }
 

@@ -34,7 +34,7 @@ type line struct {
 	Class      string
 	Path, Area string
 	X, Y       float64 // the last point
-	Ends       bool    // at the newest sample
+	Ends       bool    // the line reaches the newest sample
 }
 
 // point is an optional value.

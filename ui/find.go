@@ -14,9 +14,9 @@ import (
 
 // Limits of a search by key.
 const (
-	// keyPatience is how long one outbox may take. It reads all its done messages.
+	// keyPatience is the timeout of a search in one outbox. It is long because the search reads all done messages.
 	keyPatience = time.Minute
-	// keyRows is how many messages an outbox shows. In a large shop it shows keyRowsOfMany.
+	// keyRows is how many messages are shown per outbox. A large shop uses keyRowsOfMany instead.
 	keyRows, keyRowsOfMany = 200, 20
 )
 
@@ -25,7 +25,7 @@ type findData struct {
 	search
 	Searched      int
 	Found, Failed []findResult
-	// Without lists the other outboxes of a small shop.
+	// Without lists the outboxes that have no match. It is set only for a small shop.
 	Without []findResult
 }
 
@@ -36,7 +36,7 @@ type findResult struct {
 	Err error
 }
 
-// matches holds the latest of Total messages.
+// matches holds the latest messages that a search found. Total counts all of them.
 type matches struct {
 	Places []placed
 	Total  int
@@ -106,7 +106,7 @@ func (p *Page) find(w http.ResponseWriter, r *http.Request) error {
 		found, err := survey.Within(r.Context(), data.timeout(), func(ctx context.Context) (matches, error) {
 			return p.lookUp(ctx, data.search, keyRows)
 		})
-		if err != nil { // not for the log: a driver's error may quote the key
+		if err != nil { // do not log the error, since a driver's error may quote the key
 			return failure{http.StatusServiceUnavailable, "The search failed", err.Error()}
 		}
 		data.add(findResult{p.name, p.engine, p.path, found, nil})

@@ -49,7 +49,7 @@ type owner struct {
 	Name          string
 	Lanes         int
 	Expired       int
-	Shortest      time.Duration // of the unexpired leases
+	Shortest      time.Duration // the least time left on an unexpired lease
 	Running       int
 	Served        time.Duration // the time since a lane was last served
 	ServedAtLeast bool
@@ -114,7 +114,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// inspect checks the database. The check may wait for a writer, and the page must not.
+// inspect checks the database, with a short timeout, since the check may block behind a writer.
 func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems, warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, patience/3)
 	defer cancel()

@@ -167,7 +167,7 @@ type placed struct {
 	Erased bool
 }
 
-// maxSought limits how many ids elsewhere looks up.
+// maxSought limits how many ids [Page.elsewhere] looks up.
 const maxSought = 20
 
 // elsewhere looks for messages that are not parked.
@@ -234,7 +234,8 @@ func (p *Page) parked(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// worstFirst lists parked messages state by state. The position after applies to the first state.
+// worstFirst lists parked messages state by state, in the given order. In the first state, it
+// starts behind the position after.
 func (p *Page) worstFirst(ctx context.Context, f outbox.Filter, order []string, after int64, limit int) (list []outbox.Parked, _ error) {
 	wanted := f.States
 	for _, state := range order {

@@ -102,8 +102,8 @@ func (p *Page) sample(ctx context.Context) (sample, error) {
 	return taken, nil
 }
 
-// keep adds a sample. It replaces a very recent one, so that frequent page views do not shorten
-// the time that the ring covers.
+// keep adds a sample. If the previous sample is very recent, keep replaces it, so that frequent
+// page views do not shorten the time that the charts cover.
 func (s *sampler) keep(taken sample) {
 	n := len(s.ring)
 	if n >= 2 && taken.at.Sub(s.ring[n-2].at) < s.every {

@@ -29,8 +29,8 @@ type Member struct {
 	Err error
 }
 
-// Shop is the operator's web page for many outboxes. It reads the databases only while
-// somebody looks, so idle ones may sleep. It is safe for concurrent use.
+// Shop is the operator's web page for many outboxes. It reads the databases only while someone
+// views the page, so idle databases may sleep. It is safe for concurrent use.
 type Shop struct {
 	site
 	list    func(context.Context) []Member
@@ -77,8 +77,8 @@ type member struct {
 	last atomic.Pointer[reading]
 }
 
-// members returns the current outboxes. A name that now stands for other tables starts over,
-// so that no confirmation applies to tables that were not counted.
+// members returns the current outboxes. If a name now refers to other tables, its state is discarded,
+// so that a pending action cannot be confirmed on tables that were not counted.
 func (s *Shop) members(ctx context.Context) []*member {
 	list := s.list(ctx)
 	s.mu.Lock()
@@ -142,7 +142,7 @@ func (s *Shop) open(ctx context.Context, m *member) (*Page, error) {
 	return m.page.Load(), nil
 }
 
-// askAll calls read with the page of each member, and then got with the member's index.
+// askAll calls read with the page of each member, and passes each result to got with the member's index.
 func askAll[T any](ctx context.Context, s *Shop, members []*member, timeout time.Duration, read func(*Page, context.Context) (T, error), got func(int, T, error)) {
 	pools := make([]*sql.DB, len(members))
 	for i, m := range members {

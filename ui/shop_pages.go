@@ -16,16 +16,16 @@ const shopRows = 50
 
 // shopData is a page of the list of outboxes.
 type shopData struct {
-	// Name and State narrow the list. Sum and Tally follow only Name.
+	// Name and State filter the list. Sum and Tally are filtered only by Name.
 	Name, State string
 	Sum         outbox.Stats
 	Tally       []stateCount
-	Limit       int64 // the lowest at which a count stopped
-	// Matching counts the rows of all pages, and Unread the outboxes that Sum lacks.
+	Limit       int64 // the lowest limit at which any count stopped
+	// Matching counts the rows on all pages. Unread counts the outboxes that are missing from Sum.
 	Matching, Unread int
 	Rows             []shopRow
 	After, Next      int
-	At               time.Time // of the oldest reading
+	At               time.Time // the time of the oldest reading
 }
 
 type stateCount struct {

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// linger is how long page views wait for a round. Later answers appear in the next view.
+	// linger is how long a page view waits for the outboxes to be read. Later results appear in the next view.
 	linger = 2 * time.Second
-	// restPerOutbox spaces the rounds of a pool: 1,000 outboxes rest for 30 seconds.
+	// restPerOutbox is the pause between two reads of a pool, per outbox. With 1,000 outboxes the pause is 30 seconds.
 	restPerOutbox = 30 * time.Millisecond
-	// stale is the length of a rest after which the old readings are no longer shown.
+	// stale is the age from which old readings are no longer shown.
 	stale = 2 * time.Minute
 )
 
@@ -31,7 +31,7 @@ type reading struct {
 	at     time.Time
 }
 
-// round reads all outboxes of one pool.
+// round is one pass that reads all outboxes of a pool.
 type round struct {
 	began time.Time
 	done  chan struct{}

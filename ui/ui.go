@@ -52,11 +52,12 @@ const (
 
 // Limits on what the page reads.
 const (
-	// CountLimit is where counts stop. They stop sooner if the server's time limit demands it.
+	// CountLimit is the number at which counts stop. They stop sooner if they would exceed the
+	// server's statement timeout.
 	CountLimit = 100_000
 	// ConfirmLimit is where the count before an action stops.
 	ConfirmLimit = 1000
-	// patience is how long the database may take for one page.
+	// patience is the timeout for the database queries of one page.
 	patience = 10 * time.Second
 )
 
@@ -169,8 +170,8 @@ func (p *Page) Acts() bool { return p.auth.on() }
 // ServeHTTP answers requests for the page's path and below it.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.ServeHTTP(w, r) }
 
-// routes adds the assets to mux, and an outbox's pages under the pattern below. pageOf returns
-// the outbox's page for a request.
+// routes registers the assets in mux, and an outbox's pages under the path pattern in the argument
+// below. pageOf returns the outbox's page for a request.
 func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Request) (*Page, error)) http.Handler {
 	at := func(method, path string, h func(*Page, http.ResponseWriter, *http.Request) error) {
 		mux.HandleFunc(method+" "+s.path+below+path, func(w http.ResponseWriter, r *http.Request) {
@@ -181,7 +182,7 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 			}
 			ctx := r.Context()
 			// An action has no timeout: it uses small transactions and ends with the request.
-			// A search sets its own.
+			// A search sets its own timeout.
 			if method == http.MethodGet && path != "find" {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, patience, errSlow)
@@ -312,12 +313,12 @@ func loadAssets() map[string]asset {
 	kinds := map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 	files, err := fs.ReadDir(assetFiles, "assets")
 	if err != nil {
-		panic(err) // embedded
+		panic(err) // reading an embedded file cannot fail
 	}
 	for _, f := range files {
 		content, err := assetFiles.ReadFile("assets/" + f.Name())
 		if err != nil {
-			panic(err) // embedded
+			panic(err) // reading an embedded file cannot fail
 		}
 		sum := sha256.Sum256(content)
 		all[f.Name()] = asset{content, kinds[f.Name()[strings.LastIndexByte(f.Name(), '.'):]], hex.EncodeToString(sum[:6])}
@@ -339,7 +340,7 @@ func parsePages() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(functions).ParseFS(pageFiles, "pages/layout.html"))
 	files, err := fs.Glob(pageFiles, "pages/*.html")
 	if err != nil {
-		panic(err) // a fixed pattern
+		panic(err) // the pattern is constant and valid
 	}
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimPrefix(f, "pages/"), ".html")

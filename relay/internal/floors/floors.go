@@ -14,34 +14,34 @@ import (
 )
 
 const (
-	// lookEvery is the shortest gap between two looks for ready messages.
+	// lookEvery is the shortest time between two horizon queries that search for ready messages.
 	lookEvery = 250 * time.Millisecond
-	// followEvery is the shortest gap between horizons during a backlog.
+	// followEvery is the shortest time between the extra horizon queries during a backlog.
 	followEvery = 10 * time.Millisecond
-	// sweepEvery is the shortest gap between sweeps, which ignore the floors and so check them.
+	// sweepEvery is the shortest time between sweeps. A sweep searches from seq 0, and so detects a wrong floor.
 	sweepEvery = 30 * time.Second
-	// After a horizon, pause at least lookShare times its duration.
+	// After a horizon query, pause at least lookShare times its duration.
 	lookShare = 20
 )
 
 // Floors holds the floor of each lane.
 type Floors struct {
 	lanes  []int64
-	server int64 // the server they came from
-	sure   bool  // Sure of the last horizon
-	resets int64 // a result from before a reset is discarded
+	server int64 // the server that the floors came from
+	sure   bool  // the last horizon's Sure field
+	resets int64 // counts resets, so that results from before a reset can be discarded
 
-	// Every transaction given a seq up to reached has ended. pending is the next horizon to
-	// wait for.
+	// reached is a seq such that every transaction with a seq up to it has ended. pending is a horizon whose
+	// transactions may still be running; once they end, reached rises to its Newest.
 	reached int64
 	pending *dialect.Horizon
 
 	looking             bool
-	look, sweep, follow time.Time     // the earliest time for each kind of look
-	pause               time.Duration // between follows
+	look, sweep, follow time.Time     // the earliest time for each kind of horizon query
+	pause               time.Duration // the time between the extra queries during a backlog
 }
 
-// New returns floors of zero.
+// New returns a floor of zero for each lane.
 func New(lanes int) *Floors { return &Floors{lanes: make([]int64, lanes)} }
 
 // Reset forgets the floors and the horizons. Call it at any sign of a failover.
@@ -51,8 +51,8 @@ func (f *Floors) Reset() {
 	f.resets++
 }
 
-// Resume prepares for work after a break. Rare messages are read without floors, which
-// would cost more than they save.
+// Resume resets the floors after an idle period, and delays the next horizon query. When messages
+// are rare, floors would cost more than they save.
 func (f *Floors) Resume(now time.Time) {
 	if now.Sub(f.look) > 5*time.Second {
 		f.Reset()
@@ -60,7 +60,7 @@ func (f *Floors) Resume(now time.Time) {
 	}
 }
 
-// ForPoll returns the floors for a poll. A wrong one delays a message until the next sweep.
+// ForPoll returns the floors for a poll. A wrong floor delays a message until the next sweep.
 func (f *Floors) ForPoll() dialect.Floors {
 	return dialect.Floors{Lanes: slices.Clone(f.lanes), Server: f.server}
 }
@@ -90,11 +90,11 @@ func (m Mark) Of(lane int) int64 {
 	return m.Lanes[lane]
 }
 
-// Valid reports whether a read that began at m is sure to have missed nothing in the lane.
+// Valid reports whether a read that used m missed nothing in the lane. A reset during the read may invalidate it.
 func (f *Floors) Valid(m Mark, lane int) bool { return m.Of(lane) == 0 || m.resets == f.resets }
 
-// Rise raises a lane's floor after a read that began at m. Call it once the read's rows, up to
-// seq last, have all left the table.
+// Rise raises a lane's floor after a read that used m and returned rows up to seq last. Call it
+// once all those rows have left the ready table.
 func (f *Floors) Rise(m Mark, lane int, last int64) {
 	if m.resets == f.resets {
 		f.lanes[lane] = max(f.lanes[lane], min(last, m.complete))
@@ -109,8 +109,8 @@ type Look struct {
 	resets        int64
 }
 
-// Next returns the horizon to read now, if one is due. During a backlog it also asks for cheap
-// ones that look for no messages, so that the floors keep up. The caller must call Done.
+// Next returns the horizon query to run now, if one is due. During a backlog it also returns cheap queries
+// that search for no messages, so that the floors keep up. The caller must call Done.
 func (f *Floors) Next(now time.Time, backlog bool) (l Look, ok bool) {
 	l = Look{began: now, resets: f.resets}
 	switch {
@@ -130,7 +130,7 @@ func (f *Floors) Next(now time.Time, backlog bool) (l Look, ok bool) {
 	return l, true
 }
 
-// Done records the result of a look. h is nil if it failed.
+// Done records the result of a horizon query. h is nil if the query failed.
 func (f *Floors) Done(now time.Time, l Look, h *dialect.Horizon) {
 	f.looking = false
 	spare := lookShare * now.Sub(l.began)
@@ -171,7 +171,7 @@ func (f *Floors) take(l Look, h *dialect.Horizon) {
 	if h.Oldest > 0 {
 		empty = min(empty, h.Oldest-1)
 	}
-	if l.sweep { // it may lower a wrong floor
+	if l.sweep { // a sweep starts from zero, so that it can lower a wrong floor
 		clear(f.lanes)
 		f.resets++
 	}

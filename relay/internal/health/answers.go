@@ -3,25 +3,26 @@ package health
 import "time"
 
 const (
-	// From strikesOut strikes on, a message's failure costs an attempt. A strike is a
-	// failure after the topic's score has risen.
+	// strikesOut is the number of strikes at which a message's failures begin to cost attempts. A message
+	// gets a strike if it fails again although its topic's score has risen meanwhile.
 	strikesOut = 3
-	// recovery is the score that a topic loses when it accepts a message that has failed.
+	// recovery is subtracted from a topic's score when the topic accepts a message that failed earlier.
 	recovery = 4
-	// mostFailures bounds the messages whose failures are remembered. Others wait for room.
+	// mostFailures is the maximum number of messages whose failures are remembered.
 	mostFailures = 50_000
-	// Above wideOutage paused topics, a destination that does not answer gets no more probes in total.
+	// Each wideOutage paused topics of a destination lengthen the longest pause, so that its total
+	// rate of probes is bounded.
 	wideOutage = 32
 )
 
-// failure is the record of a message that was unavailable.
+// failure is the history of a message whose publishes failed as unavailable or timed out.
 type failure struct {
 	topic           *Topic
 	first, last     time.Time
 	accepted, score int64 // the topic's counts at the last failure
-	// passed counts the failures that followed a success in the topic.
+	// The fields count all failures, those after the topic had accepted another message, and the strikes.
 	count, passed, strikes int
-	slow                   bool // the last one took long
+	slow                   bool // the last failed call was slow
 }
 
 // Suspect reports whether a message may be the cause of its failures. It gets a call of its own, so
@@ -43,8 +44,8 @@ func (h *Health) Accepted(now time.Time, t *Topic, m Message) {
 	h.answered(now, t)
 }
 
-// Refused notes an error that costs an attempt by itself. It reports whether the fault may
-// still be the relay's, because the topic has accepted nothing lately.
+// Refused records an error that always costs an attempt. It reports whether the topic has accepted
+// nothing lately, in which case the relay may be at fault and not the message.
 func (h *Health) Refused(now time.Time, t *Topic, m Message) bool {
 	if !m.Parked {
 		h.refusals++
@@ -56,8 +57,8 @@ func (h *Health) Refused(now time.Time, t *Topic, m Message) bool {
 // Refuses reports whether many new messages in a row were refused, as with wrong credentials.
 func (h *Health) Refuses() bool { return h.refusals >= 32 }
 
-// answered ends a topic's pause, unless the broker has asked for it. The answer may be to a call
-// from before that request.
+// answered ends a topic's pause after the broker has answered. A pause that the broker asked for
+// stays, since this answer may belong to an earlier call.
 func (h *Health) answered(now time.Time, t *Topic) {
 	d := t.destination
 	if now.Before(t.asked) || now.Before(d.asked) {
@@ -85,7 +86,7 @@ func (h *Health) resume(t *Topic) {
 	}
 }
 
-// Answer is a failure that may be an outage.
+// Answer describes a failed publish that may be due to an outage.
 type Answer struct {
 	Err error
 	// Full reports backpressure, which is never the message's fault. Timeout reports that the
@@ -95,8 +96,8 @@ type Answer struct {
 	Asked time.Duration
 }
 
-// Failed notes a failure. It reports whether the message is to blame, and if not, how long to
-// park it. A pause adds no delay, because another relay or the next run may be able to publish it.
+// Failed records a failure. It reports whether the message is to blame, and if not, how long to park it. The topic's
+// pause is not added to that delay, because another relay or the next run may be able to publish the message.
 func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (blame bool, delay time.Duration) {
 	f, known := h.failures[m.ID]
 	strike, passed := known && t.score > f.score, known && t.accepted > f.accepted
@@ -123,8 +124,8 @@ func (h *Health) Failed(now time.Time, c *Call, t *Topic, m Message, a Answer) (
 	return blame, t.Asked(now) + delay
 }
 
-// pause begins a topic's pause, or lengthens it after a probe. A parked message has failed
-// before, so it pauses no ready ones.
+// pause begins a topic's pause, or lengthens it after a failed probe. The failure of a parked
+// message does not pause ready messages, because that message has failed before.
 func (h *Health) pause(now time.Time, c *Call, t *Topic, parked bool, a Answer) {
 	d, before := t.destination, t.Asked(now)
 	asked := &d.asked

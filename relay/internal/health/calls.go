@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// A call is quick below quickCall, and slow from slowCall on.
+	// A call is quick if it takes less than quickCall, and slow if it takes slowCall or more.
 	quickCall = 250 * time.Millisecond
 	slowCall  = time.Second
-	// memory is how long a topic still counts as competing after its last call.
+	// memory is how long after its last call a topic is still assumed to compete for calls.
 	memory = 10 * time.Minute
 	// mostTopics is the number of topics above which idle ones are forgotten.
 	mostTopics = 10_000
@@ -20,16 +20,16 @@ type Call struct {
 	topic    *Topic
 	probe    *gate
 	began    time.Time
-	answers  int64 // Health.answers at its start
+	answers  int64 // the value of Health.answers when the call began
 	timedOut bool
-	mixed    bool // other topics failed in it, so its duration proves nothing
+	mixed    bool // messages of other topics failed in the call, so its duration says nothing about this topic
 }
 
 // long reports whether the call has timed out or is slow.
 func (c *Call) long(now time.Time) bool { return c.timedOut || now.Sub(c.began) >= slowCall }
 
-// Begin notes the start of a call. When it returns, report the accepted messages, then the
-// others, and then call End.
+// Begin records the start of a call. When the call returns, report its accepted messages first,
+// then its failed ones, and then call End.
 func (h *Health) Begin(now time.Time, t *Topic, probe, parked bool) *Call {
 	c := &Call{topic: t, began: now, answers: h.answers}
 	if probe {
@@ -69,13 +69,13 @@ func (t *Topic) Calls() int { return t.calls }
 // Proven reports whether the topic has ever accepted a message.
 func (t *Topic) Proven() bool { return t.accepted > 0 }
 
-// Slow reports whether the topic's last call took long, with no quick one beside it.
+// Slow reports whether the topic's last call was slow, and no other call of the topic succeeded quickly meanwhile.
 func (t *Topic) Slow() bool { return t.slow }
 
 // Brisk reports whether a call has lately succeeded quickly.
 func (h *Health) Brisk(now time.Time) bool { return now.Sub(h.quickTime) < h.cfg.Most }
 
-// Crowds reports whether a topic is slow, and a faster one may wait behind it.
+// Crowds reports whether t is slow and another topic was quick lately, so that t may hold that topic up.
 func (h *Health) Crowds(now time.Time, t *Topic) bool {
 	return t.slow && h.quick != t && now.Sub(h.quickTime) < memory
 }
@@ -83,7 +83,8 @@ func (h *Health) Crowds(now time.Time, t *Topic) bool {
 // Troubled reports whether one of the topic's messages has lately been unavailable.
 func (h *Health) Troubled(now time.Time, t *Topic) bool { return now.Sub(t.failed) < h.cfg.Most }
 
-// prune bounds the memory. A paused topic keeps its failures, or its messages would be overdue again.
+// prune forgets old failures and idle topics, to bound memory. It keeps the failures of a paused
+// topic, because without them its messages would count as overdue again.
 func (h *Health) prune(now time.Time) {
 	h.pruned = now
 	keep := 24 * time.Hour

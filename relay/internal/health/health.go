@@ -42,13 +42,13 @@ type Health struct {
 	failures     map[[16]byte]failure // by message
 	pruned       time.Time
 
-	refusals int       // of ready messages since the last success
+	refusals int       // ready messages refused since the last success
 	answers  int64     // counts the answers that show a working destination
-	failing  time.Time // when ready messages were paused; zero once such an answer follows
+	failing  time.Time // when ready messages were paused; reset to zero when a destination answers
 
-	last      *Topic    // of the last call
-	switched  time.Time // when a call last had another topic than the one before
-	quick     *Topic    // of the last quick success
+	last      *Topic    // the topic of the last call
+	switched  time.Time // the last time that two calls in a row had different topics
+	quick     *Topic    // the topic of the last call that succeeded quickly
 	quickTime time.Time
 }
 
@@ -64,19 +64,19 @@ type Topic struct {
 	// Cause is the last failure that paused the topic.
 	Cause error
 
-	answered int64 // Health.answers at its last answer
+	answered int64 // the value of Health.answers at the topic's last answer
 	accepted int64
-	// score rises with each message accepted at its first try. It falls with each one accepted
-	// after a failure, which shows that the failures are not the messages' fault.
+	// score rises when a message is accepted at its first try. It falls when a message is accepted after a
+	// failure, since that suggests that failures in this topic are not the messages' fault.
 	score                          int64
 	used, succeeded, quick, failed time.Time
 	calls                          int
 	slow                           bool
 }
 
-// gate pauses one kind of a topic's messages.
+// gate is the pause of either the ready or the parked messages of a topic.
 type gate struct {
-	pauses  int // in a row; 0 if messages pass
+	pauses  int // consecutive pauses; 0 if not paused
 	until   time.Time
 	probing bool
 }
@@ -85,7 +85,7 @@ type destination struct {
 	name     string
 	asked    time.Time
 	answered int64
-	paused   []*Topic // since its last answer
+	paused   []*Topic // the topics paused since the destination last answered
 	reported bool
 }
 
@@ -142,8 +142,8 @@ func (t *Topic) ProbeDue(now time.Time, parked bool) bool {
 	return g.pauses > 0 && !g.probing && t.Wait(now, parked) == 0
 }
 
-// Stalls returns the time from which the relay counts as unable to publish. ok is false unless
-// a pause has begun since the last answer. The delay lets the first probe end a short outage.
+// Stalls returns the time from which the relay counts as unable to publish. ok is false unless a pause has begun since
+// the last answer. The time is a little after the pause began, so that the first probe can end a short outage.
 func (h *Health) Stalls() (at time.Time, ok bool) {
 	return h.failing.Add(min(2*h.cfg.Least, time.Second)), !h.failing.IsZero()
 }
@@ -165,10 +165,10 @@ const (
 	Park                // move it out of the way, untried
 )
 
-// Admit judges a message of a paused topic. full reports that the lane has more messages than
-// one read shows.
+// Admit decides what to do with a message of a paused topic. full reports that the lane has more
+// messages than one read returns.
 func (h *Health) Admit(now time.Time, t *Topic, m Message, full bool) Verdict {
-	// A ready message is in the way if other topics work, or if it may hide some that do.
+	// A ready message is in the way if other topics work, or if messages of a working topic may be queued behind it.
 	stalls, failing := h.Stalls()
 	asked, inWay := t.Asked(now) > 0 || t.asks, !m.Parked && (!failing || full && !now.Before(stalls))
 	switch {
@@ -182,17 +182,17 @@ func (h *Health) Admit(now time.Time, t *Topic, m Message, full bool) Verdict {
 	return Wait
 }
 
-// overdue reports whether a pause has held a message for as long as it may.
+// overdue reports whether a paused message has waited so long that it must be tried.
 func (h *Health) overdue(now time.Time, t *Topic, m Message) bool {
 	f, failed := h.failures[m.ID]
 	switch waited := now.Sub(f.last); {
 	case !failed && m.Parked && len(h.failures) >= mostFailures:
-		return false // it may have failed just now
+		return false // its failures are not remembered, so it may have failed just now
 	case !failed || !m.Parked:
 		return m.Age >= h.cfg.Most
 	case t.accepted > f.accepted:
 		return waited >= backoff.Ceiling(f.passed+1, h.cfg.Most, 20*h.cfg.Most)
-	default: // nothing suggests that it would get through, and each try is a write
+	default: // the topic has accepted nothing since, and each try costs a write, so try rarely
 		return waited >= max(20*h.cfg.Most, 3*f.last.Sub(f.first))
 	}
 }

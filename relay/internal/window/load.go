@@ -24,10 +24,10 @@ func (l Load) Plus(m Load) Load { return Load{l.Rows + m.Rows, l.Bytes + m.Bytes
 // Minus returns the difference.
 func (l Load) Minus(m Load) Load { return Load{l.Rows - m.Rows, l.Bytes - m.Bytes} }
 
-// AtMost returns the smaller rows and the smaller bytes.
+// AtMost returns the minimum of l and m, field by field.
 func (l Load) AtMost(m Load) Load { return Load{min(l.Rows, m.Rows), min(l.Bytes, m.Bytes)} }
 
-// AtLeast returns the greater rows and the greater bytes.
+// AtLeast returns the maximum of l and m, field by field.
 func (l Load) AtLeast(m Load) Load { return Load{max(l.Rows, m.Rows), max(l.Bytes, m.Bytes)} }
 
 // Part returns one nth of l, rounded up.

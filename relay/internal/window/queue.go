@@ -7,7 +7,7 @@ type name struct {
 	Kind  Kind
 }
 
-// Queue holds the heads of one topic and kind that wait for a call.
+// Queue holds the items of one topic and kind that wait for a publish call. Each is the head of its key.
 type Queue struct {
 	name
 	// Calls counts the calls under way. The caller maintains it.
@@ -21,8 +21,8 @@ func (q *Queue) Len() int { return len(q.items) }
 // Front returns the oldest item.
 func (q *Queue) Front() *Item { return q.items[0] }
 
-// Take removes up to n items: the oldest, or else the newest. Each must get an outcome or be
-// returned.
+// Take removes and returns up to n items: the newest if newest is set, otherwise the oldest. The
+// caller must pass each to [Window.Finish] or [Window.Return].
 func (q *Queue) Take(n int, newest bool) (taken []*Item) {
 	if n = min(n, len(q.items)); newest {
 		rest := len(q.items) - n
@@ -55,8 +55,8 @@ func (w *Window) Served(q *Queue) {
 	w.queues = append(slices.Delete(w.queues, i, i+1), q)
 }
 
-// Follow adds to taken heads the next items of their keys that ok allows, up to most in total.
-// It returns all in the order read.
+// Follow extends taken with the later items of the same keys, up to most items in total. In each key it stops at
+// the first item that ok rejects. The result is in the order in which the items were read.
 func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
 	for _, it := range taken {
 		for it = it.next; it != nil && len(taken) < most && ok(it); it = it.next {
@@ -67,7 +67,7 @@ func Follow(taken []*Item, most int, ok func(*Item) bool) []*Item {
 	return taken
 }
 
-// Return undoes the taking of an item, unless it has an outcome.
+// Return puts a taken item back, unless it already has an outcome.
 func (w *Window) Return(it *Item) {
 	if it.taken = false; it.Head() {
 		w.push(it)

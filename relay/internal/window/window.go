@@ -20,11 +20,11 @@ type Outcome uint8
 const (
 	Waiting  Outcome = iota // not answered yet
 	Left                    // stays in the table, to be read again
-	Accepted                // by the broker
+	Accepted                // accepted by the broker
 	Held                    // follows a failed message of its key
 	Failed                  // to be tried again
 	Died                    // blocks its key until an operator acts
-	Passed                  // died, and its key goes on
+	Passed                  // dead, but does not block its key
 )
 
 // Kind separates messages that must not wait for each other.
@@ -33,12 +33,12 @@ type Kind uint8
 // The kinds.
 const (
 	Ready   Kind = iota
-	Retry        // parked
+	Retry        // parked and due
 	Suspect      // parked, and gets a call of its own
 	Corrupt      // cannot be published
 )
 
-// Item is a row on its way to an outcome.
+// Item is a row in the window, with the state of its publish.
 type Item struct {
 	Row     dialect.Row
 	Read    time.Time
@@ -53,7 +53,7 @@ type Item struct {
 
 	head, taken, settling bool
 	order, depth          int
-	next                  *Item // of the same key
+	next                  *Item // the next item of the same key
 }
 
 // Parked reports whether the row is in the parked table.
@@ -72,7 +72,7 @@ func (it *Item) HoldsKey() bool {
 
 // Window is the messages of a lane. The zero value is empty.
 type Window struct {
-	Load     Load // of all items
+	Load     Load // the load of all items
 	Waiting  int  // items without an outcome
 	Outcomes int  // items that Collect would return
 
@@ -81,8 +81,8 @@ type Window struct {
 	byName   map[name]*Queue
 	last     map[int64]*Item // each key's last item, during Add
 	added    int
-	keys     int  // heads right after the last Add
-	heads    int  // heads now
+	keys     int  // the number of heads right after the last Add
+	heads    int  // the current number of heads
 	advanced bool // a key went on to its next message since the last call of Flowing
 	left     bool // some items have the outcome Left, for Prune
 }
@@ -122,8 +122,8 @@ func (w *Window) promote(it *Item) {
 	}
 }
 
-// Finish sets the outcome of a head that was taken. The key then goes on, or its other items
-// share the head's fate.
+// Finish sets the outcome of a head that was taken. After Accepted or Passed, the key's next item becomes
+// the head. Otherwise the key's other items are held, or left if the head was left.
 func (w *Window) Finish(it *Item, o Outcome) {
 	w.set(it, o)
 	if o == Accepted || o == Passed {
@@ -153,7 +153,7 @@ func (w *Window) set(it *Item, o Outcome) {
 	}
 }
 
-// Prune removes the items that were left, and reports whether there were any.
+// Prune removes the items with the outcome Left, and reports whether there were any.
 func (w *Window) Prune() bool {
 	w.queues = slices.DeleteFunc(w.queues, func(q *Queue) bool {
 		idle := len(q.items) == 0 && q.Calls == 0
@@ -195,8 +195,8 @@ func (w *Window) Collect() []*Item {
 // Settled removes the items that Collect has returned.
 func (w *Window) Settled() { w.remove(func(it *Item) bool { return it.settling }) }
 
-// Trim leaves waiting items in the table until the load is below most. It cuts the longest keys
-// first, then the queues of the given kinds. Items that were taken stay.
+// Trim gives waiting items the outcome Left until the remaining load is below most. It starts at the end of the keys
+// with the most items, and drops heads last, only those of the given kinds. It never drops taken items.
 func (w *Window) Trim(most Load, kinds ...Kind) {
 	var spare []*Item
 	for _, it := range w.items {
@@ -232,27 +232,27 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 	}
 }
 
-// Flowing reports whether most keys are still working through their messages. A read for the
-// first key to finish would fill the window with that key alone.
+// Flowing reports whether most keys are still working through their messages. A new read should then wait:
+// it would skip those keys, and fill the window with the first key that finished.
 func (w *Window) Flowing() bool {
 	advanced := w.advanced
 	w.advanced = false
 	return advanced && 2*w.heads > w.keys
 }
 
-// Known is what a read must leave out. The read may return rows that are settled while it
-// runs, so take it before the read.
+// Known lists the keys and rows that a read must skip because they are in the window. Get it before
+// the read starts, since the read may return rows that are settled while it runs.
 type Known struct {
 	Keys map[int64]bool
-	Rows map[dialect.Ref]bool // the items of other keys, from the table that is read
-	Load Load                 // of Rows
+	Rows map[dialect.Ref]bool // items whose key is not in Keys, if they are in the table being read
+	Load Load                 // the load of Rows
 }
 
 // Empty reports whether the window was empty.
 func (k Known) Empty() bool { return k.Rows == nil }
 
-// Known returns the window's content. For a read of due messages, a blocked row holds no key:
-// it waits for exactly those.
+// Known returns what the next read must skip. If the read is for due messages, the keys of blocked
+// rows are not skipped, because those rows wait for exactly these due messages.
 func (w *Window) Known(due bool) (k Known) {
 	if len(w.items) == 0 {
 		return k
