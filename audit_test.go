@@ -19,7 +19,7 @@ func TestFilterString(t *testing.T) {
 		"--state dead --state held --since 2h0m0s --until 1m0s": {States: []string{outbox.Dead, outbox.Held}, Since: 2 * time.Hour, Until: time.Minute},
 	} {
 		if got := f.String(); got != want {
-			t.Errorf("%+v is %q, want %q", f, got, want)
+			t.Errorf("String of the filter %#v = %q, want %q", f, got, want)
 		}
 	}
 }

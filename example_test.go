@@ -181,7 +181,7 @@ func ExampleOutbox_Requeue() {
 	o := shop(ctx)
 	place(ctx, o, "order-1", "order-1", "order-2")
 
-	known := false // to the broker
+	known := false // whether the broker knows the topic
 	publish := func(m relay.Message) error {
 		if m.Key == "order-1" && !known {
 			return relay.Permanent(errors.New("the broker does not know this topic"))

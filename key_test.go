@@ -10,7 +10,7 @@ func TestReasonHidesTheKey(t *testing.T) {
 		{"", "ticket 7", "ticket 7"},
 	} {
 		if got := (&Operator{why: c.why}).hiding(c.key).why; got != c.want {
-			t.Errorf("%q without %q is %q, want %q", c.why, c.key, got, c.want)
+			t.Errorf("hiding in the reason %q the key %q gave %q, want %q", c.why, c.key, got, c.want)
 		}
 	}
 }

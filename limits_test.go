@@ -18,8 +18,8 @@ var (
 	errLocked = errors.New("lock timeout")
 )
 
-// limited is SQLite as a server with limits: statements of more than three rows time out, and
-// every other change meets a lock.
+// limited is SQLite with simulated server limits: statements of more than three rows time out, and
+// every second change fails on a lock.
 type limited struct {
 	sqlite.Dialect
 	dialect.Store
@@ -112,7 +112,7 @@ func TestBulkWorkFitsTheServersLimits(t *testing.T) {
 	all := func(n int, err error) {
 		t.Helper()
 		if n != 8 || err != nil {
-			t.Errorf("got %d, %v, want 8", n, err)
+			t.Errorf("the operation returned (%d, %v), want 8 rows and no error", n, err)
 		}
 	}
 	scheduled := outbox.Filter{States: []string{outbox.Scheduled}}

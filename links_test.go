@@ -25,7 +25,7 @@ func TestDocumentLinks(t *testing.T) {
 		}
 		for _, m := range link.FindAllSubmatch(text, -1) {
 			if _, err := os.Stat(filepath.Join(filepath.Dir(path), string(m[1]))); err != nil {
-				t.Errorf("%s: link to %s leads nowhere", path, m[1])
+				t.Errorf("%s: the link's target %s does not exist", path, m[1])
 			}
 		}
 		return nil

@@ -52,7 +52,7 @@ func enqueue(t *testing.T, o *outbox.Outbox, messages ...outbox.Message) ([]uuid
 type untouched struct{ t *testing.T }
 
 func (u untouched) ExecContext(context.Context, string, ...any) (sql.Result, error) {
-	u.t.Error("something was written")
+	u.t.Error("Enqueue ran a statement, want no write")
 	return nil, errors.New("unexpected")
 }
 func (untouched) Commit() error   { return nil }
@@ -98,7 +98,7 @@ func TestEnqueueNamesTheField(t *testing.T) {
 			t.Errorf("got field %q of message %d, want %q of message 1", invalid.Field, invalid.Index, c.field)
 		}
 		if strings.Contains(err.Error(), long[:100]) {
-			t.Errorf("%s: the error holds the field's content", c.field)
+			t.Errorf("%s: the error text contains the field's value, want it left out", c.field)
 		}
 	}
 }
@@ -106,10 +106,10 @@ func TestEnqueueNamesTheField(t *testing.T) {
 func TestLimitsAreConfigurable(t *testing.T) {
 	o := migrated(t, outbox.Config{Limits: outbox.Limits{Payload: 5 << 20, Key: 3}})
 	if _, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Key: "abc", Payload: make([]byte, 5<<20)}); err != nil {
-		t.Errorf("at the limits: %v", err)
+		t.Errorf("Enqueue of a message exactly at the limits failed: %v", err)
 	}
 	if _, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Key: "abcd"}); !errors.Is(err, outbox.ErrInvalid) {
-		t.Errorf("over the limit of the key: %v", err)
+		t.Errorf("Enqueue with too long a key returned %v, want ErrInvalid", err)
 	}
 	db, err := sqlite.Open(t.TempDir() + "/test.db")
 	if err != nil {
@@ -156,39 +156,38 @@ func TestInjectedHeaders(t *testing.T) {
 	}
 	parked, err := o.Parked(t.Context(), outbox.Filter{}, 0, 10)
 	if err != nil || len(parked) != 1 {
-		t.Fatalf("parked: %v, %v", parked, err)
+		t.Fatalf("Parked = (%v, %v), want one message", parked, err)
 	}
 	if want := `{"origin":"message","traceparent":"00-abc-def-01"}`; parked[0].Headers != want {
 		t.Errorf("got headers %s, want %s", parked[0].Headers, want)
 	}
 	if len(own) != 1 {
-		t.Error("the caller's map was changed")
+		t.Error("Enqueue changed the caller's map of headers")
 	}
 }
 
 func TestCheckNamesTheRemedy(t *testing.T) {
 	o := open(t, outbox.Config{Lanes: 16})
 	if err := o.Check(t.Context()); !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(err.Error(), "outbox migrate") {
-		t.Errorf("before migrate: %v", err)
+		t.Errorf("Check before Migrate returned %v, want ErrNotReady that mentions outbox migrate", err)
 	}
 	if _, err := o.Migrate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.Check(t.Context()); err != nil {
-		t.Errorf("after migrate: %v", err)
+		t.Errorf("Check after Migrate failed: %v", err)
 	}
 	other, err := outbox.New(o.DB(), sqlite.New(), outbox.Config{Lanes: 8})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := other.Check(t.Context()); !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(err.Error(), "16 lanes") {
-		t.Errorf("wrong number of lanes: %v", err)
+		t.Errorf("Check with the wrong number of lanes returned %v, want ErrNotReady that mentions 16 lanes", err)
 	}
 	if _, err := enqueue(t, other, outbox.Message{Topic: "t", Type: "t", Key: "7"}); err == nil {
-		// With 8 lanes the key's lane differs from that with 16 for about half of
-		// all keys; this one's does.
+		// About half of all keys have the same lane with 8 and with 16 lanes. This key does not.
 		if dialect.LaneOfKey(dialect.KeyHash("7"), 8) != dialect.LaneOfKey(dialect.KeyHash("7"), 16) {
-			t.Error("the database took a message in the wrong lane")
+			t.Error("the database accepted a message in the wrong lane")
 		}
 	}
 }
@@ -207,8 +206,7 @@ func TestEmptyFilterChangesNothing(t *testing.T) {
 	}
 }
 
-// A filter without states or ids selects only dead messages, so scheduled ones do not
-// go early.
+// A filter without states or ids selects only dead messages, so scheduled messages are not published early.
 func TestRequeueAllLeavesScheduledAlone(t *testing.T) {
 	o := migrated(t, outbox.Config{})
 	ids, err := enqueue(t, o, outbox.Message{Topic: "t", Type: "t", Delay: time.Hour})
@@ -231,10 +229,10 @@ func TestEnqueueErrorsNameTheRemedy(t *testing.T) {
 	o := open(t, outbox.Config{})
 	m := outbox.Message{Topic: "t", Type: "t"}
 	if _, err := enqueue(t, o, m); !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(err.Error(), "outbox migrate") {
-		t.Errorf("missing table: %v", err)
+		t.Errorf("Enqueue without tables returned %v, want ErrNotReady that mentions outbox migrate", err)
 	}
 	if _, err := o.Enqueue(t.Context(), nil, m); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "transaction") {
-		t.Errorf("no transaction: %v", err)
+		t.Errorf("Enqueue with a nil transaction returned %v, want ErrInvalid that mentions the transaction", err)
 	}
 }
 
@@ -270,25 +268,25 @@ func TestRevisions(t *testing.T) {
 	late.Delay = time.Hour
 	var invalid *outbox.InvalidError
 	if _, err := enqueue(t, o, message("b", 0), late); !errors.As(err, &invalid) || invalid.Field != "delay" || invalid.Index != 1 {
-		t.Errorf("a delayed message with a key: %v", err)
+		t.Errorf("Enqueue of a delayed message with a key returned %v, want an InvalidError for the delay of message 1", err)
 	}
 	late.Key = ""
 	if _, err := enqueue(t, o, late); err != nil {
-		t.Errorf("a delayed message without a key: %v", err)
+		t.Errorf("Enqueue of a delayed message without a key failed: %v", err)
 	}
 	for key, want := range map[string]int64{"a": 4, "b": 2, "c": 1} {
 		if _, err := enqueue(t, o, message(key, want)); err != nil {
-			t.Errorf("the next of %s: %v", key, err)
+			t.Errorf("Enqueue of the next revision of key %s failed: %v", key, err)
 		}
 	}
 }
 
-// An engine that cannot count refuses the setting.
+// New refuses Config.Revisions if the engine's Store is not a Reviser.
 func TestRevisionsNeedAReviser(t *testing.T) {
 	o := open(t, outbox.Config{})
 	_, err := outbox.New(o.DB(), plain{sqlite.New()}, outbox.Config{Revisions: true})
 	if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "revisions") {
-		t.Errorf("got %v", err)
+		t.Errorf("New returned %v, want ErrInvalid that mentions revisions", err)
 	}
 }
 

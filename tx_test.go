@@ -16,7 +16,7 @@ func TestOutsideTransactionDoesNotCompile(t *testing.T) {
 	methods := []struct {
 		name string
 		f    reflect.Type
-		tx   int // the place of the transaction among the parameters
+		tx   int // the index of the transaction among the parameters
 	}{
 		{"outbox.Outbox.Enqueue", reflect.TypeOf((*outbox.Outbox).Enqueue), 2},
 		{"inbox.Inbox.Record", reflect.TypeOf((*inbox.Inbox).Record), 2},
@@ -31,11 +31,11 @@ func TestOutsideTransactionDoesNotCompile(t *testing.T) {
 	for _, m := range methods {
 		parameter := m.f.In(m.tx)
 		if tx := reflect.TypeFor[*sql.Tx](); !tx.AssignableTo(parameter) {
-			t.Errorf("%s: %v is refused for %v", m.name, tx, parameter)
+			t.Errorf("%s: %v is not assignable to the parameter of type %v, want it accepted", m.name, tx, parameter)
 		}
 		for _, outside := range []reflect.Type{reflect.TypeFor[*sql.DB](), reflect.TypeFor[*sql.Conn](), reflect.TypeFor[*sql.Stmt]()} {
 			if outside.AssignableTo(parameter) {
-				t.Errorf("%s: %v is taken for %v", m.name, outside, parameter)
+				t.Errorf("%s: %v is assignable to the parameter of type %v, want a compile error", m.name, outside, parameter)
 			}
 		}
 	}

@@ -41,10 +41,10 @@ func TestRecent(t *testing.T) {
 		t.Fatal(n, err)
 	}
 	if r := publish(2); r.Published != 2 || r.Within != time.Hour || !r.Last.Valid || r.Last.V > time.Hour {
-		t.Errorf("after old, replayed and 2 new messages: %+v", r)
+		t.Errorf("after 3 old messages, their replays and 2 new ones, Recent = %+v, want 2 published within the last hour", r)
 	}
 	if r := publish(1001); r.Published != 1000 || r.Within >= time.Hour {
-		t.Errorf("after more messages than it reads: %+v", r)
+		t.Errorf("after 1001 more messages, Recent = %+v, want 1000 published within less than an hour", r)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestViewsAreOptional(t *testing.T) {
 	_, recent := o.Recent(t.Context())
 	for _, err := range []error{content, relays, recent} {
 		if !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want ErrUnsupported", err)
 		}
 	}
 }

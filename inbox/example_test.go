@@ -19,7 +19,7 @@ func consumer(ctx context.Context) (*sql.DB, *inbox.Inbox) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	o, err := outbox.New(db, sqlite.New(), outbox.Config{}) // for its migration
+	o, err := outbox.New(db, sqlite.New(), outbox.Config{}) // the outbox's migration creates the inbox table
 	if err != nil {
 		log.Fatal(err)
 	}

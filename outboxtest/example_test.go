@@ -23,7 +23,7 @@ func placeOrder(ctx context.Context, o *outbox.Outbox, order string) error {
 	})
 }
 
-// A test on another database uses Drain and Publisher alone.
+// A test on another database creates its own outbox, and needs only Drain and Publisher.
 func ExampleDrain() {
 	ctx := context.Background()
 	db, err := sqlite.Open(":memory:") // or any other engine

@@ -97,10 +97,10 @@ func TestErrorKind(t *testing.T) {
 		relay.KindRefused:     relay.RetryAfter(errors.New("no"), time.Second),
 	} {
 		if got := relay.ErrorKind(err); got != want {
-			t.Errorf("%v is %q, want %q", err, got, want)
+			t.Errorf("ErrorKind(%v) = %q, want %q", err, got, want)
 		}
 	}
-	// Calls that the relay itself cancels.
+	// Check the kinds of the errors of calls that the relay itself cancels.
 	for want, d := range map[string]time.Duration{relay.KindTimeout: time.Second, relay.KindInterrupted: time.Hour} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, outbox.Message{})
@@ -114,10 +114,10 @@ func TestErrorKind(t *testing.T) {
 			stop()
 			attempts := list[relay.Attempted](e)
 			if len(attempts) == 0 {
-				t.Fatal("nothing was tried")
+				t.Fatal("got no Attempted event, want one")
 			}
 			if got := relay.ErrorKind(attempts[0].Errors[0]); got != want {
-				t.Errorf("%v is %q, want %q", attempts[0].Errors[0], got, want)
+				t.Errorf("ErrorKind(%v) = %q, want %q", attempts[0].Errors[0], got, want)
 			}
 		})
 	}

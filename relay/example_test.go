@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// A service with its relay inside: Run delivers until the context ends, then
-// finishes what is under way and gives its lanes back.
+// A service can run its relay in the same process. Run delivers until the context ends, then
+// finishes what is under way and releases its lanes.
 func ExampleRelay_Run() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -34,7 +34,7 @@ func ExampleRelay_Run() {
 		for _, m := range messages {
 			fmt.Printf("%s: %s\n", m.Topic, m.Payload)
 		}
-		stop() // a service would go on
+		stop() // a real service would keep running
 		return nil
 	})
 	r, err := relay.New(o, broker, relay.Config{})
@@ -86,7 +86,7 @@ func ExampleObserverFunc() {
 	published := 0
 	observer := relay.ObserverFunc(func(e relay.Event) {
 		if e, ok := e.(relay.Settled); ok {
-			published += e.Published // guard it where there are several workers
+			published += e.Published // with several workers, guard this with a lock
 		}
 	})
 	observer.Observe(relay.Settled{Lane: 3, Published: 2})

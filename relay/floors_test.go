@@ -18,8 +18,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// producers simulates transactions of one message each. Those of one key take turns. The
-// others commit in any order.
+// producers simulates transactions of one message each. Transactions of the same key run one after
+// another. Those of different keys commit in any order.
 type producers struct {
 	m    *memory
 	next int64
@@ -65,8 +65,8 @@ func (p *producers) step(t *testing.T, o *outbox.Outbox, key string) {
 	p.m.enqueue(t, o, outbox.Message{Key: key})
 }
 
-// During a backlog the floor rises within a turn, and a late commit keeps its place in its
-// key.
+// During a backlog the floor rises within a turn, and a message that commits late is still
+// published in its key's order.
 func TestFloorFollowsWithinATurn(t *testing.T) {
 	for seed := range uint64(5) {
 		bubble.Test(t, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestFloorFollowsWithinATurn(t *testing.T) {
 				b.published(t, key, p.want[key])
 			}
 			if t.Failed() {
-				t.Fatalf("seed %d", seed)
+				t.Fatalf("the test failed with seed %d", seed)
 			}
 		})
 	}
@@ -128,7 +128,7 @@ func TestReadsBeginBehindWhatWasSettled(t *testing.T) {
 	}
 }
 
-// steady is a server that knows all transactions and has none open.
+// steady returns the horizons of a server that tracks all transactions and has none open.
 func steady(m *memory) func() dialect.Horizon {
 	m.Server = 1
 	return func() dialect.Horizon { return dialect.Horizon{Newest: m.Seq, Begun: 1, Running: 1, Sure: true} }
@@ -143,7 +143,7 @@ func replace(m *memory, seq int64) {
 	m.Server++
 }
 
-// Floors do not apply after a silent failover.
+// Floors from the old server are not used after a failover that causes no error.
 func TestFloorsAreOfOneServer(t *testing.T) {
 	t.Run("while the horizon hangs", func(t *testing.T) {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -186,7 +186,7 @@ func TestFloorsAreOfOneServer(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				if msg.Seq == 101 && len(ids) == 0 {
 					replace(m, 100)
-					for range 150 { // they reuse the seqs of those that are being published
+					for range 150 { // the new messages reuse the seqs of those that are being published
 						ids = append(ids, m.enqueue(t, o, outbox.Message{Key: "after"})...)
 					}
 				}
@@ -297,7 +297,7 @@ func TestReadAcrossAFailover(t *testing.T) {
 			order = append(order, msg.ID)
 		}
 		if !slices.Equal(order, ids) {
-			t.Errorf("%d of %d were published, or in another order", len(order), len(ids))
+			t.Errorf("%d messages were published, want all %d in the order of enqueue", len(order), len(ids))
 		}
 	})
 }

@@ -68,8 +68,8 @@ func (m *memory) owners() map[string]int {
 	return n
 }
 
-// A lane that was emptied is kept for the next message, which costs no claim and no
-// release, and is given back when none comes.
+// A relay keeps an emptied lane, so that the next message needs no claim and no release. It
+// releases the lane if no message comes.
 func TestLaneIsKept(t *testing.T) {
 	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b, e, ops := &broker{}, &events{}, countOps(m)
@@ -98,7 +98,7 @@ func TestLaneIsKept(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		stop()
 		if n := len(b.got()); n != 11 {
-			t.Errorf("%d of 11 messages published", n)
+			t.Errorf("%d messages were published, want 11", n)
 		}
 		if claimed, released := count[relay.Claimed](e), count[relay.Released](e); claimed != 2 || released != 2 {
 			t.Errorf("%d claims and %d releases, want 2 of each", claimed, released)
@@ -106,7 +106,7 @@ func TestLaneIsKept(t *testing.T) {
 	})
 }
 
-// A stop gives kept lanes back at once, and a drain keeps none.
+// A relay releases its empty lanes at once when it stops, and keeps none while it drains.
 func TestKeptLaneIsReleased(t *testing.T) {
 	for name, end := range map[string]func(t *testing.T, m *memory, o *outbox.Outbox){
 		"at a stop": func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -121,14 +121,14 @@ func TestKeptLaneIsReleased(t *testing.T) {
 		"in a drain": func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.After = func(op string) {
 				if op == "pending" && len(m.owners()) != 0 {
-					t.Error("a lane is held when the relay asks whether it is done")
+					t.Error("a lane is still held during the call of Pending, want none")
 				}
 			}
 			m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
 			drain(t, o, &broker{}, relay.Config{Owner: "me"})
 		},
 		"when little of its lease is left": func(t *testing.T, m *memory, o *outbox.Outbox) {
-			m.delay("settle and archive", 1900*time.Millisecond) // it is renewed after 1 s, and would be after 2
+			m.delay("settle and archive", 1900*time.Millisecond) // the lease is renewed after 1 s, and the next renewal is due after 2 s
 			defer run(t, o, &broker{}, relay.Config{Owner: "me", Lease: 3 * time.Second, PollMax: time.Second})()
 			m.enqueue(t, o, outbox.Message{Key: keyIn(3, 16, 0)})
 			o.Wake()
@@ -168,7 +168,7 @@ func TestMessageDuringRelease(t *testing.T) {
 		o.Wake()
 		time.Sleep(310 * time.Millisecond)
 		if n := len(b.got()); n != 2 {
-			t.Errorf("%d of 2 messages published when the lane was free again", n)
+			t.Errorf("%d messages were published soon after the release, want 2", n)
 		}
 		stop()
 	})
@@ -201,8 +201,8 @@ func TestKeptLaneIsRenewed(t *testing.T) {
 	})
 }
 
-// If a silent failover loses a kept lane's claim, the relay claims it again before
-// publishing.
+// If a failover loses the claim of an empty lane without causing an error, the relay claims the
+// lane again before publishing.
 func TestKeptLaneIsLost(t *testing.T) {
 	for name, lose := range map[string]func(l *engine.Lane){
 		"a server that never saw the claim": func(l *engine.Lane) { *l = engine.Lane{Epoch: l.Epoch - 1} },
@@ -221,7 +221,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 				}
 				put(2)
 				put(3)
-				for range 4 { // until the floor has followed
+				for range 4 { // give the floor time to rise
 					o.Wake()
 					time.Sleep(300 * time.Millisecond)
 				}
@@ -236,7 +236,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 				}
 				stop()
 				if n := len(b.got()); n != 3 {
-					t.Errorf("3 messages were published %d times", n)
+					t.Errorf("got %d publishes, want 3", n)
 				}
 				if got := ops.take(); got["claim"] != 1 || got["settle and archive"] != 1 {
 					t.Errorf("a message in the lost lane cost %v, want 1 claim and 1 settle", got)
@@ -313,7 +313,7 @@ func TestHangingRelayKeepsNoLanes(t *testing.T) {
 		}
 		time.Sleep(500 * time.Millisecond)
 		if n := m.owners()["me"]; n != 8 {
-			t.Errorf("%d of 8 lanes are kept", n)
+			t.Errorf("the relay keeps %d lanes, want 8", n)
 		}
 		for lane := range 2 {
 			hang.Store(keyIn(lane, 16, 0), true)
@@ -322,14 +322,13 @@ func TestHangingRelayKeepsNoLanes(t *testing.T) {
 		o.Wake()
 		time.Sleep(time.Second)
 		if n := m.owners()["me"]; n != 2 {
-			t.Errorf("%d lanes are held while both workers hang, want the two they are in", n)
+			t.Errorf("%d lanes are held while both workers hang, want only the 2 with hanging calls", n)
 		}
 		stop()
 	})
 }
 
-// It also releases a lane whose last settle was still running when the calls began to
-// hang.
+// A relay whose calls all hang also releases a lane whose last settle was still running when they began to hang.
 func TestLaneKeptLateIsGivenBack(t *testing.T) {
 	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.delay("settle", 200*time.Millisecond)
@@ -343,13 +342,13 @@ func TestLaneKeptLateIsGivenBack(t *testing.T) {
 		o.Wake()
 		time.Sleep(3 * time.Second)
 		if n := m.owners()["me"]; n != 1 {
-			t.Errorf("%d lanes are held while the worker hangs, want the one it is in", n)
+			t.Errorf("%d lanes are held while the worker hangs, want only the one with the hanging call", n)
 		}
 		stop()
 	})
 }
 
-// A drain ends beside a relay that always has a lane.
+// A drain ends even if another relay always holds a lane.
 func TestDrainBesideTraffic(t *testing.T) {
 	inMemory(t, 16, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		stop := run(t, o, &broker{}, relay.Config{Owner: "service"})
@@ -388,13 +387,13 @@ func TestSettleNeedsNoWorker(t *testing.T) {
 		again := keyIn(0, 16, 0)
 		time.Sleep(500 * time.Millisecond)
 		if n := len(b.got()); n != 8 {
-			t.Errorf("%d of 8 messages are published while the first is being settled", n)
+			t.Errorf("%d messages are published while the first is being settled, want all 8", n)
 		}
 		id := m.enqueue(t, o, outbox.Message{Key: again})[0]
 		o.Wake()
 		time.Sleep(time.Second)
 		if times := b.times(id); len(times) != 1 || times[0].Sub(began) > 1100*time.Millisecond {
-			t.Errorf("the next message of a lane that was being settled was tried at %v, want right after", times)
+			t.Errorf("a message that arrived during its lane's settle was tried at %v, want once, right after the settle", times)
 		}
 		stop()
 	})
@@ -419,7 +418,7 @@ func TestDueIsAsked(t *testing.T) {
 	})
 }
 
-// A trickle in all lanes shares its reads and settles, and a lost lane costs the others nothing.
+// Lanes with little traffic share their reads and settles. Losing one lane does not affect the others.
 func TestTrickleSharesRounds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m, e := newMemory(8), &events{}

@@ -21,7 +21,8 @@ import (
 
 var errOver = fmt.Errorf("statement timeout: %w", classError(dialect.Transient))
 
-// limited is a memory whose server refuses statements of more rows than these.
+// limited is an in-memory engine that refuses statements with more rows than its fields read,
+// settle, archive and other allow.
 type limited struct {
 	*memory
 	read, settle, archive, other int
@@ -126,7 +127,7 @@ func TestStepsFitTheServersLimit(t *testing.T) {
 				b.published(t, "plain", plain)
 				b.published(t, "held", held)
 				if len(b.got()) != 450 || len(l.DoneRows) != 450 || l.expired != 0 {
-					t.Errorf("of 450 messages, %d were published and %d kept; %d expired ones are left", len(b.got()), len(l.DoneRows), l.expired)
+					t.Errorf("%d messages were published, %d are in done and %d expired ones are left, want 450, 450 and 0", len(b.got()), len(l.DoneRows), l.expired)
 				}
 				if n := count[relay.Erred](e) + count[relay.SettleRetried](e); n > 0 {
 					t.Errorf("%d failures were reported, want none", n)
@@ -146,7 +147,7 @@ func TestRenewalBehindASettleOverTheServersLimit(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		if n := count[relay.Erred](e); n > 0 || len(l.DoneRows) != 4 {
-			t.Errorf("%d failures were reported, and %d of 4 messages kept", n, len(l.DoneRows))
+			t.Errorf("%d failures were reported and %d messages are in done, want 0 and 4", n, len(l.DoneRows))
 		}
 	})
 }
@@ -158,7 +159,7 @@ func TestNoArchiveFitsTheServersLimit(t *testing.T) {
 		o := l.open(t)
 		ids := l.enqueue(t, o, ofKey("k", 100)...)
 		stop := run(t, o, b, relay.Config{Observer: e, Batch: 10})
-		time.Sleep(time.Minute) // the wait is one lease in all, not one per batch
+		time.Sleep(time.Minute) // enough to wait one lease in total, but not one per batch
 		stop()
 		b.published(t, "k", ids)
 		unkept := 0
@@ -171,7 +172,7 @@ func TestNoArchiveFitsTheServersLimit(t *testing.T) {
 	})
 }
 
-// A lock on the archive makes a settle of any size time out.
+// A lock on the done table makes a settle of any size time out.
 func TestLockedArchiveUnderTheServersLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		l, b := newLimited(), &broker{ordered: true}

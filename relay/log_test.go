@@ -110,7 +110,7 @@ func jsonLog(t *testing.T, level slog.Level) (*relay.Log, func() []logLine) {
 	}
 }
 
-// Repeats are one line a minute, and their counts add up however the run ends.
+// Repeats are logged as one line a minute. The counts in those lines add up to all events, however the run ends.
 func TestLogCountsRepeats(t *testing.T) {
 	type each = []relay.Event
 	for name, repeated := range map[string]func(topic string, err error) each{
@@ -158,7 +158,7 @@ func TestLogCountsRepeats(t *testing.T) {
 						sum += max(line.Repeats, 1)
 					}
 					if sum != n*kinds || len(got) > 4*kinds+1 || len(got) < 4*kinds {
-						t.Errorf("%d lines count %d of %d events: %v", len(got), sum, n*kinds, got[:min(len(got), 10)])
+						t.Errorf("%d log lines account for %d events, want %d events in about four lines per kind; first lines: %v", len(got), sum, n*kinds, got[:min(len(got), 10)])
 					}
 				})
 			})
@@ -184,7 +184,7 @@ func TestLogOrdersRepeats(t *testing.T) {
 		}
 		no, opened, closed := errors.New("no"), relay.BreakerOpened{Topic: "a"}, relay.BreakerClosed{Topic: "a"}
 
-		// Each dead message has a line, and another kind of error is no repeat.
+		// Dead messages with the same kind of error count as repeats. Another kind of error gets its own line.
 		want([]relay.Event{died("a", no), died("b", no), died("c", relay.Permanent(no))},
 			logLine{"ERROR", dead, "a", 0}, logLine{"DEBUG", dead, "b", 0}, logLine{"ERROR", dead, "c", 0})
 		// The last line tells the current state.
@@ -192,7 +192,7 @@ func TestLogOrdersRepeats(t *testing.T) {
 			logLine{"INFO", resumed, "a", 1}, logLine{"WARN", paused, "a", 2})
 		// What fails during the stop is counted too.
 		want([]relay.Event{died("d", no), died("e", no), relay.Released{}}, logLine{"ERROR", dead, "e", 2})
-		// After a quiet minute a failure is the first again.
+		// After a quiet minute, the next failure is no longer a repeat.
 		time.Sleep(time.Minute)
 		want([]relay.Event{relay.Polled{}, died("f", no)}, logLine{"ERROR", dead, "f", 0})
 	})
@@ -233,7 +233,7 @@ func TestLogsPanicsOnce(t *testing.T) {
 //go:noinline
 func panicsHere() { panic("oh") }
 
-// The log does not end with failures that are over.
+// After a recovery, the log's last line is the recovery, not the count of earlier failures.
 func TestLogEndsWithTheRecovery(t *testing.T) {
 	var text strings.Builder
 	log := relay.NewLog(newMemory(1).open(t), relay.LogConfig{Logger: slog.New(slog.NewTextHandler(&text, nil))})

@@ -49,7 +49,7 @@ func (m *memory) enqueue(t *testing.T, o *outbox.Outbox, messages ...outbox.Mess
 	return ids
 }
 
-// before calls f before each horizon and each read of ready rows, outside the lock.
+// before makes the engine call f before each horizon query and each read of ready rows, outside the lock.
 func (m *memory) before(f func(ctx context.Context, op string)) {
 	m.Around = func(ctx context.Context, op string, _ int, do func() error) error {
 		if op == "horizon" || op == "ready" || op == "round" {

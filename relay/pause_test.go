@@ -23,7 +23,7 @@ func keyed(topic string, n int) []outbox.Message {
 	return messages
 }
 
-// eachPublisher runs f for every way in which the relay hands messages over.
+// eachPublisher runs f with each kind of publisher that the relay treats differently.
 func eachPublisher(t *testing.T, f func(t *testing.T, b *broker, p relay.Publisher)) {
 	t.Helper()
 	for _, kind := range []string{"plain", "ordered", "destinations"} {
@@ -60,14 +60,14 @@ func TestBackpressurePausesItsTopic(t *testing.T) {
 		m.enqueue(t, o, keyed("free", 5)...)
 		time.Sleep(2 * time.Second)
 		if n := len(b.got()); n != 5 {
-			t.Errorf("%d of the other topic's 5 messages were published", n)
+			t.Errorf("%d messages of the other topic were published, want 5", n)
 		}
 		if _, row := m.State(second[20]); !strings.Contains(row.Reason, "queue is full") {
 			t.Errorf("a waiting message has the reason %q, want the broker's", row.Reason)
 		}
 		time.Sleep(7 * time.Minute)
 		if n := len(b.got()); n != 46 {
-			t.Errorf("%d of 46 messages were published", n)
+			t.Errorf("%d messages were published, want 46", n)
 		}
 		b.published(t, "full0", append(first[:1], second[0]))
 		if n := refused.Load(); n > 70 {
@@ -76,7 +76,7 @@ func TestBackpressurePausesItsTopic(t *testing.T) {
 	})
 }
 
-// One full queue of several refuses a message while others of its topic get through.
+// Backpressure costs a message no attempts, even while other messages of its topic are accepted.
 func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(1)
@@ -95,7 +95,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 	})
 }
 
-// The pause outlasts RetryMax, BreakerMax, and answers to calls that were under way.
+// A pause that the broker asks for is not cut short by RetryMax, BreakerMax, or answers to earlier calls.
 func TestRetryAfterPausesTheDestination(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(1)
@@ -122,7 +122,7 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 		m.enqueue(t, o, keyed("a", 20)...)
 		time.Sleep(time.Hour)
 		if n := len(b.got()); n != 30 {
-			t.Errorf("%d of 30 messages were published a minute after the pause", n)
+			t.Errorf("%d messages were published by a minute after the pause, want 30", n)
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestOutageEndsAtOnce(t *testing.T) {
 	})
 }
 
-// What an outage has parked is due for the next run, which may reach the broker.
+// Messages parked during an outage are due at once for the next run, which may be able to reach the broker.
 func TestNextRunFollowsOutage(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m, began := newMemory(1), time.Now()

@@ -45,7 +45,7 @@ func TestPinnedMessagesStopNoOthers(t *testing.T) {
 		time.Sleep(time.Minute)
 		m.wantState(t, "done", ids...)
 		if published, pinned := len(b.got()), count[relay.Pinned](e); published != 80 || pinned != 25 {
-			t.Errorf("%d publishes and %d events, want 80 and 25", published, pinned)
+			t.Errorf("got %d publishes and %d Pinned events, want 80 and 25", published, pinned)
 		}
 	})
 }

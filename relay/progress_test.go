@@ -19,8 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// One unavailable topic costs no attempts under light load either, where it first looks
-// like an outage.
+// An unavailable topic costs no attempts even under light load, where it first looks like an outage of the broker.
 func TestQuietTopicUnavailableAlone(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -51,12 +50,12 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 				t.Errorf("ordered=%v: state %s after %d attempts while the topic is unavailable, want retry after 0", ordered, state, row.Attempts)
 			}
 			if n := len(b.got()); n != 600 {
-				t.Errorf("ordered=%v: %d of 600 messages of the other topic published", ordered, n)
+				t.Errorf("ordered=%v: %d messages of the other topic were published, want 600", ordered, n)
 			}
 			// The destination pauses until the topic turns out to be the cause.
 			destinations := len(slices.DeleteFunc(list[relay.BreakerOpened](e), func(b relay.BreakerOpened) bool { return b.Topic != "" }))
 			if destinations > 40 {
-				t.Errorf("ordered=%v: the destination was left alone %d times for one topic, want some tries", ordered, destinations)
+				t.Errorf("ordered=%v: one failing topic paused the whole destination %d times, want at most 40", ordered, destinations)
 			}
 			sick.Store(false)
 			time.Sleep(time.Minute)
@@ -67,7 +66,7 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 	}
 }
 
-// An outage costs no attempts, even for a message that was a suspect before.
+// An outage costs no attempts, even for a message that was blamed for its failures before.
 func TestOutageOfSuspect(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -82,12 +81,12 @@ func TestOutageOfSuspect(t *testing.T) {
 					break
 				}
 				if others++; others > 300 {
-					t.Fatalf("ordered=%v: no attempt counted while %d others got through", ordered, others)
+					t.Fatalf("ordered=%v: the failing message lost no attempt while %d others were published, want one counted", ordered, others)
 				}
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(others)})
 			}
 			away.Store(true)
-			time.Sleep(10 * time.Second) // what got through until now may count once
+			time.Sleep(10 * time.Second) // successes from before the outage may cost the message one more attempt
 			_, before := m.State(id)
 			time.Sleep(10 * time.Minute)
 			if state, row := m.State(id); row.Attempts != before.Attempts || state == dialect.Dead {
@@ -130,17 +129,16 @@ func TestUnavailableForOneParkedMessage(t *testing.T) {
 			}
 			stop()
 			if n := len(b.got()); n != 600 {
-				t.Errorf("ordered=%v: %d of 600 others published in ten minutes", ordered, n)
+				t.Errorf("ordered=%v: %d other messages were published in ten minutes, want 600", ordered, n)
 			}
 			if state, row := m.State(id); state != dialect.Dead {
-				t.Errorf("ordered=%v: the poison is %s after %d attempts, want dead", ordered, state, row.Attempts)
+				t.Errorf("ordered=%v: the failing message is %s after %d attempts, want dead", ordered, state, row.Attempts)
 			}
 		})
 	}
 }
 
-// trickle enqueues n messages of a healthy topic, one each gap, and fails the test if one
-// of them waits for longer than most.
+// trickle enqueues n messages of a healthy topic, gap apart. It fails the test if any of them waits longer than most.
 func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, most time.Duration) {
 	t.Helper()
 	written, began := make(map[uuid.UUID]time.Time), time.Now()
@@ -156,7 +154,7 @@ func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, m
 		}
 	}
 	if len(late) > 0 {
-		t.Errorf("%d of %d healthy messages waited for over %v, the first from %v on", len(late), n, most, slices.Min(late))
+		t.Errorf("%d of %d healthy messages waited for over %v, want none; the first was enqueued at %v", len(late), n, most, slices.Min(late))
 	}
 }
 
@@ -222,9 +220,9 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 					}
 					switch {
 					case c.topic == "sick" && dead > 0:
-						t.Errorf("%d messages of an unavailable topic are dead", dead)
+						t.Errorf("%d messages of an unavailable topic are dead, want none", dead)
 					case c.topic == "well" && c.gap == busy && dead < sick:
-						t.Errorf("only %d of %d poison messages are dead", dead, sick)
+						t.Errorf("%d of the always failing messages are dead, want all %d", dead, sick)
 					}
 				})
 			})
@@ -232,7 +230,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 	}
 }
 
-// An outage pauses the destination even if only parked messages meet it.
+// An outage pauses the destination even if only parked messages fail in it.
 func TestOutageOfParked(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const parked = 300
@@ -264,7 +262,7 @@ func TestOutageOfParked(t *testing.T) {
 	})
 }
 
-// A probe that searches in vain for a ready message does not end a drain.
+// After an outage, one Drain publishes a parked message, although there is no ready message to probe with.
 func TestDrainAfterOutageOfParked(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"})
@@ -283,7 +281,7 @@ func TestDrainAfterOutageOfParked(t *testing.T) {
 	})
 }
 
-// Healthy messages pass any number of sick ones, wherever they lie.
+// A healthy message is published even if any number of failing messages surround it.
 func TestBurstOfSickMessages(t *testing.T) {
 	for _, topic := range []string{"sick", "well"} {
 		eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
@@ -310,12 +308,12 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 		trickle(t, m, o, b, 50, time.Second, 3*time.Second)
 		time.Sleep(4 * time.Minute)
 		if n := len(b.got()); n != 2051 {
-			t.Errorf("%d of 2051 messages are published", n)
+			t.Errorf("%d messages are published, want 2051", n)
 		}
 	})
 }
 
-// An outage of a topic writes each message about once, and delays no other.
+// During a topic's outage, each of its messages is parked about once, and other topics are not delayed.
 func TestTopicOutageWritesLittle(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
@@ -324,7 +322,7 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 		b := &broker{answer: failingTopic("sick", errAway)}
 		m.enqueue(t, o, keyed("sick", 1000)...)
 		stop := run(t, o, b, relay.Config{})
-		trickle(t, m, o, b, 500, time.Second, 3*time.Second) // a poll, and an offer of the lane to other relays
+		trickle(t, m, o, b, 500, time.Second, 3*time.Second) // allow for a poll, and for the time that the lane is left to other relays
 		if stop(); m.Parkings > 1000+50 {
 			t.Errorf("%d failures were stored for 1000 messages, want at most 1050", m.Parkings)
 		}
@@ -380,7 +378,7 @@ func TestOverloadedBroker(t *testing.T) {
 	})
 }
 
-// Calls that never return pile up only to a limit. A few such messages stop nothing.
+// The number of publish calls that never return is limited. A few messages that cause them do not stop the others.
 func TestAbandonedCallsAreBounded(t *testing.T) {
 	for _, stuck := range []int{3, 500} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -438,7 +436,7 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 	})
 }
 
-// A key's new messages keep arriving while its first one waits for a retry.
+// A key's first message is retried even while new messages of that key keep arriving.
 func TestBusyKeyIsRetried(t *testing.T) {
 	for _, failure := range []error{errors.New("no"), relay.Unavailable(errors.New("away"))} {
 		for _, rounds := range []bool{false, true} {
@@ -478,7 +476,7 @@ func TestTailLatencyParksNothing(t *testing.T) {
 	})
 }
 
-// A second relay helps with a slow topic, although a quick one flows too.
+// A second relay takes on part of a slow topic, even while a quick topic has traffic too.
 func TestSlowTopicIsShared(t *testing.T) {
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		answer := slowTopic(900 * time.Millisecond)
@@ -495,7 +493,7 @@ func TestSlowTopicIsShared(t *testing.T) {
 	})
 }
 
-// A relay that is refused everything leaves the messages to one that is not.
+// A relay whose messages are all refused leaves them to a relay that works.
 func TestRefusedRelayStepsBack(t *testing.T) {
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		sick, well := &broker{answer: func(context.Context, relay.Message) error { return errors.New("wrong password") }}, &broker{}
@@ -510,7 +508,7 @@ func TestRefusedRelayStepsBack(t *testing.T) {
 	})
 }
 
-// Drain ends soon after enough returns true, and still gets out of a stall.
+// Drain ends soon after enough returns true. Such short calls still recover after all publishes have failed.
 func TestDrainHasEnough(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
@@ -529,13 +527,13 @@ func TestDrainHasEnough(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		if len(b.got()) == 0 {
-			t.Error("nothing is published")
+			t.Error("no message was published, want some after the failure")
 		}
 	})
 }
 
-// With a tiny batch, a suspect that hung waits for the end of a backlog, since it would
-// probably hang again. One that failed quickly does not wait.
+// With a tiny batch, a message that hung before is not retried until the backlog is gone, since it
+// would probably hang again. A message that failed quickly is retried sooner.
 func TestOnlyHangingSuspectWaitsForBacklog(t *testing.T) {
 	for took, waits := range map[time.Duration]bool{0: false, 2 * time.Second: true} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {

@@ -34,7 +34,7 @@ type broker struct {
 
 var errAway = relay.Unavailable(errors.New("connection refused"))
 
-// An answer decides on a message. It may block on ctx.
+// An answer returns the broker's result for a message. It may block on ctx.
 type answer func(ctx context.Context, m relay.Message) error
 
 // failingIf answers err to the messages that match, and accepts the others.
@@ -196,8 +196,7 @@ func drain(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) 
 	}
 }
 
-// Both ways of handing messages over must keep the order of keys whatever
-// fails, and publish everything once.
+// With or without an Orderer, the relay keeps each key in order whatever fails, and publishes every message once.
 func TestOrderPerKey(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ordered=%v", ordered), func(t *testing.T) {
@@ -234,7 +233,7 @@ func TestOrderPerKey(t *testing.T) {
 				}
 				for key, n := range next {
 					if seen[key] != n {
-						t.Errorf("key %s: %d of %d published", key, seen[key], n)
+						t.Errorf("key %s: %d messages were published, want %d", key, seen[key], n)
 					}
 				}
 			})
@@ -254,9 +253,9 @@ func drainDelayed(t *testing.T, m *memory, o *outbox.Outbox, p relay.Publisher, 
 		if left == 0 {
 			return
 		}
-		time.Sleep(100 * time.Millisecond) // the bubble's clock
+		time.Sleep(100 * time.Millisecond) // in virtual time
 	}
-	t.Fatal("messages are left")
+	t.Fatal("messages are still waiting, want the outbox empty")
 }
 
 func TestRetries(t *testing.T) {
@@ -272,7 +271,7 @@ func TestRetries(t *testing.T) {
 			t.Fatalf("got %d attempts, want MaxAttempts 5", len(tries))
 		}
 		for i := 1; i < len(tries); i++ {
-			// The ceiling; a pause between polls, which may be a quarter longer; rounding.
+			// Allow the longest retry delay, a pause between polls with a quarter of jitter, and rounding.
 			most := min(time.Second<<(i-1), 4*time.Second) + 1250*time.Millisecond + 10*time.Millisecond
 			if gap := tries[i].Sub(tries[i-1]); gap > most {
 				t.Errorf("attempt %d came %v after the one before, want at most %v", i+1, gap, most)
@@ -307,10 +306,10 @@ func TestPermanentAndPassKey(t *testing.T) {
 			}
 			got := b.got()
 			if len(got) != 2 || got[0].ID != ids[1] || got[1].ID != ids[2] {
-				t.Errorf("ordered=%v: the key did not pass in order: %v", ordered, got)
+				t.Errorf("ordered=%v: published %v, want the two messages behind the dead one, in order", ordered, got)
 			}
 			if got[0].Epoch != 1 || got[1].Epoch != 1 {
-				t.Errorf("ordered=%v: what followed the dead message had to wait for another turn", ordered)
+				t.Errorf("ordered=%v: the messages behind the dead one were published under a later lease, want epoch 1", ordered)
 			}
 			if got[0].Attempt != 1 || got[1].Attempt != 1 {
 				t.Errorf("ordered=%v: a message refused only because of the dead one lost an attempt", ordered)
@@ -319,7 +318,7 @@ func TestPermanentAndPassKey(t *testing.T) {
 	}
 }
 
-// Messages refused because of a dead predecessor go out before the batch's next call.
+// Messages that were refused only because an earlier one died are sent again before their key's later messages.
 func TestPassKeyAcrossRuns(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
@@ -329,8 +328,7 @@ func TestPassKeyAcrossRuns(t *testing.T) {
 	})
 }
 
-// They also keep their place if publishing stops while later ones wait for their
-// destination.
+// Messages behind a dead one keep their order if the relay stops while a later one's destination is down.
 func TestPassKeyStopsBehindTheDead(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -361,8 +359,8 @@ func TestPassKeyStopsBehindTheDead(t *testing.T) {
 	})
 }
 
-// A broker that is away costs no attempts, is left alone with growing pauses,
-// and the backlog goes out when it is back.
+// An unavailable broker costs no attempts and is probed with growing pauses. The backlog is
+// published when the broker is back.
 func TestUnavailable(t *testing.T) {
 	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		var ids []uuid.UUID
@@ -388,8 +386,8 @@ func TestUnavailable(t *testing.T) {
 		m.Mu.Lock()
 		parkings := m.Parkings
 		m.Mu.Unlock()
-		// One try for each message. Pauses double from 500ms to 30s, less a quarter: up to 32
-		// probes in ten minutes.
+		// Expect one try per message, plus up to 32 probes in ten minutes: pauses double from 500ms to
+		// 30s, and jitter may shorten them by a quarter.
 		if most := 300 + 32; calls > most || parkings > most {
 			t.Errorf("%d calls and %d stored failures in an outage of 10 minutes, want at most %d each", calls, parkings, most)
 		}
@@ -408,7 +406,7 @@ func TestUnavailable(t *testing.T) {
 		}
 		for _, opened := range list[relay.BreakerOpened](e) {
 			if opened.Wait > 30*time.Second {
-				t.Errorf("a pause of %v, and BreakerMax is 30s", opened.Wait)
+				t.Errorf("the breaker paused for %v, want at most BreakerMax, 30s", opened.Wait)
 			}
 		}
 	})
@@ -434,10 +432,10 @@ func TestProbeIsOneMessage(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		if n := len(b.got()); n != 1000 {
-			t.Errorf("%d of 1000 messages published", n)
+			t.Errorf("%d messages were published, want 1000", n)
 		}
 		if n := count[relay.Settled](e) - before; n > 12 {
-			t.Errorf("%d settles for 1000 messages in batches of 100, want the probe's and 10", n)
+			t.Errorf("%d settles for 1000 messages in batches of 100, want one for the probe and 10 more", n)
 		}
 	})
 }
@@ -477,7 +475,7 @@ func TestTopicUnavailableAlone(t *testing.T) {
 				}
 			}
 			if n := count[relay.Died](e); n > 0 {
-				t.Errorf("ordered=%v: %d messages died of a topic that is unavailable", ordered, n)
+				t.Errorf("ordered=%v: %d messages died because their topic is unavailable, want none", ordered, n)
 			}
 			away.Store(true)
 			before := calls()
@@ -485,13 +483,13 @@ func TestTopicUnavailableAlone(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 			// Some thirty probes of each topic, and one more try for each waiting message.
 			if n := calls() - before; n > 60+200 {
-				t.Errorf("ordered=%v: %d calls while the broker was away, want a probe now and then", ordered, n)
+				t.Errorf("ordered=%v: %d calls during the broker's outage, want at most 260", ordered, n)
 			}
 			away.Store(false)
 			sick.Store(false)
 			time.Sleep(2 * time.Minute)
 			if n := len(b.got()); n != all {
-				t.Errorf("ordered=%v: %d of %d messages published in the end", ordered, n, all)
+				t.Errorf("ordered=%v: %d messages were published in the end, want %d", ordered, n, all)
 			}
 		})
 	}
@@ -520,7 +518,7 @@ func TestOneDestinationAway(t *testing.T) {
 		}
 		for _, id := range away {
 			if state, row := m.State(id); row.Attempts != 0 || (state != dialect.Retry && state != dialect.Held) {
-				t.Fatalf("message of the destination that is away: state %s, attempts %d, want retry or held, and 0", state, row.Attempts)
+				t.Fatalf("a message for the destination that is down has state %s and %d attempts, want retry or held, and 0", state, row.Attempts)
 			}
 		}
 		back.Store(true)
@@ -557,7 +555,7 @@ func TestSlowTopic(t *testing.T) {
 				break
 			}
 			if time.Since(began) > time.Minute {
-				t.Fatalf("%d of 50 messages of the fast topic published in a minute", len(b.got()))
+				t.Fatalf("%d messages of the fast topic were published in a minute, want 50", len(b.got()))
 			}
 		}
 		if took := time.Since(began); took > 7*time.Second {
@@ -644,17 +642,17 @@ func TestSettleIsRetried(t *testing.T) {
 				b, e := &broker{}, &events{}
 				drain(t, o, b, relay.Config{Observer: e})
 				if len(b.got()) != 20 {
-					t.Errorf("%d publishes of 20 messages", len(b.got()))
+					t.Errorf("got %d publishes, want 20, one per message", len(b.got()))
 				}
 				if count[relay.SettleRetried](e) == 0 {
-					t.Error("no SettleRetried event")
+					t.Error("got no SettleRetried event, want at least one")
 				}
 			})
 		})
 	}
 }
 
-// When only the archive fails, messages still leave the outbox, and an event reports it.
+// When only the write to the done table fails, messages still leave the outbox, and an event reports it.
 func TestArchiveFails(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		id := m.enqueue(t, o, outbox.Message{Key: "a"})[0]
@@ -701,7 +699,7 @@ func TestLeaseLost(t *testing.T) {
 		var cancelled atomic.Bool
 		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
 			if msg.ID == ids[0] {
-				time.Sleep(2 * time.Second) // accepted after the theft
+				time.Sleep(2 * time.Second) // accepted after the other relay has taken the lane
 				return nil
 			}
 			<-ctx.Done()
@@ -719,7 +717,7 @@ func TestLeaseLost(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if took := time.Since(began); took > 6*time.Second {
-			t.Errorf("noticed after %v, want the next renewal, within 5s", took)
+			t.Errorf("the relay noticed the lost lease after %v, want it noticed at the next renewal, within 5s", took)
 		}
 		synctest.Wait()
 		if !cancelled.Load() {
@@ -729,7 +727,7 @@ func TestLeaseLost(t *testing.T) {
 		stop()
 		for _, id := range ids {
 			if state, row := m.State(id); state != "ready" || row.Attempts != 0 {
-				t.Errorf("state %s, attempts %d: the stale owner changed something", state, row.Attempts)
+				t.Errorf("a message has state %s and %d attempts after the lease was lost, want ready and 0", state, row.Attempts)
 			}
 		}
 		if n := count[relay.LeaseLost](e); n != 1 {
@@ -738,8 +736,8 @@ func TestLeaseLost(t *testing.T) {
 	})
 }
 
-// When no renewal gets through, publishing ends with the lease, and what was
-// accepted is settled once the database answers, if the lane is still ours.
+// If no renewal succeeds, publishing stops when the lease expires. Accepted messages are settled
+// once the database answers, unless another relay has taken the lane.
 func TestRenewalFails(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"})
@@ -855,14 +853,14 @@ func TestPolling(t *testing.T) {
 		o.Wake()
 		synctest.Wait()
 		if tries := b.times(id); len(tries) != 1 || tries[0].Sub(began) > 0 {
-			t.Errorf("wake-up did not publish at once: %v", tries)
+			t.Errorf("after a wake-up, the message was tried at %v, want once and without delay", tries)
 		}
 		stop()
 	})
 }
 
-// Polls and reads stay above a floor, and no message that commits late is ever
-// below it: it is published at once and before the next one of its key.
+// Polls and reads start above the floor, but the floor never passes a message that commits late.
+// That message is published at once, before the next one of its key.
 func TestFloorIsBelowLateCommits(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		running := int64(0) // the number of the transaction that is open
@@ -976,7 +974,7 @@ func TestSlowHorizonStarvesNobody(t *testing.T) {
 		m.enqueue(t, o, outbox.Message{Key: "a"})
 		time.Sleep(time.Minute)
 		if len(b.got()) != 1 {
-			t.Error("not published, because looking for a horizon took too long")
+			t.Error("the message was not published while a horizon query was slow")
 		}
 		stop()
 		if horizons > 2 {
@@ -1009,7 +1007,7 @@ func TestFloorFollowsSeqsBack(t *testing.T) {
 		m.enqueue(t, o, outbox.Message{Key: "a"})
 		time.Sleep(3 * time.Second)
 		if n := len(b.got()); n != 41 {
-			t.Errorf("%d of 41 are published, the last one below the floor", n)
+			t.Errorf("%d messages are published, want 41, including the one with a reused seq below the floor", n)
 		}
 		stop()
 	})
@@ -1030,8 +1028,7 @@ func TestLaneThatComesToNothingRests(t *testing.T) {
 	})
 }
 
-// A lane that cannot be read is left alone for growing pauses, and the others go
-// on.
+// A lane that cannot be read is retried with growing pauses, and the other lanes keep working.
 func TestUnreadableLaneRests(t *testing.T) {
 	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		for i := range 20 {
@@ -1048,7 +1045,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 		}
 		for _, msg := range b.got() {
 			if msg.Lane == bad {
-				t.Error("the bad lane was read")
+				t.Error("a message of the unreadable lane was published")
 			}
 		}
 		if len(b.got()) == 0 {
@@ -1073,17 +1070,16 @@ func TestUnavailableForOneMessage(t *testing.T) {
 			}
 			stop()
 			if n := len(b.got()); n < 700 {
-				t.Errorf("ordered=%v: %d of 800 others published in ten minutes", ordered, n)
+				t.Errorf("ordered=%v: %d other messages were published in ten minutes, want 800", ordered, n)
 			}
 			if state, row := m.State(ids[0]); state != dialect.Dead {
-				t.Errorf("ordered=%v: the poison is %s after %d attempts, want dead", ordered, state, row.Attempts)
+				t.Errorf("ordered=%v: the failing message is %s after %d attempts, want dead", ordered, state, row.Attempts)
 			}
 		})
 	}
 }
 
-// A message that stays ready keeps its successors ready, even if the breaker changes
-// meanwhile.
+// A key stays in order if its first message is unavailable once, whatever happens to another topic's message meanwhile.
 func TestUnavailableKeepsItsKey(t *testing.T) {
 	for _, second := range []error{nil, errors.New("not now")} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
@@ -1129,7 +1125,7 @@ func TestTypedNilError(t *testing.T) {
 	})
 }
 
-// The probe of a broker that is back does not wait behind a blocked key's rows.
+// The probe of a recovered broker does not wait behind a blocked key's rows.
 func TestProbeBehindBlockedKey(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "dead"})
@@ -1219,11 +1215,11 @@ func TestStopAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.Run(t.Context()); err == nil || count[relay.Started](e) > 0 {
-		t.Errorf("Run began without a database: %v", err)
+		t.Errorf("Run without a database returned %v, want an error and no Started event", err)
 	}
 }
 
-// Started is observed once, and Stopping before Run returns and only at a stop.
+// Started is observed once. Stopping is observed before Run returns, and only if the relay was stopped.
 func TestStartAndStopAreObserved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for range 20 {
@@ -1238,7 +1234,7 @@ func TestStartAndStopAreObserved(t *testing.T) {
 			e = &events{}
 			drain(t, newMemory(1).open(t), &broker{}, relay.Config{Observer: e})
 			if n := count[relay.Stopping](e); n != 0 {
-				t.Errorf("%d Stopping events without a stop", n)
+				t.Errorf("%d Stopping events in a run that was not stopped, want 0", n)
 			}
 		}
 	})
@@ -1257,8 +1253,8 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// A purge drops the partitions that are past the retention. It deletes single rows only if no
-// partition will take them along.
+// A purge drops the partitions that are past the retention. It deletes single rows only if they
+// will not be dropped with a partition.
 func TestPurgeKeepsPartitions(t *testing.T) {
 	for name, c := range map[string]struct {
 		kept   dialect.Partitions

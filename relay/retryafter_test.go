@@ -14,7 +14,7 @@ import (
 
 // RetryAfter alone delays only its message, for at most RetryMax.
 func TestRetryAfter(t *testing.T) {
-	const poll = 1500 * time.Millisecond // with its jitter
+	const poll = 1500 * time.Millisecond // the longest pause between polls, including jitter
 	for _, test := range []struct {
 		asked, least, most time.Duration
 	}{
@@ -71,7 +71,7 @@ func TestRetryAfterErrors(t *testing.T) {
 		{nil, 0},
 	} {
 		if got := relay.AskedDelay(test.err); got != test.want {
-			t.Errorf("%v: got %v, want %v", test.err, got, test.want)
+			t.Errorf("AskedDelay(%v) = %v, want %v", test.err, got, test.want)
 		}
 	}
 	if both := relay.Permanent(err); !relay.IsPermanent(both) || relay.AskedDelay(both) != time.Minute {
@@ -79,7 +79,7 @@ func TestRetryAfterErrors(t *testing.T) {
 	}
 }
 
-// A message that is refused for good is dead, whatever delay is asked for too.
+// A permanent error makes a message dead, even if it also asks for a delay.
 func TestRetryAfterOfPermanent(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, outbox.Message{Key: "bad"})

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// A relay that sees no other keeps its partly failing lanes, so healthy messages never wait for an offer.
+// A relay that runs alone keeps lanes in which some messages fail, so healthy messages do not wait for another relay.
 func TestLoneRelayKeepsItsLanes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
@@ -19,12 +19,12 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 		b := &broker{answer: failingTopic("sick", errAway)}
 		defer run(t, o, b, relay.Config{PollMax: 3 * time.Second})()
 		m.enqueue(t, o, keyed("sick", 10)...)
-		trickle(t, m, o, b, 60, time.Second, 10*time.Second) // its first look at the list may precede its heartbeat
+		trickle(t, m, o, b, 60, time.Second, 10*time.Second) // the relay may first read the list of relays before it is listed itself
 		trickle(t, m, o, b, 300, 200*time.Millisecond, 4*time.Second)
 	})
 }
 
-// A stalled relay takes a lane for a topic that has worked, although its tries of others hang.
+// A stalled relay still claims a lane for a topic that has worked, although its calls for other topics hang.
 func TestQuietTopicBesideManyThatHang(t *testing.T) {
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return key == "" })

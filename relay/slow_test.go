@@ -98,7 +98,7 @@ func TestSlowLaneIsPolled(t *testing.T) {
 	})
 }
 
-// The rest of a batch passes the slow call of a publisher that keeps order.
+// With a publisher that keeps order, the rest of a batch does not wait for one slow call.
 func TestOrderedBatchPassesSlowCall(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		ids := m.enqueue(t, o, keyed("a", 30)...)
@@ -124,8 +124,8 @@ func TestOrderedLaneLeavesCalls(t *testing.T) {
 	})
 }
 
-// A message of a paused topic is not parked while an earlier one of its key is in flight.
-// After a crash, it would go first.
+// A message of a paused topic is not parked while an earlier message of its key is being
+// published. Otherwise it would be published first after a crash.
 func TestKeyIsSettledInOrder(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{ordered: true, answer: func(_ context.Context, msg relay.Message) error {
@@ -159,7 +159,7 @@ func TestSerialPublisherGetsSingleMessages(t *testing.T) {
 	})
 }
 
-// Few keys with long runs keep their concurrency, and their rows are not read over and over.
+// A few keys with many messages each are published concurrently, and their rows are not read over and over.
 func TestFewKeysKeepTheirPace(t *testing.T) {
 	for _, latency := range []time.Duration{time.Millisecond, 8 * time.Millisecond, 50 * time.Millisecond} {
 		bubble.Test(t, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestFewKeysKeepTheirPace(t *testing.T) {
 	}
 }
 
-// Slow calls, failures, paused topics and stolen leases at random keep each key in order.
+// Each key stays in order under random slow calls, failures, paused topics and stolen leases.
 // Calls and unsettled messages stay within their bounds.
 func TestWindowUnderFaults(t *testing.T) {
 	for round := range 12 {
@@ -306,7 +306,7 @@ func TestSlowLanesLeaveBudget(t *testing.T) {
 	})
 }
 
-// A relay whose overlapping calls keep all lanes occupied shares them once it is overloaded.
+// An overloaded relay shares its lanes, even if each of them always has a call under way.
 func TestOverloadedRelayShedsSlowLanes(t *testing.T) {
 	inMemory(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		answer := func(_ context.Context, msg relay.Message) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// wantLog runs a relay for d and compares the lines between its start and its stop.
+// wantLog runs a relay for d, and checks the log lines between its start and its stop.
 func wantLog(t *testing.T, o *outbox.Outbox, p relay.Publisher, d time.Duration, want ...string) {
 	t.Helper()
 	var out bytes.Buffer
@@ -86,7 +86,7 @@ func TestBrokerIsProbed(t *testing.T) {
 	})
 }
 
-// tended is a memory with an inbox, and a list of relays that refuses every heartbeat.
+// tended is an in-memory engine with an inbox. It refuses every heartbeat.
 type tended struct {
 	*memory
 	dialect.Roster

@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// send commits a message and names its lane.
+// send commits a message and wakes the relay with its key.
 func (m *memory) send(t *testing.T, o *outbox.Outbox, key string) uuid.UUID {
 	t.Helper()
 	defer o.WakeKeys(key)
@@ -34,7 +34,7 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 			for n := range 1000 {
 				m.send(t, o, keyIn(n%8, 8, 0))
 				if synctest.Wait(); len(b.got()) != n+1 {
-					t.Fatalf("%d publishes right after %d messages", len(b.got()), n+1)
+					t.Fatalf("got %d publishes right after the wake-up, want %d", len(b.got()), n+1)
 				}
 				time.Sleep(time.Millisecond)
 			}
@@ -46,7 +46,7 @@ func TestNamedLaneNeedsNoPoll(t *testing.T) {
 	}
 }
 
-// A wake-up can come after a read has found its message.
+// The relay keeps a lane if a wake-up arrives after a read has already found its message.
 func TestLateWakeKeepsLane(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
@@ -58,7 +58,7 @@ func TestLateWakeKeepsLane(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		m.send(t, o, "a")
 		if synctest.Wait(); len(b.got()) != 2 || ops.take()["claim"] != 1 {
-			t.Errorf("%d of 2 messages are published, or the lane was claimed again", len(b.got()))
+			t.Errorf("%d messages are published, want 2, with only one claim of the lane", len(b.got()))
 		}
 	})
 }
@@ -72,7 +72,7 @@ func TestWakeDuringSettleIsNotLost(t *testing.T) {
 		for n := range 5 {
 			m.send(t, o, "a")
 			if time.Sleep(9 * time.Millisecond); len(b.got()) != n+1 {
-				t.Fatalf("%d publishes after %d messages", len(b.got()), n+1)
+				t.Fatalf("got %d publishes, want %d", len(b.got()), n+1)
 			}
 		}
 	})
@@ -86,14 +86,14 @@ func TestNamedMessagePassesSlowCallAtOnce(t *testing.T) {
 		for n := range 20 {
 			m.send(t, o, "other")
 			if synctest.Wait(); len(b.got()) != n+1 {
-				t.Fatalf("%d publishes right after %d messages", len(b.got()), n+1)
+				t.Fatalf("got %d publishes right after the wake-up, want %d", len(b.got()), n+1)
 			}
 			time.Sleep(7 * time.Millisecond)
 		}
 	})
 }
 
-// Wake-ups for a slow key neither keep other keys from passing it, nor cause constant reads.
+// Wake-ups for a slow key neither hold up other keys nor cause constant reads.
 func TestNamedSlowKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
@@ -133,7 +133,7 @@ func TestNamedLanesStarveNothing(t *testing.T) {
 	}
 }
 
-// Polls always meet this lane in a turn, so they must pass on that a delayed message is due.
+// A delayed message is published even if its lane is busy at every poll.
 func TestNamedLaneServesDueMessages(t *testing.T) {
 	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.delay("settle and archive", 10*time.Millisecond)
@@ -147,7 +147,8 @@ func TestNamedLaneServesDueMessages(t *testing.T) {
 	})
 }
 
-// A transaction that names one lane may have written to another by plain SQL.
+// A wake-up for one lane also brings the next poll forward, since its transaction may have written
+// to another lane with plain SQL.
 func TestNamedLaneHastensPoll(t *testing.T) {
 	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{}
@@ -179,7 +180,7 @@ func TestWakeUnknownLanes(t *testing.T) {
 	})
 }
 
-// Two relays hear every wake-up, while publishes are slow or fail.
+// Keys stay in order when two relays get every wake-up and publishes are slow or fail.
 func TestNamedLanesKeepOrder(t *testing.T) {
 	for range 8 {
 		bubble.Test(t, func(t *testing.T) {

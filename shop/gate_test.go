@@ -30,7 +30,7 @@ func TestGateLeavesRoomForOthers(t *testing.T) {
 			}
 		}
 		expect([4]int{2, 1, 1, 0})
-		ends[0]() // the newcomer passes the noisy outbox's waiters
+		ends[0]() // the new outbox gets the connection, ahead of the busy outbox's waiting calls
 		expect([4]int{1, 1, 1, 1})
 		for _, end := range ends {
 			end()

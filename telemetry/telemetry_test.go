@@ -37,8 +37,7 @@ func newMetrics(t *testing.T) *metrics {
 	return &metrics{t, reader, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))}
 }
 
-// read returns the values by name and attributes, name{a=1,b=2}; of a histogram the
-// number and the sum of its values.
+// read returns the metrics' values, keyed as name{a=1,b=2}. For a histogram it returns the count and the sum.
 func (m *metrics) read() (map[string]float64, error) {
 	m.t.Helper()
 	var all metricdata.ResourceMetrics
@@ -88,7 +87,7 @@ func (m *metrics) want(want map[string]float64) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if v, ok := got[name]; !ok || v != want[name] {
-			m.t.Errorf("%s is %v (there: %v), want %v; all: %v", name, v, ok, want[name], got)
+			m.t.Errorf("metric %s = %v (present: %v), want %v; all metrics: %v", name, v, ok, want[name], got)
 		}
 	}
 }
@@ -217,7 +216,7 @@ func TestEventsAreCounted(t *testing.T) {
 	})
 }
 
-// A relay that delivers leaves nothing open in the metrics.
+// After a relay has delivered and stopped, its metrics show nothing still in progress.
 func TestRelay(t *testing.T) {
 	m := newMetrics(t)
 	ob := outboxtest.New(t, outbox.Config{})
@@ -280,7 +279,7 @@ func TestTables(t *testing.T) {
 			t.Fatalf("the oldest age is %v, want more than 0", all["outbox.oldest.age{}"])
 		}
 		if all["outbox.messages{state=ready}"] == 4 {
-			break // not 6: the limit
+			break // there are 6 messages, but the count stops at its limit
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -292,8 +291,7 @@ func TestTables(t *testing.T) {
 	}
 }
 
-// However often metrics are read, the tables are counted once in StatsEvery; and when
-// that fails the metrics are absent.
+// The tables are counted once per StatsEvery, however often metrics are read. If a count fails, the metrics are absent.
 func TestTablesAreCountedSeldom(t *testing.T) {
 	m := newMetrics(t)
 	ob := outboxtest.New(t, outbox.Config{})
@@ -378,7 +376,7 @@ func TestInvalidConfig(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// The cost per message with metrics only, in batches of 100.
+// BenchmarkAttempted measures the cost per message with metrics only, in batches of 100.
 func BenchmarkAttempted(b *testing.B) {
 	provider := sdkmetric.NewMeterProvider(sdkmetric.WithReader(sdkmetric.NewManualReader()))
 	o, err := telemetry.New(telemetry.Config{MeterProvider: provider})

@@ -171,7 +171,7 @@ func TestDestinationHasTheBrokersName(t *testing.T) {
 		a := attributes(s)
 		got := strings.Join([]string{s.Name(), a["messaging.destination.name"], a["outbox.topic"], a["server.address"], a["server.port"], a["error.type"]}, "|")
 		if want := "send shop.orders|shop.orders|orders|broker|9092|refused"; got != want {
-			t.Errorf("got %s, want %s", got, want)
+			t.Errorf("the span's name and attributes are %s, want %s", got, want)
 		}
 	}
 	const common = "messaging.operation.name=send,messaging.system=outbox"

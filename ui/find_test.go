@@ -66,11 +66,11 @@ func TestFindKey(t *testing.T) {
 
 	_ = stuck.DB().Close()
 	if status, _, text := one.ask(http.MethodGet, "/find"+query, ""); status != http.StatusServiceUnavailable || strings.Contains(text, "Not found") {
-		t.Errorf("without a database: %d\n%s", status, text)
+		t.Errorf("a search without a database returned status %d, want 503 and no claim that nothing was found:\n%s", status, text)
 	}
 	many.sees(many.get("/find"+query), "2 outboxes could not be searched")
 	if strings.Contains(log.String(), "42%") {
-		t.Errorf("the log has the key:\n%s", &log)
+		t.Errorf("the log contains the key that was searched for:\n%s", &log)
 	}
 }
 
@@ -108,10 +108,10 @@ func TestDeadComeFirst(t *testing.T) {
 			}
 		}
 		if got := strings.Join(statesOn(all), " ") + " "; got != want {
-			t.Errorf("%q lists %s", query, got)
+			t.Errorf("the query %q lists the states %s, want %s", query, got, want)
 		}
 		if n := strings.Count(all, "act/requeue?id="); n != strings.Count(want, "dead") {
-			t.Errorf("%q has %d buttons for single messages", query, n)
+			t.Errorf("the query %q shows %d requeue buttons, want one per dead message", query, n)
 		}
 	}
 	button := regexp.MustCompile(`act/discard\?(id=[^"]+)`).FindStringSubmatch(c.get("/parked"))
@@ -134,7 +134,7 @@ func TestErasedMessage(t *testing.T) {
 		text := c.get(path)
 		c.sees(text, "erased", "act/discard?id=")
 		if strings.Contains(text, "act/requeue?id=") || strings.Contains(text, "not a JSON object") {
-			t.Errorf("%s shows\n%s", path, text)
+			t.Errorf("%s offers to requeue the erased message, or calls its headers invalid:\n%s", path, text)
 		}
 	}
 }

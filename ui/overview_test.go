@@ -24,7 +24,7 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 		text := c.get("/")
 		for _, w := range want {
 			if !strings.Contains(text, w) {
-				t.Fatalf("no %q in\n%s", w, text)
+				t.Fatalf("the page lacks %q:\n%s", w, text)
 			}
 		}
 		return text
@@ -65,11 +65,11 @@ func TestOverviewBesideALongWriter(t *testing.T) {
 	}
 	defer func() { _ = tx.Rollback() }()
 	if text := (client{T: t, page: uitest.NewPage(t, box, ui.Config{})}).get("/"); !strings.Contains(text, "<h1>Overview</h1>") {
-		t.Errorf("the page is\n%s", text)
+		t.Errorf("the page lacks the heading Overview:\n%s", text)
 	}
 }
 
-// hurried is an engine whose server gives up on counts beyond ten.
+// hurried is an engine whose counts time out if their limit is above ten.
 type hurried struct{ dialect.Dialect }
 
 func (h hurried) Bind(tables dialect.Tables) (dialect.Store, error) {

@@ -112,7 +112,7 @@ func TestShopActsOnOneOutbox(t *testing.T) {
 	const inA, inB = "/outboxes/eu:a%3F/act/discard", "/outboxes/b/act/discard"
 	for _, path := range []string{"/", "/find", inA} {
 		if got, _, _ := (client{t, c.page, ""}).ask(http.MethodGet, path, ""); got != http.StatusUnauthorized {
-			t.Errorf("%s without the token: status %d", path, got)
+			t.Errorf("%s without the token: status %d, want 401", path, got)
 		}
 	}
 	confirm := func(path, form string, want int) {

@@ -38,7 +38,7 @@ type client struct {
 	who  string
 }
 
-// ask returns the answer to a request, which edit may change.
+// ask sends a request and returns the response. The edit functions may change the request first.
 func (c client) ask(method, path, body string, edit ...func(*http.Request)) (status int, header http.Header, text string) {
 	c.Helper()
 	r := httptest.NewRequestWithContext(c.Context(), method, "http://127.0.0.1:8464"+path, strings.NewReader(body))
@@ -61,7 +61,7 @@ func (c client) ask(method, path, body string, edit ...func(*http.Request)) (sta
 	return w.Code, w.Header(), string(content)
 }
 
-// get returns a page that must be there.
+// get returns a page's text, and fails the test if the request fails.
 func (c client) get(path string) string {
 	c.Helper()
 	status, _, text := c.ask(http.MethodGet, path, "")
@@ -136,7 +136,7 @@ func TestLoopback(t *testing.T) {
 		":1": false, "0.0.0.0:1": false, "[::]:1": false, "10.0.0.1:1": false, "example.org:1": false, "127.0.0.1": false, "localhost.example.org:1": false,
 	} {
 		if ui.Loopback(address) != want {
-			t.Errorf("Loopback(%q) is %t", address, !want)
+			t.Errorf("Loopback(%q) = %t, want %t", address, !want, want)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestHeaders(t *testing.T) {
 			c.who = who
 			status, h, _ := c.ask(http.MethodGet, path, "")
 			if who == "" && status != http.StatusUnauthorized {
-				t.Errorf("%s: %d without a name", path, status)
+				t.Errorf("%s without credentials: status %d, want 401", path, status)
 			}
 			policy := h.Get("Content-Security-Policy")
 			for _, want := range []string{"default-src 'none'", "script-src 'self'", "style-src 'self'", "form-action 'self'", "base-uri 'none'", "frame-ancestors 'none'"} {
@@ -159,10 +159,10 @@ func TestHeaders(t *testing.T) {
 				}
 			}
 			if strings.Contains(policy, "unsafe") || h.Get("X-Content-Type-Options") != "nosniff" || h.Get("Referrer-Policy") != "same-origin" || h.Get("X-Frame-Options") != "DENY" {
-				t.Errorf("%s: headers are %v", path, h)
+				t.Errorf("%s: the security headers are missing or too weak: %v", path, h)
 			}
 			if kept := h.Get("Cache-Control"); kept != "no-store" && (path != "/assets/style.css" || who == "") {
-				t.Errorf("%s: Cache-Control is %q", path, kept)
+				t.Errorf("%s: Cache-Control is %q, want no-store", path, kept)
 			}
 		}
 	}
@@ -185,16 +185,16 @@ func TestReadOnly(t *testing.T) {
 	}
 	for _, path := range []string{"/replay", "/act/requeue?all=1", "/act/discard?all=1", "/act/replay?all=1"} {
 		if status, _, _ := c.ask(http.MethodGet, path, ""); status != http.StatusForbidden {
-			t.Errorf("%s: %d, want 403", path, status)
+			t.Errorf("%s: status %d, want 403", path, status)
 		}
 	}
 	for _, action := range []string{"requeue", "discard", "replay"} {
 		if status, _, _ := c.confirm(action, "x", "y"); status != http.StatusForbidden {
-			t.Errorf("POST %s: %d, want 403", action, status)
+			t.Errorf("POST %s: status %d, want 403", action, status)
 		}
 	}
 	if n := dead(t, box); n != 1 {
-		t.Errorf("%d messages are dead", n)
+		t.Errorf("%d messages are dead after the refused actions, want 1", n)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestHost(t *testing.T) {
 		"evil.example": 421, "evil.example:8464": 421, "localhost.evil.example": 421, "127.0.0.1.evil.example": 421, "": 421, "a.outbox.example": 421,
 	} {
 		if status, _, _ := c.ask(http.MethodGet, "/", "", func(r *http.Request) { r.Host = host }); status != want {
-			t.Errorf("host %q: %d, want %d", host, status, want)
+			t.Errorf("host %q: status %d, want %d", host, status, want)
 		}
 	}
 }
@@ -252,9 +252,9 @@ func TestAccess(t *testing.T) {
 			status, h, text := client{t, uitest.NewPage(t, box, c.cfg), ""}.ask(http.MethodGet, "/", "", c.as)
 			switch {
 			case c.want == "" && (status != http.StatusUnauthorized || !strings.HasPrefix(h.Get("WWW-Authenticate"), "Basic ")):
-				t.Errorf("%d, %q, want to be refused", status, h.Get("WWW-Authenticate"))
+				t.Errorf("got status %d and WWW-Authenticate %q, want 401 and Basic", status, h.Get("WWW-Authenticate"))
 			case c.want != "" && (status != http.StatusOK || !strings.Contains(text, `who">`+c.want+"<")):
-				t.Errorf("%d, want to be let in as %s", status, c.want)
+				t.Errorf("got status %d, want 200 and a page for the user %s", status, c.want)
 			}
 			if strings.Contains(logged.String(), token[:16]) || strings.Contains(logged.String(), "correct") {
 				t.Errorf("the log has the secret: %s", logged.String())
@@ -278,26 +278,25 @@ func TestCrossSite(t *testing.T) {
 		"AnotherPort": func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "http://127.0.0.1:9") },
 	} {
 		if status, _, _ := c.confirm("discard", order, "why", edit); status != http.StatusForbidden {
-			t.Errorf("%s: %d, want 403", name, status)
+			t.Errorf("%s: status %d, want 403", name, status)
 		}
 	}
-	// Neither does a request with an unknown order, whatever its headers say.
+	// A request with an unknown order changes nothing either, whatever its headers say.
 	if status, _, _ := c.confirm("discard", "guessed", "why"); status != http.StatusConflict {
-		t.Errorf("a guessed order: %d, want 409", status)
+		t.Errorf("confirming a guessed order: status %d, want 409", status)
 	}
 	if status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1&order="+order+"&why=x", ""); status != http.StatusOK || dead(t, box) != 1 {
-		t.Errorf("a GET changed something or returned status %d", status)
+		t.Errorf("a GET with an order returned status %d, want 200 and no change to the dead message", status)
 	}
 	if n := dead(t, box); n != 1 {
-		t.Errorf("%d messages are dead", n)
+		t.Errorf("%d messages are dead after the refused requests, want 1", n)
 	}
 	if status, _, _ := c.confirm("discard", order, "why"); status != http.StatusSeeOther || dead(t, box) != 0 {
-		t.Errorf("the page's own form: %d", status)
+		t.Errorf("confirming with the page's own form: status %d, want 303 and the message discarded", status)
 	}
 }
 
-// The command that the page shows acts on the same tables, whatever
-// their names.
+// The command line that the page shows acts on the page's tables, whatever their names.
 func TestCommandNamesTheOutbox(t *testing.T) {
 	box := uitest.NewBox(t, 1)
 	other, err := outbox.New(box.DB(), sqlite.New(), outbox.Config{Prefix: "shop's b"})
@@ -315,7 +314,7 @@ func TestCommandNamesTheOutbox(t *testing.T) {
 	}
 }
 
-// An action runs as counted, once, for the same user, and with a reason.
+// An action runs only once, only on the counted messages, only for the user who requested it, and only with a reason.
 func TestConfirm(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Put(t, box, message("a"), message("b"), message("c"))
@@ -332,13 +331,13 @@ func TestConfirm(t *testing.T) {
 	refused := func(what string, want int, status int, text string) {
 		t.Helper()
 		if status != want || dead(t, box) < 3 {
-			t.Errorf("%s: %d, want %d, and no change\n%s", what, status, want, text)
+			t.Errorf("%s: status %d, want %d and no change\n%s", what, status, want, text)
 		}
 	}
 	status, _, text := c.confirm("requeue", order, " \r\n ")
 	refused("no reason", 422, status, text)
 	if !strings.Contains(text, "Say why") || !strings.Contains(text, order) || !strings.Contains(text, "Requeue 3 messages?") {
-		t.Errorf("without a reason the page is\n%s", text)
+		t.Errorf("without a reason, the page does not ask again to confirm the same order:\n%s", text)
 	}
 	status, _, text = c.confirm("requeue", order, strings.Repeat("ü", 501))
 	refused("a long reason", 422, status, text)
@@ -354,29 +353,29 @@ func TestConfirm(t *testing.T) {
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	status, h, _ := c.confirm("requeue", order, "the queue is there <now>")
 	if status != http.StatusSeeOther || h.Get("Location") != "/audit?done" || dead(t, box) != 1 {
-		t.Errorf("confirmed: %d to %q, %d dead, want 1", status, h.Get("Location"), dead(t, box))
+		t.Errorf("the confirmation returned status %d and Location %q, and %d messages are dead; want 303, /audit?done and 1", status, h.Get("Location"), dead(t, box))
 	}
 	if text := c.get("/audit?done"); !strings.Contains(text, "the queue is there &lt;now&gt;") || !strings.Contains(text, `role="status"`) {
-		t.Errorf("the audit is\n%s", text)
+		t.Errorf("the audit page lacks the escaped reason or the status message:\n%s", text)
 	}
 	if status, _, _ := c.confirm("requeue", order, "again"); status != http.StatusConflict {
-		t.Errorf("confirmed twice: %d, want 409", status)
+		t.Errorf("a second confirmation returned status %d, want 409", status)
 	}
 	order, _ = c.order("discard", "all=1")
 	ui.Expire(page)
 	if status, _, _ := c.confirm("discard", order, "late"); status != http.StatusConflict || dead(t, box) != 1 {
-		t.Errorf("confirmed late: %d, want 409", status)
+		t.Errorf("an expired confirmation returned status %d, want 409", status)
 	}
 	list, err := box.Audit(t.Context(), 0, 9)
 	if err != nil || len(list) != 1 {
-		t.Fatalf("the audit has %d actions, %v", len(list), err)
+		t.Fatalf("Audit returned %d actions and the error %v, want 1 action", len(list), err)
 	}
 	if a := list[0]; a.Who != "jo" || a.Action != outbox.ActionRequeue || a.Changed != 3 || a.Why != "the queue is there <now>" ||
 		a.Selection != "--topic orders --state dead --limit 3" || !a.Ended || a.Failure != "" {
-		t.Errorf("the audit has %+v", a)
+		t.Errorf("the audited action is %+v, want jo's finished requeue of 3 messages, with its selection and reason", a)
 	}
 	if text := c.get("/act/discard?topic=nothing"); !strings.Contains(text, "nothing matches") || orderField.MatchString(text) {
-		t.Errorf("where nothing matches there is something to confirm:\n%s", text)
+		t.Errorf("the page for a selection without matches should say so and offer no confirmation:\n%s", text)
 	}
 }
 
@@ -391,7 +390,7 @@ func TestDiscardOne(t *testing.T) {
 	}
 	left, err := box.Parked(t.Context(), outbox.Filter{}, 0, 9)
 	if err != nil || len(left) != 1 || left[0].ID != ids[1] {
-		t.Errorf("the remaining messages are %v, %v", left, err)
+		t.Errorf("Parked = (%v, %v), want only the second message", left, err)
 	}
 }
 
@@ -408,12 +407,12 @@ func TestSelection(t *testing.T) {
 		"/act/replay?all=1&state=dead": 400, "/act/requeue?all=1&limit=0": 400, "/act/requeue?all=1": 200, "/act/replay?all=1": 200, "/act/replay?since=2h&until=1h": 200,
 	} {
 		if status, _, text := c.ask(http.MethodGet, path, ""); status != want {
-			t.Errorf("%s: %d, want %d\n%s", path, status, want, text)
+			t.Errorf("%s: status %d, want %d\n%s", path, status, want, text)
 		}
 	}
 	for method, path := range map[string]string{http.MethodPost: "/parked", http.MethodDelete: "/parked/1"} {
 		if status, _, _ := c.ask(method, path, ""); status != http.StatusMethodNotAllowed {
-			t.Errorf("%s %s: %d, want 405", method, path, status)
+			t.Errorf("%s %s: status %d, want 405", method, path, status)
 		}
 	}
 }
@@ -448,14 +447,14 @@ func TestHostileText(t *testing.T) {
 			// The search field shows the text as it was typed.
 			typed := (strings.HasPrefix(path, "/parked?") || strings.HasPrefix(path, "/find?")) && (bad == "\u202e" || bad == "\x1b")
 			if strings.Contains(text, bad) && !typed {
-				t.Errorf("%s has %q:\n%s", path, bad, text)
+				t.Errorf("%s contains the unescaped text %q:\n%s", path, bad, text)
 			}
 		}
 		if path != "/" && !strings.Contains(text, "&lt;script&gt;alert(1)") {
 			t.Errorf("%s does not show the escaped text", path)
 		}
 		if scripts := strings.Count(text, "<script"); scripts > 1 || scripts == 1 && path != "/" {
-			t.Errorf("%s has %d scripts", path, scripts)
+			t.Errorf("%s has %d scripts, want at most one on the overview and none elsewhere", path, scripts)
 		}
 	}
 	if text := c.get(one); !strings.Contains(text, `\u{202e}gnp.exe\u{1b}[31m`) {
@@ -495,14 +494,14 @@ func TestPayload(t *testing.T) {
 	} {
 		kind, text, cut := ui.Payload([]byte(p.payload), true)
 		if kind != p.kind || text != p.text || cut != p.cut {
-			t.Errorf("%s: %s, cut %t, %d bytes:\n%.200q", name, kind, cut, len(text), text)
+			t.Errorf("%s: got kind %s, cut %t and %d bytes, want kind %s, cut %t and %d bytes; text:\n%.200q", name, kind, cut, len(text), p.kind, p.cut, len(p.text), text)
 		}
 		if _, text, _ := ui.Payload([]byte(p.payload), false); text != "" {
 			t.Errorf("%s is shown without a request", name)
 		}
 	}
 	if _, text, cut := ui.Payload(bytes.Repeat([]byte{0xff}, 1<<20), true); !cut || len(text) > 100<<10 {
-		t.Errorf("a mebibyte of bytes is shown as %d", len(text))
+		t.Errorf("a binary payload of 1 MiB is shown as %d bytes, want it cut to at most 100 KiB", len(text))
 	}
 }
 
@@ -526,12 +525,12 @@ func TestDeepPayload(t *testing.T) {
 		kind, _, _ := ui.Payload([]byte(p.payload), true)
 		runtime.ReadMemStats(&after)
 		if allocated := after.TotalAlloc - before.TotalAlloc; kind != p.kind || allocated > 32<<20 {
-			t.Errorf("%s: %d bytes are shown as %s by allocating %d", name, len(p.payload), kind, allocated)
+			t.Errorf("%s: a payload of %d bytes has kind %s and allocated %d bytes, want %s and at most 32 MiB", name, len(p.payload), kind, allocated, p.kind)
 		}
 	}
 }
 
-// TestPages goes through all messages, each once, whatever the filter.
+// Paging through the parked messages shows each of them once.
 func TestPages(t *testing.T) {
 	box := uitest.NewBox(t, 4)
 	var all []outbox.Message
@@ -565,12 +564,12 @@ func TestPages(t *testing.T) {
 	for _, path := range []string{"/deep/down/", "/deep/down/parked", "/deep/down/parked/1", "/deep/down/audit"} {
 		for _, m := range regexp.MustCompile(`(?:href|src|action)="([^"]*)"`).FindAllStringSubmatch(c.get(path), -1) {
 			if !strings.HasPrefix(m[1], "/deep/down/") && !strings.HasPrefix(m[1], "#") && !strings.HasPrefix(m[1], "?") {
-				t.Errorf("%s links to %s", path, m[1])
+				t.Errorf("%s links to %s, want a link below /deep/down/", path, m[1])
 			}
 		}
 	}
 	if status, _, _ := c.ask(http.MethodGet, "/parked", ""); status != http.StatusNotFound {
-		t.Errorf("a request outside the page's path got status %d", status)
+		t.Errorf("a request outside the page's path got status %d, want 404", status)
 	}
 	if text := c.get("/deep/down/parked"); !strings.Contains(text, ">60</a>") {
 		t.Errorf("the reasons are not grouped:\n%s", text)
@@ -605,7 +604,7 @@ func TestOverview(t *testing.T) {
 	page := uitest.NewPage(t, box, ui.Config{})
 	c := client{t, page, ""}
 	if text := c.get("/"); !strings.Contains(text, "Nothing needs a person") {
-		t.Errorf("an empty outbox is shown as\n%s", text)
+		t.Errorf("the overview of an empty outbox does not say that nothing needs a person:\n%s", text)
 	}
 	uitest.Put(t, box, message("a"), message("a"))
 	uitest.Drain(t, box, uitest.Refuse("no"))
@@ -639,14 +638,14 @@ func TestUnreachable(t *testing.T) {
 	for _, path := range []string{"/", "/parked", "/parked/1", "/audit", "/act/requeue?all=1"} {
 		status, h, text := c.ask(http.MethodGet, path, "")
 		if status != http.StatusServiceUnavailable || h.Get("Cache-Control") != "no-store" || !strings.Contains(text, "database is closed") {
-			t.Errorf("%s: %d\n%s", path, status, text)
+			t.Errorf("%s: status %d, want an uncached 503 that says the database is closed:\n%s", path, status, text)
 		}
 	}
 	if status, _, text := c.confirm("requeue", order, "why"); status != http.StatusServiceUnavailable || !strings.Contains(text, "audit cannot be written") {
-		t.Errorf("an action: %d\n%s", status, text)
+		t.Errorf("an action returned status %d, want 503 and that the audit cannot be written:\n%s", status, text)
 	}
 	if !strings.Contains(logged.String(), "request failed") || strings.Contains(logged.String(), token) {
-		t.Errorf("logged: %s", logged.String())
+		t.Errorf("the log should report the failed request, without the token: %s", logged.String())
 	}
 }
 
@@ -681,7 +680,7 @@ func TestFigures(t *testing.T) {
 		known    bool
 	}{{0, 0, 0, true}, {100, 150, 5, true}, {150, 100, 0, false}, {0, 100, 0, false}, {100, 0, 0, false}} {
 		if rate, known := ui.Rate(c.from, c.to, 10*time.Second); rate != c.rate || known != c.known {
-			t.Errorf("from %d to %d is %v, %t", c.from, c.to, rate, known)
+			t.Errorf("Rate(%d, %d) = (%v, %t), want (%v, %t)", c.from, c.to, rate, known, c.rate, c.known)
 		}
 	}
 	var done []settled
@@ -700,7 +699,7 @@ func TestFigures(t *testing.T) {
 		"id 0199d3c5-6a4e: x": "id #-#: x", "ü 7": "ü #", "": "",
 	} {
 		if got := ui.WithoutNumbers(text); got != want {
-			t.Errorf("%q is %q, want %q", text, got, want)
+			t.Errorf("WithoutNumbers(%q) = %q, want %q", text, got, want)
 		}
 	}
 	for d, want := range map[time.Duration]string{
@@ -708,7 +707,7 @@ func TestFigures(t *testing.T) {
 		time.Hour: "1 h", 25 * time.Hour: "1 d 1 h", -time.Minute: "-1 min",
 	} {
 		if got := ui.Age(d); got != want {
-			t.Errorf("%v is %q, want %q", d, got, want)
+			t.Errorf("Age(%v) = %q, want %q", d, got, want)
 		}
 	}
 }
@@ -717,7 +716,7 @@ func TestFigures(t *testing.T) {
 func TestPaths(t *testing.T) {
 	for _, path := range []string{"//", "/a//b/", "/a/../b/", "/./", "a/", "/a"} {
 		if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: path}); err == nil || !strings.Contains(err.Error(), "path is") {
-			t.Errorf("%q: %v", path, err)
+			t.Errorf("New with the path %q returned %v, want an error about the path", path, err)
 		}
 	}
 	if _, err := ui.New(uitest.NewBox(t, 1), ui.Config{Path: "/a/b/"}); err != nil {
@@ -747,7 +746,7 @@ func TestReplayAsCounted(t *testing.T) {
 			return
 		}
 	}
-	t.Error("the younger message was never counted in time")
+	t.Error("in every try, the machine was too slow to count before the younger message aged")
 }
 
 // replayAsCounted reports false if a slow machine let both messages age before the count.
@@ -777,7 +776,7 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 		if time.Since(began) > age {
 			return false
 		}
-		t.Fatalf("the count is wrong:\n%s", text)
+		t.Fatalf("the confirmation page does not count 1 message:\n%s", text)
 	}
 	aged(2)
 	if status, _, text := c.confirm("replay", order, "a consumer lost them"); status != http.StatusSeeOther {
@@ -789,7 +788,7 @@ func replayAsCounted(t *testing.T, age time.Duration) bool {
 		return nil
 	}))
 	if len(replayed) != 1 || replayed[0] != "old" {
-		t.Errorf("the message of the key old was counted, and %q were replayed", replayed)
+		t.Errorf("replayed the keys %q, want only the counted one, old", replayed)
 	}
 	return true
 }

@@ -16,7 +16,8 @@ var (
 	errConflict = errors.New("deadlock")
 )
 
-// faultyDialect also classifies the errors above, and calls read after each read-back.
+// faultyDialect classifies errUnknown and errConflict. It calls read whenever the inbox has
+// checked whether a commit took effect.
 type faultyDialect struct {
 	dialect.Dialect
 	read func()
@@ -60,7 +61,8 @@ func (s faultyStore) Progress(ctx context.Context, db dialect.DB, consumer strin
 	return last, err
 }
 
-// commits is a connector whose commits follow a plan. Unless a commit is fine, its answer is lost.
+// commits is a connector whose commits succeed or fail according to a plan. A faulty commit always
+// loses the server's answer.
 type commits struct {
 	connect func() (driver.Conn, error)
 	during  func() // called during a faulty commit
@@ -140,7 +142,7 @@ func (c *faultyConn) IsValid() bool { return !c.broken }
 
 func (c *faultyConn) Close() error {
 	if c.open {
-		return nil // the server does not know yet
+		return nil // the server has not noticed the broken connection, so its transaction stays open
 	}
 	return c.Conn.Close()
 }

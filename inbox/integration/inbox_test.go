@@ -41,7 +41,7 @@ func (g target) expect(t *testing.T, in *inbox.Inbox, consumer, id string, n int
 	}
 }
 
-// way is Handle or HandleNext.
+// way delivers a message through either Handle or HandleNext.
 type way func(ctx context.Context, in *inbox.Inbox, db *sql.DB, f func(context.Context, *sql.Tx) error) (bool, error)
 
 // expect delivers the message again and checks the result.
@@ -93,7 +93,7 @@ func TestEffectOnceAtTheSameMoment(t *testing.T) {
 					<-start
 					ok, err := in.Handle(t.Context(), g.db, "billing", fmt.Sprint("m", n), g.effect(n))
 					if err != nil {
-						t.Errorf("message %d: %v", n, err)
+						t.Errorf("Handle of message %d failed: %v", n, err)
 					}
 					if ok {
 						handled[n].Add(1)
@@ -112,7 +112,7 @@ func TestEffectOnceAtTheSameMoment(t *testing.T) {
 	})
 }
 
-// TestSecondWaitsForFirst lets a message come again while its first handler runs.
+// TestSecondWaitsForFirst redelivers a message while its first handler is still running.
 func TestSecondWaitsForFirst(t *testing.T) {
 	for _, first := range []struct {
 		name string
@@ -143,7 +143,7 @@ func TestSecondWaitsForFirst(t *testing.T) {
 					return errors.Join(g.effect(1)(ctx, tx), first.err)
 				})
 				if !errors.Is(err, first.err) {
-					t.Fatalf("first: %v", err)
+					t.Fatalf("the first delivery returned %v, want %v", err, first.err)
 				}
 				if a := <-second; a.err != nil || a.handled != (first.err != nil) {
 					t.Errorf("second delivery: got %+v, want handled = %t", a, first.err != nil)
@@ -204,7 +204,7 @@ func TestSwallowedError(t *testing.T) {
 	})
 }
 
-// TestRecordInDriversTransaction records in a transaction of the driver itself.
+// TestRecordInDriversTransaction calls Record with the driver's native transaction type.
 func TestRecordInDriversTransaction(t *testing.T) {
 	everywhere(t, func(t *testing.T, g target) {
 		if g.dsn == "" {
@@ -319,7 +319,7 @@ func TestDeadlockRunsAgain(t *testing.T) {
 		for n := range 2 {
 			g.expect(t, in, "setup", fmt.Sprint("row", n), n, true)
 		}
-		// Both have their first row before either asks for the other's.
+		// Both handlers lock their first row before either asks for the other's.
 		var met sync.WaitGroup
 		met.Add(2)
 		var runs atomic.Int32
@@ -349,7 +349,7 @@ func TestDeadlockRunsAgain(t *testing.T) {
 		}
 		all.Wait()
 		if got := runs.Load(); got < 3 {
-			t.Errorf("handlers ran %d times: there was no deadlock", got)
+			t.Errorf("the handlers ran %d times, want an extra run after a deadlock", got)
 		}
 		g.wantEffects(t, 7, 2)
 	})
@@ -360,7 +360,7 @@ func TestCommitOutcomeUnknown(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		plan []fate
-		runs int // of the handler
+		runs int // how often the handler runs
 	}{
 		{"applied", []fate{applied}, 1},
 		{"undone", []fate{undone}, 2},
@@ -547,19 +547,18 @@ func TestPurge(t *testing.T) {
 		for limit := 5; purged < messages; limit = 0 {
 			n, err := in.Purge(t.Context(), g.db, time.Millisecond, limit)
 			if err != nil || limit > 0 && n > limit {
-				t.Fatalf("purge of at most %d: got (%d, %v)", limit, n, err)
+				t.Fatalf("Purge with limit %d = (%d, %v), want no error and a count within the limit", limit, n, err)
 			}
 			purged += n
 			if time.Now().After(deadline) {
 				t.Fatalf("purged %d entries, want %d", purged, messages)
 			}
 		}
-		g.expect(t, in, "billing", "m0", 0, true) // forgotten
+		g.expect(t, in, "billing", "m0", 0, true) // the entry was purged, so the message is handled again
 	})
 }
 
-// An entry must outlive the broker's redeliveries, which may come only when the consumer has
-// started again.
+// Purge refuses while a redelivery is still possible: for young entries, and soon after the consumer has started.
 func TestPurgeRefusesToForgetTooSoon(t *testing.T) {
 	everywhere(t, func(t *testing.T, g target) {
 		in := g.inbox(t, inbox.Config{ResumeGrace: inbox.NoGrace})
@@ -568,7 +567,7 @@ func TestPurgeRefusesToForgetTooSoon(t *testing.T) {
 			t.Errorf("below MinRetention: got %v, want a refusal", err)
 		}
 		if _, err := in.Purge(t.Context(), g.db, inbox.DefaultMinRetention, 0); err != nil {
-			t.Errorf("at MinRetention: %v", err)
+			t.Errorf("Purge with the age MinRetention failed: %v", err)
 		}
 		if _, err := in.Purge(t.Context(), g.db, inbox.DefaultMinRetention, -1); !errors.Is(err, outbox.ErrInvalid) {
 			t.Errorf("negative limit: got %v, want ErrInvalid", err)

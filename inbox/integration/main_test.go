@@ -35,7 +35,7 @@ type target struct {
 	connect func() (driver.Conn, error)
 	// deadlocks reports whether two transactions can wait for each other's rows.
 	deadlocks bool
-	// sessions counts the server's other sessions that are in a statement on the table %s.
+	// sessions is a query that counts the server's other sessions that are running a statement on the table %s.
 	sessions string
 	// dsn is set only on PostgreSQL, for pgx's own transactions.
 	dsn string
@@ -137,7 +137,7 @@ func (g target) effect(n int) func(context.Context, *sql.Tx) error {
 // waits reports whether a second delivery has reached the database while a handler runs.
 func (g target) waits(t *testing.T) bool {
 	t.Helper()
-	if g.sessions == "" { // on SQLite, it holds a connection while it waits for the lock
+	if g.sessions == "" { // on SQLite, a waiting delivery shows as a connection in use
 		return g.db.Stats().InUse > 1
 	}
 	var n int

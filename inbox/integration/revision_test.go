@@ -29,7 +29,7 @@ func TestRevisionsAtAnyIsolation(t *testing.T) {
 							did, err := in.HandleNext(t.Context(), g.db, "billing", "k1", revision, g.effect(1))
 							switch gap := (*inbox.GapError)(nil); {
 							case errors.As(err, &gap):
-								revision = gap.Expected // what it saw may be old
+								revision = gap.Expected // the transaction's snapshot may have been old
 								continue
 							case g.dialect.Classify(err) == dialect.Conflict:
 								continue

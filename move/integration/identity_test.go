@@ -23,7 +23,7 @@ func inspect(t *testing.T, box *outbox.Outbox) dialect.Inspection {
 	return in
 }
 
-// beside returns an outbox with the prefix of box, in the file that create makes.
+// beside returns an outbox with the same prefix as box, in a new file that create writes.
 func beside(t *testing.T, box *outbox.Outbox, create func(path string)) *outbox.Outbox {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "other.db")
@@ -88,11 +88,11 @@ func TestOtherSpellings(t *testing.T) {
 	}
 	moves(t, linked(t, from), linked(t, to), plain)
 	if got := inspect(t, to).Identity; got != identity {
-		t.Errorf("the target's identity went from %s to %s", identity, got)
+		t.Errorf("the move changed the target's identity from %s to %s, want it unchanged", identity, got)
 	}
 	must(t, to.NewIdentity(t.Context()))
 	if inspect(t, to).Identity == identity {
-		t.Error("the identity is not new")
+		t.Error("NewIdentity did not change the target's identity")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestCopyIsNoSide(t *testing.T) {
 	refused(t, move.Cancel(t.Context(), source, target, plain), "a backup from during the move")
 }
 
-// Older programs record no identities.
+// A move begun by an older version, which recorded no identities, can be resumed.
 func TestOlderMoveResumes(t *testing.T) {
 	from, to := pair(t, "sqlite", "sqlite")
 	stopAt(t, from, to, plain, move.Comparing)

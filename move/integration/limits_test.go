@@ -74,7 +74,7 @@ func TestStepsShrink(t *testing.T) {
 					return
 				}
 				if done = append(done, p.Done); p.All != 35 {
-					t.Errorf("%+v, want 35 rows in all", p)
+					t.Errorf("the progress is %+v, want All = 35", p)
 				}
 				if len(done) == 1 {
 					must(t, enqueue(t.Context(), source, 9, 1))
@@ -90,7 +90,7 @@ func TestStepsShrink(t *testing.T) {
 	}
 }
 
-// TestTimeoutEndsAWait has a statement timeout that is shorter than the move's lock timeout.
+// A move retries when its wait for a lock ends in a statement timeout instead of a lock timeout.
 func TestTimeoutEndsAWait(t *testing.T) {
 	source, to := pair(t, "postgres", "sqlite")
 	source.DB().SetMaxOpenConns(1)
@@ -103,7 +103,7 @@ func TestTimeoutEndsAWait(t *testing.T) {
 	defer tx.Rollback()
 	_, err = tx.ExecContext(t.Context(), "LOCK TABLE "+source.Tables().Prefix+"_inbox")
 	must(t, err)
-	time.AfterFunc(1500*time.Millisecond, func() { _ = tx.Rollback() }) // a slow machine may miss the timeout, and then passes too
+	time.AfterFunc(1500*time.Millisecond, func() { _ = tx.Rollback() }) // on a slow machine the timeout may not occur, but the test still passes
 	moves(t, source, to, plain)
 	exec(t, source, "RESET statement_timeout")
 }

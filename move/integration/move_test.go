@@ -109,7 +109,7 @@ func TestLateCommitIsForwarded(t *testing.T) {
 	}
 }
 
-// TestSeqStaysAboveFloors uses a target whose relays may skip the seqs up to 5.
+// The target has used the seqs up to 5, so its relays may skip them. The copied messages must get higher seqs.
 func TestSeqStaysAboveFloors(t *testing.T) {
 	for _, engine := range engines[1:3] {
 		t.Run(engine, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestSeqStaysAboveFloors(t *testing.T) {
 			_, err := move.Run(t.Context(), from, to, move.Config{})
 			must(t, err)
 			if n, err := handle(to).Count(t.Context(), dialect.Span{Table: dialect.ReadyTable, From: 6}); n != 3 {
-				t.Errorf("%d messages are above the floor, want 3: %v", n, err)
+				t.Errorf("Count of the messages above seq 5 = (%d, %v), want 3", n, err)
 			}
 		})
 	}
@@ -135,7 +135,7 @@ func TestDoneAsFarAsWished(t *testing.T) {
 		report, err := move.Run(t.Context(), from, to, move.Config{})
 		must(t, errors.Join(err, enqueue(t.Context(), to, 1, 1)))
 		if marks, err := handle(to).Marks(t.Context()); report.Done != want || marks.Seq != 4 {
-			t.Errorf("Done %v: %d done messages and then seq %d, want %d and 4: %v", done, report.Done, marks.Seq, want, err)
+			t.Errorf("with Config.Done %v, the move copied %d done messages and the next seq is %d, want %d and 4 (error of Marks: %v)", done, report.Done, marks.Seq, want, err)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestReadsAreBounded(t *testing.T) {
 	must(t, enqueue(t.Context(), box, 9, 1000))
 	records, err := handle(box).Read(t.Context(), dialect.Span{Table: dialect.ReadyTable}, nil, dialect.Limit{Rows: 9, Bytes: 2500})
 	if len(records) != 3 {
-		t.Errorf("%d records, want 3: %v", len(records), err)
+		t.Errorf("Read returned %d records and the error %v, want 3 records", len(records), err)
 	}
 }
 

@@ -23,9 +23,9 @@ func target(t *testing.T, engine string) conformance.Target {
 	}}
 }
 
-// TestPairs moves between every ordered pair of engines, with a few kills. The fence and
-// forwarding see each engine once on each side, and one pair runs every scenario. OUTBOX_FULL=1
-// runs them all on all pairs, and interrupts every step.
+// TestPairs moves an outbox between every ordered pair of engines, and kills the move a few times. The fence
+// and forwarding scenarios use each engine once as source and once as target. One pair runs every scenario.
+// With OUTBOX_FULL=1, all pairs run all scenarios, and every step is interrupted.
 func TestPairs(t *testing.T) {
 	long.Skip(t)
 	full := os.Getenv("OUTBOX_FULL") != ""

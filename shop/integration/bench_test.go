@@ -89,7 +89,7 @@ func trickle(s *site, boxes []*outbox.Outbox, n int, pace time.Duration, wake fu
 	return latencies
 }
 
-// BenchmarkIdle measures what idle outboxes cost, and how soon a message leaves one.
+// BenchmarkIdle measures the cost of idle outboxes, and the latency of a message in one of them.
 func BenchmarkIdle(b *testing.B) {
 	onServers(b, func(b *testing.B, s *site) { //nolint:thelper // the benchmark's body
 		sh, boxes := crowd(b, s)

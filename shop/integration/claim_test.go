@@ -131,7 +131,7 @@ func testTenants(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	})
 }
 
-// inspected counts inspections.
+// inspected is an engine that counts the calls of Inspect.
 type inspected struct {
 	dialect.Dialect
 	count *atomic.Int32
@@ -171,7 +171,7 @@ func TestTwoSpellings(t *testing.T) {
 	})
 	first.Relay.Observer = relay.ObserverFunc(func(e relay.Event) {
 		if _, ok := e.(relay.Started); ok && !ended.Load() {
-			t.Error("both entries serve the outbox")
+			t.Error("both entries serve the outbox, want only one")
 		}
 	})
 	var checks, starts atomic.Int32
@@ -190,13 +190,13 @@ func TestTwoSpellings(t *testing.T) {
 	close(release)
 	s.serves(sh, "first")
 	if err := sh.AwaitEmpty(t.Context()); !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(err.Error(), "--new-identity") {
-		t.Errorf("AwaitEmpty = %v, want the second entry with its remedy", err)
+		t.Errorf("AwaitEmpty = %v, want an error that names the second entry and the remedy", err)
 	}
 
 	// After a new identity the entries still share one outbox, whichever notices it first.
 	s.must(a.NewIdentity(t.Context()))
 	checks.Store(0)
-	s.must(sh.Update(first, second)) // ends the pause of second
+	s.must(sh.Update(first, second)) // makes the shop check the second entry at once
 	await.True(s.tb, "a check of the first entry", func() bool { return checks.Load() > 0 })
 	s.refuses(sh, "second", "the same outbox as first")
 	if n := starts.Load(); n != 1 {

@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
 
-// site is a database with tenants. The shop's pool goes through a proxy, the wire; admin does not.
+// site is a database with tenants. The shop's pool connects through the proxy wire, and admin connects directly.
 type site struct {
 	tb          testing.TB
 	dialect     dialect.Dialect
@@ -104,7 +104,7 @@ func (s *site) entry(name, tenant string) *shop.Entry {
 	return e
 }
 
-// tenant creates an outbox with a number of lanes that the shop must find out.
+// tenant creates an outbox. The shop is not told its number of lanes, and must read it from the schema.
 func (s *site) tenant(name string) *outbox.Outbox {
 	e := s.entry(name, name)
 	o, err := outbox.New(s.admin, s.dialect, outbox.Config{Schema: e.Schema, Prefix: e.Prefix, Lanes: 3, Notify: s.isPostgres()})
@@ -125,7 +125,7 @@ func (s *site) drop(tenant string) {
 	s.exec(s.admin, statement)
 }
 
-// exec runs a statement, again if it deadlocks with a relay.
+// exec runs a statement, and retries it after a deadlock with a relay.
 func (s *site) exec(db dialect.DB, statement string) {
 	s.tb.Helper()
 	for {
@@ -196,7 +196,7 @@ func (s *site) arrival(id uuid.UUID) time.Time {
 	return at.(time.Time)
 }
 
-// serves waits until the shop serves exactly these outboxes. It ignores the stem.
+// serves waits until the shop serves exactly these outboxes. Their names are given without site.stem.
 func (s *site) serves(sh *shop.Shop, want ...string) {
 	s.tb.Helper()
 	await.True(s.tb, "the outboxes "+strings.Join(want, " "), func() bool {
@@ -210,7 +210,7 @@ func (s *site) serves(sh *shop.Shop, want ...string) {
 	})
 }
 
-// broker records when each id first arrived, and only counts the topic noise.
+// broker records when each id first arrived. Messages of the topic "noise" are only counted.
 type broker struct {
 	sync.Map
 	noise atomic.Int64

@@ -74,7 +74,7 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	var work []int
 	await.True(s.tb, "a look", func() bool { work, err = w.Look(ctx, tables); return err == nil })
 	if !slices.Equal(work, []int{0, 2}) {
-		t.Errorf("outboxes %v have work, want the ready and the due one", work)
+		t.Errorf("Look found work in the outboxes %v, want those with the ready and the due message", work)
 	}
 	for i, o := range boxes {
 		s.must(o.Store().(dialect.Roster).Announce(ctx, s.admin, "o'ne", time.Hour))
@@ -88,7 +88,7 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	unlock := s.lock("b.outbox", true)
 	await.True(s.tb, "the lock to show", func() bool { return w.Locked(ctx, tables[1]) && !w.Locked(ctx, tables[0]) })
 	if _, err := w.Look(ctx, tables); err == nil {
-		t.Error("Look reads a locked table")
+		t.Error("Look succeeded on a locked table, want an error")
 	}
 	unlock()
 
@@ -96,8 +96,8 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		return
 	}
 
-	// With a long list, MySQL reads only what changed. It must notice a late commit, and a
-	// message that comes due without one.
+	// With a long list, MySQL reads only the tables that changed. It must still notice a late commit,
+	// and a message that becomes due without any commit.
 	many := slices.Repeat(tables[1:2], 70)
 	sees := func(n int) {
 		await.True(s.tb, "a long look", func() bool { work, err = w.Look(ctx, many); return err == nil && len(work) == n })
@@ -116,7 +116,7 @@ func testWatch(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	sees(len(many))
 }
 
-// An idle outbox is purged and counted, and lists its relay until that stops.
+// The shop purges and counts an idle outbox, and lists its relay as running until it stops.
 func testUpkeep(t *testing.T, s *site, boxes []*outbox.Outbox) {
 	o, e := boxes[0], s.entry("a", "a")
 	id := s.send(o, 0)
@@ -155,7 +155,7 @@ func testSleep(t *testing.T, s *site, boxes []*outbox.Outbox) {
 		t.Error("the shop published or kept a connection while it should sleep")
 	}
 	if relays, err := o.Relays(t.Context()); len(relays) == 0 {
-		t.Errorf("the sleeping relay is not listed: %v", err)
+		t.Errorf("Relays lists no relay during the sleep (error: %v), want the sleeping relay", err)
 	}
 	if sh.Wake("other") || !sh.Wake("a") {
 		t.Error("Wake must report true for the entry a, and false for an unknown name")
@@ -189,7 +189,7 @@ func testTrouble(_ *testing.T, s *site, boxes []*outbox.Outbox) {
 	sh, _ := s.run(shop.Config{Connections: 4}, s.entry("t", "*"))
 	s.serves(sh, "t/a", "t/b", "t/c")
 
-	// Two blocked relays would hold both connections that are left for delivery.
+	// Unless the shop cancels their queries, two blocked relays hold both connections that are left for delivery.
 	unlockA, unlockB := s.lock("a.outbox_done", false), s.lock("b.outbox_lane", true)
 	inA, inB := s.send(a, 0), s.send(b, 0)
 	s.serves(sh, "t/c")
@@ -246,7 +246,7 @@ func testPattern(_ *testing.T, s *site, _ []*outbox.Outbox) {
 	await.True(s.tb, "the empty pattern to show", func() bool { return errors.Is(sh.AwaitEmpty(s.tb.Context()), shop.ErrNoMatch) })
 }
 
-// The new name has the same owner, so it could take a lane in mid-publish.
+// A renamed outbox's new relay has the same owner name, so it must not start while the old one is publishing.
 func TestRenamedOutboxRepeatsNothing(t *testing.T) {
 	t.Parallel()
 	s := onFile(t)
@@ -303,7 +303,7 @@ func TestUpdate(t *testing.T) {
 	s.must(sh.Update(kept, &mended, s.entry("missing", "c")))
 	s.arrival(waiting)
 	if err := sh.AwaitEmpty(t.Context()); !errors.Is(err, outbox.ErrNotReady) || !strings.Contains(err.Error(), "missing: ") {
-		t.Errorf("AwaitEmpty = %v, want the missing tables", err)
+		t.Errorf("AwaitEmpty = %v, want an error about the missing tables", err)
 	}
 	if n := attached.Load(); n != 1 {
 		t.Errorf("the unchanged entry started %d times, want 1", n)

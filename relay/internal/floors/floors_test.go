@@ -7,14 +7,14 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// look takes horizons a second apart, and returns the time after them.
+// look passes the horizons to f, a second apart, and returns the time after the last.
 func look(t *testing.T, f *Floors, now time.Time, horizons ...dialect.Horizon) time.Time {
 	t.Helper()
 	for _, h := range horizons {
 		now = now.Add(time.Second)
 		l, ok := f.Next(now, false)
 		if !ok {
-			t.Fatal("no look is due")
+			t.Fatal("Next returned false, want a horizon query to be due")
 		}
 		f.Done(now, l, &h)
 	}

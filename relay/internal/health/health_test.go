@@ -62,7 +62,7 @@ func (s *script) call(answer string, t *Topic, id byte) {
 func TestPauses(t *testing.T) {
 	for _, c := range []struct {
 		steps, changes       string
-		ready, parked, stall bool // of topic a
+		ready, parked, stall bool // the expected state of topic a
 	}{
 		{"ok a 1", "", false, false, false},
 		{"down a 1, down a 2", ":1s", true, true, true},
@@ -87,14 +87,14 @@ func TestPauses(t *testing.T) {
 func TestBlame(t *testing.T) {
 	for steps, want := range map[string]int{
 		"down a 1, 1s":                       0, // an outage
-		"down a 1, ok b 2":                   0, // of one topic
+		"down a 1, ok b 2":                   0, // an outage of one topic
 		"down a 1, ok a 2":                   3,
 		"late a 1, ok a 2":                   3,
 		"full a 1, ok a 2":                   0,
-		"down a 1, down a 3, ok a 2, ok a 3": 0, // an overload: what failed gets through
+		"down a 1, down a 3, ok a 2, ok a 3": 0, // an overload: the failed messages succeed later
 	} {
 		if got := play(steps + strings.Repeat(", "+steps, 5)).blamed; got != want {
-			t.Errorf("six times %s: %d failures count, want %d", steps, got, want)
+			t.Errorf("after six repeats of %q, %d failures cost an attempt, want %d", steps, got, want)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestAdmit(t *testing.T) {
 		m := s.message(c.id)
 		m.Age = c.age
 		if got := s.Admit(s.now, s.Topic("a"), m, c.full); got != c.want {
-			t.Errorf("the verdict is %d, want that of %+v", got, c)
+			t.Errorf("Admit = %d, want %d, in the case %+v", got, c.want, c)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func TestRefuses(t *testing.T) {
 	s := play("1s")
 	for i := range 32 {
 		if s.Refuses() {
-			t.Fatalf("the relay counts as refused after %d errors", i)
+			t.Fatalf("Refuses is true after %d errors, want false before 32", i)
 		}
 		s.Refused(s.now, s.Topic("a"), Message{})
 		s.Refused(s.now, s.Topic("a"), Message{Parked: true})
@@ -188,7 +188,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		s.now, s.changes = s.now.Add(time.Millisecond), nil
 	}
 	if s.Admit(s.now, s.Topic("0"), Message{ID: [16]byte{15: 1}, Parked: true, Age: time.Hour}, false) != Wait {
-		t.Error("a message that cannot be remembered is tried again and again")
+		t.Error("a message beyond the limit of remembered failures is due again at once, want it to wait")
 	}
 	s.now = s.now.Add(24 * time.Hour)
 	if len(s.failures) > mostFailures {

@@ -52,7 +52,7 @@ func TestFinish(t *testing.T) {
 		w := filled("aba--a")
 		w.Finish(first(w), outcome)
 		if w.Prune(); show(w) != want.shown || w.Waiting != want.waiting || w.Outcomes != want.outcomes || w.Queues()[0].Len() != strings.Count(want.shown, "^") {
-			t.Errorf("outcome %d: %s with %d waiting and %d outcomes, want %+v", outcome, show(w), w.Waiting, w.Outcomes, want)
+			t.Errorf("after Finish with outcome %d, the window is %s with %d waiting and %d outcomes, want %+v", outcome, show(w), w.Waiting, w.Outcomes, want)
 		}
 	}
 }
@@ -73,10 +73,10 @@ func TestTrim(t *testing.T) {
 		taken := first(w)
 		w.Trim(Load{c.below, 1}, c.kinds...)
 		if w.Prune(); show(w) != c.want || w.Load.Rows != len(c.want) {
-			t.Errorf("below %d of kinds %v: %s, want %s", c.below, c.kinds, show(w), c.want)
+			t.Errorf("after Trim to below %d rows with kinds %v, the window is %s, want %s", c.below, c.kinds, show(w), c.want)
 		}
 		if w.Finish(taken, Accepted); w.heads != strings.Count(show(w), "^") || w.Waiting != len(c.want)-1 {
-			t.Errorf("below %d: the key goes on with a message that was left: %s", c.below, show(w))
+			t.Errorf("after Trim to below %d rows and Finish, the window is %s, want no trimmed message to become a head", c.below, show(w))
 		}
 	}
 }
@@ -97,8 +97,8 @@ func TestFollowAndReturn(t *testing.T) {
 	}
 }
 
-// A blocked row may be parked during a read of due messages, at a position equal to its seq. If
-// the read skipped it, the next one of its key would go first.
+// During a read of due messages, a blocked row may be parked with a pos that equals its seq. The read must not mistake
+// it for the known ready row and skip it, or the key's next message would be published first.
 func TestKnownKeepsTablesApart(t *testing.T) {
 	var w Window
 	key := dialect.Message{KeyHash: sql.Null[int64]{Valid: true}}
@@ -108,7 +108,7 @@ func TestKnownKeepsTablesApart(t *testing.T) {
 	}
 }
 
-// Only an accepted ready message lets its key be read before its settle.
+// Before a message is settled, its key may be read again only if the message was ready and is accepted.
 func TestKnown(t *testing.T) {
 	w := filled("abc-")
 	w.Finish(first(w), Accepted)
