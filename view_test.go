@@ -38,7 +38,7 @@ func TestRecent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := o.Replay(t.Context(), outbox.Filter{All: true}, 0); n != 3 {
-		t.Fatal(n, err)
+		t.Fatalf("Replay = (%d, %v), want 3 messages", n, err)
 	}
 	if r := publish(2); r.Published != 2 || r.Within != time.Hour || !r.Last.Valid || r.Last.V > time.Hour {
 		t.Errorf("after 3 old messages, their replays and 2 new ones, Recent = %+v, want 2 published within the last hour", r)

@@ -134,7 +134,7 @@ func (c Config) withDefaults() (Config, error) {
 	duration("retry max", &c.RetryMax, 5*time.Minute, c.RetryMin)
 	duration("breaker min", &c.BreakerMin, 500*time.Millisecond, time.Millisecond)
 	duration("breaker max", &c.BreakerMax, 30*time.Second, c.BreakerMin)
-	const longest = 30 * 24 * time.Hour // so that multiples do not overflow
+	const longest = 30 * 24 * time.Hour // a cap that keeps multiples of a duration from overflowing
 	c.BreakerMin, c.BreakerMax = min(c.BreakerMin, longest), min(c.BreakerMax, longest)
 	duration("purge every", &c.PurgeEvery, time.Minute, time.Second)
 	duration("grace", &c.Grace, 10*time.Second, time.Millisecond)

@@ -21,7 +21,7 @@ const (
 // lane is a relay's state for one lane. It lasts whether or not the relay holds the lane.
 type lane struct {
 	hold    *hold
-	changed bool // it was claimed or released since the last poll began, so that poll's result is stale
+	changed bool // the lane was claimed or released during the last poll, so that poll's result is stale
 
 	rest     time.Time // the lane is not claimed or read before this time
 	failures int       // claims and reads in a row that failed or led to nothing

@@ -63,7 +63,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	case away || errors.Is(err, errPublishTimeout):
 		answer := health.Answer{Err: err, Full: IsBackpressure(err), Timeout: !away}
 		if away {
-			answer.Asked = min(AskedDelay(err), 365*24*time.Hour) // so that sums do not overflow
+			answer.Asked = min(AskedDelay(err), 365*24*time.Hour) // cap the delay so that sums do not overflow
 		}
 		blame, delay := state.Failed(d.now, c.health, t, judged(it), answer)
 		if !blame {

@@ -103,7 +103,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 }
 
 func (r *Relay) setLimits() {
-	const most = 1 << 28 // so that nothing overflows
+	const most = 1 << 28 // a cap that keeps the products below from overflowing
 	workers := min(r.cfg.Workers, most)
 	r.batch = window.Load{Rows: min(r.cfg.Batch, most/workers), Bytes: min(r.cfg.BatchBytes, 1<<60/int64(workers))}
 	r.budget = window.Load{Rows: r.batch.Rows * workers, Bytes: r.batch.Bytes * int64(workers)}

@@ -28,7 +28,7 @@ type claims struct {
 type sighting struct {
 	identity string // "" if the outbox has no id
 	former   string // the previous identity
-	schema   string // as the server resolves it; "" without tables
+	schema   string // the schema's name as the server resolves it; "" if the tables are missing
 	// since is when the identity was first seen. checked is the start of the last check that saw it.
 	since, checked time.Time
 	// tried is when the last check began, even if it failed.
@@ -71,7 +71,7 @@ func (c *claims) release(m *Member) {
 func (c *claims) report(m *Member, began time.Time, found *dialect.Inspection, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if m.ctx.Err() != nil { // its entry may be gone
+	if m.ctx.Err() != nil { // the member has stopped, and its entry may be gone
 		return
 	}
 	s := c.seen[m.name]

@@ -53,7 +53,7 @@ func (m *Member) announceFor(ctx context.Context, b *binding, silence time.Durat
 		case err == nil:
 			m.listed, m.refusals = true, 0
 		case m.ctx.Err() != nil:
-			m.listed = true // it may have succeeded, so withdraw the entry later
+			m.listed = true // the interrupted call may have succeeded, so withdraw the entry later
 		case class == dialect.Missing || class == dialect.Other:
 			m.listed, first = false, m.refusals == 0
 			m.refusals++

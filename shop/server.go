@@ -46,7 +46,7 @@ type server struct {
 // source is an entry that is being served.
 type source struct {
 	*Entry
-	slots chan struct{} // one for each outbox that is delivering
+	slots chan struct{} // a semaphore that limits how many of the entry's outboxes deliver at once
 	err   error         // the error of the last search for schemas
 	// searched is the start of the last successful search.
 	searched time.Time

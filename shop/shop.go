@@ -72,7 +72,7 @@ func New(cfg Config, entries ...*Entry) (*Shop, error) {
 
 // EntryError is a mistake in an entry. It matches [outbox.ErrInvalid].
 type EntryError struct {
-	Index int // in the list of entries
+	Index int // the entry's index in the list
 	Name  string
 	Err   error
 }

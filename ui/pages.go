@@ -167,7 +167,7 @@ type placed struct {
 	Erased bool
 }
 
-// maxSought limits how many ids [Page.elsewhere] looks up.
+// maxSought is the maximum number of ids that the method elsewhere looks up.
 const maxSought = 20
 
 // elsewhere looks for messages that are not parked.

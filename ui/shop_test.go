@@ -50,7 +50,7 @@ func (c client) sees(text string, want ...string) {
 	c.Helper()
 	for _, w := range want {
 		if !strings.Contains(text, w) {
-			c.Errorf("no %q in\n%s", w, text)
+			c.Errorf("the page lacks %q:\n%s", w, text)
 		}
 	}
 }

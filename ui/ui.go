@@ -97,7 +97,7 @@ type site struct {
 	hosts []string
 	auth  auth
 	log   *slog.Logger
-	every time.Duration // between samples
+	every time.Duration // the time between samples
 	// shop is the path of the shop's page, if there is one.
 	shop string
 	// name and engine describe the outbox. They are empty on the shop's own pages.

@@ -66,7 +66,7 @@ func (c client) get(path string) string {
 	c.Helper()
 	status, _, text := c.ask(http.MethodGet, path, "")
 	if status != http.StatusOK {
-		c.Fatalf("GET %s: %d\n%s", path, status, text)
+		c.Fatalf("GET %s: status %d, want 200\n%s", path, status, text)
 	}
 	return text
 }
@@ -79,7 +79,7 @@ func (c client) order(action, selection string) (name, text string) {
 	text = c.get("/act/" + action + "?" + selection)
 	m := orderField.FindStringSubmatch(text)
 	if m == nil {
-		c.Fatalf("nothing to confirm in\n%s", text)
+		c.Fatalf("the page has no form to confirm the action:\n%s", text)
 	}
 	return m[1], text
 }
@@ -437,7 +437,7 @@ func TestHostileText(t *testing.T) {
 	}
 	list, err := box.Parked(t.Context(), outbox.Filter{}, 0, 9)
 	if err != nil || len(list) != 2 {
-		t.Fatal(list, err)
+		t.Fatalf("Parked = (%v, %v), want 2 messages", list, err)
 	}
 	one := fmt.Sprintf("/parked/%d", list[0].Pos)
 	query := url.Values{"topic": {attack + turned}, "key": {attack + turned}, "type": {attack}}.Encode()
@@ -609,7 +609,7 @@ func TestOverview(t *testing.T) {
 	uitest.Put(t, box, message("a"), message("a"))
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	if _, ok, err := box.Store().Claim(t.Context(), box.DB(), 1, "relay <1>", time.Hour); !ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("Claim = (%t, %v), want true and no error", ok, err)
 	}
 	page = uitest.NewPage(t, box, ui.Config{})
 	c.page = page

@@ -39,7 +39,7 @@ type Health struct {
 	cfg          Config
 	topics       map[string]*Topic
 	destinations map[string]*destination
-	failures     map[[16]byte]failure // by message
+	failures     map[[16]byte]failure // keyed by message id
 	pruned       time.Time
 
 	refusals int       // ready messages refused since the last success
@@ -59,7 +59,7 @@ type Topic struct {
 	ready, parked gate
 	asked         time.Time // the end of the pause that the broker asked for
 	began         int64     // Health.answers when the pause began
-	asks          bool      // its last failure asked for a pause, so only probes are tried
+	asks          bool      // the topic's last failure asked for a pause, so only probes are tried
 	reported      bool
 	// Cause is the last failure that paused the topic.
 	Cause error

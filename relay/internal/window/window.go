@@ -22,7 +22,7 @@ const (
 	Left                    // stays in the table, to be read again
 	Accepted                // accepted by the broker
 	Held                    // follows a failed message of its key
-	Failed                  // to be tried again
+	Failed                  // failed, and will be tried again
 	Died                    // blocks its key until an operator acts
 	Passed                  // dead, but does not block its key
 )
