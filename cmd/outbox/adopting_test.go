@@ -89,8 +89,8 @@ func TestImport(t *testing.T) {
 			if len(all) != rows {
 				t.Fatalf("query %d finds %d rows", n, len(all))
 			}
-			// The first run fails after two transactions of five lines, which get published.
-			// The second run completes.
+			// The first run fails after committing two transactions of five lines, which a relay
+			// publishes. The second run imports the rest.
 			s.Fails(cli.ExitFailed, strings.Join(all[:12], "\n")+"\n{", []string{"enqueue", "--tx-size", "5"}, "lines 1-10 are committed")
 			got := s.Deliver()
 			s.OK(strings.Join(lines(), "\n"), "enqueue", "--tx-size", "5")
@@ -176,7 +176,7 @@ func TestImportNumbers(t *testing.T) {
 				if string(e.Data) != body {
 					t.Errorf("the payload is %s", e.Data)
 				}
-			} else if e.DataBase64 == nil || *e.DataBase64 != base64.StdEncoding.EncodeToString(body.([]byte)) { //nolint:forcetypeassert // above
+			} else if e.DataBase64 == nil || *e.DataBase64 != base64.StdEncoding.EncodeToString(body.([]byte)) { //nolint:forcetypeassert // every other body is a []byte
 				t.Errorf("the payload is %s", e.Data)
 			}
 		}

@@ -42,7 +42,7 @@ func BenchmarkMeasures(b *testing.B) {
 // Every measure runs end to end, at a size too small for meaningful figures.
 func TestBenchMeasuresEverything(t *testing.T) {
 	long.Skip(t)
-	t.Setenv(cmdtest.MainVariable, "1") // for relays that are processes
+	t.Setenv(cmdtest.MainVariable, "1") // lets the test binary act as a relay process
 	s := cmdtest.New(t)
 	dir := t.TempDir()
 	document, chart := filepath.Join(dir, "results.md"), filepath.Join(dir, "results.svg")
@@ -102,8 +102,8 @@ func TestBenchMeasuresEverything(t *testing.T) {
 	noTables(t, s)
 }
 
-// processorRows checks that the process's CPU use is part of the machine's, and that an
-// embedded engine has no server share.
+// processorRows checks that the process uses no more CPU time than the machine, and that no server
+// CPU time is reported for an embedded engine.
 func processorRows(t *testing.T, report bench.Report) {
 	t.Helper()
 	of := make(map[string]float64)
@@ -155,7 +155,7 @@ func TestBenchRowsLocked(t *testing.T) {
 	}
 }
 
-// Other tests share the server, so its counters have no bounds here.
+// Other tests share the server, so this test cannot put bounds on the server's counters.
 func TestBenchSteady(t *testing.T) {
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
@@ -182,7 +182,7 @@ func TestBenchSteady(t *testing.T) {
 	}
 }
 
-// The producers' share is left out, and a missing figure becomes a note.
+// The measure subtracts the producers' commits, and adds a note for each figure that the server cannot provide.
 func TestBenchSteadyWithoutServer(t *testing.T) {
 	s := cmdtest.New(t)
 	target := targetOf(t, s.Env["OUTBOX_DSN"])
@@ -191,7 +191,7 @@ func TestBenchSteadyWithoutServer(t *testing.T) {
 	}
 	target.Baseline.Thread = "SELECT 0"
 	target.Baseline.LogBytes = func(context.Context, *sql.DB) (int64, error) { return 0, errors.New("denied") }
-	// Only producers move this counter.
+	// Only producers increase this counter.
 	target.Baseline.Commits = func(ctx context.Context, db *sql.DB) (n int64, err error) {
 		err = db.QueryRowContext(ctx, "SELECT COALESCE(SUM(seq), 0) FROM sqlite_sequence WHERE name LIKE '%business'").Scan(&n)
 		return n, err

@@ -64,7 +64,7 @@ func offers(t *testing.T, got []string) {
 				t.Errorf("outbox %s: %s is not offered, only %q", line, w, words)
 			}
 		}
-		if len(words) > len(want[i])+1 { // --help
+		if len(words) > len(want[i])+1 { // allow for --help
 			t.Errorf("outbox %s: offered are %q, want %q", line, words, want[i])
 		}
 	}

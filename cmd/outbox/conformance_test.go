@@ -126,7 +126,7 @@ func TestConformanceMistakes(t *testing.T) {
 	if _, err := os.Stat(report); !os.IsNotExist(err) {
 		t.Errorf("a report without a run: %v", err)
 	}
-	// It also leaves an existing report unchanged.
+	// A run that cannot start also leaves an existing report unchanged.
 	cmdtest.WriteFile(t, report, "of another run")
 	s.Fails(1, "", []string{"conformance", "--dsn", "sqlite:" + filepath.Join(dir, "no", "such.db"), "--scenario", "^Inbox/", "--report", report}, "unable to open")
 	if text := cmdtest.ReadFile(t, report); text != "of another run" {

@@ -34,7 +34,7 @@ func TestDSNFormsNameOneFile(t *testing.T) {
 	}
 }
 
-// Version 0.1.0 made the line end part of the file's name.
+// Version 0.1.0 made a DSN's trailing line break part of the file's name. Such a file must stay in use.
 func TestFileNamedWithLineEndStaysInUse(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	s.OK(order, "enqueue")

@@ -320,11 +320,11 @@ func TestSystemd(t *testing.T) {
 		t.Errorf("killed after %v, %v", stop, err)
 	}
 	long.Program(t, "systemd-analyze")
-	unit = strings.Replace(unit, command[0], os.Args[0], 1) // a program that exists
+	unit = strings.Replace(unit, command[0], os.Args[0], 1) // systemd-analyze needs a program that exists
 	path := cmdtest.WriteFile(t, filepath.Join(t.TempDir(), "outbox-relay.service"), unit)
 	for _, args := range [][]string{
 		{"verify", "--man=no", path},
-		// 0 is perfect, 10 is open.
+		// The exposure score ranges from 0 (best) to 10 (worst).
 		{"security", "--offline=yes", "--threshold=20", "--no-pager", path},
 	} {
 		out, err := exec.CommandContext(t.Context(), "systemd-analyze", args...).CombinedOutput()

@@ -147,7 +147,7 @@ func TestEnqueueRefuses(t *testing.T) {
 	}
 }
 
-// smallChunks lets few lines make several chunks.
+// smallChunks lowers the chunk size, so that a few lines make several chunks.
 func smallChunks(t *testing.T) {
 	t.Helper()
 	before := operate.ChunkMessages
@@ -270,12 +270,12 @@ func TestEnqueuePrintsIDs(t *testing.T) {
 	if r.Code != cli.ExitOK || len(printed) != 50 || r.Err != "50 messages enqueued\n" {
 		t.Fatalf("%d ids, exit code %d, %q", len(printed), r.Code, r.Err)
 	}
-	for i, e := range s.Deliver() { // one key, so in order
+	for i, e := range s.Deliver() { // all messages have one key, so they arrive in order
 		if e.ID != printed[i] {
 			t.Fatalf("message %d is %s, printed was %s", i, e.ID, printed[i])
 		}
 	}
-	// An id that is printed is committed.
+	// The command prints only the ids of committed messages.
 	if r := s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.Code != cli.ExitFailed || r.Out != "" {
 		t.Errorf("ids of a transaction that was rolled back: exit code %d, %d bytes", r.Code, len(r.Out))
 	}
@@ -297,7 +297,7 @@ func TestEnqueueMaxPayload(t *testing.T) {
 	}
 }
 
-// An interrupt ends the command even while the input is silent.
+// An interrupt ends the command even while it is waiting for input.
 func TestEnqueueInterrupted(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	in, feed := io.Pipe()

@@ -148,7 +148,7 @@ func TestMain(m *testing.M) {
 	os.Exit(containers.Main(m))
 }
 
-// awaitText waits until read returns a text that holds want.
+// awaitText waits until read returns a text that contains want.
 func awaitText(t *testing.T, want string, read func() string) {
 	t.Helper()
 	await.NoError(t, fmt.Sprintf("%q", want), func(context.Context) error {
@@ -219,7 +219,7 @@ func hangsUp(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// saveShop replaces dir/shop.yaml in one step.
+// saveShop replaces dir/shop.yaml atomically.
 func saveShop(t *testing.T, dir, text string) string {
 	t.Helper()
 	return cmdtest.WriteFile(t, filepath.Join(dir, "shop.yaml"), text)

@@ -71,7 +71,7 @@ func TestEnqueueRefusesBrokenForms(t *testing.T) {
 	} {
 		s.Fails(cli.ExitFailed, test[0], []string{"enqueue", "--max-payload", "10"}, test[1], "nothing was enqueued")
 	}
-	// The bound holds for each element, not for the array.
+	// The size limit applies to each element, not to the whole array.
 	in := "[" + strings.Repeat(m+strings.Repeat(" ", 50<<10)+",", 5) + "7]"
 	s.Fails(cli.ExitFailed, inUTF16(in, 1), []string{"enqueue", "--max-payload", "10", "--tx-size", "2"}, "object 6: ", "objects 1-4 are committed")
 	if n := s.Status("ready"); n != 4 {

@@ -18,21 +18,21 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// shellOver returns a shell whose OUTBOX_CONFIG has the given lines under outboxes.
+// shellOver returns a shell whose OUTBOX_CONFIG names a shop file with the given lines under the key outboxes.
 func shellOver(t *testing.T, lines ...string) *cmdtest.Shell {
 	t.Helper()
 	file := saveShop(t, t.TempDir(), "outboxes:\n  "+strings.Join(lines, "\n  "))
 	return cmdtest.With(t, map[string]string{"OUTBOX_CONFIG": file})
 }
 
-// reports is like Says, but gives a busy machine time.
+// reports is like Says, but gives a busy machine more time.
 func reports(s *cmdtest.Shell, code int, line string, want ...string) {
 	s.T.Helper()
 	s.Says(code, line+" --timeout 5m", want...)
 }
 
-// threeOutboxes returns a shop where a is empty, b has one dead message and c has two, and a
-// shell for b alone.
+// threeOutboxes returns a shop in which outbox a is empty, b has one dead message and c has two. It
+// also returns a shell for b alone.
 func threeOutboxes(t *testing.T, more ...string) (all, b *cmdtest.Shell) {
 	t.Helper()
 	all = shellOver(t, append(more, "a: {dsn: 'sqlite:a.db', lanes: 2}", "b: {dsn-env: B}", "c: {dsn-env: C}")...)

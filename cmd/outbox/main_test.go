@@ -127,7 +127,7 @@ func TestDSN(t *testing.T) {
 	}
 }
 
-// The error for an invalid value describes a valid one.
+// The error for an invalid flag value says what a valid value looks like.
 func TestFlagValues(t *testing.T) {
 	s := cmdtest.New(t)
 	for args, want := range map[string]string{
@@ -165,7 +165,7 @@ func TestMigrate(t *testing.T) {
 	if !sameJSON(t, out, fmt.Sprintf(`{"schema":%q,"prefix":"outbox","applied":[1,2,3,4,5],"version":5,"lanes":4,"repaired":[],"warnings":[]}`, file)) {
 		t.Errorf("migrate says %s", out)
 	}
-	// Lanes come from the database.
+	// The number of lanes comes from the database.
 	if out := s.OK("", "migrate"); !strings.Contains(out, "version 5, 4 lanes: up to date already\nthe tables are in "+file) {
 		t.Errorf("a second migrate says %s", out)
 	}
@@ -276,7 +276,7 @@ func TestManualHasEverything(t *testing.T) {
 			t.Errorf("docs/cli.md lacks the command %s", c.Name)
 		}
 		if c.Name == "conformance" || c.Name == "bench" || c.Name == "demo" {
-			continue // the manual sends the reader to --help
+			continue // the manual refers the reader to --help
 		}
 		for line := range strings.Lines(s.OK("", c.Name, "--help")) {
 			name, isFlag := strings.CutPrefix(line, "  --")

@@ -28,7 +28,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 	run := []string{"relay", "--publish", "http://" + address + "/#allow=127.0.0.1", "--until-empty", "--grace", "1m", "--timeout"}
 	ends, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // in case the relay hangs
 	defer cancel()
-	// The limit grows until the relay gets as far as the broker.
+	// Double the timeout until it is long enough for the relay to reach the broker.
 	for limit := 250 * time.Millisecond; ; limit *= 2 {
 		r := s.RunUntil(ends, nil, append(run, limit.String())...)
 		if !strings.Contains(r.Err, "destination is left alone") && ends.Err() == nil && limit < time.Minute {
@@ -46,7 +46,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 		t.Error("nothing was delivered afterwards")
 	}
 	s.OK("", append(run, "1m")...) // nothing is left
-	// It also limits the wait for a database that accepts connections but never answers.
+	// --timeout also limits the wait for a database that accepts connections but never answers.
 	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 	s.Fails(cli.ExitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
 }
 
-// listed is the JSON of parked.
+// listed is the JSON output of outbox parked.
 type listed struct {
 	Messages []struct {
 		Pos, Seq                       int64
@@ -78,7 +78,7 @@ func listParked(s *cmdtest.Shell, args ...string) listed {
 	return l
 }
 
-// A pipe gets the whole key, topic and reason. The reason repeats the topic.
+// Output to a pipe does not shorten the key, the topic or the reason. The reason includes the topic.
 func TestParkedIsWholeInPipe(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	long := strings.Repeat("long", 50)
@@ -129,7 +129,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		}
 	}
 
-	// Pages.
+	// Read the list page by page.
 	var paged []int64
 	after := int64(0)
 	for {
@@ -146,7 +146,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		t.Errorf("the pages list %v", paged)
 	}
 
-	// For people: aligned, escaped, no payload.
+	// The text output is aligned and escaped, and omits the payload.
 	out := s.OK("", "parked", "--limit", "7")
 	if !strings.HasPrefix(out, "POS") || !strings.Contains(out, "--after ") || strings.Contains(out, "hunter2") {
 		t.Errorf("parked prints:\n%s", out)
@@ -334,7 +334,7 @@ func TestHealth(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != cli.ExitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
 		t.Errorf("%v: health says %v", err, r)
 	}
-	s.OK("", "health") // any number by default
+	s.OK("", "health") // by default, any number of retries is healthy
 	s.Env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
 	s.Fails(cli.ExitFailed, "", []string{"health"})
 }
@@ -470,7 +470,7 @@ func TestRelayLog(t *testing.T) {
 			t.Errorf("the log shows %q:\n%s", secret, r.Err)
 		}
 	}
-	// A line about one message identifies it.
+	// A log line about a single message identifies that message.
 	s.OK(`{"topic":"orders","key":"key-of-bob","type":"order.changed","headers":{"traceparent":"00-trace","Correlation-ID":"c1","cookie":"c00kie"}}`, "enqueue")
 	r = s.Refuse("--log-format", "json")
 	var dead map[string]any

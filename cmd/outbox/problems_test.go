@@ -44,7 +44,7 @@ func TestRowSecurityIsReported(t *testing.T) {
 		execSQL(owner, "ALTER TABLE "+name+" DISABLE ROW LEVEL SECURITY")
 		awaitStatus(t, base+"/readyz", http.StatusOK)
 
-		// Grants from before schema 4 cost only the list of relays.
+		// With grants from before schema version 4, status lacks only the list of relays.
 		execSQL(owner, "REVOKE ALL ON "+name+"_relay FROM "+name)
 		s.Says(cli.ExitOK, "status", "ready 0", "relays unknown", "--grants")
 	}

@@ -23,12 +23,12 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// endpoint accepts posts when release is closed.
+// endpoint accepts posts once release is closed.
 func endpoint(t *testing.T) (url string, arrived, release chan struct{}) {
 	t.Helper()
 	arrived, release = make(chan struct{}, 100), make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // else the server does not see the client go
+		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not notice when the client disconnects
 		arrived <- struct{}{}
 		select {
 		case <-release:
@@ -190,7 +190,7 @@ func TestKilledRelaysLoseNothing(t *testing.T) {
 		running := make([]*cmdtest.Running, relays)
 		for i := range running {
 			if i < victims {
-				running[i] = start() // nothing else ends it
+				running[i] = start() // only a kill ends this relay
 			} else {
 				running[i] = start("--until-empty")
 			}

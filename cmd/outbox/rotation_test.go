@@ -87,7 +87,7 @@ func (r *rotating) save(password string) {
 	cmdtest.WriteFile(r.t, r.file, "\ufeff"+password+"\r\n")
 }
 
-// kill ends the user's sessions. On PostgreSQL, only is a condition on them.
+// kill ends the user's sessions. On PostgreSQL, the argument only is an SQL condition that selects among them.
 func (r *rotating) kill(only string) {
 	r.t.Helper()
 	if r.postgres {
@@ -118,8 +118,7 @@ func (r *rotating) kill(only string) {
 	}
 }
 
-// produce enqueues until stop is called. stop returns the committed ids, and latest returns
-// the newest one so far.
+// produce enqueues until stop is called. stop returns the committed ids, and latest returns the newest id so far.
 func produce(t *testing.T, dsn, prefix string) (latest func() string, stop func() []string) {
 	t.Helper()
 	d, db, err := database.Reopen(dsn)
@@ -199,15 +198,15 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	}
 	if shop {
 		path := saveShop(t, filepath.Dir(r.file), fmt.Sprintf("outboxes:\n  a: {dsn: %q, prefix: %s, publish: 'stdout:', lease: 2s, poll-max: 100ms}\n",
-			strings.Replace(r.dsn, url.QueryEscape(r.file), "password", 1), prefix)) // beside the shop file
+			strings.Replace(r.dsn, url.QueryEscape(r.file), "password", 1), prefix)) // relative to the shop file
 		s, args = cmdtest.With(t, nil), []string{"relay", "--config", path}
 	}
-	p := s.Start(nil, nil, append(args, "--log-level", "debug")...) // it has every failure
+	p := s.Start(nil, nil, append(args, "--log-level", "debug")...) // the debug log shows every failure
 	p.Logs("polled")
 	latest, stop := produce(t, r.dsn, prefix)
 	flows := func() {
 		t.Helper()
-		for range 3 { // each producer may have had one commit under way
+		for range 3 { // each producer may have had one commit in progress
 			before := latest()
 			p.Await("a commit", func() bool { return latest() != before })
 		}
@@ -215,7 +214,7 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	}
 	flows()
 
-	r.alter(1) // the server first
+	r.alter(1) // change the password on the server first
 	r.kill("")
 	p.Logs(map[bool]string{true: "password authentication failed", false: "Access denied"}[r.postgres])
 	r.save(r.password(1))
@@ -230,7 +229,7 @@ func rotateUnderLoad(t *testing.T, server *containers.Server, shop bool) {
 	r.save(r.password(2))
 	flows()
 
-	r.save(r.password(3)) // the file first
+	r.save(r.password(3)) // change the password in the file first
 	r.kill("")
 	r.alter(3)
 	flows()

@@ -18,10 +18,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// marker is in every secret of these tests.
+// marker is a string that every secret in these tests contains.
 const marker = "hunter2-m4rk3r"
 
-// reach holds the flags that a command needs to get as far as the database.
+// reach holds the flags that each command needs before it connects to the database.
 var reach = map[string][]string{
 	"relay":       {"--publish", "discard:", "--log-level", "debug"},
 	"find":        {"--id", someID},
@@ -36,8 +36,8 @@ var reach = map[string][]string{
 	"completion":  {"bash"},
 }
 
-// quietOn runs every command with a DSN that holds the marker, from the environment and as a
-// flag, and checks that no output shows it.
+// quietOn runs every command with a DSN that contains the marker, and checks that no output shows the
+// marker. It passes the DSN both in the environment and as a flag.
 func quietOn(t *testing.T, dsn string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -63,7 +63,7 @@ func quietOn(t *testing.T, dsn string) {
 			}
 		}
 	}
-	if failed < 20 { // the commands must get as far as an error
+	if failed < 20 { // the test proves nothing unless the commands fail
 		t.Errorf("%d commands failed, want at least 20", failed)
 	}
 }
@@ -163,7 +163,7 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 			}
 			args, err := os.ReadFile(filepath.Join(path, "cmdline"))
 			if err != nil {
-				continue // it has ended
+				continue // the process has ended
 			}
 			if strings.Contains(string(args), marker) {
 				t.Fatalf("the process list shows the secret: %q", strings.Split(string(args), "\x00"))
@@ -173,7 +173,7 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 				if fields := strings.Fields(rest); len(fields) > 1 && fields[1] == strconv.Itoa(p.Process.Pid) {
 					children[path] = true
 				} else {
-					strangers[path] = true // one look is enough
+					strangers[path] = true // do not check this process again
 				}
 			}
 		}
@@ -186,8 +186,8 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 	}
 }
 
-// An unescaped character can end a password early, so that the rest is parsed as a host, path
-// or option. It must still not be shown.
+// An unescaped character can end a password early, so that the rest is parsed as a host, path or
+// option. No error may show that rest.
 func TestUnescapedPasswordIsNotShown(t *testing.T) {
 	try := func(t *testing.T, url string, s *cmdtest.Shell, args ...string) cmdtest.Result {
 		t.Helper()
@@ -220,7 +220,7 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 				for _, scheme := range []string{"nats", "tls", "kafka", "redis", "rediss", "amqp", "amqps", "http", "https"} {
 					url := scheme + "://app:" + password + "@" + address + "/shop"
 					s.Env["OUTBOX_PUBLISH"] = url
-					try(t, url, s, "relay", "--until-empty") // nothing is there to publish
+					try(t, url, s, "relay", "--until-empty") // the outbox is empty, so nothing is published
 				}
 			}
 		})

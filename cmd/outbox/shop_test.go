@@ -83,7 +83,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 }
 
-// Without limits, these files would take longer than any test may.
+// Without the parser's limits, checking these files would outlast the test's timeout.
 func TestConfigCheckEnds(t *testing.T) {
 	t.Parallel()
 	s, dir := cmdtest.With(t, nil), t.TempDir()
@@ -202,7 +202,7 @@ func TestRelaySleeps(t *testing.T) {
 	awaitText(t, "database may sleep", log.String)
 	s.EnqueueKeys("orders", 1, "k")
 	awaitStatus(t, base+"/readyz", http.StatusOK)
-	awaitText(t, `outbox_messages{outbox="default",state="ready"} 0`, metrics) // a scrape does not count
+	awaitText(t, `outbox_messages{outbox="default",state="ready"} 0`, metrics) // a scrape does not count the messages again
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+"/wake", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 			s.EnqueueKeys("orders", 1, "k")
 			execSQL(s, test.sql)
 			if test.code == cli.ExitFinding && time.Since(began) > survey.TooOld/2 {
-				test.want = "unhealthy" // the machine froze, which changes the cause
+				test.want = "unhealthy" // the machine stalled, so health may name a different cause
 			}
 			s.Says(test.code, "health --max-age 1h", test.want)
 		})
@@ -91,7 +91,7 @@ func TestStatusNamesOwners(t *testing.T) {
 		t.Errorf("status says %+v", report.Owners)
 	}
 
-	// A schema that is older than the program is a problem, as it is to a relay.
+	// status reports a schema that is older than the program as a problem, as a relay does.
 	if _, err := db.ExecContext(t.Context(), `UPDATE outbox_meta SET version = 2, step = NULL`); err != nil {
 		t.Fatal(err)
 	}

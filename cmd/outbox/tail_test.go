@@ -16,14 +16,14 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// TestRelayTail kills a relay that polls hourly and stops the next one gracefully. Neither
-// leaves its slot behind.
+// TestRelayTail kills a relay that polls hourly and stops the next one gracefully. Neither relay
+// leaves its replication slot behind.
 func TestRelayTail(t *testing.T) {
 	server := containers.Servers(t, "postgres")[0]
 	s := onServer(t, server)
 	db := openDB(t, server.DSN)
 	t.Cleanup(func() { execOn(t, server.DSN, "DROP PUBLICATION "+s.Env["OUTBOX_PREFIX"]+"_tail") })
-	s.Env["OUTBOX_TAIL_DSN"] = server.DSN // as if the other went through a pooler
+	s.Env["OUTBOX_TAIL_DSN"] = server.DSN // as if OUTBOX_DSN went through a pooler
 	for _, end := range []func(p *cmdtest.Running){
 		func(p *cmdtest.Running) { p.Signal(os.Kill) },
 		func(p *cmdtest.Running) {
@@ -61,8 +61,8 @@ func TestRelayTail(t *testing.T) {
 	awaitArrival(t, s, arrived)
 }
 
-// awaitArrival enqueues until something is published. On a busy machine, a commit may wake the
-// relay before it is visible; the next commit wakes it again.
+// awaitArrival enqueues until something is published. On a busy machine, a commit may wake the relay
+// before the message is visible; the next commit wakes the relay again.
 func awaitArrival(t *testing.T, s *cmdtest.Shell, arrived <-chan struct{}) {
 	t.Helper()
 	for range 60 {

@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// collected starts a trace collector and returns its URL and access to its spans.
+// collected starts a trace collector. It returns the collector's URL and a function that lists the received spans.
 func collected(t *testing.T) (url string, spans func() []*tracepb.Span) {
 	t.Helper()
 	var mu sync.Mutex

@@ -54,7 +54,7 @@ func TestRelayToWebhook(t *testing.T) {
 		t.Errorf("%d accepted and %d dead, want 7 and none", n, s.Status("dead"))
 	}
 
-	// An expired token costs no attempt, and the running relay picks up the new one.
+	// An expired token does not use up a message's attempts, and the running relay picks up the new token.
 	s.EnqueueKeys("orders", 1, "a")
 	r := s.Run(nil, "relay", "--publish", endpoint.URL+"/?token=t#allow=127.0.0.0/8&min_concurrency=1&plain_headers=*&ca="+ca+
 		"&secrets_file="+cmdtest.File(t, webhookSecretOld)+"&authorization_file="+expired, "--until-empty", "--max-attempts", "1", "--timeout", "1m")

@@ -176,7 +176,7 @@ func TestSVG(t *testing.T) {
 			count[e.Name.Local]++
 		}
 	}
-	// One circle a point; a line for each series that is drawn, even without points.
+	// Each point has a circle. Each series that is drawn has a line, even if it has no points.
 	if count["circle"] != 4 || count["polyline"] != 3 || count["g"] != 2 {
 		t.Errorf("the drawing has the elements %v, want 4 circles, 3 polylines and 2 groups", count)
 	}
@@ -311,7 +311,7 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	if count != 40 || took != 25*time.Millisecond {
 		t.Errorf("flushes: %d in %v, want 40 in 25ms, from the busiest disk", count, took)
 	}
-	// Machine time is coarse and includes our own.
+	// The machine's CPU time is coarse and includes this process's time.
 	if machine, own, rest, _, _, _ := bench.Spent(stat, "", stat, "", time.Millisecond); machine != own || rest != 0 {
 		t.Errorf("less than a tick: machine %v, own %v, rest %v, want all of it to be our own", machine, own, rest)
 	}
@@ -324,7 +324,7 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	if !ok {
 		t.Skip("this system does not report CPU usage")
 	}
-	// Half as many messages cost twice as much each.
+	// With half as many messages, each message costs twice as much.
 	if own := figures[1]; own < 40 || math.Abs(figures[0]-own-figures[2]) > 1e-6 || figures[3] <= 0 || figures[3] > 100 {
 		t.Errorf("machine, own, rest and share are %v, want own from 40 on, parts that add up, and a share up to 100", figures)
 	}

@@ -60,7 +60,7 @@ func TestSabotageIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		sabotage func(e *evidence)
-		found    string         // in what is broken
+		found    string         // text that Report.Broken must contain
 		counts   map[string]int // the fields of the report that are not 0
 	}{
 		{
@@ -207,7 +207,7 @@ func TestSabotageIsFound(t *testing.T) {
 	}
 }
 
-// A relay that stood still may publish under its old lease after its successor.
+// A stalled relay may publish under its old lease after the lane's next owner has published.
 func TestCheckAllowsLateDuplicate(t *testing.T) {
 	e := sound()
 	e.file = append(e.file, line(1, 3, 6)...)

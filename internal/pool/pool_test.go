@@ -15,7 +15,7 @@ import (
 
 var errFull = errors.New("too many connections")
 
-// server is a connector with room for so many more connections.
+// server is a connector that accepts only a limited number of further connections.
 type server struct {
 	driver.Connector
 	room atomic.Int64
@@ -50,7 +50,7 @@ func open(t *testing.T, room int64) (*sql.DB, *server) {
 	return db, s
 }
 
-// use makes ten calls at once, and returns the number of connections that they leave.
+// use makes ten calls at once, and returns the number of connections that stay open.
 func use(t *testing.T, db *sql.DB) int {
 	t.Helper()
 	var calls sync.WaitGroup

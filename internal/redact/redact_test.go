@@ -22,7 +22,7 @@ func TestURL(t *testing.T) {
 		}
 	}
 	other := errors.New("no url")
-	if got := redact.URL(other); got != other { //nolint:errorlint // it must be the same
+	if got := redact.URL(other); got != other { //nolint:errorlint // the error must be the identical value
 		t.Errorf("another error: got %v", got)
 	}
 	if got := redact.URL(nil); got != nil {

@@ -15,7 +15,7 @@ func TestTrial(t *testing.T) {
 		name string
 		body func(t *Trial)
 		want Status
-		got  string // a pattern
+		got  string // a regular expression for Result.Got
 	}{
 		{"a note", func(t *Trial) { t.Notef("a") }, Passed, "^$"},
 		{"a skip", func(t *Trial) { t.Skip("why"); t.Errorf("a") }, Skipped, "^$"},
@@ -40,7 +40,7 @@ func TestTrial(t *testing.T) {
 	}
 }
 
-// Each and Test run the selected scenarios once, and those that need to be alone last.
+// Each and Test run every selected scenario once. Scenarios that must run alone come last.
 func TestSuite(t *testing.T) {
 	suite := Suite[string]{
 		Scenarios: []string{"A/Alone", "A/One", "B/One", "C/Omitted"}, Name: func(s string) string { return s },
@@ -50,7 +50,7 @@ func TestSuite(t *testing.T) {
 	var ran []string
 	run := func(name string) {
 		if name != "A/Alone" {
-			time.Sleep(20 * time.Millisecond) // lets A/Alone overtake, if it starts too early
+			time.Sleep(20 * time.Millisecond) // lets A/Alone finish first if it wrongly starts early
 		}
 		mu.Lock()
 		defer mu.Unlock()

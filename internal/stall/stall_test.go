@@ -21,6 +21,6 @@ func TestPublishKeepsTimeout(t *testing.T) {
 		if calls != 1 || !timedOut(errs[0]) {
 			t.Errorf("%d calls ended with %v, want one timeout", calls, errs)
 		}
-		Await(least, nil) // the watch ends
+		Await(least, nil) // let the watching goroutine end
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 var errSlow = errors.New("slow")
 
-// table has rows, and refuses steps above fits.
+// table is a fake store that refuses steps of more than fits rows.
 type table struct {
 	dialect.Store
 	rows, fits int

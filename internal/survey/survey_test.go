@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
-// slow is a driver that takes its time to connect, on the test's clock, and ignores contexts.
+// slow is a driver that connects slowly, in virtual time, and ignores contexts.
 type slow struct {
 	driver.Conn
 	delay time.Duration
@@ -46,7 +46,7 @@ func TestSilenceStaysLocal(t *testing.T) {
 				t.Errorf("outbox %d: got %d, %v after %v; want its number at once, or an error within 2s if it is broken or hangs", i, got, err, took)
 			}
 		})
-		time.Sleep(2 * time.Hour) // the abandoned calls end
+		time.Sleep(2 * time.Hour) // let the abandoned calls end
 	})
 }
 

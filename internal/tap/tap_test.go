@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// A caller that finds all connections busy gets the next free one.
+// A caller that finds all connections busy gets the next free connection.
 func TestSharesConnections(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "outbox.db")
 	bubble.Test(t, func(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
-// machine has a PostgreSQL backend 10, two containers whose threads 21 and 31 both call
-// themselves 7, and a shell 40.
+// machine is a fake /proc. It has a PostgreSQL backend (10), a shell (40), and two containers whose
+// threads (21 and 31) both have the id 7 inside their container.
 type machine struct {
 	proc fstest.MapFS
 	used map[string]int
@@ -35,7 +35,7 @@ func (m machine) run(dir string, ns int) {
 	m.proc[dir+"/schedstat"] = &fstest.MapFile{Data: fmt.Appendf(nil, "%d 5 6\n", m.used[dir])}
 }
 
-// session answers with id, and makes the threads in dirs run.
+// session returns a session that reports id and adds CPU time to the threads in dirs.
 func (m machine) session(id int64, dirs ...string) sessions.Session {
 	return func() (int64, error) {
 		for _, dir := range dirs {

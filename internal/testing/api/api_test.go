@@ -1,6 +1,6 @@
 // Package api holds the test that programs written for a release still compile.
 //
-// It does not use apidiff, which reports a type as changed once it is an alias for a moved one.
+// It does not use apidiff, which reports a change when a type moves to another package and leaves an alias behind.
 package api
 
 import (
@@ -26,7 +26,7 @@ import (
 
 const module, root = "github.com/outbox-suite/outbox", "../../.."
 
-// releases are the commits whose exported names must stay.
+// releases are the commits whose exported names must remain available.
 var releases = []string{
 	"aa82a7c2a81c400192037cbcd4b1923e59882643",
 	"3cc4ee3c68e187c127a76d7c7e8a0f93c61e7770",
@@ -147,7 +147,7 @@ func (tr *tree) Import(name string) (*types.Package, error) {
 		ast.Inspect(file, dropParameterNames)
 		files = append(files, file)
 	}
-	// A release may import what is no longer there. If that matters, it shows as a changed type.
+	// A release may import packages that no longer exist. If that matters, the test reports a changed type.
 	checker := types.Config{Importer: tr, IgnoreFuncBodies: true, Error: func(error) {}}
 	tr.loaded[name], _ = checker.Check(name, positions, files, nil)
 	return tr.loaded[name], nil
@@ -203,7 +203,7 @@ func (tr *tree) describe(t *testing.T, dir string, api, aliases map[string]strin
 	}
 }
 
-// addFields adds a struct's exported fields to api, also those of the structs that it embeds.
+// addFields adds a struct's exported fields to api, including those of embedded structs.
 func addFields(api map[string]string, name string, s *types.Struct) {
 	for f := range s.Fields() {
 		if inner, ok := f.Type().Underlying().(*types.Struct); ok && f.Embedded() {

@@ -1,5 +1,5 @@
-// Package arrows holds the test that compares what each package imports with what
-// the architecture lets it import: arrows point down only.
+// Package arrows holds the test that checks each package's imports against the architecture: a
+// package may import only lower layers.
 package arrows
 
 import (
@@ -22,16 +22,16 @@ var update = flag.Bool("update", false, "write testdata/modules.golden anew")
 // A rule says what the packages of a folder and below it may import, besides the
 // standard library and their own folder.
 type rule struct {
-	folder string   // from the root of the module; "." is the root alone
-	own    []string // folders of this module, each with what is below it
+	folder string   // relative to the module's root; "." is only the root package
+	own    []string // folders of this module, including their subfolders
 	others []string // third-party modules or packages, or "*" for any that linkBans allows
 }
 
 // room is the folder of the command's packages.
 const room = "cmd/outbox/internal/"
 
-// rules are in order: the first whose folder holds a package is the package's. A
-// package without a rule fails the test, so each new folder needs a place in the architecture.
+// rules is ordered: a package gets the first rule whose folder contains it. A package without a rule
+// fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
 	{folder: "dialect"},
 	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
@@ -68,7 +68,7 @@ var rules = []rule{
 		others: []string{"github.com/google/uuid"},
 	},
 
-	// The command's packages, from the bottom up. Each may import only some of those before it.
+	// These are the command's packages, lowest layer first. Each may import only some of the packages before it.
 	{folder: room + "cli", own: []string{".", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: room + "awsconfig", own: []string{"internal"}, others: []string{"github.com/aws"}},
 	{folder: room + "input", own: []string{".", "internal", room + "cli"}, others: []string{"github.com/google/uuid"}},
@@ -110,8 +110,7 @@ var rules = []rule{
 	{folder: "bench", own: []string{"internal/bench"}},
 }
 
-// A linkBan names modules that the packages of some folders must not link, not even
-// through others.
+// A linkBan names modules that the packages of some folders must not link, not even indirectly.
 type linkBan struct {
 	what    string
 	modules []string
@@ -150,7 +149,7 @@ type pkg struct {
 	Module     *struct{ Path string }
 }
 
-// folder returns where a package of this module is, from its root.
+// folder returns a package's folder, relative to the module's root.
 func folder(importPath string) (string, bool) {
 	if importPath == module {
 		return ".", true
@@ -158,15 +157,14 @@ func folder(importPath string) (string, bool) {
 	return strings.CutPrefix(importPath, module+"/")
 }
 
-// within reports whether a path is one of the roots or below one. The root of the
-// module is never above anything.
+// within reports whether a path equals one of the roots or is below one of them. The root "." matches only itself.
 func within(p string, roots []string) bool {
 	return slices.ContainsFunc(roots, func(root string) bool {
 		return root == "*" || p == root || strings.HasPrefix(p, root+"/")
 	})
 }
 
-// violations compares the packages of the module among all with rules and linkBans.
+// violations checks this module's packages in all against rules and linkBans.
 func violations(all []pkg) []string {
 	byPath := index(all)
 	var found []string
@@ -218,8 +216,8 @@ func modules(p pkg, byPath map[string]pkg) []string {
 	return slices.Compact(paths)
 }
 
-// list asks the go command about all packages of the module and all they link, on one
-// platform, so that the answer is the same on every machine.
+// list runs go list for all packages of the module and their dependencies. It fixes the platform, so
+// that the result is the same on every machine.
 func list(t *testing.T, flags ...string) []pkg {
 	t.Helper()
 	args := append([]string{"list", "-deps", "-json=ImportPath,Imports,Deps,GoFiles,Standard,Module"}, flags...)
@@ -261,8 +259,7 @@ func TestArrowsPointDown(t *testing.T) {
 	}
 }
 
-// A service pays for each module that a package links, so a change of the list has to
-// be seen in review.
+// A service depends on every module that a package links, so a change to the list must be visible in review.
 func TestLinkedModules(t *testing.T) {
 	const golden = "testdata/modules.golden"
 	all := list(t)

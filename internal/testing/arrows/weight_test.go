@@ -72,7 +72,7 @@ func TestGoSumOfAService(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sums, err := os.ReadFile(filepath.Join(root, "go.sum")) // with them, tidy needs no checksum database
+	sums, err := os.ReadFile(filepath.Join(root, "go.sum")) // with these sums, go mod tidy needs no checksum database
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestGoSumOfAService(t *testing.T) {
 	if sums, err = os.ReadFile("go.sum"); err != nil {
 		t.Fatal(err)
 	}
-	// A real service also has two lines for this module, which is replaced here.
+	// A real service's go.sum has two more lines for this module, which a replace directive omits here.
 	if got := bytes.Count(sums, []byte("\n")) + 2; got > limit {
 		t.Errorf("the go.sum of a service with pgx and NATS has %d lines, want at most %d:\n%s", got, limit, sums)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// Patience bounds a hang. No test's verdict may depend on it.
+// Patience is the timeout for a hang. No test's verdict may depend on it.
 const Patience = 3 * time.Minute
 
 // True waits until done reports true. If it never does, the test fails with what it

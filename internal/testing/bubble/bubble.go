@@ -26,8 +26,8 @@ func Test(t *testing.T, f func(*testing.T)) {
 
 var (
 	mu      sync.Mutex
-	bubbles int // under way
-	procs   int // before the first of them
+	bubbles int // the number of running bubbles
+	procs   int // GOMAXPROCS before the first bubble began
 )
 
 func enter() {

@@ -25,7 +25,7 @@ type entry struct {
 	id               string
 }
 
-// history is what all clients saw.
+// history records what all clients saw.
 type history struct{ committed, published journal }
 
 // A journal lists entries in the order of their first appearance.

@@ -13,12 +13,12 @@ import (
 const (
 	whole     = iota
 	cut       // node 0 is cut off
-	recovered // node 0 has rejoined, or its clients have moved on
+	recovered // node 0 has rejoined, or its clients have switched to another node
 	killed    // node 1 is dead
 	stages
 )
 
-// A cluster is three running nodes and the way to operate them.
+// A cluster is three running nodes and the functions that operate them.
 type cluster struct {
 	nodes   []*node
 	dialect dialect.Dialect

@@ -60,7 +60,7 @@ func testFaults(t *testing.T, c *cluster) {
 	clients[0].duringPublish(t, c.nodes[0].cutOff)
 	c.promote(c.nodes[1])
 	reach(cut)
-	resting.Store(true) // or a slow node might never catch up
+	resting.Store(true) // otherwise a slow node might never catch up
 	c.recover(c.nodes[0])
 	resting.Store(false)
 	reach(recovered)

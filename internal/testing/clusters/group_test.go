@@ -42,10 +42,10 @@ func TestGroupReplication(t *testing.T) {
 	}
 	c.recover = func(n *node) {
 		c.nodes[1].await("SELECT COUNT(*) FROM performance_schema.replication_group_members", "2")
-		// Restart the server. Stopping only the plugin races with the news of the expulsion.
+		// Restart the server. Stopping only the plugin would race with the node's expulsion from the group.
 		n.kill()
 		n.reconnect()
-		start(0, "--super-read-only") // or it would accept writes before it has joined
+		start(0, "--super-read-only") // otherwise it would accept writes before it has joined
 		join(n)
 	}
 	c.migrate(t)

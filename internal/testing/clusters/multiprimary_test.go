@@ -25,10 +25,10 @@ func multiPrimary(nodes []*node) *cluster {
 	}
 }
 
-// testAcrossNodes tests what nodes do not share: counters, open transactions and locks.
-// catchUp is the DSN option that makes a transaction wait for other nodes' commits.
+// testAcrossNodes tests what nodes do not share: counters, open transactions and locks. catchUp is
+// the DSN option that makes a transaction wait for other nodes' commits.
 //
-// A round returns an error only if the cluster refused a statement. It is then repeated.
+// A round returns an error only if the cluster refused a statement. The round is then repeated.
 func testAcrossNodes(t *testing.T, c *cluster, catchUp string) {
 	var boxes []*outbox.Outbox
 	for i := range c.nodes {
@@ -99,8 +99,8 @@ func floor(ctx context.Context, t *testing.T, boxes []*outbox.Outbox) error {
 	return err
 }
 
-// An operator discards a dead message while a relay on another node holds the next one of
-// its key. That message must not stay held, since nothing would ever release it.
+// An operator discards a dead message while a relay on another node parks the key's next message as
+// held. That message must not stay held, since nothing would ever release it.
 func discardDuringHold(ctx context.Context, t *testing.T, boxes []*outbox.Outbox) error {
 	operator, store, db := boxes[0], boxes[1].Store(), boxes[1].DB()
 	if err := enqueue(ctx, operator, nil, 0, 1); err != nil {
@@ -124,7 +124,7 @@ func discardDuringHold(ctx context.Context, t *testing.T, boxes []*outbox.Outbox
 	if err := settle(dialect.Settlement{Failed: []dialect.Failure{dead}}); err != nil {
 		return err
 	}
-	// Either may fail with a conflict.
+	// Either call may fail with a conflict.
 	var both sync.WaitGroup
 	both.Go(func() { _, _ = operator.Discard(ctx, outbox.Filter{All: true}, 0) })
 	both.Go(func() { _ = settle(dialect.Settlement{Hold: []dialect.Ref{rows[1].Ref()}}) })

@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// patience bounds every wait. Only a failing test uses it up.
+// patience is the timeout of every wait. Only a failing test reaches it.
 const patience = 5 * time.Minute
 
 var password = rand.Text()
@@ -50,7 +50,7 @@ func newNodes(t *testing.T, variable string) []*node {
 	var nodes []*node
 	for i := range 3 {
 		n := &node{t: t, name: fmt.Sprint(name, "-", i), peers: peers}
-		// The labels let package containers remove what a killed test leaves.
+		// The labels let package containers remove the containers that a killed test leaves behind.
 		docker(t, "run", "--detach", "--name", n.name, "--network", clients,
 			"--label", "outbox.containers.host="+self, "--label", fmt.Sprint("outbox.containers.pid=", os.Getpid()),
 			"--entrypoint", "sleep", image, "1h")
@@ -127,7 +127,7 @@ func docker(t *testing.T, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// eventually is await.NoError with the patience that a cluster needs.
+// eventually is like await.NoError, with the longer timeout that a cluster needs.
 func eventually(t *testing.T, try func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -8,9 +8,9 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// Each node streams from the one before it, and a primary's commits wait for its standby.
-// A node's clients use the first primary from that node on. So after the first promotion,
-// the old and the new primary each have a relay and a producer.
+// Each node streams from the previous node, and a primary's commits wait for its standby. A node's
+// clients connect to the first primary that they find, starting at their own node. So after the first
+// promotion, the old and the new primary each have a relay and a producer.
 func TestPromotedStandby(t *testing.T) {
 	nodes := newNodes(t, "OUTBOX_IMAGE_POSTGRES_18")
 	dsn := func(nodes ...*node) string {

@@ -19,7 +19,7 @@ func ReadFile(t *testing.T, path string) string {
 	return string(text)
 }
 
-// WriteFile replaces a file in one step, and returns its path.
+// WriteFile replaces a file atomically, and returns its path.
 func WriteFile(t *testing.T, path, text string) string {
 	t.Helper()
 	if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
@@ -43,8 +43,8 @@ func PasswordFile(t *testing.T) string {
 	return File(t, "\ufeffhunter2 \r\n")
 }
 
-// Authority returns a file with the certificate of package httptest, and the settings of a
-// server on 127.0.0.1 that uses it.
+// Authority returns a file with the certificate of package httptest, and the TLS settings for a
+// server on 127.0.0.1 that uses the certificate.
 func Authority(t *testing.T) (string, *tls.Config) {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
@@ -53,7 +53,7 @@ func Authority(t *testing.T) (string, *tls.Config) {
 		&tls.Config{Certificates: s.TLS.Certificates, MinVersion: tls.VersionTLS12}
 }
 
-// MadeUpAWS keeps the AWS SDK away from this machine's credentials and metadata service.
+// MadeUpAWS sets fake credentials, which keep the AWS SDK away from this machine's credentials and metadata service.
 func MadeUpAWS(t *testing.T) {
 	t.Helper()
 	for name, value := range map[string]string{

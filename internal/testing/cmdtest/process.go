@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
-// TestMain sets these to say how the command runs.
+// TestMain sets these variables to choose how the command runs.
 var (
 	// Executable is the path of the command. It runs with [MainVariable] set.
 	Executable = os.Args[0]
@@ -37,7 +37,7 @@ func (r Result) String() string {
 	return fmt.Sprintf("exit code %d\nstdout:\n%s\nstderr:\n%s", r.Code, r.Out, r.Err)
 }
 
-// A Buffer is safe for concurrent use.
+// A Buffer collects output. It is safe for concurrent use.
 type Buffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -162,7 +162,7 @@ func (p *Running) Await(what string, done func() bool) {
 	})
 }
 
-// Logs waits until standard error holds text.
+// Logs waits until standard error contains text.
 func (p *Running) Logs(text string) {
 	p.shell.T.Helper()
 	p.Await(fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(p.Err.String(), text) })

@@ -55,9 +55,9 @@ func Run(t *testing.T, target conformance.Target, quote func(string) string) {
 type waste struct {
 	dialect.Dialect
 	quote func(string) string
-	// scans is a table that Due reads whole.
+	// scans names a table that Due reads in full.
 	scans string
-	// noHorizon keeps the floors at 0, and noFloors polls without them.
+	// noHorizon keeps the floors at 0, and noFloors makes polls ignore the floors.
 	noHorizon, noFloors bool
 }
 

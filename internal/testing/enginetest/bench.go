@@ -11,8 +11,8 @@ import (
 // Batch is the number of messages that [Drain] reads at once.
 const Batch = 1000
 
-// Drain measures reading and settling a batch of lane 1, with and without the archive. fill adds
-// the batch. If resume is true, each read starts after the last batch, as above a floor.
+// Drain measures reading and settling a batch of lane 1, with and without the archive. fill adds the
+// batch. If resume is true, each read starts after the previous batch, as it would with a floor.
 func Drain(b *testing.B, f *storetest.Fixture, resume bool, fill func()) {
 	b.Helper()
 	for _, name := range []string{"Delete", "Archive"} {

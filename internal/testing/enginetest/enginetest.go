@@ -77,7 +77,7 @@ func Floors(floor int64) dialect.Floors {
 	return dialect.Floors{Lanes: slices.Repeat([]int64{floor}, storetest.Lanes)}
 }
 
-// RunAtOnce runs a statement six times at once. With a lower connection limit, none may fail.
+// RunAtOnce runs a statement six times concurrently. No run may fail, even if the server allows fewer connections.
 func RunAtOnce(t *testing.T, db *sql.DB, statement string) {
 	t.Helper()
 	if err := db.PingContext(t.Context()); err != nil {

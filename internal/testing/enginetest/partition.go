@@ -78,13 +78,13 @@ func KeepAtOnce(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB, olde
 	}
 }
 
-// KeepBehindReader checks that a reader of the done table delays the upkeep of partitions, and an
-// insert that queues behind it, only up to the lock timeout. The query waiting counts the
-// sessions that wait for the table.
+// KeepBehindReader checks that a reader of the done table blocks partition maintenance only up to the
+// lock timeout. The same must hold for an insert that queues behind the maintenance. The argument
+// waiting is a query that counts the sessions that wait for the table.
 func KeepBehindReader(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB, waiting string, insert func()) {
 	f.Helper()
 	reader := f.Snapshot("{done}")
-	// The upkeep may give up before it is seen waiting, so repeat it until it is.
+	// The maintenance may time out before the test sees it waiting, so repeat it until the test does.
 	f.Await("an insert behind an upkeep that waits", func() (queued bool) {
 		ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
 		defer cancel()
@@ -93,7 +93,7 @@ func KeepBehindReader(f *storetest.Fixture, p dialect.Partitioner, db dialect.DB
 			queued = f.Count(waiting) > 0
 			return queued || len(done) > 0
 		})
-		insert() // returns while the reader is still there
+		insert() // must return while the reader's transaction is still open
 		f.HasClass(<-done, dialect.Conflict)
 		return queued
 	})

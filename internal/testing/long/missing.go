@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Missing skips a test because it lacks what name stands for. If OUTBOX_REQUIRE lists name,
-// the test fails instead.
+// Missing skips a test because the server or program called name is not available. If OUTBOX_REQUIRE
+// lists name, the test fails instead.
 func Missing(tb testing.TB, name string, why any) {
 	tb.Helper()
 	if slices.Contains(strings.Fields(strings.ReplaceAll(os.Getenv("OUTBOX_REQUIRE"), ",", " ")), name) {

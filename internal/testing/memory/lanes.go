@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// floor returns a lane's floor, if it is this server's.
+// floor returns a lane's floor, or 0 if the floors belong to another server.
 func (m *Store) floor(floors dialect.Floors, lane int) int64 {
 	if lane >= len(floors.Lanes) || floors.Server != 0 && floors.Server != m.Server {
 		return 0
@@ -110,7 +110,7 @@ func (m *Store) owns(lease dialect.Lease) bool {
 	return l.Owner == lease.Owner && l.Epoch == lease.Epoch
 }
 
-// fenced runs body only under the lease.
+// fenced runs body only if the lease is still valid.
 func (m *Store) fenced(ctx context.Context, op string, lease dialect.Lease, body func(l *Lane) error) (ok bool, err error) {
 	err = m.run(ctx, op, lease.Lane, func() error {
 		if ok = m.owns(lease); !ok {

@@ -14,7 +14,7 @@ import (
 
 // Store is a [dialect.Dialect] and its only store. Hold Mu to use its fields while a relay runs.
 type Store struct {
-	dialect.Store // what is not implemented panics
+	dialect.Store // methods that are not implemented panic
 
 	Mu       Lock
 	Seq, pos int64
@@ -22,14 +22,14 @@ type Store struct {
 	// The tables.
 	ReadyRows, ParkedRows, DoneRows []Row
 
-	Skew       time.Duration     // of its clock
-	Server     int64             // identifies the server; 0 if the engine cannot tell
+	Skew       time.Duration     // the offset of the store's clock
+	Server     int64             // identifies the server; 0 means unknown
 	Referenced map[[16]byte]bool // ready rows that a foreign key refers to
 	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except and
 	// Limit.Paused.
 	Full, Lax bool
 
-	// Around runs an operation, outside the lock. lane is -1 unless it concerns just one.
+	// Around runs an operation, outside the lock. lane is -1 unless the operation concerns a single lane.
 	Around func(ctx context.Context, op string, lane int, do func() error) error
 	// Fail runs before an operation, inside the lock, and may return its error.
 	Fail func(op string) error
@@ -43,8 +43,8 @@ type Store struct {
 
 	Floors    []int64 // the highest floor of each poll
 	Afters    []int64 // the floor of each read of a lane
-	RowsRead  int     // from the ready table
-	Parkings  int     // failures stored
+	RowsRead  int     // the rows read from the ready table
+	Parkings  int     // the number of failures stored
 	Purges    int
 	PurgedAge time.Duration
 
@@ -73,8 +73,8 @@ func New(lanes int) *Store {
 	return &Store{Mu: make(Lock, 1), Lanes: make([]Lane, lanes), relays: make(map[string]time.Time)}
 }
 
-// Lock is a mutex that its owner may hold while it sleeps. A sync.Mutex would not do, because
-// virtual time stops while a goroutine waits for one.
+// Lock is a mutex that its owner may hold while it sleeps. A sync.Mutex would not do, because virtual
+// time stops while a goroutine waits for a sync.Mutex.
 type Lock chan struct{}
 
 // Lock locks l.
@@ -83,7 +83,7 @@ func (l Lock) Lock() { l <- struct{}{} }
 // Unlock unlocks l.
 func (l Lock) Unlock() { <-l }
 
-// Error is an error of a class.
+// Error is an error with a given class.
 type Error dialect.Class
 
 func (e Error) Error() string { return "injected: " + dialect.Class(e).String() }
@@ -168,8 +168,8 @@ func (m *Store) Insert(_ context.Context, _ dialect.Tx, messages []dialect.Messa
 	return nil
 }
 
-// park gives a row that was ready its seq as its position. That can happen on a real engine, and
-// then both rows have the same [dialect.Ref].
+// park parks a row. A row that was ready gets its seq as its position, so the ready and the parked
+// row have the same [dialect.Ref]. That can happen on a real engine too.
 func (m *Store) park(row *Row) {
 	m.pos++
 	row.Pos = cmp.Or(row.Seq, 1<<40+m.pos)
@@ -184,7 +184,7 @@ func (m *Store) Commit(row Row) {
 	m.ReadyRows = slices.Insert(m.ReadyRows, i, row)
 }
 
-// State returns where a message stands: "ready", a parked state, "done" or "gone".
+// State returns a message's state: "ready", a parked state, "done" or "gone".
 func (m *Store) State(id [16]byte) (state string, row Row) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
@@ -209,7 +209,7 @@ func (m *Store) ClaimPurge(_ context.Context, _ dialect.DB, every time.Duration)
 	return true, nil
 }
 
-// Purge implements [dialect.Operator]. It only counts.
+// Purge implements [dialect.Operator]. It only records the call.
 func (m *Store) Purge(_ context.Context, _ dialect.DB, olderThan time.Duration, _ int) (int, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()

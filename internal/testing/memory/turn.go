@@ -94,7 +94,7 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 		}
 		slices.SortStableFunc(heads, func(a, b *Row) int { return a.Due.Compare(b.Due) })
 		_, held := m.keys(lane)
-		each := max(0, limit.Rows-len(heads)) / len(heads) // held rows share what the heads leave
+		each := max(0, limit.Rows-len(heads)) / len(heads) // held rows share the part of the limit that the heads leave
 		for _, head := range heads {
 			run := []*Row{head}
 			if rows := held[head.KeyHash.V]; head.KeyHash.Valid {
@@ -165,7 +165,8 @@ func (m *Store) referenced(rows []dialect.Ref) bool {
 func (m *Store) settle(lane int, ttl time.Duration, s *dialect.Settlement) {
 	now := m.Now()
 	m.Lanes[lane].Until, m.Lanes[lane].Served = now.Add(ttl), now
-	// change applies the settlement to a row, and reports whether it names the row, and whether the row stays.
+	// change applies the settlement to a row. It reports whether the settlement names the row, and
+	// whether the row stays in its table.
 	change := func(r *Row, published []dialect.Ref, failed []dialect.Failure) (named, stays bool) {
 		ref := r.Ref()
 		if slices.Contains(published, ref) {

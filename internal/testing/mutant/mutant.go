@@ -11,16 +11,15 @@ import (
 // A Mutant is a statement with one change.
 type Mutant struct {
 	Part   string // the condition, bound or lock; #n follows if it is the nth with that text
-	Change string // what becomes of it
+	Change string // what the part is changed to
 	Text   string // the whole statement
 }
 
-// Of returns the mutants of a statement, or of a piece of one. They keep its parameters
-// in order.
+// Of returns the mutants of a statement, or of a piece of one. They keep its parameters in order.
 //
-// An equality becomes >= and <=. An inequality gains or loses its bound, unless that is
-// the clock, which no test can hit. Other conditions become true or false. A limit moves by
-// one. A lock is dropped, or waited for.
+// An equality becomes >= and <=. An inequality switches between strict and not strict, unless it
+// compares with the clock, which no test can match exactly. Other conditions become true or false. A
+// limit moves by one. A lock is dropped, or changed to wait.
 func Of(text string) []Mutant {
 	s := &statement{text: text, seen: map[string]int{}}
 	tokens := token.FindAllStringIndex(text, -1)
@@ -123,7 +122,7 @@ func (s *statement) walk(list []node) {
 	}
 }
 
-// phrase changes what stands between two separators, if it is a condition or a limit.
+// phrase mutates the text between two separators, if it is a condition or a limit.
 func (s *statement) phrase(before string, list []node, after string) {
 	first, last := list[0], list[len(list)-1]
 	switch {
@@ -151,7 +150,7 @@ func (s *statement) phrase(before string, list []node, after string) {
 			for _, other := range others[op.word] {
 				changes = append(changes, other, s.text[first.from:op.from]+other+s.text[op.to:last.to])
 			}
-			always = always && len(others[op.word]) == 1 // two changes test both sides
+			always = always && len(others[op.word]) == 1 // an operator with two mutants is already tested in both directions
 		}
 	} else if i, and := find("BETWEEN"), find("AND"); i > 0 && and > i {
 		value := s.text[first.from:list[i].from]

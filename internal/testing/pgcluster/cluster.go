@@ -44,7 +44,7 @@ func start(t *testing.T, standby bool, primary string) string {
 		}
 	}
 	pgctl := find(t)
-	dir, err := os.MkdirTemp("", "cluster") //nolint:usetesting // t.TempDir lets no other user in
+	dir, err := os.MkdirTemp("", "cluster") //nolint:usetesting // t.TempDir is closed to other users
 	must(err)
 	t.Cleanup(func() { must(os.RemoveAll(dir)) })
 	run := func(args ...string) {
@@ -80,8 +80,8 @@ func start(t *testing.T, standby bool, primary string) string {
 	return fmt.Sprintf("postgres://postgres:%s@%s/postgres?sslmode=disable", password, freeport.Address(port))
 }
 
-// find returns the path of pg_ctl in the folder that also holds the other programs. Debian keeps
-// that folder outside the PATH.
+// find returns the path of pg_ctl in the folder that also holds PostgreSQL's other programs. Debian
+// keeps that folder outside the PATH.
 func find(t *testing.T) string {
 	t.Helper()
 	if path, err := exec.LookPath("pg_ctl"); err == nil {

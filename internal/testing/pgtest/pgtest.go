@@ -1,4 +1,4 @@
-// Package pgtest holds what the tests of PostgreSQL with pgx share with those of other drivers.
+// Package pgtest holds helpers that the PostgreSQL tests for pgx and for other drivers share.
 package pgtest
 
 import (

@@ -30,7 +30,7 @@ func fold(moment time.Time) string {
 	at := moment.UTC().Add(time.Hour) // in local time before the change
 	day := at.YearDay()
 	if at.Month() > time.February && at.AddDate(0, 0, -at.YearDay()+1).AddDate(0, 1, 28).Month() == time.February {
-		day-- // J skips February 29
+		day-- // the J form of a day does not count February 29
 	}
 	return fmt.Sprintf("AAA0BBB-1,J%d/0,J%d/%s", max(1, day-100), day, at.Format("15:04:05"))
 }

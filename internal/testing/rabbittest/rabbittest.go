@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// The server's only account.
+// These are the credentials of the server's only account.
 const (
 	User     = "app"
 	Password = "hunter2"

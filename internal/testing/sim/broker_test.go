@@ -25,7 +25,7 @@ type (
 func (ordered) KeepsOrder() bool    { return true }
 func (serial) OneByOne(string) bool { return true }
 
-// Destination puts each sound topic with some sick ones.
+// Destination maps topics so that each healthy topic shares a destination with some failing topics.
 func (routed) Destination(topic string) string { return []string{"a", "b"}[topic[len(topic)-1]%2] }
 
 func (w *world) publisher(process *process) relay.Publisher {
@@ -64,7 +64,7 @@ func (w *world) publisher(process *process) relay.Publisher {
 
 var errBroker = errors.New("no")
 
-// lasting returns what the lasting faults do to a message, whichever relay sends it.
+// lasting returns the ailment that the lasting faults give a message, whichever relay sends it.
 func (w *world) lasting(m *message) ailment {
 	select {
 	case <-w.cured:
@@ -80,7 +80,7 @@ func (w *world) lasting(m *message) ailment {
 	return m.ailment
 }
 
-// answer decides about a message. The caller holds mu.
+// answer decides the broker's answer to a message. The caller holds mu.
 func (p publisher) answer(m *message) (ailment, error) {
 	a := p.lasting(m)
 	select {
@@ -120,7 +120,7 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 		time.Sleep(p.Config.PublishTimeout * 3 / 4)
 	default:
 	}
-	if worst != sound { // calls that began together must not end together
+	if worst != sound { // keep calls that began together from ending together
 		time.Sleep(p.noise(string(messages[0].Payload), ms))
 	}
 	if p.leave(messages); worst == stuck {
@@ -148,7 +148,7 @@ func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailmen
 		if a == hangs || a == stuck || a == slow && worst == sound {
 			worst = a
 		}
-		// Only a failure that costs no attempt by itself may take others with it.
+		// A failure may fail the whole call only if it would not use up an attempt by itself.
 		if a == stuck || p.WholeCall && (a == hangs || a == unavailable) {
 			whole = errs[i]
 		}
@@ -176,7 +176,7 @@ func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailmen
 	return errs, worst
 }
 
-// enter checks what a publisher may expect of a call.
+// enter checks that a call meets the guarantees that a publisher may rely on.
 func (p publisher) enter(messages []relay.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// The methods of this file need mu.
+// Callers of the methods in this file must hold mu.
 
 // checkOrder runs when the broker accepts a message.
 func (w *world) checkOrder(m *message) {
@@ -17,7 +17,7 @@ func (w *world) checkOrder(m *message) {
 		if before == m {
 			return
 		}
-		// A key may pass a message that has just failed for the last time.
+		// With PassKey, a message may overtake an earlier one that has just failed its last attempt.
 		passed := w.Config.OnDead == relay.PassKey && (before.dead || before.ailment == rejects || before.attempt >= w.Config.MaxAttempts)
 		if len(before.accepted) == 0 && !passed {
 			w.fail(m, "message %d overtakes message %d", m.n, before.n)
@@ -28,11 +28,11 @@ func (w *world) checkOrder(m *message) {
 // healthy reports whether some relay could publish the message, despite the lasting faults.
 func (w *world) healthy(m *message) bool { return w.lasting(m) == sound }
 
-// ahead sums up the earlier messages of a key.
+// ahead summarizes the earlier messages of a key.
 type ahead struct {
-	blocked bool      // one is sick or dead
-	failed  bool      // one has failed
-	free    time.Time // when the last one was accepted, or now if it still waits
+	blocked bool      // an earlier message is sick or dead
+	failed  bool      // an earlier message has failed
+	free    time.Time // when the last earlier message was accepted, or now if it still waits
 }
 
 func (w *world) behind(a ahead, m *message) ahead {
@@ -43,23 +43,23 @@ func (w *world) behind(a ahead, m *message) ahead {
 	return a
 }
 
-// bound is the longest that a healthy message may wait once the temporary faults are over.
-// failed reports whether it has failed, or an earlier one of its key has.
+// bound is the longest that a healthy message may wait once the temporary faults are over. failed is
+// true if the message, or an earlier message of its key, has failed.
 func (w *world) bound(m *message, failed bool) time.Duration {
 	c := &w.Config
 	if w.onlyHangs() && m.Delay == 0 {
 		return 2*c.PollMax + 2*c.BreakerMin
 	}
-	// One pause, and a turn in each lane.
+	// Allow for one pause, and for a turn in each lane.
 	bound := c.BreakerMax + 4*c.PollMax + time.Duration(w.Lanes)*min(c.Turn, time.Second)
-	// The time to try the sick messages ahead.
+	// Add the time to try the sick messages that are ahead.
 	bound += time.Duration(w.Burst+w.Poisons) * 30 * ms
-	waits := 0 // for calls that take a timeout
+	waits := 0 // the number of calls that last until their timeout
 	if w.Poison == hangs || w.Poison == stuck {
 		waits += 2 + 4*w.Poisons/w.calls()
 	}
 	if w.TopicAilment == hangs {
-		// Each relay tries each topic, with the quarter of its calls that probes leave.
+		// Each relay tries each sick topic, and can count on only a quarter of its calls because of probes.
 		waits += 2 + w.Lanes + (1+w.Relays+len(w.Storm))*w.SickTopics/max(1, w.calls()/4)
 	}
 	if w.TopicAilment == slow {
@@ -76,10 +76,10 @@ func (w *world) bound(m *message, failed bool) time.Duration {
 			bound += time.Duration(w.sick) * 2 * c.PublishTimeout // each retry ahead may take the only call
 		}
 		if w.Poison != sound {
-			bound += 20 * c.BreakerMax // it looks like poison until its topic accepts something
+			bound += 20 * c.BreakerMax // the message looks like poison until its topic accepts another message
 		}
 		if w.WholeCall {
-			bound *= time.Duration(1 + w.Relays) // and until a relay sends it alone
+			bound *= time.Duration(1 + w.Relays) // the message also fails until a relay sends it alone
 		}
 	}
 	return bound
@@ -89,8 +89,8 @@ func (w *world) onlyHangs() bool {
 	return w.Poison == hangs && w.Config.PublishTimeout == 5*time.Second
 }
 
-// checkProgress runs while the lasting faults are there. It reports whether a healthy message
-// from before the given time still waits.
+// checkProgress runs while the lasting faults are active. It reports whether a healthy message from
+// before the given time still waits.
 func (w *world) checkProgress(before time.Time) (waits bool) {
 	keys := make(map[string]ahead)
 	for _, m := range w.messages {
@@ -111,14 +111,14 @@ func (w *world) checkProgress(before time.Time) (waits bool) {
 	return waits
 }
 
-// poisonLives reports whether one of the first poison messages is yet to die.
+// poisonLives reports whether any of the initial poison messages is not dead yet.
 func (w *world) poisonLives() bool {
 	return slices.ContainsFunc(w.messages[:w.Poisons], func(m *message) bool { return !m.dead })
 }
 
-// checkAttempts runs before the lasting faults are gone.
+// checkAttempts checks that healthy messages have not used up attempts. It runs while the lasting faults are active.
 func (w *world) checkAttempts() {
-	// Messages do fail beside others in an overload, in a call with a bad one, and in a series of outages.
+	// A healthy message may fail during an overload, in a call with a bad message, and in a series of outages.
 	excused := slices.Contains(w.Storm, "overload") || len(w.Storm) > 1 || w.WholeCall || w.Poison == stuck || w.Lax
 	for _, m := range w.messages {
 		innocent := m.ailment == sound
@@ -145,7 +145,7 @@ func (w *world) checkWrites(parkings int) {
 	}
 }
 
-// checkSickRelay checks that a relay that cannot publish soon delays few messages.
+// checkSickRelay checks that, after a short while, a relay that cannot publish delays only a few messages.
 func (w *world) checkSickRelay() {
 	if w.Config.PublishTimeout != 4*time.Second {
 		return
@@ -163,7 +163,7 @@ func (w *world) checkSickRelay() {
 	}
 }
 
-// checkEnd runs after all faults and relays are gone.
+// checkEnd checks the final state, after all faults have ended and the relays have stopped.
 func (w *world) checkEnd() {
 	repeats := 0
 	for _, m := range w.messages {

@@ -20,34 +20,34 @@ const (
 	hangs       ailment = "hangs"   // until the call's context ends
 	stuck       ailment = "stuck"   // ignores the context
 	refuses     ailment = "refuses" // a plain error
-	rejects     ailment = "rejects" // a permanent one
-	slow        ailment = "slow"    // accepts, just in time
+	rejects     ailment = "rejects" // a permanent error
+	slow        ailment = "slow"    // accepts just before the timeout
 )
 
 // plan is everything that a seed decides in advance.
 type plan struct {
 	Lanes, Relays int
 	Config        relay.Config
-	// The engine.
+	// These fields configure the engine.
 	Full, Lax, Sure bool
-	// The publisher. If WholeCall is set, one bad message fails its whole call.
+	// These fields configure the publisher. If WholeCall is set, one bad message fails its whole call.
 	Ordered, Serial, Routed, WholeCall bool
-	Wakes                              int           // none, plain, with keys
-	Keys                               int           // of sound messages
-	Gap                                time.Duration // between sound messages
+	Wakes                              int           // 0: no wake-ups, 1: plain wake-ups, 2: wake-ups with keys
+	Keys                               int           // the number of keys of sound messages
+	Gap                                time.Duration // the time between sound messages
 
-	// Lasting faults.
+	// These faults last while the guarantees are checked.
 	SickTopics    int
 	TopicAilment  ailment
 	Poison        ailment
-	Poisons       int  // at the start
+	Poisons       int  // the number of poison messages at the start
 	Inflow        bool // sick messages keep coming
-	Burst         int  // of sick messages, with sound ones among them
+	Burst         int  // the size of a burst of sick messages, with sound ones among them
 	SickRelay     ailment
 	PartlySick    bool // the sick relay fails for one topic only
 	HotKey        bool
 	LastingOutage bool
-	// Temporary faults. Together they are the storm.
+	// Storm lists the temporary faults.
 	Storm []string
 }
 
@@ -72,11 +72,11 @@ func newPlan(r *rand.Rand) *plan {
 	}
 	p.Serial, p.Keys = !p.Ordered && odds(2), 30
 	switch r.IntN(12) {
-	case 0: // nothing but a few messages that hang, with calls to spare
+	case 0: // only a few messages that hang, with calls to spare
 		p.Poison, p.Poisons, p.Ordered, p.Relays = hangs, 1+r.IntN(10), false, 1
 		p.Config.Workers, p.Config.Batch, p.Config.PublishConcurrency, p.Config.PublishSize = 4, 100, 32, 1
 		p.Config.PublishTimeout, p.Gap = 5*time.Second, pick(r, 400*ms, 1500*ms, 7000*ms)
-	case 1: // nothing but a sick relay
+	case 1: // only a sick relay
 		p.SickRelay, p.Relays, p.Lanes, p.Gap = pick(r, hangs, unavailable), 2, 8, 100*ms
 		p.Config.PublishTimeout = 4 * time.Second
 	case 2:
@@ -87,7 +87,7 @@ func newPlan(r *rand.Rand) *plan {
 	return p
 }
 
-// mix adds any faults.
+// mix adds a random mix of faults.
 func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
 	if odds(2) {
 		p.SickTopics, p.TopicAilment = pick(r, 1, 1, 3, 40), pick(r, unavailable, unavailable, full, hangs, slow)
@@ -98,7 +98,7 @@ func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
 	if p.SickTopics > 0 || p.Poison != sound {
 		p.Inflow, p.Burst = odds(3), pick(r, 0, 0, 50, 300)
 	}
-	if p.Poison == hangs || p.Poison == stuck { // each costs a timeout; see bound
+	if p.Poison == hangs || p.Poison == stuck { // each such message costs a timeout; see bound
 		p.Poisons, p.Inflow, p.Burst = min(p.Poisons, 3*p.calls(), 10), false, 0
 	}
 	if p.TopicAilment == slow {
@@ -113,7 +113,7 @@ func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
 	}
 }
 
-// calls returns the calls that one lane can count on.
+// calls returns how many concurrent publish calls one lane can count on.
 func (p *plan) calls() int {
 	if p.Ordered {
 		return 1

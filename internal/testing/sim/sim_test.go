@@ -24,7 +24,7 @@ func TestFixedSeeds(t *testing.T) {
 	for seed := range n {
 		run(t, seed)
 	}
-	// Few seeds meet these cases.
+	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
 		745999189055, // a good message behind a run of refused ones
 		909151964190, // a message that failed quickly, beside a topic that hangs
@@ -67,7 +67,7 @@ func run(t *testing.T, seed uint64) {
 const (
 	stormFor = 6 * time.Second
 	tick     = 100 * ms
-	// longest ends a run in which a key moves within its bound, but too slowly to catch up.
+	// longest limits a run's duration. It ends a run in which a key makes progress, but too slowly to catch up.
 	longest = 10 * time.Minute
 )
 
@@ -79,7 +79,7 @@ func (w *world) calm() time.Time {
 	return w.began.Add(stormFor + w.Config.Lease*5/2)
 }
 
-// live runs a storm, then traffic beside the lasting faults, and then a recovery.
+// live runs three phases: the temporary faults, traffic during the lasting faults, and recovery.
 func (w *world) live() {
 	for i := range w.Poisons {
 		w.send("well0", fmt.Sprint("poison", i), w.Poison, 0, false)
@@ -96,7 +96,7 @@ func (w *world) live() {
 		strikes[at] = append(strikes[at], fault)
 	}
 	burstAt := tick * time.Duration(w.rand.IntN(100))
-	// Poison must die if its topic is busy, and if trying it does not take long.
+	// A poison message must become dead if its topic is busy and its attempts are quick.
 	mortal := w.Poison != sound && w.Gap < time.Second && w.Poisons <= 10 && w.Poison != stuck && !w.WholeCall && w.SickRelay == sound &&
 		(w.Poison != hangs || w.Poisons <= w.calls()/2) && w.TopicAilment != slow && w.TopicAilment != hangs
 	least := max(20*time.Second, w.calm().Sub(w.began)+5*time.Second)
@@ -109,7 +109,8 @@ func (w *world) live() {
 		}
 		w.produce(at, at == burstAt)
 		for range 4 {
-			// A busy key is never out of the window. The smallest batch cannot keep up with one.
+			// Keep one key busy, so that it is always in the window. Skip this for the smallest
+			// batch, which cannot keep up.
 			if time.Sleep(tick / 4); w.Keys == 2 && w.Gap == tick && w.Config.Batch > 4 && at < 30*time.Second {
 				w.send("well0", "key0", sound, 0, false)
 			}
@@ -210,7 +211,7 @@ func (w *world) recover() {
 		p.stop()
 	}
 	w.jobs.Wait()
-	time.Sleep(time.Minute) // for calls that were given up
+	time.Sleep(time.Minute) // let abandoned calls end
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.checkEnd()
@@ -223,7 +224,8 @@ func (w *world) pending() bool {
 		slices.ContainsFunc(w.store.ParkedRows, func(r memory.Row) bool { return r.State == dialect.Retry || r.State == dialect.Scheduled })
 }
 
-// recent returns the history before the failure: all of it, or the end of what concerns the culprit.
+// recent returns the history before the failure: all of it, or only the last entries about the
+// message that failed the check.
 func (w *world) recent(all bool) string {
 	var lines []string
 	m, lane := w.culprit, -1

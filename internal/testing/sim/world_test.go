@@ -32,7 +32,7 @@ type world struct {
 	jobs  sync.WaitGroup
 	cured chan struct{} // closed when the lasting faults are gone
 
-	// The store's lock guards these.
+	// The store's lock guards the fields below.
 	open     map[string]transaction // by key
 	begun    int64
 	holdNext bool
@@ -44,8 +44,8 @@ type world struct {
 	keys      map[string][]*message
 	until     map[string]time.Time // the end of each temporary fault
 	tokens    time.Time            // when an overloaded broker next accepts a message
-	sick      int                  // messages
-	crashes   int                  // faults that excuse duplicates
+	sick      int                  // the number of sick messages
+	crashes   int                  // the number of faults that may cause duplicates
 	history   []entry
 	failure   string
 	culprit   *message
@@ -55,12 +55,12 @@ type world struct {
 type message struct {
 	outbox.Message
 	n         int
-	ailment   ailment // its own
+	ailment   ailment // the message's own ailment
 	committed time.Time
 	accepted  []time.Time
 	tries     int
 	failed    bool // a try has failed, or a storm or a sick relay has parked it
-	attempt   int  // of its last try
+	attempt   int  // the attempt number of its last try
 	dead      bool
 }
 
@@ -78,7 +78,7 @@ type process struct {
 	dead   bool
 	frozen time.Time
 	calls  int
-	busy   map[string]bool // keys in calls
+	busy   map[string]bool // the keys that are in a running publish call
 }
 
 type processKey struct{}
@@ -86,7 +86,7 @@ type processKey struct{}
 // entry is a line of the history.
 type entry struct {
 	at      time.Duration
-	lane    int // -1 if it concerns all
+	lane    int // -1 if the entry concerns all lanes
 	message *message
 	who     string
 	what    any
@@ -114,7 +114,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-// horizon is wrong about open transactions unless the plan says that the engine is sure.
+// horizon returns the engine's view of open transactions. The view may be wrong unless the plan sets Sure.
 func (w *world) horizon() dialect.Horizon {
 	h := dialect.Horizon{Newest: w.store.Seq, Begun: w.begun, Running: w.begun, Sure: w.Sure}
 	for _, tx := range w.open {
@@ -147,7 +147,7 @@ func (w *world) fail(m *message, format string, args ...any) {
 	}
 }
 
-// thaw waits while a process is paused, and reports whether it is alive.
+// thaw waits while a process is paused, and reports whether the process is still alive.
 func (w *world) thaw(p *process) bool {
 	w.mu.Lock()
 	frozen, dead := time.Until(p.frozen), p.dead
@@ -158,7 +158,7 @@ func (w *world) thaw(p *process) bool {
 	return !dead
 }
 
-// around is the network between a relay and the database.
+// around simulates the network between a relay and the database.
 func (w *world) around(ctx context.Context, op string, lane int, do func() error) error {
 	op += strconv.Itoa(lane)
 	p, _ := ctx.Value(processKey{}).(*process)
@@ -178,7 +178,7 @@ func (w *world) around(ctx context.Context, op string, lane int, do func() error
 	return err
 }
 
-// start runs a relay in the ith place.
+// start runs a relay in slot i.
 func (w *world) start(i int) {
 	defer synctest.Wait()
 	w.mu.Lock()
@@ -243,7 +243,7 @@ func (w *world) observe(p *process, e relay.Event) {
 
 func (w *world) find(id [16]byte) *message { return w.messages[binary.BigEndian.Uint64(id[8:])] }
 
-// send enqueues a message. If late is set, it commits when its key is next used, or at commitAll.
+// send enqueues a message. If late is set, the message commits when its key is next used, or at commitAll.
 func (w *world) send(topic, key string, own ailment, delay time.Duration, late bool) {
 	w.commit(key)
 	w.mu.Lock()
@@ -292,7 +292,7 @@ func (w *world) commit(key string) {
 	w.store.Mu.Unlock()
 }
 
-// strike begins a temporary fault.
+// strike starts a temporary fault.
 func (w *world) strike(fault string) {
 	i, d := w.rand.IntN(w.Relays), time.Duration(w.rand.Int64N(int64(w.Config.Lease*3/2)))
 	w.mu.Lock()

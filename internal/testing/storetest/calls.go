@@ -134,7 +134,7 @@ func (f *Fixture) Discard(filter dialect.Filter, limit int) int {
 	return n
 }
 
-// park settles ready rows into the given states. The list has the form of [Fixture.Parked].
+// park settles ready rows into the given states. The list of states has the form of [Fixture.Parked].
 func (f *Fixture) park(lease dialect.Lease, list string) {
 	f.Helper()
 	var s dialect.Settlement
@@ -148,7 +148,7 @@ func (f *Fixture) park(lease dialect.Lease, list string) {
 	f.settleOnly(lease, s)
 }
 
-// settleOnly is [Fixture.Settle] without the invariant, for tests that compare all rows.
+// settleOnly is [Fixture.Settle] without the check of the invariant, for tests that compare all rows.
 func (f *Fixture) settleOnly(lease dialect.Lease, s dialect.Settlement) {
 	f.Helper()
 	ok, err := f.Store.Settle(f.Context(), f.DB, lease, time.Hour, s)

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// RaceClaims has many sessions claim a few lanes at once. No two may get the same epoch.
+// RaceClaims has many sessions claim a few lanes at once. No two claims of a lane may get the same epoch.
 func (f *Fixture) RaceClaims() {
 	f.Helper()
 	f.DB.SetMaxOpenConns(12)
@@ -84,7 +84,7 @@ func testClaimDoesNotWait(f *Fixture) {
 	f.Is("claimed a lane that does not exist", ok, false)
 }
 
-// testClaimOneLane claims a lane between free ones.
+// testClaimOneLane claims a lane whose neighbors are free.
 func testClaimOneLane(f *Fixture) {
 	f.setLanes(mine, dialect.Lease{Owner: "gone", Epoch: 9})
 	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane <> 1`)

@@ -37,7 +37,7 @@ func testClockSetBack(f *Fixture) {
 		f.Is("claimed by "+owner, ok, false)
 	}
 
-	// Older relays look only at the time.
+	// Older relays check only the lease's time.
 	f.OK(f.Store.Release(ctx, f.DB, lease))
 	f.Is("released long ago", f.List(`SELECT lane FROM {lane} WHERE lease_until < `+f.fromNow(-365*setBack)), "[1]")
 	_, err := f.Store.(dialect.Viewer).ViewLanes(ctx, f.DB)

@@ -16,7 +16,7 @@ type Engine struct {
 	Open    func(dsn string) (*sql.DB, error)
 	Quote   func(name string) string
 
-	// Words holds pairs of a placeholder in a test's SQL and its text. It must define {now},
+	// Words holds pairs of a placeholder and the SQL that replaces it in tests. It must define {now},
 	// and may override defaultWords.
 	Words []string
 	// AddSeconds is a format that adds seconds (%d) to a time (%s).
@@ -34,7 +34,7 @@ type Engine struct {
 	AwaitWaiter func(f *Fixture, holder *sql.Tx)
 	// Patient, if set, returns a DSN whose lock timeout outlasts a test.
 	Patient func(dsn string) string
-	// KeepHints, if set, makes what a store learned from its last poll outlast a test.
+	// KeepHints, if set, keeps a store's cached results from its last poll from expiring during a test.
 	KeepHints func(dialect.Store)
 	// PollEvery is the shortest pause between two checks of [Fixture.Await].
 	PollEvery time.Duration
@@ -43,7 +43,7 @@ type Engine struct {
 
 	TwinReason     string // why a scheduled message dies when its id is already ready
 	RetriesTwin    bool   // Requeue retries such a message instead of scheduling it
-	KeepsRenewal   bool   // Settle keeps a lease that ends a little later than it would
+	KeepsRenewal   bool   // Settle does not renew a lease that already ends a little later than a renewed one would
 	ReadsBlocked   bool   // Ready returns the payloads of blocked rows
 	DueEqualShares bool   // Due leaves the remainder unused when it divides its limit among keys
 }
@@ -63,7 +63,7 @@ var defaultWords = []string{
 	"{no lock}", "", // a table hint to read locked rows
 	"{record step 9}", "UPDATE {meta} SET step = 9",
 	"{thing}", "{schema}.{name:thing}", // see Cause
-	// An extra column that parked rows need unless they are scheduled.
+	// These placeholders add a column that some engines need for parked rows that are not scheduled.
 	"{, extra}", "", "{, value}", "", "{, extra = value}", "",
 }
 

@@ -29,7 +29,7 @@ func Add[C any](v Values, newError func(C) error, codes map[dialect.Class][]C) {
 	}
 }
 
-// Check checks the class of each error, and of those that all drivers share. It needs no server.
+// Check checks the class of each error, and of the errors that all drivers share. It needs no server.
 func (v Values) Check(t *testing.T, d dialect.Dialect) {
 	shared := Values{
 		dialect.Other:          {nil, errors.New("unknown"), sql.ErrTxDone},
@@ -75,7 +75,7 @@ var causes = Causes{
 	dialect.Missing:   {"NoTable": Runs(`SELECT 1 FROM {schema}.{name:absent}`), "NoColumn": Runs(`SELECT absent FROM {thing}`)},
 }
 
-// serverCauses need row locks and a network.
+// serverCauses holds the causes that need row locks and a network.
 var serverCauses = Causes{
 	dialect.Other: {"Password": func(f *Fixture) error {
 		return f.Open(dsns.WithUser(f.DSN, "nobody"+Random(), "wrong")).PingContext(f.Context())
@@ -124,7 +124,7 @@ func (f *Fixture) CheckClasses(own Causes) {
 		for want, byName := range causes {
 			for _, name := range slices.Sorted(maps.Keys(byName)) {
 				f.subtest(name, func(f *Fixture) {
-					// This waits behind a statement whose client has gone in the previous case.
+					// This statement waits for any statement that the previous case left running on the server.
 					f.Exec(LockThing)
 					err := byName[name](f)
 					if err == nil {
@@ -157,9 +157,9 @@ func Locked(cause Cause) Cause {
 	}
 }
 
-// Killed returns a cause that ends a session or its statement. The query session returns the
-// session's id, and kill is a format that takes it. If waiting is true, the session is then
-// waiting for a lock. Otherwise it commits afterwards.
+// Killed returns a cause that ends a session or its statement. The argument session is a query for
+// the session's id, and kill is a format string that takes the id. If waiting is true, the session is
+// killed while it waits for a lock. Otherwise it tries to commit after the kill.
 func Killed(session, kill string, waiting bool) Cause {
 	return func(f *Fixture) error {
 		tx := f.Begin()
@@ -228,8 +228,8 @@ func (f *Fixture) proxied() (*Fixture, *proxy.Proxy) {
 }
 
 // CheckCancelled cancels each write while it waits for the lane. A driver may close the connection
-// while the server goes on, but nothing may change when the lock is released. The query busy, if
-// set, counts what the server has yet to end.
+// while the server continues the statement, but nothing may change when the lock is released. busy,
+// if set, is a query that counts the work that the server has not ended yet.
 func (f *Fixture) CheckCancelled(busy string) {
 	lease := f.PrepareWrites()
 	published := dialect.Settlement{Published: f.Refs(Key(0) + ".ready")}

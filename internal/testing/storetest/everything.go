@@ -16,11 +16,11 @@ import (
 func (f *Fixture) Everything() {
 	f.Helper()
 	ctx, key := f.Context(), Key(0)
-	// No age exceeds the time since the start. The minute allows for the server's clock.
+	// No age may exceed the time since the start, plus a minute for skew of the server's clock.
 	start := time.Now()
 	oldest := func() time.Duration { return time.Since(start) + time.Minute }
 
-	// Content comes back as it went in.
+	// Reads must return the content unchanged.
 	all := make([]byte, 256)
 	for i := range all {
 		all[i] = byte(i)
@@ -49,7 +49,7 @@ func (f *Fixture) Everything() {
 		}
 	}
 
-	// A turn.
+	// Run one turn of a relay.
 	lease := f.Claim(1, "me")
 	later := []dialect.Message{Message("later", key), Message("soon", "")}
 	later[0].Delay, later[1].Delay = time.Hour, time.Nanosecond
@@ -81,7 +81,7 @@ func (f *Fixture) Everything() {
 	f.OK(err)
 	f.Is("poll", LanesOf(got), []int{1})
 
-	// Content of parked and done messages.
+	// Check the content of parked and done messages.
 	for i, m := range messages[:3] {
 		for _, payload := range []bool{true, false} {
 			c, found, err := f.Store.(dialect.ContentViewer).ViewContent(ctx, f.DB, m.ID, payload)
@@ -94,7 +94,7 @@ func (f *Fixture) Everything() {
 		}
 	}
 
-	// Operators.
+	// Check the operators' calls.
 	stats, err := f.Store.Stats(ctx, f.DB, 100)
 	f.OK(err)
 	if stats.OldestReady <= 0 || stats.OldestReady > oldest() {

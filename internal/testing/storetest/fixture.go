@@ -28,7 +28,7 @@ type Fixture struct {
 	Tables dialect.Tables
 
 	change func(dialect.Store) // if set, mutates each new store
-	stop   <-chan struct{}     // if closed, ends Await
+	stop   <-chan struct{}     // Await ends when this is closed
 }
 
 // New returns a fixture bound to a random schema. It creates nothing in the database.
@@ -96,7 +96,7 @@ func (f *Fixture) in(tb testing.TB) *Fixture { //nolint:thelper // it reports no
 	return &g
 }
 
-// withLanes returns a copy of the fixture whose store is set to n lanes.
+// withLanes returns a copy of the fixture whose store is configured for n lanes.
 func (f *Fixture) withLanes(n int) *Fixture {
 	f.Helper()
 	g := *f

@@ -26,7 +26,7 @@ type Users struct {
 	Create, Drop []string
 	// Quote, if set, quotes the name of a user.
 	Quote func(string) string
-	// Members reports that the roles exist on the server, and users become their members.
+	// Members is true if the roles exist on the server, so that users can become members of them.
 	// Otherwise a user gets the roles' privileges directly.
 	Members bool
 	// DSN, if set, returns the DSN of a user.
@@ -141,15 +141,14 @@ func (f *Fixture) CheckRoles(as As, migrates bool) {
 
 // Privileges holds the facts about an engine that [Fixture.CheckPrivileges] needs.
 type Privileges struct {
-	// Tables lists the tables of the fixture's schema, and Columns those columns of one that an
-	// UPDATE can set.
+	// Tables lists the tables of the fixture's schema, and Columns lists a table's columns that an UPDATE can set.
 	Tables  []string
 	Columns func(table string) []string
 	// Insert, Index and Trigger are formats of statements on a table.
 	Insert, Index, Trigger string
 	// Denied reports whether a statement failed for lack of a privilege.
 	Denied func(error) bool
-	// Want replaces entries of privileges.
+	// Want overrides entries of the map privileges.
 	Want map[string]string
 }
 
@@ -168,8 +167,8 @@ var privileges = map[string]string{
 	"consumer inbox": "SELECT INSERT DELETE", "consumer progress": "SELECT INSERT UPDATE",
 }
 
-// CheckPrivileges tries every kind of statement on every table as each role. Only those that the
-// role needs may succeed.
+// CheckPrivileges tries every kind of statement on every table as each role. Only the statements that
+// the role needs may succeed.
 func (f *Fixture) CheckPrivileges(as As, p Privileges) {
 	want, got := maps.Clone(privileges), map[string]string{}
 	maps.Copy(want, p.Want)
@@ -199,7 +198,7 @@ func (f *Fixture) CheckPrivileges(as As, p Privileges) {
 	f.Is("privileges", got, want)
 }
 
-// allowed returns the kinds of statement that may run on a table, in the form of privileges.
+// allowed returns the kinds of statement that may run on a table, in the form of the map privileges.
 func (p Privileges) allowed(may func(string) bool, table string, columns []string, quote func(string) string) string {
 	var kinds, updatable []string
 	for _, column := range slices.Sorted(slices.Values(columns)) {

@@ -5,8 +5,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// testIdentity checks that the identity is stable, follows the id and the names, and comes
-// back after the meta table was emptied.
+// testIdentity checks that the identity is stable, changes with the id and the names, and is restored
+// after the meta table was emptied.
 func testIdentity(f *Fixture) {
 	identity := func(f *Fixture) string {
 		f.Helper()

@@ -89,8 +89,8 @@ func private(topic, key string) dialect.Message {
 	return m
 }
 
-// everyState gives a key of lane 1 a message in each state. Each has a twin whose key differs
-// but has the same hash.
+// everyState gives a key of lane 1 a message in each state. Each message has a twin with a different
+// key of the same hash.
 func (f *Fixture) everyState(key string) dialect.Lease {
 	f.Helper()
 	var all []dialect.Message
@@ -146,7 +146,7 @@ func testFindKey(f *Fixture) {
 		f.Is("details", got, want[0])
 	}
 
-	// A search that is cut short at any point has no result. One that times out continues.
+	// A search that fails at any point returns no rows. A search that hits a statement timeout continues.
 	for at, calls := 0, 1; at < calls; at++ {
 		calls = 0
 		rows, total, err := f.search(key, 99, func(bool) error {
@@ -175,7 +175,7 @@ func testFindKey(f *Fixture) {
 	f.Is("done at one time", len(f.found(f.search(key, 2, nil), 0)), 10)
 	f.Is("the last", f.found(f.search(key, 2, nil), 2), []string{key + ".3:published", "g:scheduled"})
 
-	// Keys that a collation may treat as equal, all with one hash.
+	// These keys have the same hash, and a collation may treat them as equal.
 	f.Clear()
 	alike := []string{"é😀", "É😀", "e😀", "é😁", "é😀 "}
 	for _, key := range alike {

@@ -27,13 +27,13 @@ func (f *Fixture) otherLanes() []string {
 	return f.dump("{lane} WHERE lane <> 1", "lane, owner, epoch", "lease_until", "served_at")
 }
 
-// mine is a lease of lane 1. Each of its rivals differs from it in one way.
+// mine is a lease of lane 1. Each lease in rivals differs from mine in one field.
 var (
 	mine   = dialect.Lease{Lane: 1, Owner: "me", Epoch: 5}
 	rivals = []dialect.Lease{{Owner: "me", Epoch: 6}, {Owner: "me", Epoch: 4}, {Owner: "a", Epoch: 5}, {Owner: "z", Epoch: 5}}
 )
 
-// refused runs writes under a lost lease. None may succeed or change anything.
+// refused runs writes under a lost lease. No write may succeed or change anything.
 func (f *Fixture) refused(what string, writes map[string]func() (bool, error)) {
 	f.Helper()
 	before := f.State()
@@ -45,8 +45,7 @@ func (f *Fixture) refused(what string, writes map[string]func() (bool, error)) {
 	f.Is(what, f.State(), before)
 }
 
-// testOlderEpoch checks that an owner that has claimed a lane again changes nothing with
-// the older lease.
+// testOlderEpoch checks that an owner's older lease changes nothing after the owner has claimed the lane again.
 func testOlderEpoch(f *Fixture) {
 	older := f.PrepareWrites()
 	f.Claim(1, older.Owner)
@@ -148,7 +147,7 @@ func testReleaseWaits(f *Fixture) {
 	f.Is("still leased", f.Count(`SELECT COUNT(*) FROM {lane} WHERE owner = {arg}`, Text("you")), 1)
 }
 
-// testSettleRenews checks that Settle renews a lease, whether it ends sooner or much later.
+// testSettleRenews checks that Settle renews a lease, whether the lease ends sooner or much later than a renewed one.
 func testSettleRenews(f *Fixture) {
 	const ttl = 24 * time.Hour
 	lease := f.Claim(1, "me")

@@ -67,8 +67,8 @@ func LanesOf(list []dialect.Candidate) (lanes []int) {
 	return lanes
 }
 
-// Some tests surround the rows that an operation names with rows that are lower or higher in one
-// column. A condition that is slightly too wide then hits one of them.
+// Some tests surround an operation's target rows with rows that are lower or higher in one column. A
+// condition that is slightly too wide then matches one of these neighbors.
 var lowestID, highestID = [16]byte{15: 1}, [16]byte(bytes.Repeat([]byte{255}, 16))
 
 // in returns a message without a key in a lane.

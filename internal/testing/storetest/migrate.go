@@ -33,8 +33,8 @@ func (f *Fixture) CheckUpgrade(version int) {
 	f.checkCurrent()
 }
 
-// CheckInterrupted runs the first statements of a migration, on an engine that commits each.
-// Inspect must report the incomplete schema, and Migrate must complete it.
+// CheckInterrupted runs the first statements of a migration, on an engine that commits each statement
+// separately. Inspect must report the incomplete schema, and Migrate must complete it.
 func (f *Fixture) CheckInterrupted(statements []string) {
 	f.Helper()
 	f.Script(statements...)
@@ -75,7 +75,7 @@ func testLanes(f *Fixture, n int) {
 	f.Is("lanes", f.Count(`SELECT COUNT(*) FROM {lane} WHERE lane BETWEEN 0 AND {arg}`, n-1), n)
 }
 
-// testNewerSchema checks that Migrate leaves alone a later schema that still serves this program.
+// testNewerSchema checks that Migrate does not change a newer schema that is still compatible with this program.
 func testNewerSchema(f *Fixture) {
 	check := func(want string) {
 		f.Helper()

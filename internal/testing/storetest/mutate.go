@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/mutant"
 )
 
-// groups pairs the statements to change, by their names in any engine, with the tests that
-// run them. Slow and random tests are left out.
+// groups lists the statements to mutate, by name, together with the tests that run them. Slow and
+// random tests are left out.
 var groups = []struct{ statements, tests string }{
 	{"claim free own", "ClaimOneLane ClaimDoesNotWait OtherLanesLocked ClockSetBack"},
 	{"lockLane", "OperatorWaitsForTheLane OtherLanesLocked"},
@@ -52,9 +52,8 @@ func NeedMutants(t *testing.T) {
 	}
 }
 
-// Mutate changes one condition, bound or lock at a time in the statements of a relay's turn,
-// and runs the suite against each change. It fails if a mutant survives that
-// testdata/mutants.txt does not list, or if that file lists one that does not survive.
+// Mutate changes one condition, bound or lock at a time in the statements of a relay's turn, and runs the suite against
+// each change. It fails unless the surviving mutants are exactly those listed in testdata/mutants.txt.
 //
 // Each statement is a subtest. All share the outbox of f, which has no tables yet.
 func Mutate(t *testing.T, f *Fixture) {

@@ -49,8 +49,8 @@ func Bound(tb testing.TB, d dialect.Dialect, tables dialect.Tables) dialect.Stor
 	return store
 }
 
-// CheckBind checks that Bind accepts a prefix as long as all names fit into the server's limit of
-// bytes. It must refuse the tables of refused, and those that no server takes.
+// CheckBind checks that Bind accepts the longest prefix for which all names fit the server's limit in
+// bytes. Bind must refuse the tables in refused, and names that no server accepts.
 func CheckBind(t *testing.T, d dialect.Dialect, limit int, refused map[string]dialect.Tables) {
 	const longestSuffix = 20
 	prefix, longest := strings.Repeat("x", limit-longestSuffix), 0
@@ -79,8 +79,8 @@ func CheckBind(t *testing.T, d dialect.Dialect, limit int, refused map[string]di
 // insertedTable finds the quoted name in a store's statement that inserts messages.
 var insertedTable = regexp.MustCompile("INSERT INTO ((?:U&)?(?:\"[^\"]*\")+|(?:`[^`]*`)+)")
 
-// CheckNamesComeBack checks that the server reads n random names back unchanged, as the store quotes
-// them in the named INSERT statement. Each name begins with start.
+// CheckNamesComeBack quotes n random names as the store does in the named INSERT statement, and
+// checks that the server returns them unchanged. Each name begins with start.
 func (f *Fixture) CheckNamesComeBack(statement string, n int, start string) {
 	source := rand.New(rand.NewPCG(1, 2))
 	for range n {

@@ -80,7 +80,7 @@ func OpenRefuses(t *testing.T, open func(string) (*sql.DB, error), dsn string, p
 	return err
 }
 
-// CheckOptions calls [OpenRefuses] for each DSN that has parts. The others must open.
+// CheckOptions calls [OpenRefuses] for each DSN that has parts. The other DSNs must open.
 func CheckOptions(t *testing.T, open func(string) (*sql.DB, error), dsns map[string][]string) {
 	t.Helper()
 	for dsn, parts := range dsns {

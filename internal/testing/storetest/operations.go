@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// CheckRequeue requeues a dead message that was ready, and one that never was.
+// CheckRequeue requeues two dead messages: one that was once ready, and one that never was.
 func (f *Fixture) CheckRequeue() {
 	first := Message("first", Key(0))
 	twin := first

@@ -9,8 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// testPausedTopics checks that Due leaves out the heads of Limit.Paused and the rows held after
-// them, and does not count those toward either limit.
+// testPausedTopics checks that Due omits the heads of the topics in Limit.Paused, and the rows held
+// behind them. These rows must not count toward the row or byte limit.
 func testPausedTopics(f *Fixture) {
 	f.Insert(lettered("a1 a2 b1 b2 b3 c1 c2 x y")...)
 	f.Insert(in(0, "low"), in(2, "high"), in(1, "later"), delayed(time.Nanosecond, in(1, "scheduled")))

@@ -18,17 +18,17 @@ import (
 type PlainSQL struct {
 	// Text and Bytes are formats that make a literal for a text column and for the id.
 	Text, Bytes string
-	// Holds is a condition on a ready row that has a key and default values. It computes the
-	// key's hash and lane on the server.
+	// Holds is an SQL condition that must be true for a ready row with a key and default values. It
+	// computes the key's hash and lane on the server.
 	Holds string
-	// Refuses adds to badRows.
+	// Refuses holds further rows that the engine must refuse, in the form of badRows.
 	Refuses map[string]string
 	// Accepts names the badRows that the engine has no constraint for.
 	Accepts []string
 }
 
-// badRows are the ends of INSERT statements that a constraint refuses. {id} is a new id, and {x}
-// is a short text.
+// badRows holds INSERT statements, from the table's name on, that a constraint must refuse. {id} is a
+// new id, and {x} is a short text.
 var badRows = map[string]string{
 	"KeyWithoutHash": `{ready} (lane, id, topic, type, {key}) VALUES (0, {id}, {x}, {x}, {x})`,
 	"HashWithoutKey": `{ready} (lane, id, topic, type, key_hash) VALUES (0, {id}, {x}, {x}, 0)`,
@@ -81,7 +81,7 @@ func (s Schema) testPlainInsert(t *testing.T) {
 	f.Is("the first seq", rows[0].Seq, 1)
 	for _, r := range rows {
 		want := dialect.Message{Lane: 1, ID: r.ID, Topic: "x", Type: "x", ContentType: "application/json", Headers: "{}"}
-		// The minute allows for the server's clock.
+		// Allow a minute for skew of the server's clock.
 		if !Same(r.Message, want) || time.Since(r.CreatedAt).Abs() > time.Since(began)+time.Minute {
 			t.Errorf("got %+v, created at %v; want %+v, created now", r.Message, r.CreatedAt, want)
 		}

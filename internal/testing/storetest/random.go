@@ -39,7 +39,7 @@ func testHistory(f *Fixture) {
 			}
 			f.surface(f.DB, lease, 100)
 		case 2, 3:
-			// Like a relay, hold the rest of a key after a failure.
+			// Like a relay, hold a key's later messages after a failure.
 			rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: r.IntN(6) + 1})
 			f.OK(err)
 			s := dialect.Settlement{Archive: true}

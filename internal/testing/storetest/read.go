@@ -122,8 +122,8 @@ func testDue(f *Fixture) {
 	f.Is("the longest due first", f.Due(dialect.Limit{Rows: 2}), []string{b + ".1", a + ".1"})
 }
 
-// testExceptedKeys checks that reads leave out the keys of Limit.Except, and do not count
-// their rows toward either limit.
+// testExceptedKeys checks that reads leave out the keys of Limit.Except, and do not count their rows
+// toward the row or byte limit.
 func testExceptedKeys(f *Fixture) {
 	a, b, c := Key(0), Key(1), Key(2)
 	f.InsertRun(a, 5)
@@ -154,7 +154,7 @@ func testExceptedKeys(f *Fixture) {
 	f.Is("one due", f.Due(dialect.Limit{Rows: 1, Except: except}), want[:1])
 }
 
-// CheckLongExcept reads with one excepted key, and with more than an SQL list may hold.
+// CheckLongExcept reads with one excepted key, and with more keys than an SQL list may hold.
 func (f *Fixture) CheckLongExcept() {
 	f.Insert(Message("busy", Key(0)), Message("keyless", ""), Message("busy too", Key(0)), Message("free", Key(1)))
 	for _, others := range []int{0, 1001} {

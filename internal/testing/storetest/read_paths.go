@@ -86,7 +86,7 @@ func testReadyPaths(f *Fixture) {
 		check(first, dialect.Limit{Rows: 2}, want[:2])
 		check(first, dialect.Limit{Rows: 9, Bytes: three}, want[:3])
 		check(first, dialect.Limit{Rows: 9, Bytes: three - 15}, want[:3])
-		check(first, dialect.Limit{Rows: 2, Bytes: 2*16 + 1}, want[:2]) // each row fills its share
+		check(first, dialect.Limit{Rows: 2, Bytes: 2*16 + 1}, want[:2]) // each row uses up its share of the bytes
 		check(first, dialect.Limit{Rows: 3, Except: []int64{messages[1].KeyHash.V}}, []string{want[0], want[2], want[3]})
 		if hasFloors {
 			check(first, dialect.Limit{Rows: 1, Server: -1}, []string{`first false 9 7`})
@@ -95,7 +95,7 @@ func testReadyPaths(f *Fixture) {
 }
 
 // testReadyReach checks that Ready skips up to MaxExcepted excepted rows. Rows of other lanes, and
-// those before its start, do not count.
+// rows before the read's start, do not count.
 func testReadyReach(f *Fixture) {
 	if f.change == nil {
 		long.Skip(f)
@@ -108,15 +108,14 @@ func testReadyReach(f *Fixture) {
 	}
 	f.Insert(append(messages, large)...)
 	after := f.Seq("before")
-	for range 2 { // a full batch may change how the next is read
+	for range 2 { // a full batch may change how the next batch is read
 		rows, err := f.Store.Ready(f.Context(), f.DB, 1, after, dialect.Limit{Rows: 2, Except: []int64{busy.KeyHash.V}})
 		f.OK(err)
 		f.Is("rows", Topics(rows), "[first large]")
 	}
 }
 
-// testDueOneLane checks that Due returns its lane's due heads, and only the rows that they
-// hold.
+// testDueOneLane checks that Due returns its lane's due heads, and only the rows that are held behind them.
 func testDueOneLane(f *Fixture) {
 	messages := lettered("b1 c1 c2 a1 e1 a2 e2 c3 c4 c5 c6 d1 d2 x y")
 	for i := range messages {
@@ -137,7 +136,7 @@ func testDueOneLane(f *Fixture) {
 	}{
 		{dialect.Limit{Rows: 9}, "[c1 c2 c4 x y]"},
 		{dialect.Limit{Rows: 9, Bytes: 5 * 16}, "[c1 c2 c4 x y]"},
-		{dialect.Limit{Rows: 5, Bytes: 5 * 16}, "[c1 c2 c4 x y]"}, // c1 fills its share
+		{dialect.Limit{Rows: 5, Bytes: 5 * 16}, "[c1 c2 c4 x y]"}, // c1 uses up its share of the bytes
 		{dialect.Limit{Rows: 4}, "[c1 c2 x y]"},
 		{dialect.Limit{Rows: 1}, "[c1]"},
 		{dialect.Limit{Rows: 9, Except: []int64{messages[1].KeyHash.V}}, "[x y]"},
@@ -149,8 +148,8 @@ func testDueOneLane(f *Fixture) {
 			f.Is("content of "+r.Topic, among(messages, r), true)
 		}
 	}
-	// The next head was parked later than the dead row that ends its run. All rows get the same id,
-	// so only their places tell them apart.
+	// The next head was parked later than the dead row that ends its run. Give all rows the same id,
+	// so that only their places distinguish them.
 	f.Insert(in(3, "id"))
 	f.Exec(`UPDATE {parked} SET id = (SELECT id FROM {ready})`)
 	f.settleOnly(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("c1")})

@@ -7,7 +7,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// testReplay checks that Replay goes oldest first, and ends even though its messages are
+// testReplay checks that Replay starts with the oldest message, and ends even though its messages are
 // archived again meanwhile.
 func testReplay(f *Fixture) {
 	a := Key(0)

@@ -16,7 +16,7 @@ func testRequeue(f *Fixture) {
 	a := Key(0)
 	f.InsertRun(a, 6)
 	lease := f.Claim(1, "me")
-	// 1 to 3 are dead and do not block; 4 is retried, 5 is held, 6 is ready.
+	// Messages 1 to 3 are dead and do not block the key; 4 is in retry, 5 is held, 6 is ready.
 	for i := 1; i <= 3; i++ {
 		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref(fmt.Sprintf("%s.%d", a, i)), Attempts: 9, Dead: true}}})
 	}
@@ -74,7 +74,7 @@ func testRequeueScheduled(f *Fixture) {
 	f.Is("due", f.Count(`SELECT COUNT(*) FROM {parked} WHERE available_at <= {now}`), 4)
 }
 
-// testDiscard checks that Discard archives a message and releases the ones it held.
+// testDiscard checks that Discard archives a message and releases the messages held behind it.
 func testDiscard(f *Fixture) {
 	a := Key(0)
 	f.InsertRun(a, 3)
@@ -88,7 +88,7 @@ func testDiscard(f *Fixture) {
 	f.Is("head", f.Discard(dialect.Filter{States: []string{dialect.Dead}}, 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".3:held", "later:scheduled"})
 	f.Is("done", f.List(`SELECT topic, outcome, attempts, reason FROM {done}`), []string{a + ".1 discarded 3 no"})
-	// The relay read the key as blocked before the discard, and holds its new message after it.
+	// The relay reads the key as blocked before the discard, but parks the new message as held after the discard.
 	f.Insert(Message(a+".4", a))
 	f.Is("all of it", f.Discard(dialect.Filter{Key: Message("", a).Key}, 9), 2)
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".4")})

@@ -38,7 +38,7 @@ func (f *Fixture) relays() []dialect.RelayState {
 	return list
 }
 
-// testRoster has relays announce at once. Each deletes the others' expired rows.
+// testRoster lets several relays announce themselves at once. Each deletes the others' expired rows.
 func testRoster(f *Fixture) {
 	roster := f.Store.(dialect.Roster)
 	var wg sync.WaitGroup

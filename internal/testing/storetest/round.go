@@ -65,7 +65,7 @@ func testReadRound(f *Fixture) {
 	f.readRoundBytes()
 }
 
-// readRoundBytes checks that a lane's rows stay within the bytes and leave no gap.
+// readRoundBytes checks that a lane's rows stay within the byte limit and have no gap.
 func (f *Fixture) readRoundBytes() {
 	f.Clear()
 	messages := []dialect.Message{in(1, "1"), in(1, "2"), in(1, "large"), in(1, "3"), in(2, "headers"), in(2, "4"), in(3, "5")}
@@ -88,8 +88,8 @@ func (f *Fixture) readRoundBytes() {
 	f.readRound(dialect.Round{Lanes: []int{0}, Rows: 1000})
 }
 
-// readRound reads a round and checks what must hold for every round. It describes each lane's rows,
-// with a star for a blocked one, and then the lanes whose rows it did not exhaust.
+// readRound reads a round and checks what must hold for every round. It returns a description of each
+// lane's rows, with a star for a blocked row, followed by the lanes that have more rows.
 func (f *Fixture) readRound(r dialect.Round) string {
 	f.Helper()
 	if r.Rows == 0 {
@@ -174,7 +174,7 @@ func (f roundFixture) settle(lanes ...dialect.Delivered) []int {
 	return slices.Sorted(slices.Values(settled))
 }
 
-// left checks the ready and the done messages.
+// left checks which messages are ready and which are done.
 func (f roundFixture) left(ready, done string) {
 	f.Helper()
 	if !f.archive {
@@ -199,7 +199,7 @@ func (f roundFixture) rows() {
 	f.Is("no lanes", f.settle(), "[]")
 	one := delivered(1, f.Refs("keyed", "a", "c")...)
 	two := dialect.Delivered{Lease: dialect.Lease{Lane: 2, Owner: "other", Epoch: 9}, Rows: f.Refs("q")}
-	for range 2 { // as after a lost reply
+	for range 2 { // repeat the call, as a relay does after a lost reply
 		f.Is("settled", f.settle(two, one), "[1 2]")
 		f.left("low b p high", "a c q keyed")
 	}

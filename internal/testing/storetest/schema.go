@@ -13,11 +13,11 @@ import (
 )
 
 // Schema holds the facts about an engine that the tests of its schema need. Its maps add to the
-// shared cases, or replace those of the same name.
+// shared cases, or replace cases of the same name.
 type Schema struct {
 	// Unmigrated returns a fixture without tables.
 	Unmigrated func(*testing.T) *Fixture
-	// Create creates the fixture's schema. It is empty if Unmigrated does.
+	// Create is the SQL that creates the fixture's schema. It is empty if Unmigrated already creates the schema.
 	Create string
 	// Catalog lists the objects in the fixture's schema.
 	Catalog func(*Fixture) []string
@@ -35,9 +35,9 @@ type Schema struct {
 	Damages   map[string]Damage
 	Plain     PlainSQL
 
-	// Names are tables with odd names. A schema's name grows by 12 random bytes.
+	// Names holds table settings with odd names. The tests append 12 random bytes to each schema's name.
 	Names map[string]dialect.Tables
-	// Renamed, if set, prepares the schema of a fixture after it got one of Names.
+	// Renamed, if set, prepares a fixture's schema after the fixture has been given an entry of Names.
 	Renamed func(*Fixture)
 
 	// Skip gives the reasons to skip entries of Damages and Names.
@@ -134,12 +134,12 @@ func (s Schema) testUpgrade(t *testing.T) {
 // A Damage is a fault in an outbox or its session, and what the store says about it. In Problem
 // and Refusal, " ... " stands for any text.
 type Damage struct {
-	SQL     string   // causes the fault
-	Options []string // are added to the DSN, as pairs of name and value
-	Lanes   int      // if set, is the store's number of lanes
+	SQL     string   // the SQL that causes the fault
+	Options []string // options to add to the DSN, as pairs of name and value
+	Lanes   int      // if set, the store's number of lanes
 	Message bool     // a message is waiting
-	Problem string   // is the only problem that Inspect reports, if any
-	Refusal string   // if set, is the error of Migrate, which must change nothing
+	Problem string   // the only problem that Inspect must report, if any
+	Refusal string   // if set, Migrate must return this error and change nothing
 }
 
 var damages = map[string]Damage{

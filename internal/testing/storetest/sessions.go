@@ -54,7 +54,7 @@ func (f *Fixture) Ready(lane int, after int64, limit dialect.Limit) []dialect.Ro
 	return rows
 }
 
-// RefsOf identifies rows.
+// RefsOf returns the refs of rows.
 func RefsOf(rows []dialect.Row) (refs []dialect.Ref) {
 	for i := range rows {
 		refs = append(refs, rows[i].Ref())

@@ -23,7 +23,7 @@ func testTurn(f *Fixture) {
 	f.OK(err)
 	f.Is("ready", Topics(rows), []string{a + ".1", a + ".2", a + ".3", b + ".1", b + ".2", "free"})
 
-	// The first message of a fails and holds the rest. The others are published.
+	// The first message of key a fails, and the key's later messages are held. The other keys' messages are published.
 	f.Settle(lease, dialect.Settlement{
 		Archive:   true,
 		Published: f.Refs(b+".1", b+".2", "free"),
@@ -37,7 +37,7 @@ func testTurn(f *Fixture) {
 	f.Is("due", f.Due(dialect.Limit{Rows: 10}), []string{a + ".1", a + ".2", a + ".3"})
 	f.Is("due, two rows", f.Due(dialect.Limit{Rows: 2}), []string{a + ".1", a + ".2"})
 
-	// Once two are published, the third becomes the head.
+	// Once two messages are published, the third becomes the key's head.
 	f.Settle(lease, dialect.Settlement{Archive: true, PublishedParked: f.ParkedRefs(a+".1", a+".2")})
 	f.Is("parked", f.Parked(), []string{a + ".3:retry*"})
 	f.Is("done", f.List(`SELECT topic, attempts FROM {done} WHERE {key} = {arg} ORDER BY pos`, Text(a)),
@@ -77,7 +77,7 @@ func testSettleRepeated(f *Fixture) {
 	f.Is("state", f.Messages(), before)
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".4:dead*", b + ".1:retry*", b + ".2:held", b + ".3:held", b + ".4:held"})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{a + ".2"})
-	// Rows held after the second head are not due with the first.
+	// Rows that are held behind the second head are not due together with the first head.
 	f.Insert(Message(a+".5", a))
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".5")})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{a + ".2"})

@@ -8,7 +8,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// testSettleOutcomes gives rows with and without a key each outcome.
+// testSettleOutcomes settles rows with and without a key, with each possible outcome.
 func testSettleOutcomes(f *Fixture) {
 	f.Insert(lettered("first a1 b1 c1 d1 x y a2 b2 p1 p2 between p3 p4 p5 last")...)
 	lease := f.Claim(1, "me")
@@ -108,7 +108,7 @@ func testSettleRange(f *Fixture) {
 	for topic, id := range map[string][16]byte{"lowest": lowestID, "highest": highestID, "last": last.ID} {
 		f.Insert(withID(id, delayed(time.Hour, in(3, topic))))
 	}
-	const late = `UPDATE {ready} SET lane = 1 WHERE lane = 0 AND seq = {arg}` // like a commit after the read
+	const late = `UPDATE {ready} SET lane = 1 WHERE lane = 0 AND seq = {arg}` // simulates a commit after the read
 	// replace gives the last row another id, and gives its old id to a row outside the range.
 	replace := func(id, heir string) func([]dialect.Ref) {
 		const update = `UPDATE {ready} SET id = (SELECT id FROM {parked} WHERE topic = {arg}) WHERE lane = 1 AND seq = %d`

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// timing lists the slow conformance scenarios that check when the relay acts. Faster scenarios
-// cover the same statements.
+// timing lists the slow conformance scenarios that check the relay's timing. Faster scenarios cover
+// the same statements.
 var timing = []string{
 	"Inbox/ForgetsNothingTooSoon", "Poll/IdleCostFlat", "Poll/OldSnapshotOpen", "Purge/ProgressesUnderLoad",
 	"Relay/BackToWorkAtOnce", "Relay/BackoffCountsFromFailure", "Relay/BackoffGrowsWithJitter", "Relay/BadRouteParksAlone",

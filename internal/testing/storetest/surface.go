@@ -10,8 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
-// testSurface checks that messages surface in due order and keep created_at, and that one
-// whose id is already ready dies.
+// testSurface checks that Surface moves messages in due order and keeps created_at. A message whose
+// id is already ready must become dead.
 func testSurface(f *Fixture) {
 	var messages []dialect.Message
 	for _, delay := range []time.Duration{3 * time.Minute, time.Minute, 2 * time.Minute, time.Hour} {
@@ -32,14 +32,15 @@ func testSurface(f *Fixture) {
 	f.Is("created", f.Count(`SELECT COUNT(*) FROM {ready} WHERE created_at = {past}`), 2)
 	f.Is("age", f.Count(`SELECT COUNT(*) FROM {ready} WHERE ready_at < `+f.fromNow(-time.Hour)), 0)
 
-	// The dead one can be requeued.
+	// The dead message can be requeued.
 	f.Is("requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 9), 1)
 	if f.Engine.RetriesTwin {
 		f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{"1m0s"})
 		return
 	}
 	f.Is("parked", f.Parked(), []string{"1m0s:scheduled", "1h0m0s:scheduled"})
-	// Its twin is still ready, so it dies again; once that has gone, it surfaces.
+	// A message with the same id is still ready, so the requeued one becomes dead again. Once that
+	// message is gone, Surface succeeds.
 	f.Is("moved", f.surface(f.DB, lease, 9), "0 true")
 	f.Settle(lease, dialect.Settlement{Published: f.Refs("twin")})
 	f.Is("requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 9), 1)
@@ -73,7 +74,7 @@ func SurfaceSkipsOpenProducer(f *Fixture) {
 	surface("1 true")
 	f.Is("ready", f.ReadyTopics(), []string{"other", "due"})
 
-	// If the producer commits, the due message dies.
+	// If the producer commits, the due message becomes dead.
 	f.Clear()
 	lease = f.Claim(1, "me")
 	f.Insert(due)

@@ -58,8 +58,8 @@ func (f *Fixture) Waiting() []string {
 	return f.List(`SELECT topic FROM (SELECT topic, seq FROM {ready} UNION ALL SELECT topic, seq FROM {parked}) w ORDER BY seq`)
 }
 
-// Findings returns the problems that Inspect finds. If harmless is true, it requires that there
-// are none, and returns the warnings instead.
+// Findings returns the problems that Inspect finds. If harmless is true, it requires that there are
+// no problems, and returns the warnings instead.
 func (f *Fixture) Findings(harmless bool) []string {
 	f.Helper()
 	found := f.Inspect()
@@ -114,7 +114,7 @@ func (f *Fixture) ParkedRefs(topics ...string) (list []dialect.Ref) {
 	return list
 }
 
-// Messages dumps all messages, except for when they were parked and are due.
+// Messages dumps all messages, without the times when they were parked and when they are due.
 func (f *Fixture) Messages() []string {
 	f.Helper()
 	const content = "lane, seq, id, topic, {key}, key_hash, type, content_type, headers, {payload}, revision, replay"

@@ -81,7 +81,8 @@ func (f *Fixture) waits(c *call, holder *sql.Tx) bool {
 func (f *Fixture) passes(holder *sql.Tx, do func() (bool, error)) bool {
 	f.Helper()
 	c := f.start(do)
-	// Some engines count the waiters of the whole server. Only a run with mutants has a server of its own.
+	// Some engines count lock waits for the whole server, so check for a wait only in a mutation run,
+	// which has its own server.
 	if f.change != nil && f.waits(c, holder) {
 		f.Fatal("the call waits for a lock, want it to pass")
 	}

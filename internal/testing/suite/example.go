@@ -13,7 +13,7 @@ import (
 )
 
 // Example runs the example in a publisher's folder against a broker, and checks what it prints.
-// The example names the broker's usual address, which Example replaces with the actual one.
+// Example replaces the broker's default address in the example with the actual address.
 func Example(t *testing.T, folder, usual, actual string) {
 	t.Helper()
 	long.Skip(t)

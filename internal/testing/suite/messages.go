@@ -21,7 +21,7 @@ func Message(topic, key string) relay.Message {
 	}
 }
 
-// Publish calls p with a time limit that only a hang reaches.
+// Publish calls p with a timeout so long that only a hang reaches it.
 func Publish(tb testing.TB, p relay.Publisher, ms ...relay.Message) []error {
 	tb.Helper()
 	return stall.Publish(tb.Context(), p, ms)

@@ -8,8 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/publish/publishtest"
 )
 
-// Missing matches the scenarios that outwait a publisher's grace for a missing topic. They need
-// a short grace. All others need a long one, since a broker may miss a topic while it starts.
+// Missing matches the scenarios that wait until a publisher's grace period for a missing topic ends. They need a short
+// grace period. All other scenarios need a long one, since a topic may be missing while the broker starts.
 const Missing = "^Refuse/(Unknown|Unroutable)"
 
 // Run runs the scenarios that match a pattern as subtests. Each must pass.

@@ -20,7 +20,7 @@ import (
 )
 
 // Token is the password of the tests' pages.
-const Token = "a-token-of-24-characters" //nolint:gosec // it guards nothing
+const Token = "a-token-of-24-characters" //nolint:gosec // it is only a test password
 
 // NewBox returns an outbox in a new file.
 func NewBox(t *testing.T, lanes int) *outbox.Outbox {
@@ -73,7 +73,7 @@ func (a Answers) Publish(_ context.Context, messages []relay.Message) []error {
 // Drain runs a relay until nothing is ready or due.
 func Drain(t *testing.T, box *outbox.Outbox, answer Answers) {
 	t.Helper()
-	const distant = 10_000 * time.Hour // a delay is random between zero and this
+	const distant = 10_000 * time.Hour // each retry delay is random, between zero and this limit
 	r, err := relay.New(box, answer, relay.Config{UntilEmpty: true, RetryMin: distant, RetryMax: distant})
 	if err != nil {
 		t.Fatal(err)

@@ -25,8 +25,8 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// TestBackup restores an outbox with each tool: one with rows in every table, one whose ready
-// table is empty and whose done table is partitioned, and one that has moved away.
+// TestBackup restores three outboxes with each tool. The first has rows in every table. The second has an empty ready
+// table and a partitioned done table. The third has been moved to another database.
 func TestBackup(t *testing.T) {
 	onEach(t, func(t *testing.T, e engine, server string) {
 		original := e.site(t, server)
@@ -67,7 +67,7 @@ func TestBackup(t *testing.T) {
 
 		target := engines[len(engines)-1].site(t, "")
 		target.must(target.Migrate(t.Context()))
-		// A schema's name must not get into the fence, or a restore under another name fails.
+		// A move's triggers must not contain the schema's name, or a restore under another name fails.
 		source := original.Outbox
 		if e.drop != "" {
 			source, err = outbox.New(original.DB(), e.dialect, outbox.Config{Schema: in.Schema, Lanes: e.lanes()})
@@ -84,7 +84,7 @@ func TestBackup(t *testing.T) {
 	})
 }
 
-// TestBackupOfSchema4 follows the manual's way to restore a dump with generated values.
+// TestBackupOfSchema4 follows the manual's instructions for restoring a dump with generated values.
 func TestBackupOfSchema4(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/backups.md")
 	command := regexp.MustCompile(`(?m)^    (LC_ALL=C sed .*) <dump.sql`).FindSubmatch(manual)
@@ -138,7 +138,7 @@ func (s *site) must(_ any, err error) {
 // awkward is text that a dump must escape.
 const awkward = ` 'a' "b" \c %_; -- /* ß😀`
 
-// message returns the nth message of a key. Its payload has every byte.
+// message returns the nth message of a key. Its payload contains every byte value.
 func message(key string, n int) outbox.Message {
 	payload := []byte{byte(n)}
 	for b := range 256 {

@@ -1,4 +1,4 @@
-// Package upgrade tests upgrades and rollbacks under load, and backups. Every earlier
-// schema, frozen in testdata, migrates to the newest, and the released programs run on every
-// later one. Each engine's dump tools restore an outbox that works.
+// Package upgrade tests upgrades and rollbacks under load, and backups. Every earlier schema, frozen
+// in testdata, migrates to the newest, and the released programs run on every later schema. Each
+// engine's dump tools restore an outbox that works.
 package upgrade

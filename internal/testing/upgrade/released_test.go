@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// releases are the programs that later schemas must serve, each with its own schema.
+// releases lists the released programs that must work on later schemas, each with its own schema version.
 var releases = []struct {
 	commit string
 	schema int
@@ -45,8 +45,8 @@ func buildReleased(t *testing.T, commit string) string {
 	return path
 }
 
-// sourceDir returns an empty folder. Its path is the same in every run, unless that is taken,
-// because the path is part of the build cache's key.
+// sourceDir returns an empty folder. The path is part of the build cache's key, so every run uses the
+// same path unless it is already in use.
 func sourceDir(t *testing.T, commit string) string {
 	t.Helper()
 	dir := filepath.Join(os.TempDir(), "outbox-"+commit)

@@ -115,7 +115,7 @@ type event struct {
 // work counts what one program has done.
 type work struct {
 	enqueued, delivered atomic.Int64
-	// yields makes its broker unavailable, so that its relay leaves the lanes to the other.
+	// yields makes the program's broker unavailable, so that its relay leaves the lanes to the other program's relay.
 	yields atomic.Bool
 }
 
@@ -123,7 +123,7 @@ type work struct {
 type load struct {
 	t                 *testing.T
 	released, current work
-	// mended lets the messages of the key "stuck" through.
+	// mended makes the consumer accept the messages of the key "stuck".
 	mended atomic.Bool
 
 	mu   sync.Mutex
@@ -203,7 +203,7 @@ func (l *load) produce(name string, by *work, enqueue func([]outbox.Message)) (s
 	}
 }
 
-// produceReleased starts a process for each round, so it checks the schema each time.
+// produceReleased starts a process for each round, so the released program checks the schema each time.
 func (l *load) produceReleased(p program) (stop func()) {
 	return l.produce("released", &l.released, func(round []outbox.Message) {
 		var lines strings.Builder
@@ -242,8 +242,8 @@ func (l *load) runCurrent(o *outbox.Outbox) (stop func()) {
 	}
 }
 
-// progress waits until each program has enqueued and delivered more messages. Either relay can
-// keep all lanes forever, so the first one that has delivered enough yields them.
+// progress waits until each program has enqueued and delivered more messages. Either relay can keep
+// all lanes forever, so the first relay that has delivered enough gives its lanes up.
 func (l *load) progress(programs ...*work) {
 	l.t.Helper()
 	enqueued, delivered := make(map[*work]int64), make(map[*work]int64)

@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// A tool copies the database of one DSN into the empty one of another. Restores run in
+// A tool copies the database of one DSN into the empty database of another DSN. Restores run in
 // sessions with unusual settings.
 type tool struct {
 	name string
@@ -26,8 +26,8 @@ type tool struct {
 
 var (
 	mariadbDump = mysqlClient{dump: "mariadb-dump", client: "mariadb"}
-	// MariaDB's packages install their own programs under MySQL's names, so the variable names
-	// the folder of MySQL's.
+	// MariaDB's packages install their own programs under MySQL's names, so an environment variable
+	// names the folder of MySQL's own programs.
 	mysqlDump = mysqlClient{dump: "mysqldump", client: "mysql", folder: "OUTBOX_TEST_MYSQL_CLIENT"}
 
 	mysqlTools = []tool{

@@ -179,8 +179,7 @@ func onEach(t *testing.T, test func(t *testing.T, e engine, dsn string)) {
 	}
 }
 
-// These simulate an older program, which accepts its own schema and lacks newer
-// operations.
+// These types simulate an older program, which accepts its own schema and lacks newer operations.
 type (
 	older      struct{ dialect.Dialect }
 	olderStore struct{ dialect.Store }
@@ -238,14 +237,14 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	running, err := outbox.New(db, older{e.dialect}, outbox.Config{Lanes: e.lanes()})
 	must(t, err)
 
-	// Start a relay and producers that act as those of that version.
+	// Start a relay and producers that behave like those of the old version.
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var broker outboxtest.Publisher
 	var enqueued, settled atomic.Int64
 	r, err := relay.New(running, &broker, relay.Config{
 		PollMin: time.Millisecond, PollMax: 10 * time.Millisecond,
-		Lease: time.Hour, PublishTimeout: time.Hour, // or a stall would cause duplicates
+		Lease: time.Hour, PublishTimeout: time.Hour, // otherwise a stall would cause duplicates
 		Observer: relay.ObserverFunc(func(e relay.Event) {
 			if e, ok := e.(relay.Settled); ok {
 				settled.Add(int64(e.Published))
@@ -325,7 +324,7 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 	e.compare(t, db, e.fresh(t, dsn))
 }
 
-// fresh returns a database that was migrated from nothing.
+// fresh returns a new database with the newest schema.
 func (e engine) fresh(t *testing.T, dsn string) *sql.DB {
 	t.Helper()
 	fresh, _ := e.database(t, dsn)

@@ -21,7 +21,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 	)
 	away := relay.BreakerOpened{Wait: time.Second}
 	for name, test := range map[string]struct {
-		sql    string // it and the events repeat
+		sql    string // the test repeats this statement and the events
 		events []relay.Event
 		want   string
 	}{
@@ -69,7 +69,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 
 func TestShopCountsShowStandstill(t *testing.T) {
 	for name, test := range map[string]struct {
-		now  *outbox.Stats // after 10 were ready
+		now  *outbox.Stats // the current counts; 10 messages were ready before
 		want backlog
 	}{
 		"unknown":        {nil, backlog{}},

@@ -128,7 +128,7 @@ var (
 // dashboard use.
 func TestMetricsOfRulesAndDashboard(t *testing.T) {
 	exported := exportUnderLoad(t)
-	// Labels that Prometheus or the dashboard adds, and the name in a shop.
+	// Prometheus and the dashboard add these labels, and a shop adds the label outbox.
 	added := []string{"job", "instance", "le", "outbox"}
 
 	expressions := queries(t)

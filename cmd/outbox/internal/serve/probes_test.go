@@ -63,7 +63,7 @@ func testReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.Sleep(checkEvery - time.Nanosecond)
-	want(200, "ok") // the database is not asked again so soon
+	want(200, "ok") // the previous result is still cached
 	time.Sleep(time.Nanosecond)
 	want(503, "the database lacks something: see `outbox status`")
 	stop()
@@ -88,7 +88,7 @@ func TestPulse(t *testing.T) {
 	type events = []relay.Event // nil is a long silence
 	for name, test := range map[string]struct {
 		events        events
-		alone, inShop bool // it is stuck
+		alone, inShop bool // whether the relay counts as stuck when it runs alone, and in a shop
 	}{
 		"no poll":          {events{nil}, true, false},
 		"idle":             {events{nil, relay.Polled{}}, false, false},
@@ -120,7 +120,7 @@ func TestPulse(t *testing.T) {
 // Repeated failures make the relay unready, even though it polls.
 func TestPulseFailure(t *testing.T) {
 	denied, waiting := errors.New("permission denied"), errors.New("lock timeout")
-	type events = []relay.Event // 20 s apart
+	type events = []relay.Event // the events are 20 s apart
 	claim, settle := relay.Erred{Op: "claim", Err: denied}, relay.SettleRetried{Lane: 1, Err: denied}
 	surface, waits := relay.Erred{Op: "surface", Err: denied}, relay.Erred{Op: "surface", Err: waiting}
 	for name, test := range map[string]struct {
@@ -157,7 +157,7 @@ func TestPulseFailure(t *testing.T) {
 	}
 }
 
-// Failures that each take a long lease still form one streak.
+// Failures still form one streak if each takes as long as a long lease.
 func TestPulseFailsSlowly(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const lease = 5 * time.Minute

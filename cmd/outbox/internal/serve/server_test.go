@@ -25,7 +25,8 @@ func (p pipes) Close() error { return nil }
 
 func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
-// A missing body does not hold the connection, and the body's deadline does not end an action.
+// A body that never arrives does not keep the connection open, and the deadline for the body does not
+// cancel a long action.
 func TestWithBody(t *testing.T) {
 	for name, test := range map[string]struct{ sent, want string }{
 		"none":      {"GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n", " 200 "},
@@ -38,7 +39,7 @@ func TestWithBody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				server := &http.Server{ReadHeaderTimeout: time.Second, Handler: withBody(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					time.Sleep(10 * bodyTimeout) // an action
+					time.Sleep(10 * bodyTimeout) // simulate a long action
 					if body, err := io.ReadAll(r.Body); err != nil || string(body) != "why" && r.Method == http.MethodPost || r.Context().Err() != nil {
 						w.WriteHeader(http.StatusTeapot)
 					}

@@ -36,7 +36,7 @@ var codes = map[string]int{
 	"P0001": 20000, // RAISE_APPLICATION_ERROR
 }
 
-// tooLarge begins the names of the checks that stand for the length of a RAW.
+// tooLarge is the name prefix of the check constraints that imitate the length limit of a RAW column.
 const tooLarge = "too_large_"
 
 func ora(code int, text string) error {

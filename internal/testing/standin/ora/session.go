@@ -7,12 +7,11 @@ type session struct {
 	parallelDML, ignoresHints bool
 	frozen                    []string // the tables that this transaction has changed in parallel
 
-	// Only a session's first ORA-08177 may come from an index, so that a retry succeeds.
+	// A session imitates the ORA-08177 of an index split only once, so that a retry succeeds.
 	serializable, split bool
 }
 
-// admit applies the session's settings to a statement. It reports whether the statement only
-// changed one of them.
+// admit applies the session's settings to a statement. It reports whether the statement only changed a setting.
 func (c *conn) admit(text string, s statement) (own bool, err error) {
 	switch text {
 	case "ALTER SESSION ENABLE PARALLEL DML", "ALTER SESSION DISABLE PARALLEL DML":

@@ -81,9 +81,9 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 		config.DialFunc = c.Dial
 	}
 	config.RuntimeParams = map[string]string{
-		"search_path":        `"$user", public, pg_catalog`, // the dictionary's operators win
+		"search_path":        `"$user", public, pg_catalog`, // the dictionary's operators take precedence
 		"synchronous_commit": "off",
-		"enable_seqscan":     "off", // in place of the hints
+		"enable_seqscan":     "off", // replaces Oracle's index hints
 		"jit":                "off",
 	}
 	pg, err := pgconn.ConnectConfig(ctx, config)

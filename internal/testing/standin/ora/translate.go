@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// A statement is an Oracle statement in PostgreSQL's SQL.
+// A statement is an Oracle statement, translated to PostgreSQL's SQL.
 type statement struct {
 	text  string
 	verb  string // the first word of the original
@@ -26,8 +26,8 @@ type rule struct {
 
 func rewrite(oracle, postgres string) rule { return rule{regexp.MustCompile(oracle), postgres} }
 
-// rules apply in order, to text with single spaces and no comments. @n stands for a quoted
-// name or a literal. They know constructs, never whole statements of the dialect.
+// rules apply in order, to text with single spaces and no comments. @n stands for a quoted name or a
+// literal. Rules match SQL constructs, never whole statements of the dialect.
 var rules = []rule{
 	// Queries.
 	rewrite(`:(\d+)`, `$$$1`),
@@ -69,7 +69,7 @@ var rules = []rule{
 	rewrite(`^CREATE PUBLIC SYNONYM `, `CREATE SYNONYM public.`),
 	rewrite(`^CREATE SYNONYM (\S+) FOR (\S+)$`, `CREATE VIEW $1 WITH (security_barrier = false) AS TABLE $2; GRANT ALL ON $1 TO PUBLIC`),
 
-	// Users. SELECT lets a user lock rows, for which PostgreSQL wants UPDATE on some column.
+	// Users. In Oracle, the SELECT privilege allows row locks. PostgreSQL requires UPDATE on some column.
 	rewrite(`^(CREATE TABLE .*)\) WITH `, `$1, lockable bool) WITH `),
 	rewrite(`^GRANT SELECT\b`, `GRANT SELECT, UPDATE (lockable)`),
 	rewrite(`^CREATE USER (\S+) IDENTIFIED BY (\w+)$`, `CREATE ROLE $1 PASSWORD '$2'; CREATE SCHEMA AUTHORIZATION $1; GRANT USAGE ON SCHEMA $1 TO PUBLIC`),
@@ -97,7 +97,7 @@ var (
 	serial  = regexp.MustCompile(`^\s*\w+ /\*\+[^*]*\bDISABLE_PARALLEL_DML\b`)
 	rownum  = regexp.MustCompile(`ROWNUM <= (:?\d+(?: [-+] \d+)?)`)
 
-	translated, shapes sync.Map // from text to statement
+	translated, shapes sync.Map // caches from a text to its statement
 )
 
 func translate(original string) (statement, error) {
@@ -128,7 +128,7 @@ func translate(original string) (statement, error) {
 	return s, nil
 }
 
-// translateMasked translates a text without its names, so all outboxes share the result.
+// translateMasked translates a text whose names are masked, so that all outboxes share the result.
 func translateMasked(shape string) (statement, error) {
 	cached, _ := shapes.Load(shape)
 	if s, ok := cached.(statement); ok {
@@ -156,8 +156,8 @@ func translateMasked(shape string) (statement, error) {
 	return s, nil
 }
 
-// limited splits a query block around ROWNUM: what it selects, its only source with that
-// source's alias, and its conditions.
+// limited splits a query block with ROWNUM into its select list, its only source, that source's
+// alias, and its conditions.
 var limited = regexp.MustCompile(`^SELECT (.*?) FROM (.* (\w+)) WHERE (.*?)( ORDER BY .*| GROUP BY .*)?$`)
 
 // limitRows turns each ROWNUM <= n into a LIMIT on the source of its query block. As in
@@ -177,7 +177,7 @@ func limitRows(text string) string {
 	return limitRows(text[:from] + block + text[to:])
 }
 
-// edge walks from i in steps of 1 or -1 to the enclosing parenthesis, or past the text.
+// edge walks from i in steps of 1 or -1 to the enclosing parenthesis, or past the end of the text.
 func edge(text string, i, step int) int {
 	for depth := 0; i >= 0 && i < len(text); i += step {
 		switch text[i] {

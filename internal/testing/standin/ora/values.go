@@ -21,7 +21,7 @@ type params struct {
 	formats []int16
 }
 
-// add takes only the types that go-ora is known to bind as the dialect expects.
+// add accepts only the types that go-ora is known to bind as the dialect expects.
 func (p *params) add(value any) error {
 	var (
 		data   []byte

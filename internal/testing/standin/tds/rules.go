@@ -9,8 +9,8 @@ import (
 
 // rules apply in order; see [translator] for the text they see.
 var rules = []rule{
-	// Tables. PostgreSQL locks rows only for a user who may update some column, so every
-	// table gets a spare column, and SELECT brings the right to update it.
+	// Tables. PostgreSQL locks rows only for a user who may update some column, so every table gets a
+	// spare column, and a grant of SELECT includes the right to update that column.
 	rewrite(`^CREATE TABLE (\S+) {}$`, func(t *translator, m []string) string {
 		return "create table " + m[1] + " (" + t.part(m[2]) + " , lockable int)"
 	}),
@@ -26,13 +26,13 @@ var rules = []rule{
 	replace(`^TRUNCATE TABLE \S+$`, "$0 restart identity"),
 	replace(`^DROP INDEX (\S+) ON (\S+\.)?\S+$`, "drop index $2$1"),
 
-	// Triggers. A trigger's name is unique in its schema. It runs first here, because an
-	// explicit identity does not advance PostgreSQL's counter, so a refused row could collide.
+	// Triggers. A trigger's name is unique in its schema. Here it runs before the statement: an explicit identity does
+	// not advance PostgreSQL's counter, so a refused row could otherwise collide with an existing row.
 	replace(`^CREATE OR ALTER TRIGGER (?:\S+\.)?(\S+) ON (\S+) AFTER (\w+) AS IF (.*) THROW 50000 , (\S+) , 1$`,
 		"create or replace trigger $1 before $3 on $2 execute function sys.throw_if($$q$$ $4 $$q$$, $5)"),
 	replace(`^DROP TRIGGER IF EXISTS (\S+)$`, "call sys.drop_trigger($$q$$ $1 $$q$$)"),
 
-	// Explicit identities, until the end of the batch.
+	// Explicit identity values are allowed until the end of the batch.
 	rewrite(`^SET IDENTITY_INSERT (\S+) ON$`, func(t *translator, m []string) string {
 		t.identityInsert = t.name(m[1])
 		return "select"

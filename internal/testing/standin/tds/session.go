@@ -12,10 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// levels are the isolation levels by their number in TDS. 0 keeps the session's.
+// levels are the isolation levels by their number in TDS. Level 0 keeps the session's level.
 var levels = []string{"", "READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE", "SNAPSHOT"}
 
-// settings are what SET changes.
+// settings holds the values that SET changes.
 type settings struct {
 	level       string
 	xactAbort   bool
@@ -27,7 +27,7 @@ type session struct {
 	settings
 	server    *Server
 	pg        *pgconn.PgConn
-	pgTimeout string // the lock timeout that pg has
+	pgTimeout string // the lock timeout that is set on pg
 	prepared  map[string]*pgconn.StatementDescription
 	out       reply
 }
@@ -117,7 +117,7 @@ func (s *session) login(ctx context.Context, r *request) (err error) {
 	return err
 }
 
-// control runs SQL that an attention must not interrupt.
+// control runs SQL that an attention (a client's cancel request) must not interrupt.
 func (s *session) control(ctx context.Context, sql string) error {
 	return s.pg.Exec(context.WithoutCancel(ctx), sql).Close()
 }

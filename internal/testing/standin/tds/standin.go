@@ -83,8 +83,7 @@ func (s *Server) DSN() string {
 	return u.String()
 }
 
-// Admit lets user log in as the owner, with secret and no other. The secret of the empty
-// user is an access token.
+// Admit lets user log in as the owner, and only with the given secret. If user is empty, secret is an access token.
 func (s *Server) Admit(user, secret string) { s.secrets.Store(user, secret) }
 
 // Exec runs PostgreSQL's own SQL in the stand-in's database.

@@ -20,7 +20,7 @@ const (
 	encryptNever     = 2
 )
 
-// greet answers the prelogin, and encrypts the connection if the client asks for that.
+// greet answers the prelogin, and encrypts the connection if the client asks for encryption.
 func greet(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	r, err := readRequest(conn)
 	if err != nil {
@@ -46,7 +46,7 @@ func greet(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	return encrypted, err
 }
 
-// framed carries a TLS handshake in prelogin packets. Once that is done, it is the bare socket.
+// framed carries a TLS handshake in prelogin packets. After the handshake, it passes bytes through unchanged.
 type framed struct {
 	net.Conn
 	unread []byte
@@ -76,10 +76,9 @@ func (f *framed) Write(b []byte) (int, error) {
 	return len(b), new(reply(b)).sendAs(f.Conn, packetPrelogin)
 }
 
-// certificate has a negative serial number, like half of those that SQL Server generates. Go
-// does not create such a number, so the sign is set afterwards. That spoils the signature,
-// which a client that trusts the server does not check. Each session gets a new one, since
-// a client does not parse a cached certificate again.
+// certificate has a negative serial number, like half of those that SQL Server generates. Go does not create such a
+// number, so the sign is set afterwards. That spoils the signature, which a client that trusts the server does not
+// check. Each session gets a new certificate, since a client does not parse a cached certificate again.
 func certificate() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// A statement is a T-SQL statement in PostgreSQL's SQL.
+// A statement is a T-SQL statement, translated to PostgreSQL's SQL.
 type statement struct {
 	sql       string
 	variables []string // the names of $1, $2 and so on
@@ -22,9 +22,9 @@ type statement struct {
 
 // A translator translates one batch.
 //
-// It folds the text so that the rules see one level of parentheses at a time: upper-case
-// tokens separated by single spaces, with #n for a literal or quoted name and {n} for a
-// group in parentheses. The rules write lower case, so none matches another's output.
+// It folds the text so that the rules see one level of parentheses at a time: upper-case tokens
+// separated by single spaces, with #n for a literal or quoted name and {n} for a group in
+// parentheses. The rules write lower case, so no rule matches another rule's output.
 type translator struct {
 	*statement          // the one being translated
 	parts      []string // what #n and {n} stand for
@@ -33,7 +33,7 @@ type translator struct {
 	identityInsert string // the table of SET IDENTITY_INSERT
 }
 
-var translations sync.Map // of []*statement by text
+var translations sync.Map // maps a text to its []*statement
 
 func translate(text string) ([]*statement, error) {
 	known, _ := translations.Load(text)
@@ -152,7 +152,7 @@ func (t *translator) name(folded string) string { return marks.ReplaceAllStringF
 
 // A rule rewrites every match of a pattern, by a template or by a function.
 type rule struct {
-	keyword  string // in every match; looking for it is cheaper than matching
+	keyword  string // occurs in every match; searching for it is cheaper than matching
 	pattern  *regexp.Regexp
 	template string
 	rewrite  func(t *translator, match []string) string
