@@ -52,7 +52,7 @@ func TestRun(t *testing.T) {
 			var out strings.Builder
 			args := append(strings.Fields(c.args+" -rounds 1 -messages 50 -batch 20 -duration 20ms -dsn"), c.dsn)
 			if err := run(t.Context(), args, &out); err != nil || !strings.Contains(out.String(), c.want) {
-				t.Errorf("error %v; want %q in\n%s", err, c.want, &out)
+				t.Errorf("run returned %v; want no error and %q in the output:\n%s", err, c.want, &out)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ func importSection(t *testing.T, heading string) string {
 	t.Helper()
 	_, rest, found := strings.Cut(cmdtest.ReadFile(t, filepath.Join("..", "..", "docs", "adopting.md")), "\n### "+heading+"\n")
 	if !found {
-		t.Fatalf("there is no section %s", heading)
+		t.Fatalf("docs/adopting.md has no section %s", heading)
 	}
 	return regexp.MustCompile(`(?m)^##`).Split(rest, 2)[0]
 }
@@ -34,7 +34,7 @@ func importQueries(t *testing.T, heading string) []string {
 		all = append(all, m[1])
 	}
 	if len(all) != 2 {
-		t.Fatalf("%d queries for %s", len(all), heading)
+		t.Fatalf("docs/adopting.md has %d queries in the section %s, want 2", len(all), heading)
 	}
 	return all
 }
@@ -87,7 +87,7 @@ func TestImport(t *testing.T) {
 			lines := func() []string { t.Helper(); return linesOf(t, db, statement) }
 			all := lines()
 			if len(all) != rows {
-				t.Fatalf("query %d finds %d rows", n, len(all))
+				t.Fatalf("query %d finds %d rows, want %d", n, len(all), rows)
 			}
 			// The first run fails after committing two transactions of five lines, which a relay
 			// publishes. The second run imports the rest.
@@ -95,11 +95,11 @@ func TestImport(t *testing.T) {
 			got := s.Deliver()
 			s.OK(strings.Join(lines(), "\n"), "enqueue", "--tx-size", "5")
 			if left := lines(); len(left) > 0 {
-				t.Errorf("query %d still finds %q", n, left)
+				t.Errorf("after the import, query %d still finds %q, want no rows", n, left)
 			}
 			got = append(got, s.Deliver()...)
 			if len(got) != rows {
-				t.Errorf("query %d: %d messages", n, len(got))
+				t.Errorf("query %d: %d messages were published, want %d", n, len(got), rows)
 			}
 			ids := map[string]bool{}
 			byKey := map[string][]int{}
@@ -114,18 +114,18 @@ func TestImport(t *testing.T) {
 				ids[e.ID] = true
 				byKey[e.Subject] = append(byKey[e.Subject], data.N)
 				if e.Topic != "orders" || e.Type != "order.changed" || !strings.HasPrefix(data.Text, "it's é long") {
-					t.Errorf("%+v", e)
+					t.Errorf("published %+v, want the imported row's topic, type and text", e)
 				}
 				if want := fmt.Sprintf("%08x-0000-4000-8000-000000000000", (data.N*7)%rows); n == 0 && e.ID != want {
-					t.Errorf("row %d has the id %s", data.N, e.ID)
+					t.Errorf("row %d has the id %s, want %s", data.N, e.ID, want)
 				}
 			}
 			if len(ids) != rows || len(byKey) != 3 {
-				t.Errorf("query %d: %d ids, %d keys", n, len(ids), len(byKey))
+				t.Errorf("query %d: got %d distinct ids and %d keys, want %d and 3", n, len(ids), len(byKey), rows)
 			}
 			for key, numbers := range byKey {
 				if !slices.IsSorted(numbers) {
-					t.Errorf("query %d: %s has the order %v", n, key, numbers)
+					t.Errorf("query %d: key %s was published in the order %v, want ascending order", n, key, numbers)
 				}
 			}
 		}
@@ -149,7 +149,7 @@ func TestImportNumbers(t *testing.T) {
 		if engine != "SQLite" {
 			line := byteLine.FindStringSubmatch(importSection(t, engine))
 			if line == nil {
-				t.Fatal("there is no line for a body of bytes")
+				t.Fatal("docs/adopting.md has no line for importing a binary body")
 			}
 			statement = regexp.MustCompile(`(?m)^    'data_base64'.*$`).ReplaceAllLiteralString(statement, line[1])
 		}
@@ -174,14 +174,14 @@ func TestImportNumbers(t *testing.T) {
 			ids[e.ID] = true
 			if engine == "SQLite" {
 				if string(e.Data) != body {
-					t.Errorf("the payload is %s", e.Data)
+					t.Errorf("the payload is %s, want %s", e.Data, body)
 				}
 			} else if e.DataBase64 == nil || *e.DataBase64 != base64.StdEncoding.EncodeToString(body.([]byte)) { //nolint:forcetypeassert // every other body is a []byte
-				t.Errorf("the payload is %s", e.Data)
+				t.Errorf("published %+v, want the payload %q in base64", e, body)
 			}
 		}
 		if len(got) != len(numbers) || len(ids) != len(numbers) {
-			t.Errorf("of %d rows there are %d messages with %d ids", len(numbers), len(got), len(ids))
+			t.Errorf("%d rows became %d messages with %d distinct ids, want one message and one id per row", len(numbers), len(got), len(ids))
 		}
 	})
 }

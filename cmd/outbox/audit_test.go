@@ -14,7 +14,7 @@ import (
 func TestAudit(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	if out := s.OK("", "audit"); out != "nothing is in the audit\n" {
-		t.Errorf("an empty audit is %q", out)
+		t.Errorf("audit printed %q, want it to say that the audit is empty", out)
 	}
 	s.EnqueueKeys("orders", 2, "a", "b")
 	s.Refuse()
@@ -47,7 +47,7 @@ func TestAudit(t *testing.T) {
 		{"discard", "--key b --state dead", "test\x1b orders", 1},
 	}
 	if len(list.Actions) != len(want) || list.NextBefore != nil {
-		t.Fatalf("the audit has %+v", list)
+		t.Fatalf("the audit has %+v, want %d actions and no next page", list, len(want))
 	}
 	for i, a := range list.Actions {
 		w := want[i]
@@ -56,12 +56,12 @@ func TestAudit(t *testing.T) {
 			t.Errorf("action %d is %+v, want %+v", i, a, w)
 		}
 		if (a.Who == "jo") != (a.Action == "discard") || a.Who == "" {
-			t.Errorf("%s was done by %q", a.Action, a.Who)
+			t.Errorf("the audit says that %s was done by %q, want jo for the discard and another user otherwise", a.Action, a.Who)
 		}
 	}
 	out := s.OK("", "audit", "--limit", "1")
 	if !strings.Contains(out, "--before ") || strings.Count(out, "purge") != 1 {
-		t.Errorf("a page of one is\n%s", out)
+		t.Errorf("the audit's first page is\n%s\nwant one purge and a hint about --before", out)
 	}
 	if out := s.OK("", "audit"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"test\x1b orders"`) {
 		t.Errorf("a control character in a reason is not escaped:\n%q", out)

@@ -60,10 +60,10 @@ func TestBenchMeasuresEverything(t *testing.T) {
 	for _, row := range report.Rows {
 		rows[row.Measure]++
 		if row.Ours.Rounds == 0 || row.Ours.Median < 0 || row.Ours.Low > row.Ours.Median || row.Ours.High < row.Ours.Median {
-			t.Errorf("%s, %s: ours is %+v", row.Measure, row.Case, row.Ours)
+			t.Errorf("%s, %s: our figure is %+v, want at least one round and a median between low and high", row.Measure, row.Case, row.Ours)
 		}
 		if strings.HasSuffix(row.Unit, "/s") && row.Ours.Median == 0 {
-			t.Errorf("%s, %s: nothing happened", row.Measure, row.Case)
+			t.Errorf("%s, %s: the rate is 0, want more", row.Measure, row.Case)
 		}
 		if (row.Baseline == nil) != (row.Against == "") || (row.Target == "") != (row.Met == "") {
 			t.Errorf("%s, %s: the row is incomplete: %+v", row.Measure, row.Case, row)
@@ -80,7 +80,7 @@ func TestBenchMeasuresEverything(t *testing.T) {
 	}
 	processorRows(t, report)
 	if report.Machine.Cores == 0 || len(report.Settings) == 0 || len(report.NotDurable) > 0 || !strings.Contains(report.Server, "SQLite") {
-		t.Errorf("the report lacks the machine or the server: %+v", report)
+		t.Errorf("the report is %+v, want the machine, the settings and a durable SQLite server", report)
 	}
 
 	text := cmdtest.ReadFile(t, document)
@@ -90,7 +90,7 @@ func TestBenchMeasuresEverything(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "\nold\n") || strings.Contains(text, s.Env["OUTBOX_DSN"]) {
-		t.Errorf("the document is\n%s", text)
+		t.Errorf("the document still has the old section, or shows the DSN:\n%s", text)
 	}
 	for d := xml.NewDecoder(strings.NewReader(cmdtest.ReadFile(t, chart))); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
@@ -115,13 +115,13 @@ func processorRows(t *testing.T, report bench.Report) {
 			t.Errorf("%s: %s is reported for SQLite, which has no server", row.Measure, row.Case)
 		}
 		if row.Unit == "%" && (row.Ours.High > 100 || row.Baseline.High > 100) {
-			t.Errorf("%s, %s: %v of %v", row.Measure, row.Case, row.Ours, row.Baseline)
+			t.Errorf("%s, %s: CPU utilization is %v for us and %v for the baseline, want at most 100%%", row.Measure, row.Case, row.Ours, row.Baseline)
 		}
 	}
 	for _, keep := range []string{"0", "24h"} {
 		what := "batch 1000, retention " + keep + ": "
 		if machine, own := of[what+"processor time of the machine"], of[what+"of this process"]; machine < own || own == 0 && runtime.GOOS == "linux" {
-			t.Errorf("retention %s: the machine used %v ms, this process %v", keep, machine, own)
+			t.Errorf("retention %s: the machine used %v ms of CPU and this process %v ms, want 0 < process <= machine", keep, machine, own)
 		}
 	}
 }
@@ -145,10 +145,10 @@ func TestBenchRowsLocked(t *testing.T) {
 			}
 			for _, row := range report.Rows {
 				if ours := row.Ours.Median; ours <= 1000 || ours > most {
-					t.Errorf("%s: %v rows are locked", row.Case, ours)
+					t.Errorf("%s: the relay locks %v rows, want more than 1000 and at most %v", row.Case, ours, most)
 				}
 				if base := row.Baseline.Median; base < 1000 || base > most {
-					t.Errorf("%s: the %s locks %v rows", row.Case, row.Against, base)
+					t.Errorf("%s: the %s locks %v rows, want 1000 to %v", row.Case, row.Against, base, most)
 				}
 			}
 		})
@@ -168,15 +168,15 @@ func TestBenchSteady(t *testing.T) {
 			}
 			for _, what := range []string{"polling: commits", "polling: log bytes", "woken: commits", "woken: log bytes"} {
 				if _, ok := rows["500/s, "+what]; !ok {
-					t.Errorf("%s is missing; notes: %q", what, report.Notes)
+					t.Errorf("the report has no row for %s; its notes are %q", what, report.Notes)
 				}
 			}
 			cpu, ok := rows["500/s, woken: server CPU"]
 			if hidden := strings.Contains(strings.Join(report.Notes, " "), "threads cannot be identified"); ok == hidden {
-				t.Errorf("want either server CPU or a note: %+v", report)
+				t.Errorf("the report must have either a row for server CPU or a note that it is missing: %+v", report)
 			}
 			if ok && (cpu.Ours.Median <= 0 || cpu.Ratio == nil) {
-				t.Errorf("server CPU is %+v", cpu)
+				t.Errorf("server CPU is %+v, want a positive median and a ratio", cpu)
 			}
 		})
 	}
@@ -187,7 +187,7 @@ func TestBenchSteadyWithoutServer(t *testing.T) {
 	s := cmdtest.New(t)
 	target := targetOf(t, s.Env["OUTBOX_DSN"])
 	if report := runSteady(t, target); len(report.Rows) > 0 || len(report.Notes) != 3 {
-		t.Errorf("rows %+v and notes %q, want three notes alone", report.Rows, report.Notes)
+		t.Errorf("got the rows %+v and the notes %q, want no rows and three notes", report.Rows, report.Notes)
 	}
 	target.Baseline.Thread = "SELECT 0"
 	target.Baseline.LogBytes = func(context.Context, *sql.DB) (int64, error) { return 0, errors.New("denied") }
@@ -198,11 +198,11 @@ func TestBenchSteadyWithoutServer(t *testing.T) {
 	}
 	report := runSteady(t, target)
 	if len(report.Rows) != 2 {
-		t.Fatalf("rows %+v, want the commits of both relays", report.Rows)
+		t.Fatalf("got the rows %+v, want one row of commits for each of the two relays", report.Rows)
 	}
 	for _, row := range report.Rows {
 		if row.Ours.Median != 0 || row.Baseline.Median != 0 {
-			t.Errorf("%s: %v and the loop's %v, want 0", row.Case, row.Ours, row.Baseline)
+			t.Errorf("%s: counted %v commits for the relay and %v for the loop, want 0", row.Case, row.Ours, row.Baseline)
 		}
 	}
 	for _, want := range []string{"server CPU: the server's threads cannot be identified", "log bytes: denied"} {
@@ -250,7 +250,7 @@ func TestBenchRefusesWhatIsNotDurable(t *testing.T) {
 	opts.NotDurable = true
 	report, err := bench.Run(t.Context(), target, opts)
 	if err != nil || len(report.NotDurable) != 1 || len(report.Rows) == 0 {
-		t.Errorf("Run = %+v, %v, want rows and the finding", report, err)
+		t.Errorf("Run = %+v, %v, want rows and one setting that is not durable", report, err)
 	}
 }
 
@@ -274,7 +274,7 @@ func TestBenchMistakes(t *testing.T) {
 		s.Fails(2, "", append([]string{"bench"}, c.args...), c.want)
 	}
 	if out := s.OK("", "bench", "--list"); !strings.Contains(out, "old-snapshot") {
-		t.Errorf("--list says:\n%s", out)
+		t.Errorf("bench --list printed\n%s\nwant old-snapshot among the measures", out)
 	}
 }
 
@@ -305,7 +305,7 @@ func noTables(t *testing.T, s *cmdtest.Shell) {
 		t.Fatal(err)
 	}
 	if left > 0 {
-		t.Errorf("%d tables and indexes were left", left)
+		t.Errorf("the run left %d tables and indexes behind, want 0", left)
 	}
 }
 

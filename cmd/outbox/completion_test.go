@@ -55,17 +55,17 @@ func offers(t *testing.T, got []string) {
 	t.Helper()
 	lines, want := asked(t)
 	if len(got) != len(lines) {
-		t.Fatalf("%d answers to %d questions: %q", len(got), len(lines), got)
+		t.Fatalf("got completions for %d command lines, want %d: %q", len(got), len(lines), got)
 	}
 	for i, line := range lines {
 		words := strings.Fields(got[i])
 		for _, w := range want[i] {
 			if !slices.Contains(words, w) {
-				t.Errorf("outbox %s: %s is not offered, only %q", line, w, words)
+				t.Errorf("outbox %s: the completions lack %s: %q", line, w, words)
 			}
 		}
 		if len(words) > len(want[i])+1 { // allow for --help
-			t.Errorf("outbox %s: offered are %q, want %q", line, words, want[i])
+			t.Errorf("outbox %s: the completions are %q, want %q", line, words, want[i])
 		}
 	}
 }

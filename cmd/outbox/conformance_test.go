@@ -26,14 +26,14 @@ func TestConformanceReports(t *testing.T) {
 		t.Errorf("the report ends with %q, want the versions", last)
 	}
 	if !strings.Contains(out, "1 passed, 0 failed, 1 skipped") || !strings.Contains(out, "(seed 7)") {
-		t.Errorf("the command says:\n%s", out)
+		t.Errorf("conformance printed\n%s\nwant 1 passed, 0 failed, 1 skipped and seed 7", out)
 	}
 	var report conformance.Report
 	if err := json.Unmarshal([]byte(cmdtest.ReadFile(t, asJSON)), &report); err != nil {
 		t.Fatal(err)
 	}
 	if report.Seed != 7 || !report.Short || report.Program == "" || report.Began.IsZero() || len(report.Results) != 2 || report.Chosen != 2 {
-		t.Errorf("the JSON report is %+v", report)
+		t.Errorf("the JSON report is %+v, want a short run with seed 7, its program, its start and 2 results", report)
 	}
 	text := cmdtest.ReadFile(t, markdown)
 	for _, want := range []string{
@@ -62,17 +62,17 @@ func TestConformanceInterrupted(t *testing.T) {
 	})
 	code := cmdtest.InProcess(ctx, nil, firstResult, &said, s.Getenv, []string{"conformance", "--short", "--parallel", "1", "--scenario", "^(Enqueue/RollbackLeavesNothing|Relay/OutageInMidBatch|Soak/)", "--report", asJSON, "--report", markdown})
 	if code != cli.ExitSignal+int(syscall.SIGINT) {
-		t.Errorf("it exits with %d: %s", code, said.String())
+		t.Errorf("the interrupted run exited with %d, want the code for SIGINT: %s", code, said.String())
 	}
 	var report conformance.Report
 	if err := json.Unmarshal([]byte(cmdtest.ReadFile(t, asJSON)), &report); err != nil {
 		t.Fatal(err)
 	}
 	if report.Chosen != 3 || len(report.Results) != 1 || report.Results[0].Status != conformance.Passed {
-		t.Errorf("the JSON report is %+v", report)
+		t.Errorf("the JSON report is %+v, want 3 chosen scenarios and 1 passed result", report)
 	}
 	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**Ended early, with 1 of 3 scenarios done: every promise that was tried held**: 1 passed") {
-		t.Errorf("the Markdown report is:\n%s", text)
+		t.Errorf("the Markdown report does not say that the run ended after 1 of 3 scenarios:\n%s", text)
 	}
 	noTables(t, s)
 }
@@ -94,7 +94,7 @@ func TestConformanceInconclusive(t *testing.T) {
 		}
 	}
 	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**No promise was broken, but 1 of 2 scenarios were inconclusive**") {
-		t.Errorf("the Markdown report is:\n%s", text)
+		t.Errorf("the Markdown report does not say that 1 of 2 scenarios was inconclusive:\n%s", text)
 	}
 	noTables(t, s)
 }
@@ -124,7 +124,7 @@ func TestConformanceMistakes(t *testing.T) {
 	report := filepath.Join(dir, "report.md")
 	s.Fails(2, "", []string{"conformance", "--scenario", "^NoSuch/", "--report", report}, "no scenario matches")
 	if _, err := os.Stat(report); !os.IsNotExist(err) {
-		t.Errorf("a report without a run: %v", err)
+		t.Errorf("a run that could not start wrote %s, want no report", report)
 	}
 	// A run that cannot start also leaves an existing report unchanged.
 	cmdtest.WriteFile(t, report, "of another run")
@@ -140,6 +140,6 @@ func TestConformanceNamesWhereItMoves(t *testing.T) {
 	report := filepath.Join(dir, "report.md")
 	cmdtest.New(t).OK("", "conformance", "--short", "--scenario", "^Move/CarriesEverything$", "--move-to", "sqlite:"+filepath.Join(dir, "new.db"), "--report", report)
 	if text := cmdtest.ReadFile(t, report); !strings.Contains(text, "- Moves to: SQLite 3.") || !strings.Contains(text, " 1 passed") {
-		t.Errorf("the report is:\n%s", text)
+		t.Errorf("the report is\n%s\nwant SQLite as the move's target and 1 passed scenario", text)
 	}
 }

@@ -23,14 +23,14 @@ func TestDSNFormsNameOneFile(t *testing.T) {
 		dsn := fmt.Sprintf(form, filepath.ToSlash(path))
 		s.Env["OUTBOX_DSN"] = dsn
 		if out := s.OK("", "migrate", "--dsn", dsn); !strings.Contains(out, "up to date") || s.Status("ready") != 1 {
-			t.Errorf("%q names another database: %s", dsn, out)
+			t.Errorf("the DSN %q did not open the existing database with its ready message: %s", dsn, out)
 		}
 	}
 	s.Says(cli.ExitOK, "relay --until-empty", "published=1")
 	s.Says(cli.ExitUsage, "status --dsn file:x?mode=memory", "name a file")
 	s.Fails(cli.ExitUsage, "", []string{"migrate", "--dsn", "sqlite:" + path + "2?nonsense=1"}, "_pragma")
 	if files, err := os.ReadDir(filepath.Dir(path)); err != nil || len(files) != 1 {
-		t.Errorf("the folder holds %v, %v", files, err)
+		t.Errorf("the folder holds %v (error %v), want only one database file", files, err)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestFileNamedWithLineEndStaysInUse(t *testing.T) {
 	s.Env["OUTBOX_DSN"] += "\n"
 	s.OK("", "migrate", "--dsn", s.Env["OUTBOX_DSN"])
 	if s.Status("ready") != 1 {
-		t.Error("the message was left behind")
+		t.Error("status does not count 1 ready message, want the message in the existing file")
 	}
 }
 
@@ -89,7 +89,7 @@ func TestRefusedLoginNamesTheCause(t *testing.T) {
 		u.User, u.RawQuery = url.UserPassword("nobody", marker), "sslmode=prefer"
 		s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": u.String()})
 		if before, _, _ := strings.Cut(s.Says(cli.ExitFailed, "status", `"nobody"`), `"nobody"`); strings.Contains(before, "tls error") {
-			t.Errorf("the error begins with %s", before)
+			t.Errorf("the error begins with %s, want the refused login before any TLS error", before)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestPoolFitsTheWork(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := db.Stats().MaxOpenConnections; n != 0 {
-			t.Errorf("the pool of bench is bounded at %d", n)
+			t.Errorf("the pool for bench is limited to %d connections, want no limit", n)
 		}
 		_ = db.Close()
 	}

@@ -156,7 +156,7 @@ func parses(t *testing.T, args []string) {
 	}
 	fs, _ := c.Flags()
 	if err := fs.Parse(args[1:]); err != nil || fs.NArg() > 0 {
-		t.Errorf("outbox %s: %v, %q", strings.Join(args, " "), err, fs.Args())
+		t.Errorf("outbox %s: parsing returned %v and left the arguments %q, want neither", strings.Join(args, " "), err, fs.Args())
 	}
 }
 
@@ -175,7 +175,7 @@ func TestKubernetes(t *testing.T) {
 	known := deployed(t, "..", "docs", "cli.md") + deployed(t, "..", "docs", "publishers", "nats.md")
 	for name, s := range secrets {
 		if s.APIVersion != "v1" || s.Type != "Opaque" {
-			t.Errorf("%s is %s of type %s", name, s.APIVersion, s.Type)
+			t.Errorf("secret %s has the API version %s and the type %s, want v1 and Opaque", name, s.APIVersion, s.Type)
 		}
 		for variable := range s.StringData {
 			if !strings.Contains(known, "`"+variable+"`") {
@@ -189,7 +189,7 @@ func TestKubernetes(t *testing.T) {
 	restricted := func(t *testing.T, secret string, p pod) container {
 		t.Helper()
 		if len(p.Containers) != 1 {
-			t.Fatalf("%d containers", len(p.Containers))
+			t.Fatalf("the pod has %d containers, want 1", len(p.Containers))
 		}
 		c := p.Containers[0]
 		no := func(b *bool) bool { return b != nil && !*b }
@@ -197,13 +197,13 @@ func TestKubernetes(t *testing.T) {
 			p.SecurityContext.SeccompProfile.Type != "RuntimeDefault" || !no(p.AutomountServiceAccountToken) || !no(p.EnableServiceLinks) ||
 			!no(c.SecurityContext.AllowPrivilegeEscalation) || !c.SecurityContext.ReadOnlyRootFilesystem ||
 			!slices.Equal(c.SecurityContext.Capabilities.Drop, []string{"ALL"}) {
-			t.Errorf("not restricted: %+v", p)
+			t.Errorf("the pod's security settings are not restricted: %+v", p)
 		}
 		if c.Resources.Requests["memory"] == "" || c.Resources.Limits["memory"] == "" {
-			t.Errorf("resources are %v", c.Resources)
+			t.Errorf("the container's resources are %v, want a memory request and a memory limit", c.Resources)
 		}
 		if len(c.EnvFrom) != 1 || c.EnvFrom[0].SecretRef.Name != secret || secrets["Secret/"+secret].StringData["OUTBOX_DSN"] == "" {
-			t.Errorf("the environment is from %v", c.EnvFrom)
+			t.Errorf("the container's environment comes from %v, want only the secret %s, with OUTBOX_DSN", c.EnvFrom, secret)
 		}
 		parses(t, c.Args)
 		return c
@@ -212,10 +212,10 @@ func TestKubernetes(t *testing.T) {
 		job := kubernetes(t, "migrate.yaml")["Job/outbox-migrate"]
 		c := restricted(t, "outbox-migrate", job.Spec.Template.Spec)
 		if job.APIVersion != "batch/v1" || job.Spec.Template.Spec.RestartPolicy != "Never" || !slices.Equal(c.Args, []string{"migrate"}) {
-			t.Errorf("%+v", job)
+			t.Errorf("the Job is %+v, want a batch/v1 Job that runs migrate and never restarts", job)
 		}
 		if ttl := job.Spec.TTLSecondsAfterFinished; ttl == nil || *ttl > 60 {
-			t.Error("a finished Job blocks the next image for more than a minute")
+			t.Error("the Job's ttlSecondsAfterFinished is unset or above 60, so a finished Job would block the next one")
 		}
 	})
 	t.Run("relay", func(t *testing.T) {
@@ -223,28 +223,28 @@ func TestKubernetes(t *testing.T) {
 		d, budget := all["Deployment/outbox-relay"], all["PodDisruptionBudget/outbox-relay"]
 		c := restricted(t, "outbox-relay", d.Spec.Template.Spec)
 		if d.APIVersion != "apps/v1" || budget.APIVersion != "policy/v1" || d.Spec.Replicas < 2 || budget.Spec.MaxUnavailable != 1 {
-			t.Errorf("%+v\n%+v", d, budget)
+			t.Errorf("the Deployment is %+v\nand its budget %+v\nwant apps/v1, policy/v1, at least 2 replicas and maxUnavailable 1", d, budget)
 		}
 		if budget.Spec.UnhealthyPodEvictionPolicy != "AlwaysAllow" {
-			t.Error("unready relays block a node drain")
+			t.Error("unhealthyPodEvictionPolicy is not AlwaysAllow, so unready relays would block a node drain")
 		}
 		labels := d.Spec.Template.Metadata.Labels
 		for _, s := range []labelSelector{d.Spec.Selector, budget.Spec.Selector, d.Spec.Template.Spec.TopologySpreadConstraints[0].LabelSelector} {
 			if len(s.MatchLabels) != 1 || labels["app.kubernetes.io/name"] != s.MatchLabels["app.kubernetes.io/name"] {
-				t.Errorf("selects %v of %v", s.MatchLabels, labels)
+				t.Errorf("the selector is %v and the pod's labels are %v, want a match on app.kubernetes.io/name alone", s.MatchLabels, labels)
 			}
 		}
 		if got := after(t, c.Args, "--http"); got != ":9464" || len(c.Ports) != 1 || c.Ports[0].ContainerPort != 9464 {
-			t.Errorf("listens on %s, and the port is %v", got, c.Ports)
+			t.Errorf("the relay listens on %s and the container's ports are %v, want 9464 for both", got, c.Ports)
 		}
 		for path, p := range map[string]probe{"/readyz": c.ReadinessProbe, "/healthz": c.LivenessProbe} {
 			if p.HTTPGet.Path != path || p.HTTPGet.Port != c.Ports[0].Name || p.PeriodSeconds == 0 {
-				t.Errorf("%s is asked by %+v", path, p)
+				t.Errorf("the probe for %s is %+v, want that path, the container's port and a period", path, p)
 			}
 		}
 		// A relay that is killed during its shutdown leaves lanes held.
 		if least := 2 * defaultGrace(t); time.Duration(d.Spec.Template.Spec.TerminationGracePeriodSeconds)*time.Second < least {
-			t.Errorf("killed before %v", least)
+			t.Errorf("terminationGracePeriodSeconds is too short, want at least %v", least)
 		}
 		if _, err := broker.Open(&cli.Process{Getenv: cmdtest.With(t, nil).Getenv}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
 			t.Error(err)
@@ -264,13 +264,13 @@ func TestKubernetes(t *testing.T) {
 			for name, m := range kubernetes(t, file) {
 				for _, c := range m.Spec.Template.Spec.Containers {
 					if image, _, _ := strings.Cut(c.Image, ":"); image != k.Images[0].Name {
-						t.Errorf("%s has the image %s", name, image)
+						t.Errorf("%s has the image %s, want %s", name, image, k.Images[0].Name)
 					}
 				}
 			}
 		}
 		if len(k.Resources) != 2 {
-			t.Errorf("resources %q", k.Resources)
+			t.Errorf("the kustomization lists the resources %q, want 2", k.Resources)
 		}
 	})
 }
@@ -314,10 +314,10 @@ func TestSystemd(t *testing.T) {
 	command := strings.Fields(value("ExecStart"))
 	parses(t, command[1:])
 	if got := after(t, command, "--http"); !strings.HasPrefix(got, "127.0.0.1:") {
-		t.Errorf("listens on %s", got)
+		t.Errorf("the relay listens on %s, want 127.0.0.1", got)
 	}
 	if stop, err := time.ParseDuration(value("TimeoutStopSec")); err != nil || stop < 2*defaultGrace(t) {
-		t.Errorf("killed after %v, %v", stop, err)
+		t.Errorf("TimeoutStopSec is %v (error %v), want at least twice the default of --grace", stop, err)
 	}
 	long.Program(t, "systemd-analyze")
 	unit = strings.Replace(unit, command[0], os.Args[0], 1) // systemd-analyze needs a program that exists

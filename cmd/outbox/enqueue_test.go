@@ -31,7 +31,7 @@ func TestEnqueueKeepsEverything(t *testing.T) {
 		`{"data":"\ud83d\ude00","type":"any order","topic":"t","key":"\ufffd"}`,
 	}, "\n") // no final newline
 	if out := s.OK(in, "enqueue"); out != "6 messages enqueued\n" {
-		t.Errorf("enqueue says %q", out)
+		t.Errorf("enqueue says %q, want 6 messages enqueued", out)
 	}
 	byType := make(map[string]cmdtest.Event)
 	for _, e := range s.Deliver() {
@@ -40,22 +40,22 @@ func TestEnqueueKeepsEverything(t *testing.T) {
 	all := byType["all"]
 	if all.ID != id || all.Subject != "k" || string(all.Data) != `{"b" : [1.0, "x\u00e9"], "b":2e3}` || all.Tenant != "acme" ||
 		all.Headers != `{"X-A":"é"}` || all.DataContentType != "application/vnd.x+json" || all.Revision != "7" {
-		t.Errorf("all fields came as %+v", all)
+		t.Errorf("the message with all fields was published as %+v, want every field as in the input", all)
 	}
 	if e := byType["no key, no data"]; e.Subject != "" || e.EmptyKey || e.Data != nil || e.DataBase64 != nil || e.Topic != "t" {
-		t.Errorf("no key, no data came as %+v", e)
+		t.Errorf("the message without key and data was published as %+v, want topic t, no key and no payload", e)
 	}
 	if e := byType["null key"]; e.EmptyKey || string(e.Data) != "null" {
-		t.Errorf("null key came as %+v", e)
+		t.Errorf("the message with a null key was published as %+v, want no key and the payload null", e)
 	}
 	if e := byType["empty key"]; !e.EmptyKey || e.DataBase64 == nil || *e.DataBase64 != "" {
-		t.Errorf("empty key came as %+v", e)
+		t.Errorf("the message with an empty key was published as %+v, want an empty key and an empty payload", e)
 	}
 	if e := byType["bytes"]; e.DataBase64 == nil || *e.DataBase64 != "AP8=" {
-		t.Errorf("bytes came as %+v", e)
+		t.Errorf("the binary message was published as %+v, want the payload AP8= in base64", e)
 	}
 	if e := byType["any order"]; string(e.Data) != `"\ud83d\ude00"` || e.Subject != "\ufffd" {
-		t.Errorf("any order came as %+v", e)
+		t.Errorf("the message with reordered fields was published as %+v, want key and payload as in the input", e)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestEnqueueNothing(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	for _, in := range []string{"", "\n \n"} {
 		if out := s.OK(in, "enqueue", "--json"); !sameJSON(t, out, `{"enqueued":0,"transactions":0}`) {
-			t.Errorf("enqueue of %q says %s", in, out)
+			t.Errorf("enqueue of %q says %s, want no messages and no transactions", in, out)
 		}
 	}
 }
@@ -137,13 +137,13 @@ func TestEnqueueRefuses(t *testing.T) {
 			s.T = t
 			text := s.Fails(cli.ExitFailed, order+"\n"+order+test.line+"\n"+order, []string{"enqueue"}, "line 4: ", test.want, "nothing was enqueued")
 			if len(text) > 400 {
-				t.Errorf("the error has %d bytes", len(text))
+				t.Errorf("the error has %d bytes, want at most 400", len(text))
 			}
 		})
 	}
 	s.T = t
 	if n := s.Status("ready"); n != 1 {
-		t.Errorf("%d messages are ready, want the one from before", n)
+		t.Errorf("%d messages are ready, want only the 1 message that was enqueued earlier", n)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestEnqueueTransactions(t *testing.T) {
 			args := append([]string{"enqueue"}, test.args...)
 			if test.bad == 0 {
 				if out := s.OK(in(test.lines, 0), append(args, "--json")...); !sameJSON(t, out, test.want) {
-					t.Errorf("enqueue says %s", out)
+					t.Errorf("enqueue says %s, want %s", out, test.want)
 				}
 			} else {
 				s.Fails(cli.ExitFailed, in(test.lines, test.bad), args, fmt.Sprintf("line %d: ", test.bad), test.want)
@@ -220,7 +220,7 @@ func TestEnqueueRevisions(t *testing.T) {
 		got = append(got, e.Revision)
 	}
 	if strings.Join(got, " ") != "1 2 3 4" {
-		t.Errorf("revisions %q", got)
+		t.Errorf("got the revisions %q, want 1 2 3 4", got)
 	}
 }
 
@@ -268,20 +268,20 @@ func TestEnqueuePrintsIDs(t *testing.T) {
 	r := s.Run(strings.NewReader(strings.Repeat(order, 50)), "enqueue", "--print-ids")
 	printed := strings.Fields(r.Out)
 	if r.Code != cli.ExitOK || len(printed) != 50 || r.Err != "50 messages enqueued\n" {
-		t.Fatalf("%d ids, exit code %d, %q", len(printed), r.Code, r.Err)
+		t.Fatalf("enqueue printed %d ids and ended with code %d and %q, want 50 ids and success", len(printed), r.Code, r.Err)
 	}
 	for i, e := range s.Deliver() { // all messages have one key, so they arrive in order
 		if e.ID != printed[i] {
-			t.Fatalf("message %d is %s, printed was %s", i, e.ID, printed[i])
+			t.Fatalf("message %d has the id %s, but enqueue printed %s", i, e.ID, printed[i])
 		}
 	}
 	// The command prints only the ids of committed messages.
 	if r := s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids"); r.Code != cli.ExitFailed || r.Out != "" {
-		t.Errorf("ids of a transaction that was rolled back: exit code %d, %d bytes", r.Code, len(r.Out))
+		t.Errorf("after a rollback, enqueue ended with code %d and printed %d bytes, want a failure and no ids", r.Code, len(r.Out))
 	}
 	r = s.Run(strings.NewReader(strings.Repeat(order, 30)+"bad"), "enqueue", "--print-ids", "--tx-size", "25")
 	if r.Code != cli.ExitFailed || len(strings.Fields(r.Out)) != 25 {
-		t.Errorf("exit code %d, %d ids, want 25", r.Code, len(strings.Fields(r.Out)))
+		t.Errorf("enqueue ended with code %d and printed %d ids, want a failure and 25 ids", r.Code, len(strings.Fields(r.Out)))
 	}
 	s.Fails(cli.ExitUsage, "", []string{"enqueue", "--print-ids", "--json"}, "choose one")
 }
@@ -311,7 +311,7 @@ func TestEnqueueInterrupted(t *testing.T) {
 	await.True(t, "the first commit", func() bool { return s.Status("ready") >= 3 })
 	cancel(cli.SignalError{Signal: syscall.SIGINT})
 	if r := <-done; r.Code != 130 || !strings.Contains(r.Err, "lines 1-3 are committed") {
-		t.Errorf("interrupted: %v", r)
+		t.Errorf("the interrupted enqueue ended with %v, want code 130 and lines 1-3 committed", r)
 	}
 	if n := s.Status("ready"); n != 3 {
 		t.Errorf("%d are ready, want 3", n)
@@ -333,7 +333,7 @@ func TestEnqueueInputBreaks(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	r := s.Run(failing{strings.NewReader(strings.Repeat(order, 10))}, "enqueue")
 	if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "disk on fire") || !strings.Contains(r.Err, "nothing was enqueued") {
-		t.Errorf("an input that breaks: %v", r)
+		t.Errorf("after a read error, enqueue ended with %v, want a failure that names the error and enqueues nothing", r)
 	}
 	if n := s.Status("ready"); n != 0 {
 		t.Errorf("%d are ready after a read error, want 0", n)

@@ -43,10 +43,10 @@ func TestFindKey(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(s.OK("", "find", "--key", customer, "--json", "--payload")), &found); err != nil ||
 		fmt.Sprint(found) != "{[{first published private} {second dead private} {third ready private}] 3}" {
-		t.Errorf("found %v, %v", found, err)
+		t.Errorf("find returned %v (error %v), want the published, dead and ready message with their content", found, err)
 	}
 	if out := s.Says(cli.ExitOK, "find --limit 2 --key "+customer, refusedID+" dead", "third", "last 2 of 3 messages: --limit 0"); strings.Contains(out, sentID) {
-		t.Errorf("the limit is not kept:\n%s", out)
+		t.Errorf("find --limit 2 also lists the oldest message:\n%s", out)
 	}
 	s.Says(cli.ExitOK, "find --key jo", "this key is nowhere")
 	s.Says(cli.ExitOK, "find --json --key jo", `"messages": []`)
@@ -66,13 +66,13 @@ func TestErase(t *testing.T) {
 	out += s.Says(cli.ExitOK, "erase --key jo", "none has exactly this key")
 	out += s.Says(cli.ExitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
 	if strings.Contains(out, customer) {
-		t.Errorf("the key is repeated:\n%s", out)
+		t.Errorf("the output shows the erased key:\n%s", out)
 	}
 
 	for _, id := range []string{sentID, refusedID} {
 		out := s.Says(cli.ExitOK, "show --payload --id "+id, "payload (erased)") + s.Says(cli.ExitOK, "find --json --payload --id "+id, `"erased": true`)
 		if strings.Contains(out, "private") || strings.Contains(out, "422") || strings.Contains(out, "malformed") {
-			t.Errorf("after the erasure:\n%s", out)
+			t.Errorf("after the erasure, the output shows erased content or calls it malformed:\n%s", out)
 		}
 		s.Says(cli.ExitFailed, "show --raw --id "+id, "was erased")
 	}

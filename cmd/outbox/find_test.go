@@ -25,7 +25,7 @@ func TestFind(t *testing.T) {
 	out := s.OK("", "find", "--id", done, "--id", nowhere, "--id", dead)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	if len(lines) != 5 || !strings.HasPrefix(lines[0], "ID") || !strings.HasPrefix(lines[4], nowhere+" is nowhere") {
-		t.Fatalf("find says\n%s", out)
+		t.Fatalf("find printed\n%s\nwant a heading, three rows and a line about the unknown id", out)
 	}
 	for i, want := range [][]string{{done, "ready", `""`, "orders"}, {done, "published", `""`, "orders"}, {dead, "dead", "a", "orders", "422"}} {
 		for _, word := range want {
@@ -45,10 +45,10 @@ func TestFind(t *testing.T) {
 	s.JSON(&found, "find", "--id", nowhere, "--id", done)
 	if m := found.Messages; len(m) != 2 || m[0].State != "ready" || m[0].Replay != 1 || m[1].State != "published" || m[1].ID != done ||
 		m[1].Key == nil || *m[1].Key != "" || m[1].SinceSeconds == nil {
-		t.Errorf("as JSON it is %+v", m)
+		t.Errorf("find --json printed %+v, want a ready replay, then the published message with an empty key and an age", m)
 	}
 	if out := s.OK("", "find", "--json", "--id", nowhere); !strings.Contains(out, `"messages": []`) {
-		t.Errorf("with nothing found, the JSON is %s", out)
+		t.Errorf("with nothing found, the JSON is %s, want an empty list of messages", out)
 	}
 	s.Fails(cli.ExitUsage, "", []string{"find"}, "--id")
 	s.Fails(cli.ExitUsage, "", []string{"find", "--id", "7"}, "id")

@@ -131,7 +131,7 @@ func serving(t *testing.T, s *cmdtest.Shell, args ...string) (base string, log *
 	p.Logs("address=")
 	stop = sync.OnceFunc(func() {
 		if r := p.Stop(); r.Code != cli.ExitOK {
-			t.Errorf("the relay ended with %v", r)
+			t.Errorf("the relay ended with %v, want exit code 0", r)
 		}
 	})
 	t.Cleanup(stop)

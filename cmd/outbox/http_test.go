@@ -33,12 +33,12 @@ func TestRelayHTTP(t *testing.T) {
 		}
 	}
 	if status, page := get(t, base+"/"); status != http.StatusOK || !strings.Contains(page, "<html") {
-		t.Errorf("/ answers %d: %s", status, page)
+		t.Errorf("/ answers %d, want 200 and the page: %s", status, page)
 	}
 	stop()
 	if conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(base, "http://")); err == nil {
 		conn.Close()
-		t.Error("the address is still served")
+		t.Error("the HTTP address still accepts connections after the relay has stopped")
 	}
 }
 
@@ -49,10 +49,10 @@ func TestRelayHTTPOnAllAddresses(t *testing.T) {
 		s.Env["OUTBOX_UI_TOKEN"] = token
 		base, _, _ := serving(t, s, "--http", "0.0.0.0:0")
 		if status, page := get(t, base+"/"); status != want {
-			t.Errorf("with the token %q / answers %d, not %d: %s", token, status, want, page)
+			t.Errorf("with the token %q, / answers %d, want %d: %s", token, status, want, page)
 		}
 		if status, _ := get(t, base+"/metrics"); status != http.StatusOK {
-			t.Errorf("with the token %q /metrics answers %d", token, status)
+			t.Errorf("with the token %q, /metrics answers %d, want 200", token, status)
 		}
 	}
 }

@@ -63,19 +63,19 @@ func TestImage(t *testing.T) {
 		return must("docker", append(append(slices.Clip(given), tag), args...)...)
 	}
 	if out := docker(); !strings.Contains(out, "Exit codes:") {
-		t.Errorf("without a command it says %s", out)
+		t.Errorf("without a command, the image printed %s, want the help", out)
 	}
 	if out := docker("migrate"); !strings.Contains(out, "schema version") {
-		t.Errorf("migrate says %s", out)
+		t.Errorf("migrate says %s, want the schema version", out)
 	}
 	s := cmdtest.New(t)
 	s.Env["OUTBOX_DSN"] = "sqlite:" + filepath.Join(data, "o.db")
 	s.OK(order, "enqueue")
 	if out := docker("relay", "--publish", "stdout:", "--until-empty"); !strings.Contains(out, `"type":"order.placed"`) {
-		t.Errorf("the relay published %s", out)
+		t.Errorf("the relay published %s, want an event of type order.placed", out)
 	}
 	if user := must("docker", "inspect", "--format", "{{.Config.User}}", tag); user != "65532:65532" {
-		t.Errorf("the user is %s", user)
+		t.Errorf("the image's user is %s, want 65532:65532", user)
 	}
 
 	// A signal reaches the process and stops the relay gracefully.
@@ -93,6 +93,6 @@ func TestImage(t *testing.T) {
 		t.Errorf("the relay did not stop gracefully:\n%s", log)
 	}
 	if code := must("docker", "inspect", "--format", "{{.State.ExitCode}}", name); code != "0" {
-		t.Errorf("exit code %s", code)
+		t.Errorf("the container's exit code is %s, want 0", code)
 	}
 }

@@ -29,7 +29,7 @@ func TestEnqueueForms(t *testing.T) {
 		for _, text := range []string{text, "\ufeff" + text} {
 			for _, in := range []string{text, inUTF16(text, 0), inUTF16(text, 1)} {
 				if r := s.Run(iotest.OneByteReader(strings.NewReader(in)), "enqueue"); r.Out != "2 messages enqueued\n" {
-					t.Errorf("%q: %v", in, r)
+					t.Errorf("enqueue of %q ended with %v, want 2 messages enqueued", in, r)
 				}
 				n += 2
 			}
@@ -40,11 +40,11 @@ func TestEnqueueForms(t *testing.T) {
 	}
 	got := s.Deliver()
 	if len(got) != n {
-		t.Errorf("%d messages, want %d", len(got), n)
+		t.Errorf("%d messages were published, want %d", len(got), n)
 	}
 	for _, e := range got {
 		if e.Subject != "é😀�" || string(e.Data) != `[1.0, "上"]` {
-			t.Errorf("key %q, payload %s", e.Subject, e.Data)
+			t.Errorf("published the key %q and the payload %s, want them as in the input", e.Subject, e.Data)
 		}
 	}
 }

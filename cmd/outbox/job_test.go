@@ -60,7 +60,7 @@ func TestReadingManyOutboxes(t *testing.T) {
 	reports(s, cli.ExitOK, "show --outbox ? --id "+id, "b sqlite topic orders")
 	reports(s, cli.ExitFailed, "show --outbox a --id "+id, "is nowhere")
 	if got := s.OK("", "show", "--outbox", "?", "--timeout=5m", "--raw", "--id", id); got != `{"card":"hunter2"}` {
-		t.Errorf("the payload is %q", got)
+		t.Errorf("show --raw printed %q, want the enqueued payload", got)
 	}
 	type entry struct {
 		Name, Engine, State, Error string
@@ -72,7 +72,7 @@ func TestReadingManyOutboxes(t *testing.T) {
 	r := s.Run(nil, "status", "--json", "--timeout=5m", "--outbox", "b*")
 	if err := json.Unmarshal([]byte(r.Out), &got); err != nil || len(got.Outboxes) != 2 || got.Outboxes[0].Error == "" ||
 		fmt.Sprint(got.Outboxes[1]) != fmt.Sprint(entry{"b", "sqlite", "stuck", "", alone}) {
-		t.Errorf("%v: %v", err, r)
+		t.Errorf("status --json (decoding error %v) ended with %v, want one failed outbox, then b as it reports alone", err, r)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestChangingManyOutboxes(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	if r := s.RunUntil(stopped, nil, "discard", "--all", "--all-outboxes"); r.Code == cli.ExitOK || !strings.Contains(r.Out, "4 skipped") {
-		t.Errorf("after an interrupt: %v", r)
+		t.Errorf("an interrupted discard ended with %v, want a failure and 4 skipped outboxes", r)
 	}
 	reports(s, cli.ExitOK, "requeue --all --dry-run --outbox ?", "c sqlite ok 2 messages would be requeued b sqlite ok 1 message")
 	reports(s, cli.ExitOK, "requeue --all --outbox c --limit 1 --by jo", "1 message requeued 1 outbox")
@@ -131,7 +131,7 @@ func TestManyOutboxesOnSilentServer(t *testing.T) {
 	s.Env["SILENT"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
 	reports(s, cli.ExitOK, "migrate --outbox a")
 	if text := s.Says(cli.ExitFailed, "health --timeout 100ms", "one postgres down", "tenants postgres down", "a sqlite"); strings.Contains(text, "hunter2") {
-		t.Errorf("it shows the password: %s", text)
+		t.Errorf("health shows the password: %s", text)
 	}
 	s.Says(cli.ExitFailed, "requeue --all --outbox tenants/t_1 --timeout 100ms", "tenants postgres down")
 	s.Says(cli.ExitUsage, "ui --listen 0.0.0.0:0", "OUTBOX_UI_TOKEN")

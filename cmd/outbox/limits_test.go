@@ -45,6 +45,6 @@ func TestHealthSaysWhatItDoesNotCount(t *testing.T) {
 	reports(b, cli.ExitOK, "health --max-dead 1", "not counted: 15 held; to count them, give --max-held 0")
 	reports(b, cli.ExitFinding, "health --max-held 14", "15 held, the limit is 14", "not counted: 1 dead")
 	if out := b.OK("", "health", "--max-dead", "1", "--max-held", "15"); strings.Contains(out, "not counted") {
-		t.Errorf("health says %q", out)
+		t.Errorf("health says %q, want no uncounted states", out)
 	}
 }

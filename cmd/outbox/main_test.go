@@ -22,7 +22,7 @@ func TestHelp(t *testing.T) {
 		}
 	}
 	if r := s.Run(nil); r.Code != cli.ExitUsage || r.Err != overview || r.Out != "" {
-		t.Errorf("without a command: %v", r)
+		t.Errorf("without a command, outbox ended with %v, want a usage error and the help on standard error", r)
 	}
 	for _, want := range []string{"OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://"} {
 		if !strings.Contains(overview, want) {
@@ -144,10 +144,10 @@ func TestTargetFromEnvironment(t *testing.T) {
 	s := cmdtest.New(t)
 	s.Env["OUTBOX_PREFIX"], s.Env["OUTBOX_LANES"] = "from_env", "5"
 	if out := s.OK("", "migrate"); !strings.Contains(out, "5 lanes") {
-		t.Errorf("migrate says %q", out)
+		t.Errorf("migrate says %q, want 5 lanes", out)
 	}
 	if out := s.OK("", "status"); !strings.Contains(out, "prefix from_env, 5 lanes") {
-		t.Errorf("status says %q", out)
+		t.Errorf("status says %q, want prefix from_env and 5 lanes", out)
 	}
 	s.Fails(cli.ExitFailed, "", []string{"status", "--prefix", "other"}, "outbox migrate")
 	s.Env["OUTBOX_LANES"] = "-1"
@@ -163,17 +163,17 @@ func TestMigrate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !sameJSON(t, out, fmt.Sprintf(`{"schema":%q,"prefix":"outbox","applied":[1,2,3,4,5],"version":5,"lanes":4,"repaired":[],"warnings":[]}`, file)) {
-		t.Errorf("migrate says %s", out)
+		t.Errorf("migrate says %s, want versions 1 to 5 applied and 4 lanes", out)
 	}
 	// The number of lanes comes from the database.
 	if out := s.OK("", "migrate"); !strings.Contains(out, "version 5, 4 lanes: up to date already\nthe tables are in "+file) {
-		t.Errorf("a second migrate says %s", out)
+		t.Errorf("a second migrate says %s, want that the schema is up to date and where the tables are", out)
 	}
 	if n := s.Status("lanes"); n != 4 {
 		t.Errorf("%d lanes, want 4", n)
 	}
 	if out := s.OK("", "status", "--lanes", "8"); !strings.Contains(out, "the schema has 4 lanes and lanes is set to 8: set it to 4") {
-		t.Errorf("status with another number of lanes says %s", out)
+		t.Errorf("status with another number of lanes says %s, want advice to set lanes to 4", out)
 	}
 	s.Fails(cli.ExitFailed, "", []string{"migrate", "--lanes", "8"}, "4 lanes")
 	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--lanes", "8"}, "4 lanes")
@@ -197,7 +197,7 @@ func TestNoDatabaseFile(t *testing.T) {
 	}
 	path := fileOf(s)
 	if _, err := os.Stat(path); err == nil {
-		t.Error("a command that reads made a database file")
+		t.Error("a read-only command created a database file")
 	}
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -219,22 +219,22 @@ func TestSchema(t *testing.T) {
 		Name, SQL string
 	}
 	if err := json.Unmarshal([]byte(s.OK("", "schema", "--dsn", "sqlite:never-made.db", "--json")), &steps); err != nil || len(steps) == 0 || !strings.Contains(steps[0].SQL, `"outbox"`) {
-		t.Errorf("%v: %v", err, steps)
+		t.Errorf("schema --json gave the error %v and the steps %v, want a first step with the table outbox", err, steps)
 	}
 	newest := steps[len(steps)-1]
 	if text := s.OK("", "schema", "--engine", "sqlite", "--from", fmt.Sprint(newest.Version-1)); !strings.HasSuffix(strings.TrimSpace(text), strings.TrimSpace(newest.SQL)) ||
 		strings.Contains(text, steps[0].Name) {
-		t.Errorf("the last step is %s", text)
+		t.Errorf("schema --from printed\n%s\nwant only the last step", text)
 	}
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "sqlite", "--from", "99"}, "give a version from 0 to")
 	if _, err := os.Stat("never-made.db"); err == nil {
-		t.Error("schema made a database")
+		t.Error("outbox schema created a database file")
 	}
 	s.Fails(cli.ExitUsage, "", []string{"schema"}, "give --engine postgres, ")
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "db2"}, `engine "db2" is unknown`)
 	for _, engine := range []string{"mysql", "sqlserver", "oracle"} {
 		if text := s.OK("", "schema", "--engine", engine); !strings.Contains(text, "CREATE TABLE") {
-			t.Errorf("%s: no table in %s", engine, text)
+			t.Errorf("%s: the schema has no CREATE TABLE: %s", engine, text)
 		}
 	}
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "postgres", "--prefix", strings.Repeat("x", 60)}, "prefix has 60 bytes")
@@ -259,11 +259,11 @@ func TestSchemaGrants(t *testing.T) {
 func TestVersion(t *testing.T) {
 	s := cmdtest.With(t, nil)
 	if out := s.OK("", "version"); !strings.HasPrefix(out, "outbox ") || out != s.OK("", "--version") {
-		t.Errorf("version says %q", out)
+		t.Errorf("version says %q, want the program's name and the same text as --version", out)
 	}
 	var v map[string]string
 	if err := json.Unmarshal([]byte(s.OK("", "version", "--json")), &v); err != nil || v["version"] == "" || v["go"] == "" {
-		t.Errorf("%v: %v", err, v)
+		t.Errorf("version --json gave the error %v and the fields %v, want version and go", err, v)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestMan(t *testing.T) {
 	}
 	for line := range strings.Lines(mandoc("-T", "lint", "-W", "warning")) {
 		if !strings.Contains(line, "missing date") { // test builds have no commit date
-			t.Error(line)
+			t.Errorf("rendering the manual page gave a warning: %s", line)
 		}
 	}
 	blank := regexp.MustCompile(`\s+`)
@@ -39,7 +39,7 @@ func TestMan(t *testing.T) {
 	want = append(want, strings.Split(help, "\n")...)
 	for _, text := range want {
 		if !strings.Contains(set, strings.TrimSpace(plain(text))) {
-			t.Errorf("the page lacks %q", text)
+			t.Errorf("the manual page lacks %q", text)
 		}
 	}
 }

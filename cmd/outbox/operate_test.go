@@ -35,7 +35,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 			continue
 		}
 		if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "the outbox is not empty after "+limit.String()) || !strings.Contains(r.Err, "relay stopped") {
-			t.Errorf("a broker that is away: %v", r)
+			t.Errorf("with an unavailable broker, the relay ended with %v, want a failure at the timeout and a clean stop", r)
 		}
 		break
 	}
@@ -43,7 +43,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 		t.Errorf("a lane is still held: %s", out)
 	}
 	if r := s.Deliver(); r == nil {
-		t.Error("nothing was delivered afterwards")
+		t.Error("a later relay delivered nothing, want the waiting messages")
 	}
 	s.OK("", append(run, "1m")...) // nothing is left
 	// --timeout also limits the wait for a database that accepts connections but never answers.
@@ -85,7 +85,7 @@ func TestParkedIsWholeInPipe(t *testing.T) {
 	s.EnqueueKeys(long, 1, long)
 	s.Refuse()
 	if out := s.OK("", "parked"); strings.Count(out, long) != 3 || strings.Contains(out, "…") {
-		t.Errorf("parked prints:\n%s", out)
+		t.Errorf("parked shortened a key, topic or reason in a pipe:\n%s", out)
 	}
 }
 
@@ -100,14 +100,14 @@ func TestParkedAndWhatToDo(t *testing.T) {
 
 	all := listParked(s)
 	if len(all.Messages) != 8 || all.NextAfter != nil {
-		t.Fatalf("parked lists %d messages, next after %v", len(all.Messages), all.NextAfter)
+		t.Fatalf("parked lists %d messages with next_after %v, want 8 and no next page", len(all.Messages), all.NextAfter)
 	}
 	for _, m := range all.Messages {
 		if m.Key == nil || m.ParkedAt.IsZero() || m.Topic == "" || m.Type != "order.changed" {
-			t.Errorf("parked lists %+v", m)
+			t.Errorf("parked lists %+v, want a key, a time, a topic and the type order.changed", m)
 		}
 		if dead := m.State == "dead"; dead != strings.Contains(m.Reason, "422") || dead != m.Blocking || dead != (m.Attempts == 1) {
-			t.Errorf("parked lists %+v", m)
+			t.Errorf("parked lists %+v, want a 422, blocking and one attempt exactly if it is dead", m)
 		}
 	}
 	for _, test := range []struct {
@@ -125,7 +125,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		{[]string{"--all"}, 8},
 	} {
 		if got := len(listParked(s, test.args...).Messages); got != test.want {
-			t.Errorf("parked %v lists %d, want %d", test.args, got, test.want)
+			t.Errorf("parked %v lists %d messages, want %d", test.args, got, test.want)
 		}
 	}
 
@@ -143,24 +143,24 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		after = *l.NextAfter
 	}
 	if len(paged) != 8 {
-		t.Errorf("the pages list %v", paged)
+		t.Errorf("the pages list %v, want 8 messages", paged)
 	}
 
 	// The text output is aligned and escaped, and omits the payload.
 	out := s.OK("", "parked", "--limit", "7")
 	if !strings.HasPrefix(out, "POS") || !strings.Contains(out, "--after ") || strings.Contains(out, "hunter2") {
-		t.Errorf("parked prints:\n%s", out)
+		t.Errorf("parked printed\n%s\nwant a heading, a hint about --after and no payload", out)
 	}
 	if out := s.OK("", "parked"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"c\x1b[31m"`) {
 		t.Errorf("a control character in a key is not escaped:\n%q", out)
 	}
 	if out := s.OK("", "parked", "--type", "nothing"); !strings.Contains(out, "nothing is parked") {
-		t.Errorf("parked prints %q", out)
+		t.Errorf("parked prints %q, want that nothing is parked", out)
 	}
 
 	// The default state is dead.
 	if out := s.OK("", "discard", "--key", "b", "--dry-run"); out != "1 message would be discarded\n" {
-		t.Errorf("discard --dry-run says %q", out)
+		t.Errorf("discard --dry-run says %q, want 1 message would be discarded", out)
 	}
 	// A dry run changes nothing and predicts the real result.
 	for _, test := range []struct {
@@ -177,31 +177,31 @@ func TestParkedAndWhatToDo(t *testing.T) {
 		args := append([]string{test.command, "--json"}, test.args...)
 		before := len(listParked(s).Messages)
 		if out := s.OK("", append(args, "--dry-run")...); !sameJSON(t, out, fmt.Sprintf(`{"would_be_%s":%d}`, done, test.want)) {
-			t.Errorf("%v --dry-run says %s", args, out)
+			t.Errorf("%v --dry-run says %s, want a count of %d", args, out, test.want)
 		}
 		if n := len(listParked(s).Messages); n != before {
-			t.Errorf("%v --dry-run changed something", args)
+			t.Errorf("%v --dry-run left %d parked messages, want all %d", args, n, before)
 		}
 		if out := s.OK("", args...); !sameJSON(t, out, fmt.Sprintf(`{%q:%d}`, done, test.want)) {
-			t.Errorf("%v says %s", args, out)
+			t.Errorf("%v says %s, want a count of %d", args, out, test.want)
 		}
 	}
 	// Key a is requeued, key b still has its dead message, and one bill is left.
 	if out := s.OK("", "discard", "--key", "b"); out != "1 message discarded\n" {
-		t.Errorf("discard says %q", out)
+		t.Errorf("discard says %q, want 1 message discarded", out)
 	}
 	got := s.Deliver()
 	if len(got) != 3 || got[0].Subject != "a" || got[0].Revision != "1" || got[2].Revision != "3" {
-		t.Errorf("delivered %+v, want the three of key a", got)
+		t.Errorf("delivered %+v, want the three messages of key a in order", got)
 	}
 	if dead, held := s.Status("dead"), s.Status("held"); dead != 1 || held != 0 {
-		t.Errorf("%d dead and %d held are left", dead, held)
+		t.Errorf("%d dead and %d held messages are left, want 1 and 0", dead, held)
 	}
 	if out := s.OK("", "requeue", "--all"); out != "1 message requeued\n" {
-		t.Errorf("requeue says %q", out)
+		t.Errorf("requeue says %q, want 1 message requeued", out)
 	}
 	if n := len(s.Deliver()); n != 1 {
-		t.Errorf("%d delivered, want the last bill", n)
+		t.Errorf("%d messages were delivered, want only the requeued bill", n)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestReplayAndPurge(t *testing.T) {
 	s.EnqueueKeys("bills", 1, "c")
 	first := s.Deliver()
 	if out := s.OK("", "replay", "--topic", "orders", "--since", "1h", "--json"); !sameJSON(t, out, `{"replayed":4}`) {
-		t.Errorf("replay says %s", out)
+		t.Errorf("replay says %s, want 4 replayed", out)
 	}
 	ids := make(map[string]bool)
 	for _, e := range first {
@@ -242,7 +242,7 @@ func TestReplayAndPurge(t *testing.T) {
 	again := s.Deliver()
 	for _, e := range again {
 		if !ids[e.ID] || e.Replay != 1 || e.Topic != "orders" {
-			t.Errorf("replayed as %+v", e)
+			t.Errorf("published %+v, want the first replay of an earlier message of topic orders", e)
 		}
 	}
 	if len(again) != 4 {
@@ -264,18 +264,18 @@ func TestReplayAndPurge(t *testing.T) {
 	}
 
 	if out := s.OK("", "purge", "--older-than", "1h"); out != "0 messages purged\n" {
-		t.Errorf("purge says %q", out)
+		t.Errorf("purge says %q, want 0 messages purged", out)
 	}
 	s.EnqueueKeys("orders", 1, "d")
 	if out := s.OK("", "purge", "--older-than", "0", "--limit", "2", "--json"); !sameJSON(t, out, `{"purged":2}`) {
-		t.Errorf("purge says %s", out)
+		t.Errorf("purge says %s, want 2 purged", out)
 	}
 	s.OK("", "purge", "--older-than", "0s")
 	if out := s.OK("", "replay", "--all"); out != "0 messages replayed\n" {
-		t.Errorf("replay after the purge says %q", out)
+		t.Errorf("replay after the purge says %q, want 0 messages replayed", out)
 	}
 	if n := s.Status("ready"); n != 1 {
-		t.Errorf("%d ready after the purge, want the new one", n)
+		t.Errorf("%d messages are ready after the purge, want only the new message", n)
 	}
 }
 
@@ -314,14 +314,14 @@ func TestOperatorsMistakes(t *testing.T) {
 func TestHealth(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	if out := s.OK("", "health"); !strings.HasPrefix(out, "healthy: ") {
-		t.Errorf("health says %q", out)
+		t.Errorf("health says %q, want healthy", out)
 	}
 	s.EnqueueKeys("orders", 2, "a")
 	s.OK("", "health", "--max-age", "1h")
 	await.True(t, "the message to age", func() bool { return s.Run(nil, "health", "--max-age", "1ms").Code == cli.ExitFinding })
 	r := s.Run(nil, "health", "--max-age", "1ms")
 	if !strings.Contains(r.Out, "unhealthy: the message that has waited longest, ready or overdue, has waited") || r.Err != "" {
-		t.Errorf("health says %v", r)
+		t.Errorf("health says %v, want unhealthy because a message has waited too long", r)
 	}
 	s.Refuse()
 	s.OK("", "health", "--max-dead", "1")
@@ -332,7 +332,7 @@ func TestHealth(t *testing.T) {
 		Findings []string
 	}
 	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != cli.ExitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
-		t.Errorf("%v: health says %v", err, r)
+		t.Errorf("health --json ended with %[2]v (decoding error %[1]v), want unhealthy with one dead message and one finding", err, r)
 	}
 	s.OK("", "health") // by default, any number of retries is healthy
 	s.Env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
@@ -350,7 +350,7 @@ func TestRelayPublishers(t *testing.T) {
 	delete(s.Env, "OUTBOX_PUBLISH")
 	text := cmdtest.ReadFile(t, path)
 	if n := len(cmdtest.Events(t, text)); n != 6 || strings.Count(text, `"source":"/shop"`) != 6 {
-		t.Errorf("the file has %d events:\n%s", n, text)
+		t.Errorf("the file has %d events, want 6 with the source /shop:\n%s", n, text)
 	}
 
 	var posts atomic.Int64
@@ -366,7 +366,7 @@ func TestRelayPublishers(t *testing.T) {
 	s.EnqueueKeys("orders", 3, "a", "b", "c")
 	s.OK("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty")
 	if n := posts.Load(); n != 9 || s.Status("dead") != 0 {
-		t.Errorf("%d posts, want 9", n)
+		t.Errorf("the endpoint got %d posts, want 9 and no dead message", n)
 	}
 
 	s.EnqueueKeys("orders", 1, "a")
@@ -491,7 +491,7 @@ func TestRelayLog(t *testing.T) {
 	}
 	for _, name := range []string{"id", "topic", "lane", "epoch", "seq"} {
 		if dead[name] == nil {
-			t.Errorf("the line lacks %s: %v", name, dead)
+			t.Errorf("the log line lacks the field %s: %v", name, dead)
 		}
 	}
 	for _, secret := range []string{"key-of-bob", "c00kie"} {
@@ -502,11 +502,11 @@ func TestRelayLog(t *testing.T) {
 	s.OK("", "requeue", "--all")
 	r = s.Refuse("--log-keys")
 	if !strings.Contains(r.Err, "key=key-of-ann") || strings.Contains(r.Err, "hunter2") {
-		t.Errorf("with --log-keys:\n%s", r.Err)
+		t.Errorf("with --log-keys, the log is\n%s\nwant the key but no payload", r.Err)
 	}
 	s.OK("", "requeue", "--all")
 	if r = s.Refuse("--log-level", "error"); strings.Contains(r.Err, "INFO") || !strings.Contains(r.Err, "message is dead") {
-		t.Errorf("with --log-level error:\n%s", r.Err)
+		t.Errorf("with --log-level error, the log is\n%s\nwant the dead message and no INFO line", r.Err)
 	}
 }
 

@@ -57,11 +57,11 @@ func TestMigrateRaisesCounters(t *testing.T) {
 		execSQL(s, "SELECT setval(pg_get_serial_sequence('"+s.Env["OUTBOX_PREFIX"]+"', 'seq'), 1, false)")
 		reportsProblem(s, "outbox migrate")
 		if out := s.Says(cli.ExitOK, "migrate", "repaired: "); strings.Contains(out, "outbox migrate") {
-			t.Errorf("migrate recommends itself: %s", out)
+			t.Errorf("after a repair, migrate still advises running migrate: %s", out)
 		}
 		s.OK(`{"topic":"t","key":"42","type":"new"}`, "enqueue")
 		if got := s.Deliver(); len(got) != 4 || got[3].Type != "new" {
-			t.Errorf("delivered %+v", got)
+			t.Errorf("delivered %+v, want 4 messages with the new message last", got)
 		}
 	}
 }
@@ -74,10 +74,10 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 		execSQL(s, "DELETE FROM outbox_lane", "DELETE FROM outbox_meta")
 		awaitStatus(t, base+"/readyz", http.StatusServiceUnavailable)
 		if r := s.Run(nil, "health"); r.Code != cli.ExitFailed || !strings.Contains(r.String(), "outbox migrate") || strings.Contains(r.String(), "do not exist") {
-			t.Errorf("health: %v", r)
+			t.Errorf("health ended with %v, want a failure that advises outbox migrate and does not call the tables missing", r)
 		}
 		if out := s.Says(cli.ExitOK, "migrate", "5 lanes", "repaired: "); strings.Contains(out, "outbox migrate") {
-			t.Errorf("migrate recommends itself: %s", out)
+			t.Errorf("after a repair, migrate still advises running migrate: %s", out)
 		}
 		s.OK(order, "enqueue")
 		awaitText(t, "published 1 ", func() string { return s.Says(cli.ExitOK, "status") })

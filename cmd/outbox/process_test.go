@@ -73,7 +73,7 @@ func TestSignalStopsRelayInOrder(t *testing.T) {
 				t.Errorf("exit code %d, want 0:\n%s", code, p.Err.String())
 			}
 			if ready, held := s.Status("ready"), s.Status("lanes_held"); ready != 0 || held != 0 {
-				t.Errorf("%d ready, %d lanes held after a stop in order", ready, held)
+				t.Errorf("after a graceful stop, %d messages are ready and %d lanes are held, want 0 and 0", ready, held)
 			}
 			if !strings.Contains(p.Err.String(), "published=1") {
 				t.Errorf("the log lacks the count of published messages:\n%s", p.Err.String())
@@ -97,7 +97,7 @@ func TestSecondSignalStopsAtOnce(t *testing.T) {
 				t.Errorf("exit code %d, want %d", code, want)
 			}
 			if n := s.Status("ready"); n != 1 {
-				t.Errorf("%d ready, want the one that was under way", n)
+				t.Errorf("%d messages are ready, want the 1 message whose publish was in progress", n)
 			}
 		})
 	}
@@ -118,7 +118,7 @@ func TestSignalEndsEnqueue(t *testing.T) {
 	p.Await("the first commit", func() bool { return s.Status("ready") >= 2 })
 	p.Signal(os.Interrupt)
 	if code := p.Wait().Code; code != 130 || !strings.Contains(p.Err.String(), "lines 1-2 are committed") {
-		t.Errorf("exit code %d:\n%s", code, p.Err.String())
+		t.Errorf("exit code %d, want 130 and lines 1-2 committed:\n%s", code, p.Err.String())
 	}
 }
 
@@ -134,7 +134,7 @@ func TestReaderGoesAway(t *testing.T) {
 	p := s.Start(nil, w, "relay", "--publish", "stdout:")
 	_ = w.Close()
 	if code := p.Wait().Code; code != 1 || !strings.Contains(p.Err.String(), "standard output was closed") {
-		t.Errorf("exit code %d:\n%s", code, p.Err.String())
+		t.Errorf("exit code %d, want 1 and an error about the closed output:\n%s", code, p.Err.String())
 	}
 	if held := s.Status("lanes_held"); held != 0 {
 		t.Errorf("%d lanes held, want 0", held)
@@ -219,7 +219,7 @@ func TestKilledRelaysLoseNothing(t *testing.T) {
 		lost := false // a slow machine may lose a lease
 		for i, p := range running {
 			if code := p.Wait().Code; code != 0 {
-				t.Errorf("relay %d ended with %d:\n%s", i, code, p.Err.String())
+				t.Errorf("relay %d ended with code %d, want 0:\n%s", i, code, p.Err.String())
 			}
 		}
 		for _, p := range all {
@@ -229,11 +229,11 @@ func TestKilledRelaysLoseNothing(t *testing.T) {
 
 		duplicates := checkHistory(t, cmdtest.ReadFile(t, path), ids, keys)
 		if most := kills * workers * batch; duplicates > most && !lost {
-			t.Errorf("%d duplicates, and at most %d were under way in the relays that were killed", duplicates, most)
+			t.Errorf("got %d duplicates, want at most %d, the messages that the killed relays could have had in flight", duplicates, most)
 		}
 		for _, state := range []string{"ready", "scheduled", "retry", "held", "dead"} {
 			if left := s.Status(state); left != 0 {
-				t.Errorf("%d messages are %s in the end", left, state)
+				t.Errorf("%d messages are %s in the end, want 0", left, state)
 			}
 		}
 		t.Logf("%d messages enqueued in %v, drained in %v with %d kills, %d duplicates", n,
@@ -264,7 +264,7 @@ func checkHistory(t *testing.T, text string, ids []string, keys int) (duplicates
 		case !ok:
 			t.Fatalf("line %d: id %s was never committed", line+1, e.ID)
 		case e.Subject != fmt.Sprintf("k%d", i%keys) || string(e.Data) != fmt.Sprintf(`{"n":%d}`, i):
-			t.Fatalf("line %d: message %d came as %+v", line+1, i, e)
+			t.Fatalf("line %d: message %d was published with the wrong key or payload: %+v", line+1, i, e)
 		case seen[e.ID]:
 			duplicates++
 			continue
@@ -297,7 +297,7 @@ func TestRelayWithoutCollector(t *testing.T) {
 	code, out, errs := p.Wait().Code, p.Out.String(), p.Err.String()
 	if code != cli.ExitOK || !strings.Contains(out, "order.changed") || strings.Contains(errs, "hunter2") ||
 		!strings.Contains(errs, "traces are lost") && !strings.Contains(errs, "telemetry is incomplete") {
-		t.Errorf("exit code %d\n%s\n%s", code, out, errs)
+		t.Errorf("the relay ended with code %d, want delivery, a warning about lost traces and no secret:\n%s\n%s", code, out, errs)
 	}
 }
 

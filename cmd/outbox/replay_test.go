@@ -25,14 +25,14 @@ func TestReplayInterrupted(t *testing.T) {
 	s.Deliver()
 	for _, args := range []string{"replay --all --dry-run --json", "replay --all --rate 1 --dry-run --json"} {
 		if out := s.OK("", strings.Fields(args)...); !sameJSON(t, out, `{"would_be_replayed":60}`) {
-			t.Errorf("%s says %s", args, out)
+			t.Errorf("%s says %s, want 60 that would be replayed", args, out)
 		}
 	}
 	if out := s.OK("", "replay", "--type", "order.changed", "--limit", "7", "--dry-run"); out != "7 messages would be replayed\n" {
-		t.Errorf("replay says %q", out)
+		t.Errorf("replay says %q, want 7 messages would be replayed", out)
 	}
 	if n := s.Status("ready"); n != 0 {
-		t.Fatalf("%d messages are ready after a dry run", n)
+		t.Fatalf("%d messages are ready after a dry run, want 0", n)
 	}
 
 	ctx, interrupt := context.WithCancelCause(t.Context())
@@ -45,24 +45,24 @@ func TestReplayInterrupted(t *testing.T) {
 	places := resumeAt.FindAllStringSubmatch(r.Err, -1)
 	if r.Code != cli.ExitSignal+int(syscall.SIGINT) || ready == 60 || len(places) != 2 ||
 		!strings.Contains(r.Err, fmt.Sprintf("\n%d messages replayed before; continue with", ready)) {
-		t.Fatalf("interrupted with %d messages ready: %v", ready, r)
+		t.Fatalf("the interrupted replay made %d messages ready, but does not report that count and how to resume: %v", ready, r)
 	}
 	s.Deliver() // these messages are now done again
 	s.Fails(cli.ExitUsage, "", []string{"replay", "--topic", "orders", "--resume", places[0][1]}, "resume belongs to a replay of other messages")
 	s.Fails(cli.ExitUsage, "", []string{"replay", "--all", "--resume", "x"}, "resume is not a replay position")
 	if out := s.OK("", "audit", "--json"); strings.Count(out, `"action"`) != 1 {
-		t.Errorf("the audit has more than the replay that was interrupted: %s", out)
+		t.Errorf("the audit has %s, want only the interrupted replay", out)
 	}
 	// Resume from both the first and the last position.
 	if out := s.OK("", "replay", "--all", "--resume", places[0][1]); out != fmt.Sprintf("%d messages replayed\n", 60-ready) {
-		t.Errorf("resumed after %d messages, the replay says %q", ready, out)
+		t.Errorf("resumed after %d messages, the replay says %q, want %d replayed", ready, out, 60-ready)
 	}
 	if out := s.OK("", "replay", "--all", "--resume", places[1][1]); out != "0 messages replayed\n" {
-		t.Errorf("a replay that was complete says %q", out)
+		t.Errorf("resuming a complete replay says %q, want 0 messages replayed", out)
 	}
 	for _, e := range s.Deliver() {
 		if e.Replay != 1 {
-			t.Errorf("%s was marked %d times", e.ID, e.Replay)
+			t.Errorf("message %s has the replay count %d, want 1", e.ID, e.Replay)
 		}
 	}
 }
@@ -81,10 +81,10 @@ func TestPurgeDryRun(t *testing.T) {
 		}
 	}
 	if out := s.OK("", "purge", "--older-than", "0", "--dry-run", "--json"); !sameJSON(t, out, `{"would_be_purged":3}`) {
-		t.Errorf("purge --dry-run --json says %s", out)
+		t.Errorf("purge --dry-run --json says %s, want 3 that would be purged", out)
 	}
 	if out := s.OK("", "purge", "--older-than", "0"); out != "3 messages purged\n" {
-		t.Errorf("purge says %q", out)
+		t.Errorf("purge says %q, want 3 messages purged", out)
 	}
 }
 
@@ -100,10 +100,10 @@ func TestPartitionsRefused(t *testing.T) {
 	}
 	for _, e := range []string{"postgres", "mysql"} {
 		if out := s.OK("", "schema", "--engine", e, "--partition-done", "day"); !strings.Contains(out, ": done in partitions\n") || !strings.Contains(out, "PARTITION BY RANGE") {
-			t.Errorf("schema of %s:\n%s", e, out)
+			t.Errorf("the schema of %s lacks partitions despite --partition-done:\n%s", e, out)
 		}
 		if out := s.OK("", "schema", "--engine", e); strings.Contains(out, "PARTITION BY") {
-			t.Errorf("schema of %s without being asked:\n%s", e, out)
+			t.Errorf("the schema of %s has partitions without --partition-done:\n%s", e, out)
 		}
 	}
 }
@@ -117,21 +117,21 @@ func TestPartitions(t *testing.T) {
 			s.EnqueueKeys("orders", 2, "a")
 			s.Deliver()
 			if out := s.OK("", "migrate", "--partition-done", "day"); !strings.Contains(out, "up to date already; done is in partitions now, one a day") {
-				t.Errorf("migrate says %q", out)
+				t.Errorf("migrate says %q, want that done now has daily partitions", out)
 			}
 			if out := s.OK("", "migrate", "--partition-done", "day"); !strings.Contains(out, "; done was in partitions") {
-				t.Errorf("migrate says %q", out)
+				t.Errorf("a second migrate says %q, want that done already had partitions", out)
 			}
 			s.EnqueueKeys("orders", 1, "b")
 			s.Deliver()
 			if out := s.OK("", "replay", "--all", "--dry-run"); out != "3 messages would be replayed\n" {
-				t.Errorf("replay says %q", out)
+				t.Errorf("replay says %q, want 3 messages would be replayed", out)
 			}
 			if out := s.OK("", "purge", "--older-than", "1h", "--json"); !sameJSON(t, out, `{"purged":0,"partitions_dropped":0,"partitions_made":0,"partitions_denied":false}`) {
-				t.Errorf("purge says %s", out)
+				t.Errorf("purge says %s, want nothing purged and no change to the partitions", out)
 			}
 			if out := s.OK("", "purge", "--older-than", "0"); !strings.HasPrefix(out, "3 messages purged, ") {
-				t.Errorf("purge says %q", out)
+				t.Errorf("purge says %q, want 3 messages purged", out)
 			}
 		})
 	}

@@ -179,7 +179,7 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 		}
 	}
 	if code := p.Wait().Code; code != cli.ExitOK || len(children) < 2 {
-		t.Errorf("exit code %d, %d child processes:\n%s%s", code, len(children), p.Out.String(), p.Err.String())
+		t.Errorf("the command ended with code %d after %d child processes, want 0 and at least 2:\n%s%s", code, len(children), p.Out.String(), p.Err.String())
 	}
 	if strings.Contains(p.Out.String()+p.Err.String(), marker) {
 		t.Errorf("the output shows the secret:\n%s%s", p.Out.String(), p.Err.String())
@@ -195,7 +195,7 @@ func TestUnescapedPasswordIsNotShown(t *testing.T) {
 		defer cancel()
 		r := s.RunUntil(ctx, nil, args...)
 		if strings.Contains(r.Out+r.Err, marker) {
-			t.Errorf("%s: %v", url, r)
+			t.Errorf("%s: the output shows part of the password: %v", url, r)
 		}
 		return r
 	}

@@ -94,7 +94,7 @@ func TestConfigCheckEnds(t *testing.T) {
 	}
 	text.WriteString("outboxes:\n  a: {<<: *a40}\n")
 	if got := s.OK("", "config", "check", "--config", saveShop(t, dir, text.String())); !strings.Contains(got, "sqlite") {
-		t.Errorf("the merges give %s", got)
+		t.Errorf("config check printed %s for a file with many merges, want its sqlite outboxes", got)
 	}
 	for i := range 10_000 {
 		fmt.Fprintf(&text, "  b%d: *a40\n", i)
@@ -141,7 +141,7 @@ func TestEnqueueConfig(t *testing.T) {
 	s.OK(line, "enqueue", "--config", path, "--outbox", "b")
 	for one, want := range map[*cmdtest.Shell]int{a: 0, b: 1} {
 		if got := one.OK("", "relay", "--publish", "stdout:", "--until-empty"); strings.Count(got, "placed") != want {
-			t.Errorf("want %d messages, got %s", want, got)
+			t.Errorf("want %d published messages, got %s", want, got)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestCommandsMeetAnOutboxOnce(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{"A": dsn, "B": strings.Replace(dsn, "sqlite:", "file:", 1)})
 	path := saveShop(t, t.TempDir(), "outboxes: {a: {dsn-env: A}, b: {dsn-env: B}}")
 	if got := s.Run(nil, "status", "--config", path); !strings.Contains(fmt.Sprint(got), "same outbox as a") || !strings.Contains(fmt.Sprint(got), "same outbox as b") {
-		t.Errorf("status counts the outbox twice: %v", got)
+		t.Errorf("status does not report that a and b are the same outbox: %v", got)
 	}
 }
 

@@ -19,12 +19,12 @@ func TestContentIsShown(t *testing.T) {
 			t.Helper()
 			for _, line := range append(more, show, find, show+" --json", find+" --json") {
 				if out := s.Says(cli.ExitOK, line, state, "tenant", "acme"); strings.Contains(out, marker) || strings.Contains(out, "data_base64") {
-					t.Errorf("%s shows the payload unasked: %s", line, out)
+					t.Errorf("%s shows the payload although it was not requested: %s", line, out)
 				}
 				s.Says(cli.ExitOK, line+" --payload", marker)
 			}
 			if raw := s.OK("", "show", "--id", someID, "--raw"); raw != payload {
-				t.Errorf("%s: the raw payload is %q", state, raw)
+				t.Errorf("%s: the raw payload is %q, want %q", state, raw, payload)
 			}
 		}
 		s.Says(cli.ExitFailed, show, "is nowhere")

@@ -66,7 +66,7 @@ func TestStatusNamesOwners(t *testing.T) {
 		ttl   time.Duration
 	}{{3, "relay b", time.Hour}, {0, "relay b", time.Hour}, {1, "relay\x1b a", time.Hour}, {2, "relay gone", -time.Hour}} {
 		if _, ok, err := o.Store().Claim(t.Context(), db, c.lane, c.owner, c.ttl); err != nil || !ok {
-			t.Fatal(ok, err)
+			t.Fatalf("Claim returned %t, %v, want the lane", ok, err)
 		}
 	}
 	out := s.OK("", "status")
@@ -88,7 +88,7 @@ func TestStatusNamesOwners(t *testing.T) {
 	}
 	s.JSON(&report, "status")
 	if len(report.Owners) != 2 || report.Owners[1].Owner != "relay b" || !slices.Equal(report.Owners[1].Lanes, []int{0, 3}) {
-		t.Errorf("status says %+v", report.Owners)
+		t.Errorf("status lists the owners %+v, want two, the second being relay b with lanes 0 and 3", report.Owners)
 	}
 
 	// status reports a schema that is older than the program as a problem, as a relay does.
@@ -97,7 +97,7 @@ func TestStatusNamesOwners(t *testing.T) {
 	}
 	s.JSON(&report, "status")
 	if len(report.Problems) != 1 || !strings.Contains(report.Problems[0], "run `outbox migrate`") {
-		t.Errorf("on an old schema, status says %q", report.Problems)
+		t.Errorf("on an old schema, status says %q, want one problem that advises outbox migrate", report.Problems)
 	}
 }
 

@@ -28,14 +28,14 @@ func collected(t *testing.T) (url string, spans func() []*tracepb.Span) {
 			err = proto.Unmarshal(body, &sent)
 		}
 		if err != nil || r.URL.Path != "/v1/traces" {
-			t.Errorf("%s: %v", r.URL.Path, err)
+			t.Errorf("the collector got a request for %s (error %v), want valid spans at /v1/traces", r.URL.Path, err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		for _, rs := range sent.GetResourceSpans() {
 			for _, attribute := range rs.GetResource().GetAttributes() {
 				if attribute.GetKey() == "service.name" && attribute.GetValue().GetStringValue() != "shop-relay" {
-					t.Errorf("the service is %s", attribute.GetValue())
+					t.Errorf("the spans' service name is %s, want shop-relay", attribute.GetValue())
 				}
 			}
 			for _, scope := range rs.GetScopeSpans() {
@@ -105,6 +105,6 @@ func TestRelayTraceOptions(t *testing.T) {
 		delete(s.Env, name)
 	}
 	if n := len(spans()); n > 0 {
-		t.Errorf("%d spans were sent", n)
+		t.Errorf("%d spans were sent, want 0", n)
 	}
 }

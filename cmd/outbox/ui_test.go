@@ -37,7 +37,7 @@ func TestUI(t *testing.T) {
 		text, _ := io.ReadAll(answer.Body)
 		_ = answer.Body.Close()
 		if answer.StatusCode != want || (want == 200) != strings.Contains(string(text), "<h1>Overview</h1>") {
-			t.Errorf("%d, want %d:\n%s", answer.StatusCode, want, text)
+			t.Errorf("the page answers %d, want %d, with the overview only for 200:\n%s", answer.StatusCode, want, text)
 		}
 	}
 	if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Out+r.Err, "token-of-a-file") {

@@ -22,7 +22,7 @@ func TestSignalWakesRelay(t *testing.T) {
 	awaitText(t, "orders", out.String)
 	p.Signal(syscall.SIGTERM)
 	if code := p.Wait().Code; code != cli.ExitOK {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit code %d, want 0", code)
 	}
 }
 
@@ -33,7 +33,7 @@ func TestUIRefusesEndlessFiles(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	for _, flags := range []string{"--token-file FILE", "--password-file FILE", "--cert FILE --key CA", "--cert CA --key FILE"} {
 		if r := s.Run(nil, strings.Fields("ui --listen 127.0.0.1:0 "+files.Replace(flags))...); r.Code == cli.ExitOK || !strings.Contains(r.Err, want) {
-			t.Errorf("%s: %v", flags, r)
+			t.Errorf("ui %s ended with %v, want a failure with %q", flags, r, want)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestRelayToWebhook(t *testing.T) {
 	r := s.Run(nil, "relay", "--publish", endpoint.URL+"/?token=t#allow=127.0.0.0/8&min_concurrency=1&plain_headers=*&ca="+ca+
 		"&secrets_file="+cmdtest.File(t, webhookSecretOld)+"&authorization_file="+expired, "--until-empty", "--max-attempts", "1", "--timeout", "1m")
 	if r.Code != cli.ExitOK || accepted.Load() != 8 || !strings.Contains(r.Err, "401 Unauthorized: correct the authorization") || strings.Contains(r.Err, "token") {
-		t.Errorf("%d accepted: %v", accepted.Load(), r)
+		t.Errorf("the endpoint accepted %d messages and the relay ended with %v, want 8, success, advice about the 401 and no token", accepted.Load(), r)
 	}
 }
 
@@ -80,12 +80,12 @@ func TestRelayPausesGoneWebhook(t *testing.T) {
 	relay := []string{"relay", "--publish", endpoint.URL + "#allow=127.0.0.1&gone_pause=24h", "--max-attempts", "1"}
 	const want = "410 Gone, so its messages wait until"
 	if r := s.RunUntilSaid(want, relay...); !strings.Contains(r.Err, want) || s.Status("dead") != 0 {
-		t.Fatalf("%v", r)
+		t.Fatalf("the relay ended with %v, want %q in its log and no dead message", r, want)
 	}
 	s.Says(cli.ExitOK, "parked", "410 Gone")
 	back.Store(true)
 	s.OK("", append(relay, "--until-empty")...)
 	if n := accepted.Load(); n != 6 {
-		t.Errorf("%d accepted, want 6", n)
+		t.Errorf("the endpoint accepted %d messages, want 6", n)
 	}
 }

@@ -31,7 +31,7 @@ func TestStatistics(t *testing.T) {
 		t.Errorf("median of two = %v, want 1.5", got)
 	}
 	if got := bench.PercentileOf(nil, 50); got != 0 {
-		t.Errorf("median of nothing = %v, want 0", got)
+		t.Errorf("median of no samples = %v, want 0", got)
 	}
 	if got, want := bench.FigureOf(samples), (bench.Figure{Median: 3, Low: 1, High: 5, Rounds: 5}); got != want {
 		t.Errorf("figure = %+v, want %+v", got, want)
@@ -60,7 +60,7 @@ func TestGoals(t *testing.T) {
 		{bench.Goal{Least: 3}, 3.1, ratio(0.1), "yes"},
 	} {
 		if got := c.goal.Met(c.ours, c.ratio); got != c.want {
-			t.Errorf("%+v with %v, %v: %q, want %q", c.goal, c.ours, c.ratio, got, c.want)
+			t.Errorf("goal %+v with the figure %v and the ratio %v: Met = %q, want %q", c.goal, c.ours, c.ratio, got, c.want)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestSVG(t *testing.T) {
 		}
 	}
 	if err := (bench.Report{}).WriteSVG(io.Discard); err != nil {
-		t.Errorf("a report without charts: %v", err)
+		t.Errorf("WriteSVG of a report without charts returned %v, want no error", err)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestSlices(t *testing.T) {
 				order = append(order, name)
 				active[name]++
 				if active[name] > c.writers || active["a"]*active["b"]+active["b"]*active["c"]+active["a"]*active["c"] > 0 {
-					t.Errorf("these ways run at once: %v, want only one", active)
+					t.Errorf("these variants run at the same time: %v, want only one variant", active)
 				}
 				mu.Unlock()
 				time.Sleep(takes[name])
@@ -238,10 +238,10 @@ func TestSlices(t *testing.T) {
 		})
 		want := [][]float64{{1000, 1000, 1000}, {2000, 2000, 2000}, {3000, 3000, 3000}}
 		if !slices.EqualFunc(got, want, slices.Equal) {
-			t.Errorf("%d writers: microseconds of a transaction: %v, want %v", c.writers, got, want)
+			t.Errorf("%d writers: got %v microseconds per transaction, want %v", c.writers, got, want)
 		}
 		if turns := c.warm + rounds*c.turns; len(order) != turns*3*c.slice {
-			t.Fatalf("%d writers: %d transactions, want %d turns of three times %d", c.writers, len(order), turns, c.slice)
+			t.Fatalf("%d writers: got %d transactions, want %d turns of three slices of %d", c.writers, len(order), turns, c.slice)
 		}
 		seen := map[string]int{}
 		for turn := range slices.Chunk(order, 3*c.slice) {
@@ -267,16 +267,16 @@ func TestSlicesEndWithAnError(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("enough"))
 	if _, err := bench.Sliced(ctx, time.Second, 1, 2, func(string) {}, "a"); err == nil || !strings.Contains(err.Error(), "enough") {
-		t.Errorf("Sliced = %v, want the cause", err)
+		t.Errorf("Sliced = %v, want the cause of the cancellation", err)
 	}
 }
 
 func TestSlowPublisherSeesDisorder(t *testing.T) {
 	if err := bench.Disorder(1, 2, 3, 5); err != nil {
-		t.Errorf("in order: %v", err)
+		t.Errorf("Disorder of messages in order = %v, want no error", err)
 	}
 	if err := bench.Disorder(1, 3, 2, 4, 4, 3); err == nil || !strings.Contains(err.Error(), "2 messages were published after a newer one") {
-		t.Errorf("out of order: %v, want an error that counts two", err)
+		t.Errorf("Disorder of messages out of order = %v, want an error that counts two", err)
 	}
 }
 
@@ -313,7 +313,7 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	}
 	// The machine's CPU time is coarse and includes this process's time.
 	if machine, own, rest, _, _, _ := bench.Spent(stat, "", stat, "", time.Millisecond); machine != own || rest != 0 {
-		t.Errorf("less than a tick: machine %v, own %v, rest %v, want all of it to be our own", machine, own, rest)
+		t.Errorf("below one clock tick: machine %v, own %v, rest %v, want all time counted as this process's", machine, own, rest)
 	}
 	figures, ok := bench.CostOf(500, func() {
 		began, ok := bench.ProcessTime()
@@ -326,6 +326,6 @@ func TestProcessorTimeAddsUp(t *testing.T) {
 	}
 	// With half as many messages, each message costs twice as much.
 	if own := figures[1]; own < 40 || math.Abs(figures[0]-own-figures[2]) > 1e-6 || figures[3] <= 0 || figures[3] > 100 {
-		t.Errorf("machine, own, rest and share are %v, want own from 40 on, parts that add up, and a share up to 100", figures)
+		t.Errorf("machine, own, rest and share are %v, want own >= 40, own + rest = machine, and 0 < share <= 100", figures)
 	}
 }

@@ -191,7 +191,7 @@ func TestSabotageIsFound(t *testing.T) {
 			c.sabotage(&e)
 			r := check(e)
 			if r.OK || !strings.Contains(strings.Join(r.Broken, "\n"), c.found) {
-				t.Errorf("ok is %t, broken: %q, want %q", r.OK, r.Broken, c.found)
+				t.Errorf("check reports OK = %t and the broken promises %q, want a failure with %q", r.OK, r.Broken, c.found)
 			}
 			got := map[string]int{
 				"Lost": r.Lost, "Unexpected": r.Unexpected, "OrderViolations": r.OrderViolations, "Altered": r.Altered,
@@ -212,6 +212,6 @@ func TestCheckAllowsLateDuplicate(t *testing.T) {
 	e := sound()
 	e.file = append(e.file, line(1, 3, 6)...)
 	if r := check(e); !r.OK || r.Duplicates != 2 {
-		t.Errorf("got %d duplicates and broken promises %q", r.Duplicates, r.Broken)
+		t.Errorf("got %d duplicates and broken promises %q, want 2 and none", r.Duplicates, r.Broken)
 	}
 }

@@ -85,7 +85,7 @@ func TestFileDuringRotation(t *testing.T) {
 				}
 			}
 			if !errors.Is(later, ErrUnavailable) {
-				t.Errorf("%v is not ErrUnavailable", later)
+				t.Errorf("got the error %v, want ErrUnavailable", later)
 			}
 			time.AfterFunc(patience/3, func() { save(t, path, "new") })
 			yields(t, s, "new")
@@ -99,7 +99,7 @@ func TestWithinEndsASlowSource(t *testing.T) {
 		return "", ctx.Err()
 	}).Within(t.Context(), time.Millisecond)
 	if !errors.Is(err, ErrUnavailable) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrUnavailable", err)
 	}
 }
 

@@ -21,17 +21,17 @@ func TestNarrower(t *testing.T) {
 		{"a/b*", "a*"},
 	} {
 		if !Narrower(c[0], c[1]) || Narrower(c[1], c[0]) {
-			t.Errorf("%s is not narrower than %s", c[0], c[1])
+			t.Errorf("want %s to be narrower than %s, and not the reverse", c[0], c[1])
 		}
 	}
 	for _, c := range [][2]string{{"tenant_*", "*_eu"}, {"a*", "b*"}, {"t*?", "t?*"}, {"t[1-3]", "t[2-4]"}} {
 		if Narrower(c[0], c[1]) || Narrower(c[1], c[0]) {
-			t.Errorf("one of %v is narrower", c)
+			t.Errorf("Narrower is true for the patterns %v, want false in both directions", c)
 		}
 	}
 	hard := "*a" + strings.Repeat("?", 30)
 	if _, err := Example([]string{hard}, []string{"*" + hard}); !errors.Is(err, ErrTooComplex) {
-		t.Errorf("an exponential search: %v", err)
+		t.Errorf("Example returned %v for an exponential search, want ErrTooComplex", err)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestExample(t *testing.T) {
 		fits := func(name string) bool { return match(p[0], name) && match(p[1], name) && !match(p[2], name) }
 		name, err := Example(p[:2], p[2:])
 		if err != nil || name != "" && !fits(name) || name == "" && slices.ContainsFunc(names, fits) {
-			t.Fatalf("%q: example %q, %v", p, name, err)
+			t.Fatalf("Example for %q returned %q, %v, want a name that fits if there is one", p, name, err)
 		}
 	}
 }

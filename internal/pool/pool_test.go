@@ -73,12 +73,12 @@ func TestCallsWaitWhileTheServerIsFull(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		db, s := open(t, 3)
 		if n := use(t, db); n != 3 {
-			t.Errorf("%d connections, want 3", n)
+			t.Errorf("the pool has %d connections, want 3", n)
 		}
 		s.room.Add(100)
 		time.Sleep(lowFor)
 		if n := use(t, db); n != 10 {
-			t.Errorf("%d connections once there is room, want 10", n)
+			t.Errorf("the pool has %d connections after the server's limit was raised, want 10", n)
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestRefusalShowsIfNoConnectionComes(t *testing.T) {
 				defer func() { _ = kept.Close() }()
 			}
 			if err := db.PingContext(t.Context()); !errors.Is(err, errFull) {
-				t.Errorf("with room for %d: %v", room, err)
+				t.Errorf("with room for %d connections, Ping returned %v, want the server's refusal", room, err)
 			}
 		})
 	}

@@ -15,18 +15,18 @@ func TestURL(t *testing.T) {
 	_, err := url.Parse(address + "port") // an invalid port
 	for _, err := range []error{err, fmt.Errorf("connect: %w", err)} {
 		if !strings.Contains(err.Error(), "hunter2") {
-			t.Fatalf("%v has nothing to hide", err)
+			t.Fatalf("the test's error %v lacks the password, so the test would prove nothing", err)
 		}
 		if got := redact.URL(err); got == nil || strings.Contains(got.Error(), "hunter2") {
-			t.Errorf("got %v", got)
+			t.Errorf("URL returned %v, want an error without the password", got)
 		}
 	}
 	other := errors.New("no url")
 	if got := redact.URL(other); got != other { //nolint:errorlint // the error must be the identical value
-		t.Errorf("another error: got %v", got)
+		t.Errorf("URL changed an error without a URL to %v", got)
 	}
 	if got := redact.URL(nil); got != nil {
-		t.Errorf("no error: got %v", got)
+		t.Errorf("URL(nil) = %v, want nil", got)
 	}
 }
 
@@ -46,7 +46,7 @@ func TestTorn(t *testing.T) {
 		"postgres://app:sec#ret@host/db":               true,
 	} {
 		if got := redact.Torn(dsn); got != want {
-			t.Errorf("%s: %v, want %v", dsn, got, want)
+			t.Errorf("Torn(%s) = %v, want %v", dsn, got, want)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func TestTornAfterHost(t *testing.T) {
 		"mysql://app:sec@r/et@host/db":       true,
 	} {
 		if got := redact.TornAfterHost(dsn); got != want {
-			t.Errorf("%s: %v, want %v", dsn, got, want)
+			t.Errorf("TornAfterHost(%s) = %v, want %v", dsn, got, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestReadFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := secret.ReadFile(path); got != "a é" || err != nil {
-			t.Errorf("%s: got %q, %v", name, got, err)
+			t.Errorf("%s: ReadFile = %q, %v, want \"a é\"", name, got, err)
 		}
 	}
 }

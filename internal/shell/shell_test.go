@@ -16,10 +16,10 @@ func TestQuote(t *testing.T) {
 	for _, s := range []string{"", "plain-1.2:/@", "it's", `$(id) "x" \ &;*`, "a\nb", "-n", "日本", "~", "#", "a b"} {
 		out, err := exec.CommandContext(t.Context(), sh, "-c", "printf %s. "+shell.Quote(s)).Output()
 		if err != nil || string(out) != s+"." {
-			t.Errorf("%q comes back as %q, %v", s, out, err)
+			t.Errorf("the shell read the quoted %q as %q (error %v), want it unchanged", s, out, err)
 		}
 	}
 	if got := shell.Quote("plain-1.2:/@"); got != "plain-1.2:/@" {
-		t.Errorf("plain text is written as %s", got)
+		t.Errorf("Quote changed plain text to %s", got)
 	}
 }

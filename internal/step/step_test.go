@@ -42,7 +42,7 @@ func TestAll(t *testing.T) {
 		store := &table{rows: c.rows, fits: c.fits}
 		n, err := new(Size).All(t.Context(), store, 100, c.limit, store.take)
 		if n != c.want || err != nil || !slices.Equal(store.asked, c.asked) {
-			t.Errorf("%s: %d, %v in steps %v, want %d in %v", name, n, err, store.asked, c.want, c.asked)
+			t.Errorf("%s: All returned %d, %v with the steps %v, want %d with the steps %v", name, n, err, store.asked, c.want, c.asked)
 		}
 	}
 }
@@ -51,11 +51,11 @@ func TestStepsGrowAgain(t *testing.T) {
 	var size Size
 	store := &table{rows: 10_000}
 	if _, err := size.All(t.Context(), store, 100, 0, store.take); !errors.Is(err, errSlow) || !strings.Contains(err.Error(), "raise the limit") {
-		t.Fatalf("no step fits: %v", err)
+		t.Fatalf("when no step fits, All returned %v, want the server's error and advice to raise the limit", err)
 	}
 	store.fits = 100
 	if n, err := size.All(t.Context(), store, 100, 0, store.take); n != 10_000 || err != nil || size.Of(100) != 100 {
-		t.Errorf("%d, %v, and the next step is %d", n, err, size.Of(100))
+		t.Errorf("All returned %d, %v, and the next step is %d, want 10000 rows and a step of 100", n, err, size.Of(100))
 	}
 }
 
@@ -65,7 +65,7 @@ func TestOtherErrorsEndTheWork(t *testing.T) {
 	for ctx, fault := range map[context.Context]error{t.Context(): errors.New("denied"), ended: errSlow} {
 		n, err := new(Size).All(ctx, &table{}, 100, 0, func(int) (int, error) { return 3, fault })
 		if n != 3 || !errors.Is(err, fault) {
-			t.Errorf("%d, %v, want 3, %v", n, err, fault)
+			t.Errorf("All returned %d, %v, want 3, %v", n, err, fault)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestWorstFirst(t *testing.T) {
 	}
 	for i, better := range list[1:] {
 		if survey.Compare(list[i], better) >= 0 {
-			t.Errorf("%+v is not worse than %+v", list[i], better)
+			t.Errorf("Compare does not rank %+v as worse than %+v", list[i], better)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func TestCPUCountsOnlyTheSessions(t *testing.T) {
 		}
 		delete(m.proc, "10/task/10/schedstat")
 		if got := threads.CPU() - before; got != 21*time.Nanosecond {
-			t.Errorf("after one has ended, the sessions used %v, want 21ns", got)
+			t.Errorf("after one session has ended, the sessions used %v, want 21ns", got)
 		}
 	})
 }

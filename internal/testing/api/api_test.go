@@ -57,7 +57,7 @@ func TestReleasedNamesStay(t *testing.T) {
 				return nil
 			})
 			if err != nil || len(want) == 0 {
-				t.Fatalf("found %d names in the release: %v", len(want), err)
+				t.Fatalf("found %d exported names in the release (error %v), want at least one", len(want), err)
 			}
 			resolve := func(text string) string {
 				return qualified.ReplaceAllStringFunc(text, func(name string) string {

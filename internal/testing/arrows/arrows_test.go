@@ -343,7 +343,7 @@ func TestViolations(t *testing.T) {
 		found := violations(append(slices.Clone(world), p))
 		switch {
 		case c.want == "" && len(found) > 0:
-			t.Errorf("%s importing %s is refused: %q", c.from, c.to, found)
+			t.Errorf("the rules refuse that %s imports %s, want it allowed: %q", c.from, c.to, found)
 		case c.want != "" && !slices.Contains(found, c.want):
 			t.Errorf("%s importing %s: got %q, want %q among them", c.from, c.to, found, c.want)
 		}

@@ -40,11 +40,11 @@ func TestOverlappingBubbles(t *testing.T) {
 		close(entered)
 		<-left
 		if got := runtime.GOMAXPROCS(0); got != inside {
-			t.Errorf("%d processors after the second bubble, want %d", got, inside)
+			t.Errorf("GOMAXPROCS is %d after the second bubble, want %d", got, inside)
 		}
 	})
 	second.Wait()
 	if got := runtime.GOMAXPROCS(0); got != before {
-		t.Errorf("%d processors after both bubbles, want %d", got, before)
+		t.Errorf("GOMAXPROCS is %d after both bubbles, want %d", got, before)
 	}
 }

@@ -94,7 +94,7 @@ func testFaults(t *testing.T, c *cluster) {
 	}
 	slices.SortStableFunc(published, func(a, b entry) int { return a.account - b.account })
 	if !slices.Equal(published, stored) {
-		t.Errorf("first publishes by key:\n%v\nwant:\n%v", published, stored)
+		t.Errorf("the messages were first published, by key, as\n%v\nwant the committed order\n%v", published, stored)
 	}
 }
 

@@ -72,7 +72,7 @@ func keyInTurn(ctx context.Context, t *testing.T, boxes []*outbox.Outbox) error 
 	rows, err := ready(ctx, boxes[0])
 	for i, row := range rows {
 		if string(row.Payload) != fmt.Sprint(i) {
-			t.Fatalf("place %[2]d holds message %[1]s, want message %[2]d", row.Payload, i)
+			t.Fatalf("position %[2]d of the key holds message %[1]s, want message %[2]d", row.Payload, i)
 		}
 	}
 	return err

@@ -133,7 +133,7 @@ func eventually(t *testing.T, try func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := await.Poll(ctx, try); err != nil {
-		t.Fatalf("after %v: %v", patience, err)
+		t.Fatalf("still failing after %v: %v", patience, err)
 	}
 }
 

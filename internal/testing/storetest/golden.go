@@ -27,6 +27,6 @@ func Golden(t *testing.T, name, text string) {
 		t.Fatal(err)
 	}
 	if text != string(want) {
-		t.Errorf("%s differs: run the test with -update and review the diff", path)
+		t.Errorf("the output differs from %s: run the test with -update and review the diff", path)
 	}
 }

@@ -67,7 +67,7 @@ func Mutate(t *testing.T, f *Fixture) {
 			}
 			t.Run(name, func(t *testing.T) {
 				if test, failure := f.kill(tests, func(dialect.Store) {}); failure != nil {
-					t.Fatalf("%s fails without a change: %s", test, failure.text)
+					t.Fatalf("%s fails even without a mutation: %s", test, failure.text)
 				}
 				f.mutateStatement(t, name, tests, harmless[name], counts)
 			})
@@ -102,9 +102,9 @@ func (f *Fixture) mutateStatement(t *testing.T, name string, tests, harmless []s
 				outcome = "listed"
 			case failure == nil:
 				outcome = "survived"
-				t.Errorf("survived %s: %s", name, id)
+				t.Errorf("a mutant of %s survived: %s", name, id)
 			case failure.hung:
-				t.Fatalf("%s: %s: %s hangs", name, id, test)
+				t.Fatalf("with the mutant %s: %s, the test %s hangs", name, id, test)
 			case failure.err != nil && !aboutData.MatchString(failure.err.Error()):
 				outcome = "invalid"
 				t.Logf("invalid %s: %s: %v", name, id, failure.err)

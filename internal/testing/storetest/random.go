@@ -66,7 +66,7 @@ func testHistory(f *Fixture) {
 			for _, row := range rows {
 				if k := row.KeyHash.V; row.KeyHash.Valid {
 					if row.Seq <= last[k] || (closed[k] && previous != k) {
-						f.Fatalf("Due returned the rows of key %d out of order or apart: %v", k, Topics(rows))
+						f.Fatalf("Due returned the rows of key %d out of order or not adjacent: %v", k, Topics(rows))
 					}
 					last[k], closed[k] = row.Seq, true
 				}

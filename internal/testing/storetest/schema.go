@@ -184,7 +184,7 @@ func (s Schema) testDamage(t *testing.T) {
 		}
 		problems := f.Inspect().Problems
 		if want := min(len(d.Problem), 1); len(problems) != want {
-			t.Fatalf("got the problems %q, want %d", problems, want)
+			t.Fatalf("Inspect found the problems %q, want %d problems", problems, want)
 		}
 		f.Says(problems, strings.Split(d.Problem, " ... ")...)
 	})

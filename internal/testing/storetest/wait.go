@@ -84,7 +84,7 @@ func (f *Fixture) passes(holder *sql.Tx, do func() (bool, error)) bool {
 	// Some engines count lock waits for the whole server, so check for a wait only in a mutation run,
 	// which has its own server.
 	if f.change != nil && f.waits(c, holder) {
-		f.Fatal("the call waits for a lock, want it to pass")
+		f.Fatal("the call waits for a lock, want it to return without waiting")
 	}
 	return f.result(c)
 }

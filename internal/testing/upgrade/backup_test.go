@@ -44,7 +44,7 @@ func TestBackup(t *testing.T) {
 		}
 		for table, rows := range original.rows() {
 			if len(rows) == 0 {
-				t.Errorf("table %s is empty", table)
+				t.Errorf("table %s is empty before the backup, want rows in every table", table)
 			}
 		}
 		restore("full", func(restored *site) {
@@ -219,7 +219,7 @@ func (s *site) works(ready int) {
 		s.t.Errorf("got the warnings %q, %v, want none", s.Warnings(in), err)
 	}
 	if err := s.enqueue(scheduled); !errors.Is(err, outbox.ErrDuplicateID) {
-		s.t.Errorf("scheduling an id again: got %v, want ErrDuplicateID", err)
+		s.t.Errorf("enqueueing a scheduled message's id again returned %v, want ErrDuplicateID", err)
 	}
 	s.ok(s.enqueue(message("stuck", 3), message("waiting", 3)))
 	var broker outboxtest.Publisher

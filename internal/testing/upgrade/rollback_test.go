@@ -84,7 +84,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		released.run(t, "", "migrate")
 		var status struct{ Problems []string }
 		if err := json.Unmarshal([]byte(released.run(t, "", "status", "--json")), &status); err != nil || len(status.Problems) > 0 {
-			t.Fatalf("status on schema %d: %q, %v", step.Version, status.Problems, err)
+			t.Fatalf("status on schema %d reports the problems %q (error %v), want none", step.Version, status.Problems, err)
 		}
 		released.refuses(t, scheduledLine, "is enqueued already", "enqueue")
 		stopRelay = released.relay(t, endpoint.URL)

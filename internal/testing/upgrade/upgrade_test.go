@@ -310,7 +310,7 @@ func (e engine) upgrade(t *testing.T, dsn string, version int) {
 		}
 		for k := range max(n, len(got)) {
 			if k >= len(got) || k >= n || got[k] != fmt.Sprint(k) {
-				t.Errorf("key %d: %d messages written, %d published, in order up to %d", i, n, len(got), k)
+				t.Errorf("key %d: %d messages were written and %d published, but the order breaks at message %d", i, n, len(got), k)
 				break
 			}
 		}

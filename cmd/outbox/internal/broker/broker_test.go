@@ -33,7 +33,7 @@ func TestClientCertificateIsRenewed(t *testing.T) {
 	config := (&brokerURL{options: map[string]string{"cert": file, "key": file}}).tls()
 	issue(2)
 	if got, err := config.GetClientCertificate(nil); err != nil || got.Leaf.SerialNumber.Int64() != 2 {
-		t.Errorf("a handshake does not get the new certificate: %v", err)
+		t.Errorf("a handshake does not get the new certificate (error %v)", err)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestBrokerPasswordIsTrimmed(t *testing.T) {
 	for _, options := range []map[string]string{nil, {"password_file": cmdtest.File(t, saved)}} {
 		a := (&brokerURL{options: options, getenv: func(string) string { return saved }}).access("OUTBOX_KAFKA")
 		if got, err := a.read(); err != nil || got != "hunter2" {
-			t.Errorf("%v: got %q, %v", options, got, err)
+			t.Errorf("%v: the password is %q (error %v), want hunter2", options, got, err)
 		}
 	}
 }
@@ -210,7 +210,7 @@ func TestRedisOpenedWhileInUse(t *testing.T) {
 		select {
 		case errs := <-answered:
 			if errs[0] == nil {
-				t.Error("published where no server is")
+				t.Error("Publish succeeded without a server, want an error")
 			}
 			return
 		case <-time.After(time.Millisecond):
@@ -224,7 +224,7 @@ func TestSystem(t *testing.T) {
 		"kafka://h": "kafka", "rediss://u:secret@h": "redis", "amqps://h": "rabbitmq",
 	} {
 		if got := System(url); got != want {
-			t.Errorf("%s is %q, want %q", url, got, want)
+			t.Errorf("System(%s) = %q, want %q", url, got, want)
 		}
 	}
 }

@@ -40,6 +40,6 @@ func TestPasswordFromPipeIsKept(t *testing.T) {
 	w.Close()
 	a := (&brokerURL{options: map[string]string{"password_file": fmt.Sprint("/dev/fd/", r.Fd())}, getenv: os.Getenv}).access("OUTBOX_KAFKA")
 	if got, err := a.read(); err != nil || got != "hunter2" {
-		t.Errorf("a connection gets %q, %v", got, err)
+		t.Errorf("a connection gets the password %q (error %v), want hunter2", got, err)
 	}
 }

@@ -155,7 +155,7 @@ func TestRDSRegion(t *testing.T) {
 	} {
 		l := rdsLogin{address: c.host + ":5432", user: "me"}
 		if err := l.configure(c.option); err != nil || l.region != c.want {
-			t.Errorf("%v: got %q, %v", c, l.region, err)
+			t.Errorf("%v: the region is %q (error %v), want %q", c, l.region, err, c.want)
 		}
 	}
 }

@@ -21,16 +21,16 @@ func FuzzParse(f *testing.F) {
 			t.Error("invalid UTF-8 is accepted")
 		}
 		if given != (m.ID != outbox.Message{}.ID) {
-			t.Errorf("id given %t, but it is %v", given, m.ID)
+			t.Errorf("Parse reports given = %t with the id %v, want given to be true exactly if there is an id", given, m.ID)
 		}
 		if m.Payload != nil && !bytes.Contains(line, []byte("data")) {
 			t.Errorf("the line has no data, but the payload is %q", m.Payload)
 		}
 		if !bytes.Contains(line, []byte("_base64")) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, m.Payload) {
-			t.Errorf("payload %q is not as in the line", m.Payload)
+			t.Errorf("the payload %q does not occur in the input line", m.Payload)
 		}
 		if m.Delay < 0 {
-			t.Errorf("delay is %v", m.Delay)
+			t.Errorf("the delay is %v, want at least 0", m.Delay)
 		}
 	})
 }

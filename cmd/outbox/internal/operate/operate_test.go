@@ -13,11 +13,11 @@ import (
 func TestCountsSayWhereTheyStopped(t *testing.T) {
 	c := counted{limit: 976}
 	if got := c.text(975) + ", " + c.text(976); got != "975, 976 or more" {
-		t.Error(got)
+		t.Errorf("counts below and at the limit print as %q, want \"975, 976 or more\"", got)
 	}
 	report := healthReport{CountedUpTo: 976, NotCounted: []notCounted{{State: "held", Messages: 976}}}
 	if got, _ := notCountedInAll([]scope.Outcome{{Reply: scope.Reply{JSON: report}}}); !strings.Contains(got, "976 or more held") {
-		t.Error(got)
+		t.Errorf("notCountedInAll returned %q, want \"976 or more held\" in it", got)
 	}
 }
 

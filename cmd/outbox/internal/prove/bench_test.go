@@ -12,7 +12,7 @@ func TestBenchRelayLog(t *testing.T) {
 	say := func(text string) {
 		t.Helper()
 		if n, err := l.Write([]byte(text)); n != len(text) || err != nil {
-			t.Fatalf("Write = %d, %v", n, err)
+			t.Fatalf("Write = %d, %v, want %d, nil", n, err, len(text))
 		}
 	}
 	say("time=1 level=INFO msg=\"relay started\" engine=x\ntime=2 level=DEBUG msg=pol")
@@ -28,6 +28,6 @@ func TestBenchRelayLog(t *testing.T) {
 	}
 	say("the end")
 	if n := len(l.last); n > 4<<10 || !strings.HasSuffix(string(l.last), "the end") {
-		t.Errorf("%d bytes are kept: …%s", n, l.last[max(0, n-20):])
+		t.Errorf("the log's tail has %d bytes and ends in %s, want at most 4 KiB and the last text written", n, l.last[max(0, n-20):])
 	}
 }

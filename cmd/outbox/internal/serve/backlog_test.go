@@ -107,7 +107,7 @@ func timedOut(t *testing.T) (event relay.Event) {
 	})})
 	enqueueMessages(t, ob, outbox.Message{Topic: "t", Type: "x"})
 	if err != nil || r.Run(ctx) != nil {
-		t.Fatal("the relay does not run:", err)
+		t.Fatalf("relay.New returned %v; want both New and Run to succeed", err)
 	}
 	return event
 }

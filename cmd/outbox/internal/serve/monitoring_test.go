@@ -91,7 +91,7 @@ func TestAlertsHaveRunbook(t *testing.T) {
 			t.Errorf("docs/runbook.md lacks the section %s", a.Alert)
 		}
 		if want := "https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#" + strings.ToLower(a.Alert); a.Annotations["runbook_url"] != want {
-			t.Errorf("%s: its runbook is at %q, want %q", a.Alert, a.Annotations["runbook_url"], want)
+			t.Errorf("%s: the runbook's URL is %q, want %q", a.Alert, a.Annotations["runbook_url"], want)
 		}
 		if a.Annotations["summary"] == "" || a.Annotations["description"] == "" {
 			t.Errorf("%s lacks a summary or a description", a.Alert)
@@ -99,7 +99,7 @@ func TestAlertsHaveRunbook(t *testing.T) {
 	}
 	for _, s := range sections {
 		if strings.HasPrefix(s, "Outbox") && !slices.Contains(names, s) {
-			t.Errorf("docs/runbook.md has %s, which is no alert", s)
+			t.Errorf("docs/runbook.md has a section %s, but no alert has that name", s)
 		}
 	}
 }

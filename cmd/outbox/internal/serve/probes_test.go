@@ -69,7 +69,7 @@ func testReady(t *testing.T) {
 	stop()
 	want(503, "the relay is stopping")
 	if code, _ := ask(t, s, "/healthz"); code != 200 {
-		t.Errorf("/healthz is %d while the relay stops", code)
+		t.Errorf("/healthz is %d while the relay stops, want 200", code)
 	}
 }
 
@@ -77,7 +77,7 @@ func testReady(t *testing.T) {
 func TestReadyHidesTheError(t *testing.T) {
 	c := &checks{check: func(context.Context) error { return errors.New("dial tcp 10.1.2.3: user ann") }}
 	if got := c.database(t.Context()); got != "the database does not answer" {
-		t.Errorf("got %q", got)
+		t.Errorf("the check reports %q, want only that the database does not answer", got)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestPulse(t *testing.T) {
 				}
 				time.Sleep(p.quiet / 2)
 				if alone, inShop := p.stuck(false), p.stuck(true); (alone != "") != test.alone || (inShop != "") != test.inShop {
-					t.Errorf("stuck: %q, and in a shop %q", alone, inShop)
+					t.Errorf("stuck returned %q alone and %q in a shop, want a reason: %t and %t", alone, inShop, test.alone, test.inShop)
 				}
 			})
 		})
@@ -150,7 +150,7 @@ func TestPulseFailure(t *testing.T) {
 					time.Sleep(20 * time.Second)
 				}
 				if got := p.failure(); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
-					t.Errorf("failure: %q, want %q", got, test.want)
+					t.Errorf("failure() = %q, want %q", got, test.want)
 				}
 			})
 		})
@@ -167,7 +167,7 @@ func TestPulseFailsSlowly(t *testing.T) {
 			time.Sleep(lease)
 		}
 		if got := p.failure(); !strings.Contains(got, "failed to read ready for 15m") {
-			t.Errorf("failure: %q", got)
+			t.Errorf("failure() = %q, want failed reads for 15m", got)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func TestWithBody(t *testing.T) {
 				go func() { _, _ = io.WriteString(client, test.sent) }()
 				answer, err := io.ReadAll(client)
 				if line, _, _ := strings.Cut(string(answer), "\n"); err != nil || !strings.Contains(line, test.want) {
-					t.Errorf("answered %q, %v", line, err)
+					t.Errorf("the server answered %q (error %v), want %q", line, err, test.want)
 				}
 			})
 		})

@@ -21,7 +21,7 @@ func TestTailGauges(t *testing.T) {
 	} {
 		g.observe(step.event)
 		if got := [3]int64{g.streaming.Load(), g.behind.Load(), g.retained.Load()}; got != step.want {
-			t.Errorf("after %T %v, want %v", step.event, got, step.want)
+			t.Errorf("after %T, the gauges streaming, behind and retained are %v, want %v", step.event, got, step.want)
 		}
 	}
 }

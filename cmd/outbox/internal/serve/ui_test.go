@@ -25,7 +25,7 @@ func TestPageFollowsShopFile(t *testing.T) {
 		l.refresh(t.Context())
 		<-l.done
 		if got := l.members(t.Context()); len(got) != 1 || got[0].Outbox.Tables().Prefix != step[1] {
-			t.Errorf("after %q: %+v", step[0], got)
+			t.Errorf("after %q, the page lists %+v, want one outbox with the prefix %s", step[0], got, step[1])
 		}
 	}
 }

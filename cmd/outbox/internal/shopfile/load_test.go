@@ -21,9 +21,9 @@ outboxes: {tenants: {schema: t*}, own: {schema: own}}`)}}
 	}
 	e := list[0]
 	if len(r.clients) != 1 || e.client.url != "kafka://k.invalid?prefix=app." || e.Relay.Prefix != "{schema}." || e.Relay.Source != "/t/{schema}" {
-		t.Errorf("%d clients, URL %s, prefix %s, source %s", len(r.clients), e.client.url, e.Relay.Prefix, e.Relay.Source)
+		t.Errorf("got %d clients, URL %s, prefix %s, source %s; want one client, with {schema} only in prefix and source", len(r.clients), e.client.url, e.Relay.Prefix, e.Relay.Source)
 	}
 	if got := broker.Telemetry(e.publishOf("t1")).Destination("orders"); got != "app.t1.orders" {
-		t.Errorf("spans name the destination %s", got)
+		t.Errorf("spans name the destination %s, want app.t1.orders", got)
 	}
 }
