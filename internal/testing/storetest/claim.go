@@ -45,7 +45,7 @@ func (f *Fixture) RaceClaims() {
 		})
 	}
 	wg.Wait()
-	f.Is("epochs", f.Count(`SELECT SUM(epoch) FROM {lane}`), len(taken))
+	f.Is("sum of the lanes' epochs", f.Count(`SELECT SUM(epoch) FROM {lane}`), len(taken))
 }
 
 // testClaimDoesNotWait checks that Claim skips a locked or leased lane, and that an owner
@@ -77,7 +77,7 @@ func testClaimDoesNotWait(f *Fixture) {
 
 	ok, err = f.Store.Extend(f.Context(), f.DB, second, -time.Hour)
 	f.OK(err)
-	f.Is("extended", ok, true)
+	f.Is("Extend succeeded", ok, true)
 	f.Claim(1, "you")
 	_, ok, err = f.Store.Claim(f.Context(), f.DB, Lanes, "me", time.Hour)
 	f.OK(err)

@@ -26,12 +26,12 @@ func testClockSetBack(f *Fixture) {
 	f.Insert(in(0, "low"), in(1, "x"), in(2, "high"))
 	// Older relays store the time of the release.
 	f.Exec(`UPDATE {lane} SET owner = {nobody}, served_at = {past}, lease_until = ` + f.fromNow(setBack))
-	f.Is("without an owner", seenBy("me"), "[0 1 2] false 0 0")
+	f.Is("state of a lane without an owner", seenBy("me"), "[0 1 2] false 0 0")
 
 	lease := f.Claim(1, "me")
 	f.Exec(`UPDATE {lane} SET lease_until = ` + f.fromNow(setBack))
 	for _, owner := range []string{"a", "z"} {
-		f.Is("with an owner", seenBy(owner), "[0 2] true 1 0")
+		f.Is("state of a lane with an owner", seenBy(owner), "[0 2] true 1 0")
 		_, ok, err := f.Store.Claim(ctx, f.DB, 1, owner, time.Hour)
 		f.OK(err)
 		f.Is("claimed by "+owner, ok, false)
@@ -39,7 +39,7 @@ func testClockSetBack(f *Fixture) {
 
 	// Older relays check only the lease's time.
 	f.OK(f.Store.Release(ctx, f.DB, lease))
-	f.Is("released long ago", f.List(`SELECT lane FROM {lane} WHERE lease_until < `+f.fromNow(-365*setBack)), "[1]")
+	f.Is("lanes whose lease ended long ago", f.List(`SELECT lane FROM {lane} WHERE lease_until < `+f.fromNow(-365*setBack)), "[1]")
 	_, err := f.Store.(dialect.Viewer).ViewLanes(ctx, f.DB)
 	f.OK(err)
 
@@ -74,14 +74,14 @@ func testMoveHoldsLanes(f *Fixture) {
 		f.Exec(`UPDATE {lane} SET lease_until = ` + f.fromNow(setBack) + ` WHERE lane IN (1, 2)`)
 		if gather {
 			f.OK(m.HoldLanes(ctx, "mover", false))
-			f.Is("gathered", f.List(`SELECT lane FROM {lane} WHERE owner = {arg} ORDER BY lane`, Text("mover")), "[0 2 3]")
+			f.Is("lanes that the move owns", f.List(`SELECT lane FROM {lane} WHERE owner = {arg} ORDER BY lane`, Text("mover")), "[0 2 3]")
 		}
 		f.OK(m.HoldLanes(ctx, "mover", true))
-		f.Is("free during the move", claimable(), "[]")
-		f.Is("leases to await", f.List(`SELECT lane FROM {lane} WHERE served_at > `+f.fromNow(time.Hour)), "[1]")
+		f.Is("claimable lanes during the move", claimable(), "[]")
+		f.Is("lanes whose lease the move must wait for", f.List(`SELECT lane FROM {lane} WHERE served_at > `+f.fromNow(time.Hour)), "[1]")
 		f.OK(m.FreeLanes(ctx, 0))
-		f.Is("ownerless", f.List(`SELECT lane FROM {lane} WHERE owner IS NULL OR owner = {nobody} ORDER BY lane`), "[0 2 3]")
-		f.Is("free after the move", claimable(), "[0 2 3]")
+		f.Is("lanes without an owner", f.List(`SELECT lane FROM {lane} WHERE owner IS NULL OR owner = {nobody} ORDER BY lane`), "[0 2 3]")
+		f.Is("claimable lanes after the move", claimable(), "[0 2 3]")
 	}
 	f.OK(m.Drop(ctx))
 }

@@ -12,7 +12,7 @@ func (f *Fixture) CheckContent() {
 	viewer, lease, m := f.Store.(dialect.ContentViewer), f.Claim(1, "me"), Message("t", "")
 	none, found, err := viewer.ViewContent(f.Context(), f.DB, m.ID, true)
 	f.OK(err)
-	f.Is("unknown id", []any{none, found}, []any{dialect.Content{}, false})
+	f.Is("content of an unknown id", []any{none, found}, []any{dialect.Content{}, false})
 	check := func() {
 		f.Helper()
 		for read, payload := range map[bool][]byte{true: m.Payload, false: nil} {

@@ -186,7 +186,7 @@ func (f *Fixture) interrupt(ctx context.Context, db execer, end func()) error {
 		_, err := db.ExecContext(ctx, f.SQL(`UPDATE {thing} SET n = 6 WHERE id = {arg}`), 1)
 		return true, err
 	})
-	f.Is("waits", f.waits(c, holder), true)
+	f.Is("the call waits for the lock", f.waits(c, holder), true)
 	end()
 	return f.errorOf(c)
 }
@@ -201,7 +201,7 @@ func deadlock(f *Fixture) error {
 		return err
 	}
 	c := f.start(func() (bool, error) { return true, cross(b, 1) })
-	f.Is("waits", f.waits(c, a), true)
+	f.Is("the call waits for the lock", f.waits(c, a), true)
 	err := cross(a, 2)
 	return errors.Join(err, f.errorOf(c))
 }
@@ -246,12 +246,12 @@ func (f *Fixture) CheckCancelled(busy string) {
 			holder := f.Lock(`UPDATE {lane} SET epoch = epoch WHERE lane = 1`)
 			ctx, cancel := context.WithCancel(f.Context())
 			c := f.start(func() (bool, error) { _, err := write(ctx); return true, err })
-			f.Is("waits", f.waits(c, holder), true)
+			f.Is("the call waits for the lock", f.waits(c, holder), true)
 			cancel()
 			f.HasClass(f.errorOf(c), dialect.OutcomeUnknown)
 			f.OK(holder.Rollback())
 			f.Await("the server to end the write", func() bool { return busy == "" || f.Count(busy) == 0 })
-			f.Is("state", f.State(), before)
+			f.Is("messages and lanes, which must not change", f.State(), before)
 		})
 	}
 }

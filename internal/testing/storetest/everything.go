@@ -39,7 +39,7 @@ func (f *Fixture) Everything() {
 	messages = append(messages, single)
 	rows, err := f.Store.Ready(ctx, f.DB, 1, 0, dialect.Limit{Rows: 100})
 	f.OK(err)
-	f.Is("rows", len(rows), len(messages))
+	f.Is("number of rows", len(rows), len(messages))
 	for i, r := range rows {
 		if !Same(r.Message, messages[i]) {
 			f.Fatalf("message %d came back as %+v, want %+v", i, r.Message, messages[i])
@@ -57,7 +57,7 @@ func (f *Fixture) Everything() {
 	f.Is("surfaced", f.surface(f.DB, lease, 10), "1 true")
 	ok, err := f.Store.Extend(ctx, f.DB, lease, time.Hour)
 	f.OK(err)
-	f.Is("extended", ok, true)
+	f.Is("Extend succeeded", ok, true)
 	f.Settle(lease, dialect.Settlement{
 		Archive: true, Published: f.Refs("bytes"), Hold: f.Refs("empty", "single"),
 		Failed: []dialect.Failure{
@@ -76,10 +76,10 @@ func (f *Fixture) Everything() {
 	f.OK(f.Store.Release(ctx, f.DB, lease))
 	work, held, err := f.Store.Pending(ctx, f.DB, "me")
 	f.OK(err)
-	f.Is("pending", []any{work, held}, []any{true, false})
+	f.Is("result of Pending", []any{work, held}, []any{true, false})
 	got, err := f.Store.Poll(ctx, f.DB, "me", 3)
 	f.OK(err)
-	f.Is("poll", LanesOf(got), []int{1})
+	f.Is("lanes that Poll found", LanesOf(got), []int{1})
 
 	// Check the content of parked and done messages.
 	for i, m := range messages[:3] {
@@ -104,13 +104,13 @@ func (f *Fixture) Everything() {
 	f.Is("stats", stats, dialect.Stats{Ready: 1, Scheduled: 1, Retry: 1, Held: 1, Dead: 1, BlockedKeys: 1, LanesTotal: Lanes})
 	list, err := f.Store.Parked(ctx, f.DB, dialect.Filter{All: true}, 0, 10)
 	f.OK(err)
-	f.Is("listed", len(list), 4)
+	f.Is("number of listed messages", len(list), 4)
 	full := dialect.Filter{
 		IDs: [][16]byte{messages[1].ID, messages[3].ID}, Key: messages[1].Key, Topic: "empty", Type: "made", States: []string{"retry", "dead"},
 	}
 	list, err = f.Store.Parked(ctx, f.DB, full, 0, 10)
 	f.OK(err)
-	f.Is("listed", len(list), 1)
+	f.Is("number of listed messages", len(list), 1)
 	if p := list[0]; !Same(p.Message, messages[1]) || p.Attempts != 7 || p.State != "retry" || !p.Blocking || p.Reason != "again" ||
 		!p.DueIn.Valid || p.DueIn.V > time.Hour || p.DueIn.V < time.Hour-oldest() || p.ParkedAt.Location() != time.UTC {
 		f.Fatalf("Parked returned %+v, want the message as it last failed", p)
@@ -156,13 +156,13 @@ func (f *Fixture) checkInbox() {
 	for _, want := range []bool{true, false} {
 		fresh, err := f.Store.Record(ctx, tx, "me ", "id ")
 		f.OK(err)
-		f.Is("fresh", fresh, want)
+		f.Is("the id is new to the inbox", fresh, want)
 	}
 	f.OK(tx.Commit())
 	for id, want := range map[string]bool{"id ": true, "id": false, "ID ": false} {
 		there, err := f.Store.Recorded(ctx, f.DB, "me ", id)
 		f.OK(err)
-		f.Is("recorded", there, want)
+		f.Is("the id is in the inbox", there, want)
 	}
 	f.tick()
 	n, err := f.Store.PurgeInbox(ctx, f.DB, 0, 10)
@@ -221,7 +221,7 @@ func (f *Fixture) checkRevisions() {
 	for _, step := range [][2]int64{{2, 0}, {1, 0}, {1, 1}, {2, 1}, {4, 2}, {1, 2}} {
 		last, err := f.Store.(dialect.Reviser).Advance(ctx, tx, "me ", dialect.Revision{Key: "a ", KeyHash: 1, Number: step[0]})
 		f.OK(err)
-		f.Is("last", last, step[1])
+		f.Is("last revision", last, step[1])
 	}
 	f.OK(f.Store.(dialect.Reviser).SetProgress(ctx, tx, "me ", dialect.Revision{Key: "a ", KeyHash: 1, Number: 7}))
 	f.OK(tx.Commit())

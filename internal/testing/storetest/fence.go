@@ -83,7 +83,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 				thief := f.Lock(`UPDATE {lane} SET epoch = epoch + 1, owner = {arg} WHERE lane = 1`, Text("thief"))
 
 				c := f.start(f.insist(write))
-				f.Is("waits", f.waits(c, thief), true)
+				f.Is("the call waits for the lock", f.waits(c, thief), true)
 				// The waiting write has locked no message.
 				tx := f.Begin()
 				for _, table := range []string{"{ready}", "{parked}"} {
@@ -95,7 +95,7 @@ func testThiefHasNotCommitted(f *Fixture) {
 
 				if !commit {
 					f.OK(thief.Rollback())
-					f.Is("ok", f.result(c), name != "Release")
+					f.Is("the write reports success", f.result(c), name != "Release")
 					if fmt.Sprint(f.State()) == fmt.Sprint(before) {
 						f.Error("the write changed nothing although the other session rolled back")
 					}
@@ -104,8 +104,8 @@ func testThiefHasNotCommitted(f *Fixture) {
 				}
 				f.OK(thief.Commit())
 				before = f.State()
-				f.Is("ok", f.result(c), false)
-				f.Is("state", f.State(), before)
+				f.Is("the write reports success", f.result(c), false)
+				f.Is("messages and lanes, which must not change", f.State(), before)
 			})
 		}
 	}

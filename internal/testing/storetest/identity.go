@@ -24,27 +24,27 @@ func testIdentity(f *Fixture) {
 	}
 	first := identity(f)
 	f.Migrate()
-	f.Is("after another migration", identity(f), first)
+	f.Is("identity after another migration", identity(f), first)
 	other := *f
 	other.DB = f.Open(f.DSN)
 	other.Bind()
-	f.Is("through another pool", identity(&other), first)
+	f.Is("identity through another pool", identity(&other), first)
 
 	id := [16]byte{0, '\'', '\\', 0xff, 15: 1}
 	second := setID(f, id)
-	f.Is("changed", second != first, true)
-	f.Is("changed again", setID(f, [16]byte{15: 2}) != second, true)
-	f.Is("set back", setID(f, id), second)
+	f.Is("a new id changes the identity", second != first, true)
+	f.Is("another new id changes the identity again", setID(f, [16]byte{15: 2}) != second, true)
+	f.Is("identity after the id was set back", setID(f, id), second)
 
 	other.Tables.Prefix += "2"
 	other.Bind()
 	other.Migrate()
 	f.Is("a copy under another prefix differs", setID(&other, id) != second, true)
-	f.Is("beside a copy", identity(f), second)
+	f.Is("identity after a copy was made", identity(f), second)
 
 	f.Exec(`DELETE FROM {meta}`)
-	f.Is("without a row", f.Inspect().Identity, "")
+	f.Is("identity without a row in meta", f.Inspect().Identity, "")
 	f.Migrate()
 	third := identity(f)
-	f.Is("random", third != first && third != second, true)
+	f.Is("the restored identity is new", third != first && third != second, true)
 }

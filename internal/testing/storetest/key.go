@@ -70,7 +70,7 @@ func (f *Fixture) found(s *sqlkey.Search, limit int) (list []string) {
 	rows, total, err := s.Find(f.Context(), limit)
 	f.OK(err)
 	if limit == 0 {
-		f.Is("total", total, len(rows))
+		f.Is("total that Find reports", total, len(rows))
 	}
 	for _, r := range rows {
 		text := r.Topic + ":" + r.State
@@ -124,7 +124,7 @@ const everyState = "[a:published b:discarded c:dead d:retry e:held f:ready g:sch
 
 func testFindKey(f *Fixture) {
 	key, ctx := Key(0), f.Context()
-	f.Is("in empty tables", f.found(f.search(key, 9, nil), 0), "[]")
+	f.Is("messages found in empty tables", f.found(f.search(key, 9, nil), 0), "[]")
 	lease := f.everyState(key)
 	for _, step := range []int{1, 3, sqlkey.StepRows} {
 		f.Is("messages", f.found(f.search(key, step, nil), 0), everyState)
@@ -133,7 +133,7 @@ func testFindKey(f *Fixture) {
 	// The details match those that ViewMessage returns.
 	rows, total, err := f.search(key, 99, nil).Find(ctx, 6)
 	f.OK(err)
-	f.Is("the last six", []any{len(rows), total, rows[0].Topic}, "[6 7 b]")
+	f.Is("rows, total and first topic with a limit of 6", []any{len(rows), total, rows[0].Topic}, "[6 7 b]")
 	for _, r := range rows {
 		want, err := f.Store.(dialect.Viewer).ViewMessage(ctx, f.DB, r.ID)
 		f.OK(err)
@@ -143,7 +143,7 @@ func testFindKey(f *Fixture) {
 				got.DueIn.V -= passed
 			}
 		}
-		f.Is("details", got, want[0])
+		f.Is("details of a found message", got, want[0])
 	}
 
 	// A search that fails at any point returns no rows. A search that hits a statement timeout continues.
@@ -161,7 +161,7 @@ func testFindKey(f *Fixture) {
 		}
 	}
 	calls := 0
-	f.Is("after timeouts", f.found(f.search(key, 16, func(bool) error {
+	f.Is("messages found despite timeouts", f.found(f.search(key, 16, func(bool) error {
 		if calls++; calls == 1 || calls == 4 {
 			return errTooLong
 		}
@@ -173,7 +173,7 @@ func testFindKey(f *Fixture) {
 	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs(key+".1", key+".2", key+".3")})
 	f.Exec(`UPDATE {done} SET done_at = {past}`)
 	f.Is("done at one time", len(f.found(f.search(key, 2, nil), 0)), 10)
-	f.Is("the last", f.found(f.search(key, 2, nil), 2), []string{key + ".3:published", "g:scheduled"})
+	f.Is("the last two messages found", f.found(f.search(key, 2, nil), 2), []string{key + ".3:published", "g:scheduled"})
 
 	// These keys have the same hash, and a collation may treat them as equal.
 	f.Clear()
@@ -186,14 +186,14 @@ func testFindKey(f *Fixture) {
 			all = append(all, m)
 		}
 		f.Insert(all...)
-		f.Is("exact key", f.found(f.search(key, 99, nil), 0), "[["+key+"]:ready]")
+		f.Is("messages found by the exact key", f.found(f.search(key, 99, nil), 0), "[["+key+"]:ready]")
 	}
 	empty := Message("empty", "x")
 	empty.Key.V, empty.KeyHash.V = "", dialect.KeyHash("")
 	empty.Lane = dialect.LaneOfKey(empty.KeyHash.V, Lanes)
 	f.Insert(empty, Message("none", ""))
-	f.Is("the empty key", f.found(f.search("", 99, nil), 0), "[empty:ready]")
-	f.Is("a key that is not text", f.found(f.search("\x00\xff", 99, nil), 0), "[]")
+	f.Is("messages found by the empty key", f.found(f.search("", 99, nil), 0), "[empty:ready]")
+	f.Is("messages found by a key that is not text", f.found(f.search("\x00\xff", 99, nil), 0), "[]")
 }
 
 // testFindKeyWhileMoving moves messages to other tables at each point of a search. The search
@@ -239,10 +239,10 @@ func testErase(f *Fixture) {
 	before := f.State()
 	n, err := f.search(key, 3, nil).Erasable(ctx)
 	f.OK(err)
-	f.Is("dry run", n, sqlkey.Erasure{Erased: 3, Dead: 1, Left: 4})
+	f.Is("counts of a dry run", n, sqlkey.Erasure{Erased: 3, Dead: 1, Left: 4})
 	f.Is("tables after a dry run", f.State(), before)
 
-	f.Is("erasure", f.Erase(key), n)
+	f.Is("counts of the erasure", f.Erase(key), n)
 	rows, _, err := f.search(key, 99, nil).Find(ctx, 3+4)
 	f.OK(err)
 	for i, r := range rows {
@@ -259,7 +259,7 @@ func testErase(f *Fixture) {
 		}
 	}
 	f.Is("changed rows", changed, 3)
-	f.Is("again", f.Erase(key), sqlkey.Erasure{Earlier: 3, Dead: 1, Left: 4})
+	f.Is("counts of a second erasure", f.Erase(key), sqlkey.Erasure{Earlier: 3, Dead: 1, Left: 4})
 
 	for topic, want := range map[string]int{"a": 0, "b": 0, "twin-a": 1, "twin-b": 1} {
 		could, _, err := f.Store.Replayable(ctx, f.DB, byTopic(topic), nil, 9)
@@ -304,7 +304,7 @@ func testEraseBesideOperators(f *Fixture) {
 			return nil
 		}).Erase(f.Context())
 		f.OK(err)
-		f.Is("erasure", n, c.want)
+		f.Is("counts of the erasure", n, c.want)
 		f.Is("messages", f.found(f.search(key, 9, nil), 0), c.after)
 	}
 

@@ -66,7 +66,7 @@ func testOtherLease(f *Fixture) {
 		f.Is(fmt.Sprint("nothing due, leased to ", rival), f.surface(f.DB, mine, 9), "0 false")
 	}
 	f.setLanes(mine, mine)
-	f.Is("nothing due", f.surface(f.DB, mine, 9), "0 true")
+	f.Is("result of Surface when nothing is due", f.surface(f.DB, mine, 9), "0 true")
 }
 
 // testOwnLane checks that a write leaves the owner's other lanes alone.
@@ -132,7 +132,7 @@ func testReleaseWaits(f *Fixture) {
 	before := f.otherLanes()
 	holder := f.Lock(`UPDATE {lane} SET served_at = {now} WHERE lane = 1`)
 	c := f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), f.DB, mine) }))
-	f.Is("waits", f.waits(c, holder), true)
+	f.Is("the call waits for the lock", f.waits(c, holder), true)
 	f.OK(holder.Commit())
 	f.result(c)
 	f.Is("other lanes", f.otherLanes(), before)
@@ -141,10 +141,10 @@ func testReleaseWaits(f *Fixture) {
 	lease := f.Claim(1, "you")
 	thief := f.Lock(`UPDATE {lane} SET epoch = epoch + 1 WHERE lane = 1`)
 	c = f.start(f.insist(func() (bool, error) { return true, f.Store.Release(f.Context(), struct{ dialect.DB }{f.DB}, lease) }))
-	f.Is("waits", f.waits(c, thief), true)
+	f.Is("the call waits for the lock", f.waits(c, thief), true)
 	f.OK(thief.Commit())
 	f.result(c)
-	f.Is("still leased", f.Count(`SELECT COUNT(*) FROM {lane} WHERE owner = {arg}`, Text("you")), 1)
+	f.Is("lanes that are still leased", f.Count(`SELECT COUNT(*) FROM {lane} WHERE owner = {arg}`, Text("you")), 1)
 }
 
 // testSettleRenews checks that Settle renews a lease, whether the lease ends sooner or much later than a renewed one.
@@ -162,6 +162,6 @@ func testSettleRenews(f *Fixture) {
 		before := f.dump("{lane}", "lane", "lease_until")
 		_, err := f.Store.Settle(f.Context(), f.DB, lease, ttl, dialect.Settlement{})
 		f.OK(err)
-		f.Is("a later renewal", f.dump("{lane}", "lane", "lease_until"), before)
+		f.Is("a lease that must stay as it is", f.dump("{lane}", "lane", "lease_until"), before)
 	}
 }

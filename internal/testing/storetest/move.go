@@ -40,7 +40,7 @@ func (f *Fixture) MoveStatements(executed func() []string) string {
 	f.OK(err)
 	n, err := m.Count(ctx, dialect.Span{Table: dialect.ReadyTable, From: marks.Seq, Before: 2})
 	f.OK(err)
-	f.Is("count", n, 1)
+	f.Is("number of rows", n, 1)
 	f.OK(m.Write(ctx, dialect.Change{Table: dialect.ReadyTable, Clear: true, Delete: []dialect.Record{r}}))
 	f.OK(m.SetSeq(ctx, 9))
 	f.OK(m.Unfence(ctx, dialect.ReadyTable))

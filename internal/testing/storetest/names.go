@@ -121,7 +121,7 @@ func NamesTaken(t *testing.T, empty func(*testing.T) *Fixture, contents func(*Fi
 			f.Is("contents", contents(f), before)
 			found := f.Inspect()
 			f.Is("version and problems", []any{found.Version, found.Problems}, []any{0, []error{err}})
-			f.Is("recognized", sqlstore.IsNotOurs(found.Problems[0]), true)
+			f.Is("Inspect recognizes the user's table", sqlstore.IsNotOurs(found.Problems[0]), true)
 		})
 	}
 	t.Run("optional", func(t *testing.T) {

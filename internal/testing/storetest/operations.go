@@ -24,7 +24,7 @@ func (f *Fixture) CheckRequeue() {
 	f.Is("parked", f.Parked(), []string{"first:dead", "second:retry*", "twin:dead"})
 	f.Is("requeued", f.Requeue(dialect.Filter{States: []string{dialect.Dead}}, 9), 2)
 	f.Is("parked", f.Parked(), []string{"first:retry*", "second:held", "twin:scheduled"})
-	f.Is("paused", f.Due(dialect.Limit{Rows: 9, Paused: []string{"first"}}), "[]")
+	f.Is("due messages with a paused topic", f.Due(dialect.Limit{Rows: 9, Paused: []string{"first"}}), "[]")
 }
 
 // CheckRevisions numbers four messages, one of them large, and records a consumer's progress.
@@ -39,8 +39,8 @@ func (f *Fixture) CheckRevisions() {
 	_, err = reviser.Revise(ctx, tx, messages[3:], []dialect.Run{{Key: key, KeyHash: at.KeyHash, Messages: []int{0}}})
 	f.OK(err)
 	f.Is("last revision", fmt.Sprint(reviser.LastRevision(ctx, tx, at)), "4 <nil>")
-	f.Is("advance", fmt.Sprint(reviser.Advance(ctx, tx, "me", at)), "0 <nil>")
-	f.Is("advance again", fmt.Sprint(reviser.Advance(ctx, tx, "me", at)), "1 <nil>")
+	f.Is("result of Advance", fmt.Sprint(reviser.Advance(ctx, tx, "me", at)), "0 <nil>")
+	f.Is("result of a second Advance", fmt.Sprint(reviser.Advance(ctx, tx, "me", at)), "1 <nil>")
 	f.OK(tx.Commit())
 	f.Is("progress", fmt.Sprint(reviser.Progress(ctx, f.DB, "me", at)), "1 <nil>")
 	f.Is("revisions", f.List(`SELECT revision FROM {ready} ORDER BY seq`), []int{1, 2, 3, 4})
@@ -54,7 +54,7 @@ func (f *Fixture) CheckViews() {
 		f.OK(err)
 		return fmt.Sprintf("%t %s %s %d %s", found, c.ContentType, c.Headers, c.Size, c.Payload)
 	}
-	f.Is("unknown id", content(true), "false   0 ")
+	f.Is("content of an unknown id", content(true), "false   0 ")
 	for _, place := range []string{"done 1", "done 2", "dead 1", "dead 2", "ready."} {
 		m.Payload = []byte(place)
 		f.Insert(m)
@@ -66,7 +66,7 @@ func (f *Fixture) CheckViews() {
 		}
 		f.Is("content", content(true), "true application/json {} 6 "+place)
 	}
-	f.Is("without payload", content(false), "true application/json {} 6 ")
+	f.Is("content without the payload", content(false), "true application/json {} 6 ")
 	f.Is("purgeable", fmt.Sprint(f.Store.Purgeable(ctx, f.DB, 0, 9)), "2 <nil>")
 
 	viewer := f.Store.(dialect.Viewer)
@@ -83,7 +83,7 @@ func (f *Fixture) CheckViews() {
 	list, err := f.Store.(dialect.Auditor).Audit(ctx, f.DB, math.MaxInt64, 9)
 	f.OK(err)
 	f.Is("actions", len(list), 1)
-	f.Is("changed", list[0].Changed, 7)
+	f.Is("messages changed, according to the audit", list[0].Changed, 7)
 }
 
 // Audit writes both rows of an action to the audit. The first has NULLs.
@@ -108,7 +108,7 @@ func (f *Fixture) CheckSurfaceGivesWay(parts ...string) {
 		_, _, err := f.Store.Surface(f.Context(), f.DB, lease, 9)
 		f.HasClass(err, dialect.Conflict)
 		f.Says(err, parts...)
-		f.Is("extended", fmt.Sprint(f.Store.Extend(f.Context(), f.DB, lease, time.Hour)), "true <nil>")
+		f.Is("Extend succeeded", fmt.Sprint(f.Store.Extend(f.Context(), f.DB, lease, time.Hour)), "true <nil>")
 		f.Is("parked", f.Parked(), "[due:scheduled]")
 		end, want := producer.Rollback, "1 true []"
 		if commit {

@@ -66,9 +66,9 @@ func (f *Fixture) checkPausedText() {
 		return fmt.Sprintf("%q", slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return slices.Contains(due, t) }))
 	}
 	for _, topic := range topics {
-		f.Is("left out", leftOut(topic), fmt.Sprintf("[%q]", topic))
+		f.Is("topics that Due omits", leftOut(topic), fmt.Sprintf("[%q]", topic))
 	}
-	f.Is("an empty topic", leftOut(""), "[]")
+	f.Is("topics omitted when the empty topic is paused", leftOut(""), "[]")
 
 	short, long := make([]string, dialect.MaxPaused), make([]string, dialect.MaxPaused)
 	for i := range dialect.MaxPaused {
@@ -76,6 +76,6 @@ func (f *Fixture) checkPausedText() {
 	}
 	// An engine may honor only as many topics as fit a statement.
 	short[len(short)-1], long[0] = "a", longest
-	f.Is("the last of many", leftOut(short...), `["a"]`)
-	f.Is("the first of the longest", leftOut(long...), fmt.Sprintf("[%q]", longest))
+	f.Is("topics omitted for a long list of paused topics", leftOut(short...), `["a"]`)
+	f.Is("topics omitted for a list of the longest topics", leftOut(long...), fmt.Sprintf("[%q]", longest))
 }

@@ -22,7 +22,7 @@ func testPoll(f *Fixture) {
 		f.OK(err)
 		return fmt.Sprint(work, held)
 	}
-	f.Is("nothing", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
+	f.Is("Poll and Pending on an empty outbox", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
 	for lane, delay := range []time.Duration{0, time.Nanosecond, time.Hour} {
 		m := Message("x", "")
 		m.Lane, m.Delay = lane, delay
@@ -37,21 +37,21 @@ func testPoll(f *Fixture) {
 	list, err := f.Store.Poll(f.Context(), f.DB, "me", 9)
 	f.OK(err)
 	f.Is("ready, scheduled and retry", list, []dialect.Candidate{{Lane: 0}, {Lane: 1, Due: true}, {Lane: 3, Epoch: 1, Due: true}})
-	f.Is("limit", poll("me", 2), []int{0, 1})
+	f.Is("Poll with a limit of 2", poll("me", 2), []int{0, 1})
 	lease = f.Claim(0, "me")
 	f.Settle(lease, dialect.Settlement{})
-	f.Is("served last", poll("me", 9), []int{1, 3, 0})
+	f.Is("Poll after a lane was served", poll("me", 9), []int{1, 3, 0})
 	// The clock was set back after lane 1 was served.
 	f.Exec(`UPDATE {lane} SET served_at = ` + f.fromNow(time.Hour) + ` WHERE lane = 1`)
 	f.Exec(`UPDATE {lane} SET served_at = ` + f.fromNow(-time.Hour) + ` WHERE lane = 3`)
-	f.Is("served in the future", poll("me", 9), []int{1, 3, 0})
-	f.Is("leased", poll("you", 9), []int{1, 3})
-	f.Is("pending", pending("me")+" "+pending("you"), "true false true true")
+	f.Is("Poll after the clock was set back", poll("me", 9), []int{1, 3, 0})
+	f.Is("Poll by a relay that does not own the leased lane", poll("you", 9), []int{1, 3})
+	f.Is("result of Pending", pending("me")+" "+pending("you"), "true false true true")
 	f.Exec(`DELETE FROM {ready}`)
 	f.Exec(`UPDATE {parked} SET available_at = ` + f.fromNow(time.Hour))
-	f.Is("later", fmt.Sprint(poll("me", 9), " ", pending("you")), "[] false true")
+	f.Is("Poll and Pending when no message is due yet", fmt.Sprint(poll("me", 9), " ", pending("you")), "[] false true")
 	f.Exec(`UPDATE {parked} SET state = {dead}, available_at = NULL, seq = 1{, extra = value}`)
-	f.Is("dead", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
+	f.Is("Poll and Pending with only dead messages waiting", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
 }
 
 // testReady checks the limits of Ready, and that it marks blocked rows.
@@ -74,15 +74,15 @@ func testReady(f *Fixture) {
 		all[0], all[1] = a+".2 true 7", a+".3 true 7"
 		budgets = map[int64]int{1: 1, 9: 1, 10: 2, 18: 2, 19: 3, 27: 3, 28: 4}
 	}
-	f.Is("all", read(0, dialect.Limit{Rows: 9}), all)
-	f.Is("after", read(f.Seq(a+".3"), dialect.Limit{Rows: 9}), all[2:])
-	f.Is("rows", read(0, dialect.Limit{Rows: 2}), all[:2])
+	f.Is("all ready rows", read(0, dialect.Limit{Rows: 9}), all)
+	f.Is("ready rows after a seq", read(f.Seq(a+".3"), dialect.Limit{Rows: 9}), all[2:])
+	f.Is("ready rows with a row limit", read(0, dialect.Limit{Rows: 2}), all[:2])
 	for bytes, want := range budgets {
 		f.Is(fmt.Sprint(bytes, " bytes"), read(0, dialect.Limit{Rows: 9, Bytes: bytes}), all[:want])
 	}
 	rows, err := f.Store.Ready(f.Context(), f.DB, 2, 0, dialect.Limit{Rows: 9})
 	f.OK(err)
-	f.Is("another lane", len(rows), 0)
+	f.Is("number of rows in another lane", len(rows), 0)
 }
 
 // testDue checks the limits of Due, and that keys share them.
@@ -138,9 +138,9 @@ func testExceptedKeys(f *Fixture) {
 	}
 	want := []string{b + ".1", b + ".2", "free"}
 	f.Is("ready", ready(0, 9, 0), want)
-	f.Is("rows", ready(0, 2, 0), want[:2])
-	f.Is("bytes", ready(0, 9, 10), want[:2])
-	f.Is("after", ready(f.Seq(b+".1"), 9, 0), want[1:])
+	f.Is("ready rows with a row limit", ready(0, 2, 0), want[:2])
+	f.Is("ready rows with a byte limit", ready(0, 9, 10), want[:2])
+	f.Is("ready rows after a seq", ready(f.Seq(b+".1"), 9, 0), want[1:])
 
 	lease := f.Claim(1, "me")
 	for _, head := range []string{a + ".1", b + ".1", c + ".1", "free"} {
@@ -148,10 +148,10 @@ func testExceptedKeys(f *Fixture) {
 	}
 	rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: 9, Except: except})
 	f.OK(err)
-	f.Is("blocked", len(rows) == 1 && rows[0].Blocked, true)
+	f.Is("Ready returns one blocked row", len(rows) == 1 && rows[0].Blocked, true)
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(f.ReadyTopics()...)})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9, Except: except}), want)
-	f.Is("one due", f.Due(dialect.Limit{Rows: 1, Except: except}), want[:1])
+	f.Is("due rows with a limit of 1", f.Due(dialect.Limit{Rows: 1, Except: except}), want[:1])
 }
 
 // CheckLongExcept reads with one excepted key, and with more keys than an SQL list may hold.
@@ -161,7 +161,7 @@ func (f *Fixture) CheckLongExcept() {
 		except := append(make([]int64, others), dialect.KeyHash(Key(0)))
 		rows, err := f.Store.Ready(f.Context(), f.DB, 1, 0, dialect.Limit{Rows: 2, Except: except})
 		f.OK(err)
-		f.Is("rows", len(rows), 2)
+		f.Is("number of rows", len(rows), 2)
 		f.Is("topics", []string{rows[0].Topic, rows[1].Topic}, []string{"keyless", "free"})
 	}
 }

@@ -44,7 +44,7 @@ func testReadyPaths(f *Fixture) {
 		f.OK(err)
 		return rows
 	}
-	f.Is("a payload without headers", len(ready(2, 0, dialect.Limit{Rows: 9})[0].Payload), len(high.Payload))
+	f.Is("size of a payload without headers", len(ready(2, 0, dialect.Limit{Rows: 9})[0].Payload), len(high.Payload))
 	want := []string{`a1 false 9 7`, `b1 true 9 nil`, `c1 false 9 7`, `x false 9 nil`, `last false 9 0`}
 	three := int64(16 + 9 + 16)
 	if f.Engine.ReadsBlocked {
@@ -59,7 +59,7 @@ func testReadyPaths(f *Fixture) {
 		{"first", func() {}, nil},
 		{"excepting", func() {}, []int64{0}},
 		{"after a large row and a full batch", func() {
-			f.Is("large", len(ready(3, 0, dialect.Limit{Rows: 2, Bytes: 100})[0].Payload), len(large.Payload))
+			f.Is("size of a large payload", len(ready(3, 0, dialect.Limit{Rows: 2, Bytes: 100})[0].Payload), len(large.Payload))
 			ready(1, 0, dialect.Limit{Rows: 1})
 		}, nil},
 		{"after a poll", func() {

@@ -24,10 +24,10 @@ func testReplay(f *Fixture) {
 		f.Is("replayed", n, []int{0, 2, 2, 1}[calls])
 		ready := f.ReadyTopics()
 		got = append(got, ready...)
-		f.Is("marked", f.Count(`SELECT COUNT(*) FROM {ready} WHERE replay = 1 AND created_at = {past} AND ready_at > `+f.fromNow(-time.Hour)), len(ready))
+		f.Is("ready rows that are marked as replays", f.Count(`SELECT COUNT(*) FROM {ready} WHERE replay = 1 AND created_at = {past} AND ready_at > `+f.fromNow(-time.Hour)), len(ready))
 		f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs(ready...)})
 		if next == nil {
-			f.Is("calls", calls, 3)
+			f.Is("number of calls", calls, 3)
 			break
 		}
 		cursor = next
@@ -44,7 +44,7 @@ func testReplay(f *Fixture) {
 	f.Is("ready already", n, 0)
 	n, _, err = f.Store.Replay(f.Context(), f.DB, dialect.Filter{States: []string{dialect.Dead}}, nil, 100)
 	f.OK(err)
-	f.Is("zero filter", n, 0)
+	f.Is("messages changed with an empty filter", n, 0)
 }
 
 // testReplayNewestRow checks that an id with several done rows is replayed once, from the
@@ -112,16 +112,16 @@ func testPurge(f *Fixture) {
 		f.OK(err)
 		return n
 	}
-	f.Is("none so old", purge(24*time.Hour, 9), 0)
+	f.Is("rows purged when none is old enough", purge(24*time.Hour, 9), 0)
 	left, unlock := "[3 4 5 6]", func() error { return nil }
 	if f.hasRowLocks() {
 		left, unlock = "[1 4 5 6]", f.Lock(`UPDATE {done} SET attempts = attempts WHERE pos = 1`).Rollback
 	}
-	f.Is("two", purge(0, 2), 2)
-	f.Is("left", f.List(`SELECT pos FROM {done} {no lock} ORDER BY pos`), left)
+	f.Is("rows purged with a limit of 2", purge(0, 2), 2)
+	f.Is("rows left in done", f.List(`SELECT pos FROM {done} {no lock} ORDER BY pos`), left)
 	f.OK(unlock())
-	f.Is("three", purge(5*time.Hour-time.Minute, 9), 3)
-	f.Is("left", f.List(`SELECT pos FROM {done} ORDER BY pos`), []string{"6"})
+	f.Is("rows purged by age", purge(5*time.Hour-time.Minute, 9), 3)
+	f.Is("rows left in done", f.List(`SELECT pos FROM {done} ORDER BY pos`), []string{"6"})
 }
 
 // CheckPartitionedDone purges and replays in a done table that is partitioned at the start of
@@ -137,7 +137,7 @@ func (f *Fixture) CheckPartitionedDone(arrange func()) {
 	n, err := f.Store.Purge(f.Context(), f.DB, 0, 2)
 	f.OK(err)
 	f.Is("purged", n, 2)
-	f.Is("left", f.List(`SELECT topic FROM {done} ORDER BY done_at, pos`), all[2:])
+	f.Is("rows left in done", f.List(`SELECT topic FROM {done} ORDER BY done_at, pos`), all[2:])
 	var cursor *dialect.Cursor
 	for _, want := range []int{3, 1} {
 		n, cursor, err = f.Store.Replay(f.Context(), f.DB, dialect.Filter{All: true}, cursor, 3)

@@ -26,13 +26,13 @@ func testRequeue(f *Fixture) {
 	})
 	f.Is("parked", f.Parked(), []string{a + ".1:dead", a + ".2:dead", a + ".3:dead", a + ".4:retry*", a + ".5:held"})
 
-	f.Is("zero filter", f.Requeue(dialect.Filter{}, 9), 0)
-	f.Is("held", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Held}}, 9), 0)
-	f.Is("two of three", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 2), 2)
+	f.Is("messages changed with an empty filter", f.Requeue(dialect.Filter{}, 9), 0)
+	f.Is("held messages requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Held}}, 9), 0)
+	f.Is("messages requeued with a limit of 2", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 2), 2)
 	f.Is("parked", f.Parked(), []string{a + ".1:retry*", a + ".2:held", a + ".3:dead", a + ".4:held", a + ".5:held"})
 	f.Is("attempts", f.List(`SELECT attempts FROM {parked} ORDER BY seq`), []string{"0", "0", "9", "2", "0"})
-	f.Is("the third", f.Requeue(dialect.Filter{Key: Message("", a).Key}, 9), 1)
-	f.Is("again", f.Requeue(dialect.Filter{All: true}, 9), 0)
+	f.Is("count for requeueing the third message", f.Requeue(dialect.Filter{Key: Message("", a).Key}, 9), 1)
+	f.Is("messages requeued by a second call", f.Requeue(dialect.Filter{All: true}, 9), 0)
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{a + ".1", a + ".2", a + ".3", a + ".4", a + ".5"})
 }
 
@@ -43,17 +43,17 @@ func testRequeueBetweenHeads(f *Fixture) {
 	lease := f.Claim(1, "me")
 	f.Park(lease, true, a+".1", a+".2", a+".3")
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".4")})
-	f.Is("the second", f.Requeue(byTopic(a+".2"), 9), 1)
+	f.Is("count for requeueing the second message", f.Requeue(byTopic(a+".2"), 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".1:dead*", a + ".2:held", a + ".3:dead*", a + ".4:held"})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{})
-	f.Is("the first", f.Requeue(byTopic(a+".1"), 9), 1)
+	f.Is("count for requeueing the first message", f.Requeue(byTopic(a+".1"), 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".1:retry*", a + ".2:held", a + ".3:dead*", a + ".4:held"})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{a + ".1", a + ".2"})
 	f.Settle(lease, dialect.Settlement{PublishedParked: f.ParkedRefs(a + ".1")})
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".3:dead*", a + ".4:held"})
 	f.Settle(lease, dialect.Settlement{PublishedParked: f.ParkedRefs(a + ".2")})
 	f.Is("parked", f.Parked(), []string{a + ".3:dead*", a + ".4:held"})
-	f.Is("the third", f.Discard(byTopic(a+".3"), 9), 1)
+	f.Is("count for discarding the third message", f.Discard(byTopic(a+".3"), 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".4:retry*"})
 }
 
@@ -84,17 +84,17 @@ func testDiscard(f *Fixture) {
 	lease := f.Claim(1, "me")
 	f.Park(lease, true, a+".1")
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a+".2", a+".3")})
-	f.Is("zero filter", f.Discard(dialect.Filter{DoneWithin: time.Hour}, 9), 0)
-	f.Is("head", f.Discard(dialect.Filter{States: []string{dialect.Dead}}, 9), 1)
+	f.Is("messages changed with an empty filter", f.Discard(dialect.Filter{DoneWithin: time.Hour}, 9), 0)
+	f.Is("count for discarding the dead head", f.Discard(dialect.Filter{States: []string{dialect.Dead}}, 9), 1)
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".3:held", "later:scheduled"})
 	f.Is("done", f.List(`SELECT topic, outcome, attempts, reason FROM {done}`), []string{a + ".1 discarded 3 no"})
 	// The relay reads the key as blocked before the discard, but parks the new message as held after the discard.
 	f.Insert(Message(a+".4", a))
-	f.Is("all of it", f.Discard(dialect.Filter{Key: Message("", a).Key}, 9), 2)
+	f.Is("count for discarding the whole key", f.Discard(dialect.Filter{Key: Message("", a).Key}, 9), 2)
 	f.Settle(lease, dialect.Settlement{Hold: f.Refs(a + ".4")})
 	f.Is("parked", f.Parked(), []string{a + ".4:retry*", "later:scheduled"})
-	f.Is("one of two", f.Discard(dialect.Filter{All: true}, 1), 1)
-	f.Is("the rest", f.Discard(dialect.Filter{All: true}, 9), 1)
+	f.Is("messages discarded with a limit of 1", f.Discard(dialect.Filter{All: true}, 1), 1)
+	f.Is("count for discarding the remaining messages", f.Discard(dialect.Filter{All: true}, 9), 1)
 	f.Is("ready", f.ReadyTopics(), []string{"other"})
 }
 
@@ -112,7 +112,7 @@ func testOperatorWaitsForTheLane(f *Fixture) {
 		_, err := f.Store.Discard(context.WithoutCancel(f.Context()), f.DB, dialect.Filter{All: true}, 9)
 		return true, err
 	}))
-	f.Is("waits", f.waits(c, first), true)
+	f.Is("the call waits for the lock", f.waits(c, first), true)
 	for _, text := range []string{
 		`INSERT INTO {parked} (lane, seq, id, topic, {key}, key_hash, type, state{, extra}) SELECT lane, seq, id, topic, {key}, key_hash, type, {held}{, value} FROM {ready}`,
 		`DELETE FROM {ready}`,

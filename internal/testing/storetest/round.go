@@ -15,7 +15,7 @@ func testReadRound(f *Fixture) {
 	if _, ok := f.Store.(dialect.Rounder); !ok {
 		return
 	}
-	f.Is("no rows", f.readRound(dialect.Round{Lanes: []int{0, 1}}), "| more []")
+	f.Is("round over empty lanes", f.readRound(dialect.Round{Lanes: []int{0, 1}}), "| more []")
 	messages := lettered("a0 b0 d0 a1 b1 c1 x y")
 	messages = append(slices.Insert(messages, 5, in(0, "low"), in(2, "p"), in(3, "high")), in(2, "q"))
 	for i, m := range messages {
@@ -29,7 +29,7 @@ func testReadRound(f *Fixture) {
 
 	rows, _, err := f.Store.(dialect.Rounder).ReadRound(f.Context(), f.DB, dialect.Round{Lanes: []int{0, 1, 2, 3}, Rows: 100, Bytes: 1 << 20})
 	f.OK(err)
-	f.Is("rows", len(rows), 9)
+	f.Is("number of rows", len(rows), 9)
 	for _, r := range rows {
 		f.Is("content of "+r.Topic, r.Blocked || among(messages, r), true)
 		f.Is("ref of "+r.Topic, r.Ref(), f.Ref(r.Topic))
@@ -39,19 +39,19 @@ func testReadRound(f *Fixture) {
 
 	const all = "a1 b1* c1 x y | p q | more []"
 	both := []int{2, 1}
-	f.Is("two lanes", f.readRound(dialect.Round{Lanes: both}), all)
-	f.Is("one lane", f.readRound(dialect.Round{Lanes: []int{2}}), "p q | more []")
-	f.Is("one lane, skipped", f.readRound(dialect.Round{Lanes: []int{1}, Rows: 2, Skip: f.Refs("a1", "c1", "p")}), "b1* x | more [1]")
-	f.Is("outer lanes", f.readRound(dialect.Round{Lanes: []int{0, 3}}), "low | high | more []")
-	f.Is("no lanes", f.readRound(dialect.Round{}), "| more []")
-	f.Is("row limit", f.readRound(dialect.Round{Lanes: both, Rows: 3}), "a1 b1* c1 | p q | more [1]")
-	f.Is("skipped", f.readRound(dialect.Round{Lanes: both, Rows: 3, Skip: f.Refs("x", "p", "a1", "low", "b1")}), "c1 y | q | more []")
+	f.Is("round over two lanes", f.readRound(dialect.Round{Lanes: both}), all)
+	f.Is("round over one lane", f.readRound(dialect.Round{Lanes: []int{2}}), "p q | more []")
+	f.Is("round over one lane, with skipped rows", f.readRound(dialect.Round{Lanes: []int{1}, Rows: 2, Skip: f.Refs("a1", "c1", "p")}), "b1* x | more [1]")
+	f.Is("round over the first and the last lane", f.readRound(dialect.Round{Lanes: []int{0, 3}}), "low | high | more []")
+	f.Is("round over no lanes", f.readRound(dialect.Round{}), "| more []")
+	f.Is("round with a row limit", f.readRound(dialect.Round{Lanes: both, Rows: 3}), "a1 b1* c1 | p q | more [1]")
+	f.Is("round with skipped rows", f.readRound(dialect.Round{Lanes: both, Rows: 3, Skip: f.Refs("x", "p", "a1", "low", "b1")}), "c1 y | q | more []")
 
 	// After a failover, places and ids may pair up differently.
 	c1, x, y := f.Ref("c1"), f.Ref("x"), f.Ref("y")
 	others := []dialect.Ref{{Place: x.Place, ID: lowestID}, {Place: x.Place, ID: highestID}, {Place: c1.Place, ID: x.ID}, {Place: y.Place, ID: x.ID}}
-	f.Is("others skipped", f.readRound(dialect.Round{Lanes: both, Skip: others}), all)
-	f.Is("skipped among others", f.readRound(dialect.Round{Lanes: both, Skip: slices.Insert(others, 1, x)}), "a1 b1* c1 y | p q | more []")
+	f.Is("round whose skipped refs match no row", f.readRound(dialect.Round{Lanes: both, Skip: others}), all)
+	f.Is("round with one matching skipped ref", f.readRound(dialect.Round{Lanes: both, Skip: slices.Insert(others, 1, x)}), "a1 b1* c1 y | p q | more []")
 
 	if sweeper, ok := dialect.As[dialect.Sweeper](f.Store); ok {
 		h, err := sweeper.Horizon(f.Context(), f.DB, dialect.Floors{})
@@ -82,7 +82,7 @@ func (f *Fixture) readRoundBytes() {
 	r := dialect.Round{Lanes: lanes, Rows: 5, Bytes: 1000}
 	f.Says(f.readRound(r), "5 | more [1 2]")
 	r.Skip = f.Refs("large", "headers")
-	f.Is("large rows skipped", f.readRound(r), "1 2 3 | 4 | 5 | more []")
+	f.Is("round with large rows skipped", f.readRound(r), "1 2 3 | 4 | 5 | more []")
 
 	f.Fill(0, 300)
 	f.readRound(dialect.Round{Lanes: []int{0}, Rows: 1000})
@@ -196,25 +196,25 @@ func (f roundFixture) rows() {
 	}
 	ready, before := f.dump("{ready}", content, "created_at"), outer()
 
-	f.Is("no lanes", f.settle(), "[]")
+	f.Is("settled lanes for an empty round", f.settle(), "[]")
 	one := delivered(1, f.Refs("keyed", "a", "c")...)
 	two := dialect.Delivered{Lease: dialect.Lease{Lane: 2, Owner: "other", Epoch: 9}, Rows: f.Refs("q")}
 	for range 2 { // repeat the call, as a relay does after a lost reply
-		f.Is("settled", f.settle(two, one), "[1 2]")
+		f.Is("settled lanes", f.settle(two, one), "[1 2]")
 		f.left("low b p high", "a c q keyed")
 	}
 	f.Is("other lanes", outer(), before)
 	renewed := `SELECT lane FROM {lane} WHERE served_at > ` + f.fromNow(-time.Hour) +
 		` AND lease_until BETWEEN ` + f.fromNow(roundTTL/2) + ` AND ` + f.fromNow(2*roundTTL) + ` ORDER BY lane`
-	f.Is("renewed", f.List(renewed), "[1 2]")
+	f.Is("lanes with a renewed lease", f.List(renewed), "[1 2]")
 	for _, row := range f.dump("{done}", content, "created_at") {
 		f.Is(row+" was ready", slices.Contains(ready, strings.Replace(row, "{done}", "{ready}", 1)), true)
 	}
 	f.Is("attempts", f.Count(`SELECT COUNT(*) FROM {done} WHERE attempts <> 1`), 0)
 
-	f.Is("a lane without rows", f.settle(delivered(0), delivered(1, f.Ref("b"))), "[0 1]")
-	f.Is("no rows", f.settle(delivered(3)), "[3]")
-	f.Is("renewed", f.List(renewed), "[0 1 2 3]")
+	f.Is("settled lanes when one has no rows", f.settle(delivered(0), delivered(1, f.Ref("b"))), "[0 1]")
+	f.Is("settled lanes for a settlement without rows", f.settle(delivered(3)), "[3]")
+	f.Is("lanes with a renewed lease", f.List(renewed), "[0 1 2 3]")
 	f.left("low p high", "a b c q keyed")
 }
 
@@ -226,7 +226,7 @@ func (f roundFixture) namedRows() {
 		"ids":    {delivered(1, dialect.Ref{Place: a.Place, ID: lowestID}, dialect.Ref{Place: b.Place, ID: highestID}), delivered(2)},
 		"places": {delivered(1, dialect.Ref{Place: a.Place, ID: b.ID}, dialect.Ref{Place: b.Place, ID: a.ID}), delivered(2)},
 	} {
-		f.Is("settled", f.settle(lanes...), "[1 2]")
+		f.Is("settled lanes", f.settle(lanes...), "[1 2]")
 		f.Is("messages after wrong "+name, f.Messages(), before)
 	}
 }
@@ -241,7 +241,7 @@ func (f roundFixture) fence() {
 		f.setLanes(rival, mine)
 		state, before := f.State(), lane()
 		f.Is(fmt.Sprint("alone, leased to ", rival), f.settle(lost), "[]")
-		f.Is("state", f.State(), state)
+		f.Is("messages and lanes, which must not change", f.State(), state)
 		f.Is(fmt.Sprint("leased to ", rival), f.settle(delivered(0), lost, delivered(2)), "[0 2]")
 		f.Is("the lost lane", lane(), before)
 
@@ -249,7 +249,7 @@ func (f roundFixture) fence() {
 		swapped := dialect.Delivered{Lease: dialect.Lease{Lane: 2, Owner: rival.Owner, Epoch: rival.Epoch}, Rows: f.Refs("p")}
 		f.Is(fmt.Sprint("swapped with ", rival), f.settle(lost, swapped), "[]")
 	}
-	f.Is("settled", f.settle(delivered(0, f.Ref("low")), lost, delivered(2, f.Ref("p"))), "[0 2]")
+	f.Is("settled lanes", f.settle(delivered(0, f.Ref("low")), lost, delivered(2, f.Ref("p"))), "[0 2]")
 	f.left("a b c q high", "low p")
 }
 
@@ -267,6 +267,6 @@ func (f roundFixture) locks() {
 		return true, err
 	})
 	f.OK(holder.Commit())
-	f.Is("settled", slices.Sorted(slices.Values(settled)), "[0 2]")
+	f.Is("settled lanes", slices.Sorted(slices.Values(settled)), "[0 2]")
 	f.left("a b c open high", "low p q")
 }

@@ -48,7 +48,7 @@ func testTurn(f *Fixture) {
 
 	_, held, err := f.Store.Pending(f.Context(), f.DB, "other")
 	f.OK(err)
-	f.Is("held", held, true)
+	f.Is("Pending reports a leased lane", held, true)
 	f.OK(f.Store.Release(f.Context(), f.DB, lease))
 	ok, err := f.Store.Extend(f.Context(), f.DB, lease, time.Hour)
 	f.OK(err)
@@ -74,7 +74,7 @@ func testSettleRepeated(f *Fixture) {
 	f.Settle(lease, s)
 	before := f.Messages()
 	f.Settle(lease, s)
-	f.Is("state", f.Messages(), before)
+	f.Is("messages, which must not change", f.Messages(), before)
 	f.Is("parked", f.Parked(), []string{a + ".2:retry*", a + ".4:dead*", b + ".1:retry*", b + ".2:held", b + ".3:held", b + ".4:held"})
 	f.Is("due", f.Due(dialect.Limit{Rows: 9}), []string{a + ".2"})
 	// Rows that are held behind the second head are not due together with the first head.
@@ -138,7 +138,7 @@ func testSettleMany(f *Fixture) {
 		for _, r := range rows {
 			refs = append(refs, r.Ref())
 		}
-		f.Is("rows", len(refs), n)
+		f.Is("number of rows", len(refs), n)
 		return refs
 	}
 	f.Fill(1, n)
@@ -159,7 +159,7 @@ func testSettleMany(f *Fixture) {
 		failed = append(failed, dialect.Failure{Ref: parked[len(parked)-1], Attempts: 2, Delay: -time.Second, Reason: reason[2:]})
 	}
 	f.Settle(lease, dialect.Settlement{FailedParked: failed})
-	f.Is("failed again", f.Count(`SELECT COUNT(*) FROM {parked} WHERE attempts = 2 AND reason = {arg}`, Text(reason[2:])), n)
+	f.Is("parked rows that failed a second time", f.Count(`SELECT COUNT(*) FROM {parked} WHERE attempts = 2 AND reason = {arg}`, Text(reason[2:])), n)
 	f.Settle(lease, dialect.Settlement{Archive: true, PublishedParked: parked})
 	f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 2*n)
 }

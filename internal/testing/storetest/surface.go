@@ -24,13 +24,13 @@ func testSurface(f *Fixture) {
 	f.Insert(append(messages, twin)...)
 	f.Exec(`UPDATE {parked} SET created_at = {past}, available_at = ` + f.add("available_at", -4*time.Minute))
 	lease := f.Claim(1, "me")
-	f.Is("moved", f.surface(f.DB, lease, 2), "1 true")
-	f.Is("moved", f.surface(f.DB, lease, 9), "1 true")
+	f.Is("messages moved by Surface, and lease held", f.surface(f.DB, lease, 2), "1 true")
+	f.Is("messages moved by Surface, and lease held", f.surface(f.DB, lease, 9), "1 true")
 	f.Is("ready", f.ReadyTopics(), []string{"twin", "2m0s", "3m0s"})
 	f.Is("parked", f.Parked(), []string{"1m0s:dead", "1h0m0s:scheduled"})
 	f.Is("reason", f.List(`SELECT reason FROM {parked} WHERE state = {dead}`), []string{f.Engine.TwinReason})
-	f.Is("created", f.Count(`SELECT COUNT(*) FROM {ready} WHERE created_at = {past}`), 2)
-	f.Is("age", f.Count(`SELECT COUNT(*) FROM {ready} WHERE ready_at < `+f.fromNow(-time.Hour)), 0)
+	f.Is("ready rows that kept created_at", f.Count(`SELECT COUNT(*) FROM {ready} WHERE created_at = {past}`), 2)
+	f.Is("ready rows with an old ready_at", f.Count(`SELECT COUNT(*) FROM {ready} WHERE ready_at < `+f.fromNow(-time.Hour)), 0)
 
 	// The dead message can be requeued.
 	f.Is("requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 9), 1)
@@ -41,10 +41,10 @@ func testSurface(f *Fixture) {
 	f.Is("parked", f.Parked(), []string{"1m0s:scheduled", "1h0m0s:scheduled"})
 	// A message with the same id is still ready, so the requeued one becomes dead again. Once that
 	// message is gone, Surface succeeds.
-	f.Is("moved", f.surface(f.DB, lease, 9), "0 true")
+	f.Is("messages moved by Surface, and lease held", f.surface(f.DB, lease, 9), "0 true")
 	f.Settle(lease, dialect.Settlement{Published: f.Refs("twin")})
 	f.Is("requeued", f.Requeue(dialect.Filter{All: true, States: []string{dialect.Dead}}, 9), 1)
-	f.Is("moved", f.surface(f.DB, lease, 9), "1 true")
+	f.Is("messages moved by Surface, and lease held", f.surface(f.DB, lease, 9), "1 true")
 }
 
 // SurfaceSkipsOpenProducer checks that Surface skips a due message whose id an open
@@ -105,9 +105,9 @@ func testSurfaceOneLane(f *Fixture) {
 	f.Insert(soon(in(0, "low")), soon(one), soon(twin), soon(in(1, "2")), soon(in(1, "3")), soon(in(2, "high")), delayed(time.Hour, in(1, "later")))
 	copies()
 	f.Insert(twin)
-	f.Is("limited", f.surface(f.DB, lease, 3), "2 true")
-	f.Is("the rest", f.surface(f.DB, lease, 9), "1 true")
+	f.Is("result of Surface with a limit", f.surface(f.DB, lease, 3), "2 true")
+	f.Is("result of Surface for the remaining messages", f.surface(f.DB, lease, 9), "1 true")
 	f.Is("ready", f.ReadyTopics(), "[lowest highest twin 1 2 3]")
 	f.Is("parked", slices.Sorted(slices.Values(f.Parked())), "[high:scheduled later:scheduled low:scheduled retry:retry twin:dead x:dead x:dead y:dead y:dead]")
-	f.Is("twins", f.List(`SELECT topic FROM {parked} WHERE reason = {arg}`, Text(f.Engine.TwinReason)), "[twin]")
+	f.Is("messages that died because their id was ready", f.List(`SELECT topic FROM {parked} WHERE reason = {arg}`, Text(f.Engine.TwinReason)), "[twin]")
 }
