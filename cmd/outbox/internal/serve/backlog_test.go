@@ -106,8 +106,11 @@ func timedOut(t *testing.T) (event relay.Event) {
 		}
 	})})
 	enqueueMessages(t, ob, outbox.Message{Topic: "t", Type: "x"})
-	if err != nil || r.Run(ctx) != nil {
-		t.Fatalf("relay.New returned %v; want both New and Run to succeed", err)
+	if err == nil {
+		err = r.Run(ctx)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	return event
 }
