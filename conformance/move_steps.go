@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/move"
 )
 
-// moveAttempt is one run of a move. It stops at the first point that is not in Seen. Each change
+// moveAttempt is one run of a move. It stops at a point that Seed picks and Seen lacks. Each change
 // to either database has two points: one at a random statement, and one at its end.
 type moveAttempt struct {
 	// Source and Tables tell a child process how to reach the move's target.
@@ -35,7 +35,7 @@ type moveAttempt struct {
 // atMoved is the end of a move or of its cancellation.
 const atMoved point = "moved"
 
-// run runs the move. At the chosen point it calls stop, and then fails as a lost connection does.
+// run runs the move. At its stopping point it calls stop, and then fails as a lost connection does.
 func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop func(point)) error {
 	var boxes [2]*outbox.Outbox
 	for i, box := range []*outbox.Outbox{from, to} {

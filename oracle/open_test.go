@@ -106,7 +106,7 @@ func TestReadTimeoutCloses(t *testing.T) {
 	defer func() { _ = db.Close() }()
 	err = db.PingContext(t.Context())
 	if !errors.Is(err, io.EOF) || !errors.Is(err, os.ErrDeadlineExceeded) || oracle.New().Classify(err) != dialect.OutcomeUnknown {
-		t.Errorf("Ping returned %v, want an EOF and a timeout whose outcome is unknown", err)
+		t.Errorf("Ping returned %v, want an error of class OutcomeUnknown that wraps both the EOF and the timeout", err)
 	}
 	if err := <-ended; err != nil {
 		t.Errorf("the pool did not close the connection: %v", err)

@@ -75,7 +75,7 @@ func TestRetryAfterErrors(t *testing.T) {
 		}
 	}
 	if both := relay.Permanent(err); !relay.IsPermanent(both) || relay.AskedDelay(both) != time.Minute {
-		t.Error("Permanent(RetryAfter(err)) has lost one of its marks")
+		t.Errorf("Permanent(RetryAfter(err)): IsPermanent = %t, AskedDelay = %v; want true, 1m", relay.IsPermanent(both), relay.AskedDelay(both))
 	}
 }
 

@@ -20,7 +20,7 @@ type sweeper struct {
 	watch   dialect.Watch // nil without a session
 	groups  [][]*Member
 	logged  time.Time // when an outage was last logged
-	rounds
+	lastUpkeep
 }
 
 // watched is what the sweeper keeps about a member.

@@ -31,9 +31,9 @@ func (c *chore) older(d time.Duration) bool { return time.Since(c.last) >= d }
 
 func (u *upkeep) stale() { u.checking.stale, u.counting.stale, u.purging.stale = true, true, true }
 
-// rounds records when the server last checked, purged and counted an idle outbox. Pacing these
+// lastUpkeep records when the server last checked, purged and counted an idle outbox. Pacing these
 // jobs per server keeps their cost from growing with the number of outboxes.
-type rounds struct{ checked, purged, counted time.Time }
+type lastUpkeep struct{ checked, purged, counted time.Time }
 
 const (
 	// An outbox is checked and counted at most this often.

@@ -53,8 +53,8 @@ func TestReadPacked(t *testing.T) {
 	}
 }
 
-// compare checks that a read by columns equals the usual read, and that the usual read is packed exactly if packs is
-// set.
+// compare checks that a read by columns returns the same rows as the usual read. If packs is true, the usual read
+// must take the packed form; otherwise it must not.
 func compare(e *env, after int64, limit dialect.Limit, packs bool) {
 	e.Helper()
 	began := e.now()

@@ -27,8 +27,8 @@ var harmless = strings.Fields(`
 	enableprepareonfirstpreparedstatementcall serverpreparedstatementdiscardthreshold preparemethod
 	delayloadinglobs maxresultbuffer parsetime charset loc`)
 
-// adopt applies the harmless settings that have an equivalent, unless the DSN sets the
-// equivalent too. It returns the size of the pool.
+// adopt translates other clients' DSN options into this driver's, unless the DSN sets the
+// driver's own option too. It returns the size of the pool.
 func adopt(config *msdsn.Config) (size int) {
 	size = poolSize
 	lacks := func(name string) bool { return config.Parameters[name] == "" }

@@ -57,7 +57,7 @@ type object struct {
 // objects maps each placeholder to the table or view with its name.
 type objects map[string]object
 
-// everyTable has the placeholders of all versions.
+// everyTable lists the table placeholders, such as {ready}, of all schema versions.
 var everyTable = slices.Concat(sqlstore.TableNames...)
 
 // objects reads the tables and views that have the outbox's names.

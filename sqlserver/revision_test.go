@@ -45,7 +45,7 @@ func TestReviseSends(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(list); got != "[{1} {0} {0}]" {
-		t.Errorf("the numbers of later messages of the same key are %s, want 1, 0, 0", got)
+		t.Errorf("each row's count of later messages with its key is %s, want 1, 0, 0", got)
 	}
 	// A row that another session has just created is not an error.
 	duplicate := mssql.Error{Number: 2627, All: []mssql.Error{{Number: 2627}}}

@@ -76,7 +76,8 @@ func (t *trial) pace(ctx context.Context, first, n int, send func(event) error) 
 	return senders.Wait()
 }
 
-// relay runs the relays, and the function beside if it is not nil. It returns how long b took to receive its messages.
+// relay runs the relays and, concurrently, the optional function `beside`. It returns
+// how long b took to receive its messages.
 func (t *trial) relay(ctx context.Context, b *broker, beside func(context.Context) error) (took time.Duration, err error) {
 	group, ctx := errgroup.WithContext(ctx)
 	stop := make(chan struct{})

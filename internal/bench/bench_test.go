@@ -187,7 +187,7 @@ func TestSVG(t *testing.T) {
 	}
 	for _, bad := range []string{"NaN", "Inf", "Nothing"} {
 		if strings.Contains(text, bad) {
-			t.Errorf("the drawing has %q", bad)
+			t.Errorf("the drawing contains %q, but must not", bad)
 		}
 	}
 	if err := (bench.Report{}).WriteSVG(io.Discard); err != nil {

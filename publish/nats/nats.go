@@ -84,8 +84,8 @@ type Config struct {
 	// refused for good. A negative value refuses them at once. Default: 45s.
 	MissingGrace time.Duration
 	// PlainHeaders names the message headers that are also sent under their own names;
-	// "*" means all. Status, Description and headers that contain "Nats-" are never
-	// sent; traceparent and tracestate need not be named.
+	// "*" means all. Status, Description and headers with "Nats-" in their name or value
+	// never get such a copy. traceparent and tracestate always do.
 	PlainHeaders []string
 	// ProbeSubject selects the streams that Probe inspects if Stream is empty, for
 	// example "shop.>". Default: all streams of the account.
