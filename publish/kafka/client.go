@@ -30,12 +30,21 @@ func (r *reads) OnBrokerRead(kgo.BrokerMetadata, int16, int, time.Duration, time
 	r.n.Add(1)
 }
 
+// creating guards the options that clients share. kgo.NewClient writes to their list of codecs.
+var creating sync.Mutex
+
+func newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	creating.Lock()
+	defer creating.Unlock()
+	return kgo.NewClient(options...)
+}
+
 func (c *client) open() error {
 	if c.kafka != nil {
 		return nil
 	}
 	r := new(reads)
-	k, err := kgo.NewClient(append(append([]kgo.Opt(nil), c.options...), kgo.WithHooks(r))...)
+	k, err := newClient(append(append([]kgo.Opt(nil), c.options...), kgo.WithHooks(r))...)
 	if err != nil {
 		return fmt.Errorf("kafka publisher: %w", err)
 	}

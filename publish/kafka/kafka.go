@@ -203,7 +203,7 @@ func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error)
 	}
 	if cfg.TransactionalID != "" {
 		p.lanes = lanes{most: cfg.Clients, clients: make(map[int]*laneClient)}
-		k, err := kgo.NewClient(p.transactional(0)...)
+		k, err := newClient(p.transactional(0)...)
 		if err != nil { // invalid options
 			return nil, fmt.Errorf("kafka publisher: %w", err)
 		}

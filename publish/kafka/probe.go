@@ -15,7 +15,7 @@ import (
 // Probe implements [relay.Prober]. It logs in and describes the cluster. If the user may read
 // a broker's configuration, it warns of defaults that can lose accepted messages.
 func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
-	k, err := kgo.NewClient(p.options...)
+	k, err := newClient(p.options...)
 	if err != nil {
 		return relay.Broker{}, fmt.Errorf("kafka publisher: %w", err)
 	}
