@@ -2,11 +2,11 @@
 
 # race PACKAGES FLAG...: runs all tests of the packages, slow ones too, under the race detector.
 # plain does so without it.
-# Both fail if a named package has no tests, or if the flags leave out all tests of a package.
+# Both fail if they run no test in a package that they name in full.
 race() {
 	local out=$tmp/$BASHPID.out
 	make --silent --assume-old=compile test-all PACKAGES="$1" TESTFLAGS="${*:2}" | tee "$out" || return
-	if { [[ $1 != *...* ]] && grep --quiet 'no test files' "$out"; } || { (($# > 1)) && grep --quiet '^ok.*no tests to run' "$out"; }; then
+	if [[ $1 != *...* ]] && grep --quiet --extended-regexp 'no test files|^ok.*no tests to run' "$out"; then
 		echo "no tests ran in a package of $1"
 		return 1
 	fi
