@@ -71,7 +71,7 @@ func TestErase(t *testing.T) {
 
 	for _, id := range []string{sentID, refusedID} {
 		out := s.Says(cli.ExitOK, "show --payload --id "+id, "payload (erased)") + s.Says(cli.ExitOK, "find --json --payload --id "+id, `"erased": true`)
-		if strings.Contains(out, "private") || strings.Contains(out, "422") || strings.Contains(out, "malformed") {
+		if strings.Contains(out, "private") || strings.Contains(out, "Unprocessable") || strings.Contains(out, "malformed") {
 			t.Errorf("after the erasure, the output shows erased content or calls it malformed:\n%s", out)
 		}
 		s.Says(cli.ExitFailed, "show --raw --id "+id, "was erased")
