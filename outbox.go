@@ -116,7 +116,7 @@ func New(db *sql.DB, d dialect.Dialect, cfg Config) (*Outbox, error) {
 // messages exist if and only if tx commits. Messages with the same key are published in
 // the order given, after those of transactions that committed earlier. To publish
 // without waiting for the next poll, call [Outbox.WakeKeys] after the commit or use
-// [Outbox.InTx].
+// [Outbox.InTx]. The transactions of packages inbox and consumer wake the relays too.
 //
 // Enqueue writes nothing if a message exceeds a limit ([*InvalidError]) or, with
 // Config.Revisions, has the wrong revision ([*RevisionError]). After any other error,
@@ -142,6 +142,7 @@ func (o *Outbox) Enqueue(ctx context.Context, tx Tx, messages ...Message) ([]uui
 		records[i], ids[i] = r, r.ID
 	}
 	o.written.add(tx, records)
+	o.wakeups.afterCommit(tx, records) //nolint:contextcheck // the signal outlives the call
 	if o.reviser != nil {
 		rest, err := o.revise(ctx, tx, records)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // wakeups passes wake-ups on to relays.
@@ -73,6 +74,23 @@ func (w *wakeups) wake(lanes []int) {
 	}
 	w.sending = true
 	go w.send()
+}
+
+// afterCommit wakes the relays after tx commits, if its owner watches it.
+func (w *wakeups) afterCommit(tx Tx, messages []dialect.Message) {
+	watch := sqltx.WatchOf(tx)
+	if watch == nil {
+		return
+	}
+	var lanes []int
+	for i := range messages {
+		if messages[i].Delay > 0 { // only a poll can find it
+			lanes = nil
+			break
+		}
+		lanes = append(lanes, messages[i].Lane)
+	}
+	watch.After(func() { w.wake(lanes) })
 }
 
 func (w *wakeups) send() {

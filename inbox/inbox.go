@@ -118,7 +118,7 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // Handle runs f unless this consumer has already handled the message. It records the id
 // in f's transaction, so the effect and the record commit together. handled reports
 // whether f ran and committed; false with a nil error means a duplicate. Each consumer
-// has its own set of ids.
+// has its own set of ids. If f enqueues messages, the commit wakes their outbox's relays.
 //
 // If two calls get the same message at once, the second waits for the first. It returns
 // false if the first commits, and otherwise handles the message.
@@ -213,11 +213,14 @@ func (in *Inbox) attempt(ctx context.Context, db *sql.DB, m mark, f func(context
 	if err != nil || !fresh {
 		return recording, false, err
 	}
+	watch := sqltx.NewWatch(tx)
+	defer watch.Stop()
 	if err := f(ctx, tx); err != nil {
 		return handling, false, err
 	}
 	switch err := end.Commit(); {
 	case err == nil:
+		watch.Committed()
 		return committing, true, nil
 	case errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil:
 		// The context ended before the commit was sent, which rolled the transaction back.

@@ -1,4 +1,4 @@
-// Package sqltx adapts transactions of libraries that rewrite statements.
+// Package sqltx adapts the transactions of libraries that rewrite statements, and runs work after a commit.
 package sqltx
 
 import (
