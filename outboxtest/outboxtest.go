@@ -1,4 +1,4 @@
-// Package outboxtest helps applications test the messages they enqueue.
+// Package outboxtest helps applications test the messages that they enqueue and handle.
 //
 // [New] creates an outbox on a temporary embedded database, so tests need no server.
 // [Publisher] is a fake broker that records messages and can fail or lose
@@ -12,7 +12,9 @@
 //	}
 //	if got := broker.ByKey("order-1"); len(got) != 2 { ... }
 //
-// To test on another database, create the outbox yourself and use Publisher and Drain.
+// [Deliver] runs a consumer's handlers without a broker.
+//
+// To test on another database, create the outbox yourself and use Publisher, Drain and Deliver.
 package outboxtest
 
 import (

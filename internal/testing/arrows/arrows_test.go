@@ -34,7 +34,7 @@ const room = "cmd/outbox/internal/"
 // fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
 	{folder: "dialect"},
-	{folder: "internal/demo", own: []string{".", "dialect", "inbox", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
 	{folder: "internal/survey", own: []string{".", "dialect"}},
 	{folder: "internal/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
@@ -55,16 +55,18 @@ var rules = []rule{
 	{folder: "shop", own: []string{".", "dialect", "relay", "internal"}},
 	{folder: "inbox", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "move", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
-	{folder: "outboxtest", own: []string{".", "dialect", "relay", "inbox", "sqlite", "internal"}, others: []string{"github.com/google/uuid"}},
-	{folder: "publish", own: []string{".", "relay", "publish", "internal"}, others: []string{"*"}},
-	{folder: "telemetry", own: []string{".", "dialect", "relay", "shop", "inbox", "internal"}, others: []string{"go.opentelemetry.io/otel"}},
+	{folder: "receive", own: []string{".", "dialect", "relay", "inbox", "publish/cloudevents", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "consumer", own: []string{".", "dialect", "relay", "inbox", "receive"}},
+	{folder: "outboxtest", own: []string{".", "dialect", "relay", "inbox", "consumer", "sqlite", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "publish", own: []string{".", "relay", "receive", "publish", "internal"}, others: []string{"*"}},
+	{folder: "telemetry", own: []string{".", "dialect", "relay", "shop", "inbox", "receive", "consumer", "internal"}, others: []string{"go.opentelemetry.io/otel"}},
 
 	{folder: "ui", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 
 	{folder: "conformance/containers", own: []string{"internal"}, others: []string{"*"}},
 	{
 		folder: "conformance",
-		own:    []string{".", "dialect", "relay", "inbox", "move", "outboxtest", "publish/publishtest", "internal"},
+		own:    []string{".", "dialect", "relay", "inbox", "receive", "consumer", "move", "outboxtest", "publish/publishtest", "internal"},
 		others: []string{"github.com/google/uuid"},
 	},
 

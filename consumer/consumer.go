@@ -1,0 +1,212 @@
+// Package consumer runs a service's handlers so that each message takes effect once, in order per key.
+//
+// A [Consumer] takes messages from a broker, stores them in the service's own database, and only then
+// acknowledges them. A relay passes each stored message to its handler, in a transaction that
+// also records the message's id. Run as many instances as you like.
+//
+//	billing, err := consumer.Open(ctx, db, dialect, consumer.Config{Name: "billing", Source: source})
+//	...
+//	consumer.Handle(billing, OrderPlaced, func(ctx context.Context, tx *sql.Tx, order Order) error {
+//		_, err := tx.ExecContext(ctx, "INSERT INTO invoices VALUES ($1, $2)", order.ID, order.Cents)
+//		return err
+//	})
+//	return billing.Run(ctx)
+//
+// The stored messages form an ordinary outbox, so `outbox status`, requeue, discard and the web page
+// work on it. Pass the consumer's name as --prefix.
+//
+// # Failures
+//
+// If a handler returns an error, its transaction rolls back and the message is retried with growing
+// delays. Only newer messages of the same key wait. The message is dead after
+// relay.Config.MaxAttempts, or at once if
+//
+//   - the error is marked by [Permanent],
+//   - the handler panics for the second time,
+//   - the payload does not decode, or
+//   - no handler has its type, unless Config.SkipUnknown is set.
+//
+// A dead message holds its key until an operator requeues or discards it.
+//
+// # Without a source
+//
+// Without Config.Source, the consumer handles whatever is in its outbox. That may be put there by
+// a producer's relay (see package receive), by `outbox receive`, or by the service itself, as work to
+// do after a commit. If the same outbox also has messages for a broker, do not call Run. A Consumer is
+// a [relay.Publisher], so route some topics to it with package router.
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// Config configures a [Consumer]. Name is required.
+type Config struct {
+	// Name identifies the consumer. Each name handles every message once, so the instances of a service share one name.
+	Name string
+	// Source is where messages come from. Default: none.
+	Source receive.Source
+	// SkipUnknown skips a message if no handler has its type. Default: the message is dead.
+	SkipUnknown bool
+	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. A message
+	// that comes early is retried until its predecessors are there. The producer must set
+	// outbox.Config.Revisions, and the source must carry all topics of the key. To start a key
+	// later, or to pass a revision that will never come, see [Consumer.Skip]. Default: false.
+	Revisions bool
+	// TxOptions configures the handlers' transactions. Default: the database's.
+	TxOptions *sql.TxOptions
+	// Receive configures the receiver. Its Name and Logger default to those here.
+	Receive receive.Config
+	// Relay configures the relay that calls the handlers. PublishTimeout bounds one handler. Workers times
+	// PublishConcurrency handlers run at a time, and each uses a connection.
+	//
+	// Three defaults differ from a relay's. PublishConcurrency is 4, or less for a small pool. Observer logs to Logger.
+	// With a Source, InboxRetention is 30 days: a message that arrives again after that is handled again.
+	Relay relay.Config
+	// Logger receives failures, without keys and payloads. Default: [slog.Default].
+	Logger *slog.Logger
+}
+
+// Consumer runs handlers for the messages of an outbox. Call [Handle], [Consumer.Use] and
+// [Consumer.Observe] before it gets its first message. All else is safe for concurrent use.
+type Consumer struct {
+	cfg        Config
+	outbox     *outbox.Outbox
+	inbox      *inbox.Inbox
+	receiver   *receive.Receiver
+	handlers   map[string]handler
+	middleware []Middleware
+	started    atomic.Bool
+}
+
+// Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
+// creates them if they are missing or too old. For other settings, use [New].
+func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Consumer, error) {
+	if cfg.Name == outbox.DefaultPrefix {
+		return nil, fmt.Errorf("open consumer: %w: the name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, cfg.Name)
+	}
+	o, err := outbox.New(db, d, outbox.Config{Prefix: cfg.Name, Logger: cfg.Logger})
+	if err != nil {
+		return nil, fmt.Errorf("open consumer: the name is the tables' prefix: %w", err)
+	}
+	c, err := New(o, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err = o.Check(ctx); errors.Is(err, outbox.ErrNotReady) && !errors.Is(err, outbox.ErrMoved) {
+		if _, err = o.Migrate(ctx); err == nil {
+			err = o.Check(ctx)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open consumer: %w", err)
+	}
+	return c, nil
+}
+
+// New returns a consumer of the messages in o. It checks cfg and does no I/O. With a Source, o
+// must hold only this consumer's incoming messages, so give it its own prefix.
+func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
+	if o == nil || cfg.Name == "" {
+		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
+	}
+	if _, ok := dialect.As[dialect.Reviser](o.Store()); cfg.Revisions && !ok {
+		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s keeps none: leave it out", outbox.ErrInvalid, o.Dialect().Name())
+	}
+	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
+		return nil, fmt.Errorf("new consumer: %w: with revisions no message may pass a dead one: leave out Revisions or PassKey", outbox.ErrInvalid)
+	}
+	c := &Consumer{cfg: cfg.withDefaults(o), outbox: o, handlers: map[string]handler{}}
+	var err error
+	if c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions}); err != nil {
+		return nil, fmt.Errorf("new consumer: %w", err)
+	}
+	if c.receiver, err = receive.New(o, c.cfg.Receive); err != nil {
+		return nil, fmt.Errorf("new consumer: %w", err)
+	}
+	if _, err := relay.New(o, c, c.cfg.Relay); err != nil {
+		return nil, fmt.Errorf("new consumer: %w", err)
+	}
+	return c, nil
+}
+
+func (c Config) withDefaults(o *outbox.Outbox) Config {
+	c.Receive.Name, c.Receive.Logger = cmp.Or(c.Receive.Name, c.Name), cmp.Or(c.Receive.Logger, c.Logger)
+	c.Receive.Owner = cmp.Or(c.Receive.Owner, c.Relay.Owner)
+	r := &c.Relay
+	// Leave a fifth of the pool to the relay and the receiver, or slow handlers would cost the leases.
+	handlers := 16
+	if pool := o.DB().Stats().MaxOpenConnections; pool > 0 {
+		handlers = min(handlers, max(1, pool*4/5))
+	}
+	r.Workers = cmp.Or(r.Workers, max(1, handlers/4))
+	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, handlers/r.Workers)))
+	if c.Source != nil {
+		r.InboxRetention = cmp.Or(r.InboxRetention, 30*24*time.Hour)
+	}
+	if r.Observer == nil {
+		r.Observer = relay.NewLog(o, relay.LogConfig{Logger: cmp.Or(c.Logger, slog.Default()).With("consumer", c.Name)})
+	}
+	return c
+}
+
+// Run receives and handles messages until ctx ends. Then it lets running handlers finish within
+// relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
+// the database is not ready. It logs later failures and goes on.
+func (c *Consumer) Run(ctx context.Context) error {
+	if len(c.handlers) == 0 {
+		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)
+	}
+	r, err := relay.New(c.outbox, c, c.cfg.Relay)
+	if err != nil {
+		return fmt.Errorf("consumer: %w", err)
+	}
+	c.started.Store(true)
+	if c.cfg.Source == nil {
+		return r.Run(ctx)
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	received := make(chan error, 1)
+	go func() {
+		defer stop()
+		received <- c.receiver.Run(ctx, c.cfg.Source)
+	}()
+	err = r.Run(ctx)
+	stop()
+	return cmp.Or(err, <-received)
+}
+
+// Name returns the consumer's name.
+func (c *Consumer) Name() string { return c.cfg.Name }
+
+// Outbox returns the outbox that holds the consumer's messages, for requeues, counts and the web page.
+func (c *Consumer) Outbox() *outbox.Outbox { return c.outbox }
+
+// Receiver returns the receiver that stores the consumer's messages. A producer's relay can publish to it.
+func (c *Consumer) Receiver() *receive.Receiver { return c.receiver }
+
+// Observe adds an observer of the relay that [Consumer.Run] starts.
+func (c *Consumer) Observe(o relay.Observer) {
+	c.beforeStart("Observe")
+	c.cfg.Relay.Observer = relay.Observers(c.cfg.Relay.Observer, o)
+}
+
+func (c *Consumer) beforeStart(call string) {
+	if c.started.Load() {
+		panic("consumer: " + call + " was called after the consumer had started")
+	}
+}

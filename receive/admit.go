@@ -1,0 +1,134 @@
+package receive
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/undecodable"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// maxName is the most bytes in a topic, a type or a content type.
+const maxName = 255
+
+var errZeroID = errors.New("its id is the zero UUID, so different messages would count as duplicates")
+
+// admit returns what to store for a decoded message. Enqueue accepts every result, so no message can
+// fail the batch that it is in.
+func (c *Config) admit(in relay.Message) []outbox.Message {
+	m := in.Message
+	m.Topic = fit(cmp.Or(m.Topic, c.Name), maxName)
+	m.Type, m.ContentType = fit(cmp.Or(m.Type, m.Topic), maxName), fit(m.ContentType, maxName)
+	m.Key, m.EmptyKey = fit(m.Key, inbox.MaxKey), m.EmptyKey && m.Key == ""
+	m.Revision, m.Delay = max(m.Revision, 0), 0
+	m.Headers = withHeader(fitHeaders(m.Headers), "origin", fitValue(in.Source))
+	if !in.CreatedAt.IsZero() {
+		m.Headers = withHeader(m.Headers, "origintime", in.CreatedAt.UTC().Format(time.RFC3339Nano))
+	}
+	var err error
+	switch {
+	case m.ID == uuid.Nil:
+		m.ID = uuid.NewSHA1(derive(m.Topic, fmt.Sprint(in.Seq, in.CreatedAt.UnixMicro())), m.Payload)
+		return c.keepDead(m, errZeroID)
+	case len(m.Payload) > c.MaxPayload:
+		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload, and replay the message", m.ID, len(m.Payload), c.MaxPayload)
+	case !headersFit(m.Headers):
+		err = fmt.Errorf("message %s has more than %d bytes of headers", m.ID, maxHeaders)
+	default:
+		return []outbox.Message{m}
+	}
+	m.ID = uuid.NewSHA1(m.ID, nil) // keep the id free for a later, successful delivery
+	return c.keepDead(m, err)
+}
+
+// keepDead returns messages that a relay makes dead, and that together hold all of m. Only the first has m's key.
+func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
+	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
+	headers := fitHeaders(m.Headers)
+	if headers[undecodable.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
+		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
+		content, headers = slices.Concat(encoded, []byte("\n"), content), nil
+		reason += "; the payload begins with a line of headers"
+	}
+	chunks := [][]byte{content}
+	if len(content) > c.MaxPayload {
+		chunks = slices.Collect(slices.Chunk(content, c.MaxPayload))
+	}
+	parts := make([]outbox.Message, len(chunks))
+	for i, chunk := range chunks {
+		part := outbox.Message{
+			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
+			Type: undecodable.Type, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
+		}
+		if part.Headers[undecodable.Reason] = reason; len(chunks) > 1 {
+			part.Headers[undecodable.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
+		}
+		if i > 0 {
+			part.ID, part.Key, part.EmptyKey = uuid.NewSHA1(m.ID, fmt.Append(nil, i)), "", false
+		}
+		parts[i] = part
+	}
+	return parts
+}
+
+// fit returns s as text of at most n bytes. It percent-encodes what is not text, and replaces
+// the end of a long string by a hash.
+func fit(s string, n int) string {
+	if !utf8.ValidString(s) || strings.ContainsRune(s, 0) {
+		s = cloudevents.Escape(s)
+	}
+	if len(s) > n {
+		s = fmt.Sprintf("%s#%x", strings.ToValidUTF8(s[:n-1-2*sha256.Size], ""), sha256.Sum256([]byte(s)))
+	}
+	return s
+}
+
+// fitHeaders returns a copy of headers, with the names and values percent-encoded that Enqueue would refuse.
+func fitHeaders(headers map[string]string) map[string]string {
+	fitted := make(map[string]string, len(headers)+2)
+	for name, value := range headers {
+		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
+			name = cmp.Or(strings.ReplaceAll(cloudevents.Escape(name), ":", "%3A"), "%")
+		}
+		fitted[name] = fitValue(value)
+	}
+	return fitted
+}
+
+func fitValue(s string) string {
+	if !utf8.ValidString(s) || strings.ContainsAny(s, "\r\n\x00") {
+		return cloudevents.Escape(s)
+	}
+	return s
+}
+
+// headersFit reports whether the headers, as JSON, are within the limit.
+func headersFit(headers map[string]string) bool {
+	const longestEscape = 6
+	if longestEscape*headerBytes(headers) < maxHeaders {
+		return true
+	}
+	encoded, _ := json.Marshal(headers) //nolint:errchkjson // strings always encode
+	return len(encoded) <= maxHeaders
+}
+
+// headerBytes estimates the size of the headers.
+func headerBytes(headers map[string]string) (n int) {
+	for name, value := range headers {
+		n += len(name) + len(value) + 2
+	}
+	return n
+}

@@ -1,0 +1,48 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+var (
+	_ relay.Orderer = (*Receiver)(nil)
+	_ relay.Prober  = (*Receiver)(nil)
+)
+
+// Publish implements [relay.Publisher]: a producer's relay delivers straight into the receiver's
+// outbox, on any engine and without a broker. That relay must serve another outbox.
+//
+// A message is accepted when it is committed here. A failing database is [relay.Unavailable], and a full
+// backlog is [relay.Backpressure]. Call [Receiver.Close] after the relay has stopped.
+func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []error {
+	batch := make([]outbox.Message, 0, len(messages))
+	for i := range messages {
+		batch = append(batch, r.cfg.admit(messages[i])...)
+	}
+	err := r.store(ctx, batch)
+	r.reportSoon(ctx)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errFull):
+		err = relay.Backpressure(err)
+	default:
+		err = relay.Unavailable(err)
+	}
+	return slices.Repeat([]error{err}, len(messages))
+}
+
+// KeepsOrder implements [relay.Orderer].
+func (*Receiver) KeepsOrder() bool { return true }
+
+// Probe implements [relay.Prober]. It checks the receiver's outbox.
+func (r *Receiver) Probe(ctx context.Context) (relay.Broker, error) {
+	summary := fmt.Sprintf("the outbox %q on %s", r.outbox.Tables().Prefix, r.outbox.Dialect().Name())
+	return relay.Broker{Summary: summary}, r.outbox.Check(ctx)
+}

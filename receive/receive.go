@@ -1,0 +1,147 @@
+// Package receive stores incoming messages in the consumer's own database, once each and in order
+// per key.
+//
+// A [Receiver] writes to an outbox with its own prefix. An ordinary relay then passes the messages on,
+// with its retries, its order and its dead messages. Package consumer runs both and calls Go handlers;
+// use this package to run a receiver alone, or to write a [Source].
+//
+// Messages come from a source ([Receiver.Run]) or straight from a producer's relay, because
+// a Receiver is also a [relay.Publisher].
+//
+// # Order
+//
+// The receiver records each id in the inbox table, and inserts the message in the same transaction
+// only if the id is new. A second instance that has the same message waits for that transaction. Any number of
+// instances therefore keep a key's order, as long as none skips a message.
+//
+// The records take space until they are purged; see relay.Config.InboxRetention. A message that arrives
+// again after that is stored again. Until then, even a replay counts as a duplicate.
+//
+// # Decoding
+//
+// The receiver reads CloudEvents in binary and in JSON form, and with Config.Plain any other message too.
+// It adds the headers "origin" and "origintime", which hold the event's source and time. A key or
+// header that an outbox cannot hold is percent-encoded, and a long key ends in its hash.
+//
+// Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
+// makes it dead, with the reason. To receive it again, fix the cause and have it sent again.
+//
+// # Privileges
+//
+// A receiver needs the roles for producers, consumers and relays of `outbox schema --grants`.
+package receive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/step"
+)
+
+// Config configures a [Receiver]. The zero value works.
+type Config struct {
+	// Name is the consumer's name. All its instances share it, and sources name their group or
+	// subscription after it. Default: the outbox's prefix.
+	Name string
+	// Owner names the instance in reports. Default: host name, process id and a random suffix.
+	Owner string
+	// MaxBacklog is the number of ready messages at which the receiver stops taking more. Each
+	// instance may exceed it by a tenth and a batch. Parked messages do not count, so that a blocked key
+	// never stops the others. Default: 100,000.
+	MaxBacklog int
+	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
+	// size, and holds its key. The outbox's own limits do not apply. Default: 4 MiB.
+	MaxPayload int
+	// Plain accepts messages that are not CloudEvents. Setting any of the three headers below implies it.
+	Plain bool
+	// IDHeader names the header that holds a plain message's id. Ids must be unique within a topic.
+	// Default: the broker's id or position of the message.
+	IDHeader string
+	// KeyHeader names the header that holds the key of a plain message or of another producer's event.
+	// Default: the event's partitionkey, then its subject, then the broker's key.
+	KeyHeader string
+	// TypeHeader names the header that holds a plain message's type. Default: the type is the topic.
+	TypeHeader string
+	// Logger receives failures and recoveries, without keys and payloads. Default: [slog.Default].
+	Logger *slog.Logger
+}
+
+const (
+	maxOwner   = 128
+	maxHeaders = 1 << 20 // bytes of JSON
+)
+
+func (c Config) withDefaults(prefix string) (Config, error) {
+	var errs []error
+	c.Name, c.Logger = cmp.Or(c.Name, prefix), cmp.Or(c.Logger, slog.Default())
+	c.Plain = c.Plain || c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
+	if c.Owner == "" {
+		host, _ := os.Hostname() // the owner is unique without it
+		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())
+	}
+	if fit(c.Name, inbox.MaxConsumer) != c.Name {
+		errs = append(errs, fmt.Errorf("name is not text of at most %d bytes: choose another", inbox.MaxConsumer))
+	}
+	if fit(c.Owner, maxOwner) != c.Owner {
+		errs = append(errs, fmt.Errorf("owner is not text of at most %d bytes: choose another", maxOwner))
+	}
+	if c.MaxBacklog = cmp.Or(c.MaxBacklog, 100_000); c.MaxBacklog < 0 {
+		errs = append(errs, fmt.Errorf("max backlog is %d: give a number of messages above 0", c.MaxBacklog))
+	}
+	if c.MaxPayload = cmp.Or(c.MaxPayload, 4<<20); c.MaxPayload < 1024 {
+		errs = append(errs, fmt.Errorf("max payload is %d: give at least 1024 bytes", c.MaxPayload))
+	}
+	return c, errors.Join(errs...)
+}
+
+// Receiver stores incoming messages in an outbox. It is safe for concurrent use.
+type Receiver struct {
+	cfg    Config
+	log    *slog.Logger
+	outbox *outbox.Outbox
+	// writer is the same outbox with the receiver's limits. It adds no headers and no revisions.
+	writer *outbox.Outbox
+	// batches and counts shrink if the server limits the time or size of a statement.
+	batches, counts step.Size
+	unlisted        sync.Once // logs that reports fail
+
+	mu       sync.Mutex
+	state    outbox.ReceiverState
+	room     int         // how many messages may be stored before the backlog is counted again
+	loggedAt time.Time   // when a failure was last logged
+	pending  *time.Timer // the report that follows a Publish
+}
+
+// New returns a receiver that stores in o. It checks cfg and does no I/O.
+//
+// o must hold only this consumer's incoming messages. If the service also sends messages, give o
+// another prefix.
+func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
+	if o == nil {
+		return nil, fmt.Errorf("new receiver: %w: outbox is required", outbox.ErrInvalid)
+	}
+	tables := o.Tables()
+	cfg, err := cfg.withDefaults(tables.Prefix)
+	if err != nil {
+		return nil, fmt.Errorf("new receiver: %w: %w", outbox.ErrInvalid, err)
+	}
+	writer, err := outbox.New(o.DB(), o.Dialect(), outbox.Config{
+		Schema: tables.Schema, Prefix: tables.Prefix, Lanes: tables.Lanes,
+		Limits: outbox.Limits{Payload: cfg.MaxPayload, Headers: maxHeaders},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Receiver{
+		cfg: cfg, log: cfg.Logger.With("consumer", cfg.Name), outbox: o, writer: writer,
+		state: outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
+	}, nil
+}

@@ -1,0 +1,115 @@
+package receive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/backoff"
+)
+
+// The bounds of the pause after a failure.
+const (
+	pauseMin = 100 * time.Millisecond
+	pauseMax = 5 * time.Second
+)
+
+// Run checks the database and stores messages from source until ctx ends. Then it returns nil.
+//
+// Run returns an error only at the start: if the database is unreachable or not ready, or if the
+// receiver is running already. It logs later failures and tries again. While the database
+// fails, it stays away from the broker, so that other instances take over.
+func (r *Receiver) Run(ctx context.Context, source Source) error {
+	if source == nil {
+		return fmt.Errorf("receive: %w: source is required", outbox.ErrInvalid)
+	}
+	if err := r.outbox.Check(ctx); err != nil {
+		if ctx.Err() != nil {
+			return nil // a stop during the check is no error
+		}
+		return fmt.Errorf("receive: %w", err)
+	}
+	if !r.begin(source.String()) {
+		return fmt.Errorf("receive: %w: the receiver is running already: make another", outbox.ErrInvalid)
+	}
+	r.log.InfoContext(ctx, "receiver started", "source", source.String(), "owner", r.cfg.Owner)
+	var reports sync.WaitGroup
+	defer reports.Wait()
+	reports.Go(func() { r.keepReporting(ctx) })
+
+	for failures := 1; ; failures++ {
+		s, began := &session{r: r}, time.Now()
+		err := source.Receive(ctx, s)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if time.Since(began) > pauseMax {
+			failures = 1
+		}
+		if refused := s.refused.Load(); refused != nil {
+			r.insist(ctx, refused)
+		} else {
+			r.failed(ctx, cmp.Or(err, errors.New("the source has ended")))
+		}
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, pauseMin, pauseMax)) {
+			return nil
+		}
+	}
+}
+
+// insist stores a refused batch, however long that takes. Only that shows that the database works
+// again. Asking the broker for the batch instead would use up its limit on redeliveries.
+func (r *Receiver) insist(ctx context.Context, refused *refusal) {
+	for try, err := 1, refused.err; err != nil && ctx.Err() == nil; try++ {
+		if !errors.Is(err, errFull) {
+			r.failed(ctx, err)
+		}
+		if backoff.Sleep(ctx, backoff.Shared.Pause(try, pauseMin, pauseMax)) {
+			err = r.storeWhenRoom(ctx, refused.messages)
+		}
+	}
+}
+
+// session is the [Sink] of one call of [Source.Receive].
+type session struct {
+	r       *Receiver
+	refused atomic.Pointer[refusal] // the first batch that was not stored
+}
+
+type refusal struct {
+	messages []outbox.Message
+	err      error
+}
+
+func (s *session) Consumer() string { return s.r.cfg.Name }
+
+func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
+	if refused := s.refused.Load(); refused != nil {
+		return refused.err // these must not pass the refused batch
+	}
+	messages := make([]outbox.Message, 0, len(deliveries))
+	for i := range deliveries {
+		messages = append(messages, s.r.cfg.decode(&deliveries[i])...)
+	}
+	err := s.r.storeWhenRoom(ctx, messages)
+	if err != nil {
+		for i := range messages {
+			messages[i].Payload = bytes.Clone(messages[i].Payload)
+		}
+		s.refused.CompareAndSwap(nil, &refusal{messages, err})
+	}
+	return err
+}
+
+func (s *session) Waiting(n int64) {
+	s.r.change(func(state *outbox.ReceiverState) { state.Waiting = max(n, -1) })
+	if s.refused.Load() == nil {
+		s.r.works()
+	}
+}

@@ -1,0 +1,59 @@
+package receive
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+)
+
+// Source takes messages from a broker. Package sourcetest checks that one keeps these rules:
+//
+//   - Acknowledge a message only after [Sink.Store] has returned nil for it.
+//   - Leave no gaps. Pass a message only together with or after every earlier message of its key, unless that
+//     one is known to be stored. A message that another instance holds is not known to be stored.
+//   - Drop nothing, not even what looks like garbage.
+//
+// Repeating messages is harmless, even while another instance stores them. So a source needs no fence
+// against an instance that has stalled.
+type Source interface {
+	// Receive connects and passes messages to sink until ctx ends or anything fails, Store included. Then it
+	// disconnects, so that another instance can take over, and returns the error. It need not retry: the receiver
+	// calls it again when that may help. Calls do not overlap.
+	Receive(ctx context.Context, sink Sink) error
+	// String describes the source in a few words, without secrets.
+	String() string
+}
+
+// Sink stores what a [Source] takes. It is safe for concurrent use.
+type Sink interface {
+	// Consumer returns the name that all instances of the consumer share. It is the default name
+	// of a group or subscription.
+	Consumer() string
+	// Store stores the deliveries durably and in order, and skips those that are stored already. It waits
+	// while the backlog is at its limit, which may take hours. After an error, any part of the deliveries may be stored,
+	// now or later. Store keeps no reference to its argument. A good batch has up to [Batch] deliveries.
+	Store(ctx context.Context, deliveries []Delivery) error
+	// Waiting reports that the source works, and how many messages the broker still has for the consumer, or -1 if
+	// that is unknown. Call it once connected, even on standby, and then about every five seconds.
+	Waiting(n int64)
+}
+
+// Batch is the most messages that a receiver stores in one transaction.
+const Batch = 500
+
+// Delivery is a message as a broker has it. The receiver decodes it.
+type Delivery struct {
+	// Attributes are the CloudEvents attributes among the headers, without their prefix and unescaped.
+	// They include the broker's content type, as datacontenttype.
+	Attributes []cloudevents.Attribute
+	// Headers are all headers, except credentials, under their own names.
+	Headers []cloudevents.Attribute
+	Body    []byte
+	// Topic names the topic, subject, queue or stream. It is the topic of a message that names none.
+	Topic string
+	// Key is the broker's own ordering key, if it has one.
+	Key string
+	// ID is the broker's own id of the message or else its position, if it has either. It must be the same
+	// at a redelivery, and never be used again in the topic, even if the topic is created anew.
+	ID string
+}

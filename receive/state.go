@@ -1,0 +1,129 @@
+package receive
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/text"
+)
+
+const (
+	reportEvery = 5 * time.Second
+	reportKept  = 24 * time.Hour
+	logEvery    = time.Minute // the time between two lines about the same failure
+)
+
+// State returns the receiver's counts and condition. [outbox.Outbox.Receivers] returns them for
+// all instances, up to five seconds late.
+func (r *Receiver) State() outbox.ReceiverState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state
+}
+
+func (r *Receiver) change(f func(*outbox.ReceiverState)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(&r.state)
+}
+
+// begin marks the receiver as running, and reports whether it was not.
+func (r *Receiver) begin(source string) (ok bool) {
+	r.change(func(s *outbox.ReceiverState) {
+		if ok = !s.Running; ok {
+			s.Running, s.Source = true, source
+		}
+	})
+	return ok
+}
+
+// failed notes a failure. It logs the first, and then one a minute.
+func (r *Receiver) failed(ctx context.Context, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.Failure == "" || time.Since(r.loggedAt) >= logEvery {
+		r.loggedAt = time.Now()
+		r.log.WarnContext(ctx, "receiver failed, and tries again", "error", err)
+	}
+	r.state.Failure, r.state.Waiting = err.Error(), -1
+}
+
+// works notes the end of a failure.
+func (r *Receiver) works() {
+	r.change(func(s *outbox.ReceiverState) {
+		if s.Failure != "" {
+			s.Failure = ""
+			r.log.Info("receiver works again")
+		}
+	})
+}
+
+// keepReporting reports until ctx ends, and then that the receiver has stopped.
+func (r *Receiver) keepReporting(ctx context.Context) {
+	for more := true; more; more = backoff.Sleep(ctx, reportEvery) {
+		r.report(ctx, reportEvery)
+	}
+	r.change(func(s *outbox.ReceiverState) { s.Running, s.Full = false, false })
+	r.report(context.WithoutCancel(ctx), time.Second)
+}
+
+// reportSoon plans a report, unless one is planned.
+func (r *Receiver) reportSoon(ctx context.Context) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.pending == nil {
+		r.pending = time.AfterFunc(reportEvery, func() { r.reportPending(context.WithoutCancel(ctx), reportEvery) })
+	}
+}
+
+func (r *Receiver) reportPending(ctx context.Context, limit time.Duration) {
+	r.mu.Lock()
+	pending := r.pending
+	r.pending = nil
+	r.mu.Unlock()
+	if pending != nil {
+		pending.Stop()
+		r.report(ctx, limit)
+	}
+}
+
+// Close writes the last report about [Receiver.Publish]. It leaves the database open and returns nil.
+func (r *Receiver) Close() error {
+	r.reportPending(context.Background(), time.Second)
+	return nil
+}
+
+// report writes the state to the database. Receiving does not depend on it, so a failure is only logged, once.
+func (r *Receiver) report(ctx context.Context, limit time.Duration) {
+	reporter, ok := dialect.As[sqlstore.Reporter](r.outbox.Store())
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State()), reportKept)
+	if class := r.outbox.Dialect().Classify(err); err == nil || ctx.Err() != nil || class != dialect.Missing && class != dialect.Other {
+		return
+	}
+	r.unlisted.Do(func() {
+		r.log.WarnContext(ctx, "receiver does not show in `outbox status`: run `outbox migrate`, and apply `outbox schema --grants` again", "error", err)
+	})
+}
+
+// reportText returns the state as JSON. It shortens the texts until the result fits in a report.
+func reportText(s outbox.ReceiverState) string {
+	for most := 600; ; most /= 2 {
+		for _, field := range []*string{&s.Consumer, &s.Source, &s.Failure} {
+			*field = text.Clip(strings.ToValidUTF8(*field, "�"), most)
+		}
+		if encoded, _ := json.Marshal(s); len(encoded) <= sqlstore.MaxReport { //nolint:errchkjson // strings and numbers always encode
+			return string(encoded)
+		}
+	}
+}

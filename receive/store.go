@@ -1,0 +1,176 @@
+package receive
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/undecodable"
+)
+
+// receipts is the consumer name of a receiver's records in the inbox. It is the same for all
+// receivers, so that a message is stored once even if it comes by two ways.
+const receipts = "outbox.received"
+
+const (
+	batchBytes = 4 << 20          // a transaction takes no more messages after this many bytes
+	timeout    = 30 * time.Second // bounds one transaction or count
+	tries      = 8                // how often a transaction runs if it meets conflicts
+)
+
+var errFull = errors.New("the consumer's backlog is at its limit")
+
+// storeWhenRoom waits until the backlog is below its limit, and stores the messages.
+func (r *Receiver) storeWhenRoom(ctx context.Context, messages []outbox.Message) error {
+	for n := 1; ; n++ {
+		err := r.store(ctx, messages)
+		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, pauseMin, time.Second)) {
+			return err
+		}
+	}
+}
+
+// store stores the messages that are new, in order. If the backlog is at its limit, it stores none
+// and returns errFull.
+func (r *Receiver) store(ctx context.Context, messages []outbox.Message) error {
+	if err := r.reserve(ctx, len(messages)); err != nil {
+		return err
+	}
+	for len(messages) > 0 {
+		n := 0
+		if err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, sqlstore.MaxRecorded), func(most int) error {
+			n = 0
+			for size := 0; n < min(len(messages), most) && size < batchBytes; n++ {
+				size += len(messages[n].Payload) + headerBytes(messages[n].Headers)
+			}
+			return r.storeBatch(ctx, messages[:n])
+		}); err != nil {
+			return r.wrap("store", err)
+		}
+		messages = messages[n:]
+	}
+	r.works()
+	return nil
+}
+
+// reserve takes room for n messages. It counts the backlog only after a tenth of the limit was stored.
+func (r *Receiver) reserve(ctx context.Context, n int) error {
+	r.mu.Lock()
+	room := r.room
+	r.room -= n
+	r.mu.Unlock()
+	if room > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stats, limit, err := r.counts.Stats(ctx, r.outbox.Store(), r.outbox.DB(), int64(r.cfg.MaxBacklog))
+	if err != nil {
+		return r.wrap("count the backlog", err)
+	}
+	room = min(int(limit-stats.Ready), r.cfg.MaxBacklog/10+1)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.room, r.state.Full = room-n, room <= 0; r.state.Full {
+		return errFull
+	}
+	return nil
+}
+
+// storeBatch stores the new messages in one transaction, counts them and wakes the relay.
+func (r *Receiver) storeBatch(ctx context.Context, batch []outbox.Message) error {
+	fresh, err := r.write(ctx, batch)
+	for try := 1; try < tries && r.conflict(ctx, err) && backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)); try++ {
+		fresh, err = r.write(ctx, batch)
+	}
+	if err != nil {
+		return err
+	}
+	keys, bad := make([]string, len(fresh)), 0
+	for i := range fresh {
+		if keys[i] = fresh[i].Key; fresh[i].Type == undecodable.Type {
+			bad++
+		}
+	}
+	if len(keys) > 0 {
+		r.outbox.WakeKeys(keys...) //nolint:contextcheck // the signal outlives the call
+	}
+	r.change(func(s *outbox.ReceiverState) {
+		s.Stored += int64(len(fresh) - bad)
+		s.Undecodable += int64(bad)
+		s.Duplicates += int64(len(batch) - len(fresh))
+	})
+	return nil
+}
+
+// conflict reports whether the same transaction may succeed at once.
+func (r *Receiver) conflict(ctx context.Context, err error) bool {
+	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !step.OverLimit(ctx, r.outbox.Store(), err)
+}
+
+// write runs the transaction once, and returns the messages that were new.
+func (r *Receiver) write(ctx context.Context, batch []outbox.Message) (fresh []outbox.Message, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
+	// Record before inserting. That waits for any instance that is storing the same messages, so
+	// that later ones get a higher seq.
+	if fresh, err = r.record(ctx, tx, batch); err != nil {
+		return nil, err
+	}
+	if _, err := r.writer.Enqueue(ctx, tx, fresh...); err != nil {
+		return nil, err
+	}
+	return fresh, end.Commit()
+}
+
+// record records the ids in the inbox, and returns the first message of each new one.
+func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []outbox.Message) ([]outbox.Message, error) {
+	first := make(map[string]int, len(batch))
+	for i := range slices.Backward(batch) {
+		first[batch[i].ID.String()] = i
+	}
+	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
+	var isNew []bool
+	var err error
+	if recorder, ok := r.outbox.Store().(sqlstore.Recorder); ok {
+		isNew, err = recorder.RecordAll(ctx, tx, receipts, ids)
+	} else {
+		isNew, err = sqlstore.RecordEach(ctx, r.outbox.Store(), tx, receipts, ids)
+	}
+	if err != nil {
+		return nil, err
+	}
+	keep := make([]bool, len(batch))
+	for i, id := range ids {
+		keep[first[id]] = isNew[i]
+	}
+	fresh := make([]outbox.Message, 0, len(ids))
+	for i := range batch {
+		if keep[i] {
+			fresh = append(fresh, batch[i])
+		}
+	}
+	return fresh, nil
+}
+
+func (r *Receiver) wrap(op string, err error) error {
+	if _, wrapped := errors.AsType[*outbox.Error](err); wrapped {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	d := r.outbox.Dialect()
+	return &outbox.Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: err}
+}

@@ -1,0 +1,70 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// ReceiverState is what a receiver last reported. A receiver stores incoming messages in an outbox;
+// see package receive.
+type ReceiverState struct {
+	// Owner names the instance.
+	Owner string `json:"-"`
+	// Seen is the age of the report.
+	Seen time.Duration `json:"-"`
+	// Consumer is the name that all instances share.
+	Consumer string `json:"consumer"`
+	// Source describes where the messages come from. It is empty if a relay publishes straight into
+	// the outbox. Such a receiver reports only while messages arrive.
+	Source string `json:"source,omitempty"`
+	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
+	Running bool `json:"running"`
+	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each
+	// delivery counts in one of them.
+	Stored      int64 `json:"stored"`
+	Duplicates  int64 `json:"duplicates"`
+	Undecodable int64 `json:"undecodable"`
+	// Waiting is the number of messages still in the broker, or -1 if that is unknown. Instances
+	// count the same messages, so do not add their numbers.
+	Waiting int64 `json:"waiting"`
+	// Full reports whether the receiver waits because the outbox has reached its backlog limit.
+	Full bool `json:"full,omitempty"`
+	// Failure is the error that keeps the receiver from working, if any.
+	Failure string `json:"failure,omitempty"`
+}
+
+// receiverSilence is the age at which a report no longer shows a running receiver.
+const receiverSilence = 30 * time.Second
+
+// Receivers returns the receivers that have stored messages in this outbox, or tried to, sorted by
+// owner. One that has stopped stays listed for a day, or until another reports after that. The list is
+// empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
+// the error matches [errors.ErrUnsupported].
+func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
+	reporter, ok := dialect.As[sqlstore.Reporter](o.store)
+	if !ok {
+		return nil, fmt.Errorf("receivers (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
+	reports, err := reporter.Reports(ctx, o.db)
+	if err != nil && o.dialect.Classify(err) != dialect.Missing {
+		return nil, o.wrap("receivers", err)
+	}
+	list := make([]ReceiverState, len(reports))
+	for i, report := range reports {
+		s := &list[i]
+		if err := json.Unmarshal([]byte(report.Text), s); err != nil {
+			*s = ReceiverState{Waiting: -1, Failure: "its report is not readable"}
+		}
+		s.Owner, s.Seen, s.Running = report.Owner, report.Seen, s.Running && report.Seen < receiverSilence
+	}
+	slices.SortFunc(list, func(a, b ReceiverState) int { return cmp.Compare(a.Owner, b.Owner) })
+	return list, nil
+}
