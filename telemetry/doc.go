@@ -1,4 +1,4 @@
-// Package telemetry instruments a relay, its tables and an inbox with OpenTelemetry.
+// Package telemetry instruments a relay, its tables, a consumer and an inbox with OpenTelemetry.
 //
 //	t, err := telemetry.New(telemetry.Config{System: "kafka"})
 //	...
@@ -6,7 +6,9 @@
 //	...
 //	stop, err := telemetry.WatchTables(ob, telemetry.Config{})
 //
-// It uses only the OpenTelemetry API. The program's providers decide where traces and
+// A consumer needs one call, [WatchConsumer].
+//
+// The package uses only the OpenTelemetry API. The program's providers decide where traces and
 // metrics go and what they cost.
 //
 // # Traces
@@ -15,7 +17,8 @@
 // attempt becomes a child of the span that enqueued it. Other messages get no span. A
 // batch gets its own span, linked to and from those of its messages. The relay leaves
 // the headers unchanged, so consumers' spans also join the producer's trace, and the
-// relay's spans have kind client.
+// relay's spans have kind client. Each attempt of a consumer's handler gets a span of kind
+// consumer, in the producer's trace if there is one.
 //
 // # Metrics
 //
@@ -41,6 +44,20 @@
 //	outbox.blocked.keys                 keys that are held back
 //	outbox.lanes                        lanes by state: held, expired, free
 //	outbox.inbox.messages               inbox outcomes
+//
+// Receivers and consumers add these, by messaging.consumer.group.name:
+//
+//	outbox.receiver.messages            deliveries: stored, duplicate, undecodable
+//	outbox.receiver.waiting             messages still in the broker, if known
+//	outbox.receiver.running             1 while a receiver with a source runs
+//	outbox.receiver.failing             1 while its source or database fails
+//	outbox.receiver.full                1 while it waits for a smaller backlog
+//	outbox.consumer.messages            attempts: handled, duplicate, skipped, failed
+//	messaging.process.duration          attempts, by error.type
+//	outbox.consumer.lag                 from the producer's enqueue to the handler's commit
+//
+// The lag compares the clock of the producer's database with the consumer's own, and includes
+// requested delays. A consumer's relay counts a handled message as published.
 //
 // error.type has a small set of values; see [relay.ErrorKind]. Attributes never hold
 // keys, ids or error texts, and hold only the topics in Config.Topics.

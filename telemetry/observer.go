@@ -37,11 +37,27 @@ type class struct{ topic, errorType string }
 // breaker identifies a circuit breaker by its attributes.
 type breaker struct{ destination, topic string }
 
+// The bounds of histograms, in seconds.
+var (
+	callBounds    = []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
+	latencyBounds = []float64{0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600}
+)
+
 // New returns an observer for one relay. It checks cfg and makes the instruments.
 func New(cfg Config) (*Observer, error) {
-	cfg, err := cfg.withDefaults()
+	o, err := newObserver(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("new telemetry: %w", err)
+	}
+	o.zeroSent(context.Background())
+	return o, nil
+}
+
+// newObserver returns an observer that has no series about sending yet.
+func newObserver(cfg Config) (*Observer, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
 	}
 	m := cfg.meter()
 	o := &Observer{
@@ -58,12 +74,12 @@ func New(cfg Config) (*Observer, error) {
 		errors:     m.counter("outbox.relay.database.errors", "{error}", "Operations on the database that failed."),
 		lanes:      m.upDown("outbox.relay.lanes", "{lane}", "Lanes that this relay works on."),
 		open:       m.upDown("outbox.relay.breakers.open", "{breaker}", "Destinations and topics that are left alone as unavailable, and topics as too slow."),
-		calls:      m.histogram("messaging.client.operation.duration", "Calls of the publisher.", 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
-		latency:    m.histogram("outbox.publish.latency", "From the enqueue of a message, or when it became due, to the broker's acknowledgement.", 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600),
-		settling:   m.histogram("outbox.relay.settle.duration", "Recordings of outcomes in the database, with their repetitions.", 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10),
+		calls:      m.histogram("messaging.client.operation.duration", "Calls of the publisher.", callBounds...),
+		latency:    m.histogram("outbox.publish.latency", "From the enqueue of a message, or when it became due, to the broker's acknowledgement.", latencyBounds...),
+		settling:   m.histogram("outbox.relay.settle.duration", "Recordings of outcomes in the database, with their repetitions.", callBounds...),
 	}
 	if m.err != nil {
-		return nil, fmt.Errorf("new telemetry: %w", m.err)
+		return nil, m.err
 	}
 	o.zero(context.Background())
 	return o, nil
@@ -91,13 +107,17 @@ func (o *Observer) zero(ctx context.Context) {
 	for _, kind := range []string{relay.KindRefused, relay.KindTimeout, relay.KindPermanent} {
 		o.outcomes.Add(ctx, 0, failure("dead", kind))
 	}
+	for _, op := range operations {
+		o.errors.Add(ctx, 0, with(operationKey.String(op)))
+	}
+}
+
+// zeroSent does the same for the attempts to publish.
+func (o *Observer) zeroSent(ctx context.Context) {
 	for _, topic := range append([]string{other}, o.cfg.Topics...) {
 		for _, kind := range []string{"", relay.KindRefused, relay.KindTimeout, relay.KindUnavailable, relay.KindPermanent, relay.KindInterrupted} {
 			o.sent.Add(ctx, 0, o.of(class{o.topic(topic), kind}))
 		}
-	}
-	for _, op := range operations {
-		o.errors.Add(ctx, 0, with(operationKey.String(op)))
 	}
 }
 
@@ -192,19 +212,24 @@ func (o *Observer) topic(topic string) string {
 	}
 }
 
+// destinationOf returns the attributes for a result of [Observer.topic].
+func (o *Observer) destinationOf(topic string) []attribute.KeyValue {
+	switch topic {
+	case "":
+		return nil
+	case other:
+		return []attribute.KeyValue{semconv.MessagingDestinationName(other)}
+	default:
+		return destinationOf(topic, o.cfg.Destination(topic))
+	}
+}
+
 // of returns the cached attributes of a class.
 func (o *Observer) of(c class) metric.MeasurementOption {
 	if known, ok := o.attributes.Load(c); ok {
 		return known.(metric.MeasurementOption) //nolint:forcetypeassert // nothing else is stored
 	}
-	attributes := []attribute.KeyValue{semconv.MessagingSystemKey.String(o.cfg.System), semconv.MessagingOperationName("send")}
-	switch c.topic {
-	case "":
-	case other:
-		attributes = append(attributes, semconv.MessagingDestinationName(other))
-	default:
-		attributes = append(attributes, destinationOf(c.topic, o.cfg.Destination(c.topic))...)
-	}
+	attributes := append(o.destinationOf(c.topic), semconv.MessagingSystemKey.String(o.cfg.System), semconv.MessagingOperationName("send"))
 	if c.errorType != "" {
 		attributes = append(attributes, semconv.ErrorTypeKey.String(c.errorType))
 	}

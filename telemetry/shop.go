@@ -22,12 +22,11 @@ func WatchShop(status func() []shop.Status, cfg Config) (stop func() error, err 
 	if m.err != nil {
 		return nil, fmt.Errorf("watch shop: %w", m.err)
 	}
-	number := map[bool]int64{true: 1}
 	registration, err := m.RegisterCallback(func(_ context.Context, observer metric.Observer) error {
 		for _, s := range status() {
 			name := with(Config{Outbox: s.Name}.name()...)
-			observer.ObserveInt64(serving, number[s.Err == nil], name)
-			observer.ObserveInt64(asleep, number[s.Asleep], name)
+			observer.ObserveInt64(serving, number(s.Err == nil), name)
+			observer.ObserveInt64(asleep, number(s.Asleep), name)
 		}
 		return nil
 	}, serving, asleep)

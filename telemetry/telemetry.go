@@ -36,7 +36,7 @@ type Config struct {
 	// traceparent.
 	Propagator propagation.TextMapPropagator
 	// Outbox is the value of the attribute "outbox" on all metrics and spans. Set it if a process
-	// serves several outboxes. Default: none.
+	// serves several outboxes. Default: none, or with [WatchConsumer] the consumer's name.
 	Outbox string
 	// System is the attribute messaging.system, for example kafka or rabbitmq.
 	// Default: outbox.
@@ -155,6 +155,14 @@ func destinationOf(topic, name string) []attribute.KeyValue {
 		attributes = append(attributes, attribute.String("outbox.topic", topic))
 	}
 	return attributes
+}
+
+// number returns 1 for true and 0 for false.
+func number(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 // with returns a reusable set of attributes.

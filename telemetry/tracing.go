@@ -19,28 +19,29 @@ import (
 type tracing struct {
 	tracer      trace.Tracer
 	propagator  propagation.TextMapPropagator
-	common      []attribute.KeyValue
+	place       []attribute.KeyValue // the outbox and the server
+	common      []attribute.KeyValue // of all spans of sends, place included
 	destination func(topic string) string
 	keys        bool
 }
 
 func newTracing(cfg Config) tracing {
 	t := tracing{
-		tracer:     cfg.TracerProvider.Tracer(scope, trace.WithSchemaURL(schemaURL)),
-		propagator: cfg.Propagator,
-		common: []attribute.KeyValue{
-			semconv.MessagingSystemKey.String(cfg.System), semconv.MessagingOperationTypeSend, semconv.MessagingOperationName("send"),
-		},
+		tracer:      cfg.TracerProvider.Tracer(scope, trace.WithSchemaURL(schemaURL)),
+		propagator:  cfg.Propagator,
+		place:       cfg.name(),
 		destination: cfg.Destination,
 		keys:        cfg.Keys,
 	}
-	t.common = append(t.common, cfg.name()...)
 	if cfg.ServerAddress != "" {
-		t.common = append(t.common, semconv.ServerAddress(cfg.ServerAddress))
+		t.place = append(t.place, semconv.ServerAddress(cfg.ServerAddress))
 	}
 	if cfg.ServerPort != 0 {
-		t.common = append(t.common, semconv.ServerPort(cfg.ServerPort))
+		t.place = append(t.place, semconv.ServerPort(cfg.ServerPort))
 	}
+	t.common = append([]attribute.KeyValue{
+		semconv.MessagingSystemKey.String(cfg.System), semconv.MessagingOperationTypeSend, semconv.MessagingOperationName("send"),
+	}, t.place...)
 	return t
 }
 
@@ -108,8 +109,17 @@ func (t tracing) message(ctx context.Context, m *relay.Message, err error, began
 	_, span := t.tracer.Start(ctx, name, trace.WithTimestamp(began), trace.WithSpanKind(trace.SpanKindClient),
 		trace.WithLinks(links...), trace.WithAttributes(t.common...), trace.WithAttributes(to...))
 	defer span.End(trace.WithTimestamp(end))
+	t.describe(span, m)
+	if err != nil {
+		fail(span, relay.ErrorKind(err), err)
+	}
+	return span.SpanContext()
+}
+
+// describe adds a message's attributes to its span.
+func (t tracing) describe(span trace.Span, m *relay.Message) {
 	if !span.IsRecording() {
-		return span.SpanContext()
+		return
 	}
 	span.SetAttributes(
 		semconv.MessagingMessageID(m.ID.String()),
@@ -125,9 +135,12 @@ func (t tracing) message(ctx context.Context, m *relay.Message, err error, began
 	if m.Replay > 0 {
 		span.SetAttributes(attribute.Int("outbox.replay", m.Replay))
 	}
-	if err != nil {
-		span.SetAttributes(semconv.ErrorTypeKey.String(relay.ErrorKind(err)))
+}
+
+// fail marks a span as failed, with an error of the given kind.
+func fail(span trace.Span, kind string, err error) {
+	if span.IsRecording() {
+		span.SetAttributes(semconv.ErrorTypeKey.String(kind))
 		span.SetStatus(codes.Error, err.Error())
 	}
-	return span.SpanContext()
 }
