@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
@@ -27,6 +29,9 @@ type findData struct {
 	Found, Failed []findResult
 	// Without lists the outboxes that have no match. It is set only for a small shop.
 	Without []findResult
+	// Lacking lists the first few consumers that have not received the ids. MoreLacking counts the others.
+	Lacking     []findResult
+	MoreLacking int
 }
 
 // findResult is what one outbox has found.
@@ -40,6 +45,14 @@ type findResult struct {
 type matches struct {
 	Places []placed
 	Total  int
+	// Consumer and Absent are set by a search for ids in a consumer's outbox.
+	Consumer string
+	Absent   []survey.Absence
+}
+
+// hasTrace reports whether the outbox holds a message, or has received one.
+func (m matches) hasTrace() bool {
+	return len(m.Places) > 0 || slices.ContainsFunc(m.Absent, func(a survey.Absence) bool { return a.State == survey.Received })
 }
 
 func findOf(r *http.Request) (findData, error) {
@@ -68,8 +81,12 @@ func (d *findData) timeout() time.Duration {
 // lookUp searches the outbox. It returns at most limit messages of a key.
 func (p *Page) lookUp(ctx context.Context, s search, limit int) (matches, error) {
 	if !s.ByKey() {
+		receipts := survey.ReadReceipts(ctx, p.box, s.filter.IDs)
 		places, err := p.elsewhere(ctx, s.filter.IDs)
-		return matches{places, len(places)}, err
+		absent := receipts.Absent(func(id uuid.UUID) bool {
+			return slices.ContainsFunc(places, func(p placed) bool { return p.ID == id })
+		})
+		return matches{places, len(places), receipts.Consumer, absent}, err
 	}
 	list, total, err := p.box.FindKey(ctx, s.Key, limit)
 	found := matches{Total: total}
@@ -79,7 +96,7 @@ func (p *Page) lookUp(ctx context.Context, s search, limit int) (matches, error)
 	return found, err
 }
 
-// add sorts the results into d. Outboxes with dead or held messages come first.
+// add sorts the results into d. Producers come before consumers, and among each, outboxes with dead or held messages come first.
 func (d *findData) add(results ...findResult) {
 	var others []findResult
 	for _, r := range results {
@@ -88,14 +105,22 @@ func (d *findData) add(results ...findResult) {
 			d.Failed = append(d.Failed, r)
 		case slices.ContainsFunc(r.Places, func(p placed) bool { return p.State == outbox.Dead || p.State == outbox.Held }):
 			d.Found = append(d.Found, r)
-		case len(r.Places) > 0:
+		case r.hasTrace():
 			others = append(others, r)
+		case r.Consumer != "" && len(d.Lacking) < shopRows:
+			d.Lacking = append(d.Lacking, r)
+		case r.Consumer != "":
+			d.MoreLacking++
 		case len(results) <= shopRows:
 			d.Without = append(d.Without, r)
 		}
 	}
 	d.Found, d.Searched = append(d.Found, others...), len(results)-len(d.Failed)
+	slices.SortStableFunc(d.Found, func(a, b findResult) int { return min(len(a.Consumer), 1) - min(len(b.Consumer), 1) })
 }
+
+// Listed returns the outboxes that have rows in the table.
+func (d findData) Listed() []findResult { return slices.Concat(d.Found, d.Lacking) }
 
 func (p *Page) find(w http.ResponseWriter, r *http.Request) error {
 	data, err := findOf(r)

@@ -29,6 +29,7 @@ type overviewData struct {
 	Relays   []relayRow
 	// RelaysError says why the list of relays cannot be read.
 	RelaysError string
+	Consumer    survey.Consumer
 }
 
 // relayRow is a running relay and the number of lanes it holds.
@@ -82,9 +83,10 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		return cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
+	consumer := p.consumer(ctx)
 	data := overviewData{
 		Stats: now.stats, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
-		Findings: findings(problems, now.stats, now.limit), Warnings: warnings, Database: found,
+		Findings: findings(problems, now.stats, now.limit, consumer), Warnings: warnings, Database: found, Consumer: consumer,
 	}
 	if p.viewer != nil {
 		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())
@@ -125,9 +127,21 @@ func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems,
 	return found, p.box.Problems(found), p.box.Warnings(found)
 }
 
-func findings(problems []string, s outbox.Stats, limit int64) (list []finding) {
+// consumer reads the receivers. The rest of the page works without them.
+func (p *Page) consumer(ctx context.Context) survey.Consumer {
+	c, err := survey.ReadConsumer(ctx, p.box)
+	if err != nil {
+		c.Unknown = err.Error()
+	}
+	return c
+}
+
+func findings(problems []string, s outbox.Stats, limit int64, c survey.Consumer) (list []finding) {
 	for _, problem := range problems {
 		list = append(list, finding{Text: "Problem: " + visible(problem)})
+	}
+	if c.Stall != "" {
+		list = append(list, finding{Text: "Stalled: " + visible(c.Stall)})
 	}
 	if s.Dead > 0 {
 		what := " messages are dead and need a person."
@@ -137,13 +151,20 @@ func findings(problems []string, s outbox.Stats, limit int64) (list []finding) {
 		list = append(list, finding{count(s.Dead, limit) + what, "parked?state=dead", "Look at them"})
 	}
 	if s.OldestReady > survey.TooOld {
-		list = append(list, finding{Text: "The oldest ready message has waited for " + age(s.OldestReady) +
-			": is a relay running, and does it reach its broker?"})
+		list = append(list, finding{Text: "The oldest ready message has waited for " + age(s.OldestReady) + ": " + lateQuestion(c)})
 	}
 	if s.LanesExpired > 0 {
 		list = append(list, finding{Text: plural(s.LanesExpired, "lane") + " had an owner that let its lease expire. Another relay will take over."})
 	}
 	return list
+}
+
+// lateQuestion returns what to check if messages wait too long.
+func lateQuestion(c survey.Consumer) string {
+	if c.Exists() {
+		return "is the consumer running, and do its handlers keep up?"
+	}
+	return "is a relay running, and does it reach its broker?"
 }
 
 // owners groups lanes by owner, with the free lanes last.

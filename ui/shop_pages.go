@@ -49,6 +49,9 @@ func (r shopRow) Product() string {
 // Late reports whether a message has waited too long.
 func (r shopRow) Late() bool { return r.OldestReady > survey.TooOld }
 
+// LateNote is the note about a late outbox.
+func (r shopRow) LateNote() string { return "Messages wait too long: " + lateQuestion(r.Consumer) }
+
 func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	after, err := place(q.Get("after"))

@@ -92,9 +92,9 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: survey.Condition{Stats: now.stats, Problems: problems, Warnings: warnings}, Server: found.Server, Limit: now.limit}
+	r := reading{Condition: survey.Condition{Stats: now.stats, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
 	if r.State() == survey.Moved {
-		r.Stats = outbox.Stats{}
+		r.Stats, r.Consumer = outbox.Stats{}, survey.Consumer{}
 	}
 	if p.viewer != nil && r.Dead+r.Retry > 0 {
 		all, err := p.viewer.ViewReasons(ctx, p.box.DB(), maxReasons)

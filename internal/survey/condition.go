@@ -15,6 +15,7 @@ import (
 const (
 	Down     = "down"     // it cannot be read
 	Problem  = "problem"  // it is not ready; see [outbox.Outbox.Problems]
+	Stalled  = "stalled"  // it is a consumer's, and no receiver works; see [Consumer.Stall]
 	Late     = "late"     // a ready message has waited longer than TooOld
 	Stuck    = "stuck"    // it has dead messages
 	Retrying = "retrying" // it has messages that failed and will be tried again
@@ -25,7 +26,7 @@ const (
 )
 
 // States lists the states, worst first.
-var States = []string{Down, Problem, Late, Stuck, Retrying, Warning, Pending, OK, Moved}
+var States = []string{Down, Problem, Stalled, Late, Stuck, Retrying, Warning, Pending, OK, Moved}
 
 // TooOld is how long a ready message may wait before its outbox is late.
 const TooOld = time.Minute
@@ -37,6 +38,7 @@ var ErrPending = errors.New("no answer yet")
 type Condition struct {
 	outbox.Stats
 	Problems, Warnings []string
+	Consumer           Consumer
 	Err                error
 }
 
@@ -51,6 +53,8 @@ func (c Condition) State() string {
 		return Problem
 	case c.Err != nil:
 		return Down
+	case c.Consumer.Stall != "":
+		return Stalled
 	case c.OldestReady > TooOld:
 		return Late
 	case c.Dead > 0:

@@ -30,6 +30,10 @@ With --id, the latest state comes first. With --key, which must match exactly, i
 lists the key's last messages in their order. That reads all parked and done
 messages, in short steps and without a time limit.
 
+In a shop, an id leads from its producer to each consumer, where published means
+handled. A consumer that lacks the message says "not received", or "received" if it
+no longer keeps it. An outbox counts as a consumer's once a receiver has reported.
+
 Example:
   outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
   outbox find --key order-42` + scope.Help,
@@ -42,7 +46,7 @@ Example:
 		fs.Var(&key, "key", "the messages of this `key`; '' is the empty key")
 		limit := fs.Int("limit", 100, "with --key: list the last `number` of messages per outbox; 0: all")
 		payload := payloadFlag(fs)
-		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key also total")
+		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key also total; for a consumer's ids also consumer, absent")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {
 			case key.given > 1 || key.given == 1 && len(f.IDs) > 0:
@@ -161,7 +165,9 @@ func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
 		found := make(map[string]bool)
 		for _, o := range all {
 			for _, row := range o.Rows {
-				found[row[0]] = true
+				if row[1] != survey.NotReceived && row[1] != survey.NotFound {
+					found[row[0]] = true
+				}
 			}
 		}
 		var b strings.Builder
@@ -176,7 +182,7 @@ func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
 }
 
 func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids []uuid.UUID, payload bool) (scope.Reply, error) {
-	found := []foundMessage{}
+	found, receipts := []foundMessage{}, survey.ReadReceipts(ctx, o.Outbox, ids)
 	for _, id := range ids {
 		list, err := lookUp(ctx, o, id, payload)
 		if err != nil {
@@ -184,7 +190,28 @@ func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids [
 		}
 		found = append(found, list...)
 	}
-	return scope.Reply{JSON: map[string]any{"messages": found}, Rows: foundRows(p, found, payload), Weight: len(found)}, nil
+	result := map[string]any{"messages": found}
+	r := scope.Reply{JSON: result, Rows: foundRows(p, found, payload), Weight: len(found)}
+	if receipts.Consumer == "" {
+		return r, nil
+	}
+	absent := receipts.Absent(func(id uuid.UUID) bool {
+		return slices.ContainsFunc(found, func(m foundMessage) bool { return m.ID == id.String() })
+	})
+	result["consumer"], result["absent"] = receipts.Consumer, absent
+	r.Weight = -1 - len(absent) // consumers follow the producers, and those that lack a message come last
+	for _, a := range absent {
+		r.Rows = append(r.Rows, absentRow(a, payload))
+	}
+	return r, nil
+}
+
+// absentRow returns the row of a [listJob] for a message that a consumer does not hold.
+func absentRow(a survey.Absence, payload bool) []string {
+	columns := listJob(payload, false).List
+	row := slices.Repeat([]string{"-"}, len(columns))
+	row[0], row[1], row[slices.Index(columns, "REASON")] = a.ID.String(), a.State, cli.Printable(a.Reason)
+	return row
 }
 
 // foundRows returns the rows of a [listJob].

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -28,6 +29,10 @@ than --max-age. Dead, held and retrying messages count only with --max-dead,
 the backlog drains or stands still. If the database's clock was set back, a message
 has no age; it is late if no relay has worked on its lane within --max-age.
 
+For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
+consumer has had a source, and no receiver runs and works now. A killed receiver
+counts as running for 30 seconds.
+
 It exits with 1 if it cannot read the tables or finds a problem that status would
 report. Run it as the relay's user: row security differs between users.
 
@@ -47,8 +52,10 @@ Example:
 			if *maxAge <= 0 || s.Timeout <= 0 {
 				return cli.Usagef("max-age and timeout must be durations above 0, for example 1m")
 			}
+			limits := healthLimits{age: *maxAge, most: most}
+			fs.Visit(func(f *flag.Flag) { limits.deadGiven = limits.deadGiven || f.Name == "max-dead" })
 			j := scope.Job{Needs: scope.NeedsTables, AsJSON: *asJSON, End: notCountedInAll, Do: func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
-				return health(ctx, o, *maxAge, most)
+				return health(ctx, o, limits)
 			}}
 			if err := s.Resolve(p); err != nil {
 				return err
@@ -67,8 +74,23 @@ Example:
 	},
 }
 
-// troubled lists the states for which the command has a separate limit.
+// troubled lists the states that have their own limit.
 var troubled = []string{outbox.Dead, outbox.Held, outbox.Retry}
+
+// healthLimits holds the limits that the flags set.
+type healthLimits struct {
+	age       time.Duration
+	most      map[string]*int64 // by state; negative: no limit
+	deadGiven bool
+}
+
+// of returns the limit of a state. By default, a consumer must have no dead message.
+func (l healthLimits) of(state string, c survey.Consumer) int64 {
+	if state == outbox.Dead && c.Exists() && !l.deadGiven {
+		return 0
+	}
+	return *l.most[state]
+}
 
 type healthReport struct {
 	Healthy            bool         `json:"healthy"`
@@ -77,9 +99,10 @@ type healthReport struct {
 	CountedUpTo        int64        `json:"counted_up_to"`
 	Findings           []string     `json:"findings"`
 	NotCounted         []notCounted `json:"not_counted"`
+	ReceiversError     string       `json:"receivers_error,omitempty"`
 }
 
-// notCounted counts the messages in a state for which no limit is set. They do not affect the verdict.
+// notCounted counts the messages in a state that has no limit. They do not affect the verdict.
 type notCounted struct {
 	State    string `json:"state"`
 	Messages int64  `json:"messages"`
@@ -109,23 +132,27 @@ func notCountedInAll(all []scope.Outcome) (string, error) {
 	return fmt.Sprintf("not counted: %s; to count them, give %s\n", strings.Join(counts, ", "), strings.Join(flags, " ")), nil
 }
 
-func health(ctx context.Context, o *database.Opened, maxAge time.Duration, most map[string]*int64) (scope.Reply, error) {
+func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope.Reply, error) {
 	s, err := count(ctx, o)
 	if err != nil {
 		return scope.Reply{}, err
 	}
 	problems := o.Problems(o.Found)
 	findings := append([]string{}, problems...)
-	late, err := lateness(ctx, o.Outbox, s.Stats, maxAge)
-	if err != nil && len(problems) == 0 {
+	consumer, unread := survey.ReadConsumer(ctx, o.Outbox)
+	late, err := lateness(ctx, o.Outbox, s.Stats, limits.age)
+	if err = cmp.Or(err, unread); err != nil && len(problems) == 0 {
 		return scope.Reply{}, err
+	}
+	if consumer.Stall != "" {
+		findings = append(findings, consumer.Stall)
 	}
 	if late != "" {
 		findings = append(findings, late)
 	}
 	left := []notCounted{}
 	for _, state := range troubled {
-		switch n, limit := map[string]int64{outbox.Dead: s.Dead, outbox.Held: s.Held, outbox.Retry: s.Retry}[state], *most[state]; {
+		switch n, limit := map[string]int64{outbox.Dead: s.Dead, outbox.Held: s.Held, outbox.Retry: s.Retry}[state], limits.of(state, consumer); {
 		case limit < 0 && n > 0:
 			left = append(left, notCounted{state, n, "--max-" + state})
 		case limit >= 0 && n <= limit && n >= s.limit && s.limit < outbox.DefaultCount:
@@ -136,8 +163,8 @@ func health(ctx context.Context, o *database.Opened, maxAge time.Duration, most 
 		}
 	}
 	r := scope.Reply{
-		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left},
-		Condition: survey.Condition{Stats: s.Stats}, Weight: len(findings),
+		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown},
+		Condition: survey.Condition{Stats: s.Stats, Consumer: consumer}, Weight: len(findings),
 	}
 	word, lines := "unhealthy: ", slices.Clone(findings)
 	switch {
@@ -155,6 +182,9 @@ func health(ctx context.Context, o *database.Opened, maxAge time.Duration, most 
 		}
 		if s.Retry > 0 {
 			lines[0] += "; retry " + s.text(s.Retry)
+		}
+		if consumer.Unknown != "" {
+			lines[0] += "; receivers unknown: " + consumer.Unknown
 		}
 	}
 	for i, line := range lines {

@@ -38,6 +38,10 @@ A relay holds a lane only while working on it, so an idle outbox usually has no 
 lanes. A lane is expired if its relay did not release it; any relay can take it
 over.
 
+For a consumer's outbox, it also shows the lag and the receivers; published means
+handled. Stored, duplicates and undecodable count the deliveries to the receivers of
+the last day, since each started. STALLED means that no receiver works.
+
 Example:
   outbox status --json | jq .oldest_ready_seconds
   outbox status --config shop.yaml` + scope.Help,
@@ -78,6 +82,9 @@ type statusReport struct {
 	// Relays is nil if the list cannot be read. RelaysError then says why.
 	Relays      []runningRelay `json:"relays"`
 	RelaysError string         `json:"relays_error,omitempty"`
+	// Consumer is nil if the outbox has no receivers, or if ReceiversError says why they cannot be read.
+	Consumer       *consumerReport `json:"consumer,omitempty"`
+	ReceiversError string          `json:"receivers_error,omitempty"`
 }
 
 // published is [outbox.Recent] as JSON.
@@ -192,6 +199,10 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if err != nil {
 		return scope.Reply{}, err
 	}
+	consumer, err := survey.ReadConsumer(ctx, o.Outbox)
+	if err != nil {
+		consumer.Unknown = err.Error()
+	}
 	r := statusReport{
 		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
 		Ready: s.Ready, Scheduled: s.Scheduled, Retry: s.Retry, Held: s.Held, Dead: s.Dead,
@@ -200,6 +211,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append([]string{}, o.Warnings(o.Found)...),
 		Published: published{recent.Published, recent.Within.Seconds(), secondsJSON(recent.Last)},
+		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
 	}
 	relays := r.addRelays(ctx, o)
 	rows := [][]string{
@@ -219,23 +231,30 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, h := range r.Owners {
 		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
 	}
-	rows = append(rows, relays...)
+	rows = slices.Concat(rows, relays, consumerRows(consumer, s))
 	for _, problem := range r.Problems {
 		rows = append(rows, []string{"PROBLEM", problem})
 	}
 	for _, warning := range r.Warnings {
 		rows = append(rows, []string{"WARNING", warning})
 	}
-	c := survey.Condition{Stats: s.Stats, Problems: r.Problems, Warnings: r.Warnings}
-	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s), Condition: c}, nil
+	c := survey.Condition{Stats: s.Stats, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer}
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s, consumer), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.
-func (r *statusReport) cells(s counted) []string {
+func (r *statusReport) cells(s counted, c survey.Consumer) []string {
 	relays := "?"
 	if r.Relays != nil {
 		relays = fmt.Sprint(len(r.Relays))
 	}
-	note := cmp.Or(strings.Join(slices.Concat(r.Problems, r.Warnings), "; "), "-")
+	notes := slices.Concat(r.Problems, r.Warnings)
+	if c.Exists() {
+		notes = append(notes, cli.Printable(c.Summary()))
+	}
+	if c.Stall != "" {
+		notes = append(notes, cli.Printable(c.Stall))
+	}
+	note := cmp.Or(strings.Join(notes, "; "), "-")
 	return []string{s.text(r.Ready), cli.Age(s.OldestReady), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
 }

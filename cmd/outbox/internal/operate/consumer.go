@@ -1,0 +1,86 @@
+package operate
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/survey"
+)
+
+// consumerReport is [survey.Consumer] as JSON.
+type consumerReport struct {
+	Name string `json:"name"`
+	// InBroker is nil if no receiver knows it.
+	InBroker    *int64           `json:"in_broker"`
+	Stored      int64            `json:"stored"`
+	Duplicates  int64            `json:"duplicates"`
+	Undecodable int64            `json:"undecodable"`
+	Stalled     string           `json:"stalled,omitempty"`
+	Receivers   []receiverReport `json:"receivers"`
+}
+
+type receiverReport struct {
+	Owner       string  `json:"owner"`
+	Consumer    string  `json:"consumer"`
+	State       string  `json:"state"`
+	Source      string  `json:"source"`
+	Failure     string  `json:"failure"`
+	SeenSeconds float64 `json:"seen_seconds"`
+	Stored      int64   `json:"stored"`
+	Duplicates  int64   `json:"duplicates"`
+	Undecodable int64   `json:"undecodable"`
+}
+
+// consumerJSON returns nil for an outbox without receivers.
+func consumerJSON(c survey.Consumer) *consumerReport {
+	if !c.Exists() {
+		return nil
+	}
+	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall}
+	if c.Waiting >= 0 {
+		report.InBroker = &c.Waiting
+	}
+	for _, r := range c.Receivers {
+		report.Receivers = append(report.Receivers,
+			receiverReport{r.Owner, r.Consumer, r.State(), r.Source, r.Failure, r.Seen.Seconds(), r.Stored, r.Duplicates, r.Undecodable})
+	}
+	return report
+}
+
+// consumerRows returns a consumer's rows in the status.
+func consumerRows(c survey.Consumer, s counted) [][]string {
+	if c.Unknown != "" {
+		return [][]string{{"receivers", "unknown: " + cli.Printable(c.Unknown)}}
+	}
+	if !c.Exists() {
+		return nil
+	}
+	lag := s.text(s.Ready) + " ready here, the oldest waits " + cli.Age(s.OldestReady)
+	if c.Waiting >= 0 {
+		lag = fmt.Sprintf("%d in the broker, %s", c.Waiting, lag)
+	} else if c.HasSource() {
+		lag = "unknown in the broker, " + lag
+	}
+	rows := [][]string{
+		{"consumer", cli.Printable(c.Name)},
+		{"lag", lag},
+		{"stored", fmt.Sprint(c.Stored)},
+		{"duplicates", fmt.Sprint(c.Duplicates)},
+		{"undecodable", fmt.Sprint(c.Undecodable)},
+	}
+	for _, r := range c.Latest() {
+		text := fmt.Sprintf("%s, from %s, seen %s ago", r.State(), cli.Printable(cmp.Or(r.Source, "a producer's relay")), cli.Age(r.Seen))
+		if r.Failure != "" {
+			text += ": " + cli.Printable(r.Failure)
+		}
+		rows = append(rows, []string{"receiver " + cli.Printable(r.Owner), text})
+	}
+	if n := c.Earlier(); n > 0 {
+		rows = append(rows, []string{"earlier receivers", fmt.Sprintf("%d; --json lists them", n)})
+	}
+	if c.Stall != "" {
+		rows = append(rows, []string{"STALLED", cli.Printable(c.Stall)})
+	}
+	return rows
+}
