@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,28 @@ func newClient(options ...kgo.Opt) (*kgo.Client, error) {
 	creating.Lock()
 	defer creating.Unlock()
 	return kgo.NewClient(options...)
+}
+
+// connectionTo returns the options that publishers and sources share, for a comma-separated list of addresses.
+func connectionTo(brokers string) ([]kgo.Opt, error) {
+	if strings.Contains(brokers, "@") {
+		return nil, errors.New("a broker's address has an @: write them as host:port,host:port, and pass credentials with kgo.SASL")
+	}
+	var seeds []string
+	for b := range strings.SplitSeq(brokers, ",") {
+		if b = strings.TrimSpace(b); b == "" {
+			return nil, errors.New("a broker's address is empty: write them as host:port,host:port")
+		}
+		seeds = append(seeds, b)
+	}
+	return []kgo.Opt{
+		kgo.SeedBrokers(seeds...),
+		kgo.MetadataMinAge(250 * time.Millisecond),
+		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Second, 50*time.Millisecond<<min(tries, 5)) }),
+		kgo.DialTimeout(3 * time.Second),
+		kgo.RequestTimeoutOverhead(5 * time.Second),
+		kgo.DisableClientMetrics(),
+	}, nil
 }
 
 func (c *client) open() error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/internal/event"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -73,6 +74,11 @@ func isTopic(name string) bool {
 // Decode restores a message that a [Publisher] sent, except for its Age. The payload aliases
 // the record's value.
 func Decode(r *kgo.Record) (relay.Message, error) {
+	return event.Decode("kafka", attributesOf(r), r.Value)
+}
+
+// attributesOf returns the CloudEvents attributes among a record's headers.
+func attributesOf(r *kgo.Record) []cloudevents.Attribute {
 	attributes := make([]cloudevents.Attribute, 0, len(r.Headers))
 	for _, h := range r.Headers {
 		switch {
@@ -82,5 +88,18 @@ func Decode(r *kgo.Record) (relay.Message, error) {
 			attributes = append(attributes, cloudevents.Attribute{Name: h.Key[len(prefix):], Value: string(h.Value)})
 		}
 	}
-	return event.Decode("kafka", attributes, r.Value)
+	return attributes
+}
+
+// delivery converts a record. An offset is used again if the topic is created anew or loses records, so
+// the id also holds the topic's id and the record's time. Inboxes store ids, so the form must never change.
+func delivery(r *kgo.Record, topic topicID) receive.Delivery {
+	headers := make([]cloudevents.Attribute, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i] = cloudevents.Attribute{Name: h.Key, Value: string(h.Value)}
+	}
+	return receive.Delivery{
+		Attributes: attributesOf(r), Headers: headers, Body: r.Value, Topic: r.Topic, Key: string(r.Key),
+		ID: fmt.Sprintf("%x/%d/%d/%d", topic, r.Partition, r.Offset, r.Timestamp.UnixMilli()),
+	}
 }

@@ -64,9 +64,8 @@ package kafka
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -169,21 +168,13 @@ func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error)
 	if err != nil {
 		return nil, err
 	}
-	if strings.Contains(brokers, "@") {
-		return nil, errors.New("kafka publisher: a broker's address has an @: write them as host:port,host:port, and pass credentials with kgo.SASL")
-	}
-	var seeds []string
-	for b := range strings.SplitSeq(brokers, ",") {
-		if b = strings.TrimSpace(b); b == "" {
-			return nil, errors.New("kafka publisher: a broker's address is empty: write them as host:port,host:port")
-		}
-		seeds = append(seeds, b)
+	connection, err := connectionTo(brokers)
+	if err != nil {
+		return nil, fmt.Errorf("kafka publisher: %w", err)
 	}
 	p := &Publisher{cfg: cfg, clients: make(chan *client, cfg.Clients), closed: make(chan struct{})}
 	p.missing.Grace = cfg.MissingGrace
-	p.options = append([]kgo.Opt{kgo.ClientID("outbox-relay")}, options...)
-	p.options = append(p.options,
-		kgo.SeedBrokers(seeds...),
+	p.options = append(slices.Concat([]kgo.Opt{kgo.ClientID("outbox-relay")}, options, connection),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(1<<30),                  // in effect no limit: a call's size bounds the buffer
@@ -191,12 +182,7 @@ func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error)
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(hasher)),
 		kgo.RecordRetries(8),
 		kgo.UnknownTopicRetries(4),
-		kgo.MetadataMinAge(250*time.Millisecond),
-		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Second, 50*time.Millisecond<<min(tries, 5)) }),
-		kgo.DialTimeout(3*time.Second),
 		kgo.ProduceRequestTimeout(5*time.Second),
-		kgo.RequestTimeoutOverhead(5*time.Second),
-		kgo.DisableClientMetrics(),
 	)
 	if cfg.CreateTopics {
 		p.options = append(p.options, kgo.AllowAutoTopicCreation())

@@ -1,0 +1,137 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/outbox-suite/outbox/receive"
+)
+
+const (
+	// lookEvery is the time between two looks at the topics and the lag.
+	lookEvery = 5 * time.Second
+	// answerTimeout bounds a look or a commit.
+	answerTimeout = 15 * time.Second
+	// leaveTimeout bounds the last commit and leaving the group.
+	leaveTimeout = 2 * time.Second
+)
+
+// errTopicsChanged ends a member, and makes the source start another.
+var errTopicsChanged = errors.New("a topic was created or deleted")
+
+// member is one stay in the consumer group. It reads the topics that existed when it began.
+type member struct {
+	group  string
+	wanted []string
+	sink   receive.Sink
+	kafka  *kgo.Client
+	topics map[string]topicID
+}
+
+// run joins the group, and stores records until ctx ends or anything fails.
+func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
+	// The client outlives ctx, to leave the group. Ending its context also ends a login that hangs.
+	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(leaveTimeout, kill) })()
+	m.kafka, err = newClient(slices.Concat(options, m.ignoreStale(), []kgo.Opt{kgo.WithContext(alive), kgo.ConsumerGroup(m.group)})...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		defer time.AfterFunc(leaveTimeout, kill).Stop()
+		m.kafka.Close()
+	}()
+	if err := m.begin(ctx); err != nil {
+		return err
+	}
+	polling, stop := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer stop(nil)
+	watcher.Go(func() { stop(m.watch(polling)) })
+	m.kafka.AddConsumeTopics(slices.Collect(maps.Keys(m.topics))...)
+	for polling.Err() == nil {
+		fetches := m.poll(polling)
+		if err := m.store(ctx, fetches); err != nil {
+			return err
+		}
+		if err := errors.Join(m.commit(alive), failure(fetches)); err != nil {
+			return err
+		}
+	}
+	return context.Cause(polling)
+}
+
+// poll returns the records at hand. It waits at most a second for the first, so that a refused commit is soon repeated.
+func (m *member) poll(ctx context.Context) kgo.Fetches {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return m.kafka.PollRecords(ctx, receive.Batch)
+}
+
+// store stores the records. The client meanwhile keeps its place in the group, and follows rebalances.
+func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
+	deliveries := make([]receive.Delivery, 0, fetches.NumRecords())
+	for _, fetch := range fetches {
+		for _, topic := range fetch.Topics {
+			id := m.topics[topic.Topic]
+			if topic.TopicID != (topicID{}) && topic.TopicID != id {
+				return errTopicsChanged
+			}
+			topic.EachRecord(func(r *kgo.Record) {
+				if !r.Attrs.IsControl() {
+					deliveries = append(deliveries, delivery(r, id))
+				}
+			})
+		}
+	}
+	if len(deliveries) == 0 {
+		return nil
+	}
+	return m.sink.Store(ctx, deliveries)
+}
+
+// commit commits all that was polled, except in partitions that the member has given up since.
+// It marks each offset with its topic's id.
+func (m *member) commit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	err := m.kafka.CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
+		for _, topic := range request.Topics {
+			for i := range topic.Partitions {
+				topic.Partitions[i].Metadata = new(mark(m.topics[topic.Topic]))
+			}
+		}
+		return nil
+	}))
+	if err == nil || isMissing(err) || is(err, kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID, kerr.StaleMemberEpoch) {
+		return nil // the next commit, the partition's next owner or the next look settles it
+	}
+	return fmt.Errorf("commit offsets: %w", err)
+}
+
+// failure returns the first error of a poll that neither the client nor the next look deals with.
+func failure(fetches kgo.Fetches) error {
+	for _, f := range fetches.Errors() {
+		_, rewound := errors.AsType[*kgo.ErrDataLoss](f.Err)
+		switch {
+		case rewound, isMissing(f.Err), is(f.Err, context.Canceled, context.DeadlineExceeded):
+		case is(f.Err, kerr.UnknownMemberID, kerr.IllegalGeneration): // after a stall, the client joins again
+		case f.Topic == "":
+			return f.Err
+		default:
+			return fmt.Errorf("topic %q, partition %d: %w", f.Topic, f.Partition, f.Err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// SourceConfig configures a [Source].
+type SourceConfig struct {
+	// Topics names the Kafka topics to read. It is required.
+	Topics []string
+	// Group names the consumer group. Default: the consumer's name.
+	Group string
+}
+
+// Source is a [receive.Source] that reads Kafka topics as a member of a consumer group.
+type Source struct {
+	cfg     SourceConfig
+	options []kgo.Opt
+}
+
+// NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
+//
+// Options may also change the group's timeouts and balancer, and the size of fetches. They cannot
+// change the group, the isolation level, where reading starts or when offsets are committed.
+func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, error) {
+	connection, err := connectionTo(brokers)
+	if err != nil {
+		return nil, fmt.Errorf("kafka source: %w", err)
+	}
+	if len(cfg.Topics) == 0 {
+		return nil, errors.New("kafka source: there are no topics: name at least one")
+	}
+	cfg.Topics = slices.Clone(cfg.Topics)
+	for i, topic := range cfg.Topics {
+		if cfg.Topics[i] = strings.TrimSpace(topic); !isTopic(cfg.Topics[i]) {
+			return nil, fmt.Errorf("kafka source: %q is not a valid topic name, which has up to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-': name each topic in full", topic)
+		}
+	}
+	cfg.Topics = slices.Compact(slices.Sorted(slices.Values(cfg.Topics)))
+	s := &Source{cfg: cfg, options: slices.Concat([]kgo.Opt{
+		kgo.ClientID("outbox-receiver"),
+		kgo.SessionTimeout(6 * time.Second), // the least that brokers allow by default
+		kgo.HeartbeatInterval(time.Second),
+		kgo.RebalanceTimeout(10 * time.Second), // a rebalance never waits for the database
+		kgo.MetadataMaxAge(2 * lookEvery),      // finds new partitions
+		kgo.FetchMaxWait(time.Second),
+		kgo.FetchMaxBytes(4 << 20),
+	}, options, connection, []kgo.Opt{
+		kgo.DisableAutoCommit(),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords(), // so that the committed offset passes the end of a transaction
+		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	})}
+	creating.Lock()
+	defer creating.Unlock()
+	if err := kgo.ValidateOpts(append(slices.Clip(s.options), kgo.ConsumerGroup("any"))...); err != nil {
+		return nil, fmt.Errorf("kafka source: %w", err)
+	}
+	return s, nil
+}
+
+// String implements [receive.Source].
+func (s *Source) String() string { return "Kafka " + strings.Join(s.cfg.Topics, ", ") }
+
+// Receive implements [receive.Source].
+func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	group := cmp.Or(s.cfg.Group, sink.Consumer())
+	for {
+		m := &member{group: group, wanted: s.cfg.Topics, sink: sink}
+		switch err := m.run(ctx, s.options); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.Is(err, errTopicsChanged):
+		case is(err, kerr.GroupAuthorizationFailed):
+			return fmt.Errorf("kafka source: %w: the user needs the permission Read on the group %q", err, group)
+		case is(err, kerr.TopicAuthorizationFailed):
+			return fmt.Errorf("kafka source: %w: the user needs the permission Read on the topic", err)
+		case is(err, kerr.InconsistentGroupProtocol):
+			return fmt.Errorf("kafka source: %w: another kind of client uses the group %q: stop it, or choose another group", err, group)
+		case is(err, kerr.InvalidSessionTimeout):
+			return fmt.Errorf("kafka source: %w: set the brokers' group.min.session.timeout.ms to 6000, or pass kgo.SessionTimeout", err)
+		default:
+			return fmt.Errorf("kafka source: %w", err)
+		}
+	}
+}
