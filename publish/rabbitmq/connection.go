@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -73,19 +72,13 @@ func (p *Publisher) connected(ctx context.Context) (*connection, error) {
 	}
 }
 
-// dial tries the servers in turn. A server that fails moves to the end of the list.
+// dial makes the connection that d waits for.
 func (p *Publisher) dial(d *dialing) {
-	failed := errors.New("rabbitmq publisher: not connected")
-	for range p.servers {
-		var err error
-		if d.conn, err = p.dialOne(p.servers[0]); err == nil {
-			break
-		}
-		failed = fmt.Errorf("%w: %w", failed, err)
-		p.servers = append(p.servers[1:], p.servers[0])
-	}
-	if d.conn == nil {
-		d.err = relay.Unavailable(failed)
+	credential := p.credential()
+	if conn, err := p.servers.dial(p.options, "outbox relay"); err != nil {
+		d.err = relay.Unavailable(fmt.Errorf("rabbitmq publisher: %w", err))
+	} else {
+		d.conn, conn.credential = conn, credential
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,49 +91,6 @@ func (p *Publisher) dial(d *dialing) {
 	default:
 	}
 	close(d.done)
-}
-
-func (p *Publisher) dialOne(server string) (*connection, error) {
-	c := &connection{credential: p.credential(), gone: make(chan struct{})}
-	o := p.options
-	dial := o.Dial
-	if dial == nil {
-		dial = (&net.Dialer{Timeout: dialTimeout}).Dial
-	}
-	o.Dial = func(network, addr string) (net.Conn, error) {
-		conn, err := dial(network, addr)
-		if err != nil {
-			return nil, err
-		}
-		c.raw = conn
-		return conn, conn.SetDeadline(time.Now().Add(greetTimeout)) // the client clears the deadline
-	}
-	if o.Heartbeat == 0 {
-		o.Heartbeat = heartbeat
-	}
-	o.Recovery = nil
-	// The client modifies the properties and the TLS configuration.
-	properties := amqp.NewConnectionProperties()
-	properties.SetClientConnectionName("outbox relay")
-	maps.Copy(properties, o.Properties)
-	o.Properties = properties
-	var err error
-	if o.TLSClientConfig != nil {
-		o.TLSClientConfig = o.TLSClientConfig.Clone()
-	} else if o.TLSClientConfig, err = tlsOf(server); err != nil {
-		return nil, err
-	}
-	if c.amqp, err = amqp.DialConfig(server, o); err != nil {
-		if c.raw != nil {
-			_ = c.raw.Close()
-		}
-		if errors.Is(err, amqp.ErrCredentials) {
-			err = fmt.Errorf("%w: correct them, or renew the token", err)
-		}
-		return nil, err
-	}
-	go c.watch(c.amqp.NotifyBlocked(make(chan amqp.Blocking, 16)), c.amqp.NotifyClose(make(chan *amqp.Error, 1)))
-	return c, nil
 }
 
 // watch handles the server's notifications until the connection closes.

@@ -67,16 +67,12 @@ package rabbitmq
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/outbox-suite/outbox/internal/redact"
-	"github.com/outbox-suite/outbox/internal/secret"
 	"github.com/outbox-suite/outbox/publish/internal/event"
 	"github.com/outbox-suite/outbox/publish/internal/missing"
 )
@@ -132,7 +128,7 @@ func (c Config) withDefaults() (_ Config, err error) {
 // relay.
 type Publisher struct {
 	cfg     Config
-	servers []string
+	servers *serverList
 	options amqp.Config
 	places  chan struct{} // one token per active call
 	closed  chan struct{}
@@ -159,13 +155,8 @@ func Connect(servers string, cfg Config, options amqp.Config) (*Publisher, error
 	}
 	p := &Publisher{cfg: cfg, options: options, places: make(chan struct{}, cfg.Channels), closed: make(chan struct{})}
 	p.missing.Grace, p.returned.Grace = cfg.MissingGrace, cfg.MissingGrace
-	for s := range strings.SplitSeq(servers, ",") {
-		s = secret.Trim(s)
-		// ParseURI's error may hold a password, so it is not passed on.
-		if _, err := amqp.ParseURI(s); s == "" || err != nil || redact.TornAfterHost(s) {
-			return nil, errors.New("rabbitmq publisher: a server's address cannot be used: write it as amqp://user:password@host:port/vhost, each part percent-encoded, with commas between several")
-		}
-		p.servers = append(p.servers, s)
+	if p.servers, err = parseServers(servers); err != nil {
+		return nil, fmt.Errorf("rabbitmq publisher: %w", err)
 	}
 	for range cfg.Channels {
 		p.idle = append(p.idle, &slot{})

@@ -1,0 +1,158 @@
+package rabbitmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+const (
+	// prefetch limits the unacknowledged messages. It must be the same in all instances, and must never shrink:
+	// a quorum queue puts returned messages behind those that were returned earlier and are still waiting.
+	prefetch = 500
+	// ackTimeout replaces the server's consumer timeout. At that timeout, a quorum queue of RabbitMQ 4.3
+	// takes back only the overdue messages, and gives them and the newest to the next consumer.
+	ackTimeout = 365 * 24 * time.Hour
+	// lookEvery is the time between two counts of the queue.
+	lookEvery = 5 * time.Second
+	// standbyEvery is how often an instance checks whether an exclusive consumer has gone.
+	standbyEvery = time.Second
+)
+
+var errCanceled = errors.New("the server canceled the consumer, because the queue was deleted or its node is down")
+
+// reader reads a queue over one connection.
+//
+// It gives messages back only by closing the connection. The server then returns all of them and activates the
+// next consumer in one step. Canceling the consumer would activate the next while this one still holds messages.
+type reader struct {
+	SourceConfig
+	sink  receive.Sink
+	conn  *connection
+	valve *valve
+	held  atomic.Int64 // counts the messages that have arrived and are not stored
+}
+
+// run stores messages until ctx ends or anything fails, and closes the connection.
+func (r *reader) run(ctx context.Context) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	alive, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	tasks.Go(func() {
+		<-alive.Done()
+		r.conn.close() // this also ends requests that hang
+	})
+	exclusive, err := r.prepare(alive)
+	if err != nil {
+		return err
+	}
+	tasks.Go(func() { stop(r.watch(alive)) })
+	ch, incoming, err := r.consume(alive, exclusive)
+	if err != nil {
+		return cmp.Or(context.Cause(alive), err)
+	}
+	closes, arrived := ch.NotifyClose(make(chan *amqp.Error, 1)), make(chan amqp.Delivery, prefetch)
+	tasks.Go(func() {
+		defer close(arrived)
+		for d := range incoming {
+			r.held.Add(1)
+			r.valve.add(len(d.Body))
+			select {
+			case arrived <- d:
+			case <-alive.Done():
+			}
+		}
+		stop(whyEnded(ch, closes))
+	})
+	// Store outlasts the connection. So an instance whose backlog is full takes no more deliveries.
+	for first := range arrived {
+		if alive.Err() != nil {
+			break
+		}
+		if err := r.store(ctx, first, arrived); err != nil {
+			return err
+		}
+	}
+	return context.Cause(alive)
+}
+
+// consume starts a consumer. If it must be exclusive, consume waits until the queue has no other.
+func (r *reader) consume(ctx context.Context, exclusive bool) (*amqp.Channel, <-chan amqp.Delivery, error) {
+	for {
+		q, err := r.inspect()
+		if err != nil {
+			return nil, nil, err
+		}
+		if !exclusive || q.Consumers == 0 {
+			ch, err := r.conn.amqp.Channel()
+			if err != nil {
+				return nil, nil, err
+			}
+			if err := ch.Qos(prefetch, 0, false); err != nil {
+				return nil, nil, err
+			}
+			incoming, err := ch.Consume(r.Queue, "", false, exclusive, false, false, amqp.Table{amqp.ConsumerTimeoutArg: ackTimeout.Milliseconds()})
+			if !isCode(err, amqp.AccessRefused) || !strings.Contains(err.Error(), "in exclusive use") {
+				return ch, incoming, err
+			}
+		}
+		if !backoff.Sleep(ctx, standbyEvery) {
+			return nil, nil, ctx.Err()
+		}
+	}
+}
+
+// whyEnded returns the reason why a channel's deliveries have ended.
+func whyEnded(ch *amqp.Channel, closes <-chan *amqp.Error) error {
+	if !ch.IsClosed() {
+		return errCanceled
+	}
+	return fmt.Errorf("%w: %w", errLost, cmp.Or(<-closes, amqp.ErrClosed))
+}
+
+// store stores the first message and those that wait behind it, and acknowledges them.
+func (r *reader) store(ctx context.Context, first amqp.Delivery, more <-chan amqp.Delivery) error {
+	batch := make([]receive.Delivery, 1+min(len(more), receive.Batch-1))
+	last, size := first, 0
+	for i := range batch {
+		if i > 0 {
+			last = <-more
+		}
+		batch[i] = delivery(&last, r.Queue)
+		size += len(last.Body)
+	}
+	if err := r.sink.Store(ctx, batch); err != nil {
+		return err
+	}
+	r.held.Add(-int64(len(batch)))
+	r.valve.add(-size)
+	if err := last.Ack(true); err != nil && !errors.Is(err, amqp.ErrClosed) { // whyEnded explains a closed channel
+		return fmt.Errorf("%w: %w", errLost, err)
+	}
+	return nil
+}
+
+// watch reports the length of the queue until ctx ends or the server fails.
+func (r *reader) watch(ctx context.Context) error {
+	for {
+		q, err := r.inspect()
+		if err != nil {
+			return err
+		}
+		r.sink.Waiting(int64(q.Messages) + r.held.Load())
+		if !backoff.Sleep(ctx, lookEvery) {
+			return nil
+		}
+	}
+}

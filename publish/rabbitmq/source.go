@@ -1,0 +1,105 @@
+package rabbitmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// SourceConfig configures a [Source]. The zero value works.
+type SourceConfig struct {
+	// Queue names the queue to read. The source declares it if it is missing. Default: the consumer's name.
+	Queue string
+	// Exchange names an existing exchange. The source binds the queue to it, and never removes a binding.
+	// Default: none, so the queue gets the messages that are sent to its name.
+	Exchange string
+	// RoutingKeys are the keys of the bindings. Default: "#", which selects all messages of a topic or
+	// fanout exchange. A direct exchange needs its keys.
+	RoutingKeys []string
+}
+
+// Source is a [receive.Source] that reads a RabbitMQ queue. One instance is active, and the others stand by.
+type Source struct {
+	cfg     SourceConfig
+	servers *serverList
+	options amqp.Config
+}
+
+// NewSource returns a source. It takes servers and options as [Connect] does, and does no I/O.
+func NewSource(servers string, cfg SourceConfig, options amqp.Config) (*Source, error) {
+	list, err := parseServers(servers)
+	if err != nil {
+		return nil, fmt.Errorf("rabbitmq source: %w", err)
+	}
+	names := append([]string{cfg.Queue, cfg.Exchange}, cfg.RoutingKeys...)
+	switch {
+	case cfg.Exchange == "" && len(cfg.RoutingKeys) > 0:
+		return nil, errors.New("rabbitmq source: there are routing keys but no exchange: name the exchange")
+	case slices.ContainsFunc(names, func(name string) bool { return len(name) > maxShortString }):
+		return nil, fmt.Errorf("rabbitmq source: the queue, the exchange or a routing key has more than %d bytes: shorten it", maxShortString)
+	case strings.HasPrefix(cfg.Queue, "amq."):
+		return nil, fmt.Errorf(`rabbitmq source: queue %q: the server reserves names that begin with "amq.": choose another`, cfg.Queue)
+	}
+	if cfg.RoutingKeys = names[2:]; cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {
+		cfg.RoutingKeys = []string{"#"}
+	}
+	return &Source{cfg: cfg, servers: list, options: options}, nil
+}
+
+// String implements [receive.Source].
+func (s *Source) String() string {
+	text := strings.TrimSpace("RabbitMQ queue " + s.cfg.Queue)
+	if s.cfg.Exchange != "" {
+		text += " on exchange " + s.cfg.Exchange
+	}
+	return text
+}
+
+// Receive implements [receive.Source].
+func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	cfg := s.cfg
+	cfg.Queue = cmp.Or(cfg.Queue, sink.Consumer())
+	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve()}
+	err := s.connect(ctx, r)
+	if err == nil {
+		err = r.run(ctx)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case isCode(err, amqp.AccessRefused) && r.conn != nil:
+		err = fmt.Errorf("%w: grant the user that permission, or renew its token", err)
+	}
+	return fmt.Errorf("rabbitmq source: queue %q: %w", cfg.Queue, err)
+}
+
+// connect gives r a connection. The client cannot cancel a login, so connect abandons it when ctx ends.
+func (s *Source) connect(ctx context.Context, r *reader) error {
+	options := s.options
+	options.Dial = r.valve.wrap(dialer(options))
+	result := make(chan dialing)
+	go func() {
+		conn, err := s.servers.dial(options, "outbox receiver")
+		select {
+		case result <- dialing{conn: conn, err: err}:
+		case <-ctx.Done():
+			if err == nil {
+				conn.close()
+			}
+		}
+	}()
+	select {
+	case d := <-result:
+		r.conn = d.conn
+		return d.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
