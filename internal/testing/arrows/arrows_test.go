@@ -76,11 +76,15 @@ var rules = []rule{
 	{folder: room + "input", own: []string{".", "internal", room + "cli"}, others: []string{"github.com/google/uuid"}},
 	{
 		folder: room + "database",
-		own:    []string{".", "dialect", "postgres", "mysql", "sqlserver", "oracle", "sqlite", "internal", room + "cli", room + "awsconfig"},
+		own:    []string{".", "dialect", "receive", "postgres", "mysql", "sqlserver", "oracle", "sqlite", "internal", room + "cli", room + "awsconfig"},
 		others: []string{"github.com/aws", "github.com/jackc/pgx/v5"},
 	},
-	{folder: room + "broker", own: []string{"relay", "publish", "shop", "telemetry", "internal", room + "cli", room + "awsconfig"}, others: []string{"*"}},
-	{folder: room + "relayflags", own: []string{"relay", "publish/cloudevents", room + "cli", room + "database"}},
+	{
+		folder: room + "broker",
+		own:    []string{".", "relay", "receive", "publish", "shop", "telemetry", "internal", room + "cli", room + "awsconfig", room + "database"},
+		others: []string{"*"},
+	},
+	{folder: room + "relayflags", own: []string{"relay", "receive", "publish/cloudevents", room + "cli", room + "database"}},
 	{
 		folder: room + "shopfile",
 		own:    []string{".", "relay", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},
@@ -95,7 +99,7 @@ var rules = []rule{
 	{
 		folder: room + "serve",
 		own: []string{
-			".", "dialect", "relay", "shop", "telemetry", "ui", "postgres/tail", "internal",
+			".", "dialect", "relay", "receive", "shop", "telemetry", "ui", "postgres/tail", "internal",
 			room + "cli", room + "database", room + "broker", room + "relayflags", room + "shopfile", room + "scope",
 		},
 		others: []string{"*"},

@@ -1,4 +1,4 @@
-// Package broker turns the URL of --publish into a publisher.
+// Package broker turns the URL of --publish into a publisher, and that of --from into a source.
 package broker
 
 import (
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/internal/secret"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/discard"
@@ -32,6 +33,10 @@ const Forms = `  stdout:              one CloudEvent per line; accepted when wri
   amqp://host:5672/vhost
                        one CloudEvent per message to RabbitMQ, also amqps://; accepted
                        when the broker has confirmed it
+  postgres://host/db#prefix=billing
+                       into the consumer's own outbox, with the DSN of any engine;
+                       accepted when committed; the options prefix, schema,
+                       max_backlog and max_payload follow a #
   discard:             accepted and thrown away
 `
 
@@ -46,6 +51,10 @@ func Open(p *cli.Process, url, source string, cfg *relay.Config) (relay.Publishe
 		return nil, cli.Usagef("%s works only in a shop file, in source and in a broker's option prefix: write the name here", shop.SchemaName)
 	case err != nil:
 		return nil, cli.Usage(err)
+	case IsDatabase(url):
+		cfg.Source = cmp.Or(cfg.Source, source)
+		publisher, err := openDatabase(newURL(p, url), url)
+		return publisher, cli.Usage(err)
 	case !strings.Contains(url, ":"):
 		return nil, cli.Usagef("publisher has no colon: write it as one of\n%s", Forms)
 	}
@@ -101,6 +110,10 @@ func OptionsOf(publish string) url.Values {
 
 // System returns the messaging.system attribute for a publisher's URL.
 func System(publish string) string {
+	if IsDatabase(publish) {
+		engine, _ := database.EngineOf(publish)
+		return engine.Name
+	}
 	scheme, _, _ := strings.Cut(publish, ":")
 	switch scheme = strings.ToLower(scheme); scheme {
 	case "http", "https":

@@ -14,7 +14,7 @@ import (
 func Telemetry(publish string) telemetry.Config {
 	publish = secret.Trim(publish)
 	cfg := telemetry.Config{System: System(publish)}
-	if u, err := url.Parse(publish); err == nil && cfg.System != "file" && !strings.Contains(u.Host, ",") {
+	if u, err := url.Parse(publish); err == nil && cfg.System != "file" && !IsDatabase(publish) && !strings.Contains(u.Host, ",") {
 		cfg.ServerAddress = u.Hostname()
 		cfg.ServerPort, _ = strconv.Atoi(u.Port())
 	}

@@ -1,10 +1,14 @@
 package database
 
 import (
+	"context"
 	"database/sql"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/receive"
 )
 
-// Server is the database of a shop file's entry.
+// Server is a database whose pool is open, although it may not answer yet.
 type Server struct {
 	DSN    string
 	Engine Engine
@@ -13,3 +17,25 @@ type Server struct {
 
 // Exists fails if an embedded database's file is missing, since connecting would create it.
 func (s Server) Exists() error { return s.Engine.exists(s.DSN) }
+
+// Open returns an outbox of s that is ready. Unlike [Target.Open], it ignores the environment and
+// never closes the pool.
+func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
+	if err := s.Exists(); err != nil {
+		return nil, err
+	}
+	o, err := t.Bind(ctx, s.DB, s.Engine)
+	if err != nil {
+		return nil, err
+	}
+	return o, o.Check(ctx)
+}
+
+// CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.
+func (s Server) CheckReceiver(t Target, cfg receive.Config) error {
+	o, err := outbox.New(s.DB, s.Engine.Dialect(), outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes})
+	if err == nil {
+		_, err = receive.New(o, cfg)
+	}
+	return err
+}

@@ -58,7 +58,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	fs.StringVar(&c.Publish, "publish", "", "the publisher's `URL`: stdout:, file:, discard:, http(s): or a broker; see docs/publishers.md for options")
+	fs.StringVar(&c.Publish, "publish", "", "the publisher's `URL`: stdout:, file:, discard:, http(s):, a broker or a DSN; see docs/publishers.md for options")
 	fs.StringVar(&c.Source, "source", cloudevents.DefaultSource, "the `URI` reference that every CloudEvent has as its source")
 	fs.BoolVar(&c.Relay.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")

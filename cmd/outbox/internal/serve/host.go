@@ -153,8 +153,8 @@ func (h *host) stopped(ctx context.Context, began time.Time) error {
 	h.logger.InfoContext(ctx, "relay stopped", slog.Int64("published", h.tally.published.Load()), slog.Int64("failed", h.tally.failed.Load()),
 		slog.Int64("dead", h.tally.died.Load()), slog.Duration("took", time.Since(began).Round(time.Millisecond)))
 	switch cause := context.Cause(ctx); {
-	case errors.Is(cause, cli.ErrClosed):
-		return cli.ErrClosed
+	case errors.Is(cause, cli.ErrClosed), errors.Is(cause, broker.ErrItself):
+		return cause
 	case errors.Is(cause, errNotEmpty):
 		return fmt.Errorf("%w after %v: the log says what failed, `outbox status` what is left", errNotEmpty, h.Timeout)
 	}

@@ -33,7 +33,7 @@ type shopFleet struct {
 }
 
 func (r *shopFleet) open(ctx context.Context) (err error) {
-	r.file = &shopfile.Loader{P: r.p, Flags: r.Flags, Stop: r.stop, Observer: &r.tally, Attach: r.attach}
+	r.file = &shopfile.Loader{P: r.p, Flags: r.Flags, Stop: r.stop, Observer: &r.tally, Log: r.logger, Attach: r.attach}
 	if err := r.checkFlags(ctx); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -22,6 +23,7 @@ type single struct {
 	*host
 	o         *database.Opened
 	publisher relay.Publisher
+	target    io.Closer // the publisher's database, if it has one
 	gauges    tailGauges
 
 	// The remaining fields are set only with --http.
@@ -41,7 +43,15 @@ func (s *single) open(ctx context.Context) (err error) {
 	if err := s.bound(); err != nil {
 		return err
 	}
-	s.publisher, err = broker.Open(s.p, s.Publish, s.Source, &s.Relay) //nolint:contextcheck // it reads only files
+	opened, err := broker.Open(s.p, s.Publish, s.Source, &s.Relay) //nolint:contextcheck // it reads only files
+	if err != nil {
+		return err
+	}
+	if broker.IsDatabase(s.Publish) {
+		s.target, _ = opened.(io.Closer)
+	}
+	server := database.Server{DSN: s.Target.DSN, Engine: s.o.Engine, DB: s.o.DB()}
+	s.publisher, err = broker.From(opened, broker.Origin{Server: server, Tables: s.Target, Log: s.logger, Refused: s.stop})
 	return err
 }
 
@@ -75,6 +85,9 @@ func (s *single) bound() error {
 }
 
 func (s *single) close() {
+	if s.target != nil {
+		_ = s.target.Close() // no write is pending
+	}
 	if s.o != nil {
 		s.o.Close()
 	}

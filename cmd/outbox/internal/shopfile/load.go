@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
@@ -25,6 +27,7 @@ type Loader struct {
 
 	Stop     context.CancelCauseFunc // called when standard output is closed
 	Observer relay.Observer          // observes all relays
+	Log      *slog.Logger
 	// Attach becomes [shop.Entry.Attach], and also gets the entry's flags, database and publisher.
 	Attach func(ctx context.Context, m *shop.Member, flags *relayflags.Flags, server database.Server, publish string) relay.Observer
 
@@ -109,7 +112,13 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 		}
 	}
 	s.Lanes, s.Sleep, s.WakeEvery = e.Flags.Target.Lanes, e.Flags.Sleep, e.Flags.WakeEvery
-	s.Publisher = client.publisher
+	origin := broker.Origin{Server: server, Tables: e.Flags.Target, Log: l.Log}
+	if l.Flags.ShopFile == "" { // no other outbox is served, and no reload can correct it
+		origin.Refused = l.Stop
+	}
+	if s.Publisher, err = broker.From(client.publisher, origin); err != nil {
+		return nil, e.at("publish").errorf("%w", err)
+	}
 	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = l.Flags.Relay.Owner, false, l.Observer
 	s.Relay.PublishSize = cmp.Or(s.Relay.PublishSize, client.defaults.PublishSize)
 	s.Attach = func(ctx context.Context, m *shop.Member) relay.Observer {

@@ -40,14 +40,14 @@ func (c *client) close() {
 }
 
 // connect gives s its publisher. The parts of source and prefix that depend on the schema go to
-// the relay, so that all tenants share one client.
+// the relay, so that all tenants share one client. So does the source for a database, so that all entries share one pool.
 func (l *Loader) connect(s *Served) (err error) {
 	e := s.file
 	if s.publish, err = e.url(l.P, "publish"); err != nil {
 		return err
 	}
 	source := e.Flags.Source
-	if broker.HasSchemaName(source) {
+	if broker.HasSchemaName(source) || broker.IsDatabase(s.publish) {
 		if err := cloudevents.CheckSource(broker.WithSchema(source, "tenant")); err != nil {
 			return e.at("source").errorf("%w", err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/internal/login"
@@ -121,7 +122,7 @@ func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
 			url = scheme + ":" + s.beside(strings.TrimPrefix(path, "//"))
 		}
 	}
-	if key == "dsn" && e.path != "" {
+	if (key == "dsn" || broker.IsDatabase(url)) && e.path != "" {
 		url = login.Beside(url, e.beside("."))
 	}
 	return url, nil
