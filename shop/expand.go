@@ -27,7 +27,7 @@ func (e *Entry) narrower(other *Entry) bool {
 	return other.isPattern() && (!e.isPattern() || pattern.Narrower(e.Schema, other.Schema))
 }
 
-// winner picks one of several entries that lead to the same outbox: the first for which no other entry is narrower.
+// winner picks one of several entries that lead to the same outbox: the first that has no narrower rival.
 func winner(rivals []*Entry) *Entry {
 	return rivals[slices.IndexFunc(rivals, func(e *Entry) bool {
 		return !slices.ContainsFunc(rivals, func(other *Entry) bool { return other.narrower(e) })

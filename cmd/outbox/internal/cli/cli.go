@@ -63,6 +63,8 @@ type Command struct {
 	Help    string // what it does, and an example
 	// Words lists the valid values of the positional argument; nil if there is none.
 	Words []string
+	// Bare names a flag that each bare argument sets, before or after the other flags. Default: none.
+	Bare string
 	// Setup defines the flags and returns the action that uses them.
 	Setup func(fs *flag.FlagSet) Action
 }
@@ -108,7 +110,14 @@ func (c Command) run(ctx context.Context, p *Process, args []string) error {
 	if len(args) > 1 && slices.Contains(c.Words, args[0]) { // flags may follow the word
 		args = append(slices.Clone(args[1:]), args[0])
 	}
-	switch err := fs.Parse(args); {
+	err := fs.Parse(args)
+	for err == nil && c.Bare != "" && fs.NArg() > 0 {
+		if bad := fs.Set(c.Bare, fs.Arg(0)); bad != nil {
+			return Usagef("argument %s: %w", Shown(fs.Arg(0)), bad)
+		}
+		err = fs.Parse(fs.Args()[1:])
+	}
+	switch {
 	case errors.Is(err, flag.ErrHelp):
 		_, err := fmt.Fprint(p.Stdout, c.text(fs))
 		return err
