@@ -29,6 +29,8 @@ type Proxy struct {
 	answer    bool // the cut forwards its message and drops the answer
 	orphan    bool // the cut leaves the link open and drops its traffic
 	cuts      int
+	// downloaded counts the bytes that servers have sent.
+	downloaded int
 }
 
 var dialer = net.Dialer{Timeout: 5 * time.Second}
@@ -104,6 +106,20 @@ func (p *Proxy) Cuts() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cuts
+}
+
+// Open returns the number of open connections.
+func (p *Proxy) Open() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.open)
+}
+
+// Downloaded returns how many bytes the server has sent to the clients.
+func (p *Proxy) Downloaded() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.downloaded
 }
 
 // HalfClose ends the stream from the server on all connections. The clients' bytes still reach
@@ -234,6 +250,9 @@ func (p *Proxy) pipe(l *link, from, to net.Conn, up bool) {
 func (p *Proxy) forward(l *link, to io.Writer, message []byte, up bool) bool {
 	p.mu.Lock()
 	delay, silent, mute := p.delay, p.silent || l.lost, l.mute
+	if !up {
+		p.downloaded += len(message)
+	}
 	cut := false
 	if up && p.countdown > 0 {
 		p.countdown--

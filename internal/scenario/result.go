@@ -49,6 +49,18 @@ func (r Result) String() string {
 	return text
 }
 
+// Expect returns the result of the named scenario in the light of known, which maps the names of
+// scenarios that should fail to the reasons. If such a scenario passes, it fails, so that stale entries get removed.
+func (r Result) Expect(known map[string]string, name string) Result {
+	switch issue, is := known[name]; {
+	case is && r.Status == Passed:
+		r.Status, r.Got = Failed, fmt.Sprintf("it passes, but Known explains its failure by %s: remove the entry", issue)
+	case is && r.Status == Failed:
+		r.Status, r.Reason = Known, issue
+	}
+	return r
+}
+
 // Report makes r the outcome of a test. An inconclusive result fails it, since it proves nothing.
 func (r Result) Report(t *testing.T) {
 	t.Helper()

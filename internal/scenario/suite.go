@@ -7,6 +7,7 @@ package scenario
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,6 +30,16 @@ type Suite[S any] struct {
 // Has reports whether a scenario has this name.
 func (s Suite[S]) Has(name string) bool {
 	return slices.ContainsFunc(s.Scenarios, func(one S) bool { return s.Name(one) == name })
+}
+
+// CheckKnown returns an error if a key of known is not the name of a scenario. See [Result.Expect].
+func (s Suite[S]) CheckKnown(known map[string]string) error {
+	for name := range known {
+		if !s.Has(name) {
+			return fmt.Errorf("the field Known names %q, which is not a scenario", name)
+		}
+	}
+	return nil
 }
 
 // Select returns the suite with the scenarios whose names match, or all if match is nil.

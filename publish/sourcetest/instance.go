@@ -1,0 +1,178 @@
+package sourcetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/publish/internal/rig"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+var (
+	errDatabase = errors.New("the database fails on purpose")
+	notInName   = regexp.MustCompile(`\W`)
+)
+
+// A behavior is what the database does before it stores a batch. An error fails the call of Store.
+type behavior func(ctx context.Context, batch []receive.Delivery, events []*event) error
+
+// instance runs a source as a receiver does.
+type instance struct {
+	t      *trial
+	name   string
+	source receive.Source
+	stop   func() // ends the context and waits for Receive
+
+	mu       sync.Mutex
+	behavior behavior
+	seen     seen
+}
+
+// seen is what an instance has done so far.
+type seen struct {
+	returns int   // of Receive
+	err     error // the last one from Receive
+	inStore int   // the deliveries in calls of Store that have not returned
+	largest int   // batch
+	reports int   // calls of Waiting
+	waiting int64 // the last report
+}
+
+// start starts an instance that reaches the broker through x. Both arguments may be nil.
+func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
+	in := &instance{t: t, name: fmt.Sprintf("instance %d", len(t.instances)+1), behavior: b}
+	var err error
+	if x == nil {
+		in.source, err = t.target.New(t.Ctx, t.topic)
+	} else {
+		in.source, err = t.target.Network.New(t.Ctx, x.Addr(), t.topic)
+	}
+	t.Must(err, "make a source")
+	ctx, cancel := context.WithCancel(t.Ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer t.Recover()
+		for more := true; more; more = backoff.Sleep(ctx, 2*rig.RetryEvery) {
+			in.receive(ctx)
+		}
+	})
+	in.stop = sync.OnceFunc(func() {
+		cancel()
+		t.Returns("Receive, whose context had ended,", running.Wait)
+	})
+	t.Cleanup(in.stop)
+	t.instances = append(t.instances, in)
+	return in
+}
+
+func (in *instance) receive(ctx context.Context) {
+	s := &sink{in: in}
+	err := in.source.Receive(ctx, s)
+	in.t.KeepsSecret(err)
+	in.note(func(seen *seen) {
+		s.ended, seen.err = true, err
+		seen.returns++
+	})
+	if err == nil && ctx.Err() == nil {
+		in.t.Errorf("Receive returned nil before its context ended")
+	}
+}
+
+func (in *instance) note(f func(*seen)) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	f(&in.seen)
+}
+
+func (in *instance) now() seen {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.seen
+}
+
+func (in *instance) behave(b behavior) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.behavior = b
+}
+
+func (in *instance) history() string {
+	s := in.now()
+	return fmt.Sprintf("%s: Receive has returned %d times, last with: %v", in.name, s.returns, s.err)
+}
+
+func (in *instance) awaitConnected() {
+	in.t.await(in.name+" to call Waiting", func() bool { return in.now().reports > 0 })
+}
+
+func (in *instance) awaitHolding() {
+	in.t.await(in.name+" to call Store", func() bool { return in.now().inStore > 0 })
+}
+
+// blocked returns a behavior that waits until release is called, as at a full backlog.
+func blocked() (b behavior, release func()) {
+	released := make(chan struct{})
+	return func(ctx context.Context, _ []receive.Delivery, _ []*event) error {
+		select {
+		case <-released:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}, sync.OnceFunc(func() { close(released) })
+}
+
+// slow is a database that needs a moment for each batch.
+func slow(ctx context.Context, _ []receive.Delivery, _ []*event) error {
+	backoff.Sleep(ctx, rig.PollEvery)
+	return ctx.Err()
+}
+
+// sink is the sink of one call of Receive. The instance's mutex guards its fields.
+type sink struct {
+	in      *instance
+	refused error // as at a receiver, all calls fail after one has failed
+	ended   bool
+}
+
+func (s *sink) Consumer() string { return notInName.ReplaceAllString(s.in.t.topic, "-") }
+
+func (s *sink) Store(ctx context.Context, batch []receive.Delivery) (err error) {
+	in := s.in
+	var b behavior
+	in.note(func(*seen) {
+		if b, err = in.behavior, s.refused; s.ended {
+			err = errDatabase
+			in.t.Errorf("Store was called after Receive had returned")
+		}
+	})
+	if err != nil {
+		return err
+	}
+	events := in.t.judge(in.name, batch)
+	in.note(func(seen *seen) { seen.inStore, seen.largest = seen.inStore+len(batch), max(seen.largest, len(batch)) })
+	if err = ctx.Err(); err == nil && b != nil {
+		err = b(ctx, batch, events)
+	}
+	if err == nil {
+		in.t.store(events)
+	}
+	in.note(func(seen *seen) {
+		if seen.inStore -= len(batch); err != nil {
+			s.refused = err
+		}
+	})
+	return err
+}
+
+func (s *sink) Waiting(n int64) {
+	if n < -1 {
+		s.in.t.Errorf("Waiting was called with %d", n)
+	}
+	s.in.note(func(seen *seen) { seen.reports, seen.waiting = seen.reports+1, n })
+}

@@ -1,0 +1,83 @@
+package sourcetest
+
+import "strings"
+
+var lifeChecks = []check{
+	{
+		name:    "Waiting/IsReported",
+		promise: "each instance calls Waiting again and again, even without messages and on standby",
+		run:     waitingIsReported,
+	},
+	{
+		name:    "Waiting/FollowsTheBacklog",
+		promise: "unless it is unknown, the number given to Waiting is above zero while Store waits, and zero when all is stored",
+		run:     waitingFollows,
+	},
+	{
+		name:    "Stop/Disconnects",
+		promise: "when its context ends, Receive closes its connections and returns, whether it is idle or in Store",
+		run:     stopDisconnects,
+	},
+	{
+		name:    "Stop/WithoutTheBroker",
+		promise: "when its context ends, Receive returns even if the broker does not answer",
+		run:     stopWithoutBroker,
+	},
+	{
+		name:    "String/HasNoSecret",
+		promise: "String describes the source in one line, without its secret",
+		run:     stringHasNoSecret,
+	},
+}
+
+func waitingIsReported(t *trial) {
+	first := t.start(nil, nil)
+	first.awaitConnected()
+	second := t.start(nil, nil)
+	t.await("both instances to call Waiting twice", func() bool { return first.now().reports > 1 && second.now().reports > 1 })
+}
+
+func waitingFollows(t *trial) {
+	t.flood(1)
+	b, release := blocked()
+	in := t.start(nil, b)
+	in.awaitHolding()
+	t.await("Waiting to report a backlog", func() bool { return in.now().waiting != 0 })
+	release()
+	t.awaitAll("after Store went on")
+	t.await("Waiting to report that nothing waits", func() bool { return in.now().waiting <= 0 })
+}
+
+func stopDisconnects(t *trial) {
+	x := t.proxyIfAny()
+	idle := t.start(x, nil)
+	idle.awaitConnected()
+	idle.stop()
+	busy := t.start(x, nil)
+	t.hold(busy)
+	busy.stop()
+	t.await("the connections to close after Receive returned", func() bool { return x == nil || x.Open() == 0 })
+}
+
+func stopWithoutBroker(t *trial) {
+	x := t.proxy()
+	connected := t.start(x, nil)
+	t.produce(1)
+	t.awaitAll("before the fault")
+	x.Silence(true)
+	connecting := t.start(x, nil)
+	t.watch()
+	connecting.stop()
+	connected.stop()
+}
+
+func stringHasNoSecret(t *trial) {
+	source, err := t.target.New(t.Ctx, t.topic)
+	t.Must(err, "make a source")
+	switch s := source.String(); {
+	case t.target.Secret != "" && strings.Contains(s, t.target.Secret):
+		t.Errorf("String contains Target.Secret: %s", s)
+	case s == "" || strings.Contains(s, "\n"):
+		t.Errorf("String returned %q", s)
+	}
+}
