@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 )
 
@@ -37,17 +39,14 @@ type change struct {
 
 // event holds the fields that the demo reads from a published line.
 type event struct {
-	ID       string `json:"id"`
-	Subject  string `json:"subject"`
-	Type     string `json:"type"`
-	Topic    string `json:"topic"`
-	Sequence string `json:"sequence"`
-	Epoch    string `json:"epoch"`
-	Lane     int    `json:"lane"`
-	Data     struct {
-		Order    int `json:"order"`
-		Revision int `json:"revision"`
-	} `json:"data"`
+	ID       string      `json:"id"`
+	Subject  string      `json:"subject"`
+	Type     string      `json:"type"`
+	Topic    string      `json:"topic"`
+	Sequence string      `json:"sequence"`
+	Epoch    string      `json:"epoch"`
+	Lane     int         `json:"lane"`
+	Data     orderChange `json:"data"`
 }
 
 // Report is what the check found.
@@ -286,7 +285,7 @@ func parse(line []byte) (e event, epoch, sequence int64, err error) {
 	if err := json.Unmarshal(line, &e); err != nil {
 		return e, 0, 0, fmt.Errorf("is no event: %w", err)
 	}
-	if e.ID, err = clean(e.ID); err != nil {
+	if err := uuid.Validate(e.ID); err != nil {
 		return e, 0, 0, fmt.Errorf("id: %w", err)
 	}
 	if epoch, err = strconv.ParseInt(e.Epoch, 10, 64); err != nil {

@@ -2,75 +2,85 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"math"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 )
 
-// consumer reads the file and applies each message once.
-type consumer struct {
-	*demo
-	seen     atomic.Int64  // lines read so far
-	finished chan struct{} // closed when nothing more is written
-	once     sync.Once
-
-	applied int // numbers the effects in their order
-}
-
-// finish tells the consumer to stop when it reaches the end of the file.
-func (c *consumer) finish() { c.once.Do(func() { close(c.finished) }) }
-
-// run consumes to the end of the file. It simulates two faults: a failed handler, which
-// redelivers one message, and a crash that loses the offset, which redelivers all.
-func (c *consumer) run(ctx context.Context) error {
-	in, err := inbox.New(c.far.Dialect(), inbox.Config{Prefix: c.prefix})
+// consume applies the messages of the file, and returns when finished is closed and none is left.
+func (d *demo) consume(ctx context.Context, finished <-chan struct{}) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	source := &fileSource{demo: d, finished: finished, stop: stop}
+	billing, err := consumer.New(d.far, consumer.Config{
+		Name: "billing", Source: source, Logger: slog.New(slog.DiscardHandler),
+		Relay: relay.Config{RetryMin: 10 * time.Millisecond, PollMax: 100 * time.Millisecond, PublishTimeout: patience},
+	})
 	if err != nil {
 		return err
 	}
-	if err := in.Check(ctx, c.far.DB()); err != nil {
+	var applied atomic.Int64 // numbers the effects in their order
+	consumer.Handle(billing, orderChanged, func(ctx context.Context, tx *sql.Tx, c orderChange) error {
+		n := applied.Add(1)
+		_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s_effects (applied, message_id, order_id, revision) VALUES (%d, '%s', %d, %d)",
+			d.prefix, n, consumer.Message(ctx).ID, c.Order, c.Revision))
+		if err == nil && n%97 == 50 {
+			return errors.New("the handler fails now and then")
+		}
 		return err
-	}
-	crashAt := int64(c.Orders * perOrder / 2)
-	var at int64
-	for {
-		last := false
+	})
+	err = billing.Run(ctx)
+	return cmp.Or(err, source.err)
+}
+
+// fileSource is a [receive.Source] that reads the file. It loses its place once, and then delivers everything again.
+type fileSource struct {
+	*demo
+	finished <-chan struct{} // closed when nothing more is published
+	stop     func()          // stops the consumer
+	rewound  bool
+	err      error // why the source stopped the consumer early
+}
+
+func (s *fileSource) String() string { return "the demo's file" }
+
+func (s *fileSource) Receive(ctx context.Context, sink receive.Sink) error {
+	defer s.stop()
+	for at, seen, last := int64(0), 0, false; !last && backoff.Sleep(ctx, 5*time.Millisecond); {
 		select {
-		case <-c.finished:
-			last = true // nothing more will be written, so this read is the last
+		case <-s.finished:
+			last = true
 		default:
 		}
-		lines, err := readLines(c.file(), at)
-		if err != nil {
-			return err
-		}
+		copyErr := s.copyEvents(ctx)
+		lines, err := readLines(s.file(), at)
+		var batch []receive.Delivery
 		for line := range bytes.Lines(lines) {
-			if err := c.consume(ctx, in, line); err != nil {
-				return err
-			}
-			at += int64(len(line))
-			if c.seen.Add(1) == crashAt {
-				c.say("the consumer crashes and begins again at the start of the file")
-				at, last = 0, false
-				break
-			}
+			batch = append(batch, receive.Delivery{Body: line})
 		}
-		if last {
-			return nil
+		if s.err = cmp.Or(copyErr, err, sink.Store(ctx, batch)); s.err != nil {
+			return s.err
 		}
-		if len(lines) == 0 && !backoff.Sleep(ctx, 5*time.Millisecond) {
-			return context.Cause(ctx)
+		if at, seen = at+int64(len(lines)), seen+len(batch); !s.rewound && seen >= s.Orders*perOrder/2 {
+			s.say("the consumer loses its place and begins again at the start of the file")
+			s.rewound, at, last = true, 0, false
 		}
 	}
+	s.err = s.awaitEmpty(ctx, s.far)
+	return s.err
 }
 
 // readLines returns the file's complete lines, starting at an offset.
@@ -83,41 +93,6 @@ func readLines(path string, from int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	if _, err := f.Seek(from, io.SeekStart); err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(f)
+	text, err := io.ReadAll(io.NewSectionReader(f, from, math.MaxInt64))
 	return text[:bytes.LastIndexByte(text, '\n')+1], err
 }
-
-// consume applies the message of a line.
-func (c *consumer) consume(ctx context.Context, in *inbox.Inbox, line []byte) error {
-	var event event
-	if err := json.Unmarshal(line, &event); err != nil {
-		return fmt.Errorf("line is no event: %w", err)
-	}
-	id, err := clean(event.ID)
-	if err != nil {
-		return err
-	}
-	fails := c.applied%97 == 50
-	handle := func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s_effects (applied, message_id, order_id, revision) VALUES (%d, '%s', %d, %d)",
-			c.prefix, c.applied, id, event.Data.Order, event.Data.Revision))
-		if err == nil && fails {
-			return errHandler
-		}
-		return err
-	}
-	handled, err := in.Handle(ctx, c.far.DB(), "billing", id, handle)
-	if errors.Is(err, errHandler) {
-		fails = false
-		handled, err = in.Handle(ctx, c.far.DB(), "billing", id, handle) // delivered again
-	}
-	if handled {
-		c.applied++
-	}
-	return err
-}
-
-var errHandler = errors.New("the handler fails")

@@ -68,7 +68,7 @@ type demo struct {
 	topic   string // the destination that Broker.Make created
 	prefix  string
 	shop    *outbox.Outbox // the producing side
-	far     *outbox.Outbox // the consuming side's database
+	far     *outbox.Outbox // the consuming side
 	dsn     string         // the producing side's DSN
 	label   string         // the prefix of each progress line
 	started time.Time
@@ -133,7 +133,7 @@ func (d *demo) report(e evidence, killed int) Report {
 	return r
 }
 
-// open binds producer and consumer. They share tables on a server, and use separate
+// open binds producer and consumer. They share the database on a server, and use separate
 // embedded databases otherwise.
 func (d *demo) open() error {
 	farDSN := d.DSN
@@ -147,22 +147,22 @@ func (d *demo) open() error {
 
 // bind opens the producer's database and the consumer's.
 func (d *demo) bind(farDSN string) error {
-	bind := func(dsn string) (*outbox.Outbox, error) {
+	bind := func(dsn, prefix string) (*outbox.Outbox, error) {
 		engine, db, err := d.Open(dsn)
 		if err != nil {
 			return nil, err
 		}
-		o, err := outbox.New(db, engine, outbox.Config{Prefix: d.prefix})
+		o, err := outbox.New(db, engine, outbox.Config{Prefix: prefix})
 		if err != nil {
 			return nil, errors.Join(err, db.Close())
 		}
 		return o, nil
 	}
 	var err error
-	if d.shop, err = bind(d.dsn); err != nil {
+	if d.shop, err = bind(d.dsn, d.prefix); err != nil {
 		return err
 	}
-	if d.far, err = bind(farDSN); err != nil {
+	if d.far, err = bind(farDSN, d.prefix+"_in"); err != nil {
 		return errors.Join(err, d.shop.DB().Close())
 	}
 	return nil
@@ -216,8 +216,9 @@ func (d *demo) dropTables(ctx context.Context) error {
 	for _, t := range d.tables() {
 		drop(t.name) // an embedded consumer's tables are removed with the folder
 	}
-	for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_meta"} {
+	for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_receiver", "_meta"} {
 		drop(d.prefix + suffix)
+		drop(d.far.Tables().Prefix + suffix)
 	}
 	if mover, ok := dialect.As[dialect.Mover](d.shop.Store()); ok {
 		errs = append(errs, mover.Move(d.shop.DB()).Drop(ctx))
@@ -246,35 +247,21 @@ func (d *demo) removeTopic(ctx context.Context) error {
 	return d.Broker.Remove(ctx)
 }
 
-// copyEvents copies the broker's events to the file, and returns after a last read once
-// finished is closed.
-func (d *demo) copyEvents(ctx context.Context, finished <-chan struct{}) error {
-	f, err := os.Create(d.file())
+// copyEvents appends the broker's new events to the file, if there is a broker.
+func (d *demo) copyEvents(ctx context.Context) error {
+	if d.Broker == nil {
+		return nil
+	}
+	lines, err := d.Broker.Read(ctx)
+	if err != nil {
+		return fmt.Errorf("read from the broker: %w", err)
+	}
+	f, err := os.OpenFile(d.file(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	defer f.Close() //nolint:errcheck // a failed write was already reported
-	for {
-		last := false
-		select {
-		case <-finished:
-			last = true // nothing more will be published, so this read is the last
-		default:
-		}
-		lines, err := d.Broker.Read(ctx)
-		if err != nil {
-			return err
-		}
-		if _, err := f.Write(lines); err != nil {
-			return err
-		}
-		if last {
-			return nil
-		}
-		if len(lines) == 0 && !backoff.Sleep(ctx, 5*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
+	_, err = f.Write(lines)
+	return errors.Join(err, f.Close())
 }
 
 func (d *demo) removeFolder() error {
@@ -304,29 +291,14 @@ func (d *demo) work(ctx context.Context, plan []planned) (killed int, err error)
 	d.say("2 relays, %d writers and a consumer are at work on %s", d.Writers, d.shop.Dialect().Name())
 
 	// The consumer goes on until the last relay has stopped.
-	consumer := consumer{demo: d}
+	finished := make(chan struct{})
 	var consuming sync.WaitGroup
 	defer consuming.Wait()
-	defer consumer.finish()
-	consumer.finished = make(chan struct{})
 	consuming.Go(func() {
-		if err := consumer.run(ctx); err != nil {
+		if err := d.consume(ctx, finished); err != nil {
 			cancel(fmt.Errorf("consumer: %w", err))
 		}
 	})
-	var copying sync.WaitGroup
-	defer copying.Wait()
-	var copied sync.Once
-	stopped := make(chan struct{}) // closed when the relays have stopped
-	copyRest := func() { copied.Do(func() { close(stopped) }) }
-	defer copyRest()
-	if d.Broker != nil {
-		copying.Go(func() {
-			if err := d.copyEvents(ctx, stopped); err != nil {
-				cancel(fmt.Errorf("read from the broker: %w", err))
-			}
-		})
-	}
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer cancel(nil) // stop everything after an error
@@ -354,20 +326,15 @@ func (d *demo) work(ctx context.Context, plan []planned) (killed int, err error)
 		return 0, context.Cause(ctx)
 	}
 	d.say("the writers are done")
-	if err := d.awaitEmpty(ctx); err != nil {
+	if err := d.awaitEmpty(ctx, d.shop); err != nil {
 		return 0, err
 	}
 	if err := relays.stop(); err != nil {
 		return 0, err
 	}
-	copyRest()
-	copying.Wait()
-	consumer.finish()
+	close(finished)
 	consuming.Wait()
-	if ctx.Err() != nil {
-		return 0, context.Cause(ctx)
-	}
-	return relays.killed, nil
+	return relays.killed, context.Cause(ctx)
 }
 
 // awaitVictim waits until enough messages are published and a relay holds lanes, or the
@@ -409,10 +376,10 @@ func (d *demo) lanesOf(ctx context.Context, owner string) (n int, err error) {
 	return n, row.Scan(&n)
 }
 
-// awaitEmpty waits until no message is pending.
-func (d *demo) awaitEmpty(ctx context.Context) error {
+// awaitEmpty waits until no message is pending in o.
+func (d *demo) awaitEmpty(ctx context.Context, o *outbox.Outbox) error {
 	return d.await(ctx, "the outbox to be empty", func() (bool, int64, error) {
-		s, err := d.shop.Stats(ctx)
+		s, err := o.Stats(ctx)
 		left := s.Ready + s.Scheduled + s.Retry + s.Held
 		return err == nil && (left == 0 || s.Dead > 0), left, err
 	})

@@ -13,9 +13,9 @@ func (s *shopDemo) play(ctx context.Context, r *ShopReport) error {
 	var writing, consuming sync.WaitGroup
 	finished := make(chan struct{})
 	for _, v := range s.services {
-		c := &consumer{demo: v.demo, finished: finished}
+		d := v.demo // a move replaces it
 		consuming.Go(func() {
-			if err := c.run(ctx); err != nil {
+			if err := d.consume(ctx, finished); err != nil {
 				cancel(fmt.Errorf("consumer of %s: %w", v.name, err))
 			}
 		})
@@ -87,7 +87,7 @@ func (s *shopDemo) story(ctx context.Context, fail context.CancelCauseFunc, writ
 
 	<-write(2, s.services...)
 	for _, v := range s.services {
-		if err := v.awaitEmpty(ctx); err != nil {
+		if err := v.awaitEmpty(ctx, v.shop); err != nil {
 			return fmt.Errorf("%s: %w", v.name, err)
 		}
 	}

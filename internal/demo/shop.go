@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +18,13 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
+
+var orderChanged = outbox.Event[orderChange]{Topic: "orders", Type: "order.changed"}
+
+type orderChange struct {
+	Order    int `json:"order"`
+	Revision int `json:"revision"`
+}
 
 // The statements here are the application's. They have only numbers and ids as
 // literals, and no parameters, so they are the same on every engine.
@@ -38,7 +44,7 @@ func (d *demo) tables() []table {
 		{shop, d.prefix + "_orders", "id integer PRIMARY KEY, revision integer NOT NULL"},
 		// The business's own record of every change.
 		{shop, d.prefix + "_journal", "message_id varchar(36) PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL"},
-		// The consumer's effects. Only the inbox prevents duplicates here.
+		// The consumer's effects. No key of this table prevents duplicates.
 		{far, d.prefix + "_effects", "applied integer PRIMARY KEY, message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL"},
 	}
 }
@@ -172,10 +178,12 @@ func (d *demo) change(ctx context.Context, tx *sql.Tx, item planned) error {
 	if err := d.journal(ctx, tx, change{item.id.String(), item.order, revision}); err != nil {
 		return err
 	}
-	if _, err := d.shop.Enqueue(ctx, tx, outbox.Message{
-		ID: item.id, Topic: "orders", Key: key(item.order), Type: "order.changed", Revision: int64(revision),
-		Payload: fmt.Appendf(nil, `{"order":%d,"revision":%d}`, item.order, revision),
-	}); err != nil {
+	m, err := orderChanged.Message(key(item.order), orderChange{item.order, revision})
+	if err != nil {
+		return err
+	}
+	m.ID, m.Revision = item.id, int64(revision)
+	if _, err := d.shop.Enqueue(ctx, tx, m); err != nil {
 		return err
 	}
 	switch item.fate {
@@ -255,9 +263,3 @@ func each(ctx context.Context, db *sql.DB, query string, row func(scan func(...a
 
 // file returns the path of the relays' output.
 func (d *demo) file() string { return filepath.Join(d.folder, "messages.ndjson") }
-
-// clean makes an id that came from outside safe inside a statement.
-func clean(id string) (string, error) {
-	parsed, err := uuid.Parse(id)
-	return strings.ToLower(parsed.String()), err
-}

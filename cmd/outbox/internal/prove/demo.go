@@ -25,9 +25,10 @@ var Demo = cli.Command{
 	Help: `
 Runs a small shop from end to end. Writers change orders and enqueue messages in the
 same transactions; some roll back and some commit late. Two relay processes publish
-to a shared file. A consumer removes duplicates with the inbox and crashes once. One
-relay is killed with SIGKILL and replaced. Finally the demo compares the databases
-with the file. It exits with 3 if a promise did not hold.
+to a shared file. A consumer applies each message once, though its handler fails now
+and then and it reads the file twice. One relay is killed with SIGKILL and replaced.
+Finally the demo compares the databases with the file. It exits with 3 if a promise
+did not hold.
 
 With --publish the relays publish to a temporary, randomly named stream, and the
 demo checks that instead of the file. Give a NATS URL as for relay, without options
