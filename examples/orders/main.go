@@ -1,6 +1,6 @@
-// Command orders is a small service with an outbox. It places orders, and an in-process
-// relay prints their events as CloudEvents. Events left at shutdown are published on
-// the next start.
+// Command orders is a small service that does its slow work after the commit, without a broker.
+// It places orders, and handlers then charge and ship each one. Work left at shutdown is
+// done on the next start.
 //
 //	go run ./examples/orders -db orders.db -place 3
 package main
@@ -8,19 +8,22 @@ package main
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
-	"errors"
 	"flag"
-	"fmt"
-	"io"
 	"log"
 	"os"
 	"os/signal"
+	"strconv"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/publish/file"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
+)
+
+// Both events carry the order's id.
+var (
+	placed = outbox.Event[int]{Topic: "orders", Type: "order.placed"}
+	paid   = outbox.Event[int]{Topic: "orders", Type: "order.paid"}
 )
 
 func main() {
@@ -29,63 +32,48 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, *path, *n, os.Stdout); err != nil {
+	if err := run(ctx, *path, *n); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// run places n orders and publishes all waiting events.
-func run(ctx context.Context, path string, n int, w io.Writer) (err error) {
+// run places n orders and handles all waiting events.
+func run(ctx context.Context, path string, n int) error {
 	db, err := sqlite.Open(path)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	o, err := outbox.New(db, sqlite.New(), outbox.Config{})
+	defer func() { _ = db.Close() }()
+	if _, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, steps TEXT NOT NULL)"); err != nil {
+		return err
+	}
+	// A real service leaves out UntilEmpty, and runs until shutdown.
+	work, err := consumer.Open(ctx, db, sqlite.New(), consumer.Config{Name: "work", Relay: relay.Config{UntilEmpty: true}})
 	if err != nil {
 		return err
 	}
-	if _, err := o.Migrate(ctx); err != nil {
-		return err
-	}
-	if _, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, total INTEGER NOT NULL, state TEXT NOT NULL)`); err != nil {
-		return err
-	}
-
-	for i := range n {
-		if err := place(ctx, o, 100*(i+1)); err != nil {
-			return err
+	// change runs a statement that returns an order's id, and enqueues the event in the same transaction.
+	change := func(ctx context.Context, tx *sql.Tx, e outbox.Event[int], statement string, args ...any) (err error) {
+		var id int
+		if err = tx.QueryRowContext(ctx, statement, args...).Scan(&id); err == nil {
+			_, err = e.Enqueue(ctx, work.Outbox(), tx, "order-"+strconv.Itoa(id), id)
 		}
-	}
-
-	// A real service would run the relay in the background until shutdown.
-	publisher, err := file.NewStream(w, file.Config{Source: "/examples/orders"})
-	if err != nil {
 		return err
 	}
-	r, err := relay.New(o, publisher, relay.Config{UntilEmpty: true})
-	if err != nil {
-		return err
-	}
-	return r.Run(ctx)
-}
-
-// place creates and pays an order, and enqueues both events in the same transaction.
-func place(ctx context.Context, o *outbox.Outbox, total int) error {
-	return o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		var id int64
-		if err := tx.QueryRowContext(ctx, "INSERT INTO orders (total, state) VALUES (?, 'paid') RETURNING id", total).Scan(&id); err != nil {
-			return err
-		}
-		data, err := json.Marshal(map[string]any{"order": id, "total": total})
-		if err != nil {
-			return err
-		}
-		key := fmt.Sprint(id)
-		_, err = o.Enqueue(ctx, tx,
-			outbox.Message{Topic: "orders", Key: key, Type: "order.placed", Payload: data},
-			outbox.Message{Topic: "orders", Key: key, Type: "order.paid", Payload: data},
-		)
+	consumer.Handle(work, placed, func(ctx context.Context, tx *sql.Tx, id int) error {
+		return change(ctx, tx, paid, "UPDATE orders SET steps = steps || ', paid' WHERE id = ? RETURNING id", id)
+	})
+	consumer.Handle(work, paid, func(ctx context.Context, tx *sql.Tx, id int) error {
+		log.Println("shipping order", id) // unlike the update, this may happen again
+		_, err := tx.ExecContext(ctx, "UPDATE orders SET steps = steps || ', shipped' WHERE id = ?", id)
 		return err
 	})
+	for range n {
+		if err := work.Outbox().InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+			return change(ctx, tx, placed, "INSERT INTO orders (steps) VALUES ('placed') RETURNING id")
+		}); err != nil {
+			return err
+		}
+	}
+	return work.Run(ctx)
 }

@@ -1,38 +1,28 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/sqlite"
 )
 
 func TestRun(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "orders.db")
-	types := map[string][]string{}
-	for range 2 { // the second run must not republish the first run's events
-		var out bytes.Buffer
-		if err := run(t.Context(), path, 3, &out); err != nil {
+	for range 2 { // the second run must not repeat the first run's work
+		if err := run(t.Context(), path, 3); err != nil {
 			t.Fatal(err)
 		}
-		for line := range bytes.Lines(out.Bytes()) {
-			var event struct{ Source, Subject, Type string }
-			if err := json.Unmarshal(line, &event); err != nil {
-				t.Fatalf("%v: %s", err, line)
-			}
-			if event.Source != "/examples/orders" {
-				t.Errorf("the source is %s, want /examples/orders", event.Source)
-			}
-			types[event.Subject] = append(types[event.Subject], event.Type)
-		}
 	}
-	if len(types) != 6 {
-		t.Errorf("got events of %d orders, want 6", len(types))
+	db, err := sqlite.Open(path)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for order, got := range types {
-		if !slices.Equal(got, []string{"order.placed", "order.paid"}) {
-			t.Errorf("order %s has the events %q, want placed and then paid", order, got)
-		}
+	defer db.Close()
+	var got string
+	err = db.QueryRowContext(t.Context(), "SELECT group_concat(steps || ';', '') FROM orders").Scan(&got)
+	if want := strings.Repeat("placed, paid, shipped;", 6); err != nil || got != want {
+		t.Errorf("the orders have the steps %q (error %v), want %q", got, err, want)
 	}
 }
