@@ -117,8 +117,13 @@ func decode(header http.Header, body []byte) (relay.Message, error) {
 		}
 		return cloudevents.Parse(body)
 	}
+	return cloudevents.FromAttributes(attributesOf(header), body)
+}
+
+// attributesOf returns the attributes of a request in binary mode.
+func attributesOf(header http.Header) []cloudevents.Attribute {
 	attributes := make([]cloudevents.Attribute, 0, len(header))
-	if contentType != "" {
+	if contentType := strings.TrimSpace(header.Get("Content-Type")); contentType != "" {
 		attributes = append(attributes, cloudevents.Attribute{Name: "datacontenttype", Value: contentType})
 	}
 	for full, values := range header {
@@ -126,5 +131,5 @@ func decode(header http.Header, body []byte) (relay.Message, error) {
 			attributes = append(attributes, cloudevents.Attribute{Name: name, Value: cloudevents.Unescape(values[0])})
 		}
 	}
-	return cloudevents.FromAttributes(attributes, body)
+	return attributes
 }

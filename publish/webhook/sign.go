@@ -29,6 +29,10 @@ func Verify(header http.Header, body []byte, tolerance time.Duration, secrets ..
 	if err != nil {
 		return fmt.Errorf("webhook: %w", err)
 	}
+	return verify(header, body, tolerance, keys)
+}
+
+func verify(header http.Header, body []byte, tolerance time.Duration, keys []key) error {
 	if tolerance == 0 {
 		tolerance = DefaultTolerance
 	}

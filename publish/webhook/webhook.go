@@ -1,4 +1,4 @@
-// Package webhook posts messages to HTTP endpoints, one per request.
+// Package webhook posts messages to HTTP endpoints, one per request. A [Source] receives them.
 //
 // # What an endpoint gets
 //
