@@ -1,4 +1,4 @@
-// Package nats publishes to NATS JetStream. A message is accepted only when the stream has
+// Package nats publishes to NATS JetStream, and receives from it. A message is accepted only when the stream has
 // acknowledged it.
 //
 // # What a consumer gets
@@ -44,6 +44,36 @@
 // The publisher pipelines up to Config.Window messages across all calls. It does not implement
 // [relay.Orderer], because a server that refuses one message still accepts the next. The relay
 // therefore keeps one message per key in flight, for many keys at once.
+//
+// # Receiving
+//
+// A [Source] pulls from a durable consumer that all its instances share. Create the stream yourself, with any
+// retention. The source creates the durable if it is missing, and starts at the oldest message. On interest
+// retention, start the source before the producer. To start elsewhere, create the durable yourself. The source refuses one that
+// pushes, needs no acknowledgements, limits deliveries, omits payloads, skips messages or expires.
+// No other program may use the durable.
+//
+// JetStream splits messages among instances and redelivers them out of order. But it numbers all
+// deliveries of a durable, so an instance notices each one that it did not get. It then reads the unacknowledged
+// messages straight from the stream, and stores them first. So order depends on no timeout.
+//
+// On NATS 2.11 and later, the source's durable pins one instance and the others stand by. Another
+// takes over about five seconds after the pinned one dies or stalls. A durable without the priority policy pinned_client
+// keeps order too, but several instances then repeat each other's work. A longer ack_wait can delay a takeover.
+//
+// An instance holds two batches of at most 4 MiB each, or larger ones if a message needs that. A plain message has no key
+// unless a header holds it. Its id is its position and time in the stream; to use Nats-Msg-Id, name that as the id header.
+//
+// The user must be allowed to subscribe to its reply subjects, and to publish to these, where S is the stream and D
+// the durable. With a domain, $JS.DOMAIN.API replaces $JS.API.
+//
+//	$JS.API.CONSUMER.INFO.S.D
+//	$JS.API.CONSUMER.MSG.NEXT.S.D
+//	$JS.API.CONSUMER.UNPIN.S.D
+//	$JS.API.STREAM.MSG.GET.S
+//	$JS.ACK.>
+//	$JS.API.CONSUMER.CREATE.S.>  if the durable is missing
+//	$JS.API.STREAM.NAMES         if SourceConfig.Stream is empty
 package nats
 
 import (
@@ -51,6 +81,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -131,11 +162,10 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 	if err != nil {
 		return nil, err
 	}
-	servers = secret.Trim(servers)
-	if malformed(servers) {
-		return nil, errors.New("nats publisher: a server's address cannot be used: write it as nats://user:password@host:port, each part percent-encoded")
+	if servers, err = checkServers(servers); err != nil {
+		return nil, fmt.Errorf("nats publisher: %w", err)
 	}
-	all := append([]nats.Option{
+	all := slices.Concat(watchful(), []nats.Option{
 		nats.Name("outbox relay"),
 		nats.RetryOnFailedConnect(true),
 		nats.MaxReconnects(-1),
@@ -143,12 +173,8 @@ func Connect(servers string, cfg Config, options ...nats.Option) (*Publisher, er
 		nats.ReconnectWait(250 * time.Millisecond),
 		// Buffer nothing while disconnected: the message fails and the relay retries it.
 		nats.ReconnectBufSize(-1),
-		nats.PingInterval(5 * time.Second),
-		nats.MaxPingsOutstanding(1),
-		nats.FlusherTimeout(5 * time.Second),
 		nats.ReconnectOnFlusherError(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), // the default handler prints errors
-	}, options...)
+	}, options)
 	failures := make(chan error, 1)
 	conn, err := nats.Connect(servers, append(all, tellFailures(failures))...)
 	if err != nil {
@@ -192,18 +218,29 @@ func tellFailures(failures chan<- error) nats.Option {
 	}
 }
 
-// malformed reports whether a URL cannot be used. Given such a URL, the client would look up
+// watchful returns the options that make a connection notice a silent server.
+func watchful() []nats.Option {
+	return []nats.Option{
+		nats.PingInterval(5 * time.Second),
+		nats.MaxPingsOutstanding(1),
+		nats.FlusherTimeout(5 * time.Second),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), // the default handler prints errors
+	}
+}
+
+// checkServers trims a list of URLs, and refuses a malformed one. Given such a URL, the client would look up
 // or print a part of its password.
-func malformed(servers string) bool {
+func checkServers(servers string) (string, error) {
+	servers = secret.Trim(servers)
 	for s := range strings.SplitSeq(servers, ",") {
 		if s = strings.TrimSpace(s); !strings.Contains(s, "://") {
 			s = "nats://" + s
 		}
 		if _, err := url.Parse(s); err != nil || redact.TornAfterHost(s) {
-			return true
+			return "", errors.New("a server's address cannot be used: write it as nats://user:password@host:port, each part percent-encoded")
 		}
 	}
-	return false
+	return servers, nil
 }
 
 // New returns a publisher that uses the caller's connection. Close the connection after the
@@ -221,17 +258,9 @@ func New(conn *nats.Conn, cfg Config) (*Publisher, error) {
 const forgetAfter = 2 * time.Minute
 
 func newPublisher(conn *nats.Conn, cfg Config) (*Publisher, error) {
-	options := []jetstream.JetStreamOpt{
-		jetstream.WithPublishAsyncMaxPending(1 << 30), // in effect no limit: Config.Window bounds this
-		jetstream.WithPublishAsyncTimeout(forgetAfter),
-	}
-	var js jetstream.JetStream
-	var err error
-	if cfg.Domain != "" {
-		js, err = jetstream.NewWithDomain(conn, cfg.Domain, options...)
-	} else {
-		js, err = jetstream.New(conn, options...)
-	}
+	js, err := newJetStream(conn, cfg.Domain,
+		jetstream.WithPublishAsyncMaxPending(1<<30), // in effect no limit: Config.Window bounds this
+		jetstream.WithPublishAsyncTimeout(forgetAfter))
 	if err != nil {
 		return nil, fmt.Errorf("nats publisher: %w", err)
 	}
@@ -239,6 +268,13 @@ func newPublisher(conn *nats.Conn, cfg Config) (*Publisher, error) {
 		cfg: cfg, conn: conn, js: js, missing: missing.Topics{Grace: cfg.MissingGrace},
 		window: make(chan struct{}, cfg.Window), closed: make(chan struct{}),
 	}, nil
+}
+
+func newJetStream(conn *nats.Conn, domain string, options ...jetstream.JetStreamOpt) (jetstream.JetStream, error) {
+	if domain != "" {
+		return jetstream.NewWithDomain(conn, domain, options...)
+	}
+	return jetstream.New(conn, options...)
 }
 
 // Close closes the publisher, and its connection if [Connect] opened it. Calls in progress fail

@@ -1,0 +1,216 @@
+package nats
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// The settings of a durable that a source creates. They decide how soon another instance takes over.
+const (
+	ackWait = 5 * time.Second
+	pinTTL  = 3 * time.Second
+)
+
+const codeWorkQueueNeedsExplicitAck = 10098
+
+// durable is a consumer on the server, as one connection sees it.
+type durable struct {
+	SourceConfig // with Stream and Durable set
+	conn         *nats.Conn
+	js           jetstream.JetStream
+	created      time.Time
+}
+
+// openDurable finds or creates the durable, and checks it.
+func openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durable, *jetstream.ConsumerInfo, error) {
+	js, err := newJetStream(conn, cfg.Domain)
+	if err != nil {
+		return nil, nil, err
+	}
+	d := &durable{SourceConfig: cfg, conn: conn, js: js}
+	if d.Stream == "" {
+		if d.Stream, err = d.findStream(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+	info, err := d.info(ctx)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		if err = d.create(ctx); err == nil {
+			info, err = d.info(ctx)
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	d.created = info.Created
+	// Find a missing permission now, and not at the first takeover.
+	_, err = d.get(ctx, math.MaxInt64, ">")
+	return d, info, err
+}
+
+// findStream returns the one stream that takes the subjects.
+func (d *durable) findStream(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	var streams []string
+	for _, subject := range d.Subjects {
+		before, list := len(streams), d.js.StreamNames(ctx, jetstream.WithStreamListSubject(subject))
+		for name := range list.Name() {
+			streams = append(streams, name)
+		}
+		if err := list.Err(); err != nil {
+			return "", fmt.Errorf("find the stream of subject %q: %w", subject, err)
+		}
+		if len(streams) == before {
+			return "", fmt.Errorf("no stream takes subject %q: create one (nats stream add --subjects '%[1]s'), or add the subject to one", subject)
+		}
+	}
+	slices.Sort(streams)
+	if streams = slices.Compact(streams); len(streams) > 1 {
+		return "", fmt.Errorf("the subjects are in the streams %s: name one, and run a source for each", strings.Join(streams, ", "))
+	}
+	return streams[0], nil
+}
+
+// create creates the durable, unless another instance was faster.
+func (d *durable) create(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	cfg := jetstream.ConsumerConfig{
+		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckAllPolicy, AckWait: ackWait, MaxDeliver: -1,
+	}
+	if !outdated(d.conn.ConnectedServerVersion()) {
+		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
+	}
+	_, err := d.js.CreateConsumer(ctx, d.Stream, cfg)
+	if api, ok := errors.AsType[*jetstream.APIError](err); ok && api.ErrorCode == codeWorkQueueNeedsExplicitAck {
+		cfg.AckPolicy = jetstream.AckExplicitPolicy
+		_, err = d.js.CreateConsumer(ctx, d.Stream, cfg)
+	}
+	if err != nil && !errors.Is(err, jetstream.ErrConsumerExists) {
+		return fmt.Errorf("create %v: %w", d, err)
+	}
+	return nil
+}
+
+func (d *durable) String() string { return fmt.Sprintf("durable %q of stream %q", d.Durable, d.Stream) }
+
+// info returns the durable's state. It fails if the durable was replaced, or has unsafe settings.
+func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+	var answer struct {
+		jetstream.ConsumerInfo
+		Error *jetstream.APIError `json:"error"`
+	}
+	err := d.ask(ctx, "CONSUMER.INFO."+d.Stream+"."+d.Durable, nil, &answer)
+	if err == nil && answer.Error != nil {
+		err = answer.Error
+	}
+	switch {
+	case errors.Is(err, jetstream.ErrStreamNotFound):
+		return nil, fmt.Errorf("there is no stream %q: create it (nats stream add %[1]s), or correct the name", d.Stream)
+	case err != nil:
+		return nil, fmt.Errorf("look up %v: %w", d, err)
+	case !d.created.IsZero() && !answer.Created.Equal(d.created):
+		return nil, fmt.Errorf("%v was created anew", d)
+	}
+	if flaw := d.flaw(&answer.Config); flaw != "" {
+		return nil, fmt.Errorf("%v %s, or name another durable", d, flaw)
+	}
+	return &answer.ConsumerInfo, nil
+}
+
+// flaw returns why a durable with these settings could lose messages, and the remedy. It returns "" for safe settings.
+func (d *durable) flaw(c *jetstream.ConsumerConfig) string {
+	switch {
+	case c.DeliverSubject != "":
+		return "is a push consumer: delete it"
+	case c.AckPolicy != jetstream.AckAllPolicy && c.AckPolicy != jetstream.AckExplicitPolicy:
+		return "takes no acknowledgements: delete it"
+	case c.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy:
+		return "skips all but the last message of each subject: delete it"
+	case c.MaxDeliver > 0:
+		return fmt.Sprintf("drops a message after %d deliveries: set its max_deliver to -1", c.MaxDeliver)
+	case c.HeadersOnly:
+		return "omits payloads: turn its headers_only off"
+	case c.InactiveThreshold > 0:
+		return "expires when it is not used: remove inactive_threshold from it and from the stream's consumer limits"
+	case len(d.Subjects) > 0 && !slices.Equal(filters(c), d.Subjects):
+		return fmt.Sprintf("has the subjects %s and not %s: change its filter (nats consumer edit)", strings.Join(filters(c), ","), strings.Join(d.Subjects, ","))
+	}
+	return ""
+}
+
+// filters returns a durable's subjects, sorted.
+func filters(c *jetstream.ConsumerConfig) []string {
+	switch {
+	case len(c.FilterSubjects) > 0:
+		return slices.Sorted(slices.Values(c.FilterSubjects))
+	case c.FilterSubject != "":
+		return []string{c.FilterSubject}
+	}
+	return []string{">"}
+}
+
+// get returns the stream's first message from seq on that matches filter, or nil. It asks the
+// stream's leader. The client's own GetMsg may ask a replica, which can lag.
+func (d *durable) get(ctx context.Context, seq uint64, filter string) (*message, error) {
+	var answer struct {
+		Message struct {
+			Subject    string
+			Seq        uint64
+			Hdrs, Data []byte
+			Time       time.Time
+		}
+		Error *jetstream.APIError
+	}
+	err := d.ask(ctx, "STREAM.MSG.GET."+d.Stream, map[string]any{"seq": seq, "next_by_subj": filter}, &answer)
+	if err == nil && answer.Error != nil {
+		if err = answer.Error; answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound {
+			return nil, nil //nolint:nilnil // no message is no error
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read stream %q: %w", d.Stream, err)
+	}
+	m := &answer.Message
+	var header nats.Header
+	if len(m.Hdrs) > 0 {
+		header, _ = nats.DecodeHeadersMsg(m.Hdrs) // a delivery also comes without headers if they are malformed
+	}
+	return &message{Msg: &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}, seq: m.Seq, time: m.Time}, nil
+}
+
+// ask makes a request to JetStream's API.
+func (d *durable) ask(ctx context.Context, api string, request map[string]any, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	reply, err := d.conn.RequestWithContext(ctx, d.subject(api), encodeRequest(request))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(reply.Data, answer)
+}
+
+func (d *durable) subject(api string) string {
+	if d.Domain != "" {
+		return "$JS." + d.Domain + ".API." + api
+	}
+	return jetstream.DefaultAPIPrefix + api
+}
+
+func encodeRequest(request map[string]any) []byte {
+	if request == nil {
+		return nil
+	}
+	encoded, _ := json.Marshal(request) //nolint:errchkjson // strings and numbers always encode
+	return encoded
+}

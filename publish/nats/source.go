@@ -1,0 +1,188 @@
+package nats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// SourceConfig configures a [Source]. It needs Stream, Subjects or both.
+type SourceConfig struct {
+	// Stream is the stream to read. Default: the one stream that takes Subjects.
+	Stream string
+	// Subjects selects the messages, for example "orders.>". Default: those of the durable if it exists,
+	// or else the whole stream.
+	Subjects []string
+	// Durable names the durable consumer that all instances share. Default: the consumer's name.
+	Durable string
+	// Domain is the JetStream domain, for a stream behind a leaf node. Default: the server's own.
+	Domain string
+}
+
+// Source receives from a JetStream stream. It is a [receive.Source].
+type Source struct {
+	servers string
+	cfg     SourceConfig
+	options []nats.Option
+}
+
+var _ receive.Source = (*Source)(nil)
+
+const (
+	answerTimeout = 5 * time.Second // bounds the wait for the server's answer
+	reportEvery   = 5 * time.Second
+)
+
+// NewSource returns a source that reads from servers, a comma-separated list of URLs as for [nats.Connect].
+// Options set credentials and TLS. NewSource does not connect.
+func NewSource(servers string, cfg SourceConfig, options ...nats.Option) (*Source, error) {
+	servers, err := checkServers(servers)
+	if err = cmp.Or(err, cfg.check()); err != nil {
+		return nil, fmt.Errorf("nats source: %w", err)
+	}
+	cfg.Subjects = slices.Compact(slices.Sorted(slices.Values(cfg.Subjects)))
+	return &Source{servers: servers, cfg: cfg, options: slices.Clone(options)}, nil
+}
+
+func (c *SourceConfig) check() error {
+	if c.Stream == "" && len(c.Subjects) == 0 {
+		return errors.New("name a stream, or the subjects to receive")
+	}
+	for _, subject := range c.Subjects {
+		parts := strings.Split(subject, ".")
+		if strings.ContainsAny(subject, " \t\r\n") || slices.Contains(parts, "") || slices.Contains(parts[:len(parts)-1], ">") {
+			return fmt.Errorf("subject %q is invalid: write it as orders.created, orders.* or orders.>", subject)
+		}
+	}
+	return cmp.Or(checkName("stream", c.Stream), checkName("durable", c.Durable), checkName("domain", c.Domain))
+}
+
+func checkName(kind, name string) error {
+	if strings.ContainsAny(name, ".*>/\\ \t\r\n") {
+		return fmt.Errorf("%q cannot name a %s: set one without dots, slashes, spaces and wildcards", name, kind)
+	}
+	return nil
+}
+
+// String names the stream and the subjects.
+func (s *Source) String() string {
+	words := []string{"NATS"}
+	if s.cfg.Stream != "" {
+		words = append(words, "stream", s.cfg.Stream)
+	}
+	if len(s.cfg.Subjects) > 0 {
+		words = append(words, "subjects", strings.Join(s.cfg.Subjects, ","))
+	}
+	return strings.Join(words, " ")
+}
+
+// Receive implements [receive.Source].
+func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	link, broken := context.WithCancelCause(ctx)
+	defer broken(nil)
+	err := s.receive(ctx, link, broken, sink)
+	if errors.Is(err, context.Canceled) || errors.Is(err, nats.ErrConnectionClosed) {
+		err = cmp.Or(context.Cause(link), err)
+	}
+	switch {
+	case errors.Is(err, nats.ErrPermissionViolation):
+		return fmt.Errorf("nats source: %w: grant the user that permission", err)
+	case isDisabled(err):
+		return fmt.Errorf("nats source: JetStream does not answer: %w: check the domain, and enable JetStream for the server and the account", err)
+	}
+	return fmt.Errorf("nats source: %w", err)
+}
+
+// receive connects and reads. Requests to the server use link, which also ends when the connection
+// breaks. Store uses ctx, because a broken connection is no reason to roll back.
+func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFunc, sink receive.Sink) error {
+	cfg := s.cfg
+	cfg.Durable = cmp.Or(cfg.Durable, sink.Consumer())
+	if err := checkName("durable", cfg.Durable); err != nil {
+		return err
+	}
+	conn, err := s.connect(ctx, broken)
+	if err != nil {
+		return fmt.Errorf("connect: %w", redact.URL(err))
+	}
+	defer conn.Close()
+	d, info, err := openDurable(link, conn, cfg)
+	if err != nil {
+		return err
+	}
+	p, err := newPuller(d, &info.Config)
+	if err != nil {
+		return err
+	}
+	sink.Waiting(waiting(info))
+	var reports sync.WaitGroup
+	defer reports.Wait()
+	defer broken(nil)
+	reports.Go(func() {
+		for backoff.Sleep(link, reportEvery) {
+			if info, err := d.info(link); err == nil {
+				sink.Waiting(waiting(info))
+			}
+		}
+	})
+	return newReader(p, info, sink).run(ctx, link)
+}
+
+func waiting(info *jetstream.ConsumerInfo) int64 {
+	return int64(info.NumPending) + int64(info.NumAckPending) //nolint:gosec // no stream has that many messages
+}
+
+// connect opens a connection that does not reconnect. It calls broken when the connection closes, or
+// the server denies a permission.
+func (s *Source) connect(ctx context.Context, broken context.CancelCauseFunc) (*nats.Conn, error) {
+	watch := func(o *nats.Options) error {
+		failed, closed := o.AsyncErrorCB, o.ClosedCB // the caller's handlers
+		o.AllowReconnect, o.RetryOnFailedConnect = false, false
+		o.AsyncErrorCB = func(c *nats.Conn, sub *nats.Subscription, err error) {
+			if errors.Is(err, nats.ErrPermissionViolation) {
+				broken(err)
+			}
+			if failed != nil {
+				failed(c, sub, err)
+			}
+		}
+		o.ClosedCB = func(c *nats.Conn) {
+			broken(fmt.Errorf("lost the connection: %w", redact.URL(cmp.Or(c.LastError(), nats.ErrConnectionClosed))))
+			if closed != nil {
+				closed(c)
+			}
+		}
+		return nil
+	}
+	type result struct {
+		conn *nats.Conn
+		err  error
+	}
+	done := make(chan result)
+	go func() { // the client takes no context
+		conn, err := nats.Connect(s.servers, slices.Concat(watchful(), []nats.Option{nats.Name("outbox receiver")}, s.options, []nats.Option{watch})...)
+		select {
+		case done <- result{conn, err}:
+		case <-ctx.Done():
+			conn.Close()
+		}
+	}()
+	select {
+	case r := <-done:
+		return r.conn, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
