@@ -2,6 +2,7 @@ package redis
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -32,14 +33,14 @@ func New(client *redis.Client, cfg Config) (*Publisher, error) {
 // server: messages are [relay.Unavailable] whenever it cannot be reached. Options give the address
 // and the credentials. Connect overrides retries and timeouts.
 func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
-	if options == nil || options.Addr == "" {
-		return nil, errors.New("redis publisher: the server's address is missing: give host:port")
+	if err := checkServer(options); err != nil {
+		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
 	p, err := New(nil, cfg)
 	if err != nil {
 		return nil, err
 	}
-	p.client = redis.NewClient(p.tuned(options))
+	p.client = redis.NewClient(tuned(*options, p.cfg.ReplicaTimeout))
 	p.own = p.client
 	return p, nil
 }
@@ -47,51 +48,87 @@ func Connect(options *redis.Options, cfg Config) (*Publisher, error) {
 // ConnectCluster is like [Connect] for a Redis Cluster. Each stream lives on one master,
 // and Config.Replicas counts that master's replicas. A topic may pause while its slot moves.
 func ConnectCluster(options *redis.ClusterOptions, cfg Config) (*Publisher, error) {
-	if options == nil || len(options.Addrs) == 0 {
-		return nil, errors.New("redis publisher: the cluster's addresses are missing: give host:port of at least one node")
+	if err := checkCluster(options); err != nil {
+		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
 	p, err := New(nil, cfg)
 	if err != nil {
 		return nil, err
 	}
-	o := *options
-	newClient := o.NewClient
-	if newClient == nil {
-		newClient = redis.NewClient
-	}
-	o.NewClient = func(node *redis.Options) *redis.Client { return newClient(p.tuned(node)) }
-	p.cluster = redis.NewClusterClient(&o)
-	p.own, p.where = p.cluster, "cluster "+strings.Join(o.Addrs, ",")
+	p.cluster = clusterClient(*options, p.cfg.ReplicaTimeout)
+	p.own, p.where = p.cluster, clusterName(options)
 	return p, nil
 }
 
 // ConnectSentinel is like [Connect] for a master that Sentinel watches. It follows failovers.
 func ConnectSentinel(options *redis.FailoverOptions, cfg Config) (*Publisher, error) {
-	if options == nil || options.MasterName == "" || len(options.SentinelAddrs) == 0 {
-		return nil, errors.New("redis publisher: give the master's name, and host:port of at least one sentinel")
+	if err := checkSentinel(options); err != nil {
+		return nil, fmt.Errorf("redis publisher: %w", err)
 	}
 	p, err := New(nil, cfg)
 	if err != nil {
 		return nil, err
 	}
-	o, t := *options, p.tuned(&redis.Options{})
+	p.client = sentinelClient(*options, p.cfg.ReplicaTimeout)
+	p.own, p.where = p.client, sentinelName(options)
+	return p, nil
+}
+
+func checkServer(o *redis.Options) error {
+	if o == nil || o.Addr == "" {
+		return errors.New("the server's address is missing: give host:port")
+	}
+	return nil
+}
+
+func checkCluster(o *redis.ClusterOptions) error {
+	if o == nil || len(o.Addrs) == 0 {
+		return errors.New("the cluster's addresses are missing: give host:port of at least one node")
+	}
+	return nil
+}
+
+func checkSentinel(o *redis.FailoverOptions) error {
+	if o == nil || o.MasterName == "" || len(o.SentinelAddrs) == 0 {
+		return errors.New("give the master's name, and host:port of at least one sentinel")
+	}
+	return nil
+}
+
+func clusterName(o *redis.ClusterOptions) string { return "cluster " + strings.Join(o.Addrs, ",") }
+
+func sentinelName(o *redis.FailoverOptions) string {
+	return "master " + o.MasterName + " of Sentinel " + strings.Join(o.SentinelAddrs, ",")
+}
+
+// clusterClient returns a client with the settings of [tuned] for each node.
+func clusterClient(o redis.ClusterOptions, blocks time.Duration) *redis.ClusterClient {
+	newClient := o.NewClient
+	if newClient == nil {
+		newClient = redis.NewClient
+	}
+	o.NewClient = func(node *redis.Options) *redis.Client { return newClient(tuned(*node, blocks)) }
+	o.ReadOnly, o.RouteByLatency, o.RouteRandomly = false, false, false // a replica may lag
+	return redis.NewClusterClient(&o)
+}
+
+// sentinelClient returns a client of the master, with the settings of [tuned].
+func sentinelClient(o redis.FailoverOptions, blocks time.Duration) *redis.Client {
+	t := tuned(redis.Options{}, blocks)
 	o.MaxRetries, o.DialerRetries, o.ContextTimeoutEnabled = t.MaxRetries, t.DialerRetries, t.ContextTimeoutEnabled
 	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = t.DialTimeout, t.ReadTimeout, t.WriteTimeout
 	o.Protocol, o.DisableIdentity = t.Protocol, t.DisableIdentity
 	o.ReplicaOnly, o.RouteByLatency, o.RouteRandomly = false, false, false // only the master takes writes
-	p.client = redis.NewFailoverClient(&o)
-	p.own, p.where = p.client, "master "+o.MasterName+" of Sentinel "+strings.Join(o.SentinelAddrs, ",")
-	return p, nil
+	return redis.NewFailoverClient(&o)
 }
 
-// tuned returns a copy of options with the publisher's own retry and timeout settings.
-func (p *Publisher) tuned(options *redis.Options) *redis.Options {
-	o := *options
+// tuned returns o with this package's retry and timeout settings. blocks is the longest that a command blocks.
+func tuned(o redis.Options, blocks time.Duration) *redis.Options {
 	o.MaxRetries = -1   // a retry could store a message twice
-	o.DialerRetries = 1 // the relay retries with its own backoff
+	o.DialerRetries = 1 // the relay and the receiver retry with their own backoff
 	o.ContextTimeoutEnabled = true
 	o.DialTimeout = dialTimeout
-	o.ReadTimeout = p.cfg.ReplicaTimeout + answerTimeout
+	o.ReadTimeout = blocks + answerTimeout
 	o.WriteTimeout = answerTimeout
 	o.Protocol = 2
 	o.DisableIdentity = true

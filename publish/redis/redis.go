@@ -1,4 +1,4 @@
-// Package redis publishes to streams of Redis and compatible servers such as Valkey. A message
+// Package redis publishes to streams of Redis and compatible servers such as Valkey, and receives from them. A message
 // is accepted when the server has answered its XADD and Config.Replicas replicas have
 // acknowledged it.
 //
@@ -34,13 +34,34 @@
 // even if the reply was lost. At startup and after every error, a consumer must first read its
 // pending entries, using the ID 0 instead of >. XAUTOCLAIM recovers those of dead consumers.
 // Turn off client retries (MaxRetries -1 in go-redis): a retried XREADGROUP hides the error and
-// skips to the next entry.
+// skips to the next entry. A [Source] does all this for you.
 //
 // # Order
 //
 // The publisher pipelines the messages of a call. It does not implement [relay.Orderer],
 // because Redis continues after a refused XADD. The relay therefore keeps one message per key
 // in flight, for many keys at once.
+//
+// # Receiving
+//
+// A [Source] reads through a consumer group that all its instances share. It creates a missing stream or
+// group, and starts at the oldest entry. To start elsewhere, create the group yourself. No other program may
+// use the group. Each stream takes one connection, and order holds within a stream. If one stream fails, all pause.
+//
+// Redis splits entries among instances, and lists those that are not acknowledged. Before an instance stores what it has read, it
+// checks that list for earlier entries. It gives their reader a second to store them, and then reads and stores them itself.
+// So order depends on no timeout, and survives lost replies and failovers.
+//
+// The source deletes no entries. Trim the streams yourself, but only below the group's oldest pending or unread
+// entry: the source skips an entry that is gone.
+//
+// The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
+// its body is a JSON object of its fields. For each stream, an instance holds about 4 MiB of entries. If
+// entries suddenly grow, it holds up to 32 more.
+//
+// The user needs these permissions, and +cluster|slots and +command in a cluster:
+//
+//	ACL SETUSER name ~stream +xreadgroup +xpending +xrange +xack +xinfo|groups +xgroup|create
 package redis
 
 import (

@@ -1,0 +1,136 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// SourceConfig configures a [Source].
+type SourceConfig struct {
+	// Streams are the keys of the streams to read. At least one is required.
+	Streams []string
+	// Group names the consumer group that all instances share. Default: the consumer's name.
+	Group string
+}
+
+// Source receives from Redis streams. It is a [receive.Source].
+type Source struct {
+	cfg   SourceConfig
+	where string
+	open  func(connections int) redis.UniversalClient
+}
+
+var _ receive.Source = (*Source)(nil)
+
+const (
+	reportEvery = 5 * time.Second
+	lastAck     = 100 * time.Millisecond // how long a source that stops may still acknowledge
+)
+
+// NewSource returns a source that reads from one server. Options give the address and the credentials.
+// The source overrides retries, timeouts and the size of the pool. NewSource does not connect.
+func NewSource(options *redis.Options, cfg SourceConfig) (*Source, error) {
+	if err := checkServer(options); err != nil {
+		return nil, fmt.Errorf("redis source: %w", err)
+	}
+	o := *options
+	return newSource(cfg, o.Addr, func(connections int) redis.UniversalClient {
+		o := tuned(o, blockFor)
+		o.PoolSize, o.MaxActiveConns = connections, 0
+		return redis.NewClient(o)
+	})
+}
+
+// NewClusterSource is like [NewSource] for a Redis Cluster. The streams may be in different slots.
+func NewClusterSource(options *redis.ClusterOptions, cfg SourceConfig) (*Source, error) {
+	if err := checkCluster(options); err != nil {
+		return nil, fmt.Errorf("redis source: %w", err)
+	}
+	o := *options
+	return newSource(cfg, clusterName(&o), func(connections int) redis.UniversalClient {
+		o := o
+		o.PoolSize, o.MaxActiveConns = connections, 0
+		return clusterClient(o, blockFor)
+	})
+}
+
+// NewSentinelSource is like [NewSource] for a master that Sentinel watches. It follows failovers.
+func NewSentinelSource(options *redis.FailoverOptions, cfg SourceConfig) (*Source, error) {
+	if err := checkSentinel(options); err != nil {
+		return nil, fmt.Errorf("redis source: %w", err)
+	}
+	o := *options
+	return newSource(cfg, sentinelName(&o), func(connections int) redis.UniversalClient {
+		o := o
+		o.PoolSize, o.MaxActiveConns = connections, 0
+		return sentinelClient(o, blockFor)
+	})
+}
+
+func newSource(cfg SourceConfig, where string, open func(int) redis.UniversalClient) (*Source, error) {
+	if len(cfg.Streams) == 0 || slices.Contains(cfg.Streams, "") {
+		return nil, errors.New("redis source: a stream's name is missing: name the streams to receive")
+	}
+	cfg.Streams = slices.Compact(slices.Sorted(slices.Values(cfg.Streams)))
+	return &Source{cfg: cfg, where: where, open: open}, nil
+}
+
+// String names the streams and the server.
+func (s *Source) String() string {
+	return "Redis streams " + strings.Join(s.cfg.Streams, ",") + " at " + s.where
+}
+
+// Receive implements [receive.Source].
+func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
+	client := s.open(len(s.cfg.Streams) + 1)
+	defer client.Close()
+	link, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	// Only closing the client ends a blocked read.
+	context.AfterFunc(link, func() { time.AfterFunc(lastAck, func() { _ = client.Close() }) })
+
+	groups := make([]*group, len(s.cfg.Streams))
+	for i, stream := range s.cfg.Streams {
+		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer())}
+		if err := groups[i].ensure(link); err != nil {
+			return groups[i].explain(cmp.Or(link.Err(), err))
+		}
+	}
+	var readers sync.WaitGroup
+	for _, g := range groups {
+		r := &reader{group: g, sink: sink, step: 1}
+		readers.Go(func() { fail(g.explain(r.run(ctx, link))) })
+	}
+	for more := true; more; more = backoff.Sleep(link, reportEvery) {
+		report(link, groups, sink)
+	}
+	readers.Wait()
+	return context.Cause(link)
+}
+
+// report tells sink how many entries the groups have not acknowledged. It says nothing if a server does not answer.
+func report(ctx context.Context, groups []*group, sink receive.Sink) {
+	var total int64
+	for _, g := range groups {
+		n, err := g.waiting(ctx)
+		if err != nil && code(err) == "" {
+			return
+		}
+		if total += n; n < 0 {
+			total = -1
+			break
+		}
+	}
+	sink.Waiting(total)
+}
