@@ -26,17 +26,17 @@ func importSection(t *testing.T, heading string) string {
 	return regexp.MustCompile(`(?m)^##`).Split(rest, 2)[0]
 }
 
-// importQueries returns the queries in that section.
+// importQueries returns the query in that section, alone and behind its WITH clause.
 func importQueries(t *testing.T, heading string) []string {
 	t.Helper()
 	var all []string
-	for _, m := range regexp.MustCompile("(?s)\n```sql\n(.*?);\n```").FindAllStringSubmatch(importSection(t, heading), -1) {
+	for _, m := range regexp.MustCompile("(?s)\n```sql\n(.*?);?\n```").FindAllStringSubmatch(importSection(t, heading), -1) {
 		all = append(all, m[1])
 	}
 	if len(all) != 2 {
 		t.Fatalf("docs/adopting.md has %d queries in the section %s, want 2", len(all), heading)
 	}
-	return all
+	return []string{all[0], all[1] + "\n" + all[0]}
 }
 
 // linesOf returns a query's rows as lines.
