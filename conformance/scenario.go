@@ -52,6 +52,8 @@ func Scenarios() []Scenario {
 		deadlockIsRunAgain, tooLongIsRefused, duplicatesCostNoNumbers,
 		gapFree, producersTakeTurns, rollbackLeavesNoGap, callersIsChecked, lastIsTold, revisionsInTurn,
 		revisionsAtOnce,
+		handledOnceInOrder, effectsCommitTogether, failureHoldsOnlyItsKey, earlyRevisionWaits,
+		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited,
 		purgeOnlyDone, purgeOneOfMany, purgeUnderLoad, partitionsLoseNothing,
 		moveCarriesEverything, moveFencesBothSides, moveForwards, moveRefusesWrongTargets, moveTakenOver,
 		moveCanceled, moveResumesAfterCuts, moveResumesAfterKills,

@@ -171,6 +171,8 @@ type breach struct {
 	// deadlocks simulates a deadlock at a handler's first write, since a single-writer
 	// engine has none. deadlockUnknown fails to classify it as a conflict.
 	deadlocks, deadlockUnknown bool
+	// forgetsIDs takes every message id as new.
+	forgetsIDs bool
 	// beginless also replays messages settled since the replay began.
 	beginless bool
 }
@@ -220,16 +222,16 @@ var breaches = map[string]breach{
 	},
 	"unordered": {
 		unordered: true,
-		fails:     []string{"Purge/OnlyDone"},
+		fails:     []string{"Purge/OnlyDone", "Consumer/FailureHoldsOnlyItsKey"},
 		// Every scenario checks the order. This breach breaks it whenever a publish fails and a newer
 		// message of the key is published before the retry.
-		touched: "(Relay|Enqueue|Operator)/.*|Settle/OnlyTheMessageThatWasRead",
+		touched: "(Relay|Enqueue|Operator|Consumer)/.*|Settle/OnlyTheMessageThatWasRead",
 	},
 	// Two relays want the same lane only by chance, unless a scenario forces it.
 	"claims twice": {
 		claimsTwice: true,
 		fails:       []string{"Relay/StaleOwnerChangesNothing", "Relay/PublishedOnceWithoutFaults", "Relay/OrderPerKeyWithManyRelays", "Relay/ClockSkew", "Relay/NoTransactionWhilePublishing"},
-		touched:     "Relay/.*|Revision/GapFree|Purge/OneRelayOfMany|Enqueue/CommitIsFound|Operator/InvariantHoldsUnderRaces",
+		touched:     "Relay/.*|Consumer/EffectsOnceInOrder|Revision/GapFree|Purge/OneRelayOfMany|Enqueue/CommitIsFound|Operator/InvariantHoldsUnderRaces",
 	},
 	"overstays": {
 		overstays: true, area: "Relay/KilledRelayIsTakenOver",
@@ -284,7 +286,7 @@ var breaches = map[string]breach{
 		duplicateEnds: true,
 		fails:         []string{"Inbox/DuplicateEndsNothing", "Inbox/RollbackForgets"},
 		// These scenarios write after recording an id.
-		touched: "Inbox/DeadlockIsRunAgain|Relay/ClockSkew",
+		touched: "Inbox/DeadlockIsRunAgain|Relay/ClockSkew|Consumer/.*",
 	},
 	"replays from the begin": {
 		beginless: true,
@@ -292,7 +294,14 @@ var breaches = map[string]breach{
 	},
 	"any revision is next": {
 		anyNext: true,
-		fails:   []string{"Inbox/RevisionsInTurn", "Inbox/RevisionsAtOnce"},
+		fails:   []string{"Inbox/RevisionsInTurn", "Inbox/RevisionsAtOnce", "Consumer/EarlyRevisionWaits"},
+	},
+	"forgets ids": {
+		forgetsIDs: true, area: "Consumer/",
+		fails: []string{
+			"Consumer/EffectsOnceInOrder", "Consumer/EnqueueCommitsWithEffect", "Consumer/ReceiversKeepOrder",
+			"Consumer/CutAtEveryStep", "Consumer/UndecodableIsDead", "Consumer/FailureHoldsOnlyItsKey",
+		},
 	},
 }
 
@@ -639,7 +648,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	if s.breach.duplicateEnds && !fresh && err == nil {
 		err = tx.Rollback()
 	}
-	return fresh, err
+	return fresh || s.breach.forgetsIDs, err
 }
 
 // LastRevision implements [dialect.Reviser].
