@@ -20,30 +20,30 @@ const (
 	replaceQueue = "name a new queue, or delete this one once it is empty, so that the source declares it"
 )
 
-// prepare declares, checks and binds the queue. It reports whether the consumer must be exclusive.
-func (r *reader) prepare(ctx context.Context) (exclusive bool, err error) {
-	_, err = r.inspect()
+// prepare declares, checks and binds the queue, and returns its arguments.
+func (r *reader) prepare(ctx context.Context) (amqp.Table, error) {
+	_, err := r.inspect()
 	missing := isCode(err, amqp.NotFound)
 	args, err := r.declare()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	if exclusive, err = judge(args); err != nil {
-		return false, err
+	if why := flaw(args); why != "" {
+		return nil, fmt.Errorf("%s: %s", why, replaceQueue)
 	}
 	if missing && !backoff.Sleep(ctx, settleFor) {
-		return false, ctx.Err()
+		return nil, ctx.Err()
 	}
 	for _, key := range r.RoutingKeys {
 		err := r.conn.scratch(func(ch *amqp.Channel) error { return ch.QueueBind(r.Queue, key, r.Exchange, false, nil) })
 		if isCode(err, amqp.NotFound) {
-			return false, fmt.Errorf("%w: declare the exchange (rabbitmqadmin declare exchange --name %s --type topic --durable true)", err, r.Exchange)
+			return nil, fmt.Errorf("%w: declare the exchange (rabbitmqadmin declare exchange --name %s --type topic --durable true)", err, r.Exchange)
 		}
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 	}
-	return exclusive, nil
+	return args, nil
 }
 
 // inspect counts the queue's consumers and ready messages.
@@ -92,27 +92,28 @@ func (r *reader) declare() (amqp.Table, error) {
 	}
 }
 
-// judge refuses a queue that could reorder or drop the messages that an instance gives back.
-// It reports whether the consumer must be exclusive.
-func judge(args amqp.Table) (exclusive bool, err error) {
-	single := args[amqp.SingleActiveConsumerArg] == true
+// flaw returns why a queue could reorder or drop the messages that an instance gives back, or "".
+func flaw(args amqp.Table) string {
 	limit, limited := args[deliveryLimitArg].(int64)
-	var why string
 	switch kind, retry := args[amqp.QueueTypeArg], args["x-delayed-retry-type"]; {
 	case args["x-max-priority"] != nil:
-		why = "it has x-max-priority, so messages can overtake each other"
+		return "it has x-max-priority, so messages can overtake each other"
 	case kind == nil || kind == amqp.QueueTypeClassic:
-		return !single, nil
+		return ""
 	case kind != amqp.QueueTypeQuorum:
-		why = fmt.Sprintf("its type is %v, and not quorum or classic", kind)
-	case !single: // quorum queues ignore a consumer's wish to be exclusive
-		why = "it lacks x-single-active-consumer=true, so instances would share a key's messages"
+		return fmt.Sprintf("its type is %v, and not quorum or classic", kind)
+	case !isSingle(args): // quorum queues have no exclusive consumers
+		return "it lacks x-single-active-consumer=true, so instances would share a key's messages"
 	case !limited || limit >= 0 && limit < noLimit:
-		why = "it lacks x-delivery-limit=-1, so it drops messages after some restarts of the consumer"
+		return "it lacks x-delivery-limit=-1, so it drops messages after some restarts of the consumer"
 	case retry != nil && retry != "disabled":
-		why = "it has x-delayed-retry-type, so newer messages overtake returned ones"
-	default:
-		return false, nil
+		return "it has x-delayed-retry-type, so newer messages overtake returned ones"
 	}
-	return false, fmt.Errorf("%s: %s", why, replaceQueue)
+	return ""
+}
+
+// isSingle reports whether a queue has a single active consumer.
+func isSingle(args amqp.Table) bool {
+	single, _ := args[amqp.SingleActiveConsumerArg].(bool)
+	return single
 }

@@ -1,5 +1,5 @@
-// Package rabbitmq publishes to RabbitMQ over AMQP 0-9-1. A message is accepted only when the
-// broker has confirmed it and has not returned it.
+// Package rabbitmq publishes to RabbitMQ over AMQP 0-9-1, and receives from it. A message is accepted only
+// when the broker has confirmed it and has not returned it.
 //
 // # What a consumer gets
 //
@@ -63,6 +63,38 @@
 // for concurrent use. When the server refuses access and the response has changed,
 // the publisher connects again and resends within the same call. Recent servers close
 // the connection instead, which has the effect of a short outage.
+//
+// # Receiving
+//
+// A [Source] reads one queue, which nothing else may read. The user needs the permissions configure and read
+// on the queue. To bind it, the user also needs write on the queue and read on the exchange.
+//
+// One instance consumes, and the others stand by. The source acknowledges messages once they are stored. It
+// gives the rest back only by closing its connection, and the server then delivers them to the next instance, in order
+// and before newer ones. That happens at once if an instance stops or is killed, and after about 15 seconds
+// if it hangs. If its node of a cluster fails, RabbitMQ 4.3 waits a minute.
+//
+// The source declares a missing queue as a quorum queue with a single active consumer and, in effect,
+// no delivery limit. So start it before a publisher with Config.CreateQueues, whose queues lack both.
+// An existing queue must be durable, and one of these:
+//
+//   - A quorum queue with x-single-active-consumer=true, x-delivery-limit=-1 and no x-delayed-retry-type.
+//     On RabbitMQ 3, the limit must be 1000000000 instead.
+//   - A classic queue without x-max-priority. Unless it has a single active consumer, the source consumes exclusively.
+//
+// The source refuses other queues. It learns a queue's arguments from refused declarations, which the server
+// logs. It cannot see policies: none may give the queue a delivery limit or delayed retries. A time
+// to live or a length limit drops messages before the source sees them. In a quorum queue, messages with a higher
+// priority overtake others, so give all messages of a key the same.
+//
+// The source takes up to 500 messages ahead, and stops reading while their bodies fill 32 MiB. It may hold them
+// for hours while the backlog is full, so it lifts the consumer timeout of RabbitMQ 4.3. Older
+// servers close the channel at that timeout. Another instance then takes over, in order.
+//
+// Attributes may have the prefix cloudEvents_ or cloudEvents:. Headers of other types become text, and
+// tables and arrays become JSON. A plain message's id is its message_id, and its topic is the queue's name. Its
+// type, correlation_id, reply_to, content_encoding and, if it came through a named exchange, routing_key
+// count as headers, so receive.Config.KeyHeader and TypeHeader can name them.
 package rabbitmq
 
 import (

@@ -53,15 +53,15 @@ func (r *reader) run(ctx context.Context) error {
 		<-alive.Done()
 		r.conn.close() // this also ends requests that hang
 	})
-	exclusive, err := r.prepare(alive)
+	queue, err := r.prepare(alive)
+	if err != nil {
+		return err
+	}
+	ch, incoming, err := r.consume(alive, queue)
 	if err != nil {
 		return err
 	}
 	tasks.Go(func() { stop(r.watch(alive)) })
-	ch, incoming, err := r.consume(alive, exclusive)
-	if err != nil {
-		return cmp.Or(context.Cause(alive), err)
-	}
 	closes, arrived := ch.NotifyClose(make(chan *amqp.Error, 1)), make(chan amqp.Delivery, prefetch)
 	tasks.Go(func() {
 		defer close(arrived)
@@ -87,8 +87,13 @@ func (r *reader) run(ctx context.Context) error {
 	return context.Cause(alive)
 }
 
-// consume starts a consumer. If it must be exclusive, consume waits until the queue has no other.
-func (r *reader) consume(ctx context.Context, exclusive bool) (*amqp.Channel, <-chan amqp.Delivery, error) {
+// consume starts a consumer of a queue with these arguments. Unless the server picks the active
+// consumer, consume waits until it can be the only one.
+func (r *reader) consume(ctx context.Context, queue amqp.Table) (*amqp.Channel, <-chan amqp.Delivery, error) {
+	exclusive, args := !isSingle(queue), amqp.Table{}
+	if queue[amqp.QueueTypeArg] == amqp.QueueTypeQuorum { // classic queues refuse the argument
+		args[amqp.ConsumerTimeoutArg] = ackTimeout.Milliseconds()
+	}
 	for {
 		q, err := r.inspect()
 		if err != nil {
@@ -102,11 +107,12 @@ func (r *reader) consume(ctx context.Context, exclusive bool) (*amqp.Channel, <-
 			if err := ch.Qos(prefetch, 0, false); err != nil {
 				return nil, nil, err
 			}
-			incoming, err := ch.Consume(r.Queue, "", false, exclusive, false, false, amqp.Table{amqp.ConsumerTimeoutArg: ackTimeout.Milliseconds()})
+			incoming, err := ch.Consume(r.Queue, "", false, exclusive, false, false, args)
 			if !isCode(err, amqp.AccessRefused) || !strings.Contains(err.Error(), "in exclusive use") {
 				return ch, incoming, err
 			}
 		}
+		r.sink.Waiting(int64(q.Messages))
 		if !backoff.Sleep(ctx, standbyEvery) {
 			return nil, nil, ctx.Err()
 		}
@@ -146,13 +152,30 @@ func (r *reader) store(ctx context.Context, first amqp.Delivery, more <-chan amq
 // watch reports the length of the queue until ctx ends or the server fails.
 func (r *reader) watch(ctx context.Context) error {
 	for {
-		q, err := r.inspect()
-		if err != nil {
+		answered := make(chan error, 1)
+		go func() {
+			q, err := r.inspect()
+			if err == nil {
+				r.sink.Waiting(int64(q.Messages) + r.held.Load())
+			}
+			answered <- err
+		}()
+		if err := r.await(answered); err != nil || !backoff.Sleep(ctx, lookEvery) {
 			return err
 		}
-		r.sink.Waiting(int64(q.Messages) + r.held.Load())
-		if !backoff.Sleep(ctx, lookEvery) {
-			return nil
+	}
+}
+
+// await waits for the server's answer. That may be stuck behind messages that do not fit in memory.
+func (r *reader) await(answered <-chan error) error {
+	for {
+		select {
+		case err := <-answered:
+			return err
+		case <-time.After(lookEvery):
+			if r.valve.shut() {
+				r.sink.Waiting(-1)
+			}
 		}
 	}
 }

@@ -19,6 +19,9 @@ type valve struct {
 
 func newValve() *valve { return &valve{changed: make(chan struct{}, 1)} }
 
+// shut reports whether reading must wait.
+func (v *valve) shut() bool { return v.held.Load() >= maxHeld }
+
 // add changes the number of bytes held.
 func (v *valve) add(n int) {
 	v.held.Add(int64(n))
@@ -48,7 +51,7 @@ type valved struct {
 }
 
 func (c *valved) Read(p []byte) (int, error) {
-	for c.valve.held.Load() >= maxHeld {
+	for c.valve.shut() {
 		select {
 		case <-c.valve.changed:
 			// The server's heartbeats could not arrive. The client sets the deadline again after the next frame.
