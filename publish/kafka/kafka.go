@@ -1,4 +1,4 @@
-// Package kafka publishes to Apache Kafka and compatible brokers such as Redpanda. A message is
+// Package kafka publishes to Apache Kafka and compatible brokers such as Redpanda, and receives from them. A message is
 // accepted only when all in-sync replicas of its partition have it. Set the topic's
 // min.insync.replicas to 2 or more; otherwise the leader may be the only such replica.
 //
@@ -60,6 +60,32 @@
 //
 // The user needs Write and Describe permissions on the transactional ids. Transactions are
 // tested with kfake, which speaks Kafka's protocol, but not with a real broker.
+//
+// # Receiving
+//
+// A [Source] reads topics in a consumer group, and only their committed records. The user needs the
+// permission Read on the topics and on the group. No other kind of consumer may use the group. A new group
+// starts at the oldest record. The source is tested with kfake, but not with a real broker.
+//
+// Each partition is read in order from the group's offset, and an offset is committed only after its records
+// are stored. So a partition's next owner may repeat records, but skips none. A key is in order as long as all
+// its records are in one partition of one topic. Instances share the partitions. Those of a stopped
+// instance move at once, and those of a dead one after about seven seconds. An instance that waits for room
+// in its backlog stays in the group, and does not delay a rebalance.
+//
+// Set the topics' retention above the consumer's longest outage, and do not compact topics whose every
+// record counts. If the group's offset is out of range or has expired, the source starts at the oldest record.
+// The receiver drops the repeats, provided that its inbox retention is longer than the topic's.
+//
+// A source creates no topic. It fails if all its topics are missing. If only some are, it logs that to
+// [slog.Default], reads the others, and adds a topic within seconds of its creation. It reads a topic that
+// is created anew from its start. That needs Kafka 2.8; on older brokers, stop all instances first.
+//
+// A plain record's id is its topic's id, partition, offset and time. A producer that sends a record again
+// therefore needs an id in a header; see receive.Config.IDHeader.
+//
+// A source holds about 8 MiB of compressed records for each broker, or two batches if those are larger.
+// If records compress very well, pass a smaller [kgo.FetchMaxBytes].
 package kafka
 
 import (

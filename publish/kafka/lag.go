@@ -24,6 +24,8 @@ const (
 
 // report passes the whole group's lag to the sink. A partition without a leader only makes the lag unknown.
 func (m *member) report(ctx context.Context, l layout) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
 	committed, err := m.committed(ctx, l)
 	if is(err, kerr.GroupAuthorizationFailed) {
 		return err

@@ -19,7 +19,7 @@ import (
 const (
 	// lookEvery is the time between two looks at the topics and the lag.
 	lookEvery = 5 * time.Second
-	// answerTimeout bounds a look or a commit.
+	// answerTimeout bounds a commit, and each step of a look.
 	answerTimeout = 15 * time.Second
 	// leaveTimeout bounds the last commit and leaving the group.
 	leaveTimeout = 2 * time.Second
@@ -82,12 +82,14 @@ func (m *member) poll(ctx context.Context) kgo.Fetches {
 // store stores the records. The client meanwhile keeps its place in the group, and follows rebalances.
 func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
 	deliveries := make([]receive.Delivery, 0, fetches.NumRecords())
+	var byName bool // before Kafka 3.1, a fetch does not tell which topic of that name it has read
 	for _, fetch := range fetches {
 		for _, topic := range fetch.Topics {
 			id := m.topics[topic.Topic]
 			if topic.TopicID != (topicID{}) && topic.TopicID != id {
 				return errTopicsChanged
 			}
+			byName = byName || topic.TopicID != id
 			topic.EachRecord(func(r *kgo.Record) {
 				if !r.Attrs.IsControl() {
 					deliveries = append(deliveries, delivery(r, id))
@@ -97,6 +99,11 @@ func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
 	}
 	if len(deliveries) == 0 {
 		return nil
+	}
+	if byName {
+		if _, err := m.recheck(ctx); err != nil {
+			return err
+		}
 	}
 	return m.sink.Store(ctx, deliveries)
 }

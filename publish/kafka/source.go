@@ -31,8 +31,8 @@ type Source struct {
 
 // NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
 //
-// Options may also change the group's timeouts and balancer, and the size of fetches. They cannot
-// change the group, the isolation level, where reading starts or when offsets are committed.
+// Options may also change the group's timeouts and balancer, and the size of fetches. The source overrides
+// the group, the isolation level and where reading starts. Pass no option that selects topics or blocks rebalances.
 func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, error) {
 	connection, err := connectionTo(brokers)
 	if err != nil {

@@ -28,6 +28,8 @@ type layout struct {
 }
 
 func (m *member) describe(ctx context.Context) (layout, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
 	l := layout{ids: make(map[string]topicID), partitions: make(map[string][]int32)}
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range m.wanted {
@@ -59,8 +61,6 @@ func (m *member) begin(ctx context.Context) error {
 	if err := ping(ctx, m.kafka); err != nil {
 		return fmt.Errorf("%w: %w", errNoBroker, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
 	l, err := m.describe(ctx)
 	if m.topics = l.ids; err != nil || len(l.ids) == 0 {
 		return cmp.Or(err, l.absent, errNoBroker)
@@ -72,24 +72,26 @@ func (m *member) begin(ctx context.Context) error {
 }
 
 // watch reports the lag until ctx ends, no broker answers or the topics change.
-func (m *member) watch(ctx context.Context) (err error) {
-	for err == nil && backoff.Sleep(ctx, lookEvery) {
-		err = m.look(ctx)
+func (m *member) watch(ctx context.Context) error {
+	for backoff.Sleep(ctx, lookEvery) {
+		l, err := m.recheck(ctx)
+		if err != nil {
+			return err
+		}
+		if err := m.report(ctx, l); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
-func (m *member) look(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
+// recheck describes the topics, and fails if they are not those that the member began with.
+func (m *member) recheck(ctx context.Context) (layout, error) {
 	l, err := m.describe(ctx)
-	if err != nil {
-		return err
+	if err == nil && !maps.Equal(l.ids, m.topics) {
+		err = errTopicsChanged
 	}
-	if !maps.Equal(l.ids, m.topics) {
-		return errTopicsChanged
-	}
-	return m.report(ctx, l)
+	return l, err
 }
 
 // markPrefix begins the metadata of the offsets that a source commits.
