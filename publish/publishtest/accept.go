@@ -1,10 +1,6 @@
 package publishtest
 
 import (
-	"fmt"
-	"math/rand/v2"
-	"strings"
-
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -44,14 +40,14 @@ var acceptScenarios = []Scenario{
 }
 
 func everythingArrives(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	m := t.message(topic, "order-42")
+	p, topic := t.publisher(), t.Topic()
+	m := t.Message(topic, "order-42")
 	m.Type, m.ContentType, m.Revision = "order.placed", `text/plain; charset="utf-8"`, 1<<40
 	m.Headers = map[string]string{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "X-Tenant": "acme"}
-	bare := t.message(topic, "")
+	bare := t.Message(topic, "")
 	bare.Type = "t"
-	other := t.topic()
-	elsewhere := t.message(other, "order-42")
+	other := t.Topic()
+	elsewhere := t.Message(other, "order-42")
 	t.accept(p, m, bare, elsewhere)
 	t.accept(p) // a call without messages must succeed
 	t.awaitAll(topic, m, bare)
@@ -62,51 +58,22 @@ func everythingArrives(t *trial) {
 }
 
 func keysAreExact(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	var ms []relay.Message
-	for _, key := range []string{
-		"a", "A", "a ", " a", "\ta", "é", "e\u0301", "a/b.c*>#", "%41", `"'\`, "a\r\nb: c", "\x01\x7f", "日本語", "🦆", "a=b;c,d",
-		strings.Repeat("ü", 256),
-	} {
-		m := t.message(topic, key)
-		m.Type = "type " + key
-		if len(m.Type) > 255 {
-			m.Type = m.Type[:251]
-		}
-		ms = append(ms, m)
-	}
-	empty := t.message(topic, "")
-	empty.EmptyKey = true
-	ms = append(ms, empty, t.message(topic, ""))
+	p, topic := t.publisher(), t.Topic()
+	ms := t.OddKeys(topic)
 	t.accept(p, ms...)
 	t.awaitAll(topic, ms...)
 }
 
 func payloadIsExact(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	every := make([]byte, 256)
-	for i := range every {
-		every[i] = byte(i)
-	}
-	noise := make([]byte, 64<<10)
-	_, _ = rand.NewChaCha8([32]byte{1}).Read(noise)
-	var ms []relay.Message
-	for _, contentType := range []string{"application/json", "application/octet-stream", "text/plain; charset=utf-8"} {
-		for _, payload := range [][]byte{
-			every, noise, []byte(`{"a" : 1.0, "a":2e3}`), []byte("{\r\n \"a\": 1\n}\n"), []byte("null"), []byte(`""`), {0}, []byte("\n"), []byte("\xff\xfe"), []byte("it's"),
-		} {
-			m := t.message(topic, fmt.Sprintf("key-%d", len(ms)))
-			m.ContentType, m.Payload = contentType, payload
-			ms = append(ms, m)
-		}
-	}
+	p, topic := t.publisher(), t.Topic()
+	ms := t.OddPayloads(topic, "application/json", "application/octet-stream", "text/plain; charset=utf-8")
 	t.accept(p, ms...)
 	t.awaitAll(topic, ms...)
 }
 
 func nilIsNotEmpty(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	none, empty := t.message(topic, "a"), t.message(topic, "b")
+	p, topic := t.publisher(), t.Topic()
+	none, empty := t.Message(topic, "a"), t.Message(topic, "b")
 	none.Payload, empty.Payload = nil, []byte{}
 	t.accept(p, none, empty)
 	t.awaitAll(topic, none, empty)
@@ -121,13 +88,13 @@ func nilIsNotEmpty(t *trial) {
 }
 
 func ackedIsDurable(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	var accepted []relay.Message
 	for range 3 {
 		t.deliver(p, t.messages(topic, 1)...) // establish the connection
 		ms := t.messages(topic, 20)
 		errs := t.publish(p, ms...)
-		start := t.kill()
+		start := t.Kill()
 		accepted = append(accepted, acceptedOf(ms, errs)...)
 		start()
 	}
@@ -138,7 +105,7 @@ func ackedIsDurable(t *trial) {
 }
 
 func largeCall(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	ms := t.messages(topic, 500)
 	t.accept(p, ms...)
 	t.awaitAll(topic, ms...)

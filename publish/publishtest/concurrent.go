@@ -4,6 +4,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -33,7 +34,7 @@ var concurrentScenarios = []Scenario{
 }
 
 func manyCallers(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	const callers, calls, size = 16, 5, 5
 	var mu sync.Mutex
 	var all []relay.Message
@@ -64,14 +65,14 @@ func manyCallers(t *trial) {
 }
 
 func leftAlone(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	m := t.message(topic, "key")
+	p, topic := t.publisher(), t.Topic()
+	m := t.Message(topic, "key")
 	m.Headers = map[string]string{"a": "b", "c": "d"}
 	call := []relay.Message{m}
 	call[0].Headers = map[string]string{"a": "b", "c": "d"}
 	call[0].Payload = append([]byte(nil), m.Payload...)
 	t.accept(p, call...)
-	for _, d := range differences(&m, &Received{Message: call[0].Message}) {
+	for _, d := range rig.Differences(&m.Message, &call[0].Message) {
 		t.Errorf("the caller's message was changed: %s", d)
 	}
 	if call[0].ID != m.ID || call[0].Seq != m.Seq || call[0].Attempt != m.Attempt || call[0].Replay != m.Replay {
@@ -81,10 +82,10 @@ func leftAlone(t *trial) {
 }
 
 func closedAcceptsNothing(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 3)...)
 	closer, _ := p.(io.Closer)
-	if !t.returns("Close", func() { _ = closer.Close() }) {
+	if !t.Returns("Close", func() { _ = closer.Close() }) {
 		return
 	}
 	for i, err := range t.publish(p, t.messages(topic, 3)...) {
@@ -95,11 +96,11 @@ func closedAcceptsNothing(t *trial) {
 			t.Errorf("message %d was refused for good because the publisher is closed: %v", i+1, err)
 		}
 	}
-	t.returns("a second Close", func() { _ = closer.Close() })
+	t.Returns("a second Close", func() { _ = closer.Close() })
 }
 
 func closedDuringPublish(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 1)...)
 	closer, _ := p.(io.Closer)
 	var mu sync.Mutex
@@ -125,7 +126,7 @@ func closedDuringPublish(t *trial) {
 		})
 	}
 	under.Wait()
-	t.returns("Close", func() { _ = closer.Close() })
+	t.Returns("Close", func() { _ = closer.Close() })
 	done.Wait()
 	t.awaitAll(topic, accepted...)
 }

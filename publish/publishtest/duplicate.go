@@ -20,8 +20,8 @@ var duplicateScenarios = []Scenario{
 }
 
 func duplicateIsSuccess(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	m := t.message(topic, "key")
+	p, topic := t.publisher(), t.Topic()
+	m := t.Message(topic, "key")
 	m.Headers = map[string]string{"a": "b"}
 	t.accept(p, m)
 	m.Attempt++
@@ -33,7 +33,7 @@ func duplicateIsSuccess(t *trial) {
 }
 
 func duplicateArrivesOnce(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	ms := t.messages(topic, 10)
 	t.accept(p, ms...)
 	for i := range ms {
@@ -41,7 +41,7 @@ func duplicateArrivesOnce(t *trial) {
 	}
 	t.accept(p, ms...)
 	if t.target.lacks([]Need{Crash}) == "" {
-		t.kill()()
+		t.Kill()()
 		t.deliver(p, ms...)
 	}
 	t.awaitAll(topic, ms...)
@@ -54,8 +54,8 @@ func duplicateArrivesOnce(t *trial) {
 }
 
 func replayGetsThrough(t *trial) {
-	p, topic := t.publisher(), t.topic()
-	m := t.message(topic, "key")
+	p, topic := t.publisher(), t.Topic()
+	m := t.Message(topic, "key")
 	t.accept(p, m)
 	for replay := 1; replay <= 2; replay++ {
 		m.Replay, m.Attempt = replay, 1

@@ -3,6 +3,7 @@ package publishtest
 import (
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,7 +36,7 @@ var networkScenarios = []Scenario{
 
 func cutIsRepaired(t *trial) {
 	p, x := t.proxied()
-	topic := t.topic()
+	topic := t.Topic()
 	for range 3 {
 		ms := t.messages(topic, 5)
 		t.deliver(p, ms...)
@@ -48,11 +49,11 @@ func cutIsRepaired(t *trial) {
 
 func answerLost(t *trial) {
 	p, x := t.proxied()
-	topic := t.topic()
+	topic := t.Topic()
 	var all []relay.Message
 	for round := range 6 {
 		t.deliver(p, t.messages(topic, 1)...) // establish the connection
-		m := t.message(topic, "key")
+		m := t.Message(topic, "key")
 		all = append(all, m)
 		x.CutAt(1+round/2, round%2 == 0)
 		err := t.callWithin(2*shortCall, p, m)[0]
@@ -74,12 +75,12 @@ func answerLost(t *trial) {
 
 func halfOpenIsNoticed(t *trial) {
 	p, x := t.proxied()
-	topic := t.topic()
+	topic := t.Topic()
 	limit := t.connect(p, topic)
 	if x.Orphan() == 0 {
 		t.Skip("the publisher keeps no connection between calls")
 	}
-	m := t.message(topic, "key")
+	m := t.Message(topic, "key")
 	err := t.callWithin(shortCall, p, m)[0]
 	if err == nil && count(t.allArrived(topic), m.ID) == 0 {
 		t.Errorf("a message was accepted although the connection leads nowhere")
@@ -95,7 +96,7 @@ func (t *trial) connect(p relay.Publisher, topic string) time.Duration {
 	first := t.messages(topic, 2)
 	t.deliver(p, first...)
 	t.awaitAll(topic, first...)
-	return min(max(2*shortCall, 4*time.Since(began)), callTimeout)
+	return min(max(2*shortCall, 4*time.Since(began)), rig.CallTimeout)
 }
 
 // recovers retries m with short timeouts, as a relay would, until m is accepted.
@@ -109,19 +110,19 @@ func (t *trial) recovers(p relay.Publisher, m relay.Message, limit time.Duration
 			return
 		case relay.IsPermanent(err):
 			t.Fatalf("a message was refused for good because of its connection: %v", err)
-		case time.Since(began) > t.target.Patience || t.ctx.Err() != nil:
+		case time.Since(began) > t.target.Patience || t.Ctx.Err() != nil:
 			t.Fatalf("for %v the publisher did not notice that its connection leads nowhere: %v", t.target.Patience, err)
 		}
-		time.Sleep(retryEvery)
+		time.Sleep(rig.RetryEvery)
 	}
 }
 
 func halfClosedIsNoticed(t *trial) {
 	p, x := t.proxied()
-	topic := t.topic()
+	topic := t.Topic()
 	limit := t.connect(p, topic)
 	x.HalfClose()
-	m := t.message(topic, "key")
+	m := t.Message(topic, "key")
 	err := t.callWithin(shortCall, p, m)[0]
 	if err == nil {
 		t.awaitAll(topic, m)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -23,7 +24,7 @@ var orderScenarios = []Scenario{
 		Needs:   []Need{Crash},
 		run: func(t *trial) {
 			inSequence(t, t.publisher(), func(awaitFailures func(int)) {
-				start := t.kill()
+				start := t.Kill()
 				awaitFailures(4) // the first failures may come from stale connections
 				start()
 			})
@@ -71,14 +72,14 @@ const shortCall = 500 * time.Millisecond
 // fault must call awaitFailures, which returns when each key has failed n more times or has finished. Each
 // key's last message is held back until awaitFailures is called, so no key finishes before the fault.
 func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int))) {
-	topic := t.topic()
+	topic := t.Topic()
 	const keys, each = 4, 12
 	ms := make(map[string][]relay.Message)
 	var all []relay.Message
 	for k := range keys {
 		key := fmt.Sprintf("key-%d", k)
 		for range each {
-			ms[key] = append(ms[key], t.message(topic, key))
+			ms[key] = append(ms[key], t.Message(topic, key))
 		}
 		all = append(all, ms[key]...)
 	}
@@ -130,7 +131,7 @@ func inSequence(t *trial, p relay.Publisher, fault func(awaitFailures func(n int
 // each call, so that a slow machine succeeds too. Each failure is signaled on failed if a receiver is waiting.
 func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- struct{}) bool {
 	deadline := time.Now().Add(t.target.Patience)
-	for limit := shortCall; ; limit = min(limit+shortCall, callTimeout) {
+	for limit := shortCall; ; limit = min(limit+shortCall, rig.CallTimeout) {
 		err := t.callWithin(limit, p, m)[0]
 		switch {
 		case err == nil:
@@ -138,7 +139,7 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- s
 		case relay.IsPermanent(err):
 			t.Errorf("a valid message was refused for good: %v", err)
 			return false
-		case time.Now().After(deadline) || t.ctx.Err() != nil:
+		case time.Now().After(deadline) || t.Ctx.Err() != nil:
 			t.Errorf("a message was not accepted within %v; the last error: %v", t.target.Patience, err)
 			return false
 		}
@@ -147,7 +148,7 @@ func (t *trial) persistShort(p relay.Publisher, m relay.Message, failed chan<- s
 		default:
 		}
 		m.Attempt++
-		time.Sleep(retryEvery)
+		time.Sleep(rig.RetryEvery)
 	}
 }
 
@@ -186,7 +187,7 @@ func (t *trial) run(topic string, n, keys, size int) ([]relay.Message, map[strin
 	var all []relay.Message
 	byKey := make(map[string][]relay.Message)
 	for i := range n {
-		m := t.message(topic, fmt.Sprintf("key-%d", i%keys))
+		m := t.Message(topic, fmt.Sprintf("key-%d", i%keys))
 		m.ContentType, m.Payload = "application/octet-stream", make([]byte, size)
 		all = append(all, m)
 		byKey[m.Key] = append(byKey[m.Key], m)
@@ -195,7 +196,7 @@ func (t *trial) run(topic string, n, keys, size int) ([]relay.Message, map[strin
 }
 
 func runInSequence(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	all, byKey := t.run(topic, 300, 3, 100)
 	t.accept(p, all...)
 	t.awaitAll(topic, all...)
@@ -203,7 +204,7 @@ func runInSequence(t *trial) {
 }
 
 func runStopsAtRefusal(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	all, byKey := t.run(topic, 30, 3, 100)
 	const bad = 12 // the index of the refused message, which belongs to key-0
 	all[bad].Payload = make([]byte, t.target.TooLarge)
@@ -244,9 +245,9 @@ func runStopsAtRefusal(t *trial) {
 func runCutInTheMiddle(t *trial) {
 	for cut := 1; cut <= 4; cut++ {
 		p, x := t.proxied()
-		topic := t.topic()
+		topic := t.Topic()
 		all, byKey := t.run(topic, 120, 3, 4000)
-		t.deliver(p, t.messages(t.topic(), 1)...) // establish the connection
+		t.deliver(p, t.messages(t.Topic(), 1)...) // establish the connection
 		x.CutAt(cut, cut%2 == 0)
 		errs := t.callWithin(4*shortCall, p, all...)
 		x.CutAt(-1, false)

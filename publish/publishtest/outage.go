@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,9 +36,9 @@ var outageScenarios = []Scenario{
 }
 
 func downIsUnavailable(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 3)...)
-	t.kill()
+	t.Kill()
 	t.unavailable(p, topic)
 }
 
@@ -45,7 +46,7 @@ func downIsUnavailable(t *trial) {
 func (t *trial) unavailable(p relay.Publisher, topic string) {
 	deadline, lateCalls := time.Now().Add(t.target.Patience), 0
 	for noticed := 0; noticed < 3; {
-		ctx, cancel := context.WithTimeout(t.ctx, callTimeout)
+		ctx, cancel := context.WithTimeout(t.Ctx, rig.CallTimeout)
 		errs := t.call(ctx, p, t.messages(topic, 3)...)
 		late := ctx.Err() != nil
 		cancel()
@@ -75,12 +76,12 @@ func (t *trial) unavailable(p relay.Publisher, topic string) {
 }
 
 func recoversByItself(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	before := t.messages(topic, 3)
 	t.accept(p, before...)
 	for range 2 {
 		ms := t.messages(topic, 5)
-		start := t.kill()
+		start := t.Kill()
 		for i, err := range t.publish(p, ms...) {
 			if err == nil {
 				t.Fatalf("message %d was accepted while the broker was down", i+1)
@@ -94,24 +95,24 @@ func recoversByItself(t *trial) {
 }
 
 func downAtTheStart(t *trial) {
-	topic := t.topic()
-	start := t.kill()
-	p, err := t.target.New(t.ctx)
-	t.keepsSecret(err)
+	topic := t.Topic()
+	start := t.Kill()
+	p, err := t.target.New(t.Ctx)
+	t.KeepsSecret(err)
 	if err != nil {
 		start()
 		return
 	}
-	t.closeLater(p)
+	t.CloseLater(p)
 	t.unavailable(p, topic)
 	start()
-	m := t.message(topic, "key")
+	m := t.Message(topic, "key")
 	t.deliver(p, m)
 	t.awaitAll(topic, m)
 }
 
 func killedInMidPublish(t *trial) {
-	p, topic := t.publisher(), t.topic()
+	p, topic := t.publisher(), t.Topic()
 	t.accept(p, t.messages(topic, 1)...)
 	type call struct {
 		ms   []relay.Message
@@ -138,7 +139,7 @@ func killedInMidPublish(t *trial) {
 	start := func() {}
 	for n := range callers * 20 {
 		if n == callers*5 {
-			start = t.kill()
+			start = t.Kill()
 		}
 		if n == callers*10 {
 			start()

@@ -3,6 +3,7 @@ package publishtest
 import (
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,7 +36,7 @@ var pauseScenarios = []Scenario{
 }
 
 func lateRefusal(t *trial) {
-	topic, err := t.target.Partial(t.ctx)
+	topic, err := t.target.Partial(t.Ctx)
 	t.Must(err, "make a destination that refuses some messages")
 	ms := t.messages(topic, 1000)
 	accepted := acceptedOf(ms, t.undisturbed(t.publisher(), ms...))
@@ -47,7 +48,7 @@ func lateRefusal(t *trial) {
 
 func fullTarget(t *trial) {
 	p := t.publisher()
-	topic, relieve, err := t.target.Full(t.ctx)
+	topic, relieve, err := t.target.Full(t.Ctx)
 	t.Must(err, "make a destination that gets full")
 	ms := t.messages(topic, 200)
 	sent := 0
@@ -61,36 +62,36 @@ func fullTarget(t *trial) {
 }
 
 func targetMissingForSeconds(t *trial) {
-	topic, create, err := t.target.Later(t.ctx)
+	topic, create, err := t.target.Later(t.Ctx)
 	t.Must(err, "name a destination")
-	p, m := t.publisher(), t.message(topic, "key")
+	p, m := t.publisher(), t.Message(topic, "key")
 	for began, first := time.Now(), true; first || time.Since(began) < 2*time.Second; first = false {
 		err := t.undisturbed(p, m)[0]
 		if !first && relay.IsPermanent(err) && time.Since(began) >= 3*time.Second {
 			break // the call was so slow that the three seconds of Target.Later have passed
 		}
 		t.paused(err, "the destination is missing")
-		time.Sleep(retryEvery)
+		time.Sleep(rig.RetryEvery)
 	}
-	t.Must(create(t.ctx), "create the destination")
+	t.Must(create(t.Ctx), "create the destination")
 	t.deliver(p, m)
 	t.awaitAll(topic, m)
 }
 
 func expiredCredential(t *trial) {
-	topic := t.topic()
-	p, expire, renew, err := t.target.Expiring(t.ctx)
+	topic := t.Topic()
+	p, expire, renew, err := t.target.Expiring(t.Ctx)
 	t.Must(err, "make a publisher whose credential expires")
-	t.closeLater(p)
+	t.CloseLater(p)
 	ms := t.messages(topic, 2)
 	t.accept(p, ms[0])
-	t.Must(expire(t.ctx), "expire the credential")
+	t.Must(expire(t.Ctx), "expire the credential")
 	// A broker may just close the connection, which leaves the first outcome unknown.
 	if err := t.publish(p, ms[1])[0]; relay.IsPermanent(err) {
 		t.paused(err, "the credential has expired")
 	}
 	t.paused(t.publish(p, ms[1])[0], "the credential has expired")
-	t.Must(renew(t.ctx), "renew the credential")
+	t.Must(renew(t.Ctx), "renew the credential")
 	t.deliver(p, ms[1])
 	t.awaitAll(topic, ms...)
 }

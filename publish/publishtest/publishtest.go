@@ -43,6 +43,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/scenario"
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -184,19 +185,15 @@ func (t *Target) lacks(needs []Need) string {
 	return ""
 }
 
-const defaultPatience = time.Minute
-
 func (t Target) withDefaults() (Target, error) {
 	if t.New == nil || t.Topic == nil || t.Consume == nil {
 		return t, errors.New("publishtest: target: New, Topic and Consume are required")
 	}
 	if t.Patience == 0 {
-		t.Patience = defaultPatience
+		t.Patience = rig.Patience
 	}
-	for name := range t.Known {
-		if !suite().Has(name) {
-			return t, fmt.Errorf("publishtest: target: Known names %q, which is not a scenario", name)
-		}
+	if err := suite().CheckKnown(t.Known); err != nil {
+		return t, fmt.Errorf("publishtest: target: %w", err)
 	}
 	return t, nil
 }

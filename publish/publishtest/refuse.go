@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -14,11 +15,11 @@ var refuseScenarios = []Scenario{
 		Promise: "a message that is too large is refused for good, and the publisher goes on",
 		Needs:   []Need{Limited},
 		run: func(t *trial) {
-			p, topic := t.publisher(), t.topic()
-			m := t.message(topic, "large")
+			p, topic := t.publisher(), t.Topic()
+			m := t.Message(topic, "large")
 			m.ContentType, m.Payload = "application/octet-stream", make([]byte, t.target.TooLarge)
 			refused(t, t.undisturbed(p, m)[0], "a message that is too large")
-			next := t.message(topic, "large")
+			next := t.Message(topic, "large")
 			t.deliver(p, next)
 			t.awaitAll(topic, next)
 			if n := count(t.allArrived(topic), m.ID); n > 0 {
@@ -31,8 +32,8 @@ var refuseScenarios = []Scenario{
 		Promise: "a message that is too large fails alone in its call",
 		Needs:   []Need{Limited},
 		run: func(t *trial) {
-			topic := t.topic()
-			m := t.message(topic, "bad")
+			topic := t.Topic()
+			m := t.Message(topic, "bad")
 			m.ContentType, m.Payload = "application/octet-stream", make([]byte, t.target.TooLarge)
 			failsAlone(t, topic, m)
 		},
@@ -42,7 +43,7 @@ var refuseScenarios = []Scenario{
 		Promise: "a message to a topic whose destination does not exist is refused for good, and the error names the topic and the remedy",
 		Needs:   []Need{Missing},
 		run: func(t *trial) {
-			err := t.afterGrace(t.publisher(), t.message(t.target.Unknown, "key"))
+			err := t.afterGrace(t.publisher(), t.Message(t.target.Unknown, "key"))
 			refused(t, err, "a message to an unknown topic")
 			for _, part := range []string{t.target.Unknown, t.target.Remedy} {
 				if err != nil && !strings.Contains(err.Error(), part) {
@@ -55,15 +56,15 @@ var refuseScenarios = []Scenario{
 		Name:    "Refuse/UnknownTopicFailsAlone",
 		Promise: "a message to a topic whose destination does not exist fails alone in its call",
 		Needs:   []Need{Missing},
-		run:     func(t *trial) { failsAlone(t, t.topic(), t.message(t.target.Unknown, "bad")) },
+		run:     func(t *trial) { failsAlone(t, t.Topic(), t.Message(t.target.Unknown, "bad")) },
 	},
 	{
 		Name:    "Refuse/Unroutable",
 		Promise: "a message that cannot be routed is refused for good, alone in its call",
 		Needs:   []Need{Astray},
 		run: func(t *trial) {
-			refused(t, t.afterGrace(t.publisher(), t.message(t.target.Unroutable, "key")), "a message that cannot be routed")
-			failsAlone(t, t.topic(), t.message(t.target.Unroutable, "bad"))
+			refused(t, t.afterGrace(t.publisher(), t.Message(t.target.Unroutable, "key")), "a message that cannot be routed")
+			failsAlone(t, t.Topic(), t.Message(t.target.Unroutable, "bad"))
 		},
 	},
 }
@@ -71,7 +72,7 @@ var refuseScenarios = []Scenario{
 // afterGrace publishes m until the publisher stops waiting for its destination, and
 // returns the last result.
 func (t *trial) afterGrace(p relay.Publisher, m relay.Message) error {
-	for deadline := time.Now().Add(t.target.Patience); ; time.Sleep(retryEvery) {
+	for deadline := time.Now().Add(t.target.Patience); ; time.Sleep(rig.RetryEvery) {
 		if err := t.undisturbed(p, m)[0]; !relay.IsBackpressure(err) || time.Now().After(deadline) {
 			return err
 		}

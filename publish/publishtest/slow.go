@@ -13,7 +13,7 @@ var slowScenarios = []Scenario{
 		Promise: "when a call times out before a slow broker has answered, Publish returns soon and accepts nothing, and the messages can be tried again",
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
-			slow(t, 2, 5, 100, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.ctx, shortCall) })
+			slow(t, 2, 5, 100, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.Ctx, shortCall) })
 		},
 	},
 	{
@@ -22,7 +22,7 @@ var slowScenarios = []Scenario{
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
 			slow(t, 1, 5, 100, func() (context.Context, context.CancelFunc) {
-				ctx, cancel := context.WithCancel(t.ctx)
+				ctx, cancel := context.WithCancel(t.Ctx)
 				time.AfterFunc(shortCall, cancel)
 				return ctx, cancel
 			})
@@ -33,7 +33,7 @@ var slowScenarios = []Scenario{
 		Promise: "when a broker takes no more bytes and all buffers are full, a call still ends with its context",
 		Needs:   []Need{Stalling},
 		run: func(t *trial) {
-			slow(t, 1, 40, 200<<10, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.ctx, shortCall) })
+			slow(t, 1, 40, 200<<10, func() (context.Context, context.CancelFunc) { return context.WithTimeout(t.Ctx, shortCall) })
 		},
 	},
 }
@@ -42,7 +42,7 @@ var slowScenarios = []Scenario{
 // tried. Then it resumes the broker and delivers the messages.
 func slow(t *trial, times, n, size int, limited func() (context.Context, context.CancelFunc)) {
 	p, stall, resume := t.stalling()
-	topic := t.topic()
+	topic := t.Topic()
 	t.accept(p, t.messages(topic, 1)...)
 	ms := t.messages(topic, n)
 	for i := range ms {

@@ -1,53 +1,38 @@
 package publishtest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/internal/scenario"
 	"github.com/outbox-suite/outbox/internal/stall"
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // trial is one run of a scenario. Only the scenario's goroutine may call methods that wait or that
 // can end the scenario. The other methods are safe for concurrent use.
 type trial struct {
-	scenario.Trial
-	// ctx ends at the scenario's deadline.
-	ctx    context.Context //nolint:containedctx // of this run
+	*rig.Trial
 	target *Target
 	// stalled reports whether the test process has stalled during this run.
 	stalled func() bool
 	// doubtful is set when a slow machine may have caused a failure.
 	doubtful atomic.Bool
-	// seq numbers the messages.
-	seq atomic.Int64
 }
 
 const (
-	// callTimeout bounds a call of Publish, as Config.PublishTimeout does.
-	callTimeout = 10 * time.Second
 	// soon is how long a call may continue after its context has ended. After that, a relay abandons the call.
 	soon = time.Second
-	// pollEvery is the interval between reads of a topic.
-	pollEvery = 20 * time.Millisecond
-	// retryEvery is the pause before a failed publish is tried again.
-	retryEvery = 50 * time.Millisecond
 	// runs is how many times a scenario is tried if a slow machine may have caused its failure.
 	runs = 3
 )
@@ -62,26 +47,20 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 	for n := 1; n < runs && found.Got != "" && doubtful && ctx.Err() == nil; n++ {
 		found, doubtful = try(ctx, target, s)
 	}
-	r := Result{Scenario: *s, Status: Status(found.Status), Got: found.Got, Reason: found.Reason, Took: time.Since(began)}
-	switch issue, known := target.Known[s.Name]; {
-	case known && r.Status == Passed:
-		r.Status, r.Got = Failed, fmt.Sprintf("it passes, but Known explains its failure by %s: remove the entry", issue)
-	case known && r.Status == Failed:
-		r.Status, r.Reason = Known, issue
-	}
-	return r
+	found = found.Expect(target.Known, s.Name)
+	return Result{Scenario: *s, Status: Status(found.Status), Got: found.Got, Reason: found.Reason, Took: time.Since(began)}
 }
 
 // try runs a scenario once. doubtful reports whether a slow machine may have caused a failure.
 func try(ctx context.Context, target *Target, s *Scenario) (_ scenario.Result, doubtful bool) {
-	ctx, cancel := context.WithTimeout(ctx, 4*max(target.Patience, defaultPatience))
-	defer cancel()
-	t := &trial{Trial: scenario.Trial{MaxFindings: 10}, ctx: ctx, target: target, stalled: stall.Watch(ctx)}
-	<-t.Go(func() {
+	t := &trial{target: target}
+	broker := rig.Broker{Topic: target.Topic, Kill: target.Kill, Start: target.Start, Secret: target.Secret, Patience: target.Patience}
+	found := rig.Run(ctx, broker, func(r *rig.Trial) { //nolint:contextcheck // the trial has the context
+		t.Trial, t.stalled = r, stall.Watch(r.Ctx)
 		t.need(s.Needs)
 		s.run(t)
 	})
-	return t.Result(), t.doubtful.Load()
+	return found, t.doubtful.Load()
 }
 
 // need skips the scenario when the publisher lacks an optional interface.
@@ -103,26 +82,18 @@ func (t *trial) need(needs []Need) {
 
 // publisher returns a new publisher, which is closed when the scenario ends.
 func (t *trial) publisher() relay.Publisher {
-	p, err := t.target.New(t.ctx)
+	p, err := t.target.New(t.Ctx)
 	t.Must(err, "make a publisher")
-	t.closeLater(p)
+	t.CloseLater(p)
 	return p
-}
-
-func (t *trial) closeLater(p relay.Publisher) {
-	if c, ok := p.(io.Closer); ok {
-		t.Cleanup(func() { t.returns("Close", func() { _ = c.Close() }) })
-	}
 }
 
 // proxied returns a publisher that reaches the broker through a proxy.
 func (t *trial) proxied() (relay.Publisher, *proxy.Proxy) {
-	x, err := proxy.Listen(t.ctx, t.target.Network.Address)
-	t.Must(err, "make a proxy")
-	t.Cleanup(x.Close)
-	p, err := t.target.Network.New(t.ctx, x.Addr())
+	x := t.Proxy(t.target.Network.Address)
+	p, err := t.target.Network.New(t.Ctx, x.Addr())
 	t.Must(err, "make a publisher that goes through a proxy")
-	t.closeLater(p)
+	t.CloseLater(p)
 	return p, x
 }
 
@@ -140,7 +111,7 @@ func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 		}
 	}
 	freeze = func() {
-		t.Must(t.target.Pause(t.ctx), "pause the broker")
+		t.Must(t.target.Pause(t.Ctx), "pause the broker")
 		stalled = true
 	}
 	p = t.publisher()
@@ -149,79 +120,32 @@ func (t *trial) stalling() (p relay.Publisher, freeze, resume func()) {
 }
 
 // outlasting returns a context that outlives the scenario, for undoing faults.
-func (t *trial) outlasting() context.Context { return context.WithoutCancel(t.ctx) }
-
-// kill kills the broker and returns a function that restarts it. Cleanup also restarts it.
-func (t *trial) kill() (start func()) {
-	t.Must(t.target.Kill(t.ctx), "kill the broker")
-	started := false
-	start = func() {
-		if !started {
-			started = true
-			t.Must(t.target.Start(t.outlasting()), "start the broker")
-		}
-	}
-	t.Cleanup(start)
-	return start
-}
-
-func (t *trial) topic() string {
-	topic, err := t.target.Topic(t.ctx)
-	t.Must(err, "make a topic")
-	return topic
-}
-
-// message returns a new message. An empty key means no key.
-func (t *trial) message(topic, key string) relay.Message {
-	n := t.seq.Add(1)
-	return relay.Message{
-		Message: outbox.Message{
-			ID: uuid.Must(uuid.NewV7()), Topic: topic, Key: key, Type: "tried", ContentType: "application/json",
-			Payload: fmt.Appendf(nil, `{"n":%d}`, n),
-		},
-		Seq: n, Lane: 1, Epoch: 1, Attempt: 1,
-		CreatedAt: time.Date(2026, 1, 31, 15, 4, 5, 123_456_000, time.UTC),
-	}
-}
+func (t *trial) outlasting() context.Context { return context.WithoutCancel(t.Ctx) }
 
 // messages returns n messages with distinct keys.
 func (t *trial) messages(topic string, n int) []relay.Message {
 	ms := make([]relay.Message, n)
 	for i := range ms {
-		ms[i] = t.message(topic, fmt.Sprintf("key-%d", i))
+		ms[i] = t.Message(topic, fmt.Sprintf("key-%d", i))
 	}
 	return ms
 }
 
-// hangLimit is how long a call may take before it counts as hanging.
-func (t *trial) hangLimit() time.Duration { return max(callTimeout, t.target.Patience) }
-
-// returns calls f and reports whether it returned within hangLimit. If not, it fails the scenario.
-func (t *trial) returns(what string, f func()) bool {
-	done := make(chan struct{})
-	go func() { defer close(done); f() }()
-	if !stall.Await(t.hangLimit(), done) {
-		t.Errorf("%s did not return within %v", what, t.hangLimit())
-		return false
-	}
-	return true
-}
-
 // callWithin makes one call with a timeout.
 func (t *trial) callWithin(timeout time.Duration, p relay.Publisher, ms ...relay.Message) []error {
-	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	ctx, cancel := context.WithTimeout(t.Ctx, timeout)
 	defer cancel()
 	return t.call(ctx, p, ms...)
 }
 
 // publish makes one call with a relay's timeout.
 func (t *trial) publish(p relay.Publisher, ms ...relay.Message) []error {
-	return t.callWithin(callTimeout, p, ms...)
+	return t.callWithin(rig.CallTimeout, p, ms...)
 }
 
 // undisturbed is like publish, for calls made while no fault is delaying the broker.
 func (t *trial) undisturbed(p relay.Publisher, ms ...relay.Message) []error {
-	return t.callWithin(max(t.target.Patience, defaultPatience), p, ms...)
+	return t.callWithin(max(t.target.Patience, rig.Patience), p, ms...)
 }
 
 // call makes one call and returns a result for every message.
@@ -257,18 +181,12 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 		return same(len(ms), errors.New("it returned a wrong number of results"))
 	}
 	for _, err := range errs {
-		t.keepsSecret(err)
+		t.KeepsSecret(err)
 		if err != nil && !relay.IsPermanent(err) && t.stalled() {
 			t.doubtful.Store(true)
 		}
 	}
 	return errs
-}
-
-func (t *trial) keepsSecret(err error) {
-	if err != nil && t.target.Secret != "" && strings.Contains(err.Error(), t.target.Secret) {
-		t.Errorf("an error contains Target.Secret: %v", err)
-	}
 }
 
 // same returns n results that are all err.
@@ -313,11 +231,11 @@ func (t *trial) persist(p relay.Publisher, ms ...relay.Message) bool {
 		switch {
 		case len(ms) == 0:
 			return true
-		case time.Now().After(deadline) || t.ctx.Err() != nil:
+		case time.Now().After(deadline) || t.Ctx.Err() != nil:
 			t.Errorf("%d messages were not accepted within %v; the last error: %v", len(ms), t.target.Patience, last)
 			return false
 		}
-		time.Sleep(retryEvery)
+		time.Sleep(rig.RetryEvery)
 	}
 }
 
@@ -346,7 +264,7 @@ func (t *trial) allArrived(topic string) []Received {
 		} else {
 			last, since = len(all), 0
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(rig.PollEvery)
 		all = t.arrived(topic)
 	}
 	return all
@@ -356,14 +274,14 @@ func (t *trial) allArrived(topic string) []Received {
 func (t *trial) await(topic, what string, done func(got []Received) bool) {
 	deadline := time.Now().Add(t.target.Patience)
 	for {
-		got, err := t.target.Consume(t.ctx, topic)
+		got, err := t.target.Consume(t.Ctx, topic)
 		if err == nil && done(got) {
 			return
 		}
-		if time.Now().After(deadline) || t.ctx.Err() != nil {
+		if time.Now().After(deadline) || t.Ctx.Err() != nil {
 			t.Fatalf("waited %v for %s: %d messages have arrived, the last error is %v", t.target.Patience, what, len(got), err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(rig.PollEvery)
 	}
 }
 
@@ -389,7 +307,7 @@ func (t *trial) awaitAll(topic string, ms ...relay.Message) {
 	}
 	for i := range all {
 		if m := sent[all[i].ID]; m != nil {
-			for _, d := range differences(m, &all[i]) {
+			for _, d := range rig.Differences(&m.Message, &all[i].Message) {
 				t.Errorf("%s", d)
 			}
 		}
@@ -405,44 +323,4 @@ func count(got []Received, id uuid.UUID) int {
 		}
 	}
 	return n
-}
-
-// differences lists what changed in transit. It treats nil and empty payloads as equal.
-func differences(sent *relay.Message, got *Received) []string {
-	var found []string
-	compare := func(what string, sent, got any, same bool) {
-		if !same {
-			found = append(found, fmt.Sprintf("%s was sent as %s and arrived as %s", what, quote(sent), quote(got)))
-		}
-	}
-	compare("topic", sent.Topic, got.Topic, sent.Topic == got.Topic)
-	compare("key", sent.Key, got.Key, sent.Key == got.Key)
-	compare("having a key", sent.HasKey(), got.HasKey(), sent.HasKey() == got.HasKey())
-	compare("type", sent.Type, got.Type, sent.Type == got.Type)
-	compare("content type", sent.ContentType, got.ContentType, sent.ContentType == got.ContentType)
-	compare("payload", sent.Payload, got.Payload, bytes.Equal(sent.Payload, got.Payload))
-	compare("revision", strconv.FormatInt(sent.Revision, 10), strconv.FormatInt(got.Revision, 10), sent.Revision == got.Revision)
-	compare("headers", sent.Headers, got.Headers, maps.Equal(sent.Headers, got.Headers))
-	return found
-}
-
-// quote formats a value for a failure message. It shortens a large value and adds its size.
-func quote(v any) string {
-	const most = 200
-	var s string
-	switch v := v.(type) {
-	case bool:
-		return strconv.FormatBool(v)
-	case []byte:
-		s = fmt.Sprintf("%q", v[:min(len(v), most)])
-		if len(v) > most {
-			return fmt.Sprintf("%s… (%d bytes)", s, len(v))
-		}
-	default:
-		s = fmt.Sprintf("%q", v)
-	}
-	if len(s) > 4*most {
-		return fmt.Sprintf("%s (%d characters)", text.Clip(s, 4*most), len(s))
-	}
-	return s
 }

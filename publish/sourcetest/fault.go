@@ -31,6 +31,7 @@ func cutIsRepaired(t *trial) {
 	release := t.hold(in)
 	x.Cut()
 	t.produce(1)
+	t.watch()
 	release()
 	t.awaitAll("after a cut during Store")
 	for n := range 3 {
@@ -52,9 +53,10 @@ func halfOpenIsNoticed(t *trial) {
 
 func restart(t *trial) {
 	release := t.hold(t.start(nil, nil))
-	t.start(nil, nil)
+	t.join()
 	t.Kill()()
 	t.produce(2)
+	t.watch()
 	release()
 	t.produce(2)
 	t.awaitAll("after the restart")
