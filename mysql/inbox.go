@@ -3,11 +3,15 @@ package mysql
 import (
 	"context"
 	"database/sql"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
+
+var _ sqlstore.Recorder = (*store)(nil)
 
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
@@ -17,6 +21,46 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// RecordAll implements [sqlstore.Recorder]. A duplicate fails the whole insert, and the server does not
+// list the others. So RecordAll then reads which ids are recorded, and inserts the rest.
+func (s *store) RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+	err := s.insertIDs(ctx, tx, consumer, ids)
+	if !isDuplicate(err) {
+		return slices.Repeat([]bool{true}, len(ids)), err
+	}
+	args := []any{[]byte(consumer)}
+	for _, id := range ids {
+		args = append(args, []byte(id))
+	}
+	old, err := sqlstore.Query(ctx, tx, sqlstore.One[string], s.sql.recordedOf+"(?"+strings.Repeat(", ?", len(ids)-1)+")", args...)
+	if err != nil {
+		return nil, err
+	}
+	fresh := make([]bool, len(ids))
+	var rest []string
+	for i, recorded := range sqlstore.Among(ids, old) {
+		if fresh[i] = !recorded; fresh[i] {
+			rest = append(rest, ids[i])
+		}
+	}
+	if err = s.insertIDs(ctx, tx, consumer, rest); isDuplicate(err) { // the snapshot lacks a recent commit
+		return sqlstore.RecordEach(ctx, s, tx, consumer, ids)
+	}
+	return fresh, err
+}
+
+// insertIDs records all ids in one statement, or none.
+func (s *store) insertIDs(ctx context.Context, tx *sql.Tx, consumer string, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	args := make([]any, 0, 2*len(ids))
+	for _, id := range ids {
+		args = append(args, []byte(consumer), []byte(id))
+	}
+	return sqlstore.Exec(ctx, tx, s.sql.record+strings.Repeat(", (?, ?)", len(ids)-1), args...)
 }
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {

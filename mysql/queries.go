@@ -760,6 +760,10 @@ INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
 const recordedSQL = `
 SELECT COUNT(*) FROM {inbox} WHERE consumer = ? AND message_id = ?`
 
+// recordedOfSQL continues with a list of ids.
+const recordedOfSQL = `
+SELECT message_id FROM {inbox} FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN `
+
 const choosePurgeInboxSQL = `
 -- Locks the oldest inbox rows.
 SELECT i.consumer, i.message_id FROM {inbox} AS i FORCE INDEX ({name:inbox_recorded_at})
@@ -853,6 +857,21 @@ const relaysSQL = `
 SELECT owner, GREATEST(0, TIMESTAMPDIFF(MICROSECOND, seen_at, UTC_TIMESTAMP(6)))
 FROM {relay} WHERE expires_at > UTC_TIMESTAMP(6)`
 
+// Each receiver has one row with its last report.
+
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES (?, ?, UTC_TIMESTAMP(6))
+ON DUPLICATE KEY UPDATE report = ?, seen_at = UTC_TIMESTAMP(6)`
+
+const oldReportsSQL = `
+SELECT owner FROM {receiver} WHERE seen_at < UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND FOR UPDATE SKIP LOCKED`
+
+const deleteReportSQL = `
+DELETE FROM {receiver} WHERE owner = ?`
+
+const reportsSQL = `
+SELECT owner, report, GREATEST(0, TIMESTAMPDIFF(MICROSECOND, seen_at, UTC_TIMESTAMP(6))) FROM {receiver}`
+
 // migrateLock admits one migration per server. It belongs to the session, so it survives
 // DDL's implicit commits.
 const (
@@ -860,15 +879,18 @@ const (
 	dropMigrateLockSQL = `DO RELEASE_LOCK('outbox_migrate')`
 )
 
+// eachTable has a placeholder for each name in [sqlstore.TableNames].
+const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+
 const tablesSQL = `
 -- Lists the outbox tables that exist.
 SELECT table_name, COALESCE(engine, '') FROM information_schema.tables
-WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN ` + eachTable
 
 const indexesSQL = `
 -- Lists the indexes of the outbox tables.
 SELECT DISTINCT table_name, index_name FROM information_schema.statistics
-WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+WHERE table_schema = COALESCE(?, DATABASE()) AND table_name IN ` + eachTable
 
 const partitionsSQL = `
 -- Lists a table's range partitions in order, with their upper bounds. The last may be
@@ -922,7 +944,7 @@ SELECT pos FROM {parked} FORCE INDEX (PRIMARY) WHERE pos > ? ORDER BY pos LIMIT 
 
 const foreignKeysSQL = `
 SELECT DISTINCT constraint_name, table_name, referenced_table_name FROM information_schema.key_column_usage
-WHERE referenced_table_schema = COALESCE(?, DATABASE()) AND referenced_table_name IN (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+WHERE referenced_table_schema = COALESCE(?, DATABASE()) AND referenced_table_name IN ` + eachTable + `
   AND table_schema = ?
 ORDER BY 2, 1`
 
@@ -958,6 +980,9 @@ WHERE a.n * 32 + b.n < {lanes} AND NOT EXISTS (SELECT 1 FROM {lane} AS l WHERE l
 const restoreMetaSQL = `
 INSERT INTO {meta} (version, lanes) VALUES (?, {lanes})`
 
+const restoreStepSQL = `
+UPDATE {meta} SET step = ? WHERE one = 1`
+
 const variablesSQL = `
 -- Reads server and session settings. Some servers lack some of them.
 SHOW VARIABLES WHERE variable_name IN ('sql_mode', 'read_only', 'super_read_only', 'transaction_read_only', 'tx_read_only',
@@ -970,42 +995,43 @@ SELECT COALESCE(SUM(lane BETWEEN 0 AND ? - 1), 0), COALESCE(SUM(lane NOT BETWEEN
 // statements holds the SQL rendered for one set of tables. Each field is named after its
 // constant.
 type statements struct {
-	poll, look, readyAbove, newest                           string
-	pending, lease                                           string
-	claim, own, fence, extend, release, end                  string
-	insert, schedule                                         string
-	dueScheduled, surface, surfacedTwice, deleteParked       string
-	readyCount, ready, readyFew                              string
-	readyBodies, parkedBodies                                string
-	dueBarrier, dueHeld, readParked                          string
-	settle, keysOfReady, keysOfParked                        string
-	archiveReady, archiveOne, archiveParked                  string
-	archiveRound, deleteRound                                string
-	lockRange, archiveRange, deleteRange                     string
-	fail, failParked, hold                                   string
-	deleteReady, deleteOne, demote, promote                  string
-	stats, lockLane, keepOwner                               string
-	requeueWaiting, requeueUnplaced                          string
-	requeueKeyless, requeueKeyed, discard                    string
-	replay, choosePurge, purge, purgeable                    string
-	purgeDue, claimPurge                                     string
-	record, recorded, choosePurgeInbox, purgeInbox           string
-	nextRevision, beginRevision, givenRevision               string
-	giveBack, lastRevision, revised                          string
-	beginProgress, advance, lastProgress                     string
-	progress, setProgress                                    string
-	writeAudit, audit, viewLanes, viewDone, viewReasons      string
-	viewMessage                                              string
-	readyContent, parkedContent, doneContent                 string
-	announce, expiredRelays, withdraw, relays                string
-	highestSeq, raiseCounter, renumber, anyMessage           string
-	markScheduled, lastPos, nthPos                           string
-	failBefore5, holdBefore5                                 string
-	restoreLanes, restoreMeta, setID                         string
-	createSchema, meta, lanes                                string
-	readRound, fenceRound, renewRound, readyExcept, dueHeads sqlstore.Filtered
-	parked, requeueLanes, discardLanes                       sqlstore.Filtered
-	chooseRequeue, chooseDiscard, chooseReplay               sqlstore.Filtered
+	poll, look, readyAbove, newest                             string
+	pending, lease                                             string
+	claim, own, fence, extend, release, end                    string
+	insert, schedule                                           string
+	dueScheduled, surface, surfacedTwice, deleteParked         string
+	readyCount, ready, readyFew                                string
+	readyBodies, parkedBodies                                  string
+	dueBarrier, dueHeld, readParked                            string
+	settle, keysOfReady, keysOfParked                          string
+	archiveReady, archiveOne, archiveParked                    string
+	archiveRound, deleteRound                                  string
+	lockRange, archiveRange, deleteRange                       string
+	fail, failParked, hold                                     string
+	deleteReady, deleteOne, demote, promote                    string
+	stats, lockLane, keepOwner                                 string
+	requeueWaiting, requeueUnplaced                            string
+	requeueKeyless, requeueKeyed, discard                      string
+	replay, choosePurge, purge, purgeable                      string
+	purgeDue, claimPurge                                       string
+	record, recorded, recordedOf, choosePurgeInbox, purgeInbox string
+	nextRevision, beginRevision, givenRevision                 string
+	giveBack, lastRevision, revised                            string
+	beginProgress, advance, lastProgress                       string
+	progress, setProgress                                      string
+	writeAudit, audit, viewLanes, viewDone, viewReasons        string
+	viewMessage                                                string
+	readyContent, parkedContent, doneContent                   string
+	announce, expiredRelays, withdraw, relays                  string
+	report, oldReports, deleteReport, reports                  string
+	highestSeq, raiseCounter, renumber, anyMessage             string
+	markScheduled, lastPos, nthPos                             string
+	failBefore5, holdBefore5                                   string
+	restoreLanes, restoreMeta, restoreStep, setID              string
+	createSchema, meta, lanes                                  string
+	readRound, fenceRound, renewRound, readyExcept, dueHeads   sqlstore.Filtered
+	parked, requeueLanes, discardLanes                         sqlstore.Filtered
+	chooseRequeue, chooseDiscard, chooseReplay                 sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
@@ -1028,7 +1054,7 @@ func render(t dialect.Tables) statements {
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
 		replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL),
-		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
+		record: x(recordSQL), recorded: x(recordedSQL), recordedOf: x(recordedOfSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
 		nextRevision: x(nextRevisionSQL), beginRevision: x(beginRevisionSQL), givenRevision: x(givenRevisionSQL),
 		giveBack: x(giveBackSQL), lastRevision: x(lastRevisionSQL), revised: x(revisedRow),
 		beginProgress: x(beginProgressSQL), advance: x(advanceSQL), lastProgress: x(lastProgressSQL),
@@ -1037,8 +1063,9 @@ func render(t dialect.Tables) statements {
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
 		readyContent: x(readyContentSQL), parkedContent: x(parkedContentSQL), doneContent: x(doneContentSQL),
 		announce: x(announceSQL), expiredRelays: x(expiredRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
+		report: x(reportSQL), oldReports: x(oldReportsSQL), deleteReport: x(deleteReportSQL), reports: x(reportsSQL),
 		highestSeq: x(highestSeqSQL), raiseCounter: x(raiseCounterSQL), renumber: x(renumberSQL), anyMessage: x(anyMessageSQL),
-		restoreLanes: x(restoreLanesSQL), restoreMeta: x(restoreMetaSQL), setID: x(setIDSQL),
+		restoreLanes: x(restoreLanesSQL), restoreMeta: x(restoreMetaSQL), restoreStep: x(restoreStepSQL), setID: x(setIDSQL),
 		markScheduled: x(markScheduledSQL), lastPos: x(lastPosSQL), nthPos: x(nthPosSQL),
 		failBefore5: x(before5(failSQL)), holdBefore5: x(before5(holdSQL)),
 		createSchema: x(createSchemaSQL), meta: x(metaSQL), lanes: x(lanesSQL),

@@ -39,6 +39,11 @@ func (s *store) restore(ctx context.Context, tx *sql.Tx, st standing) (bool, err
 			return false, err
 		}
 	}
+	if !st.described && st.complete() > sqlstore.Identified { // the default of step stays 5, so that later steps need not alter meta
+		if err := sqlstore.Exec(ctx, tx, s.sql.restoreStep, st.complete()); err != nil {
+			return false, err
+		}
+	}
 	return true, sqlstore.Exec(ctx, tx, "COMMIT")
 }
 

@@ -17,33 +17,24 @@ func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl t
 		if err := sqlstore.Exec(ctx, tx, s.sql.announce, []byte(owner), sqlstore.Micros(ttl), sqlstore.Micros(ttl)); err != nil {
 			return err
 		}
-		expired, err := sqlstore.Query(ctx, tx, sqlstore.One[[]byte], s.sql.expiredRelays)
-		if err != nil {
-			return err
-		}
-		for _, other := range expired {
-			if err := sqlstore.Exec(ctx, tx, s.sql.withdraw, other); err != nil {
-				return err
-			}
-		}
-		return nil
+		return sqlstore.ExecEach(ctx, tx, s.sql.withdraw, s.sql.expiredRelays)
 	})
-	return rosterError(err)
+	return deniedAsMissing(err)
 }
 
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
-	return rosterError(write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.withdraw, []byte(owner)) }))
+	return deniedAsMissing(write(ctx, db, func(tx *sql.Tx) error { return sqlstore.Exec(ctx, tx, s.sql.withdraw, []byte(owner)) }))
 }
 
 // Relays lists the rows that have not expired.
 func (s *store) Relays(ctx context.Context, db dialect.DB) (list []dialect.RelayState, err error) {
 	list, err = sqlstore.List(ctx, db, read, sqlstore.RelayColumns, s.sql.relays)
-	return list, rosterError(err)
+	return list, deniedAsMissing(err)
 }
 
-// rosterError treats a denied table as missing. The server gives a user without the
+// deniedAsMissing treats a denied table as missing. The server gives a user without the
 // grant the same answer whether or not the table exists.
-func rosterError(err error) error {
+func deniedAsMissing(err error) error {
 	if isDenied(err) {
 		return classError{err, dialect.Missing}
 	}

@@ -90,7 +90,7 @@ func TestRules(t *testing.T) {
 			locks := strings.Contains(text, "FOR UPDATE")
 			refuse("FOR UPDATE in a query that is not simple", locks && atLock.MatchString(text))
 			refuse("SKIP LOCKED outside claim and purge", strings.Contains(text, "SKIP LOCKED") &&
-				st.Name != "claim" && st.Name != "lockPurge" && st.Name != "lockPurgeInbox" && st.Name != "lockExpired")
+				!slices.Contains([]string{"claim", "lockPurge", "lockPurgeInbox", "lockExpired", "oldReports"}, st.Name))
 			refuse("a lock wait without a timeout", locks && !strings.Contains(text, "SKIP LOCKED") && !strings.Contains(text, "FOR UPDATE WAIT 10"))
 			for line := range strings.SplitSeq(st.Text, "\n") {
 				refuse("an empty line, which ends a statement in SQL*Plus", strings.TrimSpace(line) == "")

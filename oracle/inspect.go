@@ -45,7 +45,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	}
 	switch taken := st.taken(); {
 	case taken == "":
-	case st.described && slices.Equal(slices.Concat(st.foreign, st.synonyms), []string{s.name("{relay}")}): // the migration step that creates this table is optional
+	case st.described && sqlstore.OnlyOptional(slices.Concat(st.foreign, st.synonyms), s.name):
 		warn("%s", taken)
 	default:
 		problem("%s", taken)

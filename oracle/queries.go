@@ -701,6 +701,22 @@ FOR UPDATE SKIP LOCKED`
 const relaysSQL = `
 SELECT r.owner, {micros ` + now + ` - r.seen_at} FROM {relay} r WHERE r.expires_at > ` + now
 
+// Each receiver has one row with its last report.
+
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES (?, ?, ` + now + `)`
+
+const deleteReportSQL = `
+DELETE FROM {receiver} WHERE owner = ?`
+
+// oldReportsSQL never waits, like lockExpiredSQL.
+const oldReportsSQL = `
+SELECT r.owner FROM {receiver} r WHERE r.seen_at < ` + ago + `
+FOR UPDATE SKIP LOCKED`
+
+const reportsSQL = `
+SELECT r.owner, r.report, {micros ` + now + ` - r.seen_at} FROM {receiver} r`
+
 // sessionSQL describes the server and the session. It needs no privilege on V$ views.
 const sessionSQL = `
 SELECT v.product, v.version, SYS_CONTEXT('USERENV', 'DATABASE_ROLE'), SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA'),
@@ -710,7 +726,7 @@ FROM product_component_version v
 WHERE v.product LIKE 'Oracle%'`
 
 // eachTable has a bind for each name in [sqlstore.TableNames].
-const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+const eachTable = `(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 // schemaSQL names the schema in which a bare name is looked up first.
 const schemaSQL = `SELECT SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA') FROM DUAL`
@@ -867,6 +883,7 @@ type statements struct {
 	readyHeaders, parkedHeaders, doneHeaders                string
 	readyPayload, parkedPayload, donePayload                string
 	announce, withdraw, lockExpired, relays                 string
+	report, deleteReport, oldReports, reports               string
 	highestSeq, highestParked, highestDone, highestAudit    string
 	identities, policies, foreignKeys                       string
 	condition, empty, step, restoreLanes                    string
@@ -923,6 +940,7 @@ func render(t dialect.Tables) statements {
 		readyHeaders: x(viewHeaders + ofReady), parkedHeaders: x(viewHeaders + ofParked), doneHeaders: x(viewHeaders + ofDone),
 		readyPayload: x(viewPayload + ofReady), parkedPayload: x(viewPayload + ofParked), donePayload: x(viewPayload + ofDone),
 		announce: x(announceSQL), withdraw: x(withdrawSQL), lockExpired: x(lockExpiredSQL), relays: x(relaysSQL),
+		report: x(reportSQL), deleteReport: x(deleteReportSQL), oldReports: x(oldReportsSQL), reports: x(reportsSQL),
 		highestSeq: x(highestSeqSQL), highestParked: x(highestPos + "{parked}"), highestDone: x(highestPos + "{done}"), highestAudit: x(highestPos + "{audit}"),
 		identities: x(identitiesSQL), policies: x(policiesSQL), foreignKeys: x(foreignKeysSQL),
 		condition: x(conditionSQL), empty: x(emptySQL), step: x(stepSQL), restoreLanes: x(restoreLanesSQL),

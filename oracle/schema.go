@@ -52,6 +52,8 @@ var indexNames = [][]string{{
 	"{name:audit_pk}", "{name:audit_id}",
 }, {
 	"{name:relay_pk}",
+}, nil, {
+	"{name:receiver_pk}",
 }}
 
 // standing is the state of the schema in the database.

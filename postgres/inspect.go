@@ -157,8 +157,10 @@ func (in *inspector) logged(ctx context.Context, on querier) error {
 	objects, err := query(ctx, on, func(o *object) []any { return []any{&o.kind, &o.name} }, in.store.sql.unlogged, tables)
 	for _, o := range objects {
 		report := in.problemf
-		if name := strings.TrimSuffix(o.name, `"`); strings.HasSuffix(name, in.store.bare("{relay}")) || strings.HasSuffix(name, in.store.bare("{name:move}")) {
-			report = in.warnf // delivery does not depend on these two tables
+		for _, table := range []string{"{relay}", "{receiver}", "{name:move}"} {
+			if strings.HasSuffix(strings.TrimSuffix(o.name, `"`), in.store.bare(table)) {
+				report = in.warnf // delivery does not depend on these tables
+			}
 		}
 		report("%s %s is UNLOGGED, so a crash or a failover loses what was committed to it: run ALTER %s %[2]s SET LOGGED",
 			strings.ToLower(o.kind), o.name, o.kind)
@@ -248,7 +250,7 @@ func (in *inspector) counters(ctx context.Context, on querier) error {
 
 func (in *inspector) foreignKeys(ctx context.Context, on querier) error {
 	type key struct{ name, from, to string }
-	tables := slices.DeleteFunc([]string{"{ready}", "{parked}", "{done}", "{inbox}", "{relay}"}, func(table string) bool {
+	tables := slices.DeleteFunc([]string{"{ready}", "{parked}", "{done}", "{inbox}", "{relay}", "{receiver}"}, func(table string) bool {
 		return !slices.Contains(tablesOf(in.Version), table)
 	})
 	keys, err := query(ctx, on, func(k *key) []any { return []any{&k.name, &k.from, &k.to} }, in.store.sql.foreignKeys, in.store.names(tables))

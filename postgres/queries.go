@@ -707,6 +707,13 @@ const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES ($1::text, $2::text)
 ON CONFLICT (consumer, message_id) DO NOTHING`
 
+const recordAllSQL = `
+-- Like record. It inserts in the order of the list, and returns the ids that are new.
+INSERT INTO {inbox} (consumer, message_id)
+SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING message_id`
+
 const recordedSQL = `
 -- By the primary key.
 SELECT EXISTS (SELECT FROM {inbox} WHERE consumer = $1::text AND message_id = $2::text)`
@@ -813,6 +820,20 @@ DELETE FROM {relay} WHERE owner = $1::text`
 const relaysSQL = `
 SELECT owner, (extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint
 FROM {relay} WHERE expires_at > statement_timestamp()`
+
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES ($1::text, $2::text, clock_timestamp())
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at`
+
+const purgeReportsSQL = `
+DELETE FROM {receiver}
+WHERE owner = ANY (ARRAY(
+    SELECT owner FROM {receiver}
+    WHERE seen_at < statement_timestamp() - $1::bigint * interval '1 microsecond'
+    FOR UPDATE SKIP LOCKED))`
+
+const reportsSQL = `
+SELECT owner, report, greatest(0, extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint FROM {receiver}`
 
 // migrateLimitsSQL overrides the role's timeouts for one transaction. A migration step cannot be split to fit them.
 // Waiting for another process's migration is harmless, because the waiter holds no lock.
@@ -1054,7 +1075,7 @@ type statements struct {
 	fail, failParked, hold, promote             string
 	stats, lockLane, clock                      string
 	purge, purgeable, claimPurge                string
-	record, recorded, purgeInbox                string
+	record, recordAll, recorded, purgeInbox     string
 	revise, reviseGiven, take, lastRevision     string
 	unseen, doneAhead                           string
 	advance, beginProgress, progress            string
@@ -1068,6 +1089,7 @@ type statements struct {
 	done, grants, oldPartitions                 string
 	wake, viewContent                           string
 	announce, expireRelays, withdraw, relays    string
+	report, purgeReports, reports               string
 	session, locate, checkedLanes               string
 	waiting, restoreLanes, renumber             string
 	sequence, counter, rowSecurity, foreignKeys string
@@ -1087,7 +1109,7 @@ func render(t dialect.Tables) statements {
 		publishParked: x(publishParkedSQL), publishParkedArchive: x(publishParkedArchiveSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),
-		record: x(recordSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
+		record: x(recordSQL), recordAll: x(recordAllSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
 		revise: x(reviseSQL), reviseGiven: x(reviseGivenSQL), take: x(takeSQL), unseen: x(unseenSQL), doneAhead: x(doneAheadSQL), lastRevision: x(lastRevisionSQL),
 		advance: x(advanceSQL), beginProgress: x(beginProgressSQL), progress: x(progressSQL), setProgress: x(setProgressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
@@ -1097,6 +1119,7 @@ func render(t dialect.Tables) statements {
 		done: x(doneSQL), grants: x(grantsSQL), oldPartitions: x(oldPartitionsSQL),
 		wake: x(wakeSQL), viewContent: x(viewContentSQL),
 		announce: x(announceSQL), expireRelays: x(expireRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
+		report: x(reportSQL), purgeReports: x(purgeReportsSQL), reports: x(reportsSQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),
 		waiting: x(waitingSQL), restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),

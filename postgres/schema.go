@@ -28,6 +28,7 @@ var versions = [sqlstore.Newest]struct {
 	{[]string{"{audit}"}, []string{"{name:audit_id}"}, 3},
 	{[]string{"{relay}"}, nil, 3},
 	{nil, nil, 3},
+	{[]string{"{receiver}"}, nil, 3},
 }
 
 // Steps returns the DDL. A named schema is not part of it: it must exist.

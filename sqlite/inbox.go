@@ -2,10 +2,14 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
+
+var _ sqlstore.Recorder = (*store)(nil)
 
 // Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It
 // waits for any open transaction that has written. If tx has already read, it fails with a
@@ -16,6 +20,15 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	}
 	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.record, consumer, messageID))
 	return n == 1, err
+}
+
+// RecordAll implements [sqlstore.Recorder]. It waits as [store.Record] does.
+func (s *store) RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	fresh, err := sqlstore.Query(context.WithoutCancel(ctx), tx, sqlstore.One[string], s.sql.recordAll, consumer, sqlstore.JSON(ids))
+	return sqlstore.Among(ids, fresh), err
 }
 
 // Recorded implements [dialect.Inbox].

@@ -534,6 +534,12 @@ const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES (?1, ?2)
 ON CONFLICT (consumer, message_id) DO NOTHING`
 
+// recordAllSQL returns the ids that are new. Without WHERE, SQLite would read ON as part of a join.
+const recordAllSQL = `
+INSERT INTO {inbox} (consumer, message_id) SELECT ?1, value FROM json_each(?2) WHERE true
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING message_id`
+
 const recordedSQL = `
 SELECT EXISTS (SELECT 1 FROM {inbox} WHERE consumer = ?1 AND message_id = ?2)`
 
@@ -641,6 +647,16 @@ const withdrawSQL = `DELETE FROM {relay} WHERE owner = ?1`
 
 const relaysSQL = `SELECT owner, max(0, ` + now + ` - seen_at) FROM {relay} WHERE expires_at > ` + now
 
+// Reports of receivers.
+
+const reportSQL = `
+INSERT INTO {receiver} (owner, report, seen_at) VALUES (?1, ?2, ` + now + `)
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at`
+
+const purgeReportsSQL = `DELETE FROM {receiver} WHERE seen_at < ` + now + ` - ?1`
+
+const reportsSQL = `SELECT owner, report, max(0, ` + now + ` - seen_at) FROM {receiver}`
+
 // statements holds the SQL rendered for one set of tables. Each field is named after its
 // constant.
 type statements struct {
@@ -666,7 +682,7 @@ type statements struct {
 	now, selectDoneOfIDs, selectDone, replay, purgeNeeded, purgeDone, purgeable   string
 	claimPurgeNeeded, claimPurge                                                  string
 
-	record, recorded, purgeInboxNeeded, purgeInbox string
+	record, recordAll, recorded, purgeInboxNeeded, purgeInbox string
 
 	take, giveBack, lastRevision, revisedValues string
 	advance, progress, setProgress              string
@@ -675,6 +691,7 @@ type statements struct {
 	viewMessage, viewContent                            string
 
 	announce, expireRelays, withdraw, relays string
+	report, purgeReports, reports            string
 }
 
 func newStore(tables dialect.Tables) *store {
@@ -764,6 +781,7 @@ func newStore(tables dialect.Tables) *store {
 			claimPurge:        render(claimPurgeSQL),
 
 			record:           render(recordSQL),
+			recordAll:        render(recordAllSQL),
 			recorded:         render(recordedSQL),
 			purgeInboxNeeded: render(purgeInboxNeededSQL),
 			purgeInbox:       render(purgeInboxSQL),
@@ -788,6 +806,9 @@ func newStore(tables dialect.Tables) *store {
 			expireRelays: inMain(expireRelaysSQL),
 			withdraw:     inMain(withdrawSQL),
 			relays:       inMain(relaysSQL),
+			report:       inMain(reportSQL),
+			purgeReports: inMain(purgeReportsSQL),
+			reports:      inMain(reportsSQL),
 		},
 	}
 }

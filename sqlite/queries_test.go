@@ -125,7 +125,7 @@ func bounded(detail, name string) bool {
 		return true
 	case "m": // the rows of a range, read before
 		return true
-	case "outbox_relay", "sqlite_sequence": // one row per relay or table
+	case "outbox_relay", "outbox_receiver", "sqlite_sequence": // one row per relay, receiver or table
 		return true
 	case "CONSTANT", "outbox_meta": // one row
 		return true

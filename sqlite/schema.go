@@ -30,6 +30,7 @@ var versions = [sqlstore.Newest][]string{
 	{"{audit}", "{name:audit_id}"},
 	{"{relay}"},
 	nil,
+	{"{receiver}"},
 }
 
 // objects returns the tables and indexes of the newest schema.

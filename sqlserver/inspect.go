@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -142,7 +141,7 @@ func (s *store) inspectObjects(ctx context.Context, tx *sql.Tx, found *dialect.I
 	}
 	_, migrated := all["{meta}"]
 	switch names := s.foreign(all); {
-	case migrated && slices.Equal(names, []string{s.name("{relay}")}): // the migration step that creates this table is optional
+	case migrated && len(names) > 0 && sqlstore.OnlyOptional(names, s.name):
 		found.Warnings = append(found.Warnings, sqlstore.NotOurs(names...))
 	case len(names) > 0:
 		found.Problems = append(found.Problems, sqlstore.NotOurs(names...))

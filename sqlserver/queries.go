@@ -780,6 +780,28 @@ DELETE FROM {relay} WHERE owner = @p1`
 var relaysSQL = `
 SELECT r.owner, ` + age(`r.seen_at`) + ` FROM {relay} AS r WHERE r.expires_at > ` + now
 
+// Reports of receivers.
+
+var renewReportSQL = `
+UPDATE {receiver} SET report = @p2, seen_at = ` + now + ` WHERE owner = @p1`
+
+var addReportSQL = `
+-- Like beginRevision.
+SET XACT_ABORT OFF;
+INSERT INTO {receiver} (owner, report, seen_at)
+SELECT @p1, @p2, ` + now + `
+WHERE NOT EXISTS (SELECT 1 FROM {receiver} AS r WHERE r.owner = @p1)`
+
+var oldReportsSQL = `
+-- @p1 is negative.
+SELECT r.owner FROM {receiver} AS r WITH (` + lockPast + `) WHERE r.seen_at < ` + fromNow(`@p1`)
+
+const deleteReportSQL = `
+DELETE FROM {receiver} WHERE owner = @p1`
+
+var reportsSQL = `
+SELECT r.owner, r.report, ` + age(`r.seen_at`) + ` FROM {receiver} AS r`
+
 // Counters. A sample reads a bounded number of rows and waits for no lock. Only a repair scans or locks a table.
 
 const readableSQL = `
@@ -870,7 +892,7 @@ SELECT OBJECT_NAME(c.object_id), c.name, CASE WHEN k.durability IS NULL THEN 1 E
 FROM sys.columns AS c
 OUTER APPLY (SELECT t.is_memory_optimized, t.durability FROM sys.tables AS t WHERE t.object_id = c.object_id) AS k
 WHERE c.object_id IN (OBJECT_ID(@p1), OBJECT_ID(@p2), OBJECT_ID(@p3), OBJECT_ID(@p4), OBJECT_ID(@p5),
-    OBJECT_ID(@p6), OBJECT_ID(@p7), OBJECT_ID(@p8), OBJECT_ID(@p9), OBJECT_ID(@p10))`
+    OBJECT_ID(@p6), OBJECT_ID(@p7), OBJECT_ID(@p8), OBJECT_ID(@p9), OBJECT_ID(@p10), OBJECT_ID(@p11))`
 
 const indexesSQL = `
 -- Lists a table's indexes and whether each allows row locks.
@@ -939,6 +961,8 @@ type statements struct {
 	beginProgress, lastProgress, setProgress, progress string
 	writeAudit, audit                                  string
 	viewLanes, viewDone, viewReasons, viewMessage      string
+	renewReport, addReport, oldReports                 string
+	deleteReport, reports                              string
 	viewContent, renewRelay, addRelay                  string
 	expiredRelays, deleteRelay, relays                 string
 	readable, nextNumber, reseed                       string
@@ -979,6 +1003,8 @@ func render(t dialect.Tables) statements {
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
+		renewReport: x(renewReportSQL), addReport: x(addReportSQL), oldReports: x(oldReportsSQL),
+		deleteReport: x(deleteReportSQL), reports: x(reportsSQL),
 		viewContent: x(viewContentSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
 		expiredRelays: x(expiredRelaysSQL), deleteRelay: x(deleteRelaySQL), relays: x(relaysSQL),
 		readable: readableSQL, nextNumber: nextNumberSQL, reseed: reseedSQL,

@@ -25,16 +25,7 @@ func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl t
 		if err := begin(ctx, tx, own.sql.addRelay, []byte(owner), sqlstore.Micros(ttl)); err != nil {
 			return err
 		}
-		expired, err := sqlstore.Query(ctx, tx, sqlstore.One[[]byte], own.sql.expiredRelays)
-		if err != nil {
-			return err
-		}
-		for _, other := range expired {
-			if err := sqlstore.Exec(ctx, tx, own.sql.deleteRelay, other); err != nil {
-				return err
-			}
-		}
-		return nil
+		return sqlstore.ExecEach(ctx, tx, own.sql.deleteRelay, own.sql.expiredRelays)
 	})
 }
 

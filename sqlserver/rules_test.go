@@ -35,10 +35,10 @@ func TestRules(t *testing.T) {
 	table := regexp.MustCompile(`(?:FROM|JOIN) (\[s\]\.\[x(?:_parked|_done|_inbox|_revision|_progress|_audit)?\] AS \w+)( WITH \(FORCESEEK)?`)
 	clock := regexp.MustCompile(`.{0,5}SYSUTCDATETIME\(\).{0,17}`)
 	skips := []string{
-		"choosePurge", "choosePurgeInbox", "claim", "dueScheduled", "expiredRelays", "poll", "recorded",
+		"choosePurge", "choosePurgeInbox", "claim", "dueScheduled", "expiredRelays", "oldReports", "poll", "recorded",
 		"sampleAudit", "sampleDone", "sampleParked", "sampleReady", "stats", "viewDone", "viewReasons",
 	}
-	locks := []string{"choosePurge", "choosePurgeInbox", "claim", "expiredRelays", "fence", "lastProgress", "lastRevision", "lockLane", "purgeDue"}
+	locks := []string{"choosePurge", "choosePurgeInbox", "claim", "expiredRelays", "fence", "lastProgress", "lastRevision", "lockLane", "oldReports", "purgeDue"}
 	// In these statements the filter determines the index, so their main table has no index hint.
 	filters := []string{"chooseDiscard", "chooseReplay", "chooseRequeue", "discardLanes", "parked", "requeueLanes"}
 	var skip, lock []string

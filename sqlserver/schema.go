@@ -48,8 +48,8 @@ func (s *store) who(ctx context.Context, tx *sql.Tx) (user, schema string, err e
 	return name.V, cmp.Or(actual.V, s.tables.Schema, usual.V), err
 }
 
-// tableNames are the placeholders of the tables that each version requires. The relay table
-// is not among them: a user with older grants cannot see it.
+// tableNames are the placeholders of the tables that each version requires. The tables of optional
+// steps are not among them: a user with older grants cannot see those.
 var tableNames = sqlstore.TableNames[:sqlstore.Required]
 
 // indexNames are the placeholders of the indexes that statements force, by table.

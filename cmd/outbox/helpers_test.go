@@ -80,7 +80,7 @@ func onServer(t *testing.T, server *containers.Server) *cmdtest.Shell {
 	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": server.DSN, "OUTBOX_PREFIX": "cli_" + strings.ToLower(rand.Text()[:8])})
 	s.OK("", "migrate")
 	t.Cleanup(func() {
-		for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_meta"} {
+		for _, suffix := range []string{"", "_parked", "_done", "_lane", "_inbox", "_revision", "_progress", "_audit", "_relay", "_receiver", "_meta"} {
 			execOn(t, server.DSN, "DROP TABLE "+s.Env["OUTBOX_PREFIX"]+suffix)
 		}
 	})

@@ -90,7 +90,7 @@ func TestCleaner(t *testing.T) {
 				check(t, err)
 			}
 		}
-		safe := []string{"", "_parked", "_done", "_inbox", "_revision", "_progress", "_audit", "_relay"}
+		safe := []string{"", "_parked", "_done", "_inbox", "_revision", "_progress", "_audit", "_relay", "_receiver"}
 		delivers(t, box)
 		truncate(safe...)
 		delivers(t, box)

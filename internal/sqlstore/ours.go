@@ -19,6 +19,7 @@ var marks = map[string][]string{
 	"{progress}": {"consumer", "key_hash", "revision"},
 	"{audit}":    {"ended", "who", "selection"},
 	"{relay}":    {"owner", "seen_at", "expires_at"},
+	"{receiver}": {"owner", "report", "seen_at"},
 }
 
 // Resembles reports whether the columns are those of the table with the given placeholder.

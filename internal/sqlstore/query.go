@@ -67,6 +67,15 @@ func Query[T any](ctx context.Context, q Querier, into func(*T) []any, statement
 	return list, nil
 }
 
+// ExecEach runs a statement once for each key that the query choose returns. args are the query's arguments.
+func ExecEach(ctx context.Context, tx *sql.Tx, statement, choose string, args ...any) error {
+	keys, err := Query(ctx, tx, One[[]byte], choose, args...)
+	for i := 0; err == nil && i < len(keys); i++ {
+		err = Exec(ctx, tx, statement, keys[i])
+	}
+	return err
+}
+
 // A Reader runs do in one of an engine's transactions, usually one that only reads.
 type Reader func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error
 

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -10,7 +11,7 @@ import (
 
 // A Recorder is a store that records many ids with fewer round trips than [dialect.Inbox.Record] needs.
 type Recorder interface {
-	// RecordAll is like calling Record for each id. The ids are sorted and distinct, and there are
+	// RecordAll is like calling Record for each id. The ids are sorted and distinct UTF-8 without NUL, and there are
 	// 1 to [MaxRecorded] of them. The result has one element per id.
 	RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) (fresh []bool, err error)
 }
@@ -27,6 +28,17 @@ func RecordEach(ctx context.Context, in dialect.Inbox, tx *sql.Tx, consumer stri
 		}
 	}
 	return fresh, nil
+}
+
+// Among reports for each of the sorted ids whether it is one of some.
+func Among(ids, some []string) []bool {
+	among := make([]bool, len(ids))
+	for _, id := range some {
+		if i, ok := slices.BinarySearch(ids, id); ok {
+			among[i] = true
+		}
+	}
+	return among
 }
 
 // A Reporter is a store that keeps the last report of each receiver. On a schema without the table
@@ -48,3 +60,6 @@ type Report struct {
 	// Seen is the age of the report, by the database's clock.
 	Seen time.Duration
 }
+
+// ReportColumns scans a report's owner, text and age.
+func ReportColumns(r *Report) []any { return []any{&r.Owner, &r.Text, Duration(&r.Seen)} }

@@ -13,7 +13,7 @@ import (
 const (
 	Required   = 3 // the oldest version that this program runs on; later steps are optional
 	Identified = 5 // the version that adds the outbox's id
-	Newest     = 5
+	Newest     = 6
 )
 
 // steps holds the name and the file of each version.
@@ -23,6 +23,7 @@ var steps = [Newest]struct{ name, file string }{
 	{"the audit", "schema/003_audit.sql"},
 	{"running relays", "schema/004_relays.sql"},
 	{"identity", "schema/005_identity.sql"},
+	{"receivers", "schema/006_receivers.sql"},
 }
 
 // TableNames lists the placeholders of the tables that each version adds.
@@ -31,6 +32,17 @@ var TableNames = [][]string{
 	{"{revision}", "{progress}"},
 	{"{audit}"},
 	{"{relay}"},
+	nil,
+	{"{receiver}"},
+}
+
+// OnlyOptional reports whether all names belong to tables that optional steps add.
+func OnlyOptional(names []string, expand func(string) string) bool {
+	var optional []string
+	for _, table := range slices.Concat(TableNames[Required:]...) {
+		optional = append(optional, expand(table))
+	}
+	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(optional, name) })
 }
 
 // Steps implements the method of [dialect.Schema] from an engine's files.

@@ -69,7 +69,7 @@ func newBox(tb testing.TB, engine string) *outbox.Outbox {
 	tb.Cleanup(func() {
 		defer db.Close()
 		if engine != "sqlite" {
-			exec(tb, box, "DROP TABLE {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}")
+			exec(tb, box, "DROP TABLE {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}, {receiver}")
 			must(tb, handle(box).Drop(context.Background()))
 		}
 	})

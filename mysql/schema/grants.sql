@@ -22,6 +22,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON {done} TO outbox_relay;
 GRANT SELECT, UPDATE ON {lane} TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {relay} TO outbox_relay;
+GRANT SELECT ON {receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, erase, audit, ui.
 GRANT SELECT ON {meta} TO outbox_operator;
@@ -30,10 +31,14 @@ GRANT SELECT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE, UPDATE (reason, headers, payload) ON {done} TO outbox_operator;
 GRANT SELECT, UPDATE (owner) ON {lane} TO outbox_operator;
 GRANT SELECT ON {relay} TO outbox_operator;
+GRANT SELECT ON {receiver} TO outbox_operator;
+-- Needed only for find.
+GRANT SELECT ON {inbox} TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge.
+-- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
 GRANT SELECT, INSERT, DELETE ON {inbox} TO outbox_consumer;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;

@@ -296,6 +296,24 @@ SET SESSION sql_mode = @outbox_sql_mode, @outbox_sql_mode = NULL;
 -- For a session with autocommit=0.
 COMMIT;
 
+-- step 6: receivers --
+-- The outbox, version 6: the reports of receivers.
+--
+-- Programs also run without this step. Apply the output of `outbox schema --grants` again
+-- afterwards. After an interruption, run this file again.
+
+-- receiver: the last report of each receiver, as JSON. Only status displays read it.
+CREATE TABLE IF NOT EXISTS `Odd "x"`.`order_receiver` (
+    owner   VARBINARY(255)  NOT NULL PRIMARY KEY,
+    report  VARBINARY(2000) NOT NULL,
+    seen_at DATETIME(6)     NOT NULL
+) ENGINE = InnoDB;
+
+UPDATE `Odd "x"`.`order_meta` SET step = 6 WHERE one = 1;
+
+-- For a session with autocommit=0.
+COMMIT;
+
 -- poll --
 -- Polls during a backlog and locks nothing. It reads each lane's newest ready row, because
 -- unpurged deleted rows lie at the old end.
@@ -757,6 +775,9 @@ INSERT INTO `Odd "x"`.`order_inbox` (consumer, message_id) VALUES (?, ?)
 -- recorded --
 SELECT COUNT(*) FROM `Odd "x"`.`order_inbox` WHERE consumer = ? AND message_id = ?
 
+-- recordedOf --
+SELECT message_id FROM `Odd "x"`.`order_inbox` FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN
+
 -- choosePurgeInbox --
 -- Locks the oldest inbox rows.
 SELECT i.consumer, i.message_id FROM `Odd "x"`.`order_inbox` AS i FORCE INDEX (`order_inbox_recorded_at`)
@@ -891,6 +912,19 @@ DELETE FROM `Odd "x"`.`order_relay` WHERE owner = ?
 SELECT owner, GREATEST(0, TIMESTAMPDIFF(MICROSECOND, seen_at, UTC_TIMESTAMP(6)))
 FROM `Odd "x"`.`order_relay` WHERE expires_at > UTC_TIMESTAMP(6)
 
+-- report --
+INSERT INTO `Odd "x"`.`order_receiver` (owner, report, seen_at) VALUES (?, ?, UTC_TIMESTAMP(6))
+ON DUPLICATE KEY UPDATE report = ?, seen_at = UTC_TIMESTAMP(6)
+
+-- oldReports --
+SELECT owner FROM `Odd "x"`.`order_receiver` WHERE seen_at < UTC_TIMESTAMP(6) - INTERVAL ? MICROSECOND FOR UPDATE SKIP LOCKED
+
+-- deleteReport --
+DELETE FROM `Odd "x"`.`order_receiver` WHERE owner = ?
+
+-- reports --
+SELECT owner, report, GREATEST(0, TIMESTAMPDIFF(MICROSECOND, seen_at, UTC_TIMESTAMP(6))) FROM `Odd "x"`.`order_receiver`
+
 -- highestSeq --
 -- Samples the newest parked rows, the heads of blocked keys (the newest may all be
 -- scheduled and have no seq), and the newest done rows.
@@ -954,6 +988,9 @@ WHERE a.n * 32 + b.n < 11 AND NOT EXISTS (SELECT 1 FROM `Odd "x"`.`order_lane` A
 
 -- restoreMeta --
 INSERT INTO `Odd "x"`.`order_meta` (version, lanes) VALUES (?, 11)
+
+-- restoreStep --
+UPDATE `Odd "x"`.`order_meta` SET step = ? WHERE one = 1
 
 -- setID --
 UPDATE `Odd "x"`.`order_meta` SET outbox_id = ? WHERE one = 1

@@ -34,6 +34,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON {done} TO outbox_relay;
 GRANT SELECT, UPDATE ON {lane} TO outbox_relay;
 GRANT SELECT, INSERT, DELETE ON {relay} TO outbox_relay;
+GRANT SELECT ON {receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON {meta} TO outbox_operator;
@@ -44,10 +45,14 @@ GRANT SELECT, INSERT, DELETE ON {done} TO outbox_operator;
 GRANT UPDATE (reason, headers, payload, payload_empty) ON {done} TO outbox_operator;
 GRANT SELECT ON {lane} TO outbox_operator;
 GRANT SELECT ON {relay} TO outbox_operator;
+GRANT SELECT ON {receiver} TO outbox_operator;
+-- Needed only for find.
+GRANT SELECT ON {inbox} TO outbox_operator;
 -- What was written is not changed.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge.
+-- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
 GRANT SELECT, INSERT, DELETE ON {inbox} TO outbox_consumer;
+GRANT SELECT, INSERT, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;

@@ -316,6 +316,25 @@ UPDATE "Odd x"."ORDER_META" SET step = 5 WHERE one = 1 AND version = 3 AND step 
 
 COMMIT;
 
+-- step 6: receivers --
+-- The outbox, version 6: the reports of receivers.
+--
+-- This step is optional: without it, status cannot list receivers. Afterwards, run the
+-- output of `outbox schema --grants` again.
+--
+-- A second run reports ORA-00955 for the table, and does the rest.
+
+-- receiver: the last report of each receiver, as JSON.
+CREATE TABLE "Odd x"."ORDER_RECEIVER" (
+    owner   RAW(255)     NOT NULL CONSTRAINT "ORDER_RECEIVER_PK" PRIMARY KEY,
+    report  RAW(2000),
+    seen_at TIMESTAMP(6) NOT NULL
+) SEGMENT CREATION IMMEDIATE INITRANS 8;
+
+UPDATE "Odd x"."ORDER_META" SET step = 6 WHERE one = 1 AND version = 3 AND step = 5;
+
+COMMIT;
+
 -- readCommitted --
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED
 
@@ -713,6 +732,19 @@ FOR UPDATE SKIP LOCKED
 -- relays --
 SELECT r.owner, (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 1000000)) FROM "Odd x"."ORDER_RELAY" r WHERE r.expires_at > SYS_EXTRACT_UTC(SYSTIMESTAMP)
 
+-- report --
+INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_RECEIVER" (owner, report, seen_at) VALUES (:1, :2, SYS_EXTRACT_UTC(SYSTIMESTAMP))
+
+-- deleteReport --
+DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_RECEIVER" WHERE owner = :1
+
+-- oldReports --
+SELECT r.owner FROM "Odd x"."ORDER_RECEIVER" r WHERE r.seen_at < SYS_EXTRACT_UTC(SYSTIMESTAMP) - NUMTODSINTERVAL(:1 / 1000000, 'SECOND')
+FOR UPDATE SKIP LOCKED
+
+-- reports --
+SELECT r.owner, r.report, (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - r.seen_at)) * 1000000)) FROM "Odd x"."ORDER_RECEIVER" r
+
 -- highestSeq --
 SELECT NVL(MAX(h.seq), 0) FROM (
   SELECT (SELECT /*+ NO_UNNEST INDEX(r (lane seq)) */ MAX(r.seq) FROM "Odd x"."ORDER" r WHERE r.lane = l.lane) AS seq FROM "Odd x"."ORDER_LANE" l
@@ -736,17 +768,17 @@ SELECT NVL(MAX(pos), 0) FROM "Odd x"."ORDER_AUDIT"
 SELECT c.table_name, c.sequence_name, c.identity_options,
     (SELECT NVL(MAX(q.last_number), 0) FROM all_sequences q WHERE q.sequence_owner = c.owner AND q.sequence_name = c.sequence_name)
 FROM all_tab_identity_cols c
-WHERE c.owner = :1 AND c.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE c.owner = :1 AND c.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 
 -- policies --
 SELECT DISTINCT p.policy_name, p.object_name FROM all_policies p
-WHERE p.object_owner = :1 AND p.object_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE p.object_owner = :1 AND p.object_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
   AND p.enable = 'YES' AND 'YES' IN (p.sel, p.upd, p.del)
   AND NOT EXISTS (SELECT 1 FROM session_privs s WHERE s.privilege = 'EXEMPT ACCESS POLICY')
 
 -- foreignKeys --
 SELECT f.constraint_name, f.table_name, k.table_name FROM all_constraints k, all_constraints f
-WHERE k.owner = :1 AND k.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE k.owner = :1 AND k.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
   AND f.r_owner = k.owner AND f.r_constraint_name = k.constraint_name AND f.status = 'ENABLED'
 
 -- condition --
@@ -770,11 +802,11 @@ SELECT SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA') FROM DUAL
 
 -- columns --
 SELECT c.table_name, c.column_name FROM all_tab_columns c
-WHERE c.owner = :1 AND c.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE c.owner = :1 AND c.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 
 -- synonyms --
 SELECT y.synonym_name FROM all_synonyms y
-WHERE y.owner = :1 AND y.synonym_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE y.owner = :1 AND y.synonym_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 
 -- unlogged --
 SELECT DISTINCT u.kind, u.table_name, u.part FROM (
@@ -791,7 +823,7 @@ SELECT DISTINCT u.kind, u.table_name, u.part FROM (
   UNION ALL
   SELECT 3, p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
 ) u
-WHERE u.logging = 'NO' AND u.owner = :1 AND u.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE u.logging = 'NO' AND u.owner = :1 AND u.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 ORDER BY 1, 2, 3
 
 -- forced --
@@ -815,11 +847,11 @@ WHERE v.product LIKE 'Oracle%'
 
 -- tables --
 SELECT t.table_name, t.segment_created, t.temporary FROM all_tables t
-WHERE t.owner = :1 AND t.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE t.owner = :1 AND t.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 
 -- indexes --
 SELECT i.index_name, i.status FROM all_indexes i
-WHERE i.table_owner = :1 AND i.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11)
+WHERE i.table_owner = :1 AND i.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12)
 
 -- meta --
 SELECT m.version, m.lanes FROM "Odd x"."ORDER_META" m

@@ -37,7 +37,7 @@ func TestOtherOutboxInThePath(t *testing.T) {
 		other.OK(theirs.Write(ctx, dialect.Change{State: []byte("theirs")}))
 		before := other.contents()
 		_, err := other.Begin().ExecContext(ctx, other.SQL(
-			`LOCK {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}, {schema}.outbox_move`))
+			`LOCK {ready}, {parked}, {done}, {lane}, {inbox}, {meta}, {revision}, {progress}, {audit}, {relay}, {receiver}, {schema}.outbox_move`))
 		other.OK(err)
 
 		own := unmigrated(t, with(other.DSN, "lock_timeout", "10s"))
@@ -186,7 +186,7 @@ func TestUnlogged(t *testing.T) {
 			f.Exec(`ALTER ` + object + ` SET UNLOGGED`)
 			found := f.Inspect()
 			problems := found.Problems
-			if strings.HasSuffix(object, "_relay") || strings.HasSuffix(object, "_move") {
+			if strings.HasSuffix(object, "_relay") || strings.HasSuffix(object, "_receiver") || strings.HasSuffix(object, "_move") {
 				f.Is("problems", problems, "[]")
 				problems = slices.DeleteFunc(found.Warnings, func(w string) bool { return !strings.Contains(w, "UNLOGGED") })
 			}

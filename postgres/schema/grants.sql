@@ -29,10 +29,13 @@ GRANT UPDATE (purge_at) ON {meta} TO outbox_relay;
 GRANT SELECT, USAGE ON SEQUENCE {sequence:seq_seq} TO outbox_relay;
 GRANT SELECT ON SEQUENCE {sequence:parked_pos_seq} TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {relay} TO outbox_relay;
+GRANT SELECT ON {receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, erase, audit, ui.
 GRANT SELECT ON {meta}, {ready}, {parked}, {done}, {lane} TO outbox_operator;
-GRANT SELECT ON {relay} TO outbox_operator;
+GRANT SELECT ON {relay}, {receiver} TO outbox_operator;
+-- Only for find.
+GRANT SELECT ON {inbox} TO outbox_operator;
 GRANT SELECT ON SEQUENCE {sequence:seq_seq}, {sequence:parked_pos_seq}, {sequence:audit_pos_seq} TO outbox_operator;
 GRANT INSERT ON {ready} TO outbox_operator;
 GRANT UPDATE, DELETE ON {parked} TO outbox_operator;
@@ -41,7 +44,8 @@ GRANT UPDATE (owner) ON {lane} TO outbox_operator;
 -- What was written is not changed.
 GRANT SELECT, INSERT ON {audit} TO outbox_operator;
 
--- consumer: the inbox, and its purge.
+-- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
 GRANT SELECT, INSERT, UPDATE (recorded_at), DELETE ON {inbox} TO outbox_consumer;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {receiver} TO outbox_consumer;
 -- Only with revisions.
 GRANT SELECT, INSERT, UPDATE ON {progress} TO outbox_consumer;

@@ -283,6 +283,21 @@ ALTER TABLE "Odd ""x"""."order_meta" ALTER COLUMN outbox_id SET DEFAULT md5(rand
 UPDATE "Odd ""x"""."order_meta" SET outbox_id = DEFAULT WHERE outbox_id IS NULL;
 UPDATE "Odd ""x"""."order_meta" SET step = 5;
 
+-- step 6: receivers --
+-- The outbox, version 6: the reports of receivers.
+--
+-- Programs also run without this step. After it, run the output of
+-- `outbox schema --grants` again.
+
+-- receiver: the last report of each receiver, as JSON. Only status displays read it.
+CREATE TABLE IF NOT EXISTS "Odd ""x"""."order_receiver" (
+    owner   text        COLLATE "C" PRIMARY KEY,
+    report  text        NOT NULL,
+    seen_at timestamptz NOT NULL
+);
+
+UPDATE "Odd ""x"""."order_meta" SET step = 6;
+
 -- poll --
 SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
@@ -751,6 +766,12 @@ WHERE purge_at <= clock_timestamp() - $1::bigint * interval '1 microsecond' OR p
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $2::text)
 ON CONFLICT (consumer, message_id) DO NOTHING
 
+-- recordAll --
+INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING message_id
+
 -- recorded --
 SELECT EXISTS (SELECT FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = $2::text)
 
@@ -1004,6 +1025,20 @@ DELETE FROM "Odd ""x"""."order_relay" WHERE owner = $1::text
 -- relays --
 SELECT owner, (extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint
 FROM "Odd ""x"""."order_relay" WHERE expires_at > statement_timestamp()
+
+-- report --
+INSERT INTO "Odd ""x"""."order_receiver" (owner, report, seen_at) VALUES ($1::text, $2::text, clock_timestamp())
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at
+
+-- purgeReports --
+DELETE FROM "Odd ""x"""."order_receiver"
+WHERE owner = ANY (ARRAY(
+    SELECT owner FROM "Odd ""x"""."order_receiver"
+    WHERE seen_at < statement_timestamp() - $1::bigint * interval '1 microsecond'
+    FOR UPDATE SKIP LOCKED))
+
+-- reports --
+SELECT owner, report, greatest(0, extract(epoch FROM clock_timestamp() - seen_at) * 1000000)::bigint FROM "Odd ""x"""."order_receiver"
 
 -- session --
 SELECT current_setting('server_version_num')::int, current_setting('server_version'),

@@ -242,6 +242,20 @@ ALTER TABLE "order ""x""_meta" ADD COLUMN outbox_id BLOB;
 
 UPDATE "order ""x""_meta" SET outbox_id = randomblob(16), step = 5;
 
+-- schema version 6: receivers
+
+-- Version 6: the last report of each receiver, as JSON. Only status displays read it.
+--
+-- Programs also run without this step. Run it in one transaction.
+
+CREATE TABLE IF NOT EXISTS "order ""x""_receiver" (
+    owner   TEXT    NOT NULL PRIMARY KEY,
+    report  TEXT    NOT NULL,
+    seen_at INTEGER NOT NULL
+) STRICT;
+
+UPDATE "order ""x""_meta" SET step = 6;
+
 -- lockSchema
 CREATE TABLE "order ""x""_migration" (lock INTEGER);
 
@@ -658,6 +672,11 @@ UPDATE "order ""x""_meta" SET purge_at = (CAST(round(unixepoch('subsec') * 1000)
 INSERT INTO "order ""x""_inbox" (consumer, message_id) VALUES (?1, ?2)
 ON CONFLICT (consumer, message_id) DO NOTHING;
 
+-- recordAll
+INSERT INTO "order ""x""_inbox" (consumer, message_id) SELECT ?1, value FROM json_each(?2) WHERE true
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING message_id;
+
 -- recorded
 SELECT EXISTS (SELECT 1 FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id = ?2);
 
@@ -749,6 +768,16 @@ DELETE FROM "main"."order ""x""_relay" WHERE owner = ?1;
 
 -- relays
 SELECT owner, max(0, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - seen_at) FROM "main"."order ""x""_relay" WHERE expires_at > (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000);
+
+-- report
+INSERT INTO "main"."order ""x""_receiver" (owner, report, seen_at) VALUES (?1, ?2, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000))
+ON CONFLICT (owner) DO UPDATE SET report = excluded.report, seen_at = excluded.seen_at;
+
+-- purgeReports
+DELETE FROM "main"."order ""x""_receiver" WHERE seen_at < (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - ?1;
+
+-- reports
+SELECT owner, report, max(0, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - seen_at) FROM "main"."order ""x""_receiver";
 
 -- readyValues
 (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?);

@@ -104,7 +104,7 @@ func TestOutboxBesideDBO(t *testing.T) {
 // TestNotOurs puts a user's table or view in the place of one of ours.
 func TestNotOurs(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
-		for table, version := range map[string]int{"{ready}": 0, "{meta}": 0, "{audit}": 0, "{relay}": 3} {
+		for table, version := range map[string]int{"{ready}": 0, "{meta}": 0, "{audit}": 0, "{relay}": 3, "{receiver}": 5} {
 			f := unmigrated(t, d)
 			f.Exec(`CREATE SCHEMA {schema}`)
 			f.migrateTo(version)

@@ -39,6 +39,7 @@ GRANT VIEW DEFINITION ON OBJECT::{revision} TO outbox_relay;
 GRANT VIEW DEFINITION ON OBJECT::{progress} TO outbox_relay;
 GRANT VIEW DEFINITION ON OBJECT::{audit} TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{relay} TO outbox_relay;
+GRANT SELECT ON OBJECT::{receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON OBJECT::{meta} TO outbox_operator;
@@ -49,13 +50,16 @@ GRANT SELECT, INSERT, DELETE ON OBJECT::{done} TO outbox_operator;
 GRANT UPDATE (reason, headers, payload) ON OBJECT::{done} TO outbox_operator;
 GRANT SELECT ON OBJECT::{lane} TO outbox_operator;
 GRANT SELECT ON OBJECT::{relay} TO outbox_operator;
+GRANT SELECT ON OBJECT::{receiver} TO outbox_operator;
+-- For find, and so that Check sees the table.
+GRANT SELECT ON OBJECT::{inbox} TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON OBJECT::{audit} TO outbox_operator;
-GRANT VIEW DEFINITION ON OBJECT::{inbox} TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::{revision} TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::{progress} TO outbox_operator;
 
--- consumer: the inbox, and its purge.
+-- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
 GRANT SELECT, INSERT, DELETE ON OBJECT::{inbox} TO outbox_consumer;
+GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{receiver} TO outbox_consumer;
 -- Needed only with revisions.
 GRANT SELECT, INSERT, UPDATE ON OBJECT::{progress} TO outbox_consumer;

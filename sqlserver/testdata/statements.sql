@@ -292,6 +292,29 @@ ALTER TABLE [a]]b[].[]]]]; -- '_meta] DROP COLUMN step;
 
 ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_meta_step] DEFAULT 5 WITH VALUES;
 
+-- step 6: receivers --
+-- The outbox, step 6: the reports of receivers.
+--
+-- This step is optional: without it, status cannot list receivers. Afterwards, run the
+-- output of `outbox schema --grants` again.
+
+-- receiver: the last report of each receiver, as JSON.
+CREATE TABLE [a]]b[].[]]]]; -- '_receiver] (
+    owner   varbinary(255)  NOT NULL,
+    report  varbinary(2000) NOT NULL,
+    seen_at datetime2(6)    NOT NULL,
+    CONSTRAINT []]]]; -- '_receiver_pk] PRIMARY KEY CLUSTERED (owner) WITH (ALLOW_PAGE_LOCKS = OFF)
+);
+
+ALTER TABLE [a]]b[].[]]]]; -- '_receiver] SET (LOCK_ESCALATION = DISABLE);
+
+-- step is replaced and not updated, so that this file can share a batch with earlier steps.
+ALTER TABLE [a]]b[].[]]]]; -- '_meta] DROP CONSTRAINT IF EXISTS []]]]; -- '_meta_step];
+
+ALTER TABLE [a]]b[].[]]]]; -- '_meta] DROP COLUMN step;
+
+ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_meta_step] DEFAULT 6 WITH VALUES;
+
 -- grants --
 -- The least privileges of four roles on one outbox. Run this after migrate, in the tables'
 -- database, as a user who may grant them. First create the roles, or users with these
@@ -334,6 +357,7 @@ GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_revision] TO outbox_relay;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_progress] TO outbox_relay;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_audit] TO outbox_relay;
 GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_relay] TO outbox_relay;
+GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_receiver] TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_operator;
@@ -344,14 +368,17 @@ GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_oper
 GRANT UPDATE (reason, headers, payload) ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_lane] TO outbox_operator;
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_relay] TO outbox_operator;
+GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_receiver] TO outbox_operator;
+-- For find, and so that Check sees the table.
+GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_inbox] TO outbox_operator;
 -- The audit log is append-only.
 GRANT SELECT, INSERT ON OBJECT::[a]]b[].[]]]]; -- '_audit] TO outbox_operator;
-GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_inbox] TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_revision] TO outbox_operator;
 GRANT VIEW DEFINITION ON OBJECT::[a]]b[].[]]]]; -- '_progress] TO outbox_operator;
 
--- consumer: the inbox, and its purge.
+-- consumer: the inbox, and its purge. A receiver, with or without handlers, also needs the role relay.
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_inbox] TO outbox_consumer;
+GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_receiver] TO outbox_consumer;
 -- Needed only with revisions.
 GRANT SELECT, INSERT, UPDATE ON OBJECT::[a]]b[].[]]]]; -- '_progress] TO outbox_consumer;
 
@@ -901,6 +928,26 @@ UNION ALL
 SELECT d.outcome, d.lane, COALESCE(d.seq, 0), d.topic, d.[key], d.type, d.attempts, d.replay, COALESCE(d.reason, 0x), DATEDIFF_BIG(microsecond, d.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), DATEDIFF_BIG(microsecond, d.done_at, CAST(SYSUTCDATETIME() AS datetime2(6))), CAST(NULL AS bigint)
 FROM [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX ([]]]]; -- '_done_id])) WHERE d.id = CAST(@p1 AS binary(16))
 
+-- renewReport --
+UPDATE [a]]b[].[]]]]; -- '_receiver] SET report = @p2, seen_at = CAST(SYSUTCDATETIME() AS datetime2(6)) WHERE owner = @p1
+
+-- addReport --
+-- Like beginRevision.
+SET XACT_ABORT OFF;
+INSERT INTO [a]]b[].[]]]]; -- '_receiver] (owner, report, seen_at)
+SELECT @p1, @p2, CAST(SYSUTCDATETIME() AS datetime2(6))
+WHERE NOT EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_receiver] AS r WHERE r.owner = @p1)
+
+-- oldReports --
+-- @p1 is negative.
+SELECT r.owner FROM [a]]b[].[]]]]; -- '_receiver] AS r WITH (UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK) WHERE r.seen_at < CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))
+
+-- deleteReport --
+DELETE FROM [a]]b[].[]]]]; -- '_receiver] WHERE owner = @p1
+
+-- reports --
+SELECT r.owner, r.report, DATEDIFF_BIG(microsecond, r.seen_at, CAST(SYSUTCDATETIME() AS datetime2(6))) FROM [a]]b[].[]]]]; -- '_receiver] AS r
+
 -- viewContent --
 -- Like viewMessage.
 SELECT TOP (1) c.content_type, c.headers, COALESCE(DATALENGTH(c.payload), 0), CASE WHEN @p2 = 1 THEN c.payload END
@@ -1018,7 +1065,7 @@ SELECT OBJECT_NAME(c.object_id), c.name, CASE WHEN k.durability IS NULL THEN 1 E
 FROM sys.columns AS c
 OUTER APPLY (SELECT t.is_memory_optimized, t.durability FROM sys.tables AS t WHERE t.object_id = c.object_id) AS k
 WHERE c.object_id IN (OBJECT_ID(@p1), OBJECT_ID(@p2), OBJECT_ID(@p3), OBJECT_ID(@p4), OBJECT_ID(@p5),
-    OBJECT_ID(@p6), OBJECT_ID(@p7), OBJECT_ID(@p8), OBJECT_ID(@p9), OBJECT_ID(@p10))
+    OBJECT_ID(@p6), OBJECT_ID(@p7), OBJECT_ID(@p8), OBJECT_ID(@p9), OBJECT_ID(@p10), OBJECT_ID(@p11))
 
 -- attached --
 -- Lists the foreign keys to a table and the security filters on it that this user may see.

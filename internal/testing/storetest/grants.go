@@ -158,13 +158,14 @@ var privileges = map[string]string{
 	"producer lane": "SELECT", "producer meta": "SELECT",
 
 	"relay ready": "SELECT INSERT DELETE", "relay parked": "SELECT INSERT UPDATE DELETE", "relay done": "SELECT INSERT DELETE",
-	"relay lane": "SELECT UPDATE", "relay meta": "SELECT UPDATE(purge_at)", "relay relay": "SELECT INSERT UPDATE DELETE",
+	"relay lane": "SELECT UPDATE", "relay meta": "SELECT UPDATE(purge_at)", "relay relay": "SELECT INSERT UPDATE DELETE", "relay receiver": "SELECT",
 
 	"operator ready": "SELECT INSERT", "operator parked": "SELECT UPDATE DELETE", "operator audit": "SELECT INSERT",
 	"operator done": "SELECT INSERT UPDATE(headers payload reason) DELETE",
 	"operator lane": "SELECT UPDATE(owner)", "operator meta": "SELECT", "operator relay": "SELECT",
+	"operator receiver": "SELECT", "operator inbox": "SELECT",
 
-	"consumer inbox": "SELECT INSERT DELETE", "consumer progress": "SELECT INSERT UPDATE",
+	"consumer inbox": "SELECT INSERT DELETE", "consumer progress": "SELECT INSERT UPDATE", "consumer receiver": "SELECT INSERT UPDATE DELETE",
 }
 
 // CheckPrivileges tries every kind of statement on every table as each role. Only the statements that

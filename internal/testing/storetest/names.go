@@ -109,6 +109,7 @@ func NamesTaken(t *testing.T, empty func(*testing.T) *Fixture, contents func(*Fi
 		`CREATE TABLE {inbox} (message_id text)`,
 		`CREATE VIEW {audit} AS SELECT 1 AS id`,
 		`CREATE TABLE {relay} (owner text)`,
+		`CREATE TABLE {receiver} (owner text)`,
 		`CREATE TABLE {lane} (id int); CREATE TABLE {progress} (id int)`,
 		`CREATE TABLE {schema}.orders (id int); CREATE INDEX {name:audit_id} ON {schema}.orders (id)`,
 	} {
@@ -124,14 +125,16 @@ func NamesTaken(t *testing.T, empty func(*testing.T) *Fixture, contents func(*Fi
 			f.Is("Inspect recognizes the user's table", sqlstore.IsNotOurs(found.Problems[0]), true)
 		})
 	}
-	t.Run("optional", func(t *testing.T) {
-		f := empty(t)
-		for _, step := range f.Store.Steps()[:3] {
-			f.Script(step.SQL)
-		}
-		f.Exec(`CREATE TABLE {relay} (owner text)`)
-		f.Says(f.Findings(true), "not ours")
-		_, err := f.Store.Migrate(f.Context(), f.DB)
-		f.Says(err, "not ours")
-	})
+	for table, version := range map[string]int{"{relay}": 3, "{receiver}": 5} {
+		t.Run("optional "+table, func(t *testing.T) {
+			f := empty(t)
+			for _, step := range f.Store.Steps()[:version] {
+				f.Script(step.SQL)
+			}
+			f.Exec(`CREATE TABLE ` + table + ` (owner text)`)
+			f.Says(f.Findings(true), "not ours")
+			_, err := f.Store.Migrate(f.Context(), f.DB)
+			f.Says(err, "not ours")
+		})
+	}
 }

@@ -13,7 +13,7 @@ import (
 // Migrate must restore their rows.
 func (f *Fixture) CheckEmptied(truncate string) {
 	before := f.Inspect()
-	for _, tables := range []string{"{lane}", "{meta}", "{lane} {meta}", "{ready} {parked} {done} {lane} {meta} {relay}"} {
+	for _, tables := range []string{"{lane}", "{meta}", "{lane} {meta}", "{ready} {parked} {done} {lane} {meta} {relay} {receiver}"} {
 		stale := f.Claim(1, "me")
 		for table := range strings.FieldsSeq(tables) {
 			f.Exec(truncate + " " + table)

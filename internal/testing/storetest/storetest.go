@@ -74,6 +74,9 @@ var tests = []struct {
 	{"EraseDuringMove", testEraseDuringMove},
 	{"History", testHistory},
 	{"Roster", testRoster},
+	{"Reports", testReports},
+	{"RecordAll", testRecordAll},
+	{"RecordAllWaits", testRecordAllWaits},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},
 }

@@ -1,0 +1,16 @@
+-- The outbox, version 6: the reports of receivers.
+--
+-- Programs also run without this step. Apply the output of `outbox schema --grants` again
+-- afterwards. After an interruption, run this file again.
+
+-- receiver: the last report of each receiver, as JSON. Only status displays read it.
+CREATE TABLE IF NOT EXISTS {receiver} (
+    owner   VARBINARY(255)  NOT NULL PRIMARY KEY,
+    report  VARBINARY(2000) NOT NULL,
+    seen_at DATETIME(6)     NOT NULL
+) ENGINE = InnoDB;
+
+UPDATE {meta} SET step = 6 WHERE one = 1;
+
+-- For a session with autocommit=0.
+COMMIT;

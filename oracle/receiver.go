@@ -1,0 +1,44 @@
+package oracle
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ sqlstore.Reporter = (*store)(nil)
+
+// Report implements [sqlstore.Reporter]. It skips old reports that are locked.
+func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
+	return s.write(ctx, db, func(tx *sql.Tx) error {
+		own, err := s.placed(ctx, tx)
+		if err == nil {
+			err = sqlstore.Exec(ctx, tx, own.sql.deleteReport, raw(owner))
+		}
+		if err == nil {
+			err = sqlstore.Exec(ctx, tx, own.sql.report, raw(owner), raw(text))
+		}
+		if err != nil && !isDuplicate(err) { // a duplicate means that a concurrent call has just reported for this owner
+			return err
+		}
+		return sqlstore.ExecEach(ctx, tx, own.sql.deleteReport, own.sql.oldReports, micros(keep))
+	})
+}
+
+// Reports implements [sqlstore.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) (list []sqlstore.Report, err error) {
+	columns := func(r *sqlstore.Report) []any {
+		return []any{textColumn{&r.Owner}, textColumn{&r.Text}, sqlstore.Duration(&r.Seen)}
+	}
+	err = read(ctx, db, func(tx *sql.Tx) error {
+		own, err := s.placed(ctx, tx)
+		if err == nil {
+			list, err = sqlstore.Query(ctx, tx, columns, own.sql.reports)
+		}
+		return err
+	})
+	return list, err
+}

@@ -1,0 +1,17 @@
+-- The outbox, version 6: the reports of receivers.
+--
+-- This step is optional: without it, status cannot list receivers. Afterwards, run the
+-- output of `outbox schema --grants` again.
+--
+-- A second run reports ORA-00955 for the table, and does the rest.
+
+-- receiver: the last report of each receiver, as JSON.
+CREATE TABLE {receiver} (
+    owner   RAW(255)     NOT NULL CONSTRAINT {name:receiver_pk} PRIMARY KEY,
+    report  RAW(2000),
+    seen_at TIMESTAMP(6) NOT NULL
+) SEGMENT CREATION IMMEDIATE INITRANS 8;
+
+UPDATE {meta} SET step = 6 WHERE one = 1 AND version = 3 AND step = 5;
+
+COMMIT;

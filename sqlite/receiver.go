@@ -1,0 +1,27 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ sqlstore.Reporter = (*store)(nil)
+
+// Report implements [sqlstore.Reporter].
+func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
+	return s.write(ctx, db, func(tx *sql.Tx) error {
+		if err := sqlstore.Exec(ctx, tx, s.sql.report, owner, text); err != nil {
+			return err
+		}
+		return sqlstore.Exec(ctx, tx, s.sql.purgeReports, keep.Microseconds())
+	})
+}
+
+// Reports implements [sqlstore.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]sqlstore.Report, error) {
+	return sqlstore.Query(ctx, db, sqlstore.ReportColumns, s.sql.reports)
+}

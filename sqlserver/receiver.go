@@ -1,0 +1,41 @@
+package sqlserver
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ sqlstore.Reporter = (*store)(nil)
+
+// Report implements [sqlstore.Reporter]. It locks rows as [store.Announce] does.
+func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
+	return write(ctx, db, func(tx *sql.Tx) error {
+		own, err := s.placed(ctx, tx)
+		if err == nil {
+			err = sqlstore.Exec(ctx, tx, own.sql.renewReport, []byte(owner), []byte(text))
+		}
+		if err == nil {
+			err = begin(ctx, tx, own.sql.addReport, []byte(owner), []byte(text))
+		}
+		if err != nil {
+			return err
+		}
+		return sqlstore.ExecEach(ctx, tx, own.sql.deleteReport, own.sql.oldReports, -sqlstore.Micros(keep))
+	})
+}
+
+// Reports implements [sqlstore.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) (list []sqlstore.Report, err error) {
+	err = read(ctx, db, func(tx *sql.Tx) error {
+		own, err := s.placed(ctx, tx)
+		if err == nil {
+			list, err = sqlstore.Query(ctx, tx, sqlstore.ReportColumns, own.sql.reports)
+		}
+		return err
+	})
+	return list, err
+}
