@@ -366,6 +366,8 @@ func TestInvalidConfig(t *testing.T) {
 		"stats timeout": second(telemetry.WatchTables(ob, telemetry.Config{StatsTimeout: -1})),
 		"stats limit":   second(telemetry.WatchTables(ob, telemetry.Config{StatsLimit: -1})),
 		"outbox":        second(telemetry.WatchTables(nil, telemetry.Config{})),
+		"receiver":      second(telemetry.WatchReceiver(nil, telemetry.Config{})),
+		"consumer":      second(telemetry.WatchConsumer(nil, telemetry.Config{})),
 		"inbox":         second(telemetry.NewInbox(nil, telemetry.Config{})),
 	} {
 		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), name) {
