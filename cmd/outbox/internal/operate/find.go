@@ -20,6 +20,7 @@ import (
 // Find is the command outbox find.
 var Find = cli.Command{
 	Name: "find", Summary: "look up the state of messages by id or key",
+	Args: "[ID ...]", Bare: "id",
 	Help: `
 Looks up messages among the ready, parked and done ones, and prints each state and
 its age. A replayed message has an entry for each time it was done. A message that
@@ -36,6 +37,7 @@ no longer keeps it. An outbox counts as a consumer's once a receiver has reporte
 
 Example:
   outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
+  outbox find 01890a5d-ac96-774b-bcce-b302099a8057 --config shop.yaml
   outbox find --key order-42` + scope.Help,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
