@@ -191,3 +191,29 @@ groups:
           summary: The server keeps log for relay {{ $labels.instance }} of {{ or $labels.outbox $labels.job }}.
           description: "{{ $value | humanize1024 }}B of the write-ahead log are retained on its disk."
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxtailretains
+
+      - alert: OutboxReceiverDown
+        # It remembers a consumer for a day, so that it also fires if all its processes are gone.
+        expr: |
+          max by (job, outbox, messaging_consumer_group_name) (max_over_time(outbox_receiver_running[1d]))
+          unless on (job, outbox, messaging_consumer_group_name) (outbox_receiver_running == 1 unless outbox_receiver_failing == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Consumer {{ $labels.messaging_consumer_group_name }} receives nothing.
+          description: All its receivers fail or are gone. Messages wait at their source.
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxreceiverdown
+
+      - alert: OutboxLagGrows
+        # This is the lag in the broker. The alerts on ages and backlog cover what the consumer has stored.
+        expr: |
+          max by (job, outbox, messaging_consumer_group_name) (outbox_receiver_waiting) > 1000
+          and deriv(max by (job, outbox, messaging_consumer_group_name) (outbox_receiver_waiting)[15m:1m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Consumer {{ $labels.messaging_consumer_group_name }} falls behind.
+          description: "{{ $value }} messages wait in the broker, which may drop them when its retention ends."
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxlaggrows

@@ -284,3 +284,52 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="OutboxNotServed",alertstate="firing",job="shop",outbox="down",severity="critical"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxDeadMessages",alertstate="firing",job="shop",outbox="orders",severity="warning"}', value: 1 }
+
+  - name: all receivers of a consumer fail, stop or are gone
+    interval: 15s
+    input_series:
+      - { series: 'outbox_receiver_running{job="shop",instance="a",messaging_consumer_group_name="fails"}', values: '1x80' }
+      - { series: 'outbox_receiver_failing{job="shop",instance="a",messaging_consumer_group_name="fails"}', values: '0x8 1x71' }
+      - { series: 'outbox_receiver_running{job="shop",instance="a",messaging_consumer_group_name="stops"}', values: '1x8 0x71' }
+      - { series: 'outbox_receiver_running{job="shop",instance="a",messaging_consumer_group_name="gone"}', values: '1x8 stale' }
+      # One of two instances fails.
+      - { series: 'outbox_receiver_running{job="shop",instance="a",messaging_consumer_group_name="half"}', values: '1x80' }
+      - { series: 'outbox_receiver_failing{job="shop",instance="a",messaging_consumer_group_name="half"}', values: '1x80' }
+      - { series: 'outbox_receiver_running{job="shop",instance="b",messaging_consumer_group_name="half"}', values: '1x80' }
+      - { series: 'outbox_receiver_failing{job="shop",instance="b",messaging_consumer_group_name="half"}', values: '0x80' }
+      # A new instance replaces the old one after two minutes.
+      - { series: 'outbox_receiver_running{job="shop",instance="a",messaging_consumer_group_name="deployed"}', values: '1x8 stale' }
+      - { series: 'outbox_receiver_running{job="shop",instance="b",messaging_consumer_group_name="deployed"}', values: '_x16 1x64' }
+      # A receiver without a source never runs.
+      - { series: 'outbox_receiver_failing{job="shop",instance="a",messaging_consumer_group_name="direct"}', values: '0x80' }
+      - { series: 'outbox_relay_polls_total{job="shop",instance="a"}', values: '0+60x80' }
+      - { series: 'outbox_messages{job="shop",instance="a",state="dead"}', values: '0x80' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 6m30s, exp_samples: [] }
+      - expr: ALERTS
+        eval_time: 19m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxReceiverDown",alertstate="firing",job="shop",messaging_consumer_group_name="fails",severity="critical"}', value: 1 }
+          - { labels: 'ALERTS{alertname="OutboxReceiverDown",alertstate="firing",job="shop",messaging_consumer_group_name="stops",severity="critical"}', value: 1 }
+          - { labels: 'ALERTS{alertname="OutboxReceiverDown",alertstate="firing",job="shop",messaging_consumer_group_name="gone",severity="critical"}', value: 1 }
+
+  - name: the lag in the broker grows
+    interval: 15s
+    input_series:
+      # The lag goes on growing when another instance takes over.
+      - { series: 'outbox_receiver_waiting{job="shop",instance="a",messaging_consumer_group_name="grows"}', values: '2000+10x39 stale' }
+      - { series: 'outbox_receiver_waiting{job="shop",instance="b",messaging_consumer_group_name="grows"}', values: '_x40 2400+10x60' }
+      - { series: 'outbox_receiver_waiting{job="shop",instance="a",messaging_consumer_group_name="drains"}', values: '90000-10x100' }
+      # Two instances count the same few messages.
+      - { series: 'outbox_receiver_waiting{job="shop",instance="a",messaging_consumer_group_name="small"}', values: '600+1x100' }
+      - { series: 'outbox_receiver_waiting{job="shop",instance="b",messaging_consumer_group_name="small"}', values: '600+1x100' }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: OutboxLagGrows, exp_alerts: [] }
+      - eval_time: 20m
+        alertname: OutboxLagGrows
+        exp_alerts:
+          - exp_labels: { severity: warning, job: shop, messaging_consumer_group_name: grows }
+            exp_annotations:
+              summary: Consumer grows falls behind.
+              description: 2800 messages wait in the broker, which may drop them when its retention ends.
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxlaggrows

@@ -183,6 +183,7 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	ob := outboxtest.New(t, outbox.Config{})
 	s, observer := testSite(t.Context(), t, ob)
 	consume(t, ob, s)
+	watchConsumer(t, s)
 	if _, err := telemetry.WatchShop(func() []shop.Status { return []shop.Status{{Name: "orders"}} }, telemetry.Config{MeterProvider: s.provider}); err != nil {
 		t.Fatal(err)
 	}
