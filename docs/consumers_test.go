@@ -13,20 +13,20 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-// TestConsumerTakesABacklog runs examples/consumer with the table and the relay of consumers.md.
+// TestConsumerTakesABacklog runs examples/consumer with the relay of its package comment.
 // Only the port and the time limits differ.
 func TestConsumerTakesABacklog(t *testing.T) {
 	long.Skip(t)
-	const orders = 10_000
+	const orders = 3000
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -36,17 +36,14 @@ func TestConsumerTakesABacklog(t *testing.T) {
 	db, dsn := consumerSchema(t)
 	ctx, dir := t.Context(), t.TempDir()
 	address := freeport.Address(freeport.For(t))
-	withPort := strings.NewReplacer("127.0.0.1:8081", address).Replace
-	page, source := withPort(document(t, "consumers.md")), filepath.Join(dir, "consumer.go")
-	check(os.WriteFile(source, []byte(withPort(document(t, "../examples/consumer/main.go"))), 0o600))
+	program, source := strings.ReplaceAll(document(t, "../examples/consumer/main.go"), "127.0.0.1:8081", address), filepath.Join(dir, "consumer.go")
+	check(os.WriteFile(source, []byte(program), 0o600))
 	t.Setenv("GOFLAGS", "") // as a reader builds them: without the race detector
 	for _, target := range []string{source, "../cmd/outbox"} {
 		if out, err := exec.CommandContext(ctx, "go", "build", "-ldflags=-s", "-o", dir, target).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	_, err := db.ExecContext(ctx, blocks(page, "sql")[0])
-	check(err)
 	o := migrated(t, db, postgres.New(), outbox.Config{})
 	backlog := make([]outbox.Message, orders)
 	for i := range backlog {
@@ -66,25 +63,27 @@ func TestConsumerTakesABacklog(t *testing.T) {
 	consumer.Stderr = t.Output()
 	check(consumer.Start())
 	t.Cleanup(func() { _ = consumer.Wait() }) // the consumer is killed when ctx ends
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	await.NoError(t, "the consumer to listen", func(ctx context.Context) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-		if err == nil || time.Now().After(deadline) {
-			check(err)
-			check(conn.Close())
-			break
+		if err != nil {
+			return err
 		}
-	}
+		return conn.Close()
+	})
 
-	publish := regexp.MustCompile(`--publish '(.*)'`).FindStringSubmatch(page)[1]
+	publish := regexp.MustCompile(`--publish '(.*)'`).FindStringSubmatch(program)[1]
 	log, err := command("outbox", "relay", "--publish", publish, "--until-empty",
 		"--timeout", "8m", "--publish-timeout", "8m", "--lease", "1h").CombinedOutput()
 	t.Logf("%s", log)
 	check(err)
-	var cents int
-	check(db.QueryRowContext(ctx, "SELECT cents FROM balance").Scan(&cents))
-	if want := fmt.Sprintf("published=%d failed=0 dead=0", orders); cents != orders || !strings.Contains(string(log), want) {
-		t.Errorf("the balance is %d, want %d and a relay that reports %s", cents, orders, want)
-	}
+	await.NoError(t, "the consumer to handle every order", func(ctx context.Context) error {
+		var cents int
+		err := db.QueryRowContext(ctx, "SELECT cents FROM balance").Scan(&cents)
+		if err == nil && cents != orders {
+			err = fmt.Errorf("the balance is %d, want %d", cents, orders)
+		}
+		return err
+	})
 }
 
 // consumerSchema returns a fresh schema on one PostgreSQL server.

@@ -1,83 +1,57 @@
-// Command consumer receives orders by webhook and adds each to a balance, once. See
-// docs/consumers.md for its table and its relay.
+// Command consumer receives orders by webhook and adds each to a balance, once.
+//
+// Set DSN to its PostgreSQL database. Give it and the producer's relay the same
+// OUTBOX_WEBHOOK_SECRETS, then start the relay:
+//
+//	outbox relay --publish 'http://127.0.0.1:8081/orders#allow=127.0.0.1'
 package main
 
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
-	"io"
 	"log"
 	"net/http"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/publish/webhook"
 )
 
-type billing struct {
-	db *sql.DB
-	in *inbox.Inbox
-}
+type order struct{ Cents int64 }
 
-func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
-	if err != nil {
-		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
-		return
-	}
-	secrets := strings.Fields(os.Getenv("OUTBOX_WEBHOOK_SECRETS"))
-	if err := webhook.Verify(r.Header, body, 5*time.Minute, secrets...); err != nil {
-		http.Error(w, "not from the relay", http.StatusUnauthorized)
-		return
-	}
-	m, err := webhook.Decode(r.Header, body)
-	if err != nil {
-		http.Error(w, "not a message", http.StatusBadRequest)
-		return
-	}
-	// Handle records the id and updates the balance in one transaction.
-	_, err = b.in.Handle(r.Context(), b.db, "billing", m.ID.String(), func(ctx context.Context, tx *sql.Tx) error {
-		var order struct{ Cents int64 }
-		if err := json.Unmarshal(m.Payload, &order); err != nil {
-			return err
-		}
-		_, err := tx.ExecContext(ctx, "UPDATE balance SET cents = cents + $1", order.Cents)
-		return err
-	})
-	if err != nil {
-		log.Print(err)
-		http.Error(w, "try again", http.StatusInternalServerError) // the inbox makes a redelivery safe
-	}
-}
-
-func run(ctx context.Context, db *sql.DB) error {
-	o, err := outbox.New(db, postgres.New(), outbox.Config{})
-	if err != nil {
-		return err
-	}
-	if _, err := o.Migrate(ctx); err != nil { // also creates the inbox
-		return err
-	}
-	in, err := inbox.New(postgres.New(), inbox.Config{})
-	if err != nil {
-		return err
-	}
-	server := http.Server{Addr: "127.0.0.1:8081", Handler: &billing{db, in}, ReadTimeout: time.Minute}
-	return server.ListenAndServe()
-}
+var orderPlaced = outbox.Event[order]{Type: "order.placed"}
 
 func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	// Open limits the pool to 20 connections. With sql.Open, call db.SetMaxOpenConns.
 	db, err := postgres.Open(os.Getenv("DSN"))
+	check(err)
+	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS balance AS SELECT 0::bigint AS cents")
+	check(err)
+
+	source, err := webhook.NewSource(webhook.SourceConfig{Secrets: strings.Fields(os.Getenv("OUTBOX_WEBHOOK_SECRETS"))})
+	check(err)
+	billing, err := consumer.Open(ctx, db, postgres.New(), consumer.Config{Name: "billing", Source: source})
+	check(err)
+	consumer.Handle(billing, orderPlaced, func(ctx context.Context, tx *sql.Tx, o order) error {
+		_, err := tx.ExecContext(ctx, "UPDATE balance SET cents = cents + $1", o.Cents)
+		return err
+	})
+
+	server := http.Server{Addr: "127.0.0.1:8081", Handler: source, ReadTimeout: time.Minute}
+	go func() { check(server.ListenAndServe()) }()
+	check(billing.Run(ctx))
+}
+
+func check(err error) {
 	if err != nil {
-		log.Fatal(err)
-	}
-	if err := run(context.Background(), db); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -1,72 +1,77 @@
 // Command billing is the consumer of docs/tutorial.md. It adds each order to its customer's
 // account in billing.db, once.
 //
-//	billing NATS-URL
+//	billing [-limit CENTS] NATS-URL
 package main
 
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
+	"flag"
 	"fmt"
 	"log"
 	"os"
+	"os/signal"
 
-	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/relay"
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/examples/tutorial/events"
+	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
+var limit = flag.Int("limit", 1000, "the largest order, in `cents`")
+
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: billing NATS-URL")
+	if flag.Parse(); flag.NArg() != 1 {
+		log.Fatal("usage: billing [-limit CENTS] NATS-URL")
 	}
-	log.Fatal(run(context.Background(), os.Args[1]))
-}
-
-func run(ctx context.Context, url string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
 	db, err := sqlite.Open("billing.db")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = db.Close() }()
-	const table = "CREATE TABLE IF NOT EXISTS accounts (customer TEXT PRIMARY KEY, cents INTEGER)"
-	if _, err := db.ExecContext(ctx, table); err != nil {
-		return err
-	}
-	in, err := inbox.New(sqlite.New(), inbox.Config{})
-	if err != nil {
-		return err
-	}
-	if err := in.Check(ctx, db); err != nil {
-		return err
-	}
-	return consume(ctx, url, func(m relay.Message) error { return bill(ctx, db, in, m) })
+	check(err)
+	_, err = db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS accounts (customer TEXT PRIMARY KEY, cents INTEGER)")
+	check(err)
+	createStream(ctx, flag.Arg(0))
+
+	source, err := nats.NewSource(flag.Arg(0), nats.SourceConfig{Stream: "ORDERS"})
+	check(err)
+	billing, err := consumer.Open(ctx, db, sqlite.New(), consumer.Config{Name: "billing", Source: source})
+	check(err)
+	consumer.Handle(billing, events.OrderPlaced, bill)
+	check(billing.Run(ctx))
 }
 
-// bill adds an order to its customer's account, unless the inbox knows the message.
-func bill(ctx context.Context, db *sql.DB, in *inbox.Inbox, m relay.Message) error {
-	var order struct {
-		ID, Cents int64
-		Customer  string
-	}
-	if err := json.Unmarshal(m.Payload, &order); err != nil {
-		return err
+// bill adds an order to its customer's account.
+func bill(ctx context.Context, tx *sql.Tx, o events.Order) error {
+	if o.Cents > *limit {
+		return consumer.Permanent(fmt.Errorf("order %d is above the limit", o.ID))
 	}
 	const add = `INSERT INTO accounts VALUES (?, ?)
 		ON CONFLICT (customer) DO UPDATE SET cents = cents + excluded.cents RETURNING cents`
 	var owes int64
-	handled, err := in.Handle(ctx, db, "billing", m.ID.String(), func(ctx context.Context, tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, add, order.Customer, order.Cents).Scan(&owes)
-	})
-	if err != nil {
+	if err := tx.QueryRowContext(ctx, add, o.Customer, o.Cents).Scan(&owes); err != nil {
 		return err
 	}
-	// Print outside the transaction, because Handle may run it more than once.
-	if handled {
-		fmt.Printf("order %d: %s owes %d\n", order.ID, order.Customer, owes)
-	} else {
-		fmt.Printf("order %d: already billed\n", order.ID)
-	}
+	fmt.Printf("order %d: %s owes %d\n", o.ID, o.Customer, owes) // unlike the update, this repeats if the commit fails
 	return nil
+}
+
+// createStream does what is an operator's job outside a tutorial.
+func createStream(ctx context.Context, url string) {
+	conn, err := natsgo.Connect(url)
+	check(err)
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	check(err)
+	_, err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders"}})
+	check(err)
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
 }
