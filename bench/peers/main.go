@@ -1,5 +1,5 @@
-// Peers measures the relay beside other libraries and a hand-written loop, on one database.
-// It is a module of its own, so that nothing else depends on those libraries.
+// Peers measures the relay beside other libraries and a hand-written loop, on one database. With -nats it
+// measures consumers instead. It is a module of its own, so that nothing else depends on those libraries.
 package main
 
 import (
@@ -22,6 +22,7 @@ type workload struct {
 	tuning
 	messages, rate int
 	duration       time.Duration
+	fail           int
 }
 
 func main() {
@@ -38,13 +39,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("peers", flag.ExitOnError)
 	dsn := flags.String("dsn", "", "postgres://…, mysql://… or sqlite:DIRECTORY")
 	only := flags.String("only", "", "contenders, separated by commas (default all)")
-	which := flags.String("measures", "drain,order,latency,writers,steady", "measures, separated by commas")
+	which := flags.String("measures", "", "measures, separated by commas (default all but memory)")
+	natsURL := flags.String("nats", "", "measure consumers, on this NATS server and PostgreSQL")
 	rounds := flags.Int("rounds", 5, "rounds of each measure")
 	profile := flags.String("cpuprofile", "", "write a CPU profile to this `file`")
 	flags.IntVar(&w.messages, "messages", 50_000, "messages in a backlog")
 	flags.IntVar(&w.batch, "batch", 1000, "messages in a batch, except for steady")
 	flags.IntVar(&w.rate, "rate", 500, "messages per second, for latency")
-	flags.DurationVar(&w.duration, "duration", 2*time.Second, "length of a round of latency or steady")
+	flags.IntVar(&w.fail, "fail", 0, "with -nats, one message in this many fails at its first attempt")
+	flags.DurationVar(&w.duration, "duration", 2*time.Second, "length of a round of latency, steady or memory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -52,14 +55,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return errors.New("rounds, messages, batch, rate and duration must be above 0")
 	}
 	e, err := engineOf(*dsn)
-	if err != nil {
-		return err
-	}
-	field, err := choose(contenders(e), *only, func(c contender) string { return c.name })
-	if err != nil {
-		return fmt.Errorf("contenders on this engine: %w", err)
-	}
-	chosen, err := choose(measures, *which, func(m measure) string { return m.name })
 	if err != nil {
 		return err
 	}
@@ -74,6 +69,25 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
+	switch {
+	case *natsURL == "":
+		return runRelays(ctx, e, *dsn, w, *only, *which, *rounds, out)
+	case e != postgresEngine:
+		return errors.New("consumers are measured only on PostgreSQL: give -dsn postgres://…")
+	}
+	return runConsumers(ctx, *dsn, *natsURL, w, *only, *which, *rounds, out)
+}
+
+// runRelays prints a table for each of the relays' measures that which names.
+func runRelays(ctx context.Context, e *engine, dsn string, w workload, only, which string, rounds int, out io.Writer) error {
+	field, err := choose(contenders(e), only, func(c contender) string { return c.name })
+	if err != nil {
+		return fmt.Errorf("contenders on this engine: %w", err)
+	}
+	chosen, err := choose(measures, which, func(m measure) string { return m.name })
+	if err != nil {
+		return err
+	}
 	for _, m := range chosen {
 		paced := m.name == "latency" || m.name == "steady"
 		field := slices.DeleteFunc(slices.Clone(field), func(c contender) bool { return c.pacedOnly && !paced })
@@ -86,9 +100,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			continue
 		}
 		for _, w := range w.of(m) {
-			results, err := compete(ctx, e, *dsn, w, m, field, *rounds)
+			results, err := compete(field, rounds, func(c contender) string { return c.name }, func(c contender) ([]float64, error) {
+				return try(ctx, e, dsn, w, m, c)
+			})
 			if err != nil {
-				return err
+				return fmt.Errorf("%s of %w", m.name, err)
 			}
 			text := table(m, results)
 			if m.name == "steady" {
@@ -110,17 +126,17 @@ func (w workload) of(m measure) []workload {
 	return []workload{{tuning: steadyTuning, rate: 500, duration: w.duration}, {tuning: steadyTuning, rate: 2000, duration: w.duration}}
 }
 
-// compete runs the measure for each contender in turn, for the given number of rounds.
-func compete(ctx context.Context, e *engine, dsn string, w workload, m measure, field []contender, rounds int) ([]result, error) {
+// compete calls try for each contender in turn, for the given number of rounds.
+func compete[T any](field []T, rounds int, name func(T) string, try func(T) ([]float64, error)) ([]result, error) {
 	results := make([]result, len(field))
 	for round := range rounds {
 		for turn := range field {
 			i := (round + turn) % len(field) // each round starts with a different contender
-			figures, err := try(ctx, e, dsn, w, m, field[i])
+			figures, err := try(field[i])
 			if err != nil {
-				return nil, fmt.Errorf("%s of %s: %w", m.name, field[i].name, err)
+				return nil, fmt.Errorf("%s: %w", name(field[i]), err)
 			}
-			results[i] = result{field[i].name, append(results[i].rounds, figures)}
+			results[i] = result{name(field[i]), append(results[i].rounds, figures)}
 		}
 	}
 	return results, nil

@@ -62,7 +62,7 @@ func costTable(title string, m measure, results []result) string {
 }
 
 func row(b *strings.Builder, name string, cells ...string) {
-	fmt.Fprintf(b, "| %-17s |", name)
+	fmt.Fprintf(b, "| %-20s |", name)
 	for _, cell := range cells {
 		fmt.Fprintf(b, " %16s |", cell)
 	}

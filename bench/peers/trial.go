@@ -51,17 +51,25 @@ func try(ctx context.Context, e *engine, dsn string, w workload, m measure, c co
 
 // fill commits a backlog of n messages.
 func (t *trial) fill(ctx context.Context, n int) error {
+	if err := inBatches(n, func(events ...event) error { return t.producer.send(ctx, events...) }); err != nil {
+		return err
+	}
+	defer runtime.GC()
+	return t.db.tidy(ctx)
+}
+
+// inBatches passes the first n events to send.
+func inBatches(n int, send func(...event) error) error {
 	var events []event
 	for i := range n {
 		if events = append(events, eventAt(i)); len(events) == 500 || i == n-1 {
-			if err := t.producer.send(ctx, events...); err != nil {
+			if err := send(events...); err != nil {
 				return err
 			}
 			events = events[:0]
 		}
 	}
-	defer runtime.GC()
-	return t.db.tidy(ctx)
+	return nil
 }
 
 // pace calls send for n events, starting at number first, at the trial's rate.

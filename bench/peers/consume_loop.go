@@ -1,0 +1,173 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"hash/crc32"
+	"strconv"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
+)
+
+// The headers that hold a message's id and key.
+const idHeader, keyHeader = "ce-id", "ce-subject"
+
+// applyOnce is the peers' handler. It records the id and writes the effect in one transaction.
+func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *broker, id string, payload []byte) error {
+	var e event
+	if err := json.Unmarshal(payload, &e); err != nil {
+		return err
+	}
+	fresh := false
+	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		tag, err := tx.Exec(ctx, `INSERT INTO handled (id) VALUES ($1) ON CONFLICT DO NOTHING`, id)
+		if fresh = tag.RowsAffected() == 1; err != nil || !fresh {
+			return err
+		}
+		if _, err := tx.Exec(ctx, insertEffect, e.K, e.N); err != nil {
+			return err
+		}
+		return t.effects.fault(e)
+	})
+	if err == nil && fresh {
+		b.record(e.K, e.N)
+		b.marked.Add(1)
+	}
+	return err
+}
+
+// consumeLoop returns a hand-written consumer with n durables. Each has at most one unacknowledged message,
+// or a newer one could pass a redelivery.
+func consumeLoop(n int) consumeFunc {
+	return func(ctx context.Context, t *consumerTrial, b *broker) error {
+		pool, err := t.db.pgxPool(ctx)
+		if err != nil {
+			return err
+		}
+		group, ctx := errgroup.WithContext(ctx)
+		for i, subject := range t.stream.subjects(n) {
+			group.Go(func() error {
+				c, err := t.stream.js.CreateConsumer(ctx, t.stream.name, jetstream.ConsumerConfig{
+					Durable: "loop" + strconv.Itoa(i), FilterSubject: subject, MaxAckPending: 1,
+				})
+				if err != nil {
+					return err
+				}
+				return eachMessage(ctx, c, func(m jetstream.Msg) error {
+					if t.applyOnce(ctx, pool, b, m.Headers().Get(idHeader), m.Data()) != nil {
+						return m.Nak()
+					}
+					return m.Ack()
+				})
+			})
+		}
+		return group.Wait()
+	}
+}
+
+func eachMessage(ctx context.Context, c jetstream.Consumer, f func(jetstream.Msg) error) error {
+	messages, err := c.Messages()
+	if err != nil {
+		return err
+	}
+	defer messages.Stop()
+	defer context.AfterFunc(ctx, messages.Stop)()
+	for {
+		m, err := messages.Next()
+		if err == nil {
+			err = f(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// consumeWorkers is a hand-written consumer for one instance. It reads the stream in order from a
+// checkpoint, without acknowledgements, and has a worker for each group of keys. A worker retries a failing
+// message until it succeeds.
+func consumeWorkers(ctx context.Context, t *consumerTrial, b *broker) error {
+	pool, err := t.db.pgxPool(ctx)
+	if err != nil {
+		return err
+	}
+	var seq uint64
+	if err := pool.QueryRow(ctx, `SELECT seq FROM checkpoint`).Scan(&seq); err != nil {
+		return err
+	}
+	c, err := t.stream.js.OrderedConsumer(ctx, t.stream.name, jetstream.OrderedConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: seq + 1,
+	})
+	if err != nil {
+		return err
+	}
+	type job struct {
+		jetstream.Msg
+		done chan struct{}
+	}
+	const window = 1000 // the most messages between the reader and the checkpoint
+	group, ctx := errgroup.WithContext(ctx)
+	var workers [partitions]chan job
+	for i := range workers {
+		workers[i] = make(chan job, window)
+		group.Go(func() error {
+			return each(ctx, workers[i], func(j job) error {
+				for t.applyOnce(ctx, pool, b, j.Headers().Get(idHeader), j.Data()) != nil {
+					if ctx.Err() != nil {
+						return ctx.Err()
+					}
+				}
+				close(j.done)
+				return nil
+			})
+		})
+	}
+	begun := make(chan job, window)
+	group.Go(func() error {
+		return each(ctx, begun, func(j job) error {
+			select {
+			case <-j.done:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			meta, err := j.Metadata()
+			if err == nil && meta.Sequence.Stream%window == 0 {
+				_, err = pool.Exec(ctx, `UPDATE checkpoint SET seq = $1`, meta.Sequence.Stream)
+			}
+			return err
+		})
+	})
+	group.Go(func() error {
+		return eachMessage(ctx, c, func(m jetstream.Msg) error {
+			j := job{m, make(chan struct{})}
+			return errors.Join(put(ctx, workers[crc32.ChecksumIEEE([]byte(m.Headers().Get(keyHeader)))%partitions], j), put(ctx, begun, j))
+		})
+	})
+	return group.Wait()
+}
+
+// each calls f for the values from c until f fails or ctx ends.
+func each[T any](ctx context.Context, c <-chan T, f func(T) error) (err error) {
+	for err == nil {
+		select {
+		case v := <-c:
+			err = f(v)
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	return err
+}
+
+func put[T any](ctx context.Context, c chan<- T, v T) error {
+	select {
+	case c <- v:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"os"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/publish/nats"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// openOurs opens package consumer with its default settings, except that it logs only errors.
+func openOurs(ctx context.Context, t *consumerTrial) (*consumer.Consumer, error) {
+	db, err := t.db.pool("")
+	if err != nil {
+		return nil, err
+	}
+	source, err := nats.NewSource(t.stream.url, nats.SourceConfig{Stream: t.stream.name})
+	if err != nil {
+		return nil, err
+	}
+	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	return consumer.Open(ctx, db, t.db.dialect, consumer.Config{Name: "ours", Source: source, Logger: logger})
+}
+
+func consumeOurs(ctx context.Context, t *consumerTrial, b *broker) error {
+	c := t.ours
+	consumer.Handle(c, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx *sql.Tx, e event) error {
+		if _, err := tx.ExecContext(ctx, insertEffect, e.K, e.N); err != nil {
+			return err
+		}
+		return t.effects.fault(e)
+	})
+	c.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+		outcome, err := next(ctx)
+		if outcome == consumer.Handled {
+			b.publish(m.Payload)
+			b.marked.Add(1)
+		}
+		return outcome, err
+	})
+	return c.Run(ctx)
+}

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/ThreeDotsLabs/watermill"
+	wnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	"github.com/ThreeDotsLabs/watermill/message"
+	natsgo "github.com/nats-io/nats.go"
+)
+
+// consumeWatermill returns Watermill's router with n durables, which are set up like those of [consumeLoop].
+func consumeWatermill(n int) consumeFunc {
+	return func(ctx context.Context, t *consumerTrial, b *broker) error {
+		pool, err := t.db.pgxPool(ctx)
+		if err != nil {
+			return err
+		}
+		router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
+		if err != nil {
+			return err
+		}
+		for i, subject := range t.stream.subjects(n) {
+			name := "watermill" + strconv.Itoa(i)
+			subscriber, err := wnats.NewSubscriber(wnats.SubscriberConfig{
+				URL: t.stream.url, QueueGroupPrefix: name,
+				JetStream: wnats.JetStreamConfig{
+					DurablePrefix: name, AckAsync: true,
+					SubscribeOptions: []natsgo.SubOpt{natsgo.DeliverAll(), natsgo.ManualAck(), natsgo.MaxAckPending(1)},
+				},
+			}, nil)
+			if err != nil {
+				return err
+			}
+			defer subscriber.Close() //nolint:errcheck // the stream is deleted next
+			router.AddConsumerHandler(name, subject, subscriber, func(m *message.Message) error {
+				return t.applyOnce(m.Context(), pool, b, m.Metadata.Get(idHeader), m.Payload)
+			})
+		}
+		return router.Run(ctx)
+	}
+}
