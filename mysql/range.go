@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// leastRange is the fewest rows for which a range is worth its two extra statements.
+// leastRange is the fewest rows that make a range worth its two extra statements.
 const leastRange = 64
 
 // rangeAge is the minimum age of rows that are settled as a range. Among newer rows, a producer may have taken a seq

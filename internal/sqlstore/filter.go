@@ -45,7 +45,7 @@ func (w *Where) After(own ...any) []any { return w.Between(own) }
 type Filters struct {
 	Lanes int
 	// Match adds the condition that a column, such as "p.topic", has a value. The value is a string, a lane (int), a
-	// key hash (int64), or a list of ids ([][16]byte) or states ([]string), of which any may match.
+	// key hash (int64), or a list of ids ([][16]byte) or states ([]string). Any element of a list may match.
 	Match func(w *Where, column string, value any)
 	// NotErased is the condition that a row has its content.
 	NotErased Condition

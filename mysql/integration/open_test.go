@@ -27,11 +27,11 @@ func TestOpenForms(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				f := f.in(t)
-				var current, who string
-				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT DATABASE(), USER()`).Scan(&current, &who))
+				var current, login string
+				f.OK(f.Open(dsn).QueryRowContext(f.Context(), `SELECT DATABASE(), USER()`).Scan(&current, &login))
 				f.Is("database", current, f.Tables.Schema)
-				if !strings.HasPrefix(who, user+"@") {
-					t.Errorf("the user is %s, want %s", who, user)
+				if !strings.HasPrefix(login, user+"@") {
+					t.Errorf("the user is %s, want %s", login, user)
 				}
 			})
 		}

@@ -82,7 +82,7 @@ func (e *Engine) and(s statement, column, operator string, value int64) statemen
 // where begins a list of conditions.
 var where = statement{text: " WHERE 1 = 1"}
 
-// doneAt is the only time column by which a table is ordered.
+// doneAt is the only time column that orders a table.
 const doneAt = "done_at"
 
 // number converts a value of the column to a number.

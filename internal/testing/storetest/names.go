@@ -49,7 +49,7 @@ func Bound(tb testing.TB, d dialect.Dialect, tables dialect.Tables) dialect.Stor
 	return store
 }
 
-// CheckBind checks that Bind accepts the longest prefix for which all names fit the server's limit in
+// CheckBind checks that Bind accepts the longest prefix that keeps all names within the server's limit in
 // bytes. Bind must refuse the tables in refused, and names that no server accepts.
 func CheckBind(t *testing.T, d dialect.Dialect, limit int, refused map[string]dialect.Tables) {
 	const longestSuffix = 20
