@@ -28,6 +28,10 @@
 //
 // A dead message holds its key until an operator requeues or discards it.
 //
+// A handler's context ends after relay.Config.PublishTimeout. That counts as an attempt only if other messages
+// of the topic get through, so an overload makes nothing dead. A failing database costs no attempts either.
+// On an engine with a single writer, a slow handler delays all others.
+//
 // # Without a source
 //
 // Without Config.Source, the consumer handles whatever is in its outbox. That may be put there by

@@ -1,0 +1,59 @@
+package consumer_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+func TestEarlyMessagesWait(t *testing.T) {
+	f := newFixture(t, consumer.Config{Revisions: true, SkipUnknown: true})
+	messages := append(steps("k", 5, 3, 6, 1, 4, 2), steps("other", 1)...)
+	messages[1].Type = "unknown" // it is skipped, but leaves no gap
+	f.deliver("", messages...)
+	f.want("k", "1 2 4 5 6")
+	f.want("other", "1")
+}
+
+func TestMissingRevision(t *testing.T) {
+	for name, c := range map[string]struct {
+		remedy func(f *fixture)
+		want   string
+	}{
+		"Arrives": {func(f *fixture) { f.deliver("waits", steps("k", 2)...) }, "1 2 3 4"},
+		"Skip":    {func(f *fixture) { f.must(f.Skip(f.t.Context(), "k", 2)) }, "1 3 4"},
+		"Discard": {func(f *fixture) { f.discard(steps("k", 3)[0]) }, "1 4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, consumer.Config{Revisions: true})
+			f.deliver("revision 3 waits for revision 2", steps("k", 1, 3, 4)...)
+			f.want("k", "1")
+			c.remedy(f)
+			f.requeue()
+			f.deliver("")
+			f.want("k", c.want)
+		})
+	}
+}
+
+func TestDiscardedRevisionLetsItsKeyGoOn(t *testing.T) {
+	for reason, arrival := range map[string][]int64{"poison": {1, 2, 3, 4}, "revision 2, message": {4, 3, 2, 1}} {
+		f := newFixture(t, consumer.Config{Revisions: true})
+		f.fault = func(m relay.Message) error {
+			if m.Revision == 2 {
+				return consumer.Permanent(errors.New("poison"))
+			}
+			return nil
+		}
+		f.deliver(reason, steps("k", arrival...)...)
+		f.requeue()
+		f.deliver(reason) // nothing passes the poison while it is parked
+		f.want("k", "1")
+		f.discard(steps("k", 2)[0])
+		f.requeue()
+		f.deliver("")
+		f.want("k", "1 3 4")
+	}
+}
