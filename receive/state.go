@@ -67,10 +67,10 @@ func (r *Receiver) works() {
 // keepReporting reports until ctx ends, and then that the receiver has stopped.
 func (r *Receiver) keepReporting(ctx context.Context) {
 	for more := true; more; more = backoff.Sleep(ctx, reportEvery) {
-		r.report(ctx, reportEvery)
+		r.report(ctx)
 	}
 	r.change(func(s *outbox.ReceiverState) { s.Running, s.Full = false, false })
-	r.report(context.WithoutCancel(ctx), time.Second)
+	r.report(context.WithoutCancel(ctx))
 }
 
 // reportSoon plans a report, unless one is planned.
@@ -78,34 +78,34 @@ func (r *Receiver) reportSoon(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.pending == nil {
-		r.pending = time.AfterFunc(reportEvery, func() { r.reportPending(context.WithoutCancel(ctx), reportEvery) })
+		r.pending = time.AfterFunc(reportEvery, func() { r.reportPending(context.WithoutCancel(ctx)) })
 	}
 }
 
-func (r *Receiver) reportPending(ctx context.Context, limit time.Duration) {
+func (r *Receiver) reportPending(ctx context.Context) {
 	r.mu.Lock()
 	pending := r.pending
 	r.pending = nil
 	r.mu.Unlock()
 	if pending != nil {
 		pending.Stop()
-		r.report(ctx, limit)
+		r.report(ctx)
 	}
 }
 
 // Close writes the last report about [Receiver.Publish]. It leaves the database open and returns nil.
 func (r *Receiver) Close() error {
-	r.reportPending(context.Background(), time.Second)
+	r.reportPending(context.Background())
 	return nil
 }
 
 // report writes the state to the database. Receiving does not depend on it, so a failure is only logged, once.
-func (r *Receiver) report(ctx context.Context, limit time.Duration) {
+func (r *Receiver) report(ctx context.Context) {
 	reporter, ok := dialect.As[sqlstore.Reporter](r.outbox.Store())
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State()), reportKept)
 	if class := r.outbox.Dialect().Classify(err); err == nil || ctx.Err() != nil || class != dialect.Missing && class != dialect.Other {

@@ -1,0 +1,193 @@
+package receive_test
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// pairs returns attributes from names and values in turn.
+func pairs(list ...string) (attributes []cloudevents.Attribute) {
+	for i := 0; i < len(list); i += 2 {
+		attributes = append(attributes, cloudevents.Attribute{Name: list[i], Value: list[i+1]})
+	}
+	return attributes
+}
+
+// foreign returns the attributes of another producer's event.
+func foreign(more ...string) []cloudevents.Attribute {
+	return pairs(append([]string{"specversion", "1.0", "id", "1", "source", "/shop", "type", "paid"}, more...)...)
+}
+
+func TestDecode(t *testing.T) {
+	const foreignID, plainID = "cd4365dc-bc5b-57bd-a72b-5492df1b809a", "0197c3a0-5b1e-7c3d-9a52-3f4b8d0e6a02"
+	const json = `{"specversion":"1.0","id":"1","source":"/shop","type":"paid",`
+	type delivery = receive.Delivery
+	for name, c := range map[string]struct {
+		cfg  receive.Config
+		in   delivery
+		want string // id, topic, key, type, content type, payload and headers
+	}{
+		"Binary": {
+			in:   delivery{Attributes: foreign("subject", "s", "time", "2026-01-02T03:04:05+01:00"), Headers: pairs("Traceparent", "00-1"), Key: "broker", Body: []byte("{}")},
+			want: foreignID + " t s paid application/json {} map[origin:/shop origintime:2026-01-02T02:04:05Z traceparent:00-1]",
+		},
+		"PartitionKey": {in: delivery{Attributes: foreign("subject", "s", "partitionkey", "p")}, want: foreignID + " t p paid application/json  map[origin:/shop]"},
+		"BrokersKey":   {in: delivery{Attributes: foreign(), Key: "\xff\x00"}, want: foreignID + " t %FF%00 paid application/json  map[origin:/shop]"},
+		"KeyHeader": {
+			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("partitionkey", "p"), Headers: pairs("Tenant", "h")},
+			want: foreignID + " t h paid application/json  map[origin:/shop]",
+		},
+		"OurKeyStays": {
+			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("lane", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
+			want: foreignID + " t  paid application/json  map[origin:/shop]",
+		},
+		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop]"},
+		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":"p","data":{"a": 1}}`)}, want: foreignID + ` t p paid application/json {"a": 1} map[origin:/shop]`},
+		"JSONWithText": {in: delivery{Body: []byte(json + `"datacontenttype":"text/xml","data":"<a b=\"c\"/>"}`)}, want: foreignID + ` t  paid text/xml <a b="c"/> map[origin:/shop]`},
+		"Plain": {
+			cfg: receive.Config{Plain: true}, in: delivery{ID: plainID, Key: "k", Headers: pairs("a b:", "1\n", "x", "1", "x", "2", "Content-Type", "text/csv"), Body: []byte("1,2")},
+			want: plainID + " t k t text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A x:1, 2]",
+		},
+		"PlainByHeaders": {
+			cfg: receive.Config{IDHeader: "I", KeyHeader: "K", TypeHeader: "T"}, in: delivery{ID: "7", Topic: "/shop", Headers: pairs("i", "1", "k", "key", "t", "paid")},
+			want: foreignID + " /shop key paid application/json  map[i:1 k:key t:paid]",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t, c.cfg)
+			if c.in.Topic == "" {
+				c.in.Topic = "t"
+			}
+			f.store(c.in, c.in)
+			got := f.drain()
+			if len(got) != 1 {
+				t.Fatalf("got %d messages and the dead %v, want one", len(got), f.dead())
+			}
+			m := got[0]
+			if text := fmt.Sprintf("%s %s %s %s %s %s %v", m.ID, m.Topic, m.Key, m.Type, m.ContentType, m.Payload, m.Headers); text != c.want {
+				t.Errorf("got  %s\nwant %s", text, c.want)
+			}
+		})
+	}
+}
+
+func TestOurEventsArriveWhole(t *testing.T) {
+	f := start(t, receive.Config{})
+	sent := []outbox.Message{
+		{EmptyKey: true, Payload: []byte{}, Revision: 7},
+		{Key: "é 😀", Headers: map[string]string{"X-Tenant": `"a"`, "region": "eu"}},
+		{Payload: bytes.Repeat([]byte{0, 0xff}, 1<<20)}, // over the outbox's own limit
+	}
+	for _, m := range sent {
+		m.ID, m.Topic, m.Type, m.ContentType = uuid.New(), "orders", "placed", "application/cloudevents+json"
+		f.store(event(t, m))
+		got := f.drain()[0].Message
+		maps.DeleteFunc(got.Headers, func(name, _ string) bool { return strings.HasPrefix(name, "origin") })
+		if (got.Payload == nil) != (m.Payload == nil) || !bytes.Equal(got.Payload, m.Payload) {
+			t.Errorf("key %q: the payload has changed", m.Key)
+		}
+		if got.Payload, m.Payload = nil, nil; fmt.Sprint(got) != fmt.Sprint(m) {
+			t.Errorf("got %+v, want %+v", got, m)
+		}
+	}
+}
+
+func TestLongKeysStayApart(t *testing.T) {
+	f, long := start(t, receive.Config{Plain: true}), strings.Repeat("é", 300)
+	f.store(receive.Delivery{ID: "1", Key: long + "a"}, receive.Delivery{ID: "2", Key: long + "b"}, receive.Delivery{ID: "3", Key: long + "a"})
+	keys := map[string]int{}
+	for _, m := range f.drain() {
+		keys[m.Key]++
+	}
+	if len(keys) != 2 {
+		t.Errorf("got the keys %v, want two", keys)
+	}
+}
+
+func TestUndecodableIsKeptAsDead(t *testing.T) {
+	for want, c := range map[string]struct {
+		cfg receive.Config
+		in  receive.Delivery
+	}{
+		"not a CloudEvent":        {},
+		"attribute id is missing": {in: receive.Delivery{Attributes: pairs("specversion", "1.0")}},
+		"not a JSON object":       {in: receive.Delivery{Attributes: pairs("datacontenttype", "application/cloudevents+json")}},
+		`lacks the header "id"`:   {cfg: receive.Config{IDHeader: "id"}},
+		"zero UUID":               {cfg: receive.Config{IDHeader: "id"}, in: receive.Delivery{Headers: pairs("id", uuid.Nil.String())}},
+		"a line of headers":       {in: receive.Delivery{Headers: pairs("big", strings.Repeat("x", 1<<20))}},
+	} {
+		t.Run(want, func(t *testing.T) {
+			f := start(t, c.cfg)
+			c.in.ID, c.in.Key, c.in.Body = "7", "k", []byte("\xff garbage")
+			f.store(c.in, c.in, step(t, "k", 1))
+			if got := f.drain(); len(got) != 1 {
+				t.Errorf("got %d messages, want the healthy one", len(got))
+			}
+			dead := f.dead()
+			if len(dead) != 1 || !strings.Contains(dead[0].Reason, want) {
+				t.Fatalf("got the dead messages %+v, want one with the reason %q", dead, want)
+			}
+			if got := f.payload(dead[0].ID); !bytes.HasSuffix(got, c.in.Body) {
+				t.Errorf("the dead message ends in %q, want %q", got[max(0, len(got)-20):], c.in.Body)
+			}
+			if s := f.r.State(); s.Stored != 1 || s.Undecodable != 1 || s.Duplicates != 1 {
+				t.Errorf("got %+v, want one of each count", s)
+			}
+		})
+	}
+}
+
+func TestGarbageWithoutAnIDIsNeverADuplicate(t *testing.T) {
+	f := start(t, receive.Config{Plain: true})
+	f.store(receive.Delivery{}, receive.Delivery{})
+	if f.drain(); len(f.dead()) != 2 {
+		t.Errorf("got the dead messages %+v, want two", f.dead())
+	}
+}
+
+func TestLargeMessageIsKeptInPartsAndHoldsItsKey(t *testing.T) {
+	f := start(t, receive.Config{MaxPayload: 1024})
+	large := outbox.Message{ID: uuid.New(), Topic: "t", Key: "k", Type: "t", Payload: bytes.Repeat([]byte("0123456789"), 250)}
+	f.store(event(t, large), step(t, "k", 2), step(t, "other", 1))
+	if got := f.drain(); len(got) != 1 || got[0].Key != "other" {
+		t.Errorf("got %+v, want only the other key", got)
+	}
+	parts := make([][]byte, 3)
+	for _, d := range f.dead() {
+		var n int
+		if _, err := fmt.Sscanf(d.Reason[strings.LastIndex(d.Reason, "("):], "(part %d of 3)", &n); err != nil {
+			t.Fatalf("the reason %q names no part", d.Reason)
+		}
+		parts[n-1] = f.payload(d.ID)
+	}
+	if !bytes.Equal(bytes.Join(parts, nil), large.Payload) {
+		t.Error("the parts do not add up to the payload")
+	}
+}
+
+// event returns m as a relay publishes it.
+func event(t *testing.T, m outbox.Message) receive.Delivery {
+	t.Helper()
+	attributes, err := cloudevents.Attributes("/test", &relay.Message{Message: m})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return receive.Delivery{Attributes: attributes, Body: m.Payload}
+}
+
+// step returns the nth message of a key. It has the same id at every call.
+func step(t *testing.T, key string, n int) receive.Delivery {
+	t.Helper()
+	payload := fmt.Append(nil, n)
+	return event(t, outbox.Message{ID: uuid.NewSHA1(uuid.Nil, fmt.Append(payload, key)), Topic: "steps", Key: key, Type: "step", Payload: payload})
+}
