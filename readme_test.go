@@ -10,10 +10,15 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// The README's program compiles. Among the slow tests it also passes vet, which first has to
+// The manual's programs compile. Among the slow tests they also pass vet, which first has to
 // analyze every dependency.
 func TestDocumentedProgramsCompile(t *testing.T) {
-	const document = "README.md"
+	for _, document := range []string{"README.md", "docs/consumers.md"} {
+		t.Run(filepath.Base(document), func(t *testing.T) { compileProgram(t, document) })
+	}
+}
+
+func compileProgram(t *testing.T, document string) {
 	text, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
