@@ -97,7 +97,12 @@ func (m *member) recheck(ctx context.Context) (layout, error) {
 // markPrefix begins the metadata of the offsets that a source commits.
 const markPrefix = "outbox topic "
 
-func mark(id topicID) string { return fmt.Sprintf("%s%x", markPrefix, id) }
+func mark(id topicID) string {
+	if id == (topicID{}) {
+		return "" // the offset stays valid when an upgrade gives the topic an id
+	}
+	return fmt.Sprintf("%s%x", markPrefix, id)
+}
 
 // isStale reports whether an offset's metadata names an earlier topic of the same name. Brokers delete
 // a topic's offsets with it, but accept a late commit. Using that would skip the new topic's first records.

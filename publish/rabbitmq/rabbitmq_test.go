@@ -41,3 +41,17 @@ func TestFilesOfURLAreLimited(t *testing.T) {
 		_ = p.Close()
 	}
 }
+
+func TestSourceConfigIsChecked(t *testing.T) {
+	tooLong := strings.Repeat("x", 256)
+	for _, bad := range []rabbitmq.SourceConfig{
+		{RoutingKeys: []string{"orders"}}, {Queue: tooLong}, {Queue: "amq.billing"}, {Exchange: "events", RoutingKeys: []string{tooLong}},
+	} {
+		if _, err := rabbitmq.NewSource("amqp://h", bad, amqp.Config{}); err == nil {
+			t.Errorf("%+v was accepted, want an error", bad)
+		}
+	}
+	if _, err := rabbitmq.NewSource("amqp://app:hunter2@h:port", rabbitmq.SourceConfig{}, amqp.Config{}); err == nil || strings.Contains(err.Error(), "hunter") {
+		t.Errorf("NewSource = %v, want an error without the password", err)
+	}
+}

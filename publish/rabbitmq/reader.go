@@ -71,6 +71,7 @@ func (r *reader) run(ctx context.Context) error {
 			select {
 			case arrived <- d:
 			case <-alive.Done():
+				return // passing on a later message would leave a gap
 			}
 		}
 		stop(whyEnded(ch, closes))

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/publishtest"
+	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -42,6 +43,11 @@ func TestServers(t *testing.T) {
 					publishtest.Run(t, containerTarget(b, r, c))
 				})
 			}
+			t.Run("source", func(t *testing.T) {
+				target := sourceTarget(b.Address)
+				target.Kill, target.Start = b.Kill, b.Start
+				sourcetest.Run(t, target)
+			})
 		})
 	}
 }
