@@ -2,17 +2,24 @@ package webhook_test
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // A publisher and its receiver share a secret.
@@ -79,4 +86,32 @@ func ExampleNewHosts() {
 	// Output:
 	// hooks.acme.example
 	// true webhook publisher: topic "customer.gone": it has no endpoint: name one, or correct the topic, then requeue the message
+}
+
+// A service handles signed webhooks once each, in order per key.
+func ExampleNewSource() {
+	ctx := context.Background()
+	source, err := webhook.NewSource(webhook.SourceConfig{Secrets: strings.Fields(os.Getenv("WEBHOOK_SECRETS"))})
+	if err != nil {
+		log.Fatal(err)
+	}
+	db, err := sqlite.Open("billing.db")
+	if err != nil {
+		log.Fatal(err)
+	}
+	billing, err := consumer.Open(ctx, db, sqlite.New(), consumer.Config{Name: "billing", Source: source})
+	if err != nil {
+		log.Fatal(err)
+	}
+	type Order struct{ ID, Cents int }
+	consumer.Handle(billing, outbox.Event[Order]{Type: "order.placed"}, func(ctx context.Context, tx *sql.Tx, order Order) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO invoices VALUES (?, ?)", order.ID, order.Cents)
+		return err
+	})
+
+	server := &http.Server{Addr: "localhost:8080", Handler: source, ReadTimeout: time.Minute}
+	go func() { log.Fatal(server.ListenAndServe()) }()
+	if err := billing.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
 }
