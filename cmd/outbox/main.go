@@ -22,7 +22,7 @@ import (
 var program = cli.Program{
 	Commands: []cli.Command{
 		operate.Schema, operate.Migrate, operate.Move,
-		operate.Enqueue, serve.Relay, shopfile.Command,
+		operate.Enqueue, serve.Relay, serve.Receive, shopfile.Command,
 		operate.Status, operate.Health, operate.Parked, operate.Find, operate.Show,
 		operate.Requeue, operate.Discard, operate.Replay, operate.Purge, operate.Erase, operate.Audit, serve.UI,
 		prove.Conformance, prove.Bench, prove.Demo,

@@ -84,10 +84,10 @@ var rules = []rule{
 		own:    []string{".", "relay", "receive", "publish", "shop", "telemetry", "internal", room + "cli", room + "awsconfig", room + "database"},
 		others: []string{"*"},
 	},
-	{folder: room + "relayflags", own: []string{"relay", "receive", "publish/cloudevents", room + "cli", room + "database"}},
+	{folder: room + "relayflags", own: []string{".", "relay", "receive", "publish/cloudevents", room + "cli", room + "database"}},
 	{
 		folder: room + "shopfile",
-		own:    []string{".", "relay", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},
+		own:    []string{".", "relay", "receive", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},
 		others: []string{"go.yaml.in/yaml/v3"},
 	},
 	{folder: room + "scope", own: []string{".", "shop", "internal", room + "cli", room + "database", room + "shopfile"}},

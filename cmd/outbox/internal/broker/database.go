@@ -25,6 +25,9 @@ import (
 var ErrItself = cli.Usagef("the publisher is the outbox itself, which would lose its messages: name the consumer's outbox, as in #prefix=billing; " +
 	"if it is a copy, run `outbox migrate --new-identity` on the copy")
 
+// PurgeAdvice is logged when a receiver starts, because no receiver purges its own records.
+const PurgeAdvice = "the consumer's inbox table keeps the id of each message: to purge old ones, run the consumer's relay with --inbox-retention 720h"
+
 // IsDatabase reports whether a publisher's URL is a DSN.
 func IsDatabase(publish string) bool {
 	_, err := database.EngineOf(publish)
@@ -163,7 +166,7 @@ func (r *route) ready(ctx context.Context) (*receive.Receiver, error) {
 	if err := r.differs(ctx, o); err != nil {
 		return nil, err
 	}
-	receiver, err := r.receiverOf(o.Outbox, r.origin.Log)
+	receiver, err := r.receiverOf(o.Outbox, cmp.Or(r.origin.Log, slog.Default()))
 	r.checked.Store(receiver)
 	return receiver, err
 }
@@ -179,6 +182,7 @@ func (d *direct) receiverOf(o *outbox.Outbox, log *slog.Logger) (*receive.Receiv
 		if err != nil {
 			return nil, err
 		}
+		log.Info(PurgeAdvice)
 		d.receiver, d.lanes = receiver, o.Tables().Lanes
 	}
 	return d.receiver, nil

@@ -7,13 +7,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox/publish/kafka"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
+var kafkaNames = optionNames{
+	connection: "ca cert key password_file sasl sasl_extensions tls token_file",
+	publisher:  "clients compression create max_bytes missing_grace partitioner plain_headers prefix topic transactional_id",
+	source:     "group topics",
+}
+
 // openKafka returns a Kafka publisher. docs/publishers/kafka.md lists the options.
 func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
-	b.parse("ca", "cert", "clients", "compression", "create", "key", "max_bytes", "missing_grace",
-		"partitioner", "password_file", "plain_headers", "prefix", "sasl", "sasl_extensions", "tls", "token_file", "topic", "transactional_id")
+	b.parse(b.known(kafkaNames)...)
 	cfg := kafka.Config{
 		Source: source, TransactionalID: b.options["transactional_id"],
 		Partitioner: kafka.Partitioner(b.options["partitioner"]), PlainHeaders: b.list("plain_headers"),
@@ -25,6 +31,16 @@ func openKafka(b *brokerURL, source string) (relay.Publisher, error) {
 		return nil, b.err
 	}
 	return kafka.Connect(b.servers, cfg, options...)
+}
+
+func kafkaSource(b *brokerURL, s *Source) (receive.Source, error) {
+	b.parse(b.known(kafkaNames)...)
+	s.group, s.reads = b.options["group"], b.required("topics", "orders,refunds")
+	options := kafkaClient(b)
+	if b.err != nil {
+		return nil, b.err
+	}
+	return kafka.NewSource(b.servers, kafka.SourceConfig{Topics: s.reads, Group: s.group}, options...)
 }
 
 var kafkaCodecs = map[string]kgo.CompressionCodec{

@@ -10,13 +10,19 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/publish/nats"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
+var natsNames = optionNames{
+	connection: "ca cert creds domain inbox_prefix key nkey password_file token_file",
+	publisher:  "missing_grace plain_headers prefix stream window",
+	source:     "durable stream subjects",
+}
+
 // openNATS returns a JetStream publisher. docs/publishers/nats.md lists the options.
 func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
-	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "missing_grace", "nkey",
-		"password_file", "plain_headers", "prefix", "stream", "token_file", "window")
+	b.parse(b.known(natsNames)...)
 	prefix := b.options["prefix"]
 	cfg := nats.Config{
 		Source: source, Stream: b.options["stream"], Domain: b.options["domain"], PlainHeaders: b.list("plain_headers"),
@@ -31,6 +37,20 @@ func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
 	return nats.Connect(b.urls(), cfg, options...)
 }
 
+func natsSource(b *brokerURL, s *Source) (receive.Source, error) {
+	b.parse(b.known(natsNames)...)
+	cfg := nats.SourceConfig{Stream: b.options["stream"], Subjects: b.list("subjects"), Durable: b.options["durable"], Domain: b.options["domain"]}
+	if cfg.Stream == "" && len(cfg.Subjects) == 0 {
+		b.failf("options stream and subjects are missing: add one, as in ?stream=ORDERS")
+	}
+	s.servers, s.group, s.reads = b.servers+"/"+cfg.Domain, cfg.Durable, b.list("stream")
+	options := natsOptions(b)
+	if b.err != nil {
+		return nil, b.err
+	}
+	return nats.NewSource(b.urls(), cfg, options...)
+}
+
 // A NATSClient holds the settings for a connection to NATS.
 type NATSClient struct {
 	Servers, Domain string
@@ -40,7 +60,7 @@ type NATSClient struct {
 // ParseNATS parses a NATS URL that has only connection options.
 func ParseNATS(p *cli.Process, url string) (NATSClient, error) {
 	b := newURL(p, url)
-	b.parse("ca", "cert", "creds", "domain", "inbox_prefix", "key", "nkey", "password_file", "token_file")
+	b.parse(strings.Fields(natsNames.connection)...)
 	options := natsOptions(b)
 	return NATSClient{b.urls(), b.options["domain"], options}, b.err
 }

@@ -8,17 +8,19 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
+var rabbitNames = optionNames{
+	connection: "ca cert key password_file sasl token_file",
+	publisher:  "channels create exchange max_bytes missing_grace plain_headers prefix routing_key",
+	source:     "exchange queue routing_keys",
+}
+
 // openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.
 func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
-	path := b.parsePath("ca", "cert", "channels", "create", "exchange", "key", "max_bytes", "missing_grace",
-		"password_file", "plain_headers", "prefix", "routing_key", "sasl", "token_file")
-	vhost, err := url.PathUnescape(path)
-	if err != nil || strings.Contains(path, "/") {
-		b.failf("the path is not a valid virtual host: percent-encode it")
-	}
+	options := rabbitClient(b)
 	exchange, key := b.options["exchange"], b.destination("routing_key")
 	cfg := rabbitmq.Config{
 		Source: source, PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"),
@@ -33,11 +35,29 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	if cfg.CreateQueues && exchange != "" {
 		b.failf("options create and exchange exclude each other: bind queues to the exchange yourself")
 	}
-	options := amqp.Config{Vhost: cmp.Or(vhost, "/"), TLSClientConfig: b.tlsUnless("amqp"), SASL: rabbitLogin(b)}
 	if b.err != nil {
 		return nil, b.err
 	}
 	return rabbitmq.Connect(b.urls(), cfg, options)
+}
+
+func rabbitSource(b *brokerURL, s *Source) (receive.Source, error) {
+	options := rabbitClient(b)
+	if b.err != nil {
+		return nil, b.err
+	}
+	s.servers, s.group = b.servers+"/"+options.Vhost, b.options["queue"]
+	return rabbitmq.NewSource(b.urls(), rabbitmq.SourceConfig{Queue: s.group, Exchange: b.options["exchange"], RoutingKeys: b.list("routing_keys")}, options)
+}
+
+// rabbitClient parses b, and returns the connection's options for virtual host, TLS and login.
+func rabbitClient(b *brokerURL) amqp.Config {
+	path := b.parsePath(b.known(rabbitNames)...)
+	vhost, err := url.PathUnescape(path)
+	if err != nil || strings.Contains(path, "/") {
+		b.failf("the path is not a valid virtual host: percent-encode it")
+	}
+	return amqp.Config{Vhost: cmp.Or(vhost, "/"), TLSClientConfig: b.tlsUnless("amqp"), SASL: rabbitLogin(b)}
 }
 
 // rabbitLogin returns the login method, or nil for the default guest user.

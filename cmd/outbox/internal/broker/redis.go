@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -12,38 +13,68 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/publish/redis"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
+var redisNames = optionNames{
+	connection: "ca cert cluster key password_file sentinel sentinel_password_file sentinel_user",
+	publisher:  "create deduplicate maxlen missing_grace plain_headers prefix replica_timeout replicas stream",
+	source:     "group streams",
+}
+
 // openRedis returns a Redis publisher. docs/publishers/redis.md lists the options.
 func openRedis(b *brokerURL, source string) (relay.Publisher, error) {
-	path := b.parsePath("ca", "cert", "cluster", "create", "deduplicate", "key", "maxlen", "missing_grace", "password_file",
-		"plain_headers", "prefix", "replica_timeout", "replicas", "sentinel", "sentinel_password_file", "sentinel_user", "stream")
+	path := b.parsePath(b.known(redisNames)...)
 	cfg := redis.Config{
 		Source: source, PlainHeaders: b.list("plain_headers"), Stream: b.destination("stream"), Replicas: b.number("replicas"),
 		MissingGrace: b.duration("missing_grace"), ReplicaTimeout: b.duration("replica_timeout"),
 		NoCreate: !b.boolean("create", true), NoDeduplicate: !b.boolean("deduplicate", true), MaxLen: int64(b.number("maxlen")),
 	}
-	options, cluster := redisClient(b, path), b.boolean("cluster", false)
+	switch options := redisServers(b, path); {
+	case b.err != nil:
+		return nil, b.err
+	case options.MasterName != "":
+		return redis.ConnectSentinel(options.Failover(), cfg)
+	case b.boolean("cluster", false):
+		return redis.ConnectCluster(options.Cluster(), cfg)
+	default:
+		return redis.Connect(options.Simple(), cfg)
+	}
+}
+
+func redisSource(b *brokerURL, s *Source) (receive.Source, error) {
+	options := redisServers(b, b.parsePath(b.known(redisNames)...))
+	s.servers = fmt.Sprint(options.Addrs, options.MasterName, options.DB)
+	s.group, s.reads = b.options["group"], b.required("streams", "orders,refunds")
+	switch cfg := (redis.SourceConfig{Streams: s.reads, Group: s.group}); {
+	case b.err != nil:
+		return nil, b.err
+	case options.MasterName != "":
+		return redis.NewSentinelSource(options.Failover(), cfg)
+	case b.boolean("cluster", false):
+		return redis.NewClusterSource(options.Cluster(), cfg)
+	default:
+		return redis.NewSource(options.Simple(), cfg)
+	}
+}
+
+// redisServers returns the client's options, and checks that they describe sentinels, a cluster or one server.
+func redisServers(b *brokerURL, database string) *goredis.UniversalOptions {
+	options, cluster := redisClient(b, database), b.boolean("cluster", false)
 	silence()
 	switch sentinel := options.MasterName != ""; {
-	case b.err != nil:
 	case cluster && sentinel:
 		b.failf("options cluster and sentinel exclude each other: give one")
 	case sentinel:
-		return redis.ConnectSentinel(options.Failover(), cfg)
 	case options.SentinelUsername != "" || options.SentinelPassword != "":
 		b.failf("a login for sentinels needs the master's name: add sentinel=NAME")
 	case cluster && options.DB != 0:
 		b.failf("a cluster has only database 0: leave the number out")
-	case cluster:
-		return redis.ConnectCluster(options.Cluster(), cfg)
-	case len(options.Addrs) > 1:
+	case !cluster && len(options.Addrs) > 1:
 		b.failf("several servers are given: name one, or add cluster=true or sentinel=NAME")
-	default:
-		return redis.Connect(options.Simple(), cfg)
 	}
-	return nil, b.err
+	return options
 }
 
 // redisClient returns the client's options for servers, database, TLS and login.

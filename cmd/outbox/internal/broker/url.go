@@ -14,15 +14,17 @@ import (
 	"github.com/outbox-suite/outbox/internal/redact"
 )
 
-// A brokerURL is a publisher's URL. It may list several servers, which package net/url cannot
+// A brokerURL is the URL of a publisher or a source. It may list several servers, which package net/url cannot
 // parse. Its methods record the first mistake in err, which never shows a value.
 type brokerURL struct {
 	scheme, rest string // before and after the colon
 	getenv       func(string) string
+	receives     bool // the URL is a source's
 
 	servers string // host:port,host:port
 	user    *url.Userinfo
 	options map[string]string
+	foreign []string // the options that only the other side has
 	err     error
 }
 
@@ -40,6 +42,19 @@ func (b *brokerURL) failf(format string, args ...any) {
 
 func (b *brokerURL) malformed() {
 	b.failf("url cannot be used: write it as %s://host:port,host:port/?option=value", b.scheme)
+}
+
+// optionNames lists the options of a broker: those of any connection, and those of only one side.
+type optionNames struct{ connection, publisher, source string }
+
+// known returns the options that b may have.
+func (b *brokerURL) known(names optionNames) []string {
+	own, other := names.publisher, names.source
+	if b.receives {
+		own, other = other, own
+	}
+	b.foreign = strings.Fields(other)
+	return slices.Sorted(strings.FieldsSeq(names.connection + " " + own))
 }
 
 // parse reads a URL without a path, and refuses options that are not in known.
@@ -85,6 +100,12 @@ func (b *brokerURL) parseOptions(query string, known ...string) {
 	b.options = make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch {
+		case !slices.Contains(known, name) && slices.Contains(b.foreign, name):
+			side := "sources"
+			if b.receives {
+				side = "publishers"
+			}
+			b.failf("option %q is only for %s: use %s", name, side, strings.Join(known, ", "))
 		case !slices.Contains(known, name):
 			b.failf("option %s is unknown: use %s", cli.Shown(name), strings.Join(known, ", "))
 		case len(values[name]) > 1:
@@ -145,6 +166,15 @@ func (b *brokerURL) boolean(name string, absent bool) bool {
 // list returns the comma-separated values of an option.
 func (b *brokerURL) list(name string) []string {
 	return strings.Fields(strings.ReplaceAll(b.options[name], ",", " "))
+}
+
+// required is like list, but refuses an empty one.
+func (b *brokerURL) required(name, example string) []string {
+	values := b.list(name)
+	if len(values) == 0 {
+		b.failf("option %s is missing: add it, as in ?%[1]s=%s", name, example)
+	}
+	return values
 }
 
 func (b *brokerURL) has(name string) bool { return b.options[name] != "" }

@@ -3,20 +3,28 @@ package broker
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 
 	"github.com/outbox-suite/outbox/publish/webhook"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
+
+var webhookNames = optionNames{
+	connection: "cert key secrets_file",
+	publisher:  "allow authorization_file ca gone_pause min_concurrency mode plain_headers",
+}
 
 // openWebhook returns a webhook publisher. The query belongs to the endpoint, so options
 // follow a #, which is never sent. docs/publishers/webhook.md lists them.
 func openWebhook(b *brokerURL, url, source string) (relay.Publisher, error) {
 	url, query, _ := strings.Cut(url, "#")
-	b.parseOptions(query, "allow", "authorization_file", "ca", "cert", "gone_pause", "key", "min_concurrency", "mode", "plain_headers", "secrets_file")
+	b.parseOptions(query, b.known(webhookNames)...)
 	if b.err != nil && strings.Contains(query, "@") { // the error may quote a part of the password
 		return nil, fmt.Errorf("%s: what follows the # is not a list of known options: correct them, or percent-encode a # in the password", b.scheme)
 	}
@@ -46,6 +54,36 @@ func openWebhook(b *brokerURL, url, source string) (relay.Publisher, error) {
 		return webhook.Credentials{Authorization: a, Secrets: strings.Fields(s)}, cmp.Or(secretsErr, err)
 	}
 	return webhook.New(url, cfg)
+}
+
+// webhookSource returns a source that listens at the URL. Without a path, it accepts any.
+func webhookSource(b *brokerURL, s *Source) (receive.Source, error) {
+	address, query, _ := strings.Cut(b.rest, "#")
+	u, err := url.Parse(address)
+	if err != nil || u.Port() == "" || strings.Contains(b.rest, "@") || u.RawQuery != "" {
+		return nil, fmt.Errorf("%s: write the address to listen on as %[1]s://127.0.0.1:8081/path, with a port and without a user; options follow a #", b.scheme)
+	}
+	b.parseOptions(query, b.known(webhookNames)...)
+	s.Endpoint = &Endpoint{Address: u.Host, Path: u.Path}
+	switch _, pair := b.tlsFiles(); {
+	case (pair.read != nil) != (b.scheme == "https"):
+		b.failf("https:// and the options cert and key go together: give all, or none")
+	case pair.read != nil:
+		s.Endpoint.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			renewed, err := pair.read()
+			return &renewed, err
+		}}
+	}
+	secrets := b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS")
+	if secrets.first == "" {
+		b.failf("no secret tells the sender from others: set OUTBOX_WEBHOOK_SECRETS, or add #secrets_file=PATH")
+	}
+	if b.err != nil {
+		return nil, b.err
+	}
+	source, err := webhook.NewSource(webhook.SourceConfig{Secrets: strings.Fields(secrets.first)})
+	s.Endpoint.Handler = source
+	return source, err
 }
 
 // networks returns the comma-separated addresses and networks of an option.

@@ -32,10 +32,13 @@ func flagError(err error, fs *flag.FlagSet) error {
 		meant = Suggestion("--"+strings.TrimPrefix(name, "-"), names)
 		if name == "outbox" && fs.Lookup("schema") != nil {
 			dsn := "--dsn"
-			if fs.Lookup("from") != nil {
+			if fs.Lookup("to") != nil {
 				dsn = "--from"
 			}
 			meant = "; choose one outbox with " + dsn + ", --schema and --prefix"
+		}
+		if name == "from" && fs.Name() == "relay" || name == "config" && fs.Name() == "receive" {
+			meant = "; `outbox receive --from` receives for one outbox, and `outbox relay --config` for those of a shop file"
 		}
 	}
 	number := "give a number"

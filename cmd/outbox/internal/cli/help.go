@@ -14,7 +14,7 @@ const exitCodes = `Exit codes:
   3    a check failed: a limit of health was exceeded, or a promise was broken
   4    conformance was inconclusive: a scenario has no verdict, and none failed
   130  interrupted by SIGINT (Ctrl-C) before it was done, 143 by SIGTERM;
-       relay stops gracefully at the first signal, with 0, and at once at the second
+       relay and receive stop with 0 at the first signal, and at once at the second
 `
 
 const environment = `Environment, used if the flag is not given:
@@ -25,7 +25,8 @@ const environment = `Environment, used if the flag is not given:
   OUTBOX_CONFIG   --config, the shop file; OUTBOX_DSN wins unless outboxes are selected
   OUTBOX_TO_DSN   --to of move
   OUTBOX_PUBLISH  --publish of relay
-  OUTBOX_HTTP     --http of relay
+  OUTBOX_FROM     --from of receive
+  OUTBOX_HTTP     --http of relay and receive
 
 Environment, for settings without a flag:
   OUTBOX_TAIL_DSN  the server itself, for --tail of relay behind a pooler
@@ -33,9 +34,10 @@ Environment, for settings without a flag:
   OUTBOX_KAFKA_USER, OUTBOX_KAFKA_PASSWORD, OUTBOX_KAFKA_TOKEN
   OUTBOX_RABBITMQ_USER, OUTBOX_RABBITMQ_PASSWORD
   OUTBOX_REDIS_USER, OUTBOX_REDIS_PASSWORD
-                   the relay's login at the broker
+                   the login of relay and receive at the broker
   OUTBOX_WEBHOOK_SECRETS, OUTBOX_WEBHOOK_AUTHORIZATION
-                   how the relay signs and authorizes its requests
+                   how the relay signs and authorizes its requests; receive
+                   verifies signatures with the secrets
   OUTBOX_UI_TOKEN or OUTBOX_UI_USER, OUTBOX_UI_PASSWORD
                    the login for the page of ui and of relay --http
   OTEL_EXPORTER_OTLP_ENDPOINT

@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -36,6 +37,15 @@ func (o *Opened) Reserve(n int) {
 		o.DB().SetMaxOpenConns(n)
 		o.DB().SetMaxIdleConns(n)
 	}
+}
+
+// Limit bounds the pool to n connections.
+func (o *Opened) Limit(n int) {
+	if o.Engine.File != nil { // more connections would only wait for the file's lock
+		n = min(n, cmp.Or(o.DB().Stats().MaxOpenConnections, n))
+	}
+	o.DB().SetMaxOpenConns(n)
+	o.DB().SetMaxIdleConns(n)
 }
 
 // Close closes the database. It ignores the error because no write is pending.

@@ -1,4 +1,4 @@
-// Package relayflags defines the flags of outbox relay. The settings of a shop file are the same flags.
+// Package relayflags defines the flags of outbox relay and outbox receive. The settings of a shop file are the same flags.
 package relayflags
 
 import (
@@ -8,9 +8,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -26,6 +28,9 @@ type Flags struct {
 	Timeout time.Duration
 	Log     cli.LogFlags
 	LogKeys bool
+
+	From    string
+	Receive receive.Config
 
 	Given            *flag.FlagSet
 	ShopFile         string
@@ -47,7 +52,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	// optional is a duration flag for which 0 means off.
+	// optional defines a duration flag that 0 turns off.
 	optional := func(p *time.Duration, off time.Duration, name, advice, usage string) {
 		fs.Func(name, usage, func(s string) error {
 			d, err := time.ParseDuration(s)
@@ -111,10 +116,43 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	optional(&c.WakeEvery, 0, "wake-every", "1h, or 0 for no schedule", "with --sleep, also wake at each multiple of this `duration` on the clock; default: never")
 	fs.StringVar(&c.ShopFile, "config", "", "the shop `file` whose outboxes to serve; default: OUTBOX_CONFIG, if no DSN is given")
 	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections per database, those of --listen and --tail included (default 20 or more; with --config or --sleep 10)")
-	fs.StringVar(&c.HTTP, "http", "", "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none")
+	fs.StringVar(&c.HTTP, "http", "", httpUsage)
 	fs.StringVar(&c.Topics, "metric-topics", "", "the comma-separated `topics` that get their own metric label; default: none")
 	fs.BoolVar(&c.LogKeys, "log-keys", false, "log the keys of messages that failed, not only their hashes; they may be personal data")
 	c.Log.Flags(fs)
+}
+
+const httpUsage = "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none"
+
+// DefineReceive defines the flags of outbox receive in fs.
+func (c *Flags) DefineReceive(fs *flag.FlagSet) {
+	c.Target.Flags(fs)
+	c.defineReceiver(fs)
+	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this receiver, unique among running ones; default: host, process and a random suffix")
+	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections to the database (default 20)")
+	fs.StringVar(&c.HTTP, "http", "", httpUsage)
+	c.Log.Flags(fs)
+}
+
+func (c *Flags) defineReceiver(fs *flag.FlagSet) {
+	r := &c.Receive
+	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks")
+	fs.StringVar(&r.Name, "name", "", "the consumer's `name`, the same for all its instances; default: the prefix")
+	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of ready messages at which it stops taking more (default 100000)")
+	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message is kept as dead (default 4194304)")
+	fs.BoolVar(&r.Plain, "plain", false, "also accept messages that are not CloudEvents; each header flag implies it")
+	fs.StringVar(&r.IDHeader, "id-header", "", "the `header` with a plain message's id, unique in its topic; default: the broker's id or position")
+	fs.StringVar(&r.KeyHeader, "key-header", "", "the `header` with the key of another producer's message; default: the event's or the broker's key")
+	fs.StringVar(&r.TypeHeader, "type-header", "", "the `header` with a plain message's type; default: the type is the topic")
+}
+
+// Consumer returns the name of the receiver's consumer. It returns "" if the name would be the default prefix,
+// which unrelated services share.
+func (c *Flags) Consumer() string {
+	if c.Target.Prefix == outbox.DefaultPrefix {
+		return c.Receive.Name
+	}
+	return cmp.Or(c.Receive.Name, c.Target.Prefix)
 }
 
 // OfProcess lists the relay's flags that apply to the whole process.
@@ -124,5 +162,6 @@ var OfProcess = []string{"config", "connections", "http", "log-format", "log-key
 func (c *Flags) ForFile() *flag.FlagSet {
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
 	c.Define(fs)
+	c.defineReceiver(fs)
 	return fs
 }

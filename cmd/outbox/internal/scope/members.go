@@ -22,10 +22,11 @@ var errNoSchema = fmt.Errorf("%w: the pattern matches no schema with outbox tabl
 
 // Member is an outbox of a shop file, before it is opened.
 type Member struct {
-	Name   string
-	Server database.Server
-	Tables database.Target
-	Err    error // why it cannot be opened
+	Name     string
+	Server   database.Server
+	Tables   database.Target
+	Receives bool  // its entry has a source
+	Err      error // why it cannot be opened
 	// expand is set if the member is a schema pattern. It returns the selected outboxes.
 	expand func(context.Context) ([]Member, error)
 }
@@ -39,7 +40,7 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 	var list []Member
 	entries := make([]shop.Entry, len(file))
 	for i, e := range file {
-		m := Member{Name: e.Name, Tables: e.Flags.Target}
+		m := Member{Name: e.Name, Tables: e.Flags.Target, Receives: e.Receives()}
 		if m.Server, m.Err = pools.Open(p, e); m.Err == nil {
 			entries[i] = e.On(m.Server)
 		}

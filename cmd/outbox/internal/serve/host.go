@@ -22,7 +22,7 @@ import (
 	"github.com/outbox-suite/outbox/ui"
 )
 
-// A fleet is the relays of a process: a [single] one, or a [shopFleet].
+// A fleet is the work of a process: a [single] relay, a [shopFleet], or [receiving].
 type fleet interface {
 	// open prepares databases and publishers. The caller calls close even if it fails.
 	open(ctx context.Context) error
@@ -57,11 +57,12 @@ type host struct {
 
 var errNotEmpty = errors.New("the outbox is not empty")
 
-func (h *host) run(ctx context.Context) (err error) {
+func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error) {
 	if h.logger, err = h.Log.Logger(h.p.Stderr); err != nil {
 		return err
 	}
-	f, err := h.choose()
+	h.HTTP, h.Target.Log = cmp.Or(h.HTTP, h.p.Getenv("OUTBOX_HTTP")), h.logger
+	f, err := choose()
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,6 @@ func (h *host) run(ctx context.Context) (err error) {
 // choose completes the flags from the environment, and returns the fleet that they describe.
 func (h *host) choose() (fleet, error) {
 	h.Publish = secret.Trim(cmp.Or(h.Publish, h.p.Getenv("OUTBOX_PUBLISH")))
-	h.HTTP, h.Target.Log = cmp.Or(h.HTTP, h.p.Getenv("OUTBOX_HTTP")), h.logger
 	switch file := h.p.Getenv("OUTBOX_CONFIG"); {
 	case h.Timeout > 0 && !h.Relay.UntilEmpty:
 		return nil, cli.Usagef("timeout is for --until-empty: leave it out, or give both")

@@ -1,4 +1,4 @@
-// Package serve has the commands that keep running: relay, with its metrics and probes, and ui.
+// Package serve has the commands that keep running: relay and receive, with their metrics and probes, and ui.
 package serve
 
 import (
@@ -34,9 +34,9 @@ With --http it serves /metrics for Prometheus, /healthz (503: restart it) and
 password, so choose an address that only trusted clients can reach. It also serves
 the page of outbox ui, on loopback or if OUTBOX_UI_TOKEN is set.
 
-With --config it serves all outboxes of a shop file, and follows changes of the file;
-see outbox config. With --sleep it sends nothing to an idle database until SIGUSR1,
-a POST to /wake, --wake-every or a due message wakes it.
+With --config it serves all outboxes of a shop file, runs their receivers, and follows
+changes of the file; see outbox config. With --sleep it sends nothing to an idle
+database until SIGUSR1, a POST to /wake, --wake-every or a due message wakes it.
 
 The log goes to standard error. It never shows payloads, and shows keys only with
 --log-keys. Webhook requests are signed with OUTBOX_WEBHOOK_SECRETS and carry
@@ -48,6 +48,9 @@ Example:
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c relayflags.Flags
 		c.Define(fs)
-		return func(ctx context.Context, p *cli.Process) error { return (&host{Flags: &c, p: p}).run(ctx) }
+		return func(ctx context.Context, p *cli.Process) error {
+			h := &host{Flags: &c, p: p}
+			return h.run(ctx, h.choose)
+		}
 	},
 }

@@ -28,6 +28,7 @@ type shopFleet struct {
 	refused   atomic.Bool // the file has a mistake, so its previous version is in use
 	shop      *shop.Shop
 	views     sync.Map // maps each outbox's name to its *memberView
+	intakes   sync.Map // maps the name of each entry with a source to its *intake
 	beside    sync.WaitGroup
 	closePage func()
 }
@@ -39,6 +40,9 @@ func (r *shopFleet) open(ctx context.Context) (err error) {
 	}
 	if r.file.Served, err = r.file.Load(); err != nil { //nolint:contextcheck // it reads only files
 		return err
+	}
+	if r.Relay.UntilEmpty && len(shopfile.EntriesOf(r.file.Served)) == 0 {
+		return cli.Usagef("until-empty is for relays, and no entry has a publisher: leave it out")
 	}
 	cfg := shop.Config{Connections: r.Connections, Stats: r.HTTP != "", Logger: r.logger, LogKeys: r.LogKeys}
 	r.shop, err = shop.New(cfg, shopfile.EntriesOf(r.file.Served)...)
@@ -65,8 +69,14 @@ func (r *shopFleet) run(ctx context.Context) error {
 			}
 			r.stop(nil)
 		})
-	} else if secret.Rereadable(r.ShopFile) {
-		r.beside.Go(func() { r.follow(ctx) })
+		if slices.ContainsFunc(r.file.Served, func(e *shopfile.Served) bool { return e.Source != nil }) {
+			r.logger.WarnContext(ctx, "receivers do not run with --until-empty")
+		}
+	} else {
+		r.receiveFor(ctx, r.file.Served)
+		if secret.Rereadable(r.ShopFile) {
+			r.beside.Go(func() { r.follow(ctx) })
+		}
 	}
 	_ = r.shop.Run(ctx) // the first run cannot fail
 	r.beside.Wait()
@@ -114,6 +124,7 @@ func (r *shopFleet) follow(ctx context.Context) {
 			r.logger.Error("shop file is refused, the previous one stays", "error", err)
 		case err == nil && (refused != "" || !slices.Equal(list, r.file.Served)):
 			r.file.Served, refused = list, ""
+			r.receiveFor(ctx, list)
 			r.logger.Info("shop file is reloaded", "entries", len(list))
 			r.probe(ctx)
 		}

@@ -1,8 +1,11 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
@@ -70,23 +73,34 @@ func (r *shopFleet) stuck() string {
 	return ""
 }
 
-// unready says why the named outbox is not delivering. For an empty name, it returns "" if at least
-// one outbox is delivering. Errors stay in the log, since they may name servers and users.
+// unready says why the named outbox is not delivering or not receiving. For an empty name, it returns "" if at least
+// one outbox works. Errors stay in the log, since they may name servers and users.
 func (r *shopFleet) unready(_ context.Context, name string) (problem string) {
+	problems := make(map[string]string)
+	for name, in := range r.intakes.Range {
+		problems[name.(string)] = notReceiving(in.(*intake).receiver.Load())
+	}
+	for _, s := range r.shop.Status() {
+		if name == "" && errors.Is(s.Err, shop.ErrNoMatch) {
+			continue
+		}
+		failure := "it is not served: see the relay's log"
+		if view, ok := r.views.Load(s.Name); ok && s.Err == nil {
+			failure = view.(*memberView).pulse.failure()
+		}
+		problems[s.Name] = cmp.Or(failure, problems[s.Name])
+	}
 	if name != "" {
 		problem = "no outbox has this name"
 	}
-	for _, s := range r.shop.Status() {
-		if name != "" && name != s.Name || name == "" && errors.Is(s.Err, shop.ErrNoMatch) {
-			continue
+	for _, each := range slices.Sorted(maps.Keys(problems)) {
+		switch {
+		case name != "" && name != each:
+		case problems[each] == "":
+			return ""
+		default:
+			problem = each + ": " + problems[each]
 		}
-		problem = "it is not served: see the relay's log"
-		if view, ok := r.views.Load(s.Name); ok && s.Err == nil {
-			if problem = view.(*memberView).pulse.failure(); problem == "" {
-				return ""
-			}
-		}
-		problem = s.Name + ": " + problem
 	}
 	return problem
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"time"
@@ -76,11 +77,7 @@ func (s *single) bound() error {
 	if s.Connections < least {
 		return cli.Usagef("connections is %d, but this relay needs %d (%s): give more, or leave out an option", s.Connections, least, uses)
 	}
-	if s.o.Engine.File != nil { // more connections would only wait for the file's lock
-		pool = min(pool, cmp.Or(s.o.DB().Stats().MaxOpenConnections, pool))
-	}
-	s.o.DB().SetMaxOpenConns(pool)
-	s.o.DB().SetMaxIdleConns(pool)
+	s.o.Limit(pool)
 	return nil
 }
 
@@ -138,11 +135,26 @@ func (s *single) run(ctx context.Context) (err error) {
 	defer TuneCollector(s.p.Getenv, s.Relay.Workers, s.Relay.BatchBytes)()
 	began := time.Now()
 	s.logger.InfoContext(ctx, "database is ready", "engine", s.o.Dialect().Name(), "server", s.o.Found.Server, "schema", s.o.Found.Schema, "lanes", s.o.Tables().Lanes)
+	s.warnOfInbox(ctx)
 	if err := r.Run(ctx); err != nil {
 		return err
 	}
 	events.Flush() //nolint:contextcheck // it only logs
 	return s.stopped(ctx, began)
+}
+
+// warnOfInbox warns if receivers store ids in the outbox's inbox table and the flags say nothing about purging them.
+func (s *single) warnOfInbox(ctx context.Context) {
+	decided := false
+	s.Given.Visit(func(f *flag.Flag) { decided = decided || f.Name == "inbox-retention" })
+	if decided {
+		return
+	}
+	call, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if receivers, _ := s.o.Receivers(call); len(receivers) > 0 { // the warning is not worth an error
+		s.logger.WarnContext(ctx, "the ids of received messages are kept for ever: give --inbox-retention 720h to purge old ones, or 0 to keep them")
+	}
 }
 
 func (s *single) wake(string) bool {

@@ -24,6 +24,15 @@ func (s *Served) checkSharing(others []*Served) error {
 		return s.file.at("publish").errorf("outboxes with the same transactional_id would fence each other: name each outbox, with an id of its own")
 	}
 	for _, other := range others {
+		if err := cmp.Or(s.checkSources(other), s.checkLeftAlone(other), other.checkLeftAlone(s)); err != nil {
+			return err
+		}
+		if other.DB == s.DB && (s.Source != nil && other.Sleep > 0 || other.Source != nil && s.Sleep > 0) {
+			return s.file.errorf("%s and %s share a database, and a receiver keeps it awake: remove sleep", other.Name, s.Name)
+		}
+		if s.Publisher == nil || other.Publisher == nil {
+			continue
+		}
 		if other.DB == s.DB && (other.Sleep == 0) != (s.Sleep == 0) {
 			return s.file.errorf("%s and %s share a database, so one keeps the other awake: give sleep to both or neither", other.Name, s.Name)
 		}

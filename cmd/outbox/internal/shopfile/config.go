@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -24,7 +25,8 @@ var Command = cli.Command{
 	Args: "example|check", Words: []string{"example", "check"},
 	Help: `
 A shop file names many outboxes, for the flag --config of relay, status and other
-commands. See docs/shop.md.
+commands. Its settings are the flags of outbox relay and outbox receive. An entry
+with from has a receiver, and one with publish: none has no relay. See docs/shop.md.
 
 example prints a file to start from.
 
@@ -57,12 +59,17 @@ func checkShopFile(p *cli.Process, path string) error {
 		return err
 	}
 	w := tabwriter.NewWriter(p.Stdout, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(w, "OUTBOX\tENGINE\tSCHEMA\tPUBLISHER") // Flush reports errors
+	columns := 4
+	if slices.ContainsFunc(list, func(e *Served) bool { return e.Source != nil }) {
+		columns++
+	}
+	row := func(cells ...string) { _, _ = fmt.Fprintln(w, strings.Join(cells[:columns], "\t")) } // Flush reports errors
+	row("OUTBOX", "ENGINE", "SCHEMA", "PUBLISHER", "FROM")
 	for _, e := range list {
 		if strings.Contains(e.Schema, "%") {
 			p.Tell("%v\n", e.file.at("schema").errorf("%% is taken as part of the schema's name: write * for a pattern"))
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Name, e.Dialect.Name(), cmp.Or(e.Schema, "-"), broker.System(e.client.url))
+		row(e.Name, e.Dialect.Name(), cmp.Or(e.Schema, "-"), cmp.Or(broker.System(e.publish), none), cmp.Or(broker.System(e.from), "-"))
 	}
 	return w.Flush()
 }

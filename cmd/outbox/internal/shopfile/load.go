@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/shop"
 )
@@ -36,21 +37,31 @@ type Loader struct {
 	clients []*client
 }
 
-// Served is an entry of a shop file with its pool and publisher.
+// Served is an entry of a shop file with its pool, publisher and source.
 type Served struct {
-	shop.Entry
+	shop.Entry // its Publisher is nil if the entry has no relay
+	Server     database.Server
+	Tables     database.Target
+	Source     *broker.Source // nil if the entry has no receiver
+	Receive    receive.Config
+
 	file    *Entry
-	client  *client
-	publish string // the publisher's URL, as given
+	client  *client // nil if the entry has no relay
+	from    string  // the source's URL
+	publish string  // the publisher's URL, as given
 	site    database.Site
 }
 
-// EntriesOf returns the entries for package shop.
+// EntriesOf returns the entries that have a relay, for package shop.
 func EntriesOf(list []*Served) (entries []*shop.Entry) {
-	for _, e := range list {
+	for _, e := range relayed(list) {
 		entries = append(entries, &e.Entry)
 	}
 	return entries
+}
+
+func relayed(list []*Served) []*Served {
+	return slices.DeleteFunc(slices.Clone(list), func(e *Served) bool { return e.Publisher == nil })
 }
 
 // read returns the entries of the shop file, or the one that the flags describe.
@@ -84,10 +95,10 @@ func (l *Loader) Load() (list []*Served, err error) {
 		}
 		list = append(list, served)
 	}
-	errs = append(errs, checkOverlaps(list))
+	errs = append(errs, checkOverlaps(relayed(list)))
 	_, err = shop.New(shop.Config{}, EntriesOf(list)...)
 	if wrong, ok := errors.AsType[*shop.EntryError](err); ok {
-		errs = append(errs, list[wrong.Index].file.errorf("%w", err))
+		errs = append(errs, relayed(list)[wrong.Index].file.errorf("%w", err))
 	}
 	return list, errors.Join(errs...)
 }
@@ -97,27 +108,48 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Served{Entry: e.On(server), file: e, site: server.Site()}
+	s := &Served{Entry: e.On(server), Server: server, Tables: e.Flags.Target, file: e, site: server.Site()}
 	s.Relay = e.Flags.Relay
 	s.nameSchema(all)
-	if err := l.connect(s); err != nil {
+	if e.relays() {
+		err = l.connect(s)
+	}
+	if err == nil && e.Receives() {
+		s.from, err = e.url(l.P, "from")
+	}
+	if err != nil {
 		return nil, err
 	}
-	client := s.client
 	for _, old := range l.Served {
-		if old.Name == e.Name && old.DB == server.DB && old.client == client && old.publish == s.publish && old.Schema == s.Schema &&
+		if old.Name == e.Name && old.DB == server.DB && old.client == s.client && old.publish == s.publish && old.from == s.from &&
+			old.Schema == s.Schema && old.file.inheritsPublish == e.inheritsPublish &&
 			maps.EqualFunc(old.file.settings, e.settings, func(a, b setting) bool { return a.value == b.value }) {
 			old.file = e // its line numbers may have changed
 			return old, nil
 		}
 	}
+	if server.Engine.Name == "mysql" && s.site.Server != "" && s.site.Schema == "" {
+		return nil, e.at("dsn").errorf("dsn names no database: add one that the user may use, even with schema")
+	}
+	if e.Receives() {
+		err = l.openSource(s)
+	}
+	if err == nil && e.relays() {
+		err = l.addRelay(s)
+	}
+	return s, err
+}
+
+// addRelay completes the entry for package shop, and checks it.
+func (l *Loader) addRelay(s *Served) (err error) {
+	e, server, client := s.file, s.Server, s.client
 	s.Lanes, s.Sleep, s.WakeEvery = e.Flags.Target.Lanes, e.Flags.Sleep, e.Flags.WakeEvery
 	origin := broker.Origin{Server: server, Tables: e.Flags.Target, Log: l.Log}
 	if l.Flags.ShopFile == "" { // no other outbox is served, and no reload can correct it
 		origin.Refused = l.Stop
 	}
 	if s.Publisher, err = broker.From(client.publisher, origin); err != nil {
-		return nil, e.at("publish").errorf("%w", err)
+		return e.at("publish").errorf("%w", err)
 	}
 	s.Relay.Owner, s.Relay.UntilEmpty, s.Relay.Observer = l.Flags.Relay.Owner, false, l.Observer
 	s.Relay.PublishSize = cmp.Or(s.Relay.PublishSize, client.defaults.PublishSize)
@@ -127,19 +159,16 @@ func (l *Loader) loadEntry(e *Entry, all []*Entry) (*Served, error) {
 	switch {
 	case !e.Flags.Tail:
 	case server.Engine.Name != "postgres":
-		return nil, e.at("tail").errorf("tail needs PostgreSQL: remove it")
+		return e.at("tail").errorf("tail needs PostgreSQL: remove it")
 	case s.Sleep > 0:
-		return nil, e.at("tail").errorf("tail does not work with sleep: remove one")
+		return e.at("tail").errorf("tail does not work with sleep: remove one")
 	case s.isPattern():
-		return nil, e.at("tail").errorf("tail does not work with a pattern: name one schema, or use listen")
-	}
-	if server.Engine.Name == "mysql" && s.site.Server != "" && s.site.Schema == "" {
-		return nil, e.at("dsn").errorf("dsn names no database: add one that the user may use, even with schema")
+		return e.at("tail").errorf("tail does not work with a pattern: name one schema, or use listen")
 	}
 	if err := s.Check(); err != nil {
-		return nil, e.blame(err).errorf("%w", err)
+		return e.blame(err).errorf("%w", err)
 	}
-	return s, nil
+	return nil
 }
 
 // pool returns the database of e.
@@ -191,7 +220,8 @@ func (l *Loader) Fingerprint() string {
 	for _, e := range l.Served {
 		dsn, _ := e.file.url(l.P, "dsn")
 		publish, _ := e.file.url(l.P, "publish")
-		text = fmt.Appendln(text, dsn, publish)
+		from, _ := e.file.url(l.P, "from")
+		text = fmt.Appendln(text, dsn, publish, from)
 	}
 	return string(text)
 }

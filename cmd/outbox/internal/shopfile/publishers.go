@@ -20,16 +20,21 @@ type client struct {
 	probed      bool
 }
 
-// transactionalID returns the transactional id from a Kafka URL, or "".
-func (c *client) transactionalID() string { return broker.OptionsOf(c.url).Get("transactional_id") }
+// transactionalID returns the transactional id from a Kafka URL, or "". c may be nil.
+func (c *client) transactionalID() string {
+	if c == nil {
+		return ""
+	}
+	return broker.OptionsOf(c.url).Get("transactional_id")
+}
 
 // Unprobed returns the entry's publisher if it is a [relay.Prober] that no earlier call has returned.
 // Otherwise it returns nil. Entries that share a publisher thus probe its broker only once.
 func (s *Served) Unprobed() (prober relay.Prober) {
-	if !s.client.probed {
+	if s.client != nil && !s.client.probed {
 		prober, _ = s.Publisher.(relay.Prober)
+		s.client.probed = true
 	}
-	s.client.probed = true
 	return prober
 }
 

@@ -123,7 +123,9 @@ func (r *reader) entries(root *yaml.Node) (entries []*Entry) {
 		if !outboxName.MatchString(e.Name) {
 			r.failf(e.line, "%s cannot be a name: use up to 64 letters, digits, dots, dashes and underscores", cli.Shown(e.Name))
 		}
-		maps.Copy(e.settings, r.once(p.value, r.settings))
+		own := r.once(p.value, r.settings)
+		maps.Copy(e.settings, own)
+		e.inheritsPublish = own["from"].key != "" && own["publish"].key == ""
 		fs := e.Flags.ForFile()
 		for key, s := range e.settings {
 			if !slices.Contains(secretKeys, key) {
@@ -205,13 +207,13 @@ func (s *setting) check(fs *flag.FlagSet) error {
 		if meant := cli.Suggestion(strings.ToLower(s.key), keys); meant != "" {
 			return fmt.Errorf("setting %s is unknown%s", cli.Shown(s.key), meant)
 		}
-		return fmt.Errorf("setting %s is unknown: use the flags of `outbox relay --help`, without dashes in front", cli.Shown(s.key))
+		return fmt.Errorf("setting %s is unknown: use the flags of `outbox relay --help` and `outbox receive --help`, without dashes in front", cli.Shown(s.key))
 	case s.value == "":
 		return fmt.Errorf("%s needs one value: give it, or remove the line", s.key)
 	case strings.HasSuffix(s.key, "-env") && !cli.VariableName.MatchString(s.value):
 		return fmt.Errorf("%s takes the name of an environment variable, without a $", s.key)
 	case strings.Contains(s.value, "${"):
-		return fmt.Errorf("%s has a variable, which is not expanded: write the value, or use dsn-env or publish-env", s.key)
+		return fmt.Errorf("%s has a variable, which is not expanded: write the value, or use dsn-env, publish-env or from-env", s.key)
 	case isSecret:
 		return nil
 	}

@@ -1,4 +1,5 @@
-# A shop file, for `outbox relay --config`. Settings are the flags of `outbox relay`.
+# A shop file, for `outbox relay --config`. Settings are the flags of `outbox relay`
+# and `outbox receive`.
 
 defaults:                             # for every outbox that does not set its own
   publish: nats://localhost:4222      # or publish-env, or publish-file
@@ -20,3 +21,14 @@ outboxes:
     publish: file:reports.ndjson
     sleep: 1m                         # no statement after a minute without work
     wake-every: 1h
+
+  billing:                            # a consumer in any language
+    dsn: sqlite:billing.db
+    prefix: billing                   # also its name at the broker
+    from: nats://localhost:4222?stream=ORDERS   # or from-env, or from-file
+    publish: http://localhost:8080/events#allow=127.0.0.1
+
+  shipping:                           # a consumer in Go, for status, find and the page
+    dsn: sqlite:shipping.db
+    prefix: shipping
+    publish: none                     # it runs its own relay

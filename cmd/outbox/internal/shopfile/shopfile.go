@@ -1,4 +1,4 @@
-// Package shopfile reads and checks a shop file, and opens its databases and publishers.
+// Package shopfile reads and checks a shop file, and opens its databases, publishers and sources.
 package shopfile
 
 import (
@@ -52,12 +52,14 @@ type setting struct {
 type Entry struct {
 	place
 	Name     string
-	settings map[string]setting // dsn-env and similar keys are stored under dsn and publish
+	settings map[string]setting // dsn-env and similar keys are stored under dsn, publish and from
 	Flags    relayflags.Flags
+	// inheritsPublish is true if the entry has its own from, but its publish is that of the defaults.
+	inheritsPublish bool
 }
 
 // secretKeys are the keys whose value is a URL, or names the file or variable that holds a URL.
-var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "publish", "publish-env", "publish-file"}
+var secretKeys = []string{"dsn", "dsn-env", "dsn-file", "from", "from-env", "from-file", "publish", "publish-env", "publish-file"}
 
 var (
 	outboxName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN_.-]{0,63}$`)
@@ -97,11 +99,12 @@ func (e *Entry) at(key string) place {
 	return e.place
 }
 
-// url returns the entry's dsn or publish, from wherever the file says it is.
+// url returns the entry's dsn, publish or from, wherever the file says it is.
 func (e *Entry) url(p *cli.Process, key string) (url string, err error) {
 	switch s := e.settings[key]; s.key {
 	case "":
-		return "", e.errorf("%s has no %s: give %[2]s-env, %[2]s-file or %[2]s", e.Name, key)
+		hint := map[string]string{"publish": "; for an outbox that another process serves, give publish: none"}[key]
+		return "", e.errorf("%s has no %s: give %[2]s-env, %[2]s-file or %[2]s%s", e.Name, key, hint)
 	case key + "-env":
 		if url = p.Getenv(s.value); url == "" {
 			return "", s.errorf("%s: the environment variable %s is empty: set it", s.key, s.value)

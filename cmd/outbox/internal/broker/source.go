@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/shop"
+)
+
+// SourceForms lists the schemes of sources for the help.
+const SourceForms = `  nats://host:4222?stream=ORDERS
+                       a JetStream stream, also tls://; options: subjects, durable
+  kafka://host:9092?topics=orders,refunds
+                       Kafka topics; option: group
+  amqp://host:5672/vhost?queue=billing
+                       a RabbitMQ queue, also amqps://; to bind it: exchange, routing_keys
+  redis://host:6379/0?streams=orders,refunds
+                       Redis streams, also rediss://; option: group
+  http://127.0.0.1:8081/path
+                       listens for webhooks signed with OUTBOX_WEBHOOK_SECRETS; options
+                       follow a #: secrets_file, and for https:// cert and key
+`
+
+// A Source is where a receiver takes its messages from.
+type Source struct {
+	receive.Source
+	// Endpoint is set if the messages come as requests.
+	Endpoint *Endpoint
+
+	system, servers string
+	group           string   // "" for the consumer's name
+	reads           []string // the topics or streams that the group is limited to; nil if unknown
+}
+
+// An Endpoint is what a source needs served over HTTP.
+type Endpoint struct {
+	Address, Path string
+	Handler       http.Handler
+	TLS           *tls.Config // nil for plain text
+}
+
+// OpenSource returns the source for a URL. It connects to nothing. Errors never show the URL, which may hold a secret.
+func OpenSource(p *cli.Process, url string) (*Source, error) {
+	url = secret.Trim(url)
+	b := newURL(p, url)
+	b.receives = true
+	open, known := map[string]func(*brokerURL, *Source) (receive.Source, error){
+		"nats": natsSource, "kafka": kafkaSource, "rabbitmq": rabbitSource, "redis": redisSource, "webhook": webhookSource,
+	}[System(url)]
+	switch {
+	case url == "":
+		return nil, cli.Usagef("no source: set OUTBOX_FROM or give --from, one of\n%s", SourceForms)
+	case IsDatabase(url):
+		return nil, cli.Usagef("a database is not a source: run its relay with this outbox's DSN as --publish")
+	case !known || b.scheme == "webhook" || b.scheme == "rabbitmq" || b.rest == "":
+		return nil, cli.Usagef("source is unknown: use one of\n%s", SourceForms)
+	case HasSchemaName(url):
+		return nil, cli.Usagef("%s does not work in a source: write the name", shop.SchemaName)
+	}
+	s := &Source{system: System(url)}
+	var err error
+	if s.Source, err = open(b, s); err != nil {
+		return nil, cli.Usage(err)
+	}
+	s.servers = cmp.Or(s.servers, b.servers)
+	return s, nil
+}
+
+// NeedsName reports whether the source names its group, durable or queue after the consumer.
+func (s *Source) NeedsName() bool { return s.group == "" && s.Endpoint == nil }
+
+// Shares reports whether s and other would each get only some of the same messages, when they run for
+// the consumers name and otherName. It compares only the URLs' text.
+func (s *Source) Shares(name string, other *Source, otherName string) bool {
+	if s.system != other.system || s.Endpoint != nil || !strings.EqualFold(s.servers, other.servers) || cmp.Or(s.group, name) != cmp.Or(other.group, otherName) {
+		return false
+	}
+	return len(s.reads) == 0 || len(other.reads) == 0 || slices.ContainsFunc(s.reads, func(topic string) bool { return slices.Contains(other.reads, topic) })
+}

@@ -1,0 +1,134 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/telemetry"
+	"github.com/outbox-suite/outbox/ui"
+)
+
+// Receive is the command outbox receive.
+var Receive = cli.Command{
+	Name: "receive", Summary: "store a broker's messages in a consumer's outbox",
+	Help: `
+Takes messages from a broker, stores each once in a consumer's own outbox, and only
+then acknowledges them. A relay on that outbox calls the service, in order per key,
+with retries and dead messages. Any number of receivers may run. Sources:
+
+` + broker.SourceForms + `
+Options for TLS and logins are those of --publish; see docs/publishers.md. The group,
+durable or queue is named after the consumer, and starts at the oldest message. Give
+each consumer its own --prefix or --name, or they would split the messages.
+
+What cannot be decoded is stored too, and the relay makes it dead. The inbox table
+keeps each id to tell duplicates. It grows until the relay's --inbox-retention
+purges it.
+
+If the database is not ready at startup, it exits with 1. Otherwise it waits out
+failures of the database and the broker. SIGINT or SIGTERM stops it with 0.
+
+With --http it serves /metrics, /healthz, /readyz (503: it takes no messages) and the
+page, as outbox relay does. To receive and relay in one process, give an entry of a
+shop file the setting from; see outbox config.
+
+Example:
+  export OUTBOX_DSN=postgres://app:secret@db/billing OUTBOX_PREFIX=billing
+  outbox migrate
+  outbox receive --from 'nats://localhost:4222?stream=ORDERS' &
+  outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' --inbox-retention 720h`,
+	Setup: func(fs *flag.FlagSet) cli.Action {
+		var c relayflags.Flags
+		c.DefineReceive(fs)
+		return func(ctx context.Context, p *cli.Process) error {
+			h := &host{Flags: &c, p: p}
+			return h.run(ctx, func() (fleet, error) { return &receiving{host: h}, nil })
+		}
+	},
+}
+
+// receiving is the fleet of outbox receive: one receiver and no relay.
+type receiving struct {
+	*host
+	o        *database.Opened
+	source   *broker.Source
+	receiver *receive.Receiver
+	checks   checks
+}
+
+func (r *receiving) open(ctx context.Context) (err error) {
+	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM"))); err != nil { //nolint:contextcheck // it reads only files
+		return err
+	}
+	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {
+		return cli.Usagef("%w; the receivers of a shop file run in `outbox relay --config`", err)
+	}
+	if r.source.NeedsName() && r.Consumer() == "" {
+		return cli.Usagef("the consumer has no name, so it could split the messages with another: give --name or --prefix, for example billing")
+	}
+	if r.o, err = r.Target.Open(ctx, r.p); err != nil {
+		return err
+	}
+	if r.Connections > 0 {
+		r.o.Limit(r.Connections)
+	}
+	r.Receive.Owner, r.Receive.Logger = r.Relay.Owner, r.logger
+	r.receiver, err = receive.New(r.o.Outbox, r.Receive)
+	return err
+}
+
+func (r *receiving) close() {
+	if r.o != nil {
+		r.o.Close()
+	}
+}
+
+func (r *receiving) measure(site *site) error {
+	site.registry.MustRegister(collectors.NewDBStatsCollector(r.o.DB(), "outbox"))
+	cfg := telemetry.Config{MeterProvider: site.provider}
+	r.checks.check = withinLimits(r.o.Outbox)
+	_, err := telemetry.WatchReceiver(r.receiver, cfg) // it ends with the provider
+	if err == nil {
+		site.unwatch, err = telemetry.WatchTables(r.o.Outbox, cfg)
+	}
+	return err
+}
+
+func (r *receiving) page(_ context.Context, cfg ui.Config) (webPage, error) {
+	page, err := ui.New(r.o.Outbox, cfg)
+	return page, cli.Usage(err)
+}
+
+func (r *receiving) run(ctx context.Context) error {
+	began := time.Now()
+	r.logger.InfoContext(ctx, "database is ready", "engine", r.o.Dialect().Name(), "server", r.o.Found.Server, "schema", r.o.Found.Schema, "lanes", r.o.Tables().Lanes)
+	r.logger.InfoContext(ctx, broker.PurgeAdvice)
+	if err := runReceiver(ctx, r.receiver, r.source, r.logger); err != nil {
+		return err
+	}
+	s := r.receiver.State()
+	r.logger.InfoContext(ctx, "receiver stopped", "stored", s.Stored, "duplicates", s.Duplicates, "undecodable", s.Undecodable,
+		slog.Duration("took", time.Since(began).Round(time.Millisecond)))
+	return nil
+}
+
+func (*receiving) wake(string) bool { return true }
+
+// stuck returns "", since a receiver connects anew after every failure.
+func (*receiving) stuck() string { return "" }
+
+func (r *receiving) unready(ctx context.Context, _ string) string {
+	return cmp.Or(r.checks.database(ctx), notReceiving(r.receiver))
+}
+
+func (*receiving) look(context.Context) {}

@@ -1,0 +1,70 @@
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// runReceiver runs r until ctx ends, and meanwhile serves the source's endpoint, if it has one. It
+// fails only at the start.
+func runReceiver(ctx context.Context, r *receive.Receiver, source *broker.Source, log *slog.Logger) error {
+	e := source.Endpoint
+	if e == nil {
+		return r.Run(ctx, source.Source)
+	}
+	l, err := listen(context.WithoutCancel(ctx), "from", e.Address)
+	if err != nil {
+		return err
+	}
+	log.InfoContext(ctx, "webhooks are received", "listen", l.Addr().String())
+	if e.TLS != nil {
+		l = tls.NewListener(l, e.TLS)
+	}
+	server := &http.Server{
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+			if e.Path != "" && request.URL.Path != e.Path {
+				http.NotFound(w, request)
+				return
+			}
+			e.Handler.ServeHTTP(w, request)
+		}),
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
+	go func() {
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("webhooks are not received any more", "error", err)
+		}
+	}()
+	defer func() {
+		// Let the answers for stored messages get out. A sender repeats any other request.
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_, _, _ = server.Shutdown(grace), server.Close(), l.Close()
+	}()
+	return r.Run(ctx, source.Source)
+}
+
+// notReceiving says why r takes no messages, or returns "". r may be nil. The error stays in the log,
+// since it may name servers and users.
+func notReceiving(r *receive.Receiver) string {
+	if r == nil {
+		return "the receiver has not started: see the log"
+	}
+	switch s := r.State(); {
+	case !s.Running:
+		return notReceiving(nil)
+	case s.Failure != "":
+		return "the receiver fails: see the log"
+	case s.Full:
+		return "the backlog is at its limit: run a relay on this outbox, or raise max-backlog"
+	}
+	return ""
+}

@@ -1,0 +1,176 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+)
+
+// sendTo publishes the shell's messages to a receiver of webhooks.
+func sendTo(s *cmdtest.Shell, url string) {
+	s.T.Helper()
+	s.Env["OUTBOX_WEBHOOK_SECRETS"] = webhookSecret
+	p := s.Go("relay", "--publish", url+"#allow=127.0.0.1", "--breaker-min", "10ms", "--breaker-max", "100ms", "--retry-min", "10ms", "--retry-max", "100ms")
+	defer p.Stop()
+	p.Await("all are published", func() bool { return s.Status("ready")+s.Status("retry")+s.Status("held") == 0 })
+}
+
+func TestReceiveWebhooks(t *testing.T) {
+	t.Parallel()
+	producer, s := cmdtest.Migrated(t), cmdtest.Migrated(t)
+	s.Env["OUTBOX_FROM"], s.Env["OUTBOX_WEBHOOK_SECRETS"] = "http://127.0.0.1:0/in\n", webhookSecret
+	p := s.Go("receive", "--http", "127.0.0.1:0")
+	p.Logs("receiver started")
+	address := func(key string) string {
+		return regexp.MustCompile(key + `=(\S+)`).FindStringSubmatch(p.Err.String())[1]
+	}
+	hook, base := address("listen"), "http://"+address("address")
+	awaitStatus(t, base+"/readyz", http.StatusOK)
+	awaitStatus(t, base+"/healthz", http.StatusOK)
+	awaitStatus(t, "http://"+hook+"/other", http.StatusNotFound)
+	s.Fails(cli.ExitFailed, "", []string{"receive", "--from", "http://" + hook}, "choose another address")
+
+	producer.EnqueueKeys("orders", 3, "a", "b")
+	sendTo(producer, "http://"+hook+"/in")
+	producer.OK("", "replay", "--key", "a")
+	sendTo(producer, "http://"+hook+"/in")
+	awaitText(t, `outcome="duplicate"} 3`, metricsOf(t, base))
+	if r := p.Stop(); r.Code != cli.ExitOK || !strings.Contains(r.Err, "stored=6 duplicates=3") || !strings.Contains(r.Err, "--inbox-retention") {
+		t.Errorf("want exit code 0, the counts and how to purge the inbox, got %v", r)
+	}
+	inOrder(t, s.Deliver(), 3, "a", "b")
+}
+
+func TestReceiveMistakes(t *testing.T) {
+	t.Parallel()
+	s, from := cmdtest.Migrated(t), "nats://app:hunter2@"+hangsUp(t)+"?stream=S"
+	for line, want := range map[string]string{
+		"receive":                "set OUTBOX_FROM",
+		"receive --from " + from: "give --name or --prefix",
+		"receive --from " + from + " --prefix outbox":          "give --name or --prefix",
+		"receive --from " + from + " --name a --max-payload 1": "at least 1024",
+		"receive --config shop.yaml":                           "outbox relay --config",
+		"relay --from " + from:                                 "outbox receive --from",
+	} {
+		s.Says(cli.ExitUsage, line, want)
+	}
+	s.Says(cli.ExitFailed, "receive --prefix billing --from "+from, "outbox migrate")
+
+	p := s.Go("receive", "--from", from, "--name", "billing", "--http", "127.0.0.1:0")
+	p.Logs("receiver failed")
+	base := "http://" + regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(p.Err.String())[1]
+	awaitStatus(t, base+"/readyz", http.StatusServiceUnavailable)
+	awaitStatus(t, base+"/healthz", http.StatusOK)
+	if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Err, "hunter2") {
+		t.Errorf("want exit code 0 and no password in the log, got %v", r)
+	}
+}
+
+// A service on this machine is refused with the option to add, and that option is enough.
+func TestRelayToLocalhost(t *testing.T) {
+	t.Parallel()
+	var got atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { got.Add(1) }))
+	defer service.Close()
+	s, url := cmdtest.Migrated(t), strings.Replace(service.URL, "127.0.0.1", "localhost", 1)
+	s.EnqueueKeys("orders", 2, "a")
+	s.RunUntilSaid("#allow=127.0.0.1", "relay", "--publish", url, "--retry-min", "1ms")
+	p := s.Go("relay", "--publish", url+"#allow=127.0.0.1")
+	p.Await("both calls", func() bool { return got.Load() == 2 })
+}
+
+func TestShopReceives(t *testing.T) {
+	t.Parallel()
+	s, dir, producer := cmdtest.With(t, map[string]string{"OUTBOX_WEBHOOK_SECRETS": webhookSecret}), t.TempDir(), cmdtest.Migrated(t)
+	hook := "http://127.0.0.1:" + strconv.Itoa(freeport.For(t))
+	cmdtest.WriteFile(t, filepath.Join(dir, "from"), hook+"/old")
+	const head = `
+defaults: {dsn: 'sqlite:a.db', publish: 'discard:'}
+outboxes:
+  go: {prefix: go, publish: none}
+  late: {dsn: 'sqlite:late.db', from: 'http://127.0.0.1:0', publish: none}
+`
+	path := saveShop(t, dir, head+"  billing: {prefix: billing, from-file: from, publish: 'file:out.ndjson'}")
+	s.OK("", "migrate", "--config", path, "--outbox", "go", "--outbox", "billing")
+	s.OK(`{"topic":"orders","type":"placed"}`, "enqueue", "--config", path, "--outbox", "go")
+	base, log, stop := serving(t, s, "--config", path, "--http", "127.0.0.1:0")
+	metrics := metricsOf(t, base)
+
+	// One entry's database is missing, and the other works meanwhile.
+	awaitText(t, "receiver has not started", log.String)
+	awaitStatus(t, base+"/readyz?outbox=late", http.StatusServiceUnavailable)
+	awaitStatus(t, base+"/readyz?outbox=billing", http.StatusOK)
+	producer.EnqueueKeys("orders", 3, "a")
+	sendTo(producer, hook+"/old")
+	awaitText(t, `outbox="billing",outcome="stored"} 3`, metrics)
+	s.OK("", "migrate", "--config", path, "--outbox", "late")
+
+	cmdtest.WriteFile(t, filepath.Join(dir, "from"), hook+"/new")
+	awaitText(t, `outbox="billing",outcome="stored"} 0`, metrics)
+	producer.EnqueueKeys("orders", 3, "b")
+	sendTo(producer, hook+"/new")
+	published := func() string { return cmdtest.ReadFile(t, filepath.Join(dir, "out.ndjson")) }
+	awaitText(t, "6", func() string { return strconv.Itoa(strings.Count(published(), "\n")) })
+	inOrder(t, cmdtest.Events(t, published()), 3, "a", "b")
+	awaitStatus(t, base+"/readyz?outbox=late", http.StatusOK)
+
+	saveShop(t, dir, head)
+	awaitText(t, `outbox="late"`, func() string {
+		if text := metrics(); !strings.Contains(text, `outbox="billing"`) {
+			return text
+		}
+		return "the series of a removed entry remain"
+	})
+	awaitStatus(t, base+"/readyz", http.StatusOK)
+	stop()
+	if n := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "sqlite:" + filepath.Join(dir, "a.db"), "OUTBOX_PREFIX": "go"}).Status("ready"); n != 1 {
+		t.Errorf("the entry without a publisher has %d ready messages, want 1", n)
+	}
+	s.Says(cli.ExitUsage, "relay --until-empty --config "+path, "no entry has a publisher")
+}
+
+func TestConfigCheckOfReceivers(t *testing.T) {
+	t.Parallel()
+	s, dir := cmdtest.With(t, map[string]string{"OUTBOX_WEBHOOK_SECRETS": webhookSecret}), t.TempDir()
+	const head = `defaults: {dsn: 'postgres://db.invalid/x', publish: 'discard:'}
+x-a: &k {from: 'kafka://u:hunter2@k.invalid?topics=a,b', publish: none}
+outboxes: `
+	for entries, want := range map[string]string{
+		"{a: {<<: *k, prefix: a}, b: {<<: *k, prefix: b}}":                                                             "",
+		"{a: {<<: *k, prefix: a}, b: {publish: none, prefix: b, from: 'kafka://k.invalid?topics=c&group=a'}}":          "",
+		"{a: {publish: none, schema: t*}, b: {schema: t1}, c: {publish: none, prefix: c, sleep: 1m}, d: {from: none}}": "",
+
+		"{a: {<<: *k}}":                              "the consumer has no name",
+		"{a: {<<: *k, name: a, schema: t*}}":         "does not work with a pattern",
+		"{a: {<<: *k, name: a, sleep: 1m}}":          "sleep: 0",
+		"{a: {<<: *k, prefix: a}, b: {sleep: 1m}}":   "a receiver keeps it awake",
+		"{a: {<<: *k, name: a, max-payload: 1}}":     "at least 1024",
+		"{a: {<<: *k, name: a, from-env: UNSET}}":    "UNSET is empty",
+		"{a: {from: 'redis://r.invalid?streams=a'}}": "give it its own publish, or publish: none",
+
+		"{a: {<<: *k, prefix: a}, b: {<<: *k, prefix: b, name: a}}":                                           "share a group",
+		"{a: {<<: *k, prefix: a}, b: {publish: none, prefix: b, from: 'kafka://k.invalid?topics=b&group=a'}}": "share a group",
+		"{a: {publish: none, from: 'http://:81/a'}, b: {publish: none, prefix: b, from: 'http://[::1]:81'}}":  "its own port",
+
+		"{a: {<<: *k, prefix: a}, b: {prefix: a}}":                        "b covers its tables",
+		"{a: {schema: t*}, b: {schema: t1, publish: none}}":               "a covers its tables",
+		"{a: {schema: t*}, b: {schema: t1*, publish: none}}":              "a covers its tables",
+		"{a: {publish: 'postgres://db.invalid/x'}}":                       "the outbox itself",
+		"{a: {schema: t*, publish: 'postgres://db.invalid/x#schema=t1'}}": "the outbox itself",
+	} {
+		r := s.Run(nil, "config", "check", "--config", saveShop(t, dir, head+entries))
+		if (r.Code == cli.ExitOK) != (want == "") || !strings.Contains(r.Err, want) || strings.Contains(r.Out+r.Err, "hunter2") {
+			t.Errorf("%s: want %q and no password, got %v", entries, want, r)
+		}
+	}
+	s.Says(cli.ExitOK, "config check --config "+saveShop(t, dir, head+"{a: {<<: *k, prefix: a}, b: {}}"), "PUBLISHER FROM a postgres - none kafka b postgres - discard -")
+}
