@@ -27,6 +27,14 @@ func inOrder(t *testing.T, events []cmdtest.Event, n int, keys ...string) {
 	}
 }
 
+// waiting counts the messages that are still to be published.
+func waiting(s *cmdtest.Shell) int {
+	s.T.Helper()
+	var n struct{ Ready, Retry, Held int }
+	s.JSON(&n, "status")
+	return n.Ready + n.Retry + n.Held
+}
+
 // dsnOf returns the shell's outbox as a publisher.
 func dsnOf(s *cmdtest.Shell) string {
 	if prefix := s.Env["OUTBOX_PREFIX"]; prefix != "" {
@@ -87,8 +95,8 @@ func TestRelayRefusesItself(t *testing.T) {
 				s.Fails(cli.ExitUsage, "", append([]string{"relay", "--publish", publish, "--timeout", "1m", "--until-empty"}, more...), "the outbox itself")
 			}
 		}
-		if n := s.Status("done"); n != 0 {
-			t.Errorf("%d messages are done, want none", n)
+		if n := waiting(s); n != 2 {
+			t.Errorf("%d messages wait, want 2", n)
 		}
 	})
 }
@@ -111,7 +119,7 @@ outboxes:
 	p.Logs("the outbox itself")
 	at("orders.db", "").EnqueueKeys("orders", 3, "a")
 	p.Await("all are stored", func() bool { return billing.Status("ready") == 3 })
-	if r := p.Stop(); r.Code != cli.ExitOK || loop.Status("done") != 0 {
+	if r := p.Stop(); r.Code != cli.ExitOK || waiting(loop) != 1 {
 		t.Errorf("want exit code 0 and the looping message left, got %v", r)
 	}
 	if out := billing.OK("", "relay", "--publish", "stdout:", "--until-empty"); strings.Count(out, "/orders") != 3 {

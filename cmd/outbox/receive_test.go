@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -21,7 +23,12 @@ func sendTo(s *cmdtest.Shell, url string) {
 	s.Env["OUTBOX_WEBHOOK_SECRETS"] = webhookSecret
 	p := s.Go("relay", "--publish", url+"#allow=127.0.0.1", "--breaker-min", "10ms", "--breaker-max", "100ms", "--retry-min", "10ms", "--retry-max", "100ms")
 	defer p.Stop()
-	p.Await("all are published", func() bool { return s.Status("ready")+s.Status("retry")+s.Status("held") == 0 })
+	p.Await("all are published", func() bool { return waiting(s) == 0 })
+}
+
+// logged returns the first value of an attribute in a command's log.
+func logged(p *cmdtest.Running, name string) string {
+	return regexp.MustCompile(name + `=(\S+)`).FindStringSubmatch(p.Err.String())[1]
 }
 
 func TestReceiveWebhooks(t *testing.T) {
@@ -30,10 +37,7 @@ func TestReceiveWebhooks(t *testing.T) {
 	s.Env["OUTBOX_FROM"], s.Env["OUTBOX_WEBHOOK_SECRETS"] = "http://127.0.0.1:0/in\n", webhookSecret
 	p := s.Go("receive", "--http", "127.0.0.1:0")
 	p.Logs("receiver started")
-	address := func(key string) string {
-		return regexp.MustCompile(key + `=(\S+)`).FindStringSubmatch(p.Err.String())[1]
-	}
-	hook, base := address("listen"), "http://"+address("address")
+	hook, base := logged(p, "listen"), "http://"+logged(p, "address")
 	awaitStatus(t, base+"/readyz", http.StatusOK)
 	awaitStatus(t, base+"/healthz", http.StatusOK)
 	awaitStatus(t, "http://"+hook+"/other", http.StatusNotFound)
@@ -48,6 +52,34 @@ func TestReceiveWebhooks(t *testing.T) {
 		t.Errorf("want exit code 0, the counts and how to purge the inbox, got %v", r)
 	}
 	inOrder(t, s.Deliver(), 3, "a", "b")
+}
+
+func TestReceivePlainOverTLS(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewTLSServer(nil) // only for its certificate and client
+	server.Close()
+	cert := server.TLS.Certificates[0]
+	key, err := x509.MarshalPKCS8PrivateKey(cert.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := cmdtest.File(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}))+
+		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	s := cmdtest.Migrated(t)
+	p := s.Go("receive", "--from", "https://127.0.0.1:0#unsigned=true&topic=pay&cert="+file+"&key="+file,
+		"--id-header", "X-Id", "--key-header", "X-Customer", "--type-header", "X-Kind")
+	p.Logs("listen=")
+	for range 2 {
+		p.Await("an accepted request", func() bool {
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+logged(p, "listen")+"/any", strings.NewReader("{}"))
+			request.Header = http.Header{"X-Id": {"1"}, "X-Customer": {"ann"}, "X-Kind": {"paid"}}
+			response, err := server.Client().Do(request)
+			return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusNoContent
+		})
+	}
+	if got := s.Deliver(); len(got) != 1 || got[0].Topic != "pay" || got[0].Subject != "ann" || got[0].Type != "paid" {
+		t.Errorf("got %+v, want one event with topic pay, key ann and type paid", got)
+	}
 }
 
 func TestReceiveMistakes(t *testing.T) {
@@ -67,7 +99,7 @@ func TestReceiveMistakes(t *testing.T) {
 
 	p := s.Go("receive", "--from", from, "--name", "billing", "--http", "127.0.0.1:0")
 	p.Logs("receiver failed")
-	base := "http://" + regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(p.Err.String())[1]
+	base := "http://" + logged(p, "address")
 	awaitStatus(t, base+"/readyz", http.StatusServiceUnavailable)
 	awaitStatus(t, base+"/healthz", http.StatusOK)
 	if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Err, "hunter2") {

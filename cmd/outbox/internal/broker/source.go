@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"crypto/tls"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -23,8 +24,10 @@ const SourceForms = `  nats://host:4222?stream=ORDERS
   redis://host:6379/0?streams=orders,refunds
                        Redis streams, also rediss://; option: group
   http://127.0.0.1:8081/path
-                       listens for webhooks signed with OUTBOX_WEBHOOK_SECRETS; options
-                       follow a #: secrets_file, and for https:// cert and key
+                       listens for webhooks, signed with OUTBOX_WEBHOOK_SECRETS or the
+                       secrets_file as it is at startup; options follow a #: binary=true
+                       and unsigned=true accept such requests, max_body (8388608),
+                       tolerance (5m), topic, and for https:// cert and key
 `
 
 // A Source is where a receiver takes its messages from.
@@ -33,6 +36,7 @@ type Source struct {
 	// Endpoint is set if the messages come as requests.
 	Endpoint *Endpoint
 
+	log             *slog.Logger
 	system, servers string
 	group           string   // "" for the consumer's name
 	reads           []string // the topics or streams that the group is limited to; nil if unknown
@@ -46,7 +50,7 @@ type Endpoint struct {
 }
 
 // OpenSource returns the source for a URL. It connects to nothing. Errors never show the URL, which may hold a secret.
-func OpenSource(p *cli.Process, url string) (*Source, error) {
+func OpenSource(p *cli.Process, url string, log *slog.Logger) (*Source, error) {
 	url = secret.Trim(url)
 	b := newURL(p, url)
 	b.receives = true
@@ -63,7 +67,7 @@ func OpenSource(p *cli.Process, url string) (*Source, error) {
 	case HasSchemaName(url):
 		return nil, cli.Usagef("%s does not work in a source: write the name", shop.SchemaName)
 	}
-	s := &Source{system: System(url)}
+	s := &Source{system: System(url), log: log}
 	var err error
 	if s.Source, err = open(b, s); err != nil {
 		return nil, cli.Usage(err)

@@ -34,7 +34,7 @@ func TestSourcesAreRefused(t *testing.T) {
 		"https://h:1/in":                   "cert and key go together",
 		"http://h:1#secrets_file=" + cmdtest.PasswordFile(t): "secret 1 cannot be used",
 	} {
-		if _, err := OpenSource(p, url); !cli.IsUsage(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		if _, err := OpenSource(p, url, nil); !cli.IsUsage(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want %q and no password", url, err, want)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 var webhookNames = optionNames{
 	connection: "cert key secrets_file",
 	publisher:  "allow authorization_file ca gone_pause min_concurrency mode plain_headers",
+	source:     "binary max_body tolerance topic unsigned",
 }
 
 // openWebhook returns a webhook publisher. The query belongs to the endpoint, so options
@@ -74,14 +75,19 @@ func webhookSource(b *brokerURL, s *Source) (receive.Source, error) {
 			return &renewed, err
 		}}
 	}
-	secrets := b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS")
-	if secrets.first == "" {
-		b.failf("no secret tells the sender from others: set OUTBOX_WEBHOOK_SECRETS, or add #secrets_file=PATH")
+	cfg := webhook.SourceConfig{
+		Unsigned: b.boolean("unsigned", false), Binary: b.boolean("binary", false), Topic: b.options["topic"],
+		MaxBody: int64(b.number("max_body")), Tolerance: b.duration("tolerance"), Logger: s.log,
+	}
+	if !cfg.Unsigned || b.has("secrets_file") { // the variable may be meant for a publisher
+		if cfg.Secrets = strings.Fields(b.secret("secrets_file", "OUTBOX_WEBHOOK_SECRETS").first); len(cfg.Secrets) == 0 {
+			b.failf("there is no secret to verify the sender: set OUTBOX_WEBHOOK_SECRETS, or add #secrets_file=PATH")
+		}
 	}
 	if b.err != nil {
 		return nil, b.err
 	}
-	source, err := webhook.NewSource(webhook.SourceConfig{Secrets: strings.Fields(secrets.first)})
+	source, err := webhook.NewSource(cfg)
 	s.Endpoint.Handler = source
 	return source, err
 }

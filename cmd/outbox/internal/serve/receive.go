@@ -67,7 +67,7 @@ type receiving struct {
 }
 
 func (r *receiving) open(ctx context.Context) (err error) {
-	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM"))); err != nil { //nolint:contextcheck // it reads only files
+	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger); err != nil { //nolint:contextcheck // it reads only files
 		return err
 	}
 	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {

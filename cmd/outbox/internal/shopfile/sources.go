@@ -2,6 +2,7 @@ package shopfile
 
 import (
 	"cmp"
+	"log/slog"
 	"net"
 	"time"
 
@@ -36,7 +37,7 @@ func (s setting) isNone() bool {
 func (l *Loader) openSource(s *Served) (err error) {
 	e := s.file
 	s.Receive = e.Flags.Receive
-	if s.Source, err = broker.OpenSource(l.P, s.from); err != nil {
+	if s.Source, err = broker.OpenSource(l.P, s.from, cmp.Or(l.Log, slog.Default()).With("outbox", e.Name)); err != nil {
 		return e.at("from").errorf("%w", err)
 	}
 	switch {
