@@ -54,12 +54,7 @@ func (r *reader) take(ctx, link context.Context, batch []*message) (err error) {
 	if !follows {
 		err = r.catchUp(ctx, link, batch)
 	} else if err = r.pull(); err == nil { // the next batch arrives meanwhile
-		err = r.store(ctx, batch)
-	}
-	// An acknowledgement names only a sequence. After a long Store, that could be a message of a new stream.
-	if err == nil && time.Since(r.checked) > trustFor {
-		_, err = r.info(link)
-		r.checked = time.Now()
+		err = r.store(ctx, link, batch)
 	}
 	if err != nil {
 		return err
@@ -105,14 +100,14 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 			break
 		}
 		if len(ready) == receive.Batch || size >= batchBytes {
-			if err := r.store(ctx, ready); err != nil {
+			if err := r.store(ctx, link, ready); err != nil {
 				return err
 			}
 			ready, size = nil, 0
 		}
 		at, ready, size = max(at, m.seq), append(ready, m), size+m.Size()
 	}
-	if err := r.store(ctx, ready); err != nil {
+	if err := r.store(ctx, link, ready); err != nil {
 		return err
 	}
 	r.number, r.seq = info.Delivered.Consumer, max(r.seq, end)
@@ -120,13 +115,21 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 }
 
 // store stores sorted messages.
-func (r *reader) store(ctx context.Context, batch []*message) error {
+func (r *reader) store(ctx, link context.Context, batch []*message) error {
 	deliveries := make([]receive.Delivery, len(batch))
 	for i, m := range batch {
 		deliveries[i] = m.delivery(r.Stream)
 	}
-	r.seq = max(r.seq, batch[len(batch)-1].seq) // an error ends the reader
-	return r.sink.Store(ctx, deliveries)
+	if err := r.sink.Store(ctx, deliveries); err != nil {
+		return err
+	}
+	if r.seq = max(r.seq, batch[len(batch)-1].seq); time.Since(r.checked) < trustFor {
+		return nil
+	}
+	// Acknowledgements and reads name only a sequence. After a long Store, that could be a message of a new stream.
+	_, err := r.info(link)
+	r.checked = time.Now()
+	return err
 }
 
 // scanner reads the messages that match any of its filters from the stream, in order.

@@ -17,20 +17,33 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-func TestCluster(t *testing.T) {
-	long.Skip(t)
-	t.Parallel()
+// newCluster starts two masters that each have half of the slots, and a replica of the second.
+func newCluster(t *testing.T) (low, high, replica *broker) {
+	t.Helper()
 	node := func(bus int) *broker {
 		return newBroker(t, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus))
 	}
 	bus := freeport.For(t)
-	low, high, replica := node(bus), node(freeport.For(t)), node(freeport.For(t))
-	lowID, highID := low.must(t, "cluster", "myid"), high.must(t, "cluster", "myid")
+	low, high, replica = node(bus), node(freeport.For(t)), node(freeport.For(t))
 	low.must(t, "cluster", "addslotsrange", 0, 8191)
 	high.must(t, "cluster", "addslotsrange", 8192, 16383)
 	high.must(t, "cluster", "meet", "127.0.0.1", low.port, bus)
 	replica.must(t, "cluster", "meet", "127.0.0.1", low.port, bus)
-	await.True(t, "a replica", func() bool { return replica.do(t.Context(), "cluster", "replicate", highID) == nil })
+	await.NoError(t, "a replica", replica.command("cluster", "replicate", high.must(t, "cluster", "myid")))
+	return low, high, replica
+}
+
+// newSentinel starts a sentinel that knows master as "shop".
+func newSentinel(t *testing.T, master *broker) *broker {
+	t.Helper()
+	return launch(t, installed(t), fmt.Sprintf("sentinel monitor shop 127.0.0.1 %d 1\nsentinel auth-pass shop %s\n", master.port, password), "--appendonly", "no", "--sentinel")
+}
+
+func TestCluster(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	low, high, replica := newCluster(t)
+	lowID, highID := low.must(t, "cluster", "myid"), high.must(t, "cluster", "myid")
 	join := func(c redis.Config) *redis.Publisher {
 		p, err := redis.ConnectCluster(&goredis.ClusterOptions{Addrs: []string{low.address()}, Password: password}, c)
 		if err != nil {
@@ -82,7 +95,7 @@ func TestSentinel(t *testing.T) {
 	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))
 	topic := newTopic()
 	deliver(t, connect(t, master, redis.Config{Replicas: 1}), message(topic))
-	sentinel := launch(t, installed(t), fmt.Sprintf("sentinel monitor shop 127.0.0.1 %d 1\nsentinel auth-pass shop %s\n", master.port, password), "--appendonly", "no", "--sentinel")
+	sentinel := newSentinel(t, master)
 	watch := func(name string) *redis.Publisher {
 		p, err := redis.ConnectSentinel(&goredis.FailoverOptions{
 			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password,

@@ -1,0 +1,345 @@
+package redis_test
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"sync"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/numbered"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+	"github.com/outbox-suite/outbox/publish/redis"
+	"github.com/outbox-suite/outbox/publish/sourcetest"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+func TestSource(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	b := newBroker(t)
+	source := func(_ context.Context, addr, topic string) (receive.Source, error) {
+		return redis.NewSource(&goredis.Options{Addr: addr, Password: password}, redis.SourceConfig{Streams: []string{topic}})
+	}
+	sourcetest.Run(t, sourcetest.Target{
+		New:       func(ctx context.Context, topic string) (receive.Source, error) { return source(ctx, b.address(), topic) },
+		Topic:     func(context.Context) (string, error) { return newTopic(), nil },
+		Publisher: func(context.Context) (relay.Publisher, error) { return open(b.address(), redis.Config{}) },
+		Send: func(ctx context.Context, topic string, headers map[string]string, body []byte) error {
+			args := []any{"xadd", topic, "0-*", "data", body} // a new stream uses these ids again
+			for name, value := range headers {
+				args = append(args, name, value)
+			}
+			if b.do(ctx, args...) == nil {
+				return nil
+			}
+			args[2] = "*" // the stream has higher ids
+			return b.do(ctx, args...)
+		},
+		Recreate: func(ctx context.Context, topic string) error { return b.do(ctx, "del", topic) },
+		Network:  &sourcetest.Network{Address: b.address(), New: source},
+		Kill:     b.Kill, Start: b.Start,
+		Secret: password,
+	})
+}
+
+// orders is the stream of most tests.
+const orders = "orders"
+
+// add appends the numbered messages from first to last, padded to size.
+func (b *broker) add(t *testing.T, stream string, first, last, size int) {
+	t.Helper()
+	c := b.client()
+	defer c.Close()
+	pipe := c.Pipeline()
+	for n := first; n <= last; n++ {
+		pipe.Do(t.Context(), "xadd", stream, fmt.Sprint(n, "-0"), "data", numbered.Body(n, size))
+	}
+	if _, err := pipe.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// take reads n entries and does not acknowledge them, like a consumer that dies.
+func (b *broker) take(t *testing.T, n int) {
+	t.Helper()
+	_ = b.do(t.Context(), "xgroup", "create", orders, numbered.Consumer, 0) // it may exist
+	b.must(t, "xreadgroup", "group", numbered.Consumer, "dead", "count", n, "streams", orders, ">")
+}
+
+func (b *broker) awaitAcks(t *testing.T) {
+	t.Helper()
+	await.True(t, "all acknowledgements", func() bool { return b.must(t, "xpending", orders, numbered.Consumer, "-", "+", 1) == "[]" })
+}
+
+func (b *broker) source(t *testing.T, user string, streams ...string) *redis.Source {
+	t.Helper()
+	source, err := redis.NewSource(&goredis.Options{Addr: b.address(), Username: user, Password: password, PoolSize: 1}, redis.SourceConfig{Streams: streams})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return source
+}
+
+// The entries of a dead consumer come first, with only the permissions in the package comment.
+func TestSourceCatchesUp(t *testing.T) {
+	t.Parallel()
+	b, s := newBroker(t), &numbered.Sink{TB: t}
+	b.must(t, "acl", "setuser", "least", "on", ">"+password, "~"+orders, "+xreadgroup", "+xpending", "+xrange", "+xack", "+xinfo|groups", "+xgroup|create")
+	b.add(t, orders, 1, 700, 0)
+	b.must(t, "xadd", orders, "700-1", "data", "deleted")
+	b.add(t, orders, 701, 1300, 0)
+	b.take(t, 1200)
+	b.must(t, "xdel", orders, "700-1")
+	stop := s.Run(b.source(t, "least", orders))
+	s.Await(1300)
+	b.awaitAcks(t)
+	stop()
+
+	// No new entry follows these, and the server is out of memory.
+	b.add(t, orders, 1301, 1310, 0)
+	b.take(t, 10)
+	b.must(t, "config", "set", "maxmemory", 1)
+	s.Run(b.source(t, "least", orders))
+	s.Await(1310)
+	b.awaitAcks(t)
+}
+
+// A new master may not know that entries were read. An instance must then not store those that it holds.
+func TestSourceAfterARollback(t *testing.T) {
+	t.Parallel()
+	b, s := newBroker(t), &numbered.Sink{TB: t}
+	b.add(t, orders, 1, 10, 0)
+	b.take(t, 5)
+	source, err := redis.NewClusterSource(&goredis.ClusterOptions{ // only a cluster's options let a test add a hook
+		Addrs: []string{b.address()}, Password: password,
+		ClusterSlots: func(context.Context) ([]goredis.ClusterSlot, error) {
+			return []goredis.ClusterSlot{{End: 16383, Nodes: []goredis.ClusterNode{{Addr: b.address()}}}}, nil
+		},
+		NewClient: hooked("xreadgroup", sync.OnceFunc(func() {
+			_ = b.do(t.Context(), "xgroup", "destroy", orders, numbered.Consumer)
+			_ = b.do(t.Context(), "xgroup", "create", orders, numbered.Consumer, 0)
+		})),
+	}, redis.SourceConfig{Streams: []string{orders}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Run(source)
+	s.Await(10)
+}
+
+// hooked returns a maker of clients that call after whenever the command has run.
+func hooked(command string, after func()) func(*goredis.Options) *goredis.Client {
+	return func(o *goredis.Options) *goredis.Client {
+		c := goredis.NewClient(o)
+		c.AddHook(hook{command, after})
+		return c
+	}
+}
+
+type hook struct {
+	command string
+	after   func()
+}
+
+func (hook) DialHook(next goredis.DialHook) goredis.DialHook { return next }
+
+func (hook) ProcessPipelineHook(next goredis.ProcessPipelineHook) goredis.ProcessPipelineHook {
+	return next
+}
+
+func (h hook) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
+	return func(ctx context.Context, cmd goredis.Cmder) error {
+		if cmd.Name() == h.command {
+			defer h.after()
+		}
+		return next(ctx, cmd)
+	}
+}
+
+// The source reads more streams than its pool was meant for. They may be missing, or be deleted while it runs.
+func TestSourceCreatesStreams(t *testing.T) {
+	t.Parallel()
+	b, s := newBroker(t), &numbered.Sink{TB: t, ByTopic: true}
+	streams := []string{"a", "b", "c", "a"}
+	for range 2 {
+		s.Run(b.source(t, "", streams...))
+	}
+	await.True(t, "the streams", func() bool { return b.must(t, "exists", "a", "b", "c") == "3" })
+	for _, stream := range streams[:3] {
+		b.add(t, stream, 1, 100, 0)
+	}
+	s.Await(300)
+	b.must(t, "del", "b")
+	b.add(t, "b", 101, 110, 0)
+	s.Await(310)
+}
+
+// Batches stay small when entries are large, whether they are new or abandoned.
+func TestSourceLimitsBytes(t *testing.T) {
+	t.Parallel()
+	b, s := newBroker(t, "--appendonly", "no"), &numbered.Sink{TB: t}
+	b.add(t, orders, 1, 60, 500_000)
+	b.take(t, 30)
+	s.Run(b.source(t, "", orders))
+	if s.Await(60); s.Seen().Largest > 8<<20 {
+		t.Errorf("a batch had %d bytes, want 8 MiB at most", s.Seen().Largest)
+	}
+}
+
+// collector is a sink that passes deliveries and reports on.
+type collector struct {
+	deliveries chan receive.Delivery
+	reports    chan int64
+}
+
+func (collector) Consumer() string  { return numbered.Consumer }
+func (c collector) Waiting(n int64) { c.reports <- n }
+
+// Store never succeeds, so the entries stay pending.
+func (c collector) Store(ctx context.Context, batch []receive.Delivery) error {
+	for _, d := range batch {
+		c.deliveries <- d
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestSourceReadsFields(t *testing.T) {
+	t.Parallel()
+	b, c := newBroker(t), collector{make(chan receive.Delivery, 100), make(chan int64, 100)}
+	b.must(t, "xadd", orders, "*", "order", "42", "tag", "a", "tag", "b")
+	source := b.source(t, "", orders)
+	go func() { _ = source.Receive(t.Context(), c) }()
+	await.True(t, "a delivery and a report", func() bool { return len(c.deliveries) > 0 && len(c.reports) > 0 })
+	got := <-c.deliveries
+	want := receive.Delivery{
+		Topic: orders, ID: got.ID, Body: []byte(`{"order":"42","tag":"b"}`),
+		Attributes: []cloudevents.Attribute{{Name: "datacontenttype", Value: "application/json"}},
+		Headers:    []cloudevents.Attribute{{Name: "order", Value: "42"}, {Name: "tag", Value: "a"}, {Name: "tag", Value: "b"}},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if n := <-c.reports; n != 1 {
+		t.Errorf("Waiting got %d, want 1", n)
+	}
+}
+
+func TestSourceErrors(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t)
+	b.must(t, "set", "text", "x")
+	b.must(t, "acl", "setuser", "nobody", "on", ">"+password)
+	for remedy, source := range map[string]*redis.Source{"not a stream": b.source(t, "", orders, "text"), "ACL SETUSER": b.source(t, "nobody", orders)} {
+		s := &numbered.Sink{TB: t}
+		s.Run(source)
+		s.AwaitError(remedy)
+	}
+	named, errs := redis.SourceConfig{Streams: []string{orders}}, make([]error, 5)
+	_, errs[0] = redis.NewSource(nil, named)
+	_, errs[1] = redis.NewClusterSource(&goredis.ClusterOptions{}, named)
+	_, errs[2] = redis.NewSentinelSource(&goredis.FailoverOptions{MasterName: "shop"}, named)
+	_, errs[3] = redis.NewSource(&goredis.Options{Addr: b.address()}, redis.SourceConfig{})
+	_, errs[4] = redis.NewSource(&goredis.Options{Addr: b.address()}, redis.SourceConfig{Streams: []string{orders, ""}})
+	for i, err := range errs {
+		if err == nil {
+			t.Errorf("bad arguments %d were accepted", i)
+		}
+	}
+}
+
+func TestSourceInACluster(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	low, high, replica := newCluster(t)
+	const onLow, onHigh = "b", "a"
+	for _, node := range []*broker{low, high, replica} {
+		node.must(t, "acl", "setuser", "least", "on", ">"+password, "~*", "+xreadgroup", "+xpending", "+xrange", "+xack", "+xinfo|groups", "+xgroup|create", "+cluster|slots", "+asking")
+	}
+	source := func() *redis.Source {
+		source, err := redis.NewClusterSource(&goredis.ClusterOptions{Addrs: []string{low.address()}, Username: "least", Password: password, RouteRandomly: true},
+			redis.SourceConfig{Streams: []string{onLow, onHigh}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return source
+	}
+	await.NoError(t, "the low slots", low.command("xlen", onLow))
+	await.NoError(t, "the high slots", high.command("xlen", onHigh))
+	wrong := &numbered.Sink{TB: t}
+	stop := wrong.Run(low.source(t, "", onHigh))
+	wrong.AwaitError("cluster=true")
+	stop()
+
+	s := &numbered.Sink{TB: t, ByTopic: true}
+	low.add(t, onLow, 1, 100, 0)
+	high.add(t, onHigh, 1, 100, 0)
+	s.Run(source())
+	s.Run(source())
+	s.Await(200)
+
+	slot, lowID, highID := low.must(t, "cluster", "keyslot", onLow), low.must(t, "cluster", "myid"), high.must(t, "cluster", "myid")
+	high.must(t, "cluster", "setslot", slot, "importing", lowID)
+	low.must(t, "cluster", "setslot", slot, "migrating", highID)
+	low.add(t, onLow, 101, 200, 0)
+	low.must(t, "migrate", "127.0.0.1", high.port, onLow, 0, 60_000, "auth", password)
+	high.must(t, "cluster", "setslot", slot, "node", highID)
+	low.must(t, "cluster", "setslot", slot, "node", highID)
+	high.add(t, onLow, 201, 300, 0)
+	s.Await(400)
+
+	high.add(t, onHigh, 101, 200, 0)
+	await.True(t, "the replica to catch up", func() bool { return replica.has(t, onHigh, 200) })
+	_ = high.Kill(t.Context())
+	replica.must(t, "cluster", "failover", "takeover")
+	await.NoError(t, "the new master", replica.command("xlen", onHigh))
+	replica.add(t, onHigh, 201, 300, 0)
+	s.Await(600)
+}
+
+// has reports whether a replica has n entries of a stream.
+func (b *broker) has(t *testing.T, stream string, n int64) bool {
+	t.Helper()
+	c := b.client()
+	defer c.Close()
+	pipe := c.Pipeline()
+	pipe.ReadOnly(t.Context()) // only a cluster needs and knows it
+	length := pipe.XLen(t.Context(), stream)
+	_, _ = pipe.Exec(t.Context())
+	return length.Val() == n
+}
+
+func TestSourceWithSentinel(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	master := newBroker(t)
+	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))
+	sentinel := newSentinel(t, master)
+	run := func(name string) *numbered.Sink {
+		source, err := redis.NewSentinelSource(&goredis.FailoverOptions{
+			MasterName: name, SentinelAddrs: []string{sentinel.address()}, SentinelPassword: password, Password: password,
+		}, redis.SourceConfig{Streams: []string{orders}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &numbered.Sink{TB: t}
+		s.Run(source)
+		return s
+	}
+	run("typo").AwaitError("master's name")
+	s := run("shop")
+	master.add(t, orders, 1, 100, 0)
+	s.Await(100)
+	await.True(t, "the replica to catch up", func() bool { return replica.has(t, orders, 100) })
+	await.NoError(t, "a failover", sentinel.command("sentinel", "failover", "shop"))
+	await.NoError(t, "the new master", replica.command("set", "writable", 1))
+	_ = master.Kill(t.Context())
+	replica.add(t, orders, 101, 200, 0)
+	s.Await(200)
+}
