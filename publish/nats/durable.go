@@ -122,21 +122,23 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	case !d.created.IsZero() && !answer.Created.Equal(d.created):
 		return nil, fmt.Errorf("%v was created anew", d)
 	}
-	if flaw := d.flaw(&answer.Config); flaw != "" {
+	if flaw := d.flaw(&answer.ConsumerInfo); flaw != "" {
 		return nil, fmt.Errorf("%v %s, or name another durable", d, flaw)
 	}
 	return &answer.ConsumerInfo, nil
 }
 
-// flaw returns why a durable with these settings could lose messages, and the remedy. It returns "" for safe settings.
-func (d *durable) flaw(c *jetstream.ConsumerConfig) string {
-	switch {
+// flaw returns why the durable could lose or reorder messages, and the remedy. It returns "" for a safe one.
+func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
+	switch c := &info.Config; {
 	case c.DeliverSubject != "":
 		return "is a push consumer: delete it"
 	case c.AckPolicy != jetstream.AckAllPolicy && c.AckPolicy != jetstream.AckExplicitPolicy:
 		return "takes no acknowledgements: delete it"
 	case c.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy:
 		return "skips all but the last message of each subject: delete it"
+	case c.DeliverPolicy != jetstream.DeliverAllPolicy && floor(info) == 0 && c.OptStartSeq == 0:
+		return "does not tell where it starts: create it anew with a start sequence (nats consumer add --deliver SEQUENCE)"
 	case c.MaxDeliver > 0:
 		return fmt.Sprintf("drops a message after %d deliveries: set its max_deliver to -1", c.MaxDeliver)
 	case c.HeadersOnly:
@@ -147,6 +149,12 @@ func (d *durable) flaw(c *jetstream.ConsumerConfig) string {
 		return fmt.Sprintf("has the subjects %s and not %s: change its filter (nats consumer edit)", strings.Join(filters(c), ","), strings.Join(d.Subjects, ","))
 	}
 	return ""
+}
+
+// floor returns the stream sequence up to which a durable needs no message. Until its first acknowledgement,
+// the server reports 0, wherever the durable starts.
+func floor(info *jetstream.ConsumerInfo) uint64 {
+	return max(info.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)
 }
 
 // filters returns a durable's subjects, sorted.
@@ -194,7 +202,9 @@ func (d *durable) ask(ctx context.Context, api string, request map[string]any, a
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	reply, err := d.conn.RequestWithContext(ctx, d.subject(api), encodeRequest(request))
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no answer in %v: check that the stream and the durable have a leader", answerTimeout)
+	} else if err != nil {
 		return err
 	}
 	return json.Unmarshal(reply.Data, answer)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	natsgo "github.com/nats-io/nats.go"
@@ -94,4 +95,16 @@ func Example() {
 	}
 	// It prints:
 	// shop.orders: order.placed of 42: {"total":7}
+}
+
+// Give the source to a consumer as consumer.Config.Source, or to a receiver's Run.
+func ExampleNewSource() {
+	source, err := nats.NewSource("nats://n1:4222,n2:4222", nats.SourceConfig{Stream: "SHOP", Subjects: []string{"shop.orders"}},
+		natsgo.UserInfo("billing", os.Getenv("NATS_PASSWORD")))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(source)
+	// Output:
+	// NATS stream SHOP subjects shop.orders
 }

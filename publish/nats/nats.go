@@ -49,8 +49,8 @@
 //
 // A [Source] pulls from a durable consumer that all its instances share. Create the stream yourself, with any
 // retention. The source creates the durable if it is missing, and starts at the oldest message. On interest
-// retention, start the source before the producer. To start elsewhere, create the durable yourself. The source refuses one that
-// pushes, needs no acknowledgements, limits deliveries, omits payloads, skips messages or expires.
+// retention, start the source before the producer. To start elsewhere, create the durable yourself, with a start sequence.
+// The source refuses a durable that pushes, needs no acknowledgements, limits deliveries, omits payloads, skips messages or expires.
 // No other program may use the durable.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all
@@ -60,6 +60,9 @@
 // On NATS 2.11 and later, the source's durable pins one instance and the others stand by. Another
 // takes over about five seconds after the pinned one dies or stalls. A durable without the priority policy pinned_client
 // keeps order too, but several instances then repeat each other's work. A longer ack_wait can delay a takeover.
+//
+// A message that is read straight from the stream travels in base64. Across a leaf node, max_payload must therefore be
+// half again as large as the largest message. Otherwise the server closes the leaf connection at each attempt.
 //
 // An instance holds two batches of at most 4 MiB each, or larger ones if a message needs that. A plain message has no key
 // unless a header holds it. Its id is its position and time in the stream; to use Nats-Msg-Id, name that as the id header.

@@ -82,7 +82,7 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 	}
 	var (
 		scan  = scanner{durable: r.durable, filters: filters(&info.Config)}
-		at    = max(r.seq, info.AckFloor.Stream)
+		at    = max(r.seq, floor(info))
 		end   = max(info.Delivered.Stream, batch[len(batch)-1].seq)
 		ready []*message
 		size  int

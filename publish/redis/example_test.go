@@ -33,3 +33,15 @@ func Example() {
 	// Output:
 	// unavailable: true
 }
+
+// Give the source to a consumer as consumer.Config.Source, or to a receiver's Run.
+func ExampleNewSource() {
+	source, err := redis.NewSource(&goredis.Options{Addr: "127.0.0.1:6379"}, redis.SourceConfig{Streams: []string{"shop:orders", "shop:refunds"}})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(source)
+	// Output:
+	// Redis streams shop:orders,shop:refunds at 127.0.0.1:6379
+}

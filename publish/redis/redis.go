@@ -59,7 +59,7 @@
 // its body is a JSON object of its fields. For each stream, an instance holds about 4 MiB of entries. If
 // entries suddenly grow, it holds up to 32 more.
 //
-// The user needs these permissions, and +cluster|slots and +command in a cluster:
+// The user needs these permissions, and also +select for a database other than 0, or +cluster|slots and +asking in a cluster:
 //
 //	ACL SETUSER name ~stream +xreadgroup +xpending +xrange +xack +xinfo|groups +xgroup|create
 package redis

@@ -27,7 +27,9 @@ func TestSource(t *testing.T) {
 		return redis.NewSource(&goredis.Options{Addr: addr, Password: password}, redis.SourceConfig{Streams: []string{topic}})
 	}
 	sourcetest.Run(t, sourcetest.Target{
-		New:       func(ctx context.Context, topic string) (receive.Source, error) { return source(ctx, b.address(), topic) },
+		New: func(ctx context.Context, topic string) (receive.Source, error) {
+			return source(ctx, b.address(), topic)
+		},
 		Topic:     func(context.Context) (string, error) { return newTopic(), nil },
 		Publisher: func(context.Context) (relay.Publisher, error) { return open(b.address(), redis.Config{}) },
 		Send: func(ctx context.Context, topic string, headers map[string]string, body []byte) error {

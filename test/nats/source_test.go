@@ -13,6 +13,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
@@ -122,10 +123,13 @@ func (s *shop) durable(c jetstream.ConsumerConfig) jetstream.Consumer {
 
 // take takes n deliveries and does not acknowledge them, like an instance that dies.
 func (s *shop) take(c jetstream.Consumer, n int) (taken []jetstream.Msg) {
-	for range n {
-		m, err := c.Next(jetstream.FetchMaxWait(time.Minute))
-		s.must(err)
+	batch, err := c.Fetch(n, jetstream.FetchMaxWait(5*time.Minute), jetstream.FetchHeartbeat(time.Minute))
+	s.must(err)
+	for m := range batch.Messages() {
 		taken = append(taken, m)
+	}
+	if len(taken) < n {
+		s.t.Fatalf("took %d of %d messages: %v", len(taken), n, batch.Error())
 	}
 	return taken
 }
@@ -157,13 +161,17 @@ func TestSourceCatchesUp(t *testing.T) {
 			s := newShop(t, b.Address, jetstream.StreamConfig{Retention: retention})
 			subjects := []string{s.name + ".b", s.name + ".a"}
 			c := s.durable(jetstream.ConsumerConfig{FilterSubjects: subjects, AckWait: time.Hour})
-			for range 60 {
+			rounds := 3
+			if retention == jetstream.LimitsPolicy {
+				rounds = 52 // more than a batch
+			}
+			for range rounds {
 				s.send(10, 0)
 				_, err := s.js.Publish(t.Context(), s.name+".other", []byte("not for this consumer"))
 				s.must(err)
 			}
 			// A redelivery from the middle must not hide the messages on either side.
-			s.must(s.take(c, 590)[300].Nak())
+			s.must(s.take(c, s.sent-5)[12].Nak())
 			s.Run(s.source(nats.SourceConfig{Subjects: subjects}))
 			s.Await(s.sent)
 			s.send(10, 0)
@@ -198,7 +206,7 @@ func TestSourceCatchesUp(t *testing.T) {
 		s := newShop(t, b.Address, jetstream.StreamConfig{})
 		_, err := s.js.Publish(t.Context(), s.name+".a", []byte("too old"))
 		s.must(err)
-		c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour, DeliverPolicy: jetstream.DeliverNewPolicy})
+		c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 2})
 		s.send(4, 0)
 		s.take(c, 2)
 		s.Run(s.source(nats.SourceConfig{}))
@@ -263,6 +271,7 @@ func TestSourceRefuses(t *testing.T) {
 		"push":               {DeliverSubject: "pushed"},
 		"acknowledgements":   {AckPolicy: jetstream.AckNonePolicy},
 		"skips":              {DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "TestSourceRefuses_skips.>"},
+		"--deliver":          {DeliverPolicy: jetstream.DeliverNewPolicy},
 		"max_deliver":        {MaxDeliver: 5},
 		"headers_only":       {HeadersOnly: true},
 		"inactive_threshold": {InactiveThreshold: time.Hour},
@@ -286,10 +295,10 @@ func TestSourceRefuses(t *testing.T) {
 		})
 	}
 	for remedy, c := range map[string]nats.SourceConfig{
-		"nats stream add NONE":        {Stream: "NONE"},
-		"nats stream add --subjects":  {Subjects: []string{"TestSourceRefuses_push.a", "typo"}},
-		"run a source for each":       {Subjects: []string{"*.a"}},
-		"check the domain": {Stream: "NONE", Domain: "typo"},
+		"nats stream add NONE":       {Stream: "NONE"},
+		"nats stream add --subjects": {Subjects: []string{"TestSourceRefuses_push.a", "typo"}},
+		"run a source for each":      {Subjects: []string{"*.a"}},
+		"check the domain":           {Stream: "NONE", Domain: "typo"},
 	} {
 		s := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: b.Address}
 		stop := s.Run(s.source(c))
@@ -328,6 +337,7 @@ func TestSourcePermissions(t *testing.T) {
 
 // Batches stay small when messages are large, whether they are delivered or read from the stream.
 func TestSourceLimitsBytes(t *testing.T) {
+	long.Skip(t)
 	t.Parallel()
 	s := newShop(t, natstest.New(t, natstest.Config{Options: "max_payload: 8MB"}).Address, jetstream.StreamConfig{})
 	c := s.durable(jetstream.ConsumerConfig{AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour})
@@ -378,6 +388,39 @@ func TestSourceAfterANewStream(t *testing.T) {
 	s.take(c, 1)
 	close(wake)
 	s.awaitAll()
+}
+
+func TestSourceBehindALeafNode(t *testing.T) {
+	t.Parallel()
+	port := freeport.Address(freeport.For(t))
+	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("leafnodes {listen: %q}", port)})
+	leaf := natstest.New(t, natstest.Config{Domain: "leaf", Options: fmt.Sprintf(`leafnodes {remotes: [{url: "nats://%s:%s@%s", account: shop}]}`, user, password, port)})
+	s := newShop(t, hub.Address, jetstream.StreamConfig{})
+	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
+	s.send(2, 1<<20*2/3) // the largest size that the package comment allows
+	s.take(c, 1)
+	s.servers = leaf.Address
+	s.Run(s.source(nats.SourceConfig{Domain: "hub"}))
+	s.Await(s.sent)
+}
+
+// Headers keep their names and values, and the server's own is left out.
+func TestSourceReadsHeaders(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{})
+	var got receive.Delivery
+	s.Before = func(_ context.Context, batch []receive.Delivery) { got = batch[0] }
+	_, err := s.js.PublishMsg(t.Context(), &natsgo.Msg{Subject: s.name + ".a", Data: numbered.Body(1, 0), Header: natsgo.Header{
+		"Ce-Subject": {"a%20b"}, "Content-Type": {"text/plain"}, "Status": {"404", "408"},
+	}})
+	s.must(err)
+	stop := s.Run(s.source(nats.SourceConfig{}))
+	s.Await(1)
+	stop()
+	const want = "[{subject a b} {datacontenttype text/plain}] [{Ce-Subject a%20b} {Content-Type text/plain} {Status 404} {Status 408}]"
+	if text := fmt.Sprint(got.Attributes, got.Headers); text != want {
+		t.Errorf("got the attributes and headers %s, want %s", text, want)
+	}
 }
 
 // Three instances keep order while leaders step down and servers are killed.

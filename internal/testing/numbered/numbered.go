@@ -122,7 +122,6 @@ func (s *Sink) Await(n int) {
 	}
 }
 
-
 // AwaitError waits until Receive fails with this text.
 func (s *Sink) AwaitError(text string) {
 	s.TB.Helper()

@@ -36,6 +36,8 @@ type Config struct {
 	// Users, Account and Limits add users, settings and JetStream limits to the account, in the
 	// server's configuration language.
 	Users, Account, Limits string
+	// Domain is the JetStream domain.
+	Domain string
 	// Options adds settings to the server, in the same language.
 	Options string
 	// Program is the server's program. Default: the test binary, which must call [Serve].
@@ -83,7 +85,7 @@ func (s *Server) configure() error {
 	text := fmt.Sprintf("listen: %q\n%s\n", s.Address, s.Options)
 	account := fmt.Sprintf("users: [{user: %s, password: %s}\n%s]\n%s\n", User, Password, s.Users, s.Account)
 	if !s.NoStreams {
-		text += fmt.Sprintf("jetstream {store_dir: %q, max_mem: 64MB, max_file: 4GB}\n", s.folder)
+		text += fmt.Sprintf("jetstream {store_dir: %q, max_mem: 64MB, max_file: 4GB, domain: %q}\n", s.folder, s.Domain)
 		account += "jetstream {" + s.Limits + "}\n"
 	}
 	if s.ClusterPort != 0 {
