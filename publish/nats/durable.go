@@ -20,8 +20,6 @@ const (
 	pinTTL  = 3 * time.Second
 )
 
-const codeWorkQueueNeedsExplicitAck = 10098
-
 // durable is a consumer on the server, as one connection sees it.
 type durable struct {
 	SourceConfig // with Stream and Durable set
@@ -86,16 +84,12 @@ func (d *durable) create(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	cfg := jetstream.ConsumerConfig{
-		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckAllPolicy, AckWait: ackWait, MaxDeliver: -1,
+		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1,
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
 	}
 	_, err := d.js.CreateConsumer(ctx, d.Stream, cfg)
-	if api, ok := errors.AsType[*jetstream.APIError](err); ok && api.ErrorCode == codeWorkQueueNeedsExplicitAck {
-		cfg.AckPolicy = jetstream.AckExplicitPolicy
-		_, err = d.js.CreateConsumer(ctx, d.Stream, cfg)
-	}
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerExists) {
 		return fmt.Errorf("create %v: %w", d, err)
 	}
@@ -133,8 +127,9 @@ func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
 	switch c := &info.Config; {
 	case c.DeliverSubject != "":
 		return "is a push consumer: delete it"
-	case c.AckPolicy != jetstream.AckAllPolicy && c.AckPolicy != jetstream.AckExplicitPolicy:
-		return "takes no acknowledgements: delete it"
+	case c.AckPolicy != jetstream.AckExplicitPolicy:
+		// The server acknowledges a pending message that is deleted. With the policy all, that covers the earlier ones too.
+		return "does not need each message to be acknowledged: create it anew with the ack_policy explicit"
 	case c.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy:
 		return "skips all but the last message of each subject: delete it"
 	case c.DeliverPolicy != jetstream.DeliverAllPolicy && floor(info) == 0 && c.OptStartSeq == 0:

@@ -50,7 +50,7 @@
 // A [Source] pulls from a durable consumer that all its instances share. Create the stream yourself, with any
 // retention. The source creates the durable if it is missing, and starts at the oldest message. On interest
 // retention, start the source before the producer. To start elsewhere, create the durable yourself, with a start sequence.
-// The source refuses a durable that pushes, needs no acknowledgements, limits deliveries, omits payloads, skips messages or expires.
+// The source refuses a durable that pushes, lacks explicit acknowledgements, limits deliveries, omits payloads, skips messages or expires.
 // No other program may use the durable.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all

@@ -132,9 +132,6 @@ func (p *puller) status(msg *nats.Msg) error {
 
 // ack acknowledges stored deliveries. If an acknowledgement is lost, the message comes again.
 func (p *puller) ack(batch []*message) error {
-	if p.cfg.AckPolicy == jetstream.AckAllPolicy {
-		batch = batch[len(batch)-1:]
-	}
 	for _, m := range batch {
 		if err := m.Respond(nil); err != nil {
 			return err

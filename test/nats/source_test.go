@@ -269,7 +269,8 @@ func TestSourceRefuses(t *testing.T) {
 	b := natstest.New(t, natstest.Config{})
 	for remedy, c := range map[string]jetstream.ConsumerConfig{
 		"push":               {DeliverSubject: "pushed"},
-		"acknowledgements":   {AckPolicy: jetstream.AckNonePolicy},
+		"ack_policy":         {AckPolicy: jetstream.AckNonePolicy},
+		"explicit":           {AckPolicy: jetstream.AckAllPolicy},
 		"skips":              {DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "TestSourceRefuses_skips.>"},
 		"--deliver":          {DeliverPolicy: jetstream.DeliverNewPolicy},
 		"max_deliver":        {MaxDeliver: 5},
@@ -340,16 +341,16 @@ func TestSourceLimitsBytes(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
 	s := newShop(t, natstest.New(t, natstest.Config{Options: "max_payload: 8MB"}).Address, jetstream.StreamConfig{})
-	c := s.durable(jetstream.ConsumerConfig{AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour})
+	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
 	s.send(40, 500_000)
 	s.take(c, 20)
 	s.Run(s.source(nats.SourceConfig{}))
-	if s.awaitAll(); s.Seen().Largest > 5<<20 {
+	if s.Await(s.sent); s.Seen().Largest > 5<<20 {
 		t.Errorf("a batch had %d bytes, want about 4 MiB at most", s.Seen().Largest)
 	}
 	s.send(1, 5<<20)
 	s.send(1, 0)
-	s.awaitAll()
+	s.Await(s.sent)
 }
 
 // The source keeps within the limits of an operator's durable.
@@ -383,11 +384,11 @@ func TestSourceAfterANewStream(t *testing.T) {
 	<-holding
 	s.must(s.js.DeleteStream(t.Context(), s.name))
 	s.create(jetstream.StreamConfig{})
-	c := s.durable(jetstream.ConsumerConfig{AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour})
+	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
 	s.send(2, 0)
 	s.take(c, 1)
 	close(wake)
-	s.awaitAll()
+	s.Await(s.sent)
 }
 
 func TestSourceBehindALeafNode(t *testing.T) {
