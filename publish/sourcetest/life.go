@@ -38,9 +38,14 @@ func waitingIsReported(t *trial) {
 }
 
 func waitingFollows(t *trial) {
-	t.flood(1)
 	b, release := blocked()
 	in := t.start(nil, b)
+	t.await("Waiting to be called twice", func() bool { return in.now().reports > 1 })
+	if in.now().waiting == -1 {
+		t.Notef("the source does not know how many messages wait")
+		return
+	}
+	t.flood(1)
 	in.awaitHolding()
 	t.await("Waiting to report a backlog", func() bool { return in.now().waiting != 0 })
 	release()

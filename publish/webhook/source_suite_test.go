@@ -26,41 +26,28 @@ import (
 func TestSource(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
-	for name, c := range map[string]struct {
-		source webhook.SourceConfig
-		mode   webhook.Mode
-		prefix string
-	}{
-		"signed and structured": {},
-		"unsigned and binary":   {webhook.SourceConfig{Unsigned: true}, webhook.Binary, "ce-"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			instances := http.NewServeMux()
-			address := serve(t, instances.ServeHTTP).Listener.Addr().String()
-			s := newSender(t, c.mode)
-			dial := func(_ context.Context, addr, topic string) (receive.Source, error) {
-				source, path := newSource(t, c.source), "/"+uuid.NewString()
-				instances.Handle(path, source)
-				return subscriber{source, s, topic, "http://" + addr + path}, nil
-			}
-			sourcetest.Run(t, sourcetest.Target{
-				New:       func(ctx context.Context, topic string) (receive.Source, error) { return dial(ctx, address, topic) },
-				Topic:     newTopic,
-				Publisher: func(context.Context) (relay.Publisher, error) { return s, nil },
-				Send:      s.send, Prefix: c.prefix,
-				Network: &sourcetest.Network{Address: address, New: dial},
-				Secret:  secretNew, Patience: await.Patience,
-			})
-		})
+	instances := http.NewServeMux()
+	address := serve(t, instances.ServeHTTP).Listener.Addr().String()
+	s := newSender(t)
+	dial := func(_ context.Context, addr, topic string) (receive.Source, error) {
+		source, path := newSource(t, webhook.SourceConfig{}), "/"+uuid.NewString()
+		instances.Handle(path, source)
+		return subscriber{source, s, topic, "http://" + addr + path}, nil
 	}
+	sourcetest.Run(t, sourcetest.Target{
+		New:       func(ctx context.Context, topic string) (receive.Source, error) { return dial(ctx, address, topic) },
+		Topic:     newTopic,
+		Publisher: func(context.Context) (relay.Publisher, error) { return s, nil },
+		Send:      s.send,
+		Network:   &sourcetest.Network{Address: address, New: dial},
+		Secret:    secretNew, Patience: await.Patience,
+	})
 }
 
 // sender takes the broker's place. Like a relay behind a load balancer, it posts each key's
 // messages one after the other, each to any instance, until one accepts it.
 type sender struct {
 	t       *testing.T
-	mode    webhook.Mode
 	client  *http.Client
 	posting sync.WaitGroup
 
@@ -69,9 +56,9 @@ type sender struct {
 	last map[[2]string]chan struct{} // by topic and key; closed when the key's latest message is accepted
 }
 
-func newSender(t *testing.T, mode webhook.Mode) *sender {
+func newSender(t *testing.T) *sender {
 	s := &sender{
-		t: t, mode: mode, urls: make(map[string][]string), last: make(map[[2]string]chan struct{}),
+		t: t, urls: make(map[string][]string), last: make(map[[2]string]chan struct{}),
 		client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256, IdleConnTimeout: time.Second}},
 	}
 	t.Cleanup(s.posting.Wait)
@@ -103,7 +90,7 @@ func (s subscriber) change(f func(urls []string) []string) {
 func (s *sender) Publish(ctx context.Context, ms []relay.Message) []error {
 	errs := make([]error, len(ms))
 	for i, m := range ms {
-		p, err := webhook.New("https://hooks.example", webhook.Config{Mode: s.mode, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		p, err := webhook.New("https://hooks.example", webhook.Config{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 			body, err := io.ReadAll(r.Body)
 			s.queue(m.Topic, m.Key, r.Header, body)
 			return &http.Response{StatusCode: http.StatusAccepted, Body: http.NoBody}, err

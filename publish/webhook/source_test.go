@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -237,6 +238,28 @@ func TestSourceStoresNoCredentials(t *testing.T) {
 		}
 		if !slices.Equal(names, kept) || d.Topic != "billing" {
 			t.Errorf("got the topic %q and the headers %q; want billing and %q", d.Topic, names, kept)
+		}
+	})
+}
+
+func TestSourceReadsBinaryMode(t *testing.T) {
+	m := messages(1)[0]
+	m.Key, m.Headers, m.Payload = " é%41", map[string]string{"token": "the message's own", "X-Note": "a b"}, []byte("\x00\xff\n")
+	h, body := requestOf(t, webhook.Config{Mode: webhook.Binary}, m)
+	synctest.Test(t, func(t *testing.T) {
+		for _, cfg := range []webhook.SourceConfig{{Unsigned: true}, {Binary: true}} {
+			s := newSource(t, cfg)
+			k := receiving(t, s, nil)
+			if !cfg.Unsigned {
+				h = sign(t, h, body, time.Now())
+			}
+			if w := call(s, "POST", h, bytes.NewReader(body)); w.Code != 204 {
+				t.Fatalf("%v: got %d: %s", s, w.Code, w.Body)
+			}
+			d := k.got()[0][0]
+			if got, err := cloudevents.FromAttributes(d.Attributes, d.Body); err != nil || !reflect.DeepEqual(got.Message, m.Message) {
+				t.Errorf("%v: got %+v, %v; want %+v", s, got.Message, err, m.Message)
+			}
 		}
 	})
 }
