@@ -162,7 +162,7 @@ func findings(problems []string, s outbox.Stats, limit int64, c survey.Consumer)
 // lateQuestion returns what to check if messages wait too long.
 func lateQuestion(c survey.Consumer) string {
 	if c.Exists() {
-		return "is the consumer running, and do its handlers keep up?"
+		return survey.LateConsumer
 	}
 	return "is a relay running, and does it reach its broker?"
 }

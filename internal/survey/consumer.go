@@ -29,6 +29,9 @@ type Consumer struct {
 	Unknown string
 }
 
+// LateConsumer says what to check if a consumer's messages wait too long.
+const LateConsumer = "is the consumer running, and do its handlers keep up?"
+
 // Receiver is an instance that stores incoming messages.
 type Receiver struct{ outbox.ReceiverState }
 

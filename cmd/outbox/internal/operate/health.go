@@ -140,7 +140,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	problems := o.Problems(o.Found)
 	findings := append([]string{}, problems...)
 	consumer, unread := survey.ReadConsumer(ctx, o.Outbox)
-	late, err := lateness(ctx, o.Outbox, s.Stats, limits.age)
+	late, err := lateness(ctx, o.Outbox, s.Stats, limits.age, consumer)
 	if err = cmp.Or(err, unread); err != nil && len(problems) == 0 {
 		return scope.Reply{}, err
 	}
@@ -195,12 +195,14 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 }
 
 // lateness describes messages that have waited longer than maxAge, or returns "".
-func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time.Duration) (string, error) {
+func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time.Duration, c survey.Consumer) (string, error) {
 	viewer, sees := dialect.As[dialect.Viewer](o.Store())
 	switch {
 	case s.OldestReady > maxAge:
 		cause, err := "is a relay running, and does it reach the broker?", error(nil)
-		if sees {
+		if c.Exists() {
+			cause = survey.LateConsumer
+		} else if sees {
 			cause, err = movement(ctx, o, viewer)
 		}
 		return fmt.Sprintf("the message that has waited longest, ready or overdue, has waited %s, the limit is %v; %s", cli.Age(s.OldestReady), maxAge, cause), err
