@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -12,23 +13,29 @@ type broker struct {
 	name string
 	// launch starts a server for a test, and returns it with its URL.
 	launch func(t *testing.T) (server, string)
-	// prepare creates the topic's destination.
+	// prepare creates the topic's destination. It may be nil.
 	prepare   func(ctx context.Context, url, topic string) error
 	publisher func(url string) (relay.Publisher, error)
 	subscribe func(ctx context.Context, url, topic string) (subscription, error)
+	source    func(s spec) (receive.Source, error)
+	// litter publishes garbage to the topic.
+	litter func(ctx context.Context, url, topic string) error
 	// with is the only engine that this broker is tested with, unless OUTBOX_FULL is set. Empty means all engines.
 	with string
 }
 
 var brokers = []broker{
-	{"nats", launchNATS, prepareNATS, publishNATS, subscribeNATS, ""},
-	{"rabbitmq", launchRabbitMQ, prepareRabbitMQ, publishRabbitMQ, subscribeRabbitMQ, ""},
-	{"kafka", launchKafka, prepareKafka, publishKafka, subscribeKafka, ""},
-	{"redis", launchRedis, prepareRedis, publishRedis, subscribeRedis, "sqlite"},
+	{"nats", launchNATS, prepareNATS, publishNATS, subscribeNATS, sourceNATS, litterNATS, ""},
+	{"rabbitmq", launchRabbitMQ, prepareRabbitMQ, publishRabbitMQ, subscribeRabbitMQ, sourceRabbitMQ, litterRabbitMQ, ""},
+	{"kafka", launchKafka, prepareKafka, publishKafka, subscribeKafka, sourceKafka, litterKafka, ""},
+	{"redis", launchRedis, prepareRedis, publishRedis, subscribeRedis, sourceRedis, litterRedis, "sqlite"},
 }
 
+// garbage is a message that no receiver can decode.
+var garbage = []byte("\x00\xff garbage")
+
 func brokerNamed(name string) broker {
-	for _, b := range brokers {
+	for _, b := range append(carriers(), direct) {
 		if b.name == name {
 			return b
 		}

@@ -13,7 +13,10 @@ type evidence struct {
 	plan    []planned
 	journal []change // committed business changes
 	effects []effect
-	left    outbox.Stats
+	// left and unhandled count what is left in the producer's and in the consumer's outbox.
+	left, unhandled outbox.Stats
+	// waiting holds the committed messages that must have no effect: they are poisoned, behind poison or discarded.
+	waiting map[string]bool
 }
 
 // change is an order update that a message announces.
@@ -29,7 +32,8 @@ type effect struct {
 }
 
 // finding is a broken promise. Its kind is one of business, left, lost, repeated, unexpected,
-// altered, order and twice. Twice means a redelivery that no fault explains.
+// altered, order, passed, stuck and twice. Passed means an effect of a message that had to wait. Twice means
+// a redelivery that no fault explains.
 type finding struct {
 	kind     string
 	count    int
@@ -87,6 +91,8 @@ func check(e evidence) *findings {
 		switch c, found := committed[x.id]; {
 		case !found:
 			f.add("unexpected", "%s, revision %d of order %d", x.id, x.revision, x.order)
+		case e.waiting[x.id]:
+			f.add("passed", "%s, revision %d of order %d", x.id, x.revision, x.order)
 		case c != x.change:
 			f.add("altered", "%+v became %+v", c, x.change)
 		}
@@ -97,7 +103,7 @@ func check(e evidence) *findings {
 		byOrder[x.order] = append(byOrder[x.order], x)
 	}
 	for id, c := range committed {
-		if applied[id] == 0 {
+		if applied[id] == 0 && !e.waiting[id] {
 			f.add("lost", "%s, revision %d of order %d", id, c.revision, c.order)
 		}
 	}
@@ -109,8 +115,13 @@ func check(e evidence) *findings {
 			}
 		}
 	}
-	if n := e.left.Ready + e.left.Scheduled + e.left.Retry + e.left.Held + e.left.Dead; n > 0 {
-		f.add("left", "%d messages in the outbox, %d of them dead", n, e.left.Dead)
+	for side, s := range map[string]outbox.Stats{"producer": e.left, "consumer": e.unhandled} {
+		if left(s) > 0 {
+			f.add("left", "%d messages in the %s's outbox, %d of them dead", left(s), side, s.Dead)
+		}
 	}
 	return &f
 }
+
+// left returns the number of messages that are not done.
+func left(s outbox.Stats) int64 { return s.Ready + s.Scheduled + s.Retry + s.Held + s.Dead }

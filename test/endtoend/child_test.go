@@ -10,37 +10,57 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
 )
 
-// Relays and the consumer run as child processes so they can be killed.
+// Producers, relays and consumers run as child processes so they can be killed.
 // Each is this test binary, with its role in the environment.
 
 const envChild = "OUTBOX_ENDTOEND_CHILD"
 
 // spec configures a child process.
 type spec struct {
-	Role   string // relay or consumer
+	Role   string // producer, relay, consumer or service
 	Name   string
+	Slot   int // which of its role's instances it is
 	Engine string
 	Broker string
 	DSN    string // the DSN of the child's database
 	URL    string // the broker's URL
 	Topic  string // where all messages go
+	Batch  int    // the size of a relay's batches
 	// Broken names the defect that a self-test injects, if any.
 	Broken string
 }
 
+// outbox opens the child's database, and returns its outbox with that prefix.
+func (s spec) outbox(prefix string) (*outbox.Outbox, error) {
+	e := engineNamed(s.Engine)
+	db, err := e.open(s.DSN)
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(8) // many children share a server
+	db.SetMaxIdleConns(8)
+	return outbox.New(db, e.dialect(), outbox.Config{Prefix: prefix})
+}
+
 // report is a line from a child to its parent.
 type report struct {
-	Kind string // ready, settled, applied, duplicate, or "fault " and a description
+	Kind string // ready, told, wrote, settled, stored, passing, applied, duplicate, or "fault " and a description
 	ID   string
 	Text string
 }
 
-// These are the commands that a parent may send to its child, in addition to stop.
+// These are the commands that a parent may send to its child, in addition to stop and a job.
 const (
-	tellDie  = "die"  // kill yourself at the next critical point
-	tellFail = "fail" // fail one time
+	tellDie         = "die"          // kill yourself at the next critical point
+	tellDieStoring  = "die storing"  // the same, after a receiver's commit
+	tellDieHandling = "die handling" // the same, before a handler's commit
+	tellLive        = "live"         // forget all commands
+	tellFail        = "fail"         // fail one time
 )
 
 // parent is a child process's connection to its parent.
@@ -48,6 +68,7 @@ type parent struct {
 	mu   sync.Mutex
 	out  *json.Encoder
 	told map[string]bool
+	jobs chan job
 }
 
 func (p *parent) say(kind, id, text string) {
@@ -75,11 +96,26 @@ func (p *parent) listen(in io.Reader) {
 		if words.Text() == "stop" {
 			return
 		}
+		var j job
+		if json.Unmarshal(words.Bytes(), &j) == nil {
+			p.jobs <- j
+			continue
+		}
 		p.mu.Lock()
-		p.told[words.Text()] = true
+		if p.told[words.Text()] = true; words.Text() == tellLive {
+			clear(p.told)
+		}
 		p.mu.Unlock()
+		p.say("told", "", "")
 	}
 	os.Exit(1)
+}
+
+// dieIfTold kills the process if the parent has sent the command word.
+func (p *parent) dieIfTold(word string) {
+	if p.take(word) {
+		die()
+	}
 }
 
 // die sends SIGKILL to this process.
@@ -99,13 +135,17 @@ func childMain(text string) error {
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return err
 	}
-	p := &parent{out: json.NewEncoder(os.Stdout), told: make(map[string]bool)}
+	p := &parent{out: json.NewEncoder(os.Stdout), told: make(map[string]bool), jobs: make(chan job, 10_000)}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		p.listen(os.Stdin)
 		stop()
 	}()
 	switch s.Role {
+	case "producer":
+		return runProducer(ctx, p, s)
+	case "service":
+		return runService(ctx, p, s)
 	case "relay":
 		return runRelay(ctx, p, s)
 	case "consumer":
@@ -161,9 +201,9 @@ func spawn(tb testing.TB, s spec, heard func(c *child, r report)) (*child, error
 			c.mu.Unlock()
 			if r.Kind == "ready" {
 				close(ready)
-				continue
+			} else if r.Kind != "told" {
+				heard(c, r)
 			}
-			heard(c, r)
 		}
 		c.err = c.cmd.Wait()
 		close(c.gone)
@@ -183,6 +223,17 @@ func (c *child) count(kind string) int {
 }
 
 func (c *child) tell(word string) { _, _ = fmt.Fprintln(c.in, word) }
+
+// order tells the child a word, and waits until it has read it or has ended.
+func (c *child) order(word string) {
+	n := c.count("told")
+	for c.tell(word); c.count("told") == n && !ended(c); {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// killed reports whether a signal ended the child, which must be gone.
+func (c *child) killed() bool { return !c.cmd.ProcessState.Exited() }
 
 // alive reports whether the child is running. It returns an error if the child has exited unexpectedly.
 func (c *child) alive() (bool, error) {

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
@@ -46,7 +48,7 @@ func runConsumer(ctx context.Context, p *parent, s spec) error {
 	if err != nil {
 		return err
 	}
-	c := &consumer{parent: p, topic: s.Topic, db: db, inbox: in, blind: s.Broken == noInbox}
+	c := &loop{parent: p, topic: s.Topic, db: db, inbox: in, blind: s.Broken == noInbox}
 	p.say("ready", "", "")
 	for ctx.Err() == nil {
 		sub, err := brokerNamed(s.Broker).subscribe(ctx, s.URL, s.Topic)
@@ -64,7 +66,8 @@ func runConsumer(ctx context.Context, p *parent, s spec) error {
 
 const retryPause = 50 * time.Millisecond
 
-type consumer struct {
+// loop is a consumer with its own loop and the bare inbox.
+type loop struct {
 	*parent
 	topic string
 	db    *sql.DB
@@ -75,7 +78,7 @@ type consumer struct {
 var errHandler = errors.New("the handler fails")
 
 // consume handles messages until the subscription fails.
-func (c *consumer) consume(ctx context.Context, sub subscription) error {
+func (c *loop) consume(ctx context.Context, sub subscription) error {
 	for {
 		d, err := sub.next(ctx)
 		if err != nil {
@@ -110,8 +113,8 @@ func (c *consumer) consume(ctx context.Context, sub subscription) error {
 }
 
 // handle applies a message and records its id, in one transaction.
-func (c *consumer) handle(ctx context.Context, m relay.Message) (bool, error) {
-	var about struct{ Order, Revision int }
+func (c *loop) handle(ctx context.Context, m relay.Message) (bool, error) {
+	var about changed
 	if err := json.Unmarshal(m.Payload, &about); err != nil {
 		return false, err
 	}
@@ -119,15 +122,7 @@ func (c *consumer) handle(ctx context.Context, m relay.Message) (bool, error) {
 		return false, fmt.Errorf("message is %+v", m)
 	}
 	handle := func(ctx context.Context, tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE copies SET changes = changes + 1 WHERE id = %d", about.Order)); err != nil {
-			return err
-		}
-		var place int
-		if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT changes FROM copies WHERE id = %d", about.Order)).Scan(&place); err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO effects (message_id, order_id, revision, place) VALUES ('%s', %d, %d, %d)",
-			m.ID, about.Order, about.Revision, place)); err != nil {
+		if err := apply(ctx, tx, m.ID, about); err != nil {
 			return err
 		}
 		if c.take(tellFail) {
@@ -147,4 +142,14 @@ func (c *consumer) handle(ctx context.Context, m relay.Message) (bool, error) {
 		return true, tx.Commit()
 	}
 	return c.inbox.Handle(ctx, c.db, "billing", m.ID.String(), handle)
+}
+
+// apply writes a message's effect, with its place among the order's effects.
+func apply(ctx context.Context, tx *sql.Tx, id uuid.UUID, c changed) error {
+	if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE copies SET changes = changes + 1 WHERE id = %d", c.Order)); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO effects (message_id, order_id, revision, place) SELECT '%s', id, %d, changes FROM copies WHERE id = %d",
+		id, c.Revision, c.Order))
+	return err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 	"github.com/outbox-suite/outbox/test/internal/natstest"
 )
@@ -23,6 +24,7 @@ import (
 func TestMain(m *testing.M) {
 	natstest.Serve()
 	kafkatest.Serve()
+	proctest.Serve("balancer", serveBalancer)
 	// The driver prints an error for each connection that a restart cuts.
 	_ = mysqldriver.SetLogger(log.New(io.Discard, "", 0))
 	goredis.SetLogger(quiet{}) // the Redis client prints an error for each failed dial

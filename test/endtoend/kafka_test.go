@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox/publish/kafka"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
@@ -66,3 +67,16 @@ func (s *subscriptionKafka) next(ctx context.Context) (delivery, error) {
 
 // close closes the client. As a static member it stays in the group, and the next subscription takes its place.
 func (s *subscriptionKafka) close() { s.client.CloseAllowingRebalance() }
+
+func sourceKafka(s spec) (receive.Source, error) {
+	return kafka.NewSource(s.URL, kafka.SourceConfig{Topics: []string{s.Topic}}, kafkatest.Auth())
+}
+
+func litterKafka(ctx context.Context, address, topic string) error {
+	k, err := kgo.NewClient(kgo.SeedBrokers(address), kafkatest.Auth())
+	if err != nil {
+		return err
+	}
+	defer k.Close()
+	return k.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(key(5)), Value: garbage}).FirstErr()
+}

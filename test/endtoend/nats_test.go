@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/publish/nats"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/test/internal/natstest"
 )
@@ -88,3 +89,17 @@ func (s *subscriptionNATS) next(ctx context.Context) (delivery, error) {
 }
 
 func (s *subscriptionNATS) close() { s.conn.Close() }
+
+func sourceNATS(s spec) (receive.Source, error) {
+	return nats.NewSource(s.URL, nats.SourceConfig{Stream: s.Topic})
+}
+
+func litterNATS(ctx context.Context, address, topic string) error {
+	conn, js, err := connectNATS(address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = js.Publish(ctx, topic, garbage, jetstream.WithMsgID("garbage"))
+	return err
+}

@@ -26,10 +26,15 @@ type planned struct {
 type fault string
 
 const (
-	relayDies      fault = "the relays die, one after the broker accepted, before it settles"
+	relayDies      fault = "a relay dies after the broker accepted, before it settles"
 	relayKilled    fault = "a relay is killed, right after a settle"
 	consumerDies   fault = "the consumer dies after its commit, before it acknowledges"
-	consumerKilled fault = "the consumer is killed"
+	consumerKilled fault = "a consumer is killed"
+	producerDies   fault = "a producer dies after it has enqueued, before its commit"
+	producerKilled fault = "a producer is killed"
+	receiverDies   fault = "a service dies after it has stored, before it acknowledges"
+	handlerDies    fault = "a service dies in a handler, before its commit"
+	serviceDies    fault = "a service dies after a handler's commit, before it settles"
 	handlerFails   fault = "the handler fails and the message is given back"
 	brokerKilled   fault = "the broker is killed and started"
 	serverKilled   fault = "the database server is killed and started"
@@ -55,6 +60,7 @@ type scale struct {
 	orders int
 	calm   int // transactions before the faults, and again after them
 	storm  int // transactions for each fault
+	burst  int // about how many neighbors share an order and a fate
 	faults []fault
 }
 
@@ -70,6 +76,9 @@ func newPlan(seed uint64, s scale) plan {
 			item.order = 1 + random.IntN(s.orders)
 			if random.IntN(8) == 0 {
 				item.fate = rollsBack
+			}
+			if len(all) > 0 && s.burst > 1 && random.IntN(s.burst) > 0 {
+				item.order, item.fate = all[len(all)-1].order, all[len(all)-1].fate
 			}
 			all = append(all, item)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/rabbittest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -55,7 +56,7 @@ func prepareRabbitMQ(ctx context.Context, url, topic string) error {
 	// Set a high delivery limit: without one, returned messages go to the back, and the
 	// default of 20 would drop messages during a database outage.
 	_, err = ch.QueueDeclare(topic, true, false, false, false, amqp.Table{
-		amqp.QueueTypeArg: amqp.QueueTypeQuorum, "x-single-active-consumer": true, "x-delivery-limit": 1_000_000,
+		amqp.QueueTypeArg: amqp.QueueTypeQuorum, "x-single-active-consumer": true, "x-delivery-limit": 1_000_000_000,
 	})
 	if err != nil {
 		return err
@@ -111,3 +112,27 @@ func (s *subscriptionRabbitMQ) next(ctx context.Context) (delivery, error) {
 }
 
 func (s *subscriptionRabbitMQ) close() { _ = s.conn.Close() }
+
+func sourceRabbitMQ(s spec) (receive.Source, error) {
+	return rabbitmq.NewSource(s.URL, rabbitmq.SourceConfig{Queue: s.Topic}, amqp.Config{})
+}
+
+func litterRabbitMQ(ctx context.Context, url, topic string) error {
+	conn, err := dialRabbitMQ(url)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err == nil {
+		err = ch.Confirm(false)
+	}
+	if err != nil {
+		return err
+	}
+	confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", topic, true, false, amqp.Publishing{MessageId: "garbage", Body: garbage})
+	if err == nil && !confirm.Wait() {
+		err = errors.New("the broker refused it")
+	}
+	return err
+}

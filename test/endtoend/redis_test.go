@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/publish/redis"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -57,6 +58,16 @@ func prepareRedis(ctx context.Context, address, topic string) error {
 
 func publishRedis(address string) (relay.Publisher, error) {
 	return redis.Connect(&goredis.Options{Addr: address}, redis.Config{})
+}
+
+func sourceRedis(s spec) (receive.Source, error) {
+	return redis.NewSource(&goredis.Options{Addr: s.URL}, redis.SourceConfig{Streams: []string{s.Topic}})
+}
+
+func litterRedis(ctx context.Context, address, topic string) error {
+	c := clientRedis(address)
+	defer c.Close()
+	return c.XAdd(ctx, &goredis.XAddArgs{Stream: topic, Values: []any{"data", garbage}}).Err()
 }
 
 // subscriptionRedis is the group's only consumer. Its name is fixed, and it starts by reading its pending

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -16,16 +15,11 @@ const lease = 2 * time.Second
 
 // runRelay is a relay process.
 func runRelay(ctx context.Context, p *parent, s spec) error {
-	e := engineNamed(s.Engine)
-	db, err := e.open(s.DSN)
+	o, err := s.outbox("")
 	if err != nil {
 		return err
 	}
-	defer db.Close()
-	o, err := outbox.New(db, e.dialect(), outbox.Config{})
-	if err != nil {
-		return err
-	}
+	defer o.DB().Close()
 	sound, err := brokerNamed(s.Broker).publisher(s.URL)
 	if err != nil {
 		return err
@@ -54,7 +48,7 @@ func runRelay(ctx context.Context, p *parent, s spec) error {
 		publisher = &reverser{Publisher: sound}
 	}
 	r, err := relay.New(o, publisher, relay.Config{
-		Owner: s.Name, Workers: 2, Batch: 20, Lease: lease, PollMax: 100 * time.Millisecond,
+		Owner: s.Name, Workers: 2, Batch: s.Batch, Lease: lease, PollMax: 100 * time.Millisecond,
 		PublishTimeout: 2 * time.Second, MaxAttempts: 1000,
 		RetryMin: 10 * time.Millisecond, RetryMax: 200 * time.Millisecond,
 		BreakerMin: 50 * time.Millisecond, BreakerMax: 200 * time.Millisecond,
@@ -106,6 +100,11 @@ func (m *mortal) Publish(ctx context.Context, messages []relay.Message) []error 
 func (m *mortal) KeepsOrder() bool {
 	o, ok := m.Publisher.(relay.Orderer)
 	return ok && o.KeepsOrder()
+}
+
+func (m *mortal) OneByOne(topic string) bool {
+	s, ok := m.Publisher.(relay.Serial)
+	return ok && s.OneByOne(topic)
 }
 
 // reverser is a publisher that claims to keep order but reverses it.

@@ -77,6 +77,9 @@ func TestCheck(t *testing.T) {
 		{"of a rollback", func(e *evidence) { e.effects = append(e.effects, effect{change{c.String(), 1, 3}, 3}) }, []string{"unexpected"}},
 		{"another revision", func(e *evidence) { e.effects[1].revision = 7 }, []string{"altered"}},
 		{"out of order", func(e *evidence) { e.effects[0].place, e.effects[1].place = 2, 1 }, []string{"order"}},
+		{"waits", func(e *evidence) { e.effects, e.waiting = e.effects[:1], map[string]bool{b.String(): true} }, nil},
+		{"does not wait", func(e *evidence) { e.waiting = map[string]bool{b.String(): true} }, []string{"passed"}},
+		{"unhandled", func(e *evidence) { e.unhandled = outbox.Stats{Dead: 1} }, []string{"left"}},
 		{"left", func(e *evidence) { e.left = outbox.Stats{Held: 1} }, []string{"left"}},
 	} {
 		t.Run(k.name, func(t *testing.T) {

@@ -1,10 +1,8 @@
 package endtoend
 
 import (
-	"context"
 	"crypto/rand"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,9 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
 // These are the defects that the self-tests inject.
@@ -25,6 +24,9 @@ const (
 	publishesTwice = "the relay publishes everything twice"
 	reverses       = "the publisher declares an order that it does not keep"
 	enqueuesOut    = "the producer enqueues outside its transaction"
+	acksFirst      = "the receiver acknowledges before it stores"
+	commitsEarly   = "the handler commits its effect without the inbox's record"
+	passesDead     = "newer messages pass a dead one"
 )
 
 const writers = 4
@@ -32,12 +34,14 @@ const writers = 4
 // trial is one run with one engine and one broker.
 type trial struct {
 	*testing.T
-	engine   engine
-	broker   broker
-	plan     plan
-	database *containers.Server // nil if it cannot be restarted
-	broken   string
-	patience time.Duration // how long to wait without any progress
+	engine        engine
+	billingEngine engine
+	broker        broker
+	plan          plan
+	database      *containers.Server // nil if it cannot be restarted
+	broken        string
+	patience      time.Duration // how long to wait without any progress
+	tend          func()        // looks after the children during a wait
 
 	topic               string
 	shopDSN, billingDSN string
@@ -61,11 +65,18 @@ type trial struct {
 
 func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *trial {
 	t.Helper()
-	return &trial{
-		T: t, engine: e, broker: b, plan: p, patience: 60 * time.Second,
+	r := &trial{
+		T: t, engine: e, billingEngine: e, broker: b, plan: p, patience: 60 * time.Second,
 		topic: "orders-" + rand.Text()[:8], shopDSN: shop, billingDSN: billing,
 		began: time.Now(), seen: make(map[string]int), troubles: make(map[string]int),
 	}
+	r.tend = func() {
+		for _, c := range append(slices.Clone(r.relays), r.consumer) {
+			_, err := c.alive()
+			r.must(err)
+		}
+	}
+	return r
 }
 
 // run runs the trial and returns the broken promises.
@@ -105,35 +116,43 @@ func (r *trial) run() *findings {
 // prepare makes the tables of both sides, and what the broker needs.
 func (r *trial) prepare() {
 	r.Helper()
-	r.server, r.url = r.broker.launch(r.T)
-	r.must(r.broker.prepare(r.Context(), r.url, r.topic))
-	bind := func(dsn string) *outbox.Outbox {
-		db, err := r.engine.open(dsn)
-		r.must(err)
-		r.Cleanup(func() { db.Close() })
-		o, err := outbox.New(db, r.engine.dialect(), outbox.Config{})
-		r.must(err)
-		_, err = o.Migrate(r.Context())
-		r.must(err)
-		return o
+	if r.broker.launch != nil {
+		r.server, r.url = r.broker.launch(r.T)
 	}
-	r.shop, r.billing = bind(r.shopDSN), bind(r.billingDSN).DB()
-	exec := func(db *sql.DB, query string) {
-		_, err := db.ExecContext(r.Context(), query)
-		r.must(err)
+	if r.broker.prepare != nil {
+		r.must(r.broker.prepare(r.Context(), r.url, r.topic))
 	}
+	r.shop = r.migrated(spec{Engine: r.engine.name, DSN: r.shopDSN}, "")
+	r.billing = r.migrated(spec{Engine: r.billingEngine.name, DSN: r.billingDSN}, "").DB()
 	// Create the business state, and a journal in which the business records every change.
-	exec(r.shop.DB(), "CREATE TABLE orders (id integer PRIMARY KEY, revision integer NOT NULL)")
-	exec(r.shop.DB(), "CREATE TABLE journal (message_id varchar(36) PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL)")
+	r.exec(r.shop.DB(), "CREATE TABLE orders (id integer PRIMARY KEY, revision integer NOT NULL)")
+	r.exec(r.shop.DB(), "CREATE TABLE journal (message_id varchar(36) PRIMARY KEY, order_id integer NOT NULL, revision integer NOT NULL)")
 	// The consumer's tables. Only the inbox prevents a duplicate effect.
-	exec(r.billing, "CREATE TABLE copies (id integer PRIMARY KEY, changes integer NOT NULL)")
-	exec(r.billing, "CREATE TABLE effects (message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL, place integer NOT NULL)")
+	r.exec(r.billing, "CREATE TABLE copies (id integer PRIMARY KEY, changes integer NOT NULL)")
+	r.exec(r.billing, "CREATE TABLE effects (message_id varchar(36) NOT NULL, order_id integer NOT NULL, revision integer NOT NULL, place integer NOT NULL)")
 	var orders, copies []string
 	for i := range r.plan.orders {
 		orders, copies = append(orders, fmt.Sprintf("(%d, 0)", i+1)), append(copies, fmt.Sprintf("(%d, 0)", i+1))
 	}
-	exec(r.shop.DB(), "INSERT INTO orders (id, revision) VALUES "+strings.Join(orders, ", "))
-	exec(r.billing, "INSERT INTO copies (id, changes) VALUES "+strings.Join(copies, ", "))
+	r.exec(r.shop.DB(), "INSERT INTO orders (id, revision) VALUES "+strings.Join(orders, ", "))
+	r.exec(r.billing, "INSERT INTO copies (id, changes) VALUES "+strings.Join(copies, ", "))
+}
+
+// migrated creates an outbox in a child's database.
+func (r *trial) migrated(s spec, prefix string) *outbox.Outbox {
+	r.Helper()
+	o, err := s.outbox(prefix)
+	r.must(err)
+	r.Cleanup(func() { o.DB().Close() })
+	_, err = o.Migrate(r.Context())
+	r.must(err)
+	return o
+}
+
+func (r *trial) exec(db *sql.DB, statement string) {
+	r.Helper()
+	_, err := db.ExecContext(r.Context(), statement)
+	r.must(err)
 }
 
 func (r *trial) must(err error) {
@@ -148,7 +167,7 @@ func (r *trial) startRelay() {
 	r.begun++
 	c, err := spawn(r.T, spec{
 		Role: "relay", Name: fmt.Sprintf("relay-%d", r.begun), Engine: r.engine.name, Broker: r.broker.name,
-		DSN: r.shopDSN, URL: r.url, Topic: r.topic, Broken: r.broken,
+		DSN: r.shopDSN, URL: r.url, Topic: r.topic, Batch: 20, Broken: r.broken,
 	}, r.heard)
 	r.must(err)
 	r.relays = append(r.relays, c)
@@ -203,11 +222,7 @@ func (r *trial) awaitFor(patience time.Duration, ask func() bool) bool {
 	r.Helper()
 	progress, since := -1, time.Now()
 	for !ask() {
-		for _, c := range append(slices.Clone(r.relays), r.consumer) {
-			if _, err := c.alive(); err != nil {
-				r.Fatal(err)
-			}
-		}
+		r.tend()
 		r.mu.Lock()
 		now := len(r.seen)
 		r.mu.Unlock()
@@ -427,11 +442,13 @@ func (r *trial) write(items []planned) {
 		queue <- item
 	}
 	close(queue)
+	shop := producer{Outbox: r.shop, topic: r.topic, broken: r.broken}
 	var writing sync.WaitGroup
 	for range writers {
 		writing.Go(func() {
 			for item := range queue {
-				if err := r.writeOne(item); err != nil {
+				j := job{Order: item.order, IDs: []uuid.UUID{item.id}, RollsBack: item.fate == rollsBack}
+				if err := shop.write(r.Context(), j); err != nil {
 					r.Errorf("%s: %v", item.id, err)
 				}
 			}
@@ -439,86 +456,6 @@ func (r *trial) write(items []planned) {
 	}
 	writing.Wait()
 }
-
-var errRollsBack = errors.New("this transaction was to roll back")
-
-// writeOne retries a transaction until it has its planned outcome. After an error, it
-// asks the database whether it committed.
-func (r *trial) writeOne(item planned) error {
-	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Minute) // long enough for a server to restart
-	defer cancel()
-	for {
-		err := r.change(ctx, item)
-		if err == nil || errors.Is(err, errRollsBack) {
-			return nil
-		}
-		for {
-			backoff.Sleep(ctx, retryPause)
-			if ctx.Err() != nil {
-				return err
-			}
-			var n int
-			row := r.shop.DB().QueryRowContext(ctx, fmt.Sprintf("SELECT count(*) FROM journal WHERE message_id = '%s'", item.id))
-			if row.Scan(&n) != nil {
-				continue
-			}
-			if n == 1 {
-				return nil
-			}
-			break
-		}
-	}
-}
-
-// change updates the order, journals the change and enqueues the message in one
-// transaction.
-func (r *trial) change(ctx context.Context, item planned) error {
-	if r.broken == enqueuesOut {
-		if err := r.enqueueOutside(ctx, item); err != nil {
-			return err
-		}
-	}
-	return r.shop.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		// This locks the order, so that its writers take turns.
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE orders SET revision = revision + 1 WHERE id = %d", item.order)); err != nil {
-			return err
-		}
-		var revision int
-		if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT revision FROM orders WHERE id = %d", item.order)).Scan(&revision); err != nil {
-			return err
-		}
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO journal (message_id, order_id, revision) VALUES ('%s', %d, %d)",
-			item.id, item.order, revision)); err != nil {
-			return err
-		}
-		if r.broken != enqueuesOut {
-			if _, err := r.shop.Enqueue(ctx, tx, r.message(item, revision)); err != nil {
-				return err
-			}
-		}
-		if item.fate == rollsBack {
-			return errRollsBack
-		}
-		return nil
-	})
-}
-
-// enqueueOutside enqueues in a separate transaction, which is the bug that an outbox prevents.
-func (r *trial) enqueueOutside(ctx context.Context, item planned) error {
-	return r.shop.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := r.shop.Enqueue(ctx, tx, r.message(item, 1))
-		return err
-	})
-}
-
-func (r *trial) message(item planned, revision int) outbox.Message {
-	return outbox.Message{
-		ID: item.id, Topic: r.topic, Key: key(item.order), Type: "order.changed", Revision: int64(revision),
-		Payload: fmt.Appendf(nil, `{"order":%d,"revision":%d}`, item.order, revision),
-	}
-}
-
-func key(order int) string { return fmt.Sprintf("order-%d", order) }
 
 // collect reads both databases. Only a complete run must leave the outbox empty.
 func (r *trial) collect(complete bool) (e evidence) {

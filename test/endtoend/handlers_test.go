@@ -1,0 +1,116 @@
+package endtoend
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
+
+// everyDeath lists the faults of a flow. The seed decides their order.
+var everyDeath = []fault{producerDies, producerKilled, relayDies, relayKilled, receiverDies, handlerDies, serviceDies, consumerKilled, brokerKilled}
+
+// carriers returns everything that has a source.
+func carriers() []broker { return append(slices.Clone(brokers), webhooks) }
+
+// runFlow runs a flow, and returns the number of effects.
+func runFlow(t *testing.T, from, to engine, b broker, s scale) int {
+	t.Helper()
+	if b.source == nil {
+		s.faults = slices.DeleteFunc(slices.Clone(s.faults), func(f fault) bool { return f == brokerKilled })
+		for i, f := range s.faults {
+			if f == receiverDies {
+				s.faults[i] = serviceDies // the receiver is part of the relay
+			}
+		}
+	}
+	f := newFlow(t, from, to, b, s)
+	for _, found := range f.run().all {
+		t.Errorf("%v", found)
+	}
+	t.Logf("%d messages took effect, with %d kills, %d passing errors and %d repeats at the handlers, in %.1fs",
+		len(f.seen), f.kills, f.passing, f.duplicates, time.Since(f.began).Seconds())
+	if !t.Failed() && f.duplicates == 0 && slices.Contains(s.faults, serviceDies) {
+		t.Error("no handled message came again, want at least the one whose service died before it settled")
+	}
+	return len(f.seen)
+}
+
+// TestHandlersBriefly kills each part once, on each broker and without one.
+func TestHandlersBriefly(t *testing.T) {
+	long.Skip(t)
+	for _, b := range append(carriers(), direct) {
+		t.Run(b.name, func(t *testing.T) {
+			t.Parallel()
+			faults := []fault{producerDies, relayDies, receiverDies}
+			if b.name != "rabbitmq" { // it takes long to start
+				faults = append(faults, brokerKilled)
+			}
+			runFlow(t, engineNamed("postgres"), engineNamed("postgres"), b, scale{orders: 40, calm: 40, storm: 100, burst: 3, faults: faults})
+		})
+	}
+}
+
+// TestHandlersWithoutBroker kills every part in every way, between every ordered pair of engines.
+func TestHandlersWithoutBroker(t *testing.T) {
+	long.Skip(t)
+	for _, from := range engines {
+		for _, to := range engines {
+			t.Run(from.name+"-"+to.name, func(t *testing.T) {
+				t.Parallel()
+				runFlow(t, from, to, direct, scale{orders: 40, calm: 40, storm: long.Size(1000, 100), burst: 3, faults: everyDeath})
+			})
+		}
+	}
+}
+
+// TestManyMessages has the brokers carry 100,000 messages together, and kills every part twice on each.
+func TestManyMessages(t *testing.T) {
+	long.Skip(t)
+	const each = 20_000
+	for _, b := range carriers() {
+		t.Run(b.name, func(t *testing.T) {
+			t.Parallel()
+			s := scale{orders: 200, calm: 1200, storm: 1200, burst: 10, faults: slices.Repeat(everyDeath, 2)} // an eighth rolls back
+			if n := runFlow(t, engineNamed("postgres"), engineNamed("postgres"), b, s); n < each {
+				t.Errorf("%d messages took effect, want at least %d", n, each)
+			}
+		})
+	}
+}
+
+// TestBrokenServices breaks the service on purpose. The flow must name the bug.
+func TestBrokenServices(t *testing.T) {
+	long.Skip(t)
+	for _, c := range []struct {
+		name, broken string
+		faults       []fault
+		want         string
+	}{
+		{"AcksFirst", acksFirst, []fault{receiverDies}, "lost"},
+		{"CommitsEarly", commitsEarly, nil, "repeated"},
+		{"PassesDead", passesDead, nil, "passed"},
+		{"Reverses", reverses, nil, "order"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			// Try up to three times, because a stalled machine can hide the defect.
+			for try := 1; ; try++ {
+				e := engineNamed("sqlite")
+				f := newFlow(t, e, e, brokerNamed("redis"), scale{orders: 8, calm: 150, storm: 100, burst: 3, faults: c.faults})
+				f.broken, f.patience = c.broken, time.Duration(try)*5*time.Second // do not wait long for what never comes
+				found := f.run()
+				t.Logf("%s: %v", c.broken, found.all)
+				// In a flow that was cut short, messages only look lost.
+				ran := f.kills >= len(c.faults) && left(f.stats(f.shop))+f.stats(f.incoming).Ready == 0
+				if slices.Contains(found.kinds(), c.want) && (ran || c.want != "lost") {
+					return
+				}
+				if try == 3 {
+					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.kinds(), c.want)
+				}
+			}
+		})
+	}
+}
