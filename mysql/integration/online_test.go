@@ -44,10 +44,10 @@ func (f *fixture) beforeSwap(do func()) {
 func (f *fixture) isPlain() {
 	f.Helper()
 	in := f.Inspect()
-	f.Is("version, findings, identity", []any{in.Version, in.Problems, in.Warnings, in.Identity != ""}, "[5 [] [] true]")
+	f.Is("version, findings, identity", []any{in.Version, in.Problems, in.Warnings, in.Identity != ""}, "[6 [] [] true]")
 	f.Is("generated columns", f.List(`SELECT column_name FROM information_schema.columns
 		WHERE table_schema = ? AND generation_expression <> ''`, f.Tables.Schema), "[]")
-	f.Is("tables", f.Count(`SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema), 10)
+	f.Is("tables", f.Count(`SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema), 11)
 }
 
 // TestIdentityStep interrupts step 5 after each change. The half-migrated schema must work, and Migrate must complete
@@ -169,7 +169,7 @@ func TestIdentityStepKeepsAdditions(t *testing.T) {
 			f.Migrate()
 			f.Exec(c.use)
 			in := f.Inspect()
-			f.Is("version and identity after "+c.add, []any{in.Version, in.Identity != ""}, "[5 true]")
+			f.Is("version and identity after "+c.add, []any{in.Version, in.Identity != ""}, "[6 true]")
 		}
 	})
 }
@@ -191,7 +191,7 @@ func TestIdentityStepBehindFence(t *testing.T) {
 		_, err = f.Store.Migrate(t.Context(), session)
 		f.OK(err)
 		f.Says(f.park(session, 2, "dead"), "outbox moved")
-		f.Is("version", f.Inspect().Version, 5)
+		f.Is("version", f.Inspect().Version, 6)
 		f.Is("guarded rows", f.Count(`SELECT COUNT(scheduled) FROM {parked}`), 1)
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -207,6 +208,8 @@ func (s *site) fill() {
 	s.must(operator.Purge(ctx, 24*time.Hour, 1))
 	roster, _ := dialect.As[dialect.Roster](s.Store())
 	s.ok(roster.Announce(ctx, s.DB(), "relay", time.Hour))
+	reporter, _ := dialect.As[sqlstore.Reporter](s.Store())
+	s.ok(reporter.Report(ctx, s.DB(), "receiver", awkward, time.Hour))
 }
 
 // works checks a restored outbox that has the given number of ready messages: it needs no
