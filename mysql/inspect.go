@@ -19,7 +19,6 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	problem := func(format string, args ...any) {
 		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
 	}
-	var unseen []string
 	// Use READ COMMITTED: a snapshot cannot read a table that a migration has altered since it began (error 1412).
 	err = readCommitted(ctx, db, func(tx *sql.Tx) error {
 		st, err := s.standing(ctx, tx)
@@ -49,7 +48,6 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 			problem("the schema is not complete, because its migration was interrupted: migrate again")
 			return nil
 		}
-		unseen = s.missing(st)
 		if found.Warnings, err = s.foreignKeys(ctx, tx, st); err != nil {
 			return err
 		}
@@ -70,23 +68,16 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 			found.Warnings = append(found.Warnings, fmt.Sprintf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: "+
 				"run `outbox migrate` or call Migrate", s.name("{ready}"), c.next, c.highest))
 		}
-		return s.inspectTables(ctx, tx, st, problem)
-	})
-	if err != nil {
-		return found, err
-	}
-	// The information schema hides tables that the user has no grant on.
-	for _, name := range unseen {
-		err := sqlstore.Row(ctx, db, read, []any{new(int)}, "SELECT 1 FROM "+name+" LIMIT 0")
-		switch {
-		case isDenied(err):
-		case err != nil && !isMissing(err):
-			return found, err
-		default:
+		if err := s.inspectTables(ctx, tx, st, problem); err != nil {
+			return err
+		}
+		absent, _, err := s.absent(ctx, tx, st)
+		for _, name := range absent {
 			problem("table %s is missing: restore it, or migrate into an empty schema", name)
 		}
-	}
-	return found, nil
+		return err
+	})
+	return found, err
 }
 
 // serverName returns the server's name and version.

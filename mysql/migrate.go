@@ -82,7 +82,7 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 	if err != nil {
 		return nil, err
 	}
-	if err := s.check(found); err != nil {
+	if err := s.check(ctx, tx, found); err != nil {
 		return nil, err
 	}
 	if found.version > 0 {
@@ -115,14 +115,19 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 }
 
 // check refuses a schema that this store cannot work with or complete.
-func (s *store) check(st standing) error {
-	missing := s.missing(st)
+func (s *store) check(ctx context.Context, tx *sql.Tx, st standing) error {
+	if len(s.missing(st)) == len(sqlstore.TableNames[0]) && st.version == 0 {
+		return nil
+	}
+	missing, denied, err := s.absent(ctx, tx, st)
 	engine, meta := st.engines["{meta}"]
 	switch {
+	case err != nil:
+		return err
+	case denied != nil && st.version == 0: // the user sees too little to tell what exists
+		return denied
 	case meta && !st.described && !isInnoDB(engine):
 		return errors.New(s.wrongEngine("{meta}", engine))
-	case len(missing) == len(sqlstore.TableNames[0]) && st.version == 0:
-		return nil
 	case !meta, !st.described && len(missing) < len(sqlstore.TableNames[0])-1, st.version > 0 && len(missing) > 0:
 		if len(missing) == 0 {
 			return fmt.Errorf("%s is empty and the message tables are not: empty them too, or insert its row with the schema's version and number of lanes", s.name("{meta}"))

@@ -135,6 +135,22 @@ func (s *store) missing(st standing) (names []string) {
 	return names
 }
 
+// absent is like [store.missing], but leaves out the tables that the user has no grant on. The information
+// schema hides those whether or not they exist. denied is the server's error for one of them.
+func (s *store) absent(ctx context.Context, tx *sql.Tx, st standing) (names []string, denied, err error) {
+	for _, name := range s.missing(st) {
+		switch _, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+name+" LIMIT 0"); {
+		case isDenied(err):
+			denied = err
+		case err != nil && !isMissing(err):
+			return nil, nil, err
+		default:
+			names = append(names, name)
+		}
+	}
+	return names, denied, nil
+}
+
 var _ sqlstore.Identifier = (*store)(nil)
 
 // identity returns the value of [dialect.Inspection.Identity].

@@ -7,6 +7,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
@@ -34,7 +35,9 @@ func TestGrants(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f, as := unmigrated(t, server.DSN), as(t, server, func(dsn string) string { return dsn })
 		f.Migrate()
-		f.CheckRoles(as, false) // Migrate treats tables that a role cannot see as missing
+		f.CheckRoles(as)
+		_, err := f.Store.Migrate(t.Context(), f.Role(as, conformance.Consumer).DB) // it cannot read the version
+		f.Says(err, "denied", "migrate as the owner")
 		f.CheckPrivileges(as, storetest.Privileges{
 			Tables: f.List(`SELECT table_name FROM information_schema.tables WHERE table_schema = ?`, f.Tables.Schema),
 			Columns: func(table string) []string {

@@ -20,5 +20,5 @@ func as(t *testing.T, server *containers.Server) storetest.As {
 }
 
 func TestGrants(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) { f.CheckRoles(as(t, &containers.Server{DSN: f.DSN}), true) })
+	onEach(t, func(t *testing.T, f *fixture) { f.CheckRoles(as(t, &containers.Server{DSN: f.DSN})) })
 }

@@ -43,7 +43,7 @@ func TestGrants(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		f, as := unmigrated(t, server.DSN), as(t, server)
 		f.Migrate()
-		f.CheckRoles(as, true)
+		f.CheckRoles(as)
 		f.CheckPrivileges(as, storetest.Privileges{
 			Tables: f.List(`SELECT tablename FROM pg_tables WHERE schemaname = $1`, f.Tables.Schema),
 			Columns: func(table string) []string {

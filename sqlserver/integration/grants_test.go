@@ -16,5 +16,5 @@ func as(t *testing.T, d database) storetest.As {
 }
 
 func TestGrants(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) { f.CheckRoles(as(t, f.database), true) })
+	onEach(t, func(t *testing.T, f *fixture) { f.CheckRoles(as(t, f.database)) })
 }

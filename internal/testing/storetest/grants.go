@@ -108,10 +108,10 @@ func (u Users) grants(script string, roles []conformance.Role) (list []string) {
 	return list
 }
 
-// Role returns a copy of the fixture whose store has only the privileges of a role.
-func (f *Fixture) Role(as As, role conformance.Role) *Fixture {
+// Role returns a copy of the fixture whose store has only the privileges of the roles.
+func (f *Fixture) Role(as As, roles ...conformance.Role) *Fixture {
 	f.Helper()
-	db, err := as(f.Context(), f.Tables, role)
+	db, err := as(f.Context(), f.Tables, roles...)
 	f.OK(err)
 	f.Cleanup(func() { _ = db.Close() })
 	g := *f
@@ -119,16 +119,15 @@ func (f *Fixture) Role(as As, role conformance.Role) *Fixture {
 	return &g
 }
 
-// CheckRoles checks that each role but the consumer can inspect the schema, and that the relay can
-// find a floor. If migrates is true, Migrate must succeed too, with nothing to do.
-func (f *Fixture) CheckRoles(as As, migrates bool) {
+// CheckRoles checks that each role but the consumer can inspect the schema and call Migrate, which has
+// nothing to do. The relay must be able to find a floor, and together with the consumer to receive and handle.
+func (f *Fixture) CheckRoles(as As) {
+	f.subtest("receiver", func(f *Fixture) { f.checkConsumer(as) })
 	f.PrepareWrites()
 	for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator} {
 		f.subtest(string(role), func(f *Fixture) {
 			g := f.Role(as, role)
-			if migrates {
-				g.Is("versions applied", g.Migrate(), "[]")
-			}
+			g.Is("versions applied", g.Migrate(), "[]")
 			g.checkCurrent()
 			g.Is("warnings", g.Inspect().Warnings, "[]")
 			if sweeper, ok := dialect.As[dialect.Sweeper](g.Store); ok && role == conformance.Relay {
