@@ -46,10 +46,8 @@ func engineNamed(name string) engine {
 func (e engine) databases(t *testing.T) (shop, billing string, server *containers.Server) {
 	t.Helper()
 	if e.drop == "" {
-		// A killed process loses no commit without fsync, and a slow disk would hold the only lock.
-		const fast = "?_pragma=synchronous(off)"
 		folder := t.TempDir()
-		return filepath.Join(folder, "shop.db") + fast, filepath.Join(folder, "billing.db") + fast, nil
+		return filepath.Join(folder, "shop.db"), filepath.Join(folder, "billing.db"), nil
 	}
 	// Take the newest server that can be restarted, or else the newest.
 	all := containers.Servers(t, e.name)
