@@ -49,12 +49,11 @@ func comeAndGo(t *trial) {
 }
 
 // join starts a second instance, and gives it time to overtake the first.
-func (t *trial) join() *instance {
-	in := t.start(nil, nil)
+func (t *trial) join() {
+	t.start(nil, nil)
 	t.produce(2)
 	t.watch()
 	t.produce(1)
-	return in
 }
 
 func oneBlocks(t *trial) {

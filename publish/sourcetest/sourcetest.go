@@ -127,7 +127,7 @@ func suite() scenario.Suite[check] {
 
 func (c check) try(ctx context.Context, target *Target) scenario.Result {
 	broker := rig.Broker{Topic: target.Topic, Kill: target.Kill, Start: target.Start, Secret: target.Secret, Patience: target.Patience}
-	r := rig.Run(ctx, broker, func(t *rig.Trial) { //nolint:contextcheck // the trial has the context
+	r := rig.Run(ctx, broker, func(t *rig.Trial) {
 		if c.kills && (target.Kill == nil || target.Start == nil) {
 			t.Skip("the target offers no kill and start of the broker (Target.Kill, Target.Start)")
 		}

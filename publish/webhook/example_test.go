@@ -89,7 +89,7 @@ func ExampleNewHosts() {
 }
 
 // A service handles signed webhooks once each, in order per key.
-func ExampleNewSource() {
+func ExampleNewSource() { //nolint:testableexamples // it serves until the process ends
 	ctx := context.Background()
 	source, err := webhook.NewSource(webhook.SourceConfig{Secrets: strings.Fields(os.Getenv("WEBHOOK_SECRETS"))})
 	if err != nil {

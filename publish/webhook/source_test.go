@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/webhook"
@@ -115,7 +116,7 @@ func TestNewSourceRefuses(t *testing.T) {
 }
 
 func TestSourceRefusesRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		s := newSource(t, webhook.SourceConfig{MaxBody: 4, Tolerance: time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		k, id := receiving(t, s, nil), http.Header{"Webhook-Id": {"1"}}
@@ -161,7 +162,7 @@ func wantRetry(t *testing.T, when string, w *httptest.ResponseRecorder) {
 }
 
 func TestSourceAsksToRetry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, results := newSource(t, webhook.SourceConfig{}), make(chan error)
 		wantRetry(t, "before Receive", post(t, s, "early"))
 
@@ -196,7 +197,7 @@ func TestSourceAsksToRetry(t *testing.T) {
 }
 
 func TestRequestsShareAStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, results := newSource(t, webhook.SourceConfig{}), make(chan error)
 		k, answers := receiving(t, s, results), make(chan int, receive.Batch+3)
 		for i := range cap(answers) {
@@ -219,7 +220,7 @@ func TestRequestsShareAStore(t *testing.T) {
 }
 
 func TestSourceStoresNoCredentials(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSource(t, webhook.SourceConfig{})
 		k, h := receiving(t, s, nil), http.Header{}
 		kept := []string{"Content-Type", "Idempotency-Key", "Traceparent", "Webhook-Id", "X-Author", "X-Design", "X-Order-Key"}
@@ -246,7 +247,7 @@ func TestSourceReadsBinaryMode(t *testing.T) {
 	m := messages(1)[0]
 	m.Key, m.Headers, m.Payload = " é%41", map[string]string{"token": "the message's own", "X-Note": "a b"}, []byte("\x00\xff\n")
 	h, body := requestOf(t, webhook.Config{Mode: webhook.Binary}, m)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, cfg := range []webhook.SourceConfig{{Unsigned: true}, {Binary: true}} {
 			s := newSource(t, cfg)
 			k := receiving(t, s, nil)
@@ -270,7 +271,7 @@ func TestUnsignedHeadersMakeNoNewMessage(t *testing.T) {
 	m.Replay = 2
 	binary, payload := requestOf(t, webhook.Config{Mode: webhook.Binary}, m)
 	structured, event := requestOf(t, webhook.Config{}, m)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := newSource(t, webhook.SourceConfig{Binary: true})
 		k := receiving(t, s, nil)
 		send := func(h http.Header, body []byte, changes ...string) []cloudevents.Attribute {
