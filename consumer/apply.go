@@ -39,6 +39,9 @@ func (c *Consumer) apply(ctx context.Context, m relay.Message) (Outcome, error) 
 	if h == nil && c.cfg.SkipUnknown && !c.revised(&m) {
 		return Skipped, nil
 	}
+	if c.outbox.Dialect().Capabilities().SingleWriter {
+		defer c.pacer.begin(ctx)()
+	}
 	ran := false
 	effect := func(ctx context.Context, tx *sql.Tx) error {
 		switch ran = true; {

@@ -30,7 +30,7 @@
 //
 // A handler's context ends after relay.Config.PublishTimeout. That counts as an attempt only if other messages
 // of the topic get through, so an overload makes nothing dead. A failing database costs no attempts either.
-// On an engine with a single writer, a slow handler delays all others.
+// On an engine with a single writer, handlers run one at a time and leave the lock free for a sixth of the time.
 //
 // # Without a source
 //
@@ -77,12 +77,14 @@ type Config struct {
 	// Relay configures the relay that calls the handlers. PublishTimeout bounds one handler. Workers times
 	// PublishConcurrency handlers run at a time, and each uses a connection.
 	//
-	// Three defaults differ from a relay's. PublishConcurrency is 4, or less for a small pool. Observer logs to Logger.
-	// With a Source, InboxRetention is 30 days: a message that arrives again after that is handled again.
+	// Three defaults differ from a relay's. PublishConcurrency is 4; a small pool or a single writer lowers it and Workers. Observer logs to Logger.
+	// With [Open] or a Source, InboxRetention is 30 days: a message that arrives again after that is handled again.
 	Relay relay.Config
 	// Logger receives failures, without keys and payloads. Default: [slog.Default].
 	Logger *slog.Logger
 }
+
+const inboxRetention = 30 * 24 * time.Hour
 
 // Consumer runs handlers for the messages of an outbox. Call [Handle], [Consumer.Use] and
 // [Consumer.Observe] before it gets its first message. All else is safe for concurrent use.
@@ -94,6 +96,7 @@ type Consumer struct {
 	handlers   map[string]handler
 	middleware []Middleware
 	started    atomic.Bool
+	pacer      pacer
 }
 
 // Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
@@ -106,6 +109,7 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 	if err != nil {
 		return nil, fmt.Errorf("open consumer: the name is the tables' prefix: %w", err)
 	}
+	cfg.Relay.InboxRetention = cmp.Or(cfg.Relay.InboxRetention, inboxRetention)
 	c, err := New(o, cfg)
 	if err != nil {
 		return nil, err
@@ -127,8 +131,9 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
 		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
 	}
-	if _, ok := dialect.As[dialect.Reviser](o.Store()); cfg.Revisions && !ok {
-		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s keeps none: leave it out", outbox.ErrInvalid, o.Dialect().Name())
+	_, counts := dialect.As[dialect.Reviser](o.Store())
+	if _, shows := dialect.As[dialect.ContentViewer](o.Store()); cfg.Revisions && (!counts || !shows) {
+		return nil, fmt.Errorf("new consumer: %w: revisions is set, but %s does not support them: leave it out", outbox.ErrInvalid, o.Dialect().Name())
 	}
 	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
 		return nil, fmt.Errorf("new consumer: %w: with revisions no message may pass a dead one: leave out Revisions or PassKey", outbox.ErrInvalid)
@@ -156,10 +161,13 @@ func (c Config) withDefaults(o *outbox.Outbox) Config {
 	if pool := o.DB().Stats().MaxOpenConnections; pool > 0 {
 		handlers = min(handlers, max(1, pool*4/5))
 	}
+	if o.Dialect().Capabilities().SingleWriter {
+		handlers = 1 // more would only compete for the lock
+	}
 	r.Workers = cmp.Or(r.Workers, max(1, handlers/4))
 	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, handlers/r.Workers)))
 	if c.Source != nil {
-		r.InboxRetention = cmp.Or(r.InboxRetention, 30*24*time.Hour)
+		r.InboxRetention = cmp.Or(r.InboxRetention, inboxRetention)
 	}
 	if r.Observer == nil {
 		r.Observer = relay.NewLog(o, relay.LogConfig{Logger: cmp.Or(c.Logger, slog.Default()).With("consumer", c.Name)})

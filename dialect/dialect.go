@@ -29,6 +29,8 @@ type Capabilities struct {
 	Restrict bool
 	// Lanes is the engine's default number of lanes. Zero means [DefaultLanes].
 	Lanes int
+	// SingleWriter reports whether only one transaction can write at a time.
+	SingleWriter bool
 }
 
 // Store is a dialect bound to its tables. See the package documentation for

@@ -28,7 +28,7 @@
 //
 // # Privileges
 //
-// A receiver needs the roles for producers, consumers and relays of `outbox schema --grants`.
+// A receiver needs the roles for relays and consumers of `outbox schema --grants`.
 package receive
 
 import (

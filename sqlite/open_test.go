@@ -20,7 +20,7 @@ func TestDialect(t *testing.T) {
 	if got := d.Name(); got != "sqlite" {
 		t.Errorf("name is %q, want sqlite", got)
 	}
-	if got, want := d.Capabilities(), (dialect.Capabilities{TimeStep: time.Millisecond, Lanes: 4}); got != want {
+	if got, want := d.Capabilities(), (dialect.Capabilities{TimeStep: time.Millisecond, Lanes: 4, SingleWriter: true}); got != want {
 		t.Errorf("capabilities are %+v, want %+v", got, want)
 	}
 }

@@ -63,7 +63,7 @@ func (Dialect) Name() string { return "sqlite" }
 // Capabilities implements [dialect.Dialect]. SQLite's clock has millisecond precision. It
 // is the machine's clock, shared by every process that can open the file.
 func (Dialect) Capabilities() dialect.Capabilities {
-	return dialect.Capabilities{TimeStep: time.Millisecond, Lanes: defaultLanes}
+	return dialect.Capabilities{TimeStep: time.Millisecond, Lanes: defaultLanes, SingleWriter: true}
 }
 
 // Bind implements [dialect.Dialect]. It refuses any schema but main. Other schemas are

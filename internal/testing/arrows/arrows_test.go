@@ -56,7 +56,7 @@ var rules = []rule{
 	{folder: "inbox", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "move", own: []string{".", "dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "receive", own: []string{".", "dialect", "relay", "inbox", "publish/cloudevents", "internal"}, others: []string{"github.com/google/uuid"}},
-	{folder: "consumer", own: []string{".", "dialect", "relay", "inbox", "receive"}},
+	{folder: "consumer", own: []string{".", "dialect", "relay", "inbox", "receive", "internal"}},
 	{folder: "outboxtest", own: []string{".", "dialect", "relay", "inbox", "consumer", "sqlite", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "publish", own: []string{".", "relay", "receive", "publish", "internal"}, others: []string{"*"}},
 	{folder: "telemetry", own: []string{".", "dialect", "relay", "shop", "inbox", "receive", "consumer", "internal"}, others: []string{"go.opentelemetry.io/otel"}},

@@ -1,0 +1,39 @@
+package consumer
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+)
+
+// A pacer leaves a single write lock free for a sixth of the time. Writers poll for such a lock, so handlers
+// that follow each other without a pause would starve the receiver, the relay and the service itself.
+type pacer struct {
+	mu   sync.Mutex
+	next time.Time // when the handlers so far, and their pauses, are over
+}
+
+// Pauses add up until they reach pauseMin, since a shorter sleep is not precise.
+const (
+	pauseMin = 5 * time.Millisecond
+	pauseMax = time.Second
+)
+
+// begin waits for the pause that earlier handlers owe. Call end after the next handler.
+func (p *pacer) begin(ctx context.Context) (end func()) {
+	p.mu.Lock()
+	owed := max(0, time.Until(p.next))
+	p.mu.Unlock()
+	if owed >= pauseMin {
+		backoff.Sleep(ctx, owed)
+		owed = 0
+	}
+	began := time.Now()
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.next = time.Now().Add(min(owed+time.Since(began)/5, pauseMax))
+	}
+}
