@@ -38,7 +38,7 @@ func TestConsumers(t *testing.T) {
 
 func TestCheckFindsWrongEffects(t *testing.T) {
 	d := &database{engine: postgresEngine}
-	defer d.close()
+	defer d.close() //nolint:errcheck // the schema has a random name
 	if err := d.create(t.Context(), postgresDSN(t)); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func consumeWatermill(n int) consumeFunc {
 				return err
 			}
 			defer subscriber.Close() //nolint:errcheck // the stream is deleted next
-			router.AddConsumerHandler(name, subject, subscriber, func(m *message.Message) error {
+			router.AddConsumerHandler(name, subject, subscriber, func(m *message.Message) error { //nolint:contextcheck // the message carries ctx
 				return t.applyOnce(m.Context(), pool, b, m.Metadata.Get(idHeader), m.Payload)
 			})
 		}
