@@ -2,6 +2,7 @@ package redis_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -116,14 +117,14 @@ func TestSourceCatchesUp(t *testing.T) {
 func TestSourceAfterARollback(t *testing.T) {
 	t.Parallel()
 	b, s := newBroker(t), &numbered.Sink{TB: t}
-	b.add(t, orders, 1, 10, 0)
+	b.add(t, orders, 1, 6, 0)
 	b.take(t, 5)
 	source, err := redis.NewClusterSource(&goredis.ClusterOptions{ // only a cluster's options let a test add a hook
 		Addrs: []string{b.address()}, Password: password,
 		ClusterSlots: func(context.Context) ([]goredis.ClusterSlot, error) {
 			return []goredis.ClusterSlot{{End: 16383, Nodes: []goredis.ClusterNode{{Addr: b.address()}}}}, nil
 		},
-		NewClient: hooked("xreadgroup", sync.OnceFunc(func() {
+		NewClient: afterEmptyRead(sync.OnceFunc(func() {
 			_ = b.do(t.Context(), "xgroup", "destroy", orders, numbered.Consumer)
 			_ = b.do(t.Context(), "xgroup", "create", orders, numbered.Consumer, 0)
 		})),
@@ -132,22 +133,19 @@ func TestSourceAfterARollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Run(source)
-	s.Await(10)
+	s.Await(6)
 }
 
-// hooked returns a maker of clients that call after whenever the command has run.
-func hooked(command string, after func()) func(*goredis.Options) *goredis.Client {
+// afterEmptyRead returns a maker of clients that call after whenever a read has found no more entries.
+func afterEmptyRead(after func()) func(*goredis.Options) *goredis.Client {
 	return func(o *goredis.Options) *goredis.Client {
 		c := goredis.NewClient(o)
-		c.AddHook(hook{command, after})
+		c.AddHook(hook{after})
 		return c
 	}
 }
 
-type hook struct {
-	command string
-	after   func()
-}
+type hook struct{ after func() }
 
 func (hook) DialHook(next goredis.DialHook) goredis.DialHook { return next }
 
@@ -157,10 +155,11 @@ func (hook) ProcessPipelineHook(next goredis.ProcessPipelineHook) goredis.Proces
 
 func (h hook) ProcessHook(next goredis.ProcessHook) goredis.ProcessHook {
 	return func(ctx context.Context, cmd goredis.Cmder) error {
-		if cmd.Name() == h.command {
-			defer h.after()
+		err := next(ctx, cmd)
+		if errors.Is(err, goredis.Nil) {
+			h.after()
 		}
-		return next(ctx, cmd)
+		return err
 	}
 }
 
