@@ -163,7 +163,7 @@ func TestMigrate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !sameJSON(t, out, fmt.Sprintf(`{"schema":%q,"prefix":"outbox","applied":[1,2,3,4,5,6],"version":6,"lanes":4,"repaired":[],"warnings":[]}`, file)) {
-		t.Errorf("migrate says %s, want versions 1 to 5 applied and 4 lanes", out)
+		t.Errorf("migrate says %s, want versions 1 to 6 applied and 4 lanes", out)
 	}
 	// The number of lanes comes from the database.
 	if out := s.OK("", "migrate"); !strings.Contains(out, "version 6, 4 lanes: up to date already\nthe tables are in "+file) {

@@ -220,11 +220,11 @@ func TestMigrateUnderTimeouts(t *testing.T) {
 // restored the row of meta.
 func TestIDComesBack(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) {
-		for _, step := range []string{"5", "4"} {
+		for _, step := range []string{"6", "5", "4"} {
 			f.Exec(`UPDATE {meta} SET outbox_id = NULL, step = ` + step)
 			f.Migrate()
 			found := f.Inspect()
-			f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[5 true]")
+			f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[6 true]")
 		}
 	})
 }

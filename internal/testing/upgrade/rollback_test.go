@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
@@ -73,10 +74,14 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 
 	steps := e.steps(t)
 	for _, step := range steps[schema:] {
-		if step.Version < len(steps) {
+		switch {
+		case step.Version < sqlstore.Identified:
 			e.apply(t, db, step.SQL)
-		} else if _, err := current.Migrate(t.Context()); err != nil {
-			t.Fatal(err)
+		case step.Version < len(steps):
+			continue // Migrate applies it with the last one: run by hand, step 5 can fail a program that starts on MySQL
+		default:
+			_, err := current.Migrate(t.Context())
+			must(t, err)
 		}
 		l.progress(&l.released, &l.current)
 
