@@ -104,7 +104,7 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		jetstream.ConsumerInfo
 		Error *jetstream.APIError `json:"error"`
 	}
-	err := d.ask(ctx, "CONSUMER.INFO."+d.Stream+"."+d.Durable, nil, &answer)
+	err := d.ask(ctx, answerTimeout, "CONSUMER.INFO."+d.Stream+"."+d.Durable, nil, &answer)
 	if err == nil && answer.Error != nil {
 		err = answer.Error
 	}
@@ -175,7 +175,7 @@ func (d *durable) get(ctx context.Context, seq uint64, filter string) (*message,
 		}
 		Error *jetstream.APIError
 	}
-	err := d.ask(ctx, "STREAM.MSG.GET."+d.Stream, map[string]any{"seq": seq, "next_by_subj": filter}, &answer)
+	err := d.ask(ctx, readTimeout, "STREAM.MSG.GET."+d.Stream, map[string]any{"seq": seq, "next_by_subj": filter}, &answer)
 	if err == nil && answer.Error != nil {
 		if err = answer.Error; answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound {
 			return nil, nil //nolint:nilnil // no message is no error
@@ -193,12 +193,12 @@ func (d *durable) get(ctx context.Context, seq uint64, filter string) (*message,
 }
 
 // ask makes a request to JetStream's API.
-func (d *durable) ask(ctx context.Context, api string, request map[string]any, answer any) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+func (d *durable) ask(ctx context.Context, timeout time.Duration, api string, request map[string]any, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reply, err := d.conn.RequestWithContext(ctx, d.subject(api), encodeRequest(request))
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no answer in %v: check that the stream and the durable have a leader", answerTimeout)
+		return fmt.Errorf("no answer in %v: check that the stream and the durable have a leader", timeout)
 	} else if err != nil {
 		return err
 	}

@@ -151,8 +151,6 @@ func (p *puller) leave(ctx context.Context, batch []*message) {
 		_ = (<-p.arrived).Nak()
 	}
 	if p.pin != "" {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = p.ask(ctx, "CONSUMER.UNPIN."+p.Stream+"."+p.Durable, map[string]any{"group": p.cfg.PriorityGroups[0]}, &struct{}{})
+		_ = p.ask(context.WithoutCancel(ctx), time.Second, "CONSUMER.UNPIN."+p.Stream+"."+p.Durable, map[string]any{"group": p.cfg.PriorityGroups[0]}, &struct{}{})
 	}
 }

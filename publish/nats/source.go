@@ -41,7 +41,8 @@ type Source struct {
 var _ receive.Source = (*Source)(nil)
 
 const (
-	answerTimeout = 5 * time.Second // bounds the wait for the server's answer
+	answerTimeout = 5 * time.Second  // bounds the wait for the server's answer
+	readTimeout   = 15 * time.Second // the same for an answer that holds a message, which may be large
 	reportEvery   = 5 * time.Second
 )
 
@@ -147,7 +148,7 @@ func waiting(info *jetstream.ConsumerInfo) int64 {
 // connect opens a connection that does not reconnect. It calls broken when the connection closes, or
 // the server denies a permission.
 func (s *Source) connect(ctx context.Context, broken context.CancelCauseFunc) (*nats.Conn, error) {
-	watch := func(o *nats.Options) error {
+	var watch nats.Option = func(o *nats.Options) error { //nolint:unparam // an option returns an error
 		failed, closed := o.AsyncErrorCB, o.ClosedCB // the caller's handlers
 		o.AllowReconnect, o.RetryOnFailedConnect = false, false
 		o.AsyncErrorCB = func(c *nats.Conn, sub *nats.Subscription, err error) {

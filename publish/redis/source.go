@@ -94,11 +94,12 @@ func (s *Source) String() string {
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	client := s.open(len(s.cfg.Streams) + 1)
-	defer client.Close()
+	disconnect := func() { _ = client.Close() }
+	defer disconnect()
 	link, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	// Only closing the client ends a blocked read.
-	context.AfterFunc(link, func() { time.AfterFunc(lastAck, func() { _ = client.Close() }) })
+	context.AfterFunc(link, func() { time.AfterFunc(lastAck, disconnect) })
 
 	groups := make([]*group, len(s.cfg.Streams))
 	for i, stream := range s.cfg.Streams {

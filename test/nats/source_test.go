@@ -394,11 +394,11 @@ func TestSourceAfterANewStream(t *testing.T) {
 func TestSourceBehindALeafNode(t *testing.T) {
 	t.Parallel()
 	port := freeport.Address(freeport.For(t))
-	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("leafnodes {listen: %q}", port)})
-	leaf := natstest.New(t, natstest.Config{Domain: "leaf", Options: fmt.Sprintf(`leafnodes {remotes: [{url: "nats://%s:%s@%s", account: shop}]}`, user, password, port)})
+	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("max_payload: 30000\nleafnodes {listen: %q}", port)})
+	leaf := natstest.New(t, natstest.Config{Domain: "leaf", Options: fmt.Sprintf(`max_payload: 30000; leafnodes {remotes: [{url: "nats://%s:%s@%s", account: shop}]}`, user, password, port)})
 	s := newShop(t, hub.Address, jetstream.StreamConfig{})
 	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
-	s.send(2, 1<<20*2/3) // the largest size that the package comment allows
+	s.send(2, 20_000) // the largest size that the package comment allows
 	s.take(c, 1)
 	s.servers = leaf.Address
 	s.Run(s.source(nats.SourceConfig{Domain: "hub"}))
