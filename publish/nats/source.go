@@ -148,7 +148,7 @@ func waiting(info *jetstream.ConsumerInfo) int64 {
 // connect opens a connection that does not reconnect. It calls broken when the connection closes, or
 // the server denies a permission.
 func (s *Source) connect(ctx context.Context, broken context.CancelCauseFunc) (*nats.Conn, error) {
-	var watch nats.Option = func(o *nats.Options) error { //nolint:unparam // an option returns an error
+	var watch nats.Option = func(o *nats.Options) error {
 		failed, closed := o.AsyncErrorCB, o.ClosedCB // the caller's handlers
 		o.AllowReconnect, o.RetryOnFailedConnect = false, false
 		o.AsyncErrorCB = func(c *nats.Conn, sub *nats.Subscription, err error) {
