@@ -15,8 +15,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/internal/text"
-	"github.com/outbox-suite/outbox/internal/undecodable"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -58,7 +58,7 @@ func (c *Config) admit(in relay.Message) []outbox.Message {
 func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
 	headers := fitHeaders(m.Headers)
-	if headers[undecodable.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
+	if headers[received.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
 		content, headers = slices.Concat(encoded, []byte("\n"), content), nil
 		reason += "; the payload begins with a line of headers"
@@ -71,10 +71,10 @@ func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 	for i, chunk := range chunks {
 		part := outbox.Message{
 			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
-			Type: undecodable.Type, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
+			Type: received.Undecodable, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
 		}
-		if part.Headers[undecodable.Reason] = reason; len(chunks) > 1 {
-			part.Headers[undecodable.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
+		if part.Headers[received.Reason] = reason; len(chunks) > 1 {
+			part.Headers[received.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
 		}
 		if i > 0 {
 			part.ID, part.Key, part.EmptyKey = uuid.NewSHA1(m.ID, fmt.Append(nil, i)), "", false

@@ -116,6 +116,7 @@ type Receiver struct {
 	mu       sync.Mutex
 	state    outbox.ReceiverState
 	room     int         // how many messages may be stored before the backlog is counted again
+	warning  string      // the source's lasting fault; see [Sink.Warn]
 	loggedAt time.Time   // when a failure was last logged
 	pending  *time.Timer // the report that follows a Publish
 }

@@ -242,6 +242,17 @@ func TestFailuresAndCountsAreReported(t *testing.T) {
 	}
 }
 
+func TestWarningOutlastsStores(t *testing.T) {
+	f := start(t, receive.Config{})
+	for n, warning := range []error{errors.New("one topic is missing"), nil} {
+		f.calls <- func(_ context.Context, sink receive.Sink) error { sink.Warn(warning); return nil }
+		f.store(step(t, "k", n))
+		if got := f.r.State().Failure; (got != "") != (warning != nil) {
+			t.Errorf("after Warn(%v), the failure is %q", warning, got)
+		}
+	}
+}
+
 func TestPublish(t *testing.T) {
 	f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
 	r, err := receive.New(f.o, receive.Config{MaxBacklog: 2})

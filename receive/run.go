@@ -49,6 +49,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		r.change(func(*outbox.ReceiverState) { r.warning = "" })
 		if time.Since(began) > pauseMax {
 			failures = 1
 		}
@@ -113,3 +114,5 @@ func (s *session) Waiting(n int64) {
 		s.r.works()
 	}
 }
+
+func (s *session) Warn(err error) { s.r.warn(err) }

@@ -36,6 +36,9 @@ type Sink interface {
 	// Waiting reports that the source works, and how many messages the broker still has for the consumer, or -1 if
 	// that is unknown. Call it once connected, even on standby, and then about every five seconds.
 	Waiting(n int64)
+	// Warn reports a fault that stops only some messages, such as one missing topic of several. Operators see it as
+	// the receiver's failure until Receive returns, or until Warn is called with nil.
+	Warn(err error)
 }
 
 // Batch is the most messages that a receiver stores in one transaction.

@@ -54,12 +54,22 @@ func (r *Receiver) failed(ctx context.Context, err error) {
 	r.state.Failure, r.state.Waiting = err.Error(), -1
 }
 
-// works notes the end of a failure.
+// works notes the end of a failure. The source's warning stays.
 func (r *Receiver) works() {
 	r.change(func(s *outbox.ReceiverState) {
-		if s.Failure != "" {
-			s.Failure = ""
+		if s.Failure != "" && r.warning == "" {
 			r.log.Info("receiver works again")
+		}
+		s.Failure = r.warning
+	})
+}
+
+// warn replaces the source's warning.
+func (r *Receiver) warn(err error) {
+	r.change(func(s *outbox.ReceiverState) {
+		if r.warning = ""; err != nil {
+			r.warning, s.Failure = err.Error(), err.Error()
+			r.log.Warn("receiver gets only some messages", "error", err)
 		}
 	})
 }

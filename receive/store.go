@@ -12,14 +12,10 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/undecodable"
 )
-
-// receipts is the consumer name of a receiver's records in the inbox. It is the same for all
-// receivers, so that a message is stored once even if it comes by two ways.
-const receipts = "outbox.received"
 
 const (
 	batchBytes = 4 << 20          // a transaction takes no more messages after this many bytes
@@ -97,7 +93,7 @@ func (r *Receiver) storeBatch(ctx context.Context, batch []outbox.Message) error
 	}
 	keys, bad := make([]string, len(fresh)), 0
 	for i := range fresh {
-		if keys[i] = fresh[i].Key; fresh[i].Type == undecodable.Type {
+		if keys[i] = fresh[i].Key; fresh[i].Type == received.Undecodable {
 			bad++
 		}
 	}
@@ -147,9 +143,9 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []outbox.Messag
 	var isNew []bool
 	var err error
 	if recorder, ok := r.outbox.Store().(sqlstore.Recorder); ok {
-		isNew, err = recorder.RecordAll(ctx, tx, receipts, ids)
+		isNew, err = recorder.RecordAll(ctx, tx, received.Receipts, ids)
 	} else {
-		isNew, err = sqlstore.RecordEach(ctx, r.outbox.Store(), tx, receipts, ids)
+		isNew, err = sqlstore.RecordEach(ctx, r.outbox.Store(), tx, received.Receipts, ids)
 	}
 	if err != nil {
 		return nil, err

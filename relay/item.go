@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/undecodable"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/relay/internal/health"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -34,8 +34,8 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 			if err := json.Unmarshal([]byte(it.Row.Headers), &it.Headers); err != nil {
 				it.Kind, it.Headers = window.Corrupt, nil
 				it.Err = Permanent(fmt.Errorf("headers are not a JSON object of strings: %w", err))
-			} else if it.Row.Type == undecodable.Type {
-				it.Kind, it.Err = window.Corrupt, Permanent(errors.New("undecodable: "+it.Headers[undecodable.Reason]))
+			} else if it.Row.Type == received.Undecodable {
+				it.Kind, it.Err = window.Corrupt, Permanent(errors.New("undecodable: "+it.Headers[received.Reason]))
 			}
 		}
 	}

@@ -7,10 +7,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/received"
 )
-
-// receipts is the name under which package receive records ids in the inbox. It is stored, so it never changes.
-const receipts = "outbox.received"
 
 // The states of a message that a consumer's outbox does not hold.
 const (
@@ -42,7 +40,7 @@ func ReadReceipts(ctx context.Context, o *outbox.Outbox, ids []uuid.UUID) Receip
 	}
 	r := Receipts{Consumer: c.Name}
 	for _, id := range ids {
-		switch recorded, err := o.Store().Recorded(ctx, o.DB(), receipts, id.String()); {
+		switch recorded, err := o.Store().Recorded(ctx, o.DB(), received.Receipts, id.String()); {
 		case err != nil:
 			r.list = append(r.list, Absence{id, NotFound, "not received, or purged; the inbox cannot be read: " + err.Error()})
 		case recorded:

@@ -77,8 +77,8 @@
 // record counts. If the group's offset is out of range or has expired, the source starts at the oldest record.
 // The receiver drops the repeats, provided that its inbox retention is longer than the topic's.
 //
-// A source creates no topic. It fails if all its topics are missing. If only some are, it logs that to
-// [slog.Default], reads the others, and adds a topic within seconds of its creation. It reads a topic that
+// A source creates no topic. It fails if all its topics are missing. If only some are, it reports that as
+// a failure, reads the others, and adds a topic within seconds of its creation. It reads a topic that
 // is created anew from its start. That needs Kafka 2.8; on older brokers, stop all instances first.
 //
 // A plain record's id is its topic's id, partition, offset and time. A producer that sends a record again

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"strings"
 	"sync/atomic"
@@ -65,9 +64,7 @@ func (m *member) begin(ctx context.Context) error {
 	if m.topics = l.ids; err != nil || len(l.ids) == 0 {
 		return cmp.Or(err, l.absent, errNoBroker)
 	}
-	if l.absent != nil {
-		slog.WarnContext(ctx, "kafka source reads only some of its topics", "group", m.group, "error", l.absent)
-	}
+	m.sink.Warn(l.absent)
 	return m.report(ctx, l)
 }
 

@@ -201,6 +201,7 @@ type collector struct {
 
 func (collector) Consumer() string  { return numbered.Consumer }
 func (c collector) Waiting(n int64) { c.reports <- n }
+func (collector) Warn(error)        {}
 
 // Store never succeeds, so the entries stay pending.
 func (c collector) Store(ctx context.Context, batch []receive.Delivery) error {

@@ -170,6 +170,8 @@ func (s *sink) Store(ctx context.Context, batch []receive.Delivery) (err error) 
 	return err
 }
 
+func (*sink) Warn(error) {}
+
 func (s *sink) Waiting(n int64) {
 	if n < -1 {
 		s.in.t.Errorf("Waiting was called with %d", n)

@@ -72,6 +72,7 @@ type sink struct {
 
 func (*sink) Consumer() string { return "billing" }
 func (*sink) Waiting(int64)    {}
+func (*sink) Warn(error)       {}
 
 func (s *sink) Store(ctx context.Context, batch []receive.Delivery) error {
 	s.mu.Lock()

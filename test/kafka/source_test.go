@@ -289,9 +289,11 @@ func TestSourceTopicComesLater(t *testing.T) {
 	in := sink.Start(t, r.source(t, "orders", "refunds"))
 	count(t, r.open(t), "orders", 0, 3)
 	sink.Counts(t, 3)
+	in.Until(t, "a warning about the missing topic", in.Warned.Load)
 	must(t, c.CreateTopic("refunds", 1, nil))
 	count(t, r.open(t), "refunds", 3, 6)
 	sink.Counts(t, 6)
+	in.Until(t, "the end of the warning", func() bool { return !in.Warned.Load() })
 	in.Lags(t, 0)
 }
 

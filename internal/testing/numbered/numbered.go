@@ -51,6 +51,9 @@ func (*Sink) Consumer() string { return Consumer }
 // Waiting implements [receive.Sink].
 func (*Sink) Waiting(int64) {}
 
+// Warn implements [receive.Sink].
+func (*Sink) Warn(error) {}
+
 // Store implements [receive.Sink].
 func (s *Sink) Store(ctx context.Context, batch []receive.Delivery) error {
 	if s.Before != nil {

@@ -54,6 +54,8 @@ type Instance struct {
 	Offered atomic.Int64
 	// Reports counts the calls of Waiting, and Lag holds the last one's argument.
 	Reports, Lag atomic.Int64
+	// Warned reports whether the last call of Warn had an error.
+	Warned atomic.Bool
 
 	sink   *Sink
 	open   chan struct{}
@@ -147,6 +149,9 @@ func (in *Instance) Waiting(n int64) {
 	in.Lag.Store(n)
 	in.Reports.Add(1)
 }
+
+// Warn implements [receive.Sink].
+func (in *Instance) Warn(err error) { in.Warned.Store(err != nil) }
 
 // Store implements [receive.Sink].
 func (in *Instance) Store(ctx context.Context, deliveries []receive.Delivery) error {
