@@ -81,12 +81,12 @@ func (c *connection) do(ctx context.Context, r Request) (*Answer, error) {
 	if r.Topic = c.topic; c.flaw == "has a lock that does not expire" || c.flaw == "never unlocks" {
 		r.Owner = c.name
 	}
-	timeout := time.After(time.Duration(c.calls) * time.Second) // it grows, so that a slow machine succeeds too
+	var timeout <-chan time.Time // a broken source has none, so that a slow machine adds no second fault
 	switch c.flaw {
+	case "":
+		timeout = time.After(backoff.Ceiling(c.calls, time.Second, time.Minute))
 	case "ignores its context":
-		ctx, timeout = context.WithoutCancel(ctx), nil
-	case "has no timeout":
-		timeout = nil
+		ctx = context.WithoutCancel(ctx)
 	}
 	a := new(Answer)
 	select {
