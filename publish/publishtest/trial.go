@@ -55,7 +55,7 @@ func run(ctx context.Context, target *Target, s *Scenario) Result {
 func try(ctx context.Context, target *Target, s *Scenario) (_ scenario.Result, doubtful bool) {
 	t := &trial{target: target}
 	broker := rig.Broker{Topic: target.Topic, Kill: target.Kill, Start: target.Start, Secret: target.Secret, Patience: target.Patience}
-	found := rig.Run(ctx, broker, func(r *rig.Trial) {
+	found := rig.Run(ctx, broker, 4*max(target.Patience, rig.Patience), func(r *rig.Trial) {
 		t.Trial, t.stalled = r, stall.Watch(r.Ctx)
 		t.need(s.Needs)
 		s.run(t)

@@ -40,6 +40,7 @@ type log struct {
 type Request struct {
 	Topic     string
 	Ack, Most int
+	Log       string // the id of the log that Ack is for
 	Unsent    bool   // fetch from the first unsent message instead of the first unacknowledged one
 	Owner     string // fetch only with the lock
 	Unlock    bool
@@ -49,12 +50,15 @@ type Request struct {
 type Answer struct {
 	Messages     []receive.Delivery
 	End, Waiting int
+	Log          string
 }
 
 func (b *broker) Do(r Request, a *Answer) error {
 	return b.with(r.Topic, func(l *log) {
-		l.acked = max(l.acked, r.Ack)
-		a.Waiting = len(l.messages) - l.acked
+		if r.Log == l.id {
+			l.acked = max(l.acked, r.Ack)
+		}
+		a.Waiting, a.Log = len(l.messages)-l.acked, l.id
 		if l.owner = cmp.Or(l.owner, r.Owner); l.owner != r.Owner {
 			return
 		}

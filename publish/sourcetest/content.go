@@ -137,6 +137,7 @@ func idsAreNotReused(t *trial) {
 	var firsts []receive.Delivery
 	for _, body := range []string{"old", "new"} {
 		if firsts != nil {
+			t.watch() // a late acknowledgement must not reach the new topic
 			t.Must(t.target.Recreate(t.Ctx, t.topic), "create the topic anew")
 		}
 		t.send(nil, body)

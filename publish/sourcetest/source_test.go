@@ -127,7 +127,7 @@ func (c *connection) step(ctx context.Context) error {
 		backoff.Sleep(ctx, 20*time.Millisecond)
 		return nil
 	}
-	ack := Request{Ack: a.End}
+	ack := Request{Ack: a.End, Log: a.Log}
 	switch c.flaw {
 	case "acknowledges first":
 		_, _ = c.do(ctx, ack)

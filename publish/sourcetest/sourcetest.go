@@ -127,7 +127,8 @@ func suite() scenario.Suite[check] {
 
 func (c check) try(ctx context.Context, target *Target) scenario.Result {
 	broker := rig.Broker{Topic: target.Topic, Kill: target.Kill, Start: target.Start, Secret: target.Secret, Patience: target.Patience}
-	r := rig.Run(ctx, broker, func(t *rig.Trial) {
+	limit := 30 * max(target.Patience, rig.Patience) // only for a hook that hangs, since each wait has its own limit
+	r := rig.Run(ctx, broker, limit, func(t *rig.Trial) {
 		if c.kills && (target.Kill == nil || target.Start == nil) {
 			t.Skip("the target offers no kill and start of the broker (Target.Kill, Target.Start)")
 		}

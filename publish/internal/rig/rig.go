@@ -43,9 +43,9 @@ type Trial struct {
 	seq    atomic.Int64 // numbers the messages
 }
 
-// Run runs body and its clean-ups, and returns the outcome.
-func Run(ctx context.Context, broker Broker, body func(*Trial)) scenario.Result {
-	ctx, cancel := context.WithTimeout(ctx, 4*max(broker.Patience, Patience))
+// Run runs body and its clean-ups, and returns the outcome. The trial's context ends after limit.
+func Run(ctx context.Context, broker Broker, limit time.Duration, body func(*Trial)) scenario.Result {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	t := &Trial{Trial: scenario.Trial{MaxFindings: 10}, Ctx: ctx, broker: broker}
 	<-t.Go(func() { body(t) })
