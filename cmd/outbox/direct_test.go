@@ -1,6 +1,7 @@
 package main
 
 import (
+	"database/sql"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -98,6 +99,29 @@ func TestRelayRefusesItself(t *testing.T) {
 		if n := waiting(s); n != 2 {
 			t.Errorf("%d messages wait, want 2", n)
 		}
+	})
+}
+
+// A pattern may match the publisher's schema, or any schema but that one.
+func TestPatternRefusesItself(t *testing.T) {
+	t.Parallel()
+	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, _ *sql.DB) {
+		if engine != "PostgreSQL" {
+			t.Skip("the test creates schemas as PostgreSQL does")
+		}
+		execSQL(s, "CREATE SCHEMA t1")
+		tenant := cmdtest.With(t, map[string]string{"OUTBOX_DSN": s.Env["OUTBOX_DSN"], "OUTBOX_SCHEMA": "t1"})
+		tenant.OK("", "migrate")
+		s.OK("", "migrate")
+		tenant.EnqueueKeys("orders", 2, "a")
+		dir := t.TempDir()
+		shop := func(pattern string) string {
+			return saveShop(t, dir, "outboxes: {all: {dsn-env: OUTBOX_DSN, schema: '"+pattern+"', publish-env: OUTBOX_DSN}}")
+		}
+		p := s.Go("relay", "--config", shop("[tp]*"))
+		p.Logs("the outbox itself")
+		shop("t*")
+		p.Await("all are stored", func() bool { return s.Status("ready") == 2 })
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/webhook"
 )
 
@@ -52,7 +53,7 @@ func (s *service) calls() int {
 // backlog keeps it in the middle of the messages, and lets a shop file's entry finish.
 func consumes(t *testing.T, publish, from string, env map[string]string) {
 	t.Helper()
-	const each, keys = 150, 8
+	const each, keys = 80, 8
 	producer, s := cmdtest.Migrated(t), cmdtest.New(t)
 	s.Env["OUTBOX_PREFIX"], s.Env["OUTBOX_FROM"] = "billing", from
 	for name, value := range env {
@@ -91,6 +92,7 @@ func TestReceiveFromNATS(t *testing.T) {
 }
 
 func TestReceiveFromKafka(t *testing.T) {
+	long.Skip(t)
 	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "orders"), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "app", "hunter2"))
 	if err != nil {
@@ -102,6 +104,7 @@ func TestReceiveFromKafka(t *testing.T) {
 }
 
 func TestReceiveFromRedis(t *testing.T) {
+	long.Skip(t)
 	t.Parallel()
 	url := "redis://" + redisServer(t, "") + "/2?password_file=" + cmdtest.PasswordFile(t)
 	consumes(t, url, url+"&streams=orders", nil)

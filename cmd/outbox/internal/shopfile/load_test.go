@@ -2,6 +2,7 @@ package shopfile
 
 import (
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
@@ -25,5 +26,22 @@ outboxes: {tenants: {schema: t*}, own: {schema: own}}`)}}
 	}
 	if got := broker.Telemetry(e.publishOf("t1")).Destination("orders"); got != "app.t1.orders" {
 		t.Errorf("spans name the destination %s, want app.t1.orders", got)
+	}
+}
+
+func TestReceiverPurgesInbox(t *testing.T) {
+	t.Parallel()
+	r := &Loader{P: &cli.Process{Getenv: func(string) string { return "" }}, Flags: &relayflags.Flags{ShopFile: cmdtest.File(t, `
+defaults: {dsn: 'postgres://db.invalid/x', from: 'kafka://k.invalid?topics=a', publish: 'discard:'}
+outboxes: {a: {prefix: a}, b: {prefix: b, inbox-retention: 0}, c: {prefix: c, from: none, publish: 'discard:'}}`)}}
+	defer r.CloseUnused(nil)
+	list, err := r.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []time.Duration{720 * time.Hour, 0, 0} {
+		if got := list[i].Relay.InboxRetention; got != want {
+			t.Errorf("%s keeps ids for %v, want %v", list[i].Name, got, want)
+		}
 	}
 }
