@@ -193,6 +193,8 @@ outboxes: `
 		"{a: {<<: *k, prefix: a}, b: {publish: none, prefix: b, from: 'kafka://k.invalid?topics=b&group=a'}}": "share a group",
 		"{a: {publish: none, from: 'http://:81/a'}, b: {publish: none, prefix: b, from: 'http://[::1]:81'}}":  "its own port",
 
+		"{a: &q {publish: none, from: 'amqp://q.invalid?queue=q'}, b: {<<: *q, prefix: b}}": "share a group",
+
 		"{a: {<<: *k, prefix: a}, b: {prefix: a}}":                        "b covers its tables",
 		"{a: {schema: t*}, b: {schema: t1, publish: none}}":               "a covers its tables",
 		"{a: {schema: t*}, b: {schema: t1*, publish: none}}":              "a covers its tables",

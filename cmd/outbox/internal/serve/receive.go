@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"flag"
-	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -67,7 +66,7 @@ type receiving struct {
 }
 
 func (r *receiving) open(ctx context.Context) (err error) {
-	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger); err != nil { //nolint:contextcheck // it reads only files
+	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger); err != nil {
 		return err
 	}
 	if _, err := r.Target.Engine(r.p); err != nil && r.Target.DSN == "" && r.p.Getenv("OUTBOX_CONFIG") != "" {
@@ -118,7 +117,7 @@ func (r *receiving) run(ctx context.Context) error {
 	}
 	s := r.receiver.State()
 	r.logger.InfoContext(ctx, "receiver stopped", "stored", s.Stored, "duplicates", s.Duplicates, "undecodable", s.Undecodable,
-		slog.Duration("took", time.Since(began).Round(time.Millisecond)))
+		"took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
