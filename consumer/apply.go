@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -36,28 +37,30 @@ func (*Consumer) OneByOne(string) bool { return true }
 // apply runs m's handler in the inbox's transaction.
 func (c *Consumer) apply(ctx context.Context, m relay.Message) (Outcome, error) {
 	h := c.handlers[m.Type]
-	if h == nil && c.cfg.SkipUnknown && !c.revised(&m) {
-		return Skipped, nil
+	if h == nil {
+		if err := c.unknown(ctx, &m); err != nil {
+			return "", err
+		}
+		if !c.revised(&m) {
+			return Skipped, nil
+		}
 	}
 	if c.outbox.Dialect().Capabilities().SingleWriter {
 		defer c.pacer.begin(ctx)()
 	}
 	ran := false
 	effect := func(ctx context.Context, tx *sql.Tx) error {
-		switch ran = true; {
-		case h != nil:
-			return guard(ctx, tx, h, m.Payload)
-		case c.cfg.SkipUnknown:
-			return nil // its revision still counts
+		if ran = true; h == nil {
+			return nil // only its revision counts
 		}
-		return Permanent(fmt.Errorf("no handler has the type %q: add one and requeue the message, or set SkipUnknown", m.Type))
+		return guard(ctx, tx, h, m.Payload)
 	}
 	var handled bool
 	var err error
-	if db := c.outbox.DB(); c.revised(&m) {
-		handled, err = c.inbox.HandleNext(ctx, db, c.cfg.Name, m.Key, m.Revision, effect)
+	if c.revised(&m) {
+		handled, err = c.handleNext(ctx, &m, effect)
 	} else {
-		handled, err = c.inbox.Handle(ctx, db, c.cfg.Name, m.ID.String(), effect)
+		handled, err = c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, m.ID.String(), effect)
 	}
 	switch {
 	case err != nil:
@@ -68,6 +71,23 @@ func (c *Consumer) apply(ctx context.Context, m relay.Message) (Outcome, error) 
 		return Skipped, nil
 	}
 	return Handled, nil
+}
+
+// unknown returns the error for a message without a handler, or nil if the message may be skipped.
+func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
+	if c.cfg.Source != nil {
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), received.Receipts, m.ID.String())
+		if err != nil {
+			return relay.Unavailable(err)
+		}
+		if !arrived {
+			return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
+		}
+	}
+	if !c.cfg.SkipUnknown {
+		return Permanent(fmt.Errorf("no handler has the type %q: add one and requeue the message, or set SkipUnknown", m.Type))
+	}
+	return nil
 }
 
 // judge marks an error for the relay. ran reports whether the handler was called.
@@ -92,9 +112,11 @@ func (c *Consumer) judge(ctx context.Context, m *relay.Message, err error, ran b
 // again records a fact in the inbox, where all instances see it, and reports whether it was there
 // already. After an error it reports false.
 func (c *Consumer) again(ctx context.Context, fact string) bool {
-	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, func(context.Context, *sql.Tx) error { return nil })
+	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, noEffect)
 	return err == nil && !fresh
 }
+
+func noEffect(context.Context, *sql.Tx) error { return nil }
 
 // guard calls a handler, and turns its panic into an error.
 func guard(ctx context.Context, tx *sql.Tx, h handler, payload []byte) (err error) {

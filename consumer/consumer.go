@@ -29,8 +29,11 @@
 // A dead message holds its key until an operator requeues or discards it.
 //
 // A handler's context ends after relay.Config.PublishTimeout. That counts as an attempt only if other messages
-// of the topic get through, so an overload makes nothing dead. A failing database costs no attempts either.
-// On an engine with a single writer, handlers run one at a time and leave the lock free for a sixth of the time.
+// of the topic get through, so an overload makes nothing dead. Nor does a database that fails before the handler starts.
+//
+// On an engine with a single writer, or with a pool of one or two connections, handlers run one at a time. A
+// handler that hangs then delays all keys, so keep the timeout short. With a single writer,
+// handlers also leave the lock free for a sixth of the time.
 //
 // # Without a source
 //
@@ -47,19 +50,22 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // Config configures a [Consumer]. Name is required.
 type Config struct {
-	// Name identifies the consumer. Each name handles every message once, so the instances of a service share one name.
+	// Name identifies the consumer, and all its instances share it. An outbox has only one consumer.
 	Name string
 	// Source is where messages come from. Default: none.
 	Source receive.Source
@@ -67,7 +73,7 @@ type Config struct {
 	SkipUnknown bool
 	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. A message
 	// that comes early is retried until its predecessors are there. The producer must set
-	// outbox.Config.Revisions, and the source must carry all topics of the key. To start a key
+	// outbox.Config.Revisions, no other producer may use its keys, and the source must carry all their topics. To start a key
 	// later, or to pass a revision that will never come, see [Consumer.Skip]. Default: false.
 	Revisions bool
 	// TxOptions configures the handlers' transactions. Default: the database's.
@@ -100,9 +106,9 @@ type Consumer struct {
 }
 
 // Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
-// creates them if they are missing or too old. For other settings, use [New].
+// creates them if they are missing or too old. No producer may use that prefix. For other settings, use [New].
 func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Consumer, error) {
-	if cfg.Name == outbox.DefaultPrefix {
+	if strings.EqualFold(cfg.Name, outbox.DefaultPrefix) {
 		return nil, fmt.Errorf("open consumer: %w: the name %q is the prefix of outgoing messages: name the consumer after its service", outbox.ErrInvalid, cfg.Name)
 	}
 	o, err := outbox.New(db, d, outbox.Config{Prefix: cfg.Name, Logger: cfg.Logger})
@@ -130,6 +136,9 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
 		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
+	}
+	if cfg.Name == received.Receipts {
+		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
 	_, counts := dialect.As[dialect.Reviser](o.Store())
 	if _, shows := dialect.As[dialect.ContentViewer](o.Store()); cfg.Revisions && (!counts || !shows) {
@@ -175,6 +184,9 @@ func (c Config) withDefaults(o *outbox.Outbox) Config {
 	return c
 }
 
+// running maps each outbox to the name of the consumer that runs on it in this process.
+var running sync.Map
+
 // Run receives and handles messages until ctx ends. Then it lets running handlers finish within
 // relay.Config.Grace, and returns nil. It returns an error only at the start, for example if
 // the database is not ready. It logs later failures and goes on.
@@ -186,6 +198,10 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("consumer: %w", err)
 	}
+	if other, _ := running.LoadOrStore(c.outbox, c.cfg.Name); other != c.cfg.Name {
+		return fmt.Errorf("consumer: %w: %q runs on the same outbox, so each would get only some messages: give each its own outbox", outbox.ErrInvalid, other)
+	}
+	defer running.Delete(c.outbox)
 	c.started.Store(true)
 	if c.cfg.Source == nil {
 		return r.Run(ctx)

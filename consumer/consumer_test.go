@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -219,10 +220,28 @@ func TestHandlersOnTheServicesOwnOutbox(t *testing.T) {
 		}
 	})
 	await.True(t, "the second step", func() bool { return len(f.effects("k")) > 1 })
+	rival, err := consumer.New(o, consumer.Config{Name: "rival"})
+	f.must(err)
+	consumer.Handle(rival, stepped, func(context.Context, *sql.Tx, int64) error { return nil })
+	stopped, cancel := context.WithCancel(ctx)
+	cancel()
+	if err := rival.Run(stopped); err == nil || !strings.Contains(err.Error(), `"billing" runs on the same outbox`) {
+		t.Errorf("a second consumer: got %v, want a refusal", err)
+	}
 	stop()
 	run.Wait()
 	f.deliver("")
 	f.want("k", "1 2")
+}
+
+func TestOutgoingMessageIsNotSkipped(t *testing.T) {
+	f := newFixture(t, consumer.Config{SkipUnknown: true, Source: struct{ receive.Source }{}})
+	f.deliver("", outbox.Message{Type: "incoming"})
+	f.must(f.Outbox().InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := f.Outbox().Enqueue(ctx, tx, outbox.Message{Topic: "invoices", Type: "outgoing"})
+		return err
+	}))
+	f.deliver("enqueued here, not received")
 }
 
 func TestOpenCreatesItsOwnTables(t *testing.T) {
@@ -246,6 +265,7 @@ func TestOpenCreatesItsOwnTables(t *testing.T) {
 	for want, cfg := range map[string]consumer.Config{
 		"name are required": {},
 		"outgoing":          {Name: "outbox"},
+		"reserved":          {Name: "outbox.received"},
 		"PassKey":           {Name: "a", Revisions: true, Relay: relay.Config{OnDead: relay.PassKey}},
 		"workers":           {Name: "a", Relay: relay.Config{Workers: -1}},
 	} {

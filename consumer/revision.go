@@ -1,13 +1,11 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -37,33 +35,29 @@ func (c *Consumer) inTurn(ctx context.Context, m relay.Message) error {
 	if !early {
 		return err
 	}
-	missing, err := c.parkedRevisions(ctx, m.Key, gap.Expected, m.Revision)
+	parked, err := c.parkedRevisions(ctx, m.Key, gap.Expected, m.Revision)
 	if err != nil {
 		return err
 	}
-	for _, row := range missing {
-		earlier, err := c.load(ctx, &row)
-		if err == nil {
-			err = c.attemptPast(ctx, earlier)
-		}
-		if errors.Is(err, inbox.ErrGap) {
-			return waiting(&m, err)
-		} else if err != nil {
-			return fmt.Errorf("revision %d, message %s, must come first: %w", row.Revision, earlier.ID, err)
+	for next := gap.Expected; next < m.Revision; next++ {
+		if row, ok := parked[next]; ok {
+			earlier, err := c.load(ctx, &row)
+			if err == nil {
+				err = c.attemptNoted(ctx, earlier)
+			}
+			if err != nil {
+				return fmt.Errorf("revision %d, message %s, must come first: fix or discard that message, not this one, and then requeue this one: %w", next, earlier.ID, err)
+			}
+		} else if passed, err := c.passDiscarded(ctx, m.Key, next); err != nil {
+			return err
+		} else if !passed {
+			return fmt.Errorf("revision %d waits for revision %d of its key: if that never comes, call Consumer.Skip", m.Revision, next)
 		}
 	}
-	return waiting(&m, c.attemptPast(ctx, m))
+	return c.attemptNoted(ctx, m)
 }
 
-// waiting explains a gap. It returns any other error unchanged.
-func waiting(m *relay.Message, err error) error {
-	if gap, ok := errors.AsType[*inbox.GapError](err); ok {
-		return fmt.Errorf("revision %d waits for revision %d of its key: if that never comes, call Consumer.Skip, or discard this message", m.Revision, gap.Expected)
-	}
-	return err
-}
-
-// attemptNoted handles m, and records a failure for attemptPast.
+// attemptNoted handles m, and records a failure for passDiscarded.
 func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
 	err := c.attempt(ctx, m)
 	if err != nil {
@@ -72,35 +66,31 @@ func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
 	return err
 }
 
-// attemptPast handles m, whose direct predecessor is handled or not parked. If that one failed here, an operator
-// has since discarded it, and the key goes on without it.
-func (c *Consumer) attemptPast(ctx context.Context, m relay.Message) error {
-	db, previous := c.outbox.DB(), m.Revision-1
-	last, err := c.inbox.Progress(ctx, db, c.cfg.Name, m.Key)
-	if err != nil {
-		return err
+// passDiscarded passes a revision that is not parked, if it has failed here: an operator has then discarded it.
+func (c *Consumer) passDiscarded(ctx context.Context, key string, revision int64) (passed bool, err error) {
+	if passed, err = c.inbox.Recorded(ctx, c.outbox.DB(), c.cfg.Name, failed(key, revision)); passed {
+		_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, noEffect)
 	}
-	if last < previous {
-		discarded, err := c.inbox.Recorded(ctx, db, c.cfg.Name, failed(m.Key, previous))
-		if err == nil && !discarded {
-			err = &inbox.GapError{Consumer: c.cfg.Name, Key: m.Key, Expected: last + 1, Given: m.Revision}
-		}
-		if err == nil {
-			err = c.pass(ctx, m.Key, last, previous)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return c.attemptNoted(ctx, m)
+	return passed, err
 }
 
-// pass moves the key's progress from last to revision, unless another instance has moved it meanwhile.
-func (c *Consumer) pass(ctx context.Context, key string, last, revision int64) error {
-	_, err := c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, last+1, func(ctx context.Context, tx *sql.Tx) error {
-		return c.inbox.Skip(ctx, tx, c.cfg.Name, key, revision)
+// handleNext is [inbox.Inbox.HandleNext], but it also records m's id. That tells a duplicate from
+// another message with the same revision.
+func (c *Consumer) handleNext(ctx context.Context, m *relay.Message, effect func(context.Context, *sql.Tx) error) (handled bool, err error) {
+	db, id, fresh := c.outbox.DB(), m.ID.String(), false
+	next, err := c.inbox.HandleNext(ctx, db, c.cfg.Name, m.Key, m.Revision, func(ctx context.Context, tx *sql.Tx) (err error) {
+		if fresh, err = c.inbox.Record(ctx, tx, c.cfg.Name, id); !fresh {
+			return err
+		}
+		return effect(ctx, tx)
 	})
-	return err
+	if err != nil || next {
+		return fresh, err
+	}
+	if duplicate, err := c.inbox.Recorded(ctx, db, c.cfg.Name, id); duplicate || err != nil {
+		return false, err
+	}
+	return false, Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))
 }
 
 // failed names the fact that a revision has failed.
@@ -108,21 +98,23 @@ func failed(key string, revision int64) string {
 	return fmt.Sprintf("failed %d/%d", dialect.KeyHash(key), revision)
 }
 
-// parkedRevisions returns the key's parked messages with from <= revision < before, lowest first.
-func (c *Consumer) parkedRevisions(ctx context.Context, key string, from, before int64) (rows []dialect.Row, err error) {
+// parkedRevisions returns the key's parked messages with from <= revision < before, by revision.
+func (c *Consumer) parkedRevisions(ctx context.Context, key string, from, before int64) (map[int64]dialect.Row, error) {
 	const pageSize = 1000
+	rows := make(map[int64]dialect.Row)
 	for after := int64(0); ; {
 		page, err := c.outbox.Parked(ctx, outbox.Filter{Key: key, EmptyKey: key == ""}, after, pageSize)
 		if err != nil {
 			return nil, err
 		}
 		for i := range page {
-			if after = page[i].Pos; from <= page[i].Revision && page[i].Revision < before {
-				rows = append(rows, page[i].Row)
+			row := &page[i].Row
+			if _, twin := rows[row.Revision]; !twin && from <= row.Revision && row.Revision < before {
+				rows[row.Revision] = *row
 			}
+			after = row.Pos
 		}
 		if len(page) < pageSize {
-			slices.SortFunc(rows, func(a, b dialect.Row) int { return cmp.Compare(a.Revision, b.Revision) })
 			return rows, nil
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -24,7 +26,11 @@ func TestMissingRevision(t *testing.T) {
 	}{
 		"Arrives": {func(f *fixture) { f.deliver("waits", steps("k", 2)...) }, "1 2 3 4"},
 		"Skip":    {func(f *fixture) { f.must(f.Skip(f.t.Context(), "k", 2)) }, "1 3 4"},
-		"Discard": {func(f *fixture) { f.discard(steps("k", 3)[0]) }, "1 4"},
+		"Discard": {func(f *fixture) {
+			f.discard(steps("k", 3)[0])
+			f.deliver("revision 4 waits for revision 2") // the discard gives up only its own revision
+			f.deliver("waits", steps("k", 2)...)
+		}, "1 2 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, consumer.Config{Revisions: true})
@@ -56,4 +62,14 @@ func TestDiscardedRevisionLetsItsKeyGoOn(t *testing.T) {
 		f.deliver("")
 		f.want("k", "1 3 4")
 	}
+}
+
+func TestSecondMessageOfARevisionIsDead(t *testing.T) {
+	f := newFixture(t, consumer.Config{Revisions: true})
+	f.deliver("", steps("k", 1)...)
+	f.must(errors.Join(f.Publish(t.Context(), []relay.Message{{Message: steps("k", 1)[0]}})...)) // a duplicate
+	other := steps("k", 1)[0]
+	other.ID = uuid.New()
+	f.deliver("past revision 1", other)
+	f.want("k", "1")
 }

@@ -39,9 +39,12 @@ func (c *Config) read(d *Delivery) (relay.Message, error) {
 	var err error
 	switch {
 	case find(d.Attributes, "specversion") != "":
-		e = envelope{Source: find(d.Attributes, "source"), PartitionKey: find(d.Attributes, cloudevents.PartitionKey), Lane: find(d.Attributes, "lane")}
+		e = envelope{
+			Source: find(d.Attributes, "source"), PartitionKey: scalar(find(d.Attributes, cloudevents.PartitionKey)),
+			Lane: scalar(find(d.Attributes, "lane")), Epoch: scalar(find(d.Attributes, "epoch")),
+		}
 		m, err = cloudevents.FromAttributes(d.Attributes, d.Body)
-	case e.parse(d.Body) || cloudevents.IsStructured(find(d.Attributes, "datacontenttype")):
+	case e.parse(d.Body, c.Plain) || cloudevents.IsStructured(find(d.Attributes, "datacontenttype")):
 		m, err = cloudevents.Parse(d.Body)
 		m.Payload = e.payload(&m)
 	case c.Plain:
@@ -54,25 +57,38 @@ func (c *Config) read(d *Delivery) (relay.Message, error) {
 	if err != nil && m.ID == uuid.Nil {
 		return m, err
 	}
-	if m.Source = e.Source; e.Lane == nil || e.Lane == "" { // the event is another producer's
-		m.Key = cmp.Or(find(d.Headers, c.KeyHeader), e.PartitionKey, m.Key, d.Key)
+	if m.Source = e.Source; e.Lane == "" || e.Epoch == "" { // the event is another producer's
+		m.Key = cmp.Or(find(d.Headers, c.KeyHeader), string(e.PartitionKey), m.Key, d.Key)
 	}
 	return m, nil
 }
 
 // envelope holds the attributes of an event that package cloudevents does not return.
 type envelope struct {
-	SpecVersion, Lane    any
-	Source, PartitionKey string
-	Data                 json.RawMessage
+	SpecVersion, Lane, Epoch, PartitionKey scalar
+	Source                                 string
+	Data                                   json.RawMessage
 }
 
-// parse reads body, and reports whether it is an event in JSON form.
-func (e *envelope) parse(body []byte) bool {
-	if bytes.Contains(body, []byte(`"specversion"`)) {
-		_ = json.Unmarshal(body, e) // cloudevents.Parse reports what is wrong
+// scalar is the text of an attribute, which JSON may give as a string or a number.
+type scalar string
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (s *scalar) UnmarshalJSON(value []byte) error {
+	if json.Unmarshal(value, (*string)(s)) != nil {
+		*s = scalar(value)
 	}
-	return e.SpecVersion != nil
+	return nil
+}
+
+// parse reads body, and reports whether it is an event in JSON form. Unless the body may be a plain
+// message, it is enough that it looks like one.
+func (e *envelope) parse(body []byte, plain bool) bool {
+	if !bytes.Contains(body, []byte(`"specversion"`)) {
+		return false
+	}
+	err := json.Unmarshal(body, e) // cloudevents.Parse reports what is wrong
+	return e.SpecVersion != "" || err != nil && !plain
 }
 
 // payload returns m's payload. An event in JSON form carries text of another content type as a JSON string.
@@ -94,12 +110,10 @@ func (c *Config) readPlain(d *Delivery) (m relay.Message, err error) {
 	} else if id == "" {
 		return m, errors.New("it has no id: have the producer set one, or name the header that holds it")
 	}
-	if m.ID = derive(d.Topic, id); uuid.Validate(id) == nil {
-		m.ID = uuid.MustParse(id)
-	}
-	if m.ID == uuid.Nil {
+	if id == uuid.Nil.String() {
 		return m, errZeroID
 	}
+	m.ID = derive(d.Topic, id) // even from a UUID, which may name an order in several topics
 	m.Key, m.Type = cmp.Or(find(d.Headers, c.KeyHeader), d.Key), find(d.Headers, c.TypeHeader)
 	m.ContentType = cmp.Or(find(d.Attributes, "datacontenttype"), find(d.Headers, "content-type"))
 	m.Payload, m.Headers = d.Body, asMap(d.Headers)

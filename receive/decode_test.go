@@ -29,7 +29,7 @@ func foreign(more ...string) []cloudevents.Attribute {
 }
 
 func TestDecode(t *testing.T) {
-	const foreignID, plainID = "cd4365dc-bc5b-57bd-a72b-5492df1b809a", "0197c3a0-5b1e-7c3d-9a52-3f4b8d0e6a02"
+	const foreignID = "cd4365dc-bc5b-57bd-a72b-5492df1b809a"
 	const json = `{"specversion":"1.0","id":"1","source":"/shop","type":"paid",`
 	type delivery = receive.Delivery
 	for name, c := range map[string]struct {
@@ -41,22 +41,22 @@ func TestDecode(t *testing.T) {
 			in:   delivery{Attributes: foreign("subject", "s", "time", "2026-01-02T03:04:05+01:00"), Headers: pairs("Traceparent", "00-1"), Key: "broker", Body: []byte("{}")},
 			want: foreignID + " t s paid application/json {} map[origin:/shop origintime:2026-01-02T02:04:05Z traceparent:00-1]",
 		},
-		"PartitionKey": {in: delivery{Attributes: foreign("subject", "s", "partitionkey", "p")}, want: foreignID + " t p paid application/json  map[origin:/shop]"},
+		"PartitionKey": {in: delivery{Attributes: foreign("subject", "s", "partitionkey", "p", "lane", "fast")}, want: foreignID + " t p paid application/json  map[origin:/shop]"},
 		"BrokersKey":   {in: delivery{Attributes: foreign(), Key: "\xff\x00"}, want: foreignID + " t %FF%00 paid application/json  map[origin:/shop]"},
 		"KeyHeader": {
 			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("partitionkey", "p"), Headers: pairs("Tenant", "h")},
 			want: foreignID + " t h paid application/json  map[origin:/shop]",
 		},
 		"OurKeyStays": {
-			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("lane", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
+			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("lane", "1", "epoch", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
 			want: foreignID + " t  paid application/json  map[origin:/shop]",
 		},
 		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop]"},
-		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":"p","data":{"a": 1}}`)}, want: foreignID + ` t p paid application/json {"a": 1} map[origin:/shop]`},
+		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":42,"data":{"a": 1}}`)}, want: foreignID + ` t 42 paid application/json {"a": 1} map[origin:/shop]`},
 		"JSONWithText": {in: delivery{Body: []byte(json + `"datacontenttype":"text/xml","data":"<a b=\"c\"/>"}`)}, want: foreignID + ` t  paid text/xml <a b="c"/> map[origin:/shop]`},
 		"Plain": {
-			cfg: receive.Config{Plain: true}, in: delivery{ID: plainID, Key: "k", Headers: pairs("a b:", "1\n", "x", "1", "x", "2", "Content-Type", "text/csv"), Body: []byte("1,2")},
-			want: plainID + " t k t text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A x:1, 2]",
+			cfg: receive.Config{Plain: true}, in: delivery{ID: "1", Topic: "/shop", Key: "k", Headers: pairs("a b:", "1\n", "x", "1", "x", "2", "Content-Type", "text/csv"), Body: []byte("1,2")},
+			want: foreignID + " /shop k /shop text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A x:1, 2]",
 		},
 		"PlainByHeaders": {
 			cfg: receive.Config{IDHeader: "I", KeyHeader: "K", TypeHeader: "T"}, in: delivery{ID: "7", Topic: "/shop", Headers: pairs("i", "1", "k", "key", "t", "paid")},
@@ -102,6 +102,14 @@ func TestOurEventsArriveWhole(t *testing.T) {
 	}
 }
 
+func TestPlainIDsCountPerTopic(t *testing.T) {
+	f, id := start(t, receive.Config{Plain: true}), uuid.NewString()
+	f.store(receive.Delivery{ID: id, Topic: "placed"}, receive.Delivery{ID: id, Topic: "paid"})
+	if got := f.drain(); len(got) != 2 {
+		t.Errorf("got %d messages, want one of each topic", len(got))
+	}
+}
+
 func TestLongKeysStayApart(t *testing.T) {
 	f, long := start(t, receive.Config{Plain: true}), strings.Repeat("é", 300)
 	f.store(receive.Delivery{ID: "1", Key: long + "a"}, receive.Delivery{ID: "2", Key: long + "b"}, receive.Delivery{ID: "3", Key: long + "a"})
@@ -122,13 +130,14 @@ func TestUndecodableIsKeptAsDead(t *testing.T) {
 		"not a CloudEvent":        {},
 		"attribute id is missing": {in: receive.Delivery{Attributes: pairs("specversion", "1.0")}},
 		"not a JSON object":       {in: receive.Delivery{Attributes: pairs("datacontenttype", "application/cloudevents+json")}},
+		"invalid character":       {in: receive.Delivery{Body: []byte(`{"specversion":`)}},
 		`lacks the header "id"`:   {cfg: receive.Config{IDHeader: "id"}},
 		"zero UUID":               {cfg: receive.Config{IDHeader: "id"}, in: receive.Delivery{Headers: pairs("id", uuid.Nil.String())}},
 		"a line of headers":       {in: receive.Delivery{Headers: pairs("big", strings.Repeat("x", 1<<20))}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			f := start(t, c.cfg)
-			c.in.ID, c.in.Key, c.in.Body = "7", "k", []byte("\xff garbage")
+			c.in.ID, c.in.Key, c.in.Body = "7", "k", append(c.in.Body, "\xff garbage"...)
 			f.store(c.in, c.in, step(t, "k", 1))
 			if got := f.drain(); len(got) != 1 {
 				t.Errorf("got %d messages, want the healthy one", len(got))

@@ -62,8 +62,8 @@ type Config struct {
 	MaxPayload int
 	// Plain accepts messages that are not CloudEvents. Setting any of the three headers below implies it.
 	Plain bool
-	// IDHeader names the header that holds a plain message's id. Ids must be unique within a topic.
-	// Default: the broker's id or position of the message.
+	// IDHeader names the header that holds a plain message's id. Ids must be unique within a topic: the message's
+	// UUID is derived from both. Default: the broker's id or position of the message.
 	IDHeader string
 	// KeyHeader names the header that holds the key of a plain message or of another producer's event.
 	// Default: the event's partitionkey, then its subject, then the broker's key.

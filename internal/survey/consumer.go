@@ -108,11 +108,19 @@ func sumUp(list []outbox.ReceiverState, prefix string) Consumer {
 }
 
 func (c Consumer) stall(prefix string) string {
-	if c.first(Receiving) != nil || c.first(Full) != nil {
-		return ""
+	works := make(map[string]bool) // by source
+	for _, r := range c.Receivers {
+		if state := r.State(); state == Receiving || state == Full {
+			works[r.Source] = true
+		}
 	}
-	if r := c.first(Failing); r != nil {
-		return fmt.Sprintf("no receiver works: %s: %s", r.Source, r.Failure)
+	for _, r := range c.Receivers {
+		if r.State() == Failing && !works[r.Source] {
+			return fmt.Sprintf("no receiver works: %s: %s", r.Source, r.Failure)
+		}
+	}
+	if len(works) > 0 {
+		return "" // a stopped receiver may have had a source that was replaced
 	}
 	if r := c.first(Stopped); r != nil {
 		return fmt.Sprintf("no receiver takes messages from %s: start the consumer, or if it is retired, delete all rows of the table %s_receiver", r.Source, prefix)

@@ -30,6 +30,7 @@ func TestSumUp(t *testing.T) {
 		"one works":                  {list{stopped, fails, works}, 5, 3, ""},
 		"a full one works":           {list{full}, 7, 0, ""},
 		"all fail":                   {list{stopped, fails}, -1, 2, "no receiver works: a: refused"},
+		"one source fails":           {list{second, fails}, 100, 0, "a: refused"},
 		"all have stopped":           {list{older, stopped}, -1, 2, "from a: start the consumer, or if it is retired, delete all rows of the table billing_receiver"},
 		"no source":                  {list{direct}, -1, 0, ""},
 		"a relay replaces no source": {list{direct, stopped}, -1, 2, "from a"},
