@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -149,7 +150,7 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 // Consumer returns the name of the receiver's consumer. It returns "" if the name would be the default prefix,
 // which unrelated services share.
 func (c *Flags) Consumer() string {
-	if c.Target.Prefix == outbox.DefaultPrefix {
+	if strings.EqualFold(c.Target.Prefix, outbox.DefaultPrefix) {
 		return c.Receive.Name
 	}
 	return cmp.Or(c.Receive.Name, c.Target.Prefix)
