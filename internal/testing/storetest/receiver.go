@@ -153,6 +153,8 @@ func testRecordAllWaits(f *Fixture) {
 		f.OK(c.end(holder))
 		f.result(second)
 		f.Is(c.consumer+": new ids", fresh, c.want)
-		f.Is(c.consumer+": rows", f.Count(`SELECT COUNT(*) FROM {inbox} WHERE consumer = {arg} AND message_id <> {arg}`, Text(c.consumer), Text("z")), 3)
+		for _, id := range []string{"a", "b", "c"} {
+			f.Is(c.consumer+": "+id+" is recorded", fmt.Sprint(f.Store.Recorded(f.Context(), f.DB, c.consumer, id)), "true <nil>")
+		}
 	}
 }
