@@ -315,7 +315,14 @@ type broken struct {
 // Bind implements [dialect.Dialect].
 func (b *broken) Bind(tables dialect.Tables) (dialect.Store, error) {
 	inner, err := b.Dialect.Bind(tables)
-	return &store{Store: inner, Reviser: inner.(dialect.Reviser), breach: b.breach, tables: tables, counts: &b.counts}, err
+	s := &store{Store: inner, Reviser: inner.(dialect.Reviser), breach: b.breach, tables: tables, counts: &b.counts}
+	if b.breach.anyNext { // a consumer with revisions reads content
+		return struct {
+			*store
+			dialect.ContentViewer
+		}{s, inner.(dialect.ContentViewer)}, err
+	}
+	return s, err
 }
 
 var errDeadlock = errors.New("chosen in a deadlock")
