@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -75,7 +76,7 @@ func (c *Consumer) apply(ctx context.Context, m relay.Message) (Outcome, error) 
 
 // unknown returns the error for a message without a handler, or nil if the message may be skipped.
 func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
-	if c.cfg.Source != nil {
+	if c.cfg.Source != nil && !c.purged(m.CreatedAt) {
 		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), received.Receipts, m.ID.String())
 		if err != nil {
 			return relay.Unavailable(err)
@@ -88,6 +89,11 @@ func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
 		return Permanent(fmt.Errorf("no handler has the type %q: add one and requeue the message, or set SkipUnknown", m.Type))
 	}
 	return nil
+}
+
+// purged reports whether the inbox may have forgotten a message of this time.
+func (c *Consumer) purged(at time.Time) bool {
+	return c.cfg.Relay.InboxRetention > 0 && time.Since(at) >= c.cfg.Relay.InboxRetention
 }
 
 // judge marks an error for the relay. ran reports whether the handler was called.

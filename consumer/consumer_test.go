@@ -144,7 +144,8 @@ func TestDeadMessageHoldsOnlyItsKey(t *testing.T) {
 			}
 			f.deliver(reason, messages...)
 			f.want("k", "1")
-			f.want("other", "1 2")
+			f.deliver("", steps("other", 3)...)
+			f.want("other", "1 2 3")
 			if found, err := f.Outbox().Find(t.Context(), messages[1].ID); err != nil || found[0].Attempts != c.attempts {
 				t.Errorf("got %+v, %v, want %d attempts", found, err, c.attempts)
 			}

@@ -15,10 +15,10 @@ type pacer struct {
 	next time.Time // when the handlers so far, and their pauses, are over
 }
 
-// Pauses add up until they reach pauseMin, since a shorter sleep is not precise.
+// Pauses add up until they reach shortestPause, since a shorter sleep is not precise.
 const (
-	pauseMin = 5 * time.Millisecond
-	pauseMax = time.Second
+	shortestPause = 5 * time.Millisecond
+	longestPause  = time.Second
 )
 
 // begin waits for the pause that earlier handlers owe. Call end after the next handler.
@@ -26,7 +26,7 @@ func (p *pacer) begin(ctx context.Context) (end func()) {
 	p.mu.Lock()
 	owed := max(0, time.Until(p.next))
 	p.mu.Unlock()
-	if owed >= pauseMin {
+	if owed >= shortestPause {
 		backoff.Sleep(ctx, owed)
 		owed = 0
 	}
@@ -34,6 +34,6 @@ func (p *pacer) begin(ctx context.Context) (end func()) {
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.next = time.Now().Add(min(owed+time.Since(began)/5, pauseMax))
+		p.next = time.Now().Add(min(owed+time.Since(began)/5, longestPause))
 	}
 }

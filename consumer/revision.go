@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -13,8 +14,12 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// Skip makes revision+1 the key's next revision; see Config.Revisions. Requeue the message that waits, if it is dead.
+// Skip gives up the key's revisions up to and including this one; see Config.Revisions. It does nothing if the key
+// is past that. Requeue the message that waits, if it is dead.
 func (c *Consumer) Skip(ctx context.Context, key string, revision int64) error {
+	if last, err := c.inbox.Progress(ctx, c.outbox.DB(), c.cfg.Name, key); err != nil || last >= revision {
+		return err
+	}
 	return c.outbox.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		return c.inbox.Skip(ctx, tx, c.cfg.Name, key, revision)
 	})
@@ -87,7 +92,8 @@ func (c *Consumer) handleNext(ctx context.Context, m *relay.Message, effect func
 	if err != nil || next {
 		return fresh, err
 	}
-	if duplicate, err := c.inbox.Recorded(ctx, db, c.cfg.Name, id); duplicate || err != nil {
+	sent, unknown := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
+	if duplicate, err := c.inbox.Recorded(ctx, db, c.cfg.Name, id); duplicate || err != nil || unknown == nil && c.purged(sent) {
 		return false, err
 	}
 	return false, Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))

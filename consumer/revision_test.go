@@ -3,6 +3,7 @@ package consumer_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -25,7 +26,7 @@ func TestMissingRevision(t *testing.T) {
 		want   string
 	}{
 		"Arrives": {func(f *fixture) { f.deliver("waits", steps("k", 2)...) }, "1 2 3 4"},
-		"Skip":    {func(f *fixture) { f.must(f.Skip(f.t.Context(), "k", 2)) }, "1 3 4"},
+		"Skip":    {func(f *fixture) { f.must(errors.Join(f.Skip(f.t.Context(), "k", 2), f.Skip(f.t.Context(), "k", 1))) }, "1 3 4"},
 		"Discard": {func(f *fixture) {
 			f.discard(steps("k", 3)[0])
 			f.deliver("revision 4 waits for revision 2") // the discard gives up only its own revision
@@ -65,8 +66,10 @@ func TestDiscardedRevisionLetsItsKeyGoOn(t *testing.T) {
 }
 
 func TestSecondMessageOfARevisionIsDead(t *testing.T) {
-	f := newFixture(t, consumer.Config{Revisions: true})
-	f.deliver("", steps("k", 1)...)
+	f := newFixture(t, consumer.Config{Revisions: true, Relay: relay.Config{InboxRetention: 200 * time.Hour}})
+	old := steps("k", 1)[0] // the inbox may have forgotten that it was handled
+	old.ID, old.Headers = uuid.New(), map[string]string{"origintime": "2020-01-01T00:00:00Z"}
+	f.deliver("", steps("k", 1)[0], old)
 	f.must(errors.Join(f.Publish(t.Context(), []relay.Message{{Message: steps("k", 1)[0]}})...)) // a duplicate
 	other := steps("k", 1)[0]
 	other.ID = uuid.New()

@@ -3,6 +3,7 @@ package outboxtest
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -15,7 +16,8 @@ import (
 // do, as [Drain] does. It does not use the consumer's source. A message without an ID gets a new one; to test a
 // duplicate, pass the same ID twice.
 //
-// If the consumer then has dead messages, the error gives the reason of the first.
+// The error gives the reason if a message dies, or if one that died earlier holds a key of these messages. Without
+// messages, any dead one is an error.
 func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Message) error {
 	batch := make([]relay.Message, len(messages))
 	for i, m := range messages {
@@ -23,6 +25,10 @@ func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Messa
 			m.ID = uuid.New()
 		}
 		batch[i].Message = m
+	}
+	earlier, err := dead(ctx, c)
+	if err != nil {
+		return err
 	}
 	errs := c.Receiver().Publish(ctx, batch)
 	_ = c.Receiver().Close() // it never fails
@@ -32,12 +38,17 @@ func Deliver(ctx context.Context, c *consumer.Consumer, messages ...outbox.Messa
 	if err := Drain(ctx, c.Outbox(), c); err != nil {
 		return err
 	}
-	dead, err := c.Outbox().Parked(ctx, outbox.Filter{All: true, States: []string{outbox.Dead}}, 0, 1)
-	if err == nil && len(dead) > 0 {
-		err = fmt.Errorf("message %s of type %q is dead: %s", uuid.UUID(dead[0].ID), dead[0].Type, dead[0].Reason)
+	now, err := dead(ctx, c)
+	for _, d := range now {
+		old := slices.ContainsFunc(earlier, func(e outbox.Parked) bool { return e.ID == d.ID })
+		holds := slices.ContainsFunc(messages, func(m outbox.Message) bool { return d.Key.Valid && m.HasKey() && m.Key == d.Key.V })
+		if !old || holds || len(messages) == 0 {
+			return fmt.Errorf("deliver: message %s of type %q is dead: %s", uuid.UUID(d.ID), d.Type, d.Reason)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("deliver: %w", err)
-	}
-	return nil
+	return err
+}
+
+func dead(ctx context.Context, c *consumer.Consumer) ([]outbox.Parked, error) {
+	return c.Outbox().Parked(ctx, outbox.Filter{All: true, States: []string{outbox.Dead}}, 0, outbox.DefaultCount)
 }

@@ -12,7 +12,12 @@
 //	}
 //	if got := broker.ByKey("order-1"); len(got) != 2 { ... }
 //
-// [Deliver] runs a consumer's handlers without a broker.
+// [Deliver] runs a consumer's handlers without a broker. With [New], their SQL must run on that database.
+//
+//	c, err := consumer.New(outboxtest.New(t, outbox.Config{}), consumer.Config{Name: "billing"})
+//	// ... create tables in c.Outbox().DB(), and add the handlers ...
+//	m, err := OrderPlaced.Message("order-1", Order{Cents: 100})
+//	err = outboxtest.Deliver(ctx, c, m)
 //
 // To test on another database, create the outbox yourself and use Publisher, Drain and Deliver.
 package outboxtest

@@ -44,7 +44,7 @@ func (c *Config) admit(in relay.Message) []outbox.Message {
 		m.ID = uuid.NewSHA1(derive(m.Topic, fmt.Sprint(in.Seq, in.CreatedAt.UnixMicro())), m.Payload)
 		return c.keepDead(m, errZeroID)
 	case len(m.Payload) > c.MaxPayload:
-		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload, and replay the message", m.ID, len(m.Payload), c.MaxPayload)
+		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):
 		err = fmt.Errorf("message %s has more than %d bytes of headers", m.ID, maxHeaders)
 	default:
@@ -54,7 +54,7 @@ func (c *Config) admit(in relay.Message) []outbox.Message {
 	return c.keepDead(m, err)
 }
 
-// keepDead returns messages that a relay makes dead, and that together hold all of m. Only the first has m's key.
+// keepDead returns messages that a relay makes dead, and that together hold all of m. All have m's key, so that Erase finds them.
 func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
 	headers := fitHeaders(m.Headers)
@@ -77,7 +77,7 @@ func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 			part.Headers[received.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
 		}
 		if i > 0 {
-			part.ID, part.Key, part.EmptyKey = uuid.NewSHA1(m.ID, fmt.Append(nil, i)), "", false
+			part.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, i))
 		}
 		parts[i] = part
 	}

@@ -50,7 +50,7 @@ func (c *Config) read(d *Delivery) (relay.Message, error) {
 	case c.Plain:
 		return c.readPlain(d)
 	default:
-		return m, errors.New("it is not a CloudEvent: to accept plain messages, set the receiver's option plain")
+		return m, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain")
 	}
 	// An event with an id has all required attributes. The error is then about an optional one, such as a
 	// sequence that is no number, and that must not cost the message.

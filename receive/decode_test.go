@@ -172,12 +172,15 @@ func TestLargeMessageIsKeptInPartsAndHoldsItsKey(t *testing.T) {
 		t.Errorf("got %+v, want only the other key", got)
 	}
 	parts := make([][]byte, 3)
-	for _, d := range f.dead() {
-		var n int
-		if _, err := fmt.Sscanf(d.Reason[strings.LastIndex(d.Reason, "("):], "(part %d of 3)", &n); err != nil {
-			t.Fatalf("the reason %q names no part", d.Reason)
+	for i := range parts {
+		dead := f.dead()
+		if want := fmt.Sprintf("(part %d of 3)", i+1); len(dead) != 1 || !strings.HasSuffix(dead[0].Reason, want) || dead[0].Key.V != "k" {
+			t.Fatalf("got the dead messages %+v, want %s with its key", dead, want)
 		}
-		parts[n-1] = f.payload(d.ID)
+		parts[i] = f.payload(dead[0].ID)
+		_, err := f.o.Discard(t.Context(), outbox.Filter{All: true}, 0)
+		f.must(err)
+		f.drain()
 	}
 	if !bytes.Equal(bytes.Join(parts, nil), large.Payload) {
 		t.Error("the parts do not add up to the payload")

@@ -33,6 +33,9 @@ func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []erro
 	case errors.Is(err, errFull):
 		err = relay.Backpressure(err)
 	default:
+		if !errors.Is(ctx.Err(), context.Canceled) { // a relay that stops is no failure
+			r.change(func(s *outbox.ReceiverState) { s.Failure = err.Error() })
+		}
 		err = relay.Unavailable(err)
 	}
 	return slices.Repeat([]error{err}, len(messages))

@@ -58,7 +58,8 @@ type Config struct {
 	// never stops the others. Default: 100,000.
 	MaxBacklog int
 	// MaxPayload is the largest payload in bytes. A larger message is kept as dead, in parts of this
-	// size, and holds its key. The outbox's own limits do not apply. Default: 4 MiB.
+	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the
+	// server accepts, or one message can stop the receiver. Default: 4 MiB.
 	MaxPayload int
 	// Plain accepts messages that are not CloudEvents. Setting any of the three headers below implies it.
 	Plain bool
@@ -111,14 +112,16 @@ type Receiver struct {
 	writer *outbox.Outbox
 	// batches and counts shrink if the server limits the time or size of a statement.
 	batches, counts step.Size
-	unlisted        sync.Once // logs that reports fail
+	news            chan struct{} // asks for a report at once
+	unlisted        sync.Once     // logs that reports fail
 
-	mu       sync.Mutex
-	state    outbox.ReceiverState
-	room     int         // how many messages may be stored before the backlog is counted again
-	warning  string      // the source's lasting fault; see [Sink.Warn]
-	loggedAt time.Time   // when a failure was last logged
-	pending  *time.Timer // the report that follows a Publish
+	mu           sync.Mutex
+	state        outbox.ReceiverState
+	room         int         // how many messages may be stored before the backlog is counted again
+	warning      string      // the source's lasting fault; see [Sink.Warn]
+	doubtedUntil time.Time   // until then, a success does not end the failure
+	loggedAt     time.Time   // when a failure was last logged
+	pending      *time.Timer // the report that follows a Publish
 }
 
 // New returns a receiver that stores in o. It checks cfg and does no I/O.
@@ -142,7 +145,7 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 		return nil, err
 	}
 	return &Receiver{
-		cfg: cfg, log: cfg.Logger.With("consumer", cfg.Name), outbox: o, writer: writer,
+		cfg: cfg, log: cfg.Logger.With("consumer", cfg.Name), outbox: o, writer: writer, news: make(chan struct{}, 1),
 		state: outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
 	}, nil
 }

@@ -9,11 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -253,6 +255,37 @@ func TestWarningOutlastsStores(t *testing.T) {
 	}
 }
 
+func TestReadOnlySessionsAreReplaced(t *testing.T) {
+	o := outboxtest.New(t, outbox.Config{})
+	o.DB().SetMaxOpenConns(1)
+	f := startOn(t, o, receive.Config{})
+	f.store(step(t, "k", 1))
+	f.exec("PRAGMA query_only = 1")
+	if err := <-f.offer(step(t, "k", 2)); err == nil {
+		t.Fatal("Store succeeded in a read-only session")
+	}
+	f.store(step(t, "k", 2))
+	f.wantSteps(2)
+}
+
+func TestSourceThatKeepsFailingDoesNotFlap(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := start(t, receive.Config{})
+		for n := range 10 {
+			f.calls <- func(_ context.Context, sink receive.Sink) error {
+				if sink.Waiting(1); n > 0 && f.r.State().Failure == "" {
+					t.Errorf("start %d has ended the failure", n)
+				}
+				return errors.New("may not acknowledge")
+			}
+		}
+		time.Sleep(time.Minute) // in virtual time
+		if f.store(step(t, "k", 1)); f.r.State().Failure != "" {
+			t.Error("the failure has outlasted a minute of work")
+		}
+	})
+}
+
 func TestPublish(t *testing.T) {
 	f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
 	r, err := receive.New(f.o, receive.Config{MaxBacklog: 2})
@@ -272,7 +305,7 @@ func TestPublish(t *testing.T) {
 	}
 	f.exec("ALTER TABLE gone RENAME TO outbox_inbox")
 	f.must(r.Close())
-	if list, err := f.o.Receivers(t.Context()); len(list) != 1 || list[0].Stored != 2 {
-		t.Errorf("got %+v, %v, want a report of two messages", list, err)
+	if list, err := f.o.Receivers(t.Context()); len(list) != 1 || list[0].Stored != 2 || list[0].Failure == "" {
+		t.Errorf("got %+v, %v, want a report of two messages and a failure", list, err)
 	}
 }

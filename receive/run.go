@@ -16,8 +16,8 @@ import (
 
 // The bounds of the pause after a failure.
 const (
-	pauseMin = 100 * time.Millisecond
-	pauseMax = 5 * time.Second
+	shortestPause = 100 * time.Millisecond
+	longestPause  = 5 * time.Second
 )
 
 // Run checks the database and stores messages from source until ctx ends. Then it returns nil.
@@ -49,16 +49,22 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		r.change(func(*outbox.ReceiverState) { r.warning = "" })
-		if time.Since(began) > pauseMax {
+		lasted := time.Since(began) > longestPause
+		if lasted {
 			failures = 1
 		}
+		r.change(func(*outbox.ReceiverState) {
+			// A source may connect and then always fail. Its next start is no sign that it works.
+			if r.warning = ""; !lasted && s.connected.Load() && s.refused.Load() == nil {
+				r.doubtedUntil = time.Now().Add(2 * longestPause)
+			}
+		})
 		if refused := s.refused.Load(); refused != nil {
 			r.insist(ctx, refused)
 		} else {
 			r.failed(ctx, cmp.Or(err, errors.New("the source has ended")))
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, pauseMin, pauseMax)) {
+		if !backoff.Sleep(ctx, backoff.Shared.Pause(failures, shortestPause, longestPause)) {
 			return nil
 		}
 	}
@@ -71,7 +77,7 @@ func (r *Receiver) insist(ctx context.Context, refused *refusal) {
 		if !errors.Is(err, errFull) {
 			r.failed(ctx, err)
 		}
-		if backoff.Sleep(ctx, backoff.Shared.Pause(try, pauseMin, pauseMax)) {
+		if backoff.Sleep(ctx, backoff.Shared.Pause(try, shortestPause, longestPause)) {
 			err = r.storeWhenRoom(ctx, refused.messages)
 		}
 	}
@@ -79,8 +85,9 @@ func (r *Receiver) insist(ctx context.Context, refused *refusal) {
 
 // session is the [Sink] of one call of [Source.Receive].
 type session struct {
-	r       *Receiver
-	refused atomic.Pointer[refusal] // the first batch that was not stored
+	r         *Receiver
+	connected atomic.Bool
+	refused   atomic.Pointer[refusal] // the first batch that was not stored
 }
 
 type refusal struct {
@@ -109,6 +116,7 @@ func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
 }
 
 func (s *session) Waiting(n int64) {
+	s.connected.Store(true)
 	s.r.change(func(state *outbox.ReceiverState) { state.Waiting = max(n, -1) })
 	if s.refused.Load() == nil {
 		s.r.works()

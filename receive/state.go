@@ -8,7 +8,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -30,7 +29,13 @@ func (r *Receiver) State() outbox.ReceiverState {
 func (r *Receiver) change(f func(*outbox.ReceiverState)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f(&r.state)
+	failed := r.state.Failure != ""
+	if f(&r.state); failed != (r.state.Failure != "") {
+		select {
+		case r.news <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // begin marks the receiver as running, and reports whether it was not.
@@ -45,18 +50,21 @@ func (r *Receiver) begin(source string) (ok bool) {
 
 // failed notes a failure. It logs the first, and then one a minute.
 func (r *Receiver) failed(ctx context.Context, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.state.Failure == "" || time.Since(r.loggedAt) >= logEvery {
-		r.loggedAt = time.Now()
-		r.log.WarnContext(ctx, "receiver failed, and tries again", "error", err)
-	}
-	r.state.Failure, r.state.Waiting = err.Error(), -1
+	r.change(func(s *outbox.ReceiverState) {
+		if s.Failure == "" || time.Since(r.loggedAt) >= logEvery {
+			r.loggedAt = time.Now()
+			r.log.WarnContext(ctx, "receiver failed, and tries again", "error", err)
+		}
+		s.Failure, s.Waiting = err.Error(), -1
+	})
 }
 
 // works notes the end of a failure. The source's warning stays.
 func (r *Receiver) works() {
 	r.change(func(s *outbox.ReceiverState) {
+		if time.Now().Before(r.doubtedUntil) {
+			return
+		}
 		if s.Failure != "" && r.warning == "" {
 			r.log.Info("receiver works again")
 		}
@@ -76,8 +84,13 @@ func (r *Receiver) warn(err error) {
 
 // keepReporting reports until ctx ends, and then that the receiver has stopped.
 func (r *Receiver) keepReporting(ctx context.Context) {
-	for more := true; more; more = backoff.Sleep(ctx, reportEvery) {
+	for ctx.Err() == nil {
 		r.report(ctx)
+		select {
+		case <-ctx.Done():
+		case <-r.news:
+		case <-time.After(reportEvery):
+		}
 	}
 	r.change(func(s *outbox.ReceiverState) { s.Running, s.Full = false, false })
 	r.report(context.WithoutCancel(ctx))

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/step"
@@ -29,7 +30,7 @@ var errFull = errors.New("the consumer's backlog is at its limit")
 func (r *Receiver) storeWhenRoom(ctx context.Context, messages []outbox.Message) error {
 	for n := 1; ; n++ {
 		err := r.store(ctx, messages)
-		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, pauseMin, time.Second)) {
+		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestPause, time.Second)) {
 			return err
 		}
 	}
@@ -50,6 +51,9 @@ func (r *Receiver) store(ctx context.Context, messages []outbox.Message) error {
 			}
 			return r.storeBatch(ctx, messages[:n])
 		}); err != nil {
+			if r.outbox.Dialect().Classify(err) == dialect.ReadOnly {
+				pool.CloseIdle(ctx, r.outbox.DB())
+			}
 			return r.wrap("store", err)
 		}
 		messages = messages[n:]

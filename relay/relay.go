@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/caller"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/health"
@@ -206,16 +206,7 @@ func (r *Relay) suspectFailover(ctx context.Context, err error) {
 	if class != dialect.Conflict && class != dialect.Duplicate && !step.OverLimit(ctx, r.store, err) {
 		r.failover.Store(true)
 	}
-	if class != dialect.ReadOnly {
-		return
-	}
-	// We cannot tell which connection it was, so close all idle ones.
-	for range r.db.Stats().Idle {
-		conn, err := r.db.Conn(ctx)
-		if err != nil {
-			return
-		}
-		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
-		_ = conn.Close()
+	if class == dialect.ReadOnly {
+		pool.CloseIdle(ctx, r.db) // we cannot tell which connection it was
 	}
 }

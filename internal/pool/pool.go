@@ -118,3 +118,15 @@ type again struct{ error }
 func (e again) Unwrap() error { return e.error }
 
 func (again) Is(target error) bool { return target == driver.ErrBadConn }
+
+// CloseIdle closes the idle connections of any pool. After a failover, they may lead to a server that only reads.
+func CloseIdle(ctx context.Context, db *sql.DB) {
+	for range db.Stats().Idle {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return
+		}
+		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+		_ = conn.Close()
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -47,9 +48,9 @@ const (
 // State returns the receiver's state.
 func (r Receiver) State() string {
 	switch {
-	case r.Source == "":
+	case r.Source == "" && (r.Failure == "" || r.Seen > time.Minute): // a relay that fails tries again sooner
 		return Direct
-	case !r.Running:
+	case r.Source != "" && !r.Running:
 		return Stopped
 	case r.Failure != "":
 		return Failing
@@ -116,14 +117,14 @@ func (c Consumer) stall(prefix string) string {
 	}
 	for _, r := range c.Receivers {
 		if r.State() == Failing && !works[r.Source] {
-			return fmt.Sprintf("no receiver works: %s: %s", r.Source, r.Failure)
+			return fmt.Sprintf("no receiver works: %s: %s", cmp.Or(r.Source, "from a relay"), r.Failure)
 		}
 	}
 	if len(works) > 0 {
 		return "" // a stopped receiver may have had a source that was replaced
 	}
 	if r := c.first(Stopped); r != nil {
-		return fmt.Sprintf("no receiver takes messages from %s: start the consumer, or if it is retired, delete all rows of the table %s_receiver", r.Source, prefix)
+		return fmt.Sprintf("no receiver takes messages from %s: start the consumer or read its log, or if it is retired, delete all rows of the table %s_receiver", r.Source, prefix)
 	}
 	return ""
 }

@@ -31,7 +31,8 @@ func TestSumUp(t *testing.T) {
 		"a full one works":           {list{full}, 7, 0, ""},
 		"all fail":                   {list{stopped, fails}, -1, 2, "no receiver works: a: refused"},
 		"one source fails":           {list{second, fails}, 100, 0, "a: refused"},
-		"all have stopped":           {list{older, stopped}, -1, 2, "from a: start the consumer, or if it is retired, delete all rows of the table billing_receiver"},
+		"all have stopped":           {list{older, stopped}, -1, 2, "from a: start the consumer or read its log, or if it is retired, delete all rows of the table billing_receiver"},
+		"a relay fails":              {list{{Waiting: -1, Failure: "denied"}}, -1, 0, "from a relay: denied"},
 		"no source":                  {list{direct}, -1, 0, ""},
 		"a relay replaces no source": {list{direct, stopped}, -1, 2, "from a"},
 	} {
