@@ -29,7 +29,7 @@ type durable struct {
 }
 
 // openDurable finds or creates the durable, and checks it.
-func openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durable, *jetstream.ConsumerInfo, error) {
+func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durable, *jetstream.ConsumerInfo, error) {
 	js, err := newJetStream(conn, cfg.Domain)
 	if err != nil {
 		return nil, nil, err
@@ -42,6 +42,9 @@ func openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durab
 	}
 	info, err := d.info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
+			return nil, nil, err
+		}
 		if err = d.create(ctx); err == nil {
 			info, err = d.info(ctx)
 		}

@@ -77,6 +77,7 @@
 //	$JS.ACK.>
 //	$JS.API.CONSUMER.CREATE.S.>  if the durable is missing
 //	$JS.API.STREAM.NAMES         if SourceConfig.Stream is empty
+//	$JS.API.STREAM.INFO.S        optional: a new durable then refuses a subject that S cannot carry
 package nats
 
 import (

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,8 @@ type SourceConfig struct {
 	Durable string
 	// Domain is the JetStream domain, for a stream behind a leaf node. Default: the server's own.
 	Domain string
+	// Logger gets a warning if Subjects is empty and the durable has a filter. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 // Source receives from a JetStream stream. It is a [receive.Source].
@@ -119,9 +122,13 @@ func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFu
 		return fmt.Errorf("connect: %w", redact.URL(err))
 	}
 	defer conn.Close()
-	d, info, err := openDurable(link, conn, cfg)
+	d, info, err := s.openDurable(link, conn, cfg)
 	if err != nil {
 		return err
+	}
+	if subjects := strings.Join(filters(&info.Config), ","); len(cfg.Subjects) == 0 && subjects != ">" {
+		cmp.Or(cfg.Logger, slog.Default()).WarnContext(ctx, "the durable receives only some subjects: name them in the source, or change its filter (nats consumer edit)",
+			"stream", d.Stream, "durable", d.Durable, "subjects", subjects)
 	}
 	p, err := newPuller(d, &info.Config)
 	if err != nil {

@@ -39,7 +39,7 @@ func openNATS(b *brokerURL, source string) (relay.Publisher, error) {
 
 func natsSource(b *brokerURL, s *Source) (receive.Source, error) {
 	b.parse(b.known(natsNames)...)
-	cfg := nats.SourceConfig{Stream: b.options["stream"], Subjects: b.list("subjects"), Durable: b.options["durable"], Domain: b.options["domain"]}
+	cfg := nats.SourceConfig{Stream: b.options["stream"], Subjects: b.list("subjects"), Durable: b.options["durable"], Domain: b.options["domain"], Logger: s.log}
 	if cfg.Stream == "" && len(cfg.Subjects) == 0 {
 		b.failf("options stream and subjects are missing: add one, as in ?stream=ORDERS")
 	}
