@@ -215,6 +215,13 @@ func TestRequeueRetries(t *testing.T) {
 	defer endpoint.Close()
 	s.OK("", "relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--until-empty", "--retry-min", "10000h", "--retry-max", "10000h")
 	for _, want := range []string{"2 messages", "0 messages"} {
+		r := s.Run(nil, "requeue", "--all")
+		if left := !strings.HasPrefix(want, "0"); strings.Contains(r.Err, want+" in state retry: add --state retry") != left || strings.Contains(r.Out, "leaves") {
+			t.Errorf("with %s to requeue: %v", want, r)
+		}
+		if r := s.Run(nil, "requeue", "--key", "nobody"); r.Err != "" {
+			t.Errorf("no retry matches: %v", r)
+		}
 		if out := s.OK("", "requeue", "--all", "--state", "retry", "--dry-run"); out != want+" would be requeued\n" {
 			t.Errorf("requeue --dry-run says %q, want %s", out, want)
 		}

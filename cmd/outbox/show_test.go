@@ -29,7 +29,7 @@ func TestContentIsShown(t *testing.T) {
 		}
 		s.Says(cli.ExitFailed, show, "is nowhere")
 		s.OK(`{"id":"`+someID+`","topic":"t","type":"x","headers":{"tenant":"acme"},"data":`+payload+`}`, "enqueue")
-		check("ready")
+		check("ready", "show "+someID)
 		s.Refuse()
 		check("dead", "parked --json")
 		s.OK("", "requeue", "--all")

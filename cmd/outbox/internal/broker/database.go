@@ -160,6 +160,13 @@ func (r *route) ready(ctx context.Context) (*receive.Receiver, error) {
 		return receiver, nil
 	}
 	o, err := r.server.Open(ctx, r.tables)
+	if err != nil && o != nil {
+		own := "" // the relay's own outbox is no advice
+		if r.origin.Server.DSN == r.server.DSN && r.origin.Tables.Schema == r.tables.Schema {
+			own = cmp.Or(r.origin.Tables.Prefix, outbox.DefaultPrefix)
+		}
+		err = o.Suggest(ctx, err, "#prefix=", own)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the consumer's outbox with prefix %q: %w", cmp.Or(r.tables.Prefix, outbox.DefaultPrefix), err)
 	}

@@ -26,6 +26,7 @@ type Engine struct {
 	Name    string
 	schemes []string
 	form    string // DSN syntax, for the help
+	tables  string // the query that finds other outboxes; optional
 	Dialect func() dialect.Dialect
 	Open    func(dsn string) (*sql.DB, error)
 	// File returns the path of an embedded database, or "" for one in memory. File is nil for a server.
@@ -61,17 +62,17 @@ func (e Engine) OpenUnbounded(dsn string) (*sql.DB, error) {
 var engines = []Engine{
 	{ //nolint:gosec // a form, not a password
 		Name: "postgres", schemes: []string{"postgres", "postgresql"}, form: "postgres://user:password@host:5432/database?option=value",
-		Dialect: postgres.New, Open: lowered(bounded(OpenPostgres, postgresFiles, secret.Patience)),
+		tables: postgresTables, Dialect: postgres.New, Open: lowered(bounded(OpenPostgres, postgresFiles, secret.Patience)),
 	},
 	{
-		Name: "sqlite", schemes: []string{"sqlite", "file"}, form: "sqlite:path/to/file.db",
+		Name: "sqlite", schemes: []string{"sqlite", "file"}, form: "sqlite:path/to/file.db", tables: sqliteTables,
 		Dialect: func() dialect.Dialect { return sqlite.New() },
 		Open:    func(dsn string) (*sql.DB, error) { return sqlite.Open(sqlitePath(dsn)) },
 		File:    func(dsn string) (string, error) { return sqlite.File(sqlitePath(dsn)) },
 	},
 	{ //nolint:gosec // a form, not a password
 		Name: "mysql", schemes: []string{"mysql", "mariadb"}, form: "mysql://user:password@host:3306/database?option=value",
-		Dialect: mysql.New, Open: lowered(openMySQL),
+		tables: mysqlTables, Dialect: mysql.New, Open: lowered(openMySQL),
 	},
 	{
 		Name: "sqlserver", schemes: []string{"sqlserver"}, form: "sqlserver://user:password@host:1433?database=name&option=value",

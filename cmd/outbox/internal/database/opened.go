@@ -29,6 +29,7 @@ type Opened struct {
 	Engine Engine
 	Found  dialect.Inspection
 	Name   string // in its shop, if it has one
+	inShop bool
 }
 
 // Reserve raises the bound of a server's pool to n connections.

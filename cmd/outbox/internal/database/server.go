@@ -19,7 +19,7 @@ type Server struct {
 func (s Server) Exists() error { return s.Engine.exists(s.DSN) }
 
 // Open returns an outbox of s that is ready. Unlike [Target.Open], it ignores the environment and
-// never closes the pool.
+// never closes the pool. An outbox that is not ready comes with the error.
 func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 	if err := s.Exists(); err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o, o.Check(ctx)
+	return o, o.Outbox.Check(ctx)
 }
 
 // CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.

@@ -22,6 +22,7 @@ type Target struct {
 	Limits              outbox.Limits
 	Revisions           bool
 	Log                 *slog.Logger // gets the warnings of Check; nil drops them
+	InShop              bool         // a shop file chose the prefix, and not a flag
 }
 
 // Flags defines --dsn, --schema, --prefix and --lanes.
@@ -111,7 +112,7 @@ func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error
 		right.Lanes = found.Lanes
 		return right.Bind(ctx, db, e)
 	}
-	return &Opened{Outbox: o, Engine: e, Found: found}, nil
+	return &Opened{Outbox: o, Engine: e, Found: found, inShop: t.InShop}, nil
 }
 
 // Open opens an outbox whose database is ready.

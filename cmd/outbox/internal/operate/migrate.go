@@ -44,8 +44,15 @@ Example:
 		asJSON := fs.Bool("json", false, "print a JSON object: schema, prefix, applied, version, lanes, repaired, warnings, and with --partition-done partitioned")
 		return func(ctx context.Context, p *cli.Process) error {
 			j := scope.Job{Needs: scope.NeedsNothing, Changes: true, Long: true, AsJSON: *asJSON}
-			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
-				return migrate(ctx, o, *partition, *renew)
+			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				r, err := migrate(ctx, o, *partition, *renew)
+				if err != nil {
+					return r, err
+				}
+				if others := o.Others(ctx, "--prefix ", ""); others != "" {
+					p.Tell("note: the outbox %q is new and empty; if you meant another, %s\n", o.Tables().Prefix, others)
+				}
+				return r, nil
 			}
 			if *partition {
 				j.Admit = canPartition
@@ -101,7 +108,7 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 			return scope.Reply{}, err
 		}
 	}
-	if err := o.Check(ctx); err != nil {
+	if err := o.Outbox.Check(ctx); err != nil {
 		return scope.Reply{}, err
 	}
 	now, err := o.Inspect(ctx)

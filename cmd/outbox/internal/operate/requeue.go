@@ -70,7 +70,10 @@ func changeSetup(
 			if f.IsEmpty() {
 				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type or --state, or --all")
 			}
-			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
+			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				if done == "requeued" {
+					tellRetries(ctx, p, o, f.Filter)
+				}
 				if *dryRun {
 					n, err := count(o.Outbox, ctx, f.Filter, *limit)
 					if err != nil {
@@ -86,6 +89,23 @@ func changeSetup(
 				return changed(done, n, err, whyNone(n, f.Filter, done))
 			}})
 		}
+	}
+}
+
+// mostRetries bounds the count of tellRetries, since an outage may leave millions.
+const mostRetries = 1000
+
+// tellRetries tells how many retries match f but are left, because f names no state. It ignores errors.
+func tellRetries(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter) {
+	if len(f.States) > 0 || len(f.IDs) > 0 {
+		return
+	}
+	f.States = []string{outbox.Retry}
+	switch n, _ := o.Requeueable(ctx, f, mostRetries+1); {
+	case n > mostRetries:
+		p.Tell("this leaves more than %s in state retry: add --state retry\n", cli.Messages(mostRetries))
+	case n > 0:
+		p.Tell("this leaves %s in state retry: add --state retry\n", cli.Messages(n))
 	}
 }
 

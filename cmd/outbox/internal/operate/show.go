@@ -17,17 +17,18 @@ import (
 // Show is the command outbox show.
 var Show = cli.Command{
 	Name: "show", Summary: "print one message with its headers and, on request, its payload",
+	Args: "[ID]", Bare: "id",
 	Help: `
 Prints a ready, parked or done message. It exits with 1 if there is no such message.
 
 Example:
-  outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --payload
+  outbox show 01890a5d-ac96-774b-bcce-b302099a8057 --payload
   outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin` + scope.Help,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
 		s.ReadFlags(fs)
-		fs.Func("id", "the message's `id`; required", f.addID)
+		fs.Func("id", "the message's `id`; required, here or as the argument", f.addID)
 		payload := payloadFlag(fs)
 		raw := fs.Bool("raw", false, "print only the payload, byte for byte")
 		asJSON := fs.Bool("json", false, "print a JSON object")

@@ -1,0 +1,98 @@
+package database
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	shellword "github.com/outbox-suite/outbox/internal/shell"
+)
+
+// These queries list the tables that may be an outbox's, in the given schema or else the session's.
+const (
+	postgresTables = `SELECT c.relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind = 'r' AND c.relname ~ '_(meta|parked)$'
+AND (n.nspname = $1::text OR $1::text = '' AND pg_catalog.pg_table_is_visible(c.oid))`
+	sqliteTables = `SELECT name FROM sqlite_master WHERE type = 'table' AND ? IN ('', 'main')`
+	mysqlTables  = `SELECT table_name FROM information_schema.tables
+WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND (table_name LIKE '%meta' OR table_name LIKE '%parked')`
+)
+
+const (
+	othersTimeout = 2 * time.Second
+	othersShown   = 5
+)
+
+// Check is like [outbox.Outbox.Check]. If the tables are missing, the error first names the other outboxes.
+func (o *Opened) Check(ctx context.Context) error {
+	return o.Suggest(ctx, o.Outbox.Check(ctx), "--prefix ", "")
+}
+
+// Suggest puts advice before err, an error of Check, if the tables are missing and the schema has other
+// outboxes. The advice is to give option with a prefix other than except.
+func (o *Opened) Suggest(ctx context.Context, err error, option, except string) error {
+	if !errors.Is(err, outbox.ErrNotReady) {
+		return err
+	}
+	if advice := o.Others(ctx, option, except); advice != "" {
+		return fmt.Errorf("%s; otherwise: %w", advice, err)
+	}
+	return err
+}
+
+// Others names the schema's other outboxes and the option that chooses one. It returns "" if there are none,
+// if o had tables when it was opened, or if a shop file chose the prefix.
+func (o *Opened) Others(ctx context.Context, option, except string) string {
+	if o.Found.Version > 0 || o.Found.Lanes > 0 || o.Name != "" || o.inShop {
+		return ""
+	}
+	others := slices.DeleteFunc(o.prefixes(ctx), func(p string) bool { return p == except || strings.EqualFold(p, o.Tables().Prefix) })
+	switch len(others) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("this database has the outbox %q: give %s%s", others[0], option, cli.Printable(shellword.Quote(others[0])))
+	}
+	var names []string
+	for _, prefix := range others[:min(len(others), othersShown)] {
+		names = append(names, strconv.Quote(prefix))
+	}
+	if len(others) > othersShown {
+		names = append(names, "…")
+	}
+	return fmt.Sprintf("this database has the outboxes %s: give %sNAME", strings.Join(names, ", "), option)
+}
+
+// prefixes returns the sorted prefixes of the schema's outboxes, or nil if it cannot tell.
+func (o *Opened) prefixes(ctx context.Context) (found []string) {
+	if o.Engine.tables == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
+	defer cancel()
+	rows, err := o.DB().QueryContext(ctx, o.Engine.tables, o.Tables().Schema)
+	if err != nil {
+		return nil
+	}
+	defer rows.Close()
+	tables := make(map[string]bool)
+	for name := ""; rows.Next() && rows.Scan(&name) == nil; {
+		tables[name] = true
+	}
+	if rows.Err() != nil {
+		return nil
+	}
+	for name := range tables {
+		if prefix, ok := strings.CutSuffix(name, "_meta"); ok && tables[prefix+"_parked"] {
+			found = append(found, prefix)
+		}
+	}
+	slices.Sort(found)
+	return found
+}
