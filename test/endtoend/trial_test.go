@@ -408,8 +408,9 @@ func (r *trial) begin(b blow) (heal func()) {
 			await(felt)
 			r.must(r.database.Start(r.Context()))
 		}
+	default:
+		panic("a trial has no fault " + b.fault)
 	}
-	panic("there is no fault " + b.fault)
 }
 
 func ended(c *child) bool {

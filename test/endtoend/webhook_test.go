@@ -89,7 +89,7 @@ func litterWebhook(ctx context.Context, endpoint, _ string) error {
 		return err
 	}
 	now, mac := strconv.FormatInt(time.Now().Unix(), 10), hmac.New(sha256.New, signingKey)
-	fmt.Fprintf(mac, "garbage.%s.%s", now, garbage)
+	mac.Write(fmt.Appendf(nil, "garbage.%s.%s", now, garbage))
 	r.Header.Set("Webhook-Id", "garbage")
 	r.Header.Set("Webhook-Timestamp", now)
 	r.Header.Set("Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
