@@ -209,7 +209,9 @@ func (s *site) fill() {
 	roster, _ := dialect.As[dialect.Roster](s.Store())
 	s.ok(roster.Announce(ctx, s.DB(), "relay", time.Hour))
 	reporter, _ := dialect.As[sqlstore.Reporter](s.Store())
-	s.ok(reporter.Report(ctx, s.DB(), "receiver", awkward, time.Hour))
+	if found, err := s.Inspect(ctx); err != nil || found.Version >= 6 { // older schemas keep no reports
+		s.ok(errors.Join(err, reporter.Report(ctx, s.DB(), "receiver", awkward, time.Hour)))
+	}
 }
 
 // works checks a restored outbox that has the given number of ready messages: it needs no

@@ -80,7 +80,7 @@ func (o *Opened) prefixes(ctx context.Context) (found []string) {
 	if err != nil {
 		return nil
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	tables := make(map[string]bool)
 	for name := ""; rows.Next() && rows.Scan(&name) == nil; {
 		tables[name] = true
