@@ -19,9 +19,6 @@ func (d *driver) take() {
 			workers++
 		}
 	}
-	if workers >= d.cfg.Workers { // all workers are busy, so delay the next poll
-		d.polls.calm = d.polls.last.Add(min(d.cfg.PollMax, patienceMost))
-	}
 	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
 		l := &d.relay.lanes[c.Lane]
 		if workers >= d.cfg.Workers || !d.reached(l.rest) {

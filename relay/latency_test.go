@@ -1,0 +1,78 @@
+package relay_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// Under steady traffic, a relay with default settings and no wake-ups publishes a message at about its next
+// poll. That holds although one read can fill all publish calls for a moment. It buys that latency with no
+// more than one read per PollMin.
+func TestSteadyTrafficWaitsOnePoll(t *testing.T) {
+	for _, c := range []struct {
+		rate, lanes int
+		p99         time.Duration
+	}{
+		{50, 8, 200 * time.Millisecond}, // the pause doubles in the gaps
+		{500, 8, 40 * time.Millisecond},
+		{500, 64, 40 * time.Millisecond},
+	} {
+		for _, ordered := range []bool{true, false} {
+			for _, rounds := range []bool{true, false} {
+				t.Run(fmt.Sprintf("rate=%d,lanes=%d,ordered=%v,rounds=%v", c.rate, c.lanes, ordered, rounds), func(t *testing.T) {
+					bubble.Test(t, func(t *testing.T) {
+						m := newMemory(c.lanes)
+						m.Full = rounds
+						m.delay("", 300*time.Microsecond)
+						ops := countOps(m)
+						waits, took := steadyWaits(t, m, &broker{ordered: ordered, answer: taking(100 * time.Microsecond)}, c.rate)
+						if median, p99 := waits[len(waits)/2], waits[len(waits)*99/100]; median > 25*time.Millisecond || p99 > c.p99 {
+							t.Errorf("messages waited %v in the median and %v at the 99th percentile, want at most 25ms and %v", median, p99, c.p99)
+						}
+						if got, most := ops.take()["poll"], int(took/(20*time.Millisecond)); got > most {
+							t.Errorf("the relay polled %d times in %v, want at most %d", got, took, most)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// steadyWaits enqueues 1,500 messages at random moments, and returns how long they waited for their
+// publish, shortest first. It leaves out the first fifth.
+func steadyWaits(t *testing.T, m *memory, b *broker, rate int) (waits []time.Duration, took time.Duration) {
+	t.Helper()
+	const messages, seed = 1500, 1
+	t.Logf("seed of the traffic: %d", seed)
+	o, random, began := m.open(t), rand.New(rand.NewPCG(seed, 0)), time.Now()
+	stop := run(t, o, b, relay.Config{})
+	sent := make(map[uuid.UUID]time.Time)
+	for n := range messages {
+		time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(rate)))
+		at := time.Now()
+		if id := m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(random.IntN(1000))})[0]; n >= messages/5 {
+			sent[id] = at
+		}
+	}
+	time.Sleep(time.Second)
+	stop()
+	for id, at := range sent {
+		times := b.times(id)
+		if len(times) != 1 {
+			t.Fatalf("a message was published %d times, want once", len(times))
+		}
+		waits = append(waits, times[0].Sub(at))
+	}
+	slices.Sort(waits)
+	return waits, time.Since(began)
+}
