@@ -59,6 +59,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -81,7 +82,8 @@ type Config struct {
 	// Receive configures the receiver. Its Name and Logger default to those here.
 	Receive receive.Config
 	// Relay configures the relay that calls the handlers. PublishTimeout bounds one handler. Workers times
-	// PublishConcurrency handlers run at a time, and each uses a connection.
+	// PublishConcurrency handlers run at a time, and each uses a connection. WaitForDatabase also applies to
+	// [Open] and to the receiver.
 	//
 	// Three defaults differ from a relay's. PublishConcurrency is 4; a small pool or a single writer lowers it and Workers. Observer logs to Logger.
 	// With [Open] or a Source, InboxRetention is 30 days: a message that arrives again after that is handled again.
@@ -120,12 +122,16 @@ func Open(ctx context.Context, db *sql.DB, d dialect.Dialect, cfg Config) (*Cons
 	if err != nil {
 		return nil, err
 	}
-	if err = o.Check(ctx); errors.Is(err, outbox.ErrNotReady) && !errors.Is(err, outbox.ErrMoved) {
-		if _, err = o.Migrate(ctx); err == nil {
-			err = o.Check(ctx)
+	prepare := func(try context.Context) error {
+		if err := o.Check(try); !errors.Is(err, outbox.ErrNotReady) || errors.Is(err, outbox.ErrMoved) {
+			return err
 		}
+		if _, err := o.Migrate(ctx); err != nil { // it may take longer than a try
+			return err
+		}
+		return o.Check(ctx)
 	}
-	if err != nil {
+	if err := startup.Try(ctx, cfg.Relay.WaitForDatabase, d, prepare, startup.Warn(ctx, cmp.Or(cfg.Logger, slog.Default()))); err != nil {
 		return nil, fmt.Errorf("open consumer: %w", err)
 	}
 	return c, nil
@@ -164,6 +170,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 func (c Config) withDefaults(o *outbox.Outbox) Config {
 	c.Receive.Name, c.Receive.Logger = cmp.Or(c.Receive.Name, c.Name), cmp.Or(c.Receive.Logger, c.Logger)
 	c.Receive.Owner = cmp.Or(c.Receive.Owner, c.Relay.Owner)
+	c.Receive.WaitForDatabase = c.Receive.WaitForDatabase || c.Relay.WaitForDatabase
 	r := &c.Relay
 	// Leave a fifth of the pool to the relay and the receiver, or slow handlers would cost the leases.
 	handlers := 16

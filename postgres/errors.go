@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -97,6 +99,21 @@ func classifyServer(err *pgconn.PgError) dialect.Class {
 		return dialect.OutcomeUnknown
 	}
 	return dialect.Other
+}
+
+// Misconfigured implements startup.Judge.
+func (engine) Misconfigured(err error) bool {
+	connect, ok := errors.AsType[*pgconn.ConnectError](err)
+	if !ok {
+		return false
+	}
+	// The server refuses a parameter of the DSN, or the role may not connect to the database.
+	if code := serverError(err).Code; strings.HasPrefix(code, "22") || strings.HasPrefix(code, "42") || code == "55P02" {
+		return true
+	}
+	return errors.As(err, new(*tls.CertificateVerificationError)) ||
+		errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.CertificateInvalidError)) || // with sslmode=verify-ca
+		strings.HasSuffix(connect.Error(), "server refused TLS connection") // and no try without TLS follows
 }
 
 // OverLimit implements step.Limited.

@@ -71,6 +71,9 @@ type Config struct {
 	KeyHeader string
 	// TypeHeader names the header that holds a plain message's type. Default: the type is the topic.
 	TypeHeader string
+	// WaitForDatabase makes Run wait if the database is slow or away at the start. A wrong password, missing
+	// tables and other wrong settings still end Run at once. Default: false.
+	WaitForDatabase bool
 	// Logger receives failures and recoveries, without keys and payloads. Default: [slog.Default].
 	Logger *slog.Logger
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/startup"
 )
 
 // The bounds of the pause after a failure.
@@ -22,14 +23,14 @@ const (
 
 // Run checks the database and stores messages from source until ctx ends. Then it returns nil.
 //
-// Run returns an error only at the start: if the database is unreachable or not ready, or if the
-// receiver is running already. It logs later failures and tries again. While the database
-// fails, it stays away from the broker, so that other instances take over.
+// Run returns an error only at the start: if the database is unreachable (but see Config.WaitForDatabase)
+// or not ready, or if the receiver is running already. It logs later failures and tries again. While the
+// database fails, it stays away from the broker, so that other instances take over.
 func (r *Receiver) Run(ctx context.Context, source Source) error {
 	if source == nil {
 		return fmt.Errorf("receive: %w: source is required", outbox.ErrInvalid)
 	}
-	if err := r.outbox.Check(ctx); err != nil {
+	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.outbox.Check, startup.Warn(ctx, r.log)); err != nil {
 		if ctx.Err() != nil {
 			return nil // a stop during the check is no error
 		}

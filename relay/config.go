@@ -101,6 +101,9 @@ type Config struct {
 	// that another relay is publishing, and for those it parked without counting an attempt. It does
 	// not wait for other parked messages. Default: false.
 	UntilEmpty bool
+	// WaitForDatabase makes Run wait if the database is slow or away at the start. Each failed try is an [Erred]
+	// event. A wrong password, missing tables and other wrong settings still end Run at once. Default: false.
+	WaitForDatabase bool
 	// Observer receives the relay's events. Default: none.
 	Observer Observer
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/health"
@@ -122,14 +123,15 @@ func (r *Relay) setLimits() {
 // what was accepted, releases its lanes and returns nil. With
 // Config.UntilEmpty it also returns nil when there is nothing left to do.
 //
-// Run returns an error only at the start: if the database is unreachable or not ready (see
-// [outbox.Outbox.Check]), or if Run was called before. Later errors go to the observer,
+// Run returns an error only at the start: if the database is unreachable (but see Config.WaitForDatabase)
+// or not ready (see [outbox.Outbox.Check]), or if Run was called before. Later errors go to the observer,
 // and the relay carries on.
 func (r *Relay) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return fmt.Errorf("relay: %w: Run was called before: make another relay", outbox.ErrInvalid)
 	}
-	if err := r.outbox.Check(ctx); err != nil {
+	failed := func(err error) { r.observe(Erred{Op: "check", Err: err}) }
+	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.outbox.Check, failed); err != nil {
 		if ctx.Err() != nil {
 			return nil // a stop during the check is no error
 		}

@@ -31,6 +31,10 @@ func (Dialect) Classify(err error) dialect.Class {
 	return dialect.Other
 }
 
+// Misconfigured reports whether err says that the file cannot be opened. A relay or receiver
+// does not wait for that at its start.
+func (Dialect) Misconfigured(err error) bool { return resultCode(err)&0xff == code.SQLITE_CANTOPEN }
+
 // resultCode returns the extended result code in err, or 0. Forks of the driver have
 // their own error types, so it looks for a Code method and for the code in the text.
 func resultCode(err error) int {

@@ -88,7 +88,7 @@ func newObserver(cfg Config) (*Observer, error) {
 
 // operations lists the values of relay.Erred.Op, plus "settle".
 var operations = []string{
-	"claim", "claim purge", "extend", "horizon", "listen", "partition", "poll", "purge",
+	"check", "claim", "claim purge", "extend", "horizon", "listen", "partition", "poll", "purge",
 	"purge inbox", "read due", "read ready", "release", "settle", "surface",
 }
 

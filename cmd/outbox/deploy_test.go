@@ -234,6 +234,9 @@ func TestKubernetes(t *testing.T) {
 				t.Errorf("the selector is %v and the pod's labels are %v, want a match on app.kubernetes.io/name alone", s.MatchLabels, labels)
 			}
 		}
+		if !slices.Contains(c.Args, "--wait-for-database") {
+			t.Errorf("the relay runs with %q, want it to wait for its database", c.Args)
+		}
 		if got := after(t, c.Args, "--http"); got != ":9464" || len(c.Ports) != 1 || c.Ports[0].ContainerPort != 9464 {
 			t.Errorf("the relay listens on %s and the container's ports are %v, want 9464 for both", got, c.Ports)
 		}
@@ -313,6 +316,9 @@ func TestSystemd(t *testing.T) {
 	}
 	command := strings.Fields(value("ExecStart"))
 	parses(t, command[1:])
+	if !slices.Contains(command, "--wait-for-database") {
+		t.Errorf("the relay runs as %q, want it to wait for its database", command)
+	}
 	if got := after(t, command, "--http"); !strings.HasPrefix(got, "127.0.0.1:") {
 		t.Errorf("the relay listens on %s, want 127.0.0.1", got)
 	}

@@ -44,7 +44,8 @@ spec:
       containers:
         - name: relay
           image: ghcr.io/outbox-suite/outbox:latest
-          args: ["relay", "--http", ":9464", "--log-format", "json"]
+          # While the database is away, a new pod is alive but not ready.
+          args: ["relay", "--wait-for-database", "--http", ":9464", "--log-format", "json"]
           # OUTBOX_DSN, OUTBOX_PUBLISH, and what the broker's URL leaves out.
           envFrom:
             - secretRef:

@@ -52,7 +52,7 @@ func runRelay(ctx context.Context, p *parent, s spec) error {
 		PublishTimeout: 2 * time.Second, MaxAttempts: 1000,
 		RetryMin: 10 * time.Millisecond, RetryMax: 200 * time.Millisecond,
 		BreakerMin: 50 * time.Millisecond, BreakerMax: 200 * time.Millisecond,
-		Observer: relay.ObserverFunc(p.observe),
+		WaitForDatabase: true, Observer: relay.ObserverFunc(p.observe),
 	})
 	if err != nil {
 		return err
@@ -74,7 +74,9 @@ func (p *parent) observe(e relay.Event) {
 	case relay.LeaseLost:
 		p.fault("lease", nil)
 	case relay.Erred:
-		p.fault("database", fmt.Errorf("%s: %w", e.Op, e.Err))
+		if e.Op != "check" { // a wait at the start explains no duplicate
+			p.fault("database", fmt.Errorf("%s: %w", e.Op, e.Err))
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ func runService(ctx context.Context, p *parent, s spec) error {
 	cfg := consumer.Config{Name: billing, Logger: slog.New(slog.DiscardHandler), Relay: relay.Config{
 		Owner: s.Name, Workers: 2, Lease: lease, PollMax: 100 * time.Millisecond, MaxAttempts: math.MaxInt32,
 		RetryMin: 10 * time.Millisecond, RetryMax: 500 * time.Millisecond,
-		BreakerMin: 50 * time.Millisecond, BreakerMax: 200 * time.Millisecond,
+		BreakerMin: 50 * time.Millisecond, BreakerMax: 200 * time.Millisecond, WaitForDatabase: true,
 		Observer: relay.ObserverFunc(func(e relay.Event) {
 			if _, failed := e.(relay.Failed); !failed { // handlers fail on purpose
 				p.observe(e)

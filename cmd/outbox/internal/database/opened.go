@@ -32,6 +32,15 @@ type Opened struct {
 	inShop bool
 }
 
+// Connect completes the result of t.Prepare. It fails unless the database is ready.
+func (o *Opened) Connect(ctx context.Context, t Target) error {
+	ready, err := Server{DSN: t.DSN, Engine: o.Engine, DB: o.DB()}.Open(ctx, t)
+	if err == nil {
+		*o = *ready
+	}
+	return err
+}
+
 // Reserve raises the bound of a server's pool to n connections.
 func (o *Opened) Reserve(n int) {
 	if bound := o.DB().Stats().MaxOpenConnections; o.Engine.File == nil && 0 < bound && bound < n {

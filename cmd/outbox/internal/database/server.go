@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -33,7 +32,7 @@ func (s Server) Open(ctx context.Context, t Target) (*Opened, error) {
 
 // CheckReceiver reports what is wrong with the settings of a receiver and its outbox. It does no I/O.
 func (s Server) CheckReceiver(t Target, cfg receive.Config) error {
-	o, err := outbox.New(s.DB, s.Engine.Dialect(), outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes})
+	o, err := t.outbox(s.DB, s.Engine)
 	if err == nil {
 		_, err = receive.New(o, cfg)
 	}

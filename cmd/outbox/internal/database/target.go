@@ -72,8 +72,9 @@ func (t *Target) FromEnv(getenv func(string) string) error {
 	return nil
 }
 
-// Inspect opens the outbox with its stored number of lanes, even if the database is not ready.
-func (t *Target) Inspect(ctx context.Context, p *cli.Process) (*Opened, error) {
+// Prepare checks the settings and opens the pool, but does not connect. The outbox may have the
+// wrong number of lanes until [Opened.Connect] succeeds.
+func (t *Target) Prepare(p *cli.Process) (*Opened, error) {
 	e, err := t.Engine(p)
 	if err != nil {
 		return nil, err
@@ -85,19 +86,36 @@ func (t *Target) Inspect(ctx context.Context, p *cli.Process) (*Opened, error) {
 	if err != nil {
 		return nil, cli.Usage(err)
 	}
-	o, err := t.Bind(ctx, db, e)
+	o, err := t.outbox(db, e)
 	if err != nil {
 		_ = db.Close()
 		return nil, err
 	}
-	return o, nil
+	return &Opened{Outbox: o, Engine: e}, nil
+}
+
+// Inspect opens the outbox with its stored number of lanes, even if the database is not ready.
+func (t *Target) Inspect(ctx context.Context, p *cli.Process) (*Opened, error) {
+	prepared, err := t.Prepare(p)
+	if err != nil {
+		return nil, err
+	}
+	o, err := t.Bind(ctx, prepared.DB(), prepared.Engine)
+	if err != nil {
+		prepared.Close()
+	}
+	return o, err
+}
+
+func (t *Target) outbox(db *sql.DB, e Engine) (*outbox.Outbox, error) {
+	cfg := outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes, Limits: t.Limits, Revisions: t.Revisions}
+	cfg.Logger = cmp.Or(t.Log, slog.New(slog.DiscardHandler))
+	return outbox.New(db, e.Dialect(), cfg)
 }
 
 // Bind creates the outbox and inspects the database.
 func (t *Target) Bind(ctx context.Context, db *sql.DB, e Engine) (*Opened, error) {
-	cfg := outbox.Config{Schema: t.Schema, Prefix: t.Prefix, Lanes: t.Lanes, Limits: t.Limits, Revisions: t.Revisions}
-	cfg.Logger = cmp.Or(t.Log, slog.New(slog.DiscardHandler))
-	o, err := outbox.New(db, e.Dialect(), cfg)
+	o, err := t.outbox(db, e)
 	if err != nil {
 		return nil, err
 	}

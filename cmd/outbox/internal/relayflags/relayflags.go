@@ -26,6 +26,7 @@ type Flags struct {
 	HTTP    string
 	Topics  string
 	Tail    bool
+	Wait    bool
 	Timeout time.Duration
 	Log     cli.LogFlags
 	LogKeys bool
@@ -117,13 +118,17 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 	optional(&c.WakeEvery, 0, "wake-every", "1h, or 0 for no schedule", "with --sleep, also wake at each multiple of this `duration` on the clock; default: never")
 	fs.StringVar(&c.ShopFile, "config", "", "the shop `file` whose outboxes to serve; default: OUTBOX_CONFIG, if no DSN is given")
 	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections per database, those of --listen and --tail included (default 20 or more; with --config or --sleep 10)")
+	fs.BoolVar(&c.Wait, "wait-for-database", false, waitUsage)
 	fs.StringVar(&c.HTTP, "http", "", httpUsage)
 	fs.StringVar(&c.Topics, "metric-topics", "", "the comma-separated `topics` that get their own metric label; default: none")
 	fs.BoolVar(&c.LogKeys, "log-keys", false, "log the keys of messages that failed, not only their hashes; they may be personal data")
 	c.Log.Flags(fs)
 }
 
-const httpUsage = "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none"
+const (
+	httpUsage = "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none"
+	waitUsage = "wait if the database is slow or away at the start, instead of exiting with 1; wrong settings still exit at once"
+)
 
 // DefineReceive defines the flags of outbox receive in fs.
 func (c *Flags) DefineReceive(fs *flag.FlagSet) {
@@ -131,6 +136,7 @@ func (c *Flags) DefineReceive(fs *flag.FlagSet) {
 	c.defineReceiver(fs)
 	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this receiver, unique among running ones; default: host, process and a random suffix")
 	cli.NumberFlag(fs, &c.Connections, "connections", "the maximum `number` of connections to the database (default 20)")
+	fs.BoolVar(&c.Wait, "wait-for-database", false, waitUsage)
 	fs.StringVar(&c.HTTP, "http", "", httpUsage)
 	c.Log.Flags(fs)
 }
@@ -157,7 +163,7 @@ func (c *Flags) Consumer() string {
 }
 
 // OfProcess lists the relay's flags that apply to the whole process.
-var OfProcess = []string{"config", "connections", "http", "log-format", "log-keys", "log-level", "metric-topics", "owner", "timeout", "until-empty"}
+var OfProcess = []string{"config", "connections", "http", "log-format", "log-keys", "log-level", "metric-topics", "owner", "timeout", "until-empty", "wait-for-database"}
 
 // ForFile returns the flags that parse the values of a shop file.
 func (c *Flags) ForFile() *flag.FlagSet {

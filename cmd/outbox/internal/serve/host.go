@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/internal/secret"
+	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/telemetry"
 	"github.com/outbox-suite/outbox/ui"
@@ -24,8 +26,11 @@ import (
 
 // A fleet is the work of a process: a [single] relay, a [shopFleet], or [receiving].
 type fleet interface {
-	// open prepares databases and publishers. The caller calls close even if it fails.
-	open(ctx context.Context) error
+	// open checks the settings and prepares databases and publishers. It does not connect, so a wrong
+	// setting never waits for a database. The caller calls close even if it fails.
+	open() error
+	// connect checks the database. It may be called again after a failure.
+	connect(ctx context.Context) error
 	close()
 	// measure adds the fleet's metrics to the site.
 	measure(s *site) error
@@ -53,6 +58,7 @@ type host struct {
 	tally  tally
 	traces trace.TracerProvider // nil without tracing
 	site   *site                // nil without --http
+	access ui.Config            // who may use the site's page
 }
 
 var errNotEmpty = errors.New("the outbox is not empty")
@@ -73,7 +79,8 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 	}
 	defer cli.IgnoreBrokenPipe()() // so that the relay can release its lanes first
 	defer f.close()
-	if err := f.open(ctx); err != nil {
+	h.Relay.WaitForDatabase, h.Receive.WaitForDatabase = h.Wait, h.Wait
+	if err := f.open(); err != nil {
 		return err
 	}
 	var flush func()
@@ -82,13 +89,63 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 	}
 	defer flush()
 	if h.HTTP != "" {
-		if err := h.serve(ctx, f); err != nil {
+		if h.access, err = new(uiAccess).config(h.p); err != nil {
+			return err
+		}
+		if h.site, err = newSite(ctx, h.logger); err != nil {
 			return err
 		}
 		defer h.site.close() //nolint:contextcheck // runs after ctx has ended
 	}
+	switch err := h.start(ctx, f); {
+	case err == nil:
+	case errors.Is(context.Cause(ctx), errNotEmpty):
+		return fmt.Errorf("no answer from the database within %v: %w", h.Timeout, err)
+	case h.Wait && ctx.Err() != nil:
+		return nil // a stop during the wait is no error
+	default:
+		return err
+	}
 	defer onWakeSignal(func() { f.wake("") })()
 	return f.run(ctx)
+}
+
+// start connects the fleet and completes its site. With --wait-for-database, the probes answer meanwhile.
+func (h *host) start(ctx context.Context, f fleet) error {
+	if h.site == nil {
+		return h.try(ctx, f.connect)
+	}
+	l, err := listen(ctx, "http", h.HTTP)
+	if err != nil {
+		return err
+	}
+	serve := sync.OnceFunc(func() { h.site.serve(l) })
+	if h.Wait {
+		serve()
+	}
+	if err = h.try(ctx, f.connect); err == nil {
+		err = h.attach(ctx, f)
+	}
+	if err != nil {
+		if !h.Wait { // otherwise the site closes it
+			_ = l.Close() // report the first error
+		}
+		return err
+	}
+	serve()
+	return nil
+}
+
+// try calls do, which needs the database. With --wait-for-database, it repeats the call while that is slow or away.
+func (h *host) try(ctx context.Context, do func(context.Context) error) error {
+	if h.ShopFile != "" {
+		return do(ctx) // a shop waits for each of its databases by itself
+	}
+	engine, err := h.Target.Engine(h.p)
+	if err != nil {
+		return err
+	}
+	return startup.Try(ctx, h.Wait, engine.Dialect(), do, startup.Warn(ctx, h.logger))
 }
 
 // choose completes the flags from the environment, and returns the fleet that they describe.
@@ -112,15 +169,11 @@ func (h *host) choose() (fleet, error) {
 	return &single{host: h}, nil
 }
 
-// serve starts the HTTP site. It includes the operator's page if the page has a password or is
+// attach adds the fleet's routes to the HTTP site. It includes the operator's page if the page has a password or is
 // reachable only from this machine.
-func (h *host) serve(ctx context.Context, f fleet) error {
-	cfg, err := new(uiAccess).config(h.p)
-	if err != nil {
-		return err
-	}
-	cfg.Path, cfg.Log = "/", h.logger
-	page, err := f.page(ctx, cfg)
+func (h *host) attach(ctx context.Context, f fleet) error {
+	h.access.Path, h.access.Log = "/", h.logger
+	page, err := f.page(ctx, h.access)
 	if err != nil {
 		return err
 	}
@@ -128,15 +181,7 @@ func (h *host) serve(ctx context.Context, f fleet) error {
 		h.logger.InfoContext(ctx, "the operator's page is not served, since others than this machine could read messages: set OUTBOX_UI_TOKEN")
 		page = nil
 	}
-	l, err := listen(ctx, "http", h.HTTP)
-	if err != nil {
-		return err
-	}
-	if h.site, err = newSite(ctx, f, page, h.logger); err != nil {
-		return errors.Join(err, l.Close())
-	}
-	h.site.serve(l, h.logger)
-	return nil
+	return h.site.attach(ctx, f, page)
 }
 
 // telemetry returns the settings of the metrics and spans for one publisher.

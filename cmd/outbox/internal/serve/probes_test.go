@@ -27,7 +27,10 @@ import (
 func testSite(ctx context.Context, t *testing.T, ob *outbox.Outbox) (*site, relay.Observer) {
 	t.Helper()
 	f := &single{host: &host{Flags: &relayflags.Flags{Topics: "orders"}}, o: &database.Opened{Outbox: ob}}
-	s, err := newSite(ctx, f, nil, slog.New(slog.DiscardHandler))
+	s, err := newSite(ctx, slog.New(slog.DiscardHandler))
+	if err == nil {
+		err = s.attach(ctx, f, nil)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,8 +34,9 @@ What cannot be decoded is stored too, and the relay makes it dead. The inbox tab
 keeps each id to tell duplicates. It grows until the relay's --inbox-retention
 purges it.
 
-If the database is not ready at startup, it exits with 1. Otherwise it waits out
-failures of the database and the broker. SIGINT or SIGTERM stops it with 0.
+If the database is not ready at startup, it exits with 1. With --wait-for-database
+it waits for one that is slow or away. Later it waits out failures of the database
+and the broker. SIGINT or SIGTERM stops it with 0.
 
 With --http it serves /metrics, /healthz, /readyz (503: it takes no messages) and the
 page, as outbox relay does. To receive and relay in one process, give an entry of a
@@ -65,7 +66,7 @@ type receiving struct {
 	checks   checks
 }
 
-func (r *receiving) open(ctx context.Context) (err error) {
+func (r *receiving) open() (err error) {
 	if r.source, err = broker.OpenSource(r.p, cmp.Or(r.From, r.p.Getenv("OUTBOX_FROM")), r.logger); err != nil {
 		return err
 	}
@@ -75,14 +76,21 @@ func (r *receiving) open(ctx context.Context) (err error) {
 	if r.source.NeedsName() && r.Consumer() == "" {
 		return cli.Usagef("the consumer has no name, so it could split the messages with another: give --name or --prefix, for example billing")
 	}
-	if r.o, err = r.Target.Open(ctx, r.p); err != nil {
+	if r.o, err = r.Target.Prepare(r.p); err != nil {
 		return err
 	}
 	if r.Connections > 0 {
 		r.o.Limit(r.Connections)
 	}
 	r.Receive.Owner, r.Receive.Logger = r.Relay.Owner, r.logger
-	r.receiver, err = receive.New(r.o.Outbox, r.Receive)
+	_, err = receive.New(r.o.Outbox, r.Receive)
+	return err
+}
+
+func (r *receiving) connect(ctx context.Context) (err error) {
+	if err = r.o.Connect(ctx, r.Target); err == nil {
+		r.receiver, err = receive.New(r.o.Outbox, r.Receive)
+	}
 	return err
 }
 

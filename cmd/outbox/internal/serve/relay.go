@@ -24,7 +24,7 @@ At startup it probes the broker and logs the result.
 With --until-empty it exits with 0 when nothing is ready or due, even if dead, held
 or future messages remain. It waits out an unavailable broker, a lost database
 connection or a missing privilege; give --timeout to limit the wait. If the database
-does not answer at startup, it exits with 1.
+does not answer at startup, it exits with 1, unless --wait-for-database is given.
 
 SIGINT or SIGTERM stops it gracefully: it claims nothing new, finishes and settles
 the work in flight, and exits with 0. A second signal stops it at once.

@@ -31,14 +31,15 @@ type shopFleet struct {
 	intakes   sync.Map // maps the name of each entry with a source to its *intake
 	beside    sync.WaitGroup
 	closePage func()
+	only      *database.Opened // without a shop file: the outbox, for the check at the start and for the page
 }
 
-func (r *shopFleet) open(ctx context.Context) (err error) {
+func (r *shopFleet) open() (err error) {
 	r.file = &shopfile.Loader{P: r.p, Flags: r.Flags, Stop: r.stop, Observer: &r.tally, Log: r.logger, Attach: r.attach}
-	if err := r.checkFlags(ctx); err != nil {
+	if err := r.checkFlags(); err != nil {
 		return err
 	}
-	if r.file.Served, err = r.file.Load(); err != nil { //nolint:contextcheck // it reads only files
+	if r.file.Served, err = r.file.Load(); err != nil {
 		return err
 	}
 	if r.Relay.UntilEmpty && len(shopfile.EntriesOf(r.file.Served)) == 0 {
@@ -52,6 +53,9 @@ func (r *shopFleet) open(ctx context.Context) (err error) {
 func (r *shopFleet) close() {
 	if r.closePage != nil {
 		r.closePage()
+	}
+	if r.only != nil {
+		r.only.Close()
 	}
 	r.file.CloseUnused(nil)
 }
@@ -83,14 +87,19 @@ func (r *shopFleet) run(ctx context.Context) error {
 	return cmp.Or(r.stopped(ctx, began), unserved)
 }
 
-// checkFlags refuses flags that belong in the file. Without a file, it checks the database as
-// any relay does at its start.
-func (r *shopFleet) checkFlags(ctx context.Context) (err error) {
+// connect checks the database of a relay without a shop file, as any relay does at its start.
+func (r *shopFleet) connect(ctx context.Context) error {
+	if r.only == nil {
+		return nil
+	}
+	defer r.only.DB().SetMaxIdleConns(0) // so that the database can sleep
+	return r.only.Connect(ctx, r.Target)
+}
+
+// checkFlags refuses flags that belong in the file. Without a file, it checks those of the database.
+func (r *shopFleet) checkFlags() (err error) {
 	if r.ShopFile == "" {
-		o, err := r.Target.Open(ctx, r.p)
-		if err == nil {
-			o.Close()
-		}
+		r.only, err = r.Target.Prepare(r.p)
 		return err
 	}
 	r.Given.Visit(func(f *flag.Flag) {

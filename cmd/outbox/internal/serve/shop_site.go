@@ -42,13 +42,7 @@ func (r *shopFleet) page(ctx context.Context, cfg ui.Config) (page webPage, err 
 		page, r.closePage, err = shopPage(ctx, r.p, r.ShopFile, cfg)
 		return page, err
 	}
-	o, err := r.Target.Inspect(ctx, r.p)
-	if err != nil {
-		return nil, err
-	}
-	r.closePage = o.Close
-	o.DB().SetMaxIdleConns(0) // so that the database can sleep
-	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: o.Engine.Name, Outbox: o.Outbox}}
+	only := []ui.Member{{Name: r.file.Served[0].Name, Engine: r.only.Engine.Name, Outbox: r.only.Outbox}}
 	page, err = ui.NewShop(func(context.Context) []ui.Member { return only }, cfg)
 	return page, cli.Usage(err)
 }

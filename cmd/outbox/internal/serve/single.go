@@ -3,9 +3,7 @@ package serve
 import (
 	"cmp"
 	"context"
-	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"time"
 
@@ -34,17 +32,14 @@ type single struct {
 	heads    laneHeads
 }
 
-func (s *single) open(ctx context.Context) (err error) {
-	if s.o, err = s.Target.Open(ctx, s.p); err != nil {
-		if errors.Is(context.Cause(ctx), errNotEmpty) {
-			err = fmt.Errorf("no answer from the database within %v: %w", s.Timeout, err)
-		}
+func (s *single) open() (err error) {
+	if s.o, err = s.Target.Prepare(s.p); err != nil {
 		return err
 	}
 	if err := s.bound(); err != nil {
 		return err
 	}
-	opened, err := broker.Open(s.p, s.Publish, s.Source, &s.Relay) //nolint:contextcheck // it reads only files
+	opened, err := broker.Open(s.p, s.Publish, s.Source, &s.Relay)
 	if err != nil {
 		return err
 	}
@@ -52,9 +47,20 @@ func (s *single) open(ctx context.Context) (err error) {
 		s.target, _ = opened.(io.Closer)
 	}
 	server := database.Server{DSN: s.Target.DSN, Engine: s.o.Engine, DB: s.o.DB()}
-	s.publisher, err = broker.From(opened, broker.Origin{Server: server, Tables: s.Target, Log: s.logger, Refused: s.stop})
+	if s.publisher, err = broker.From(opened, broker.Origin{Server: server, Tables: s.Target, Log: s.logger, Refused: s.stop}); err != nil {
+		return err
+	}
+	if _, err := relay.New(s.o.Outbox, s.publisher, s.Relay); err != nil || !s.Tail {
+		return err
+	}
+	_, release, err := tailPool(s.p, s.o)
+	if err == nil {
+		release()
+	}
 	return err
 }
+
+func (s *single) connect(ctx context.Context) error { return s.o.Connect(ctx, s.Target) }
 
 // bound sizes the pool so that the relay opens at most --connections connections, counting those outside the pool.
 func (s *single) bound() error {
@@ -125,15 +131,21 @@ func (s *single) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	began := time.Now()
 	if s.Tail {
-		stop, err := tailFrom(ctx, s.p, s.o, r.Wake, s.logger, s.gauges.observe)
-		if err != nil {
+		var stop func()
+		if err := s.try(ctx, func(context.Context) (err error) { // the tail outlives the try
+			stop, err = tailFrom(ctx, s.p, s.o, r.Wake, s.logger, s.gauges.observe)
+			return err
+		}); err != nil {
+			if ctx.Err() != nil {
+				return s.stopped(ctx, began)
+			}
 			return err
 		}
 		defer stop()
 	}
 	defer TuneCollector(s.p.Getenv, s.Relay.Workers, s.Relay.BatchBytes)()
-	began := time.Now()
 	s.logger.InfoContext(ctx, "database is ready", "engine", s.o.Dialect().Name(), "server", s.o.Found.Server, "schema", s.o.Found.Schema, "lanes", s.o.Tables().Lanes)
 	s.warnOfInbox(ctx)
 	if err := r.Run(ctx); err != nil {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -26,32 +27,51 @@ import (
 // A site serves a fleet's metrics, probes and page.
 type site struct {
 	*webServer
+	log      *slog.Logger
+	routes   atomic.Pointer[http.ServeMux] // nil until the database is ready
 	provider *sdkmetric.MeterProvider
 	registry *prometheus.Registry
 	more     sync.Map // the keys are additional metrics registries
 	unwatch  func() error
 }
 
-// newSite returns the site of a fleet that runs until ctx ends. page may be nil.
-func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *site, err error) {
-	mux := http.NewServeMux()
-	s = &site{webServer: newWebServer(ctx, mux), registry: prometheus.NewRegistry()}
+// newSite returns a site that is not ready until attach is called.
+func newSite(ctx context.Context, log *slog.Logger) (s *site, err error) {
+	s = &site{log: log, registry: prometheus.NewRegistry(), unwatch: func() error { return nil }}
+	s.webServer = newWebServer(ctx, http.HandlerFunc(s.route))
 	s.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	logTelemetryErrors(log)
-	if s.provider, err = meterProvider(s.registry); err != nil {
-		return nil, err
+	s.provider, err = meterProvider(s.registry)
+	return s, err
+}
+
+// route answers a request. Until the database is ready, only /healthz succeeds: a restart would not help,
+// and a failed scrape lets Prometheus report that no relay runs.
+func (s *site) route(w http.ResponseWriter, r *http.Request) {
+	switch routes := s.routes.Load(); {
+	case routes != nil:
+		routes.ServeHTTP(w, r)
+	case r.URL.Path == "/healthz":
+		answer(w, "")
+	default:
+		answer(w, "waiting for the database: see the log")
 	}
+}
+
+// attach adds the routes of a fleet that runs until ctx ends. page may be nil.
+func (s *site) attach(ctx context.Context, f fleet, page webPage) error {
 	if err := f.measure(s); err != nil {
-		return nil, err
+		return err
 	}
+	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		all := prometheus.Gatherers{s.registry}
 		for registry := range s.more.Range {
 			all = append(all, registry.(prometheus.Gatherer))
 		}
 		promhttp.HandlerFor(all, promhttp.HandlerOpts{
-			ErrorHandling: promhttp.ContinueOnError, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+			ErrorHandling: promhttp.ContinueOnError, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 		}).ServeHTTP(w, r)
 	})
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, f.stuck()) })
@@ -78,7 +98,8 @@ func newSite(ctx context.Context, f fleet, page webPage, log *slog.Logger) (s *s
 		})
 	}
 	go watch(ctx, f)
-	return s, nil
+	s.routes.Store(mux)
+	return nil
 }
 
 // watch checks the backlogs until ctx ends, so that even the first request to /readyz knows how long
@@ -102,11 +123,11 @@ func meterProvider(registry prometheus.Registerer, options ...exporter.Option) (
 }
 
 // serve serves in the background until close is called.
-func (s *site) serve(l net.Listener, log *slog.Logger) {
-	log.Info("http is served", "address", l.Addr().String())
+func (s *site) serve(l net.Listener) {
+	s.log.Info("http is served", "address", l.Addr().String())
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			log.Error("http is not served any more", "error", err)
+			s.log.Error("http is not served any more", "error", err)
 		}
 	}()
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,26 +16,34 @@ import (
 	"github.com/outbox-suite/outbox/postgres/tail"
 )
 
+// tailPool returns the pool from which to read the log of o. It does not connect.
+func tailPool(p *cli.Process, o *database.Opened) (db *sql.DB, release func(), err error) {
+	if o.Dialect().Name() != "postgres" {
+		return nil, nil, cli.Usagef("tail is set, but %s has no log that a relay can read: leave it out, polling finds every message", o.Dialect().Name())
+	}
+	dsn := p.Getenv("OUTBOX_TAIL_DSN")
+	if dsn == "" {
+		return o.DB(), func() {}, nil
+	}
+	if db, err = database.OpenPostgres(database.TrimDSN(dsn)); err != nil {
+		return nil, nil, cli.Usagef("OUTBOX_TAIL_DSN: %w", err)
+	}
+	return db, func() { _ = db.Close() }, nil
+}
+
 // tailFrom wakes a relay from the write-ahead log until stop is called. It passes events to
 // watch.
 func tailFrom(ctx context.Context, p *cli.Process, o *database.Opened, wake func(), log *slog.Logger, watch func(tail.Event)) (stop func(), err error) {
-	if o.Dialect().Name() != "postgres" {
-		return nil, cli.Usagef("tail is set, but %s has no log that a relay can read: leave it out, polling finds every message", o.Dialect().Name())
-	}
-	db := o.DB()
-	if dsn := p.Getenv("OUTBOX_TAIL_DSN"); dsn != "" {
-		if db, err = database.OpenPostgres(database.TrimDSN(dsn)); err != nil { //nolint:contextcheck // it does not connect
-			return nil, cli.Usagef("OUTBOX_TAIL_DSN: %w", err)
-		}
+	db, release, err := tailPool(p, o) //nolint:contextcheck // it does not connect
+	if err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	stop = func() {
 		cancel()
 		running.Wait()
-		if db != o.DB() {
-			_ = db.Close()
-		}
+		release()
 	}
 	t, err := tail.New(db, o.Tables(), wake, tail.Config{Observe: func(e tail.Event) {
 		logTail(ctx, log, e)

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/dsns"
+)
+
+const waitLine = "waiting for the database"
+
+// waiters are the commands that check one database at their start.
+var waiters = []string{
+	"relay --publish discard:",
+	"relay --publish discard: --sleep 1h",
+	"receive --name billing --from http://127.0.0.1:0#unsigned=true",
+}
+
+// waiting starts a command, and checks that it is alive but not ready while its database is away.
+func waiting(t *testing.T, s *cmdtest.Shell, line string) (p *cmdtest.Running, base string) {
+	t.Helper()
+	p = s.Go(strings.Fields(line + " --wait-for-database --http 127.0.0.1:0")...)
+	p.Logs(waitLine)
+	base = "http://" + regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(p.Err.String())[1]
+	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/metrics": http.StatusServiceUnavailable} {
+		if status, body := get(t, base+path); status != want {
+			t.Errorf("%s: %s answers %d during the wait, want %d: %s", line, path, status, want, body)
+		}
+	}
+	return p, base
+}
+
+// endsAtOnce runs a command with --wait-for-database that must fail without waiting.
+func endsAtOnce(t *testing.T, s *cmdtest.Shell, line, want string) {
+	t.Helper()
+	p := s.Go(strings.Fields(line + " --wait-for-database")...)
+	p.Await("the command to end or wait", func() bool { return p.Ended() || strings.Contains(p.Err.String(), waitLine) })
+	if r := p.Stop(); r.Code == cli.ExitOK || strings.Contains(r.Err, waitLine) || !strings.Contains(r.Err, want) {
+		t.Errorf("%s ended with %v, want a failure with %q and no wait", line, r, want)
+	}
+}
+
+func TestWaitOnEveryDriver(t *testing.T) {
+	address := hangsUp(t)
+	for _, scheme := range []string{"postgres", "mysql", "sqlserver", "oracle"} {
+		t.Run(scheme, func(t *testing.T) {
+			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": fmt.Sprintf("%s://app:%s@%s/shop", scheme, marker, address)})
+			for _, line := range waiters {
+				s.Says(cli.ExitFailed, line)
+				p, _ := waiting(t, s, line)
+				if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Err, marker) {
+					t.Errorf("%s: a stop during the wait ended with %v, want exit code 0 and no password", line, r)
+				}
+			}
+			s.Says(cli.ExitFailed, waiters[0]+" --wait-for-database --until-empty --timeout 50ms", "no answer from the database within 50ms")
+		})
+	}
+}
+
+// A wrong flag does not wait for the database.
+func TestWaitRefusesWrongFlags(t *testing.T) {
+	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "mysql://app:secret@" + hangsUp(t) + "/shop"})
+	for line, want := range map[string]string{
+		"relay --publish nonsense:":                 "publisher is unknown",
+		waiters[0] + " --lease 1ms":                 "lease is 1ms",
+		waiters[0] + " --prefix a-b":                "prefix",
+		waiters[0] + " --http 9464":                 "write host:port",
+		waiters[0] + " --tail":                      "tail is set",
+		waiters[0] + " --listen":                    "listen is set",
+		waiters[0] + " --dsn sqlite:no/such/folder": "does not exist",
+		waiters[1] + " --lease 1ms":                 "lease is 1ms",
+		waiters[2] + " --max-payload 1":             "max payload",
+	} {
+		endsAtOnce(t, s, line, want)
+	}
+}
+
+func TestWaitOnServers(t *testing.T) {
+	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
+		t.Run(engine, func(t *testing.T) {
+			server := containers.Servers(t, engine)[0]
+			direct := onServer(t, server)
+			with := func(dsn string) *cmdtest.Shell {
+				env := maps.Clone(direct.Env)
+				env["OUTBOX_DSN"] = dsn
+				return cmdtest.With(t, env)
+			}
+			network, err := proxy.Listen(t.Context(), serverURL(t, server).Host)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer network.Close()
+			for _, line := range waiters {
+				direct.OK(order, "enqueue")
+				network.Refuse(true)
+				p, base := waiting(t, with(dsns.WithHost(server.DSN, network.Addr())), line)
+				network.Refuse(false)
+				awaitStatus(t, base+"/readyz", http.StatusOK)
+				if strings.HasPrefix(line, "relay") {
+					p.Await("the message", func() bool { return direct.Status("ready") == 0 })
+				}
+				if r := p.Stop(); r.Code != cli.ExitOK {
+					t.Errorf("%s ended with %v, want exit code 0", line, r)
+				}
+
+				endsAtOnce(t, direct, line+" --prefix missing", "outbox migrate")
+				endsAtOnce(t, with(dsns.WithUser(server.DSN, "nobody", "wrong")), line, "nobody")
+				endsAtOnce(t, with(dsns.WithDatabase(server.DSN, "nowhere")), line, "nowhere")
+				endsAtOnce(t, with(dsns.With(server.DSN, "no_such_setting", "1")), line, "no_such_setting")
+				verified := dsns.With(server.DSN, "tls", "true")
+				if engine == "postgres" {
+					verified = dsns.With(server.DSN, "sslmode", "verify-full")
+				}
+				endsAtOnce(t, with(verified), line, "") // the server has no TLS, or a certificate of its own
+			}
+		})
+	}
+}
