@@ -53,8 +53,9 @@ type Config struct {
 	// it has slow calls there and capacity to spare. Default: 2s.
 	Turn time.Duration
 	// PollMin and PollMax bound the pause between empty polls. The pause doubles from PollMin to PollMax, with jitter.
-	// After a poll that takes 5ms or more, the relay pauses at least ten times that long, up to 250ms. Lanes without a
-	// backlog are settled at intervals of 4*PollMin, or 100ms if that is shorter. Defaults: 25ms, 1s.
+	// After a poll that takes 5ms or more, an idle relay pauses at least ten times that long, up to 250ms. While every
+	// worker has a backlog, the pause is 250ms too. Lanes without a backlog are settled at intervals of 4*PollMin, or
+	// 100ms if that is shorter. Defaults: 25ms, 1s.
 	PollMin, PollMax time.Duration
 	// Listen wakes the relay by the engine's signals (see outbox.Config.Notify)
 	// on a connection of its own. Default: false.

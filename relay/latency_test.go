@@ -16,35 +16,62 @@ import (
 
 // Under steady traffic, a relay with default settings and no wake-ups publishes a message at about its next
 // poll. That holds although one read can fill all publish calls for a moment. It buys that latency with no
-// more than one read per PollMin.
+// more than one poll per PollMin.
 func TestSteadyTrafficWaitsOnePoll(t *testing.T) {
+	const ms = time.Millisecond
 	for _, c := range []struct {
 		rate, lanes int
-		p99         time.Duration
+		query       time.Duration // how long the database takes
+		median, p99 time.Duration
 	}{
-		{50, 8, 200 * time.Millisecond}, // the pause doubles in the gaps
-		{500, 8, 40 * time.Millisecond},
-		{500, 64, 40 * time.Millisecond},
+		{50, 8, ms / 3, 25 * ms, 200 * ms}, // the pause doubles in the gaps
+		{500, 8, ms / 3, 25 * ms, 40 * ms},
+		{500, 64, ms / 3, 25 * ms, 40 * ms},
+		{500, 8, 6 * ms, 30 * ms, 60 * ms}, // a distant server
 	} {
 		for _, ordered := range []bool{true, false} {
 			for _, rounds := range []bool{true, false} {
-				t.Run(fmt.Sprintf("rate=%d,lanes=%d,ordered=%v,rounds=%v", c.rate, c.lanes, ordered, rounds), func(t *testing.T) {
+				t.Run(fmt.Sprintf("rate=%d,lanes=%d,query=%v,ordered=%v,rounds=%v", c.rate, c.lanes, c.query, ordered, rounds), func(t *testing.T) {
 					bubble.Test(t, func(t *testing.T) {
 						m := newMemory(c.lanes)
 						m.Full = rounds
-						m.delay("", 300*time.Microsecond)
+						m.delay("", c.query)
 						ops := countOps(m)
 						waits, took := steadyWaits(t, m, &broker{ordered: ordered, answer: taking(100 * time.Microsecond)}, c.rate)
-						if median, p99 := waits[len(waits)/2], waits[len(waits)*99/100]; median > 25*time.Millisecond || p99 > c.p99 {
-							t.Errorf("messages waited %v in the median and %v at the 99th percentile, want at most 25ms and %v", median, p99, c.p99)
+						if median, p99 := waits[len(waits)/2], waits[len(waits)*99/100]; median > c.median || p99 > c.p99 {
+							t.Errorf("messages waited %v in the median and %v at the 99th percentile, want at most %v and %v", median, p99, c.median, c.p99)
 						}
-						if got, most := ops.take()["poll"], int(took/(20*time.Millisecond)); got > most {
+						if got, most := ops.take()["poll"], int(took/(20*ms)); got > most {
 							t.Errorf("the relay polled %d times in %v, want at most %d", got, took, most)
 						}
 					})
 				})
 			}
 		}
+	}
+}
+
+// Polls stay rare where they cannot help: beside a backlog for every worker, and on a slow server with nothing to do.
+func TestUselessPollsAreRare(t *testing.T) {
+	for name, c := range map[string]struct {
+		backlog int
+		query   time.Duration
+	}{"backlog": {8000, 0}, "idle": {0, 25 * time.Millisecond}} {
+		t.Run(name, func(t *testing.T) {
+			inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				if c.backlog > 0 {
+					m.enqueue(t, o, keyed("orders", c.backlog)...)
+				}
+				m.delay("", c.query)
+				ops := countOps(m)
+				stop := run(t, o, &broker{ordered: true, answer: taking(time.Millisecond)}, relay.Config{Batch: 20, PollMax: 250 * time.Millisecond})
+				time.Sleep(time.Second)
+				if polls := ops.take()["poll"]; polls > 5 {
+					t.Errorf("the relay polled %d times in a second, want at most 5", polls)
+				}
+				stop()
+			})
+		})
 	}
 }
 

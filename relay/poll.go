@@ -23,8 +23,8 @@ type poller struct {
 	clean, checked bool
 }
 
-// After a slow search, pause at least searchShare times its duration, up to patienceMost, so
-// idle relays do not load a busy server.
+// After a slow poll, an idle relay pauses at least searchShare times its duration, up to patienceMost, so
+// that it does not load a busy server. A relay with traffic does not, or a distant server would multiply its latency.
 const (
 	searchSlow  = 5 * time.Millisecond
 	searchShare = 10
@@ -45,13 +45,6 @@ func (d *driver) stir() {
 	}
 }
 
-// searched delays the next poll after a slow search for work, to spare the server.
-func (d *driver) searched(took time.Duration) {
-	if took >= searchSlow {
-		d.polls.calm = d.now.Add(min(searchShare*took, patienceMost))
-	}
-}
-
 // searchTime returns how long a search of one lane took, from which callers compute a pause. The result is
 // capped, so that one very slow query pauses reads for at most Config.BreakerMax.
 func (d *driver) searchTime(began time.Time) time.Duration {
@@ -65,6 +58,9 @@ func (d *driver) poll() {
 		return
 	}
 	d.take()
+	if d.draining() {
+		p.calm = p.last.Add(min(d.cfg.PollMax, patienceMost))
+	}
 	if d.finishes(); d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
 		return
 	}
@@ -86,6 +82,18 @@ func (d *driver) poll() {
 		return
 	}
 	d.startPoll()
+}
+
+// draining reports whether every worker has a lane with more messages than it could read, so that a poll would
+// only slow it down. Messages that merely wait for a publish call do not count: one read of a trickle can fill all calls.
+func (d *driver) draining() bool {
+	lanes := 0
+	for _, h := range d.holds {
+		if h.ready.more || h.due.more {
+			lanes++
+		}
+	}
+	return lanes >= d.cfg.Workers
 }
 
 // holdsAll reports whether the relay holds every lane, so that a round's read can replace a poll for ready messages.
@@ -112,8 +120,10 @@ func (d *driver) startPoll() {
 		}
 		return err
 	}, func(error) {
+		if took := d.now.Sub(began); took >= searchSlow && len(found) == 0 && len(d.holds) == 0 {
+			p.calm = d.now.Add(min(searchShare*took, patienceMost))
+		}
 		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.offered(c) })
-		d.searched(d.now.Sub(began))
 		d.look(false)
 		if d.enough != nil && d.stop.Err() == nil {
 			d.take()

@@ -211,7 +211,6 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 		}
 		return relay.shrink(ctx, len(holds)*each.Rows, err)
 	}, func(err error) {
-		d.searched(d.now.Sub(began))
 		d.roundAt = d.now
 		for _, h := range holds {
 			r := readings[h.lease.Lane]
