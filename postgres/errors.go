@@ -1,18 +1,18 @@
 package postgres
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/login"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -107,13 +107,13 @@ func (engine) Misconfigured(err error) bool {
 	if !ok {
 		return false
 	}
-	// The server refuses a parameter of the DSN, or the role may not connect to the database.
-	if code := serverError(err).Code; strings.HasPrefix(code, "22") || strings.HasPrefix(code, "42") || code == "55P02" {
-		return true
+	if code := serverError(err).Code; code != "" {
+		// These refuse a parameter of the DSN, or a role that may not connect to the database.
+		return slices.Contains([]string{"0A", "22", "42"}, code[:min(2, len(code))]) || code == "55P02"
 	}
-	return errors.As(err, new(*tls.CertificateVerificationError)) ||
-		errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.CertificateInvalidError)) || // with sslmode=verify-ca
-		strings.HasSuffix(connect.Error(), "server refused TLS connection") // and no try without TLS follows
+	// If the network works and no host has the wrong role, then the two sides disagree about TLS or the login.
+	return !sqlstore.Interrupted(err) && !errors.Is(err, pgconn.ErrConnClosed) && !errors.Is(err, login.ErrUnavailable) &&
+		!strings.Contains(connect.Error(), "ValidateConnect failed")
 }
 
 // OverLimit implements step.Limited.

@@ -24,8 +24,8 @@ var waiters = []string{
 	"receive --name billing --from http://127.0.0.1:0#unsigned=true",
 }
 
-// waiting starts a command, and checks that it is alive but not ready while its database is away.
-func waiting(t *testing.T, s *cmdtest.Shell, line string) (p *cmdtest.Running, base string) {
+// startWaiting starts a command, and checks that it is alive but not ready while its database is away.
+func startWaiting(t *testing.T, s *cmdtest.Shell, line string) (p *cmdtest.Running, base string) {
 	t.Helper()
 	p = s.Go(strings.Fields(line + " --wait-for-database --http 127.0.0.1:0")...)
 	p.Logs(waitLine)
@@ -55,7 +55,7 @@ func TestWaitOnEveryDriver(t *testing.T) {
 			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": fmt.Sprintf("%s://app:%s@%s/shop", scheme, marker, address)})
 			for _, line := range waiters {
 				s.Says(cli.ExitFailed, line)
-				p, _ := waiting(t, s, line)
+				p, _ := startWaiting(t, s, line)
 				if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Err, marker) {
 					t.Errorf("%s: a stop during the wait ended with %v, want exit code 0 and no password", line, r)
 				}
@@ -69,18 +69,22 @@ func TestWaitOnEveryDriver(t *testing.T) {
 func TestWaitRefusesWrongFlags(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "mysql://app:secret@" + hangsUp(t) + "/shop"})
 	for line, want := range map[string]string{
-		"relay --publish nonsense:":                 "publisher is unknown",
-		waiters[0] + " --lease 1ms":                 "lease is 1ms",
-		waiters[0] + " --prefix a-b":                "prefix",
-		waiters[0] + " --http 9464":                 "write host:port",
-		waiters[0] + " --tail":                      "tail is set",
-		waiters[0] + " --listen":                    "listen is set",
-		waiters[0] + " --dsn sqlite:no/such/folder": "does not exist",
-		waiters[1] + " --lease 1ms":                 "lease is 1ms",
-		waiters[2] + " --max-payload 1":             "max payload",
+		"relay --publish nonsense:":                          "publisher is unknown",
+		waiters[0] + " --lease 1ms":                          "lease is 1ms",
+		waiters[0] + " --prefix " + strings.Repeat("p", 200): "prefix",
+		waiters[0] + " --http 9464":                          "write host:port",
+		waiters[0] + " --tail":                               "tail is set",
+		waiters[0] + " --listen":                             "listen is set",
+		waiters[0] + " --dsn sqlite:no/such/folder":          "does not exist",
+		waiters[1] + " --lease 1ms":                          "lease is 1ms",
+		waiters[2] + " --max-payload 1":                      "max payload",
 	} {
 		endsAtOnce(t, s, line, want)
 	}
+	endsAtOnce(t, s, "receive --name billing --from http://"+hangsUp(t)+"#unsigned=true", "choose another address")
+	endsAtOnce(t, s, "relay --until-empty --config shop.yaml", "leave out --wait-for-database")
+	s.Env["OUTBOX_UI_TOKEN"] = "short"
+	endsAtOnce(t, s, waiters[0]+" --http 127.0.0.1:0", "token")
 }
 
 func TestWaitOnServers(t *testing.T) {
@@ -101,7 +105,7 @@ func TestWaitOnServers(t *testing.T) {
 			for _, line := range waiters {
 				direct.OK(order, "enqueue")
 				network.Refuse(true)
-				p, base := waiting(t, with(dsns.WithHost(server.DSN, network.Addr())), line)
+				p, base := startWaiting(t, with(dsns.WithHost(server.DSN, network.Addr())), line)
 				network.Refuse(false)
 				awaitStatus(t, base+"/readyz", http.StatusOK)
 				if strings.HasPrefix(line, "relay") {
@@ -115,11 +119,20 @@ func TestWaitOnServers(t *testing.T) {
 				endsAtOnce(t, with(dsns.WithUser(server.DSN, "nobody", "wrong")), line, "nobody")
 				endsAtOnce(t, with(dsns.WithDatabase(server.DSN, "nowhere")), line, "nowhere")
 				endsAtOnce(t, with(dsns.With(server.DSN, "no_such_setting", "1")), line, "no_such_setting")
-				verified := dsns.With(server.DSN, "tls", "true")
-				if engine == "postgres" {
-					verified = dsns.With(server.DSN, "sslmode", "verify-full")
-				}
-				endsAtOnce(t, with(verified), line, "") // the server has no TLS, or a certificate of its own
+			}
+			// The server has no TLS, or a certificate that it made itself.
+			options := [][]string{{"tls", "true"}}
+			if engine == "postgres" {
+				options = [][]string{{"sslmode", "verify-full"}, {"channel_binding", "require"}, {"client_encoding", "MULE_INTERNAL"}}
+			}
+			for _, option := range options {
+				endsAtOnce(t, with(dsns.With(server.DSN, option...)), waiters[0], "")
+			}
+
+			// A connection may break at any step of the login and the check.
+			for step := 1; step <= 6; step++ {
+				network.CutAt(step, step%2 == 0)
+				with(dsns.WithHost(server.DSN, network.Addr())).Says(cli.ExitOK, waiters[0]+" --wait-for-database --until-empty")
 			}
 		})
 	}

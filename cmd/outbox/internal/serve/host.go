@@ -92,6 +92,10 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 		if h.access, err = new(uiAccess).config(h.p); err != nil {
 			return err
 		}
+		h.access.Path, h.access.Log = "/", h.logger
+		if _, err := ui.NewShop(func(context.Context) []ui.Member { return nil }, h.access); err != nil {
+			return cli.Usage(err) // the real page needs the database
+		}
 		if h.site, err = newSite(ctx, h.logger); err != nil {
 			return err
 		}
@@ -172,7 +176,6 @@ func (h *host) choose() (fleet, error) {
 // attach adds the fleet's routes to the HTTP site. It includes the operator's page if the page has a password or is
 // reachable only from this machine.
 func (h *host) attach(ctx context.Context, f fleet) error {
-	h.access.Path, h.access.Log = "/", h.logger
 	page, err := f.page(ctx, h.access)
 	if err != nil {
 		return err

@@ -76,6 +76,13 @@ func (r *receiving) open() (err error) {
 	if r.source.NeedsName() && r.Consumer() == "" {
 		return cli.Usagef("the consumer has no name, so it could split the messages with another: give --name or --prefix, for example billing")
 	}
+	if e := r.source.Endpoint; e != nil { // it listens for good only once it can store
+		l, err := listen(context.Background(), "from", e.Address)
+		if err != nil {
+			return err
+		}
+		_ = l.Close() // nothing was accepted
+	}
 	if r.o, err = r.Target.Prepare(r.p); err != nil {
 		return err
 	}

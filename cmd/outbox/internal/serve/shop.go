@@ -102,6 +102,9 @@ func (r *shopFleet) checkFlags() (err error) {
 		r.only, err = r.Target.Prepare(r.p)
 		return err
 	}
+	if r.Wait && r.Relay.UntilEmpty {
+		return cli.Usagef("with a shop file, --until-empty reports the databases that are away: leave out --wait-for-database")
+	}
 	r.Given.Visit(func(f *flag.Flag) {
 		if !slices.Contains(relayflags.OfProcess, f.Name) {
 			err = cli.Usagef("--%s does not go with a shop file: set %[1]s there, under defaults or an outbox", f.Name)

@@ -55,7 +55,7 @@ func (s *site) route(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/healthz":
 		answer(w, "")
 	default:
-		answer(w, "waiting for the database: see the log")
+		answer(w, "waiting for the database")
 	}
 }
 
