@@ -22,16 +22,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/releases"
 )
 
 const module, root = "github.com/outbox-suite/outbox", "../../.."
-
-// releases are the commits whose exported names must remain available.
-var releases = []string{
-	"aa82a7c2a81c400192037cbcd4b1923e59882643",
-	"3cc4ee3c68e187c127a76d7c7e8a0f93c61e7770",
-	"94698b166747acdaa9772ae3e36078061b9659ef",
-}
 
 var (
 	private   = regexp.MustCompile(`(^|/)(internal|testdata|examples|cmd|peers|\.\w+)$`)
@@ -41,9 +36,9 @@ var (
 func TestReleasedNamesStay(t *testing.T) {
 	others := compiled(t)
 	now := &tree{os.DirFS(root), others, map[string]*types.Package{}}
-	for _, commit := range releases {
-		t.Run(commit[:7], func(t *testing.T) {
-			old := &tree{released(t, commit), others, map[string]*types.Package{}}
+	for _, release := range releases.All() {
+		t.Run(release.Commit[:7], func(t *testing.T) {
+			old := &tree{released(t, release.Commit), others, map[string]*types.Package{}}
 			want, got, aliases := map[string]string{}, map[string]string{}, map[string]string{}
 			err := fs.WalkDir(old.files, ".", func(dir string, entry fs.DirEntry, err error) error {
 				if err != nil || !entry.IsDir() {

@@ -15,15 +15,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// releases lists the released programs that must work on later schemas, each with its own schema version.
-var releases = []struct {
-	commit string
-	schema int
-}{
-	{"aa82a7c2a81c400192037cbcd4b1923e59882643", 3},
-	{"3cc4ee3c68e187c127a76d7c7e8a0f93c61e7770", 4},
-}
-
 // buildReleased builds a released program from the repository's history.
 func buildReleased(t *testing.T, commit string) string {
 	t.Helper()
@@ -31,30 +22,19 @@ func buildReleased(t *testing.T, commit string) string {
 		long.Missing(t, "history", fmt.Sprintf("commit %.7s is missing (%v): use a full clone, or run `git fetch --unshallow`", commit, err))
 	}
 	t.Setenv("GOFLAGS", "") // as released: without the race detector
-	dir := sourceDir(t, commit)
+	dir := t.TempDir()
 	archive, path := filepath.Join(dir, "source.tar"), filepath.Join(dir, "outbox")
 	for _, args := range [][]string{
 		{"git", "-C", "../../..", "archive", "--output", archive, commit},
 		{"tar", "-C", dir, "-xf", archive},
-		{"go", "-C", dir, "build", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/outbox"},
+		// With -trimpath, the build cache serves any folder.
+		{"go", "-C", dir, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/outbox"},
 	} {
 		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", args, err, out)
 		}
 	}
 	return path
-}
-
-// sourceDir returns an empty folder. The path is part of the build cache's key, so every run uses the
-// same path unless it is already in use.
-func sourceDir(t *testing.T, commit string) string {
-	t.Helper()
-	dir := filepath.Join(os.TempDir(), "outbox-"+commit)
-	if os.Mkdir(dir, 0o700) != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
 }
 
 // program is the released program on one database.

@@ -22,6 +22,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/releases"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -29,10 +30,10 @@ import (
 // applied, restarts it on that schema, and finally leaves it to work alone.
 func TestRollback(t *testing.T) {
 	long.Skip(t)
-	for _, release := range releases {
-		t.Run(release.commit[:7], func(t *testing.T) {
-			path := buildReleased(t, release.commit)
-			onEach(t, func(t *testing.T, e engine, server string) { e.rollback(t, server, path, release.schema) })
+	for _, release := range releases.All() {
+		t.Run(release.Commit[:7], func(t *testing.T) {
+			path := buildReleased(t, release.Commit)
+			onEach(t, func(t *testing.T, e engine, server string) { e.rollback(t, server, path, release.Schema) })
 		})
 	}
 }
@@ -73,8 +74,9 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	defer stopCurrent()
 	l.progress(&l.released, &l.current)
 
+	// A release with the newest schema meets only today's Migrate.
 	steps := e.steps(t)
-	for _, step := range steps[schema:] {
+	for _, step := range steps[min(schema, len(steps)-1):] {
 		switch {
 		case step.Version < sqlstore.Identified:
 			e.apply(t, db, step.SQL)

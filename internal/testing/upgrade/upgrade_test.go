@@ -23,6 +23,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/releases"
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/postgres"
@@ -196,12 +197,12 @@ func (s olderStore) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspect
 	return in, err
 }
 
-// TestFixtures checks that testdata has the DDL of every version before the newest.
+// TestFixtures checks that testdata has the DDL of every version that is released or older than the newest.
 func TestFixtures(t *testing.T) {
 	for _, e := range engines {
 		steps := e.steps(t)
 		ddl := ""
-		for i, step := range steps[:len(steps)-1] {
+		for i, step := range steps[:max(len(steps)-1, releases.Last().Schema)] {
 			ddl += step.SQL
 			path := e.fixture(i + 1)
 			_, err := os.Stat(path)
