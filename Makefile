@@ -1,6 +1,6 @@
 # Everyday tasks. The scripts in .ci and the workflows call the same targets.
 .DEFAULT_GOAL := help
-.PHONY: help test compile test-all examples grammar engine conformance lint vuln fuzz bench docs verify
+.PHONY: help test compile test-all examples grammar engine conformance lint vuln fuzz bench microbench docs verify
 
 TOOL := go tool -modfile="$(CURDIR)/.ci/tools/go.mod"
 MODULES := examples/engine examples/embedding bench/peers
@@ -28,7 +28,7 @@ compile:
 # Servers are part of what is tested, so no result may come from Go's cache. By default, the
 # race detector delays the exit of every child process by a second.
 test-all: compile ## all tests with the race detector, on every available server
-	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=3 $(TESTFLAGS)"; $(call go,test)
+	export OUTBOX_LONG=$(LONG) GORACE=atexit_sleep_ms=0 GOFLAGS="$$(go env GOFLAGS) $(RACE) -vet=off -count=1 -timeout=50m -p=2 $(TESTFLAGS)"; $(call go,test)
 
 examples: ## vet and test the other modules: examples and peers
 	for m in $(MODULES); do (cd $$m && go vet ./... && OUTBOX_LONG=1 go test -count=1 $(TESTFLAGS) ./...) || exit 1; done
@@ -62,12 +62,15 @@ fuzz: ## each fuzz target for FUZZTIME (20s)
 		done || exit 1; \
 	done
 
-# The other side is the main branch in a work tree of its own. `outbox bench` measures against
-# SQL written by hand instead: docs/performance.md.
+# `outbox bench` measures against SQL written by hand instead: docs/performance.md.
 BENCH ?= .
 BENCHCOUNT ?= 6
+bench: ## a default relay's rate, latency and cost, compared with the last release
+	bench/compare '$(value BENCH)' $(BENCHCOUNT) $(BASE)
+
+# The other side is the main branch in a work tree of its own.
 benchmarks = $(call go,test,-run '^$$' -bench '$(BENCH)' -count $(BENCHCOUNT))
-bench: ## benchmarks compared with the main branch
+microbench: ## the packages' own benchmarks, compared with the main branch
 	@set -eu; tmp=$$(mktemp -d); \
 	trap 'git worktree remove --force "$$tmp/main"; rm -rf "$$tmp"' EXIT; \
 	git worktree add --quiet --detach "$$tmp/main" main; \

@@ -90,6 +90,17 @@ func (b *broker) record(k, n int) {
 	b.published.Add(1)
 }
 
+// waits returns the milliseconds from commit to publish of the messages that have arrived, from number first on.
+func (b *broker) waits(committed []time.Duration, first int) (all []float64) {
+	for i := first; i < len(committed); i++ {
+		if b.arrived[i] != 0 {
+			// A publish can precede the commit's reply.
+			all = append(all, max(0, b.arrived[i]-committed[i]).Seconds()*1e3)
+		}
+	}
+	return all
+}
+
 // missing returns how many expected messages are not yet published and marked.
 func (b *broker) missing() int {
 	return len(b.arrived) - int(min(b.published.Load(), b.marked.Load()))

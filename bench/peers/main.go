@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"runtime/pprof"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -23,6 +24,7 @@ type workload struct {
 	messages, rate int
 	duration       time.Duration
 	fail           int
+	rates          []int // for steady
 }
 
 func main() {
@@ -46,6 +48,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.IntVar(&w.messages, "messages", 50_000, "messages in a backlog")
 	flags.IntVar(&w.batch, "batch", 1000, "messages in a batch, except for steady")
 	flags.IntVar(&w.rate, "rate", 500, "messages per second, for latency")
+	rates := flags.String("rates", "50,500,2000", "messages per second, for steady")
 	flags.IntVar(&w.fail, "fail", 0, "with -nats, one message in this many fails at its first attempt")
 	flags.DurationVar(&w.duration, "duration", 2*time.Second, "length of a round of latency, steady or memory")
 	if err := flags.Parse(args); err != nil {
@@ -53,6 +56,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	if min(*rounds, w.messages, w.batch, w.rate) <= 0 || w.duration <= 0 {
 		return errors.New("rounds, messages, batch, rate and duration must be above 0")
+	}
+	for text := range strings.SplitSeq(*rates, ",") {
+		rate, err := strconv.Atoi(text)
+		if err != nil || rate <= 0 {
+			return errors.New("rates must be numbers above 0, separated by commas")
+		}
+		w.rates = append(w.rates, rate)
 	}
 	e, err := engineOf(*dsn)
 	if err != nil {
@@ -91,12 +101,8 @@ func runRelays(ctx context.Context, e *engine, dsn string, w workload, only, whi
 	for _, m := range chosen {
 		paced := m.name == "latency" || m.name == "steady"
 		field := slices.DeleteFunc(slices.Clone(field), func(c contender) bool { return c.pacedOnly && !paced })
-		switch {
-		case len(field) == 0:
+		if len(field) == 0 {
 			log.Printf("peers: %s is skipped: these contenders take part only in latency and steady", m.name)
-			continue
-		case m.name == "steady" && e == sqliteEngine:
-			log.Print("peers: steady is skipped: SQLite has no server")
 			continue
 		}
 		for _, w := range w.of(m) {
@@ -123,7 +129,11 @@ func (w workload) of(m measure) []workload {
 	if m.name != "steady" {
 		return []workload{w}
 	}
-	return []workload{{tuning: steadyTuning, rate: 500, duration: w.duration}, {tuning: steadyTuning, rate: 2000, duration: w.duration}}
+	var all []workload
+	for _, rate := range w.rates {
+		all = append(all, workload{tuning: steadyTuning, rate: rate, duration: w.duration})
+	}
+	return all
 }
 
 // compete calls try for each contender in turn, for the given number of rounds.

@@ -22,7 +22,7 @@ var measures = []measure{
 	{"order", 2, (*trial).drain, []string{"messages/s", "duplicates", "out of order"}},
 	{"latency", 1, (*trial).latency, []string{"p99, ms", "median, ms", "sent/s", "lost"}},
 	{"writers", 1, (*trial).writers, []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
-	{"steady", 1, (*trial).steady, []string{"server CPU, µs", "commits", "log bytes", "sent/s"}},
+	{"steady", 1, (*trial).steady, []string{"server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"}},
 }
 
 // drain times a backlog from the start of the relays to their last commit.
@@ -50,13 +50,7 @@ func (t *trial) latency(ctx context.Context) ([]float64, error) {
 	if err != nil && !errors.Is(err, errStalled) {
 		return nil, err
 	}
-	var waits []float64
-	for i := n - counted; i < n; i++ {
-		if b.arrived[i] != 0 {
-			// A publish can precede the commit's reply.
-			waits = append(waits, max(0, b.arrived[i]-committed[i]).Seconds()*1e3)
-		}
-	}
+	waits := b.waits(committed, n-counted)
 	if len(waits) == 0 {
 		return nil, err
 	}

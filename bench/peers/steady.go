@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"math"
 	"os"
@@ -15,16 +16,18 @@ import (
 // steadyTuning holds the relay's default batch size and shortest poll interval.
 var steadyTuning = tuning{batch: 500, poll: 25 * time.Millisecond}
 
-// steady measures what steady traffic costs the server, per marked message.
+// steady measures what steady traffic costs the server, per marked message, and the latency that this buys.
 func (t *trial) steady(ctx context.Context) ([]float64, error) {
 	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
 	alone, lead := counted/2+1, counted/2+1
 	b, next := newBroker(alone+lead+counted), 0
+	committed := make([]time.Duration, len(b.arrived))
 	// send commits n messages, and returns how many commits and log bytes the server added meanwhile.
 	send := func(ctx context.Context, n int) ([2]float64, error) {
 		before := t.db.counters(ctx)
 		err := t.pace(ctx, next, n, func(e event) error {
 			err := t.producer.send(ctx, e)
+			committed[e.N] = time.Since(b.began)
 			if o, ok := t.relays[0].(ours); ok && !o.apart {
 				o.reader.WakeKeys(e.key())
 			}
@@ -51,6 +54,7 @@ func (t *trial) steady(ctx context.Context) ([]float64, error) {
 		return threads.CPU().Seconds() * 1e6
 	}
 	var figures []float64
+	var rate float64
 	_, err = t.relay(ctx, b, func(ctx context.Context) error {
 		if _, err := send(ctx, lead); err != nil {
 			return err
@@ -60,16 +64,19 @@ func (t *trial) steady(ctx context.Context) ([]float64, error) {
 		if err != nil {
 			return err
 		}
-		rate := float64(counted) / time.Since(began).Seconds()
+		rate = float64(counted) / time.Since(began).Seconds()
 		n := float64(markedBeyond(ctx, b, first) - first)
 		figures = []float64{(cpu() - before) / n}
 		for i := range all {
 			figures = append(figures, max(0, all[i]-producers[i]*float64(counted)/float64(alone))/n)
 		}
-		figures = append(figures, rate)
 		return nil
 	})
-	return figures, err
+	if err != nil {
+		return nil, err
+	}
+	waits := b.waits(committed, alone+lead)
+	return append(figures, quantile(waits, 0.5), quantile(waits, 0.99), rate), nil
 }
 
 var warnHidden sync.Once
@@ -84,6 +91,9 @@ func markedBeyond(ctx context.Context, b *broker, n int64) int64 {
 
 // threads opens all connections of the relay's pool, and finds their threads.
 func (t *trial) threads(ctx context.Context) (*sessions.Threads, error) {
+	if t.db.admin == nil {
+		return nil, fmt.Errorf("%w: there is no server", sessions.ErrHidden)
+	}
 	var all []sessions.Session
 	for range poolSize {
 		tx, err := t.relays[0].pool().BeginTx(ctx, nil)
@@ -108,7 +118,7 @@ func (t *trial) threads(ctx context.Context) (*sessions.Threads, error) {
 // counters returns the server's commits and log bytes so far. A counter that the server does not provide is NaN.
 func (d *database) counters(ctx context.Context) (all [2]float64) {
 	for i, query := range []string{d.probes.commits, d.probes.logBytes} {
-		if d.admin.QueryRowContext(ctx, query).Scan(&all[i]) != nil {
+		if d.admin == nil || d.admin.QueryRowContext(ctx, query).Scan(&all[i]) != nil {
 			all[i] = math.NaN()
 		}
 	}

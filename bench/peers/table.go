@@ -39,8 +39,8 @@ func table(m measure, results []result) string {
 	return b.String()
 }
 
-// costTable formats medians as Markdown. All columns but the last are costs. If the loop took part,
-// each cost also shows its ratio to the loop's cost.
+// costTable formats medians as Markdown. All columns but the last are costs or times. If the loop took part,
+// each of these also shows its ratio to the loop's.
 func costTable(title string, m measure, results []result) string {
 	var b strings.Builder
 	row(&b, title, m.columns...)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -173,6 +174,11 @@ func TestBenchSteady(t *testing.T) {
 					t.Errorf("the report has no row for %s; its notes are %q", what, report.Notes)
 				}
 			}
+			for _, what := range []string{"polling: latency, p50", "woken: latency, p99"} {
+				if row := rows["500/s, "+what]; row.Ours.Median <= 0 || row.Baseline == nil || row.Baseline.Median <= 0 {
+					t.Errorf("%s is %+v, want positive times for the relay and the loop", what, row)
+				}
+			}
 			cpu, ok := rows["500/s, woken: server CPU"]
 			if hidden := strings.Contains(strings.Join(report.Notes, " "), "threads cannot be identified"); ok == hidden {
 				t.Errorf("the report must have either a row for server CPU or a note that it is missing: %+v", report)
@@ -199,10 +205,11 @@ func TestBenchSteadyWithoutServer(t *testing.T) {
 		return n, err
 	}
 	report := runSteady(t, target)
-	if len(report.Rows) != 2 {
-		t.Fatalf("got the rows %+v, want one row of commits for each of the two relays", report.Rows)
+	costs := slices.DeleteFunc(slices.Clone(report.Rows), func(row bench.Row) bool { return row.Unit == "ms" })
+	if len(costs) != 2 || len(report.Rows) != 6 {
+		t.Fatalf("got the rows %+v, want one of commits and two of latency for each of the two relays", report.Rows)
 	}
-	for _, row := range report.Rows {
+	for _, row := range costs {
 		if row.Ours.Median != 0 || row.Baseline.Median != 0 {
 			t.Errorf("%s: counted %v commits for the relay and %v for the loop, want 0", row.Case, row.Ours, row.Baseline)
 		}

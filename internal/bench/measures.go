@@ -88,12 +88,12 @@ func Measures() []Measure {
 		{
 			Name:   "latency",
 			About:  "the time from the commit to the publish at a steady rate, with wake-ups within the process and with polling, against the loop with a pause of 100 ms",
-			Target: "median with wake-ups at 500/s at most 3 ms, with polling at most the poll interval of 1 s",
+			Target: "median with wake-ups at 500/s at most 3 ms, with polling at most 25 ms",
 			run:    latency,
 		},
 		{
 			Name: "steady",
-			About: "what a message costs the server at 500 and 2,000 a second with default settings, polling and woken: CPU time in the " +
+			About: "a message's latency and what it costs the server at 500 and 2,000 a second with default settings, polling and woken: CPU time in the " +
 				"relay's sessions, and writing commits and log bytes beyond the producers', against the loop with a pause of 25 ms",
 			run: steady,
 		},

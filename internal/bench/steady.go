@@ -5,9 +5,12 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/bench/sessions"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 const (
@@ -32,8 +35,16 @@ type stream struct {
 	// start starts the relay or the loop, which passes its running total to settled.
 	start func(ctx context.Context, settled func(total int64)) (stop func() error, err error)
 
-	waiting int64     // messages that are sent and not settled
-	alone   []float64 // how much the producers alone add to each counter, per message
+	timed   atomic.Pointer[arrivals] // the messages whose latency is measured, or nil
+	waiting int64                    // messages that are sent and not settled
+	alone   []float64                // how much the producers alone add to each counter, per message
+}
+
+// publish notes the arrival of a message.
+func (s *stream) publish(payload []byte) {
+	if a := s.timed.Load(); a != nil {
+		a.note(payload)
+	}
 }
 
 // steadyRun is the state of the measure "steady".
@@ -43,7 +54,7 @@ type steadyRun struct {
 	cpu   bool // the sessions' threads can be found
 }
 
-// steady measures what steady traffic costs the server.
+// steady measures what steady traffic costs the server, and the latency that this buys.
 func steady(ctx context.Context, r *run) error {
 	streams, err := r.streams(ctx)
 	if err != nil {
@@ -59,10 +70,11 @@ func steady(ctx context.Context, r *run) error {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
-	figures := m.dials
+	figures := slices.Clone(m.dials)
 	if m.cpu {
 		figures = append([]dial{{what: "server CPU", unit: "µs a message"}}, figures...)
 	}
+	figures = append(figures, dial{what: "latency, p50", unit: "ms"}, dial{what: "latency, p99", unit: "ms"})
 	for _, rate := range r.scale.steady {
 		clear(r.reached)
 		var sides []side
@@ -110,7 +122,11 @@ func (r *run) streams(ctx context.Context) ([]*stream, error) {
 			s.wake = o.WakeKeys
 		}
 		s.start = func(ctx context.Context, settled func(int64)) (func() error, error) {
-			return r.start(ctx, fleet{outbox: o, relays: 1, shared: true, settled: settled})
+			return r.start(ctx, fleet{outbox: o, relays: 1, shared: true, settled: settled, publisher: ordered(func(messages []relay.Message) {
+				for i := range messages {
+					s.publish(messages[i].Payload)
+				}
+			})})
 		}
 		all = append(all, s)
 	}
@@ -121,7 +137,7 @@ func (r *run) streams(ctx context.Context) ([]*stream, error) {
 	s := &stream{name: "loop", db: db, tables: t, insert: r.insertIn(t)}
 	s.start = func(ctx context.Context, settled func(int64)) (func() error, error) {
 		l := r.loop(db, t, steadyBatch, r.base.Update)
-		l.pause, l.marked = steadyPause, settled
+		l.pause, l.marked, l.publish = steadyPause, settled, s.publish
 		return l.start(ctx), nil
 	}
 	return append(all, s), nil
@@ -180,41 +196,40 @@ func (m *steadyRun) threads(ctx context.Context, db *sql.DB) (*sessions.Threads,
 // prepare measures the producers alone, and then warms the stream up.
 func (m *steadyRun) prepare(ctx context.Context, s *stream) error {
 	rate := m.scale.steady[0]
-	sent, moved, err := m.send(ctx, s, rate, m.scale.paced/2)
+	committed, moved, err := m.send(ctx, s, rate, m.scale.paced/2)
 	if err != nil {
 		return err
 	}
 	for _, d := range moved {
-		s.alone = append(s.alone, d/sent)
+		s.alone = append(s.alone, d/float64(len(committed)))
 	}
 	_, err = m.round(ctx, s, rate, m.scale.paced/4)
 	return err
 }
 
-// send commits messages at the stream's rate. It returns their number, and how much each server counter grew.
-func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.Duration) (sent float64, moved []float64, err error) {
+// send commits messages at the stream's rate. It returns the times of the commits, and how much each server counter grew.
+func (m *steadyRun) send(ctx context.Context, s *stream, rate int, during time.Duration) (committed []time.Time, moved []float64, err error) {
 	before := make([]int64, len(m.dials))
 	for i, d := range m.dials {
 		if before[i], err = d.read(ctx, m.db); err != nil {
-			return 0, nil, err
+			return nil, nil, err
 		}
 	}
-	committed, err := m.pace(ctx, s.tables, s.insert, s.wake, rate, during, during*5/4)
-	if err != nil {
-		return 0, nil, err
+	if committed, err = m.pace(ctx, s.tables, s.insert, s.wake, rate, during, during*5/4); err != nil {
+		return nil, nil, err
 	}
 	s.waiting += int64(len(committed))
 	for i, d := range m.dials {
 		after, err := d.read(ctx, m.db)
 		if err != nil {
-			return 0, nil, err
+			return nil, nil, err
 		}
 		moved = append(moved, float64(after-before[i]))
 	}
-	return float64(len(committed)), moved, nil
+	return committed, moved, nil
 }
 
-// round returns the figures per settled message. It does not measure the relay's start and stop.
+// round returns the costs per settled message, and then the latency. It does not measure the relay's start and stop.
 func (m *steadyRun) round(ctx context.Context, s *stream, rate int, during time.Duration) (figures []float64, err error) {
 	threads := new(sessions.Threads)
 	if m.cpu {
@@ -229,15 +244,17 @@ func (m *steadyRun) round(ctx context.Context, s *stream, rate int, during time.
 	}
 	defer func() { err = m.stopped(stop, err) }()
 
-	old := s.waiting
 	if _, _, err := m.send(ctx, s, rate, during/8); err != nil {
 		return nil, err
 	}
-	if err := settled.await(ctx, old+1); err != nil {
+	if err := settled.await(ctx, s.waiting); err != nil { // the timed messages use the same numbers
 		return nil, err
 	}
+	timed := newArrivals(int(float64(rate)*during.Seconds()) + 1)
+	s.timed.Store(timed)
+	defer s.timed.Store(nil)
 	first, cpu := settled.total.Load(), threads.CPU()
-	sent, moved, err := m.send(ctx, s, rate, during)
+	committed, moved, err := m.send(ctx, s, rate, during)
 	if err != nil {
 		return nil, err
 	}
@@ -249,9 +266,9 @@ func (m *steadyRun) round(ctx context.Context, s *stream, rate int, during time.
 		figures = append(figures, (threads.CPU()-cpu).Seconds()*1e6/n)
 	}
 	for i, d := range moved {
-		figures = append(figures, max(0, d-s.alone[i]*sent)/n)
+		figures = append(figures, max(0, d-s.alone[i]*float64(len(committed)))/n)
 	}
 	err = settled.await(ctx, s.waiting)
 	s.waiting = 0
-	return figures, err
+	return append(figures, timed.latency(committed)...), err
 }

@@ -320,8 +320,7 @@ func (a *arrivals) note(payload []byte) {
 	}
 }
 
-// wait waits for all messages. It returns the median and the 99th percentile of the time from
-// commit to publish, in milliseconds. It leaves out the first tenth as a warm-up.
+// wait waits for all messages, and returns their latency.
 func (a *arrivals) wait(ctx context.Context, committed []time.Time) ([]float64, error) {
 	select {
 	case <-a.done:
@@ -330,12 +329,18 @@ func (a *arrivals) wait(ctx context.Context, committed []time.Time) ([]float64, 
 	case <-time.After(stalled):
 		return nil, fmt.Errorf("%d messages were not published after %v", a.left.Load(), stalled)
 	}
+	return a.latency(committed), nil
+}
+
+// latency returns the median and the 99th percentile of the time from commit to publish, in
+// milliseconds. It leaves out the first tenth as a warm-up.
+func (a *arrivals) latency(committed []time.Time) []float64 {
 	var ms []float64
 	for i := len(committed) / 10; i < len(committed); i++ {
 		// A relay may publish before the producer receives the reply to its commit.
 		ms = append(ms, max(0, a.from.Add(time.Duration(a.at[i].Load())).Sub(committed[i]).Seconds()*1e3))
 	}
-	return []float64{percentile(ms, 50), percentile(ms, 99)}, nil
+	return []float64{percentile(ms, 50), percentile(ms, 99)}
 }
 
 func latency(ctx context.Context, r *run) error {
@@ -364,7 +369,7 @@ func latency(ctx context.Context, r *run) error {
 				case p == "p50" && mode == "wake-up" && rate == 500:
 					w.goal, w.fallback = "latency/wake-up", Goal{Text: "≤ 3 ms", Most: 3}
 				case p == "p50" && mode == "polling":
-					w.goal, w.fallback = "latency/polling", Goal{Text: "≤ the interval of 1 s", Most: 1000}
+					w.goal, w.fallback = "latency/polling", Goal{Text: "≤ 25 ms", Most: 25}
 				}
 				r.emit(w)
 				r.plot(chart, mode+" "+p, float64(rate), got[i][j])

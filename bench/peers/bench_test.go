@@ -1,0 +1,66 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"testing"
+	"time"
+)
+
+// BenchmarkRelay measures a relay with default settings: its rate on a backlog, and its latency and
+// cost under steady traffic. bench/compare builds it against a release too, so this module may use
+// only released names of the outbox.
+func BenchmarkRelay(b *testing.B) {
+	for _, server := range []struct{ name, dsn string }{
+		{"postgres", os.Getenv("OUTBOX_TEST_POSTGRES_DSN")},
+		{"mysql", os.Getenv("OUTBOX_TEST_MYSQL_DSN")},
+		{"sqlite", "sqlite:" + b.TempDir()},
+	} {
+		b.Run(server.name, func(b *testing.B) {
+			if server.dsn == "" {
+				b.Skip("no server")
+			}
+			polling, woken := ours{apart: true}, ours{}
+			b.Run("drain", func(b *testing.B) {
+				report(b, server.dsn, "drain", polling, workload{messages: 50_000}, "messages/s")
+			})
+			for _, rate := range []int{50, 500} {
+				w := workload{rate: rate, duration: 3 * time.Second}
+				units := []string{"server-CPU-ns/message", "commits/message", "log-B/message", "median-ns", "p99-ns"}
+				b.Run(fmt.Sprint("polling-", rate), func(b *testing.B) { report(b, server.dsn, "steady", polling, w, units...) })
+				b.Run(fmt.Sprint("woken-", rate), func(b *testing.B) { report(b, server.dsn, "steady", woken, w, units...) })
+			}
+		})
+	}
+}
+
+// nanoseconds converts a measure's figures to the unit of time that benchstat knows.
+var nanoseconds = map[string]float64{"server-CPU-ns/message": 1e3, "median-ns": 1e6, "p99-ns": 1e6}
+
+// report runs a measure, and reports its first figures in these units. It leaves out those that the server does not provide.
+func report(b *testing.B, dsn, name string, o ours, w workload, units ...string) {
+	b.Helper()
+	e, err := engineOf(dsn)
+	if err != nil {
+		b.Fatal(err)
+	}
+	chosen, err := choose(measures, name, func(m measure) string { return m.name })
+	if err != nil {
+		b.Fatal(err)
+	}
+	var r result
+	for b.Loop() {
+		figures, err := try(b.Context(), e, dsn, w, chosen[0], contender{open: o.open})
+		if err != nil {
+			b.Fatal(err)
+		}
+		r.rounds = append(r.rounds, figures)
+	}
+	b.ReportMetric(0, "ns/op") // hides it
+	for i, unit := range units {
+		if median := quantile(r.column(i), 0.5); !math.IsNaN(median) {
+			b.ReportMetric(median*max(1, nanoseconds[unit]), unit)
+		}
+	}
+}
