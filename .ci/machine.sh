@@ -25,6 +25,18 @@ readonly DEBIAN_PACKAGES=(
 )
 
 tmp=$(mktemp -d)
+
+# Tests that build programs clear GOFLAGS, so the flags go into a copy of Go's settings.
+flags="$(go env GOFLAGS) $(sed '/^#/d' .ci/goflags | tr '\n' ' ')"
+cp "$(go env GOENV)" "$tmp/go.env" 2>/dev/null || true # a machine may have none
+unset GOFLAGS
+export GOENV=$tmp/go.env
+go env -w GOFLAGS="$flags"
+
+# A machine is fresh until a run has filled Go's caches.
+warm_mark=$(go env GOCACHE)/outbox-ci-warm
+[[ -e $warm_mark ]] && fresh= || fresh=1
+
 # For servers' data and tests' files. The name is short because socket paths have a limit.
 scratch=$(mktemp -d /tmp/ci.XXX)
 dockerd_pid=
@@ -115,20 +127,22 @@ check_leftovers() {
 	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
 }
 
+# install_programs: gets Redis 8, MySQL's client and the packages of examples/node.
+install_programs() {
+	npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
+		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1
+}
+
 # prepare PACKAGE...: installs these packages and the usual ones, starts Docker, and sets up
-# PostgreSQL 15, Redis 8, MySQL's client, the packages of examples/node and the tests' environment.
+# PostgreSQL 15 and the tests' environment.
 prepare() {
-	say "preparations"
+	say "packages"
 	# Some machines have Node.js from elsewhere, beside which Debian's npm cannot be installed.
 	command -v npm >/dev/null || set -- "$@" nodejs npm
 	install_packages "${DEBIAN_PACKAGES[@]}" "$@"
-	npm ci --prefix examples/node --no-audit --no-fund --loglevel=error
 	go version
 	start_docker
-	conda "$tmp/redis8" redis-server=8.6.1
-	export OUTBOX_TEST_REDIS_8=$tmp/redis8/bin/redis-server
-	conda "$tmp/mysql9" mysql-client=9.7.1
-	export OUTBOX_TEST_MYSQL_CLIENT=$tmp/mysql9/bin
+	export OUTBOX_TEST_REDIS_8=$tmp/programs/bin/redis-server OUTBOX_TEST_MYSQL_CLIENT=$tmp/programs/bin
 	ln --symbolic /usr/lib/postgresql/15 "$tmp/postgres15"
 	chmod 711 "$tmp" # the servers run as other users
 	mount --types tmpfs tmpfs "$scratch" || echo "test data stays on disk, which is slower"
@@ -138,7 +152,7 @@ prepare() {
 	export OUTBOX_TEST_CONTAINERS=off OUTBOX_TEST_NETWORK=host TESTCONTAINERS_RYUK_DISABLED=true TMPDIR=$scratch
 	# What no step may skip. Each step adds its servers.
 	export OUTBOX_REQUIRE=sqlite,dump-tools,fish,mandoc,promtool,redis-8,redis-server,routines,systemd-analyze,zsh
-	if git cat-file -e aa82a7c && git cat-file -e 3cc4ee3; then
+	if cut --delimiter=' ' --fields=1 internal/testing/releases/releases.txt | xargs --max-args=1 git cat-file -e; then
 		OUTBOX_REQUIRE+=,history
 	else
 		echo "the rollback test DOES NOT RUN: this clone lacks a released commit"

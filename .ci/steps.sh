@@ -1,11 +1,14 @@
 # Runs the steps of .ci/run or .ci/long side by side and reports on them. Its argument is a regular
-# expression that selects steps by name, in any case. It needs the folder $tmp.
+# expression that selects steps by name, in any case. It needs the folder $tmp, and $fresh.
 
 readonly only=${1,,}
+chosen=               # set once a step has matched
 slots=1
 names=()              # of the steps, by number
 declare -A running=() # the numbers of the running steps, by process
 failed=()             # numbers
+shares=()             # the seconds that each step should take, by number; empty if it has no share
+limit=                # the seconds that the whole run should take
 
 # Linux shares CPU time by session, and every PostgreSQL backend is a session, so one busy server
 # can starve all other steps and containers. A control group for each step shares it evenly.
@@ -22,13 +25,23 @@ stage() {
 	slots=$2
 }
 
-# step NAME COMMAND...: starts a step as soon as a slot is free. The command must check its
-# own errors, because bash's -e does not reach into it.
+# seconds WARM[/FRESH]: prints the number that applies to this machine.
+seconds() { if [[ -n $fresh ]]; then echo "${1#*/}"; else echo "${1%/*}"; fi; }
+
+# step [WARM[/FRESH]] NAME COMMAND...: starts a step as soon as a slot is free. The numbers are its share of the
+# time in seconds, with warm caches and on a fresh machine. The command must check its own errors, because
+# bash's -e does not reach into it.
 step() {
-	[[ ${1,,} =~ ${only:-.} ]] || return 0
+	local share=
+	if [[ $1 =~ ^[0-9/]+$ ]]; then
+		share=$(seconds "$1")
+		shift
+	fi
+	[[ -n ${always:-} || ${1,,} =~ ${only:-.} ]] || return 0
+	[[ -n ${always:-} ]] || chosen=1
 	await_steps $((slots - 1))
 	local n=${#names[@]}
-	names+=("$1")
+	names+=("$1") shares+=("$share")
 	set -m # a process group of its own, for stop_steps
 	(
 		set +m
@@ -71,21 +84,31 @@ stop_steps() {
 
 remove_groups() { [[ -z $groups ]] || find "$groups" -depth -type d -delete; }
 
-# report: prints each step's time and each failure. It fails unless every step passed.
+# time_line TOOK SHARE NAME: prints a time beside its share, which may be empty.
+time_line() {
+	local over=
+	[[ -z $2 ]] || (($1 <= $2)) || over=", OVER by $(($1 - $2)) s"
+	printf '%5s s %-10s %s%s\n' "$1" "${2:+of $2 s}" "$3" "$over"
+}
+
+# report: prints each failure and each step's time. It fails unless every step passed. A time fails
+# nothing, since the machine may be slow or busy.
 report() {
 	local n
-	stage "times" 1
-	for n in "${!names[@]}"; do
-		printf '%5s s  %s\n' "$(cat "$tmp/$n.time")" "${names[n]}"
-	done | sort --numeric-sort --reverse
+	await_steps 0
 	for n in "${failed[@]}"; do
 		say "output of ${names[n]}"
 		grep --text --invert-match --extended-regexp '🐳|✅|⏳|🔔|🚫' "$tmp/$n.log" || true # testcontainers' progress
 	done
+	say "times${fresh:+ on a fresh machine}"
+	for n in "${!names[@]}"; do
+		time_line "$(cat "$tmp/$n.time")" "${shares[n]}" "${names[n]}"
+	done | sort --numeric-sort --reverse
+	time_line "$SECONDS" "$limit" "the whole run"
 	say "finished"
 	for n in "${failed[@]}"; do
 		echo "FAILED: ${names[n]}"
 	done
-	((${#names[@]})) || { echo "no step matches $only"; return 1; }
+	[[ -n $chosen ]] || { echo "no step matches $only"; return 1; }
 	((${#failed[@]} == 0)) && echo "every step${only:+ that matches $only} passed"
 }

@@ -19,15 +19,23 @@ requiring() { OUTBOX_REQUIRE=$OUTBOX_REQUIRE,$1 "${@:2}"; }
 # with_containers VERSIONS COMMAND...: lets the tests start these servers, and requires them.
 with_containers() { OUTBOX_TEST_CONTAINERS=$1 requiring "$@"; }
 
-# compile: builds all packages and tests once, so that no two steps build the same.
-compile() {
-	stage "compilation" 2
-	step "compile with the race detector" make --silent compile
-	step "compile" make --silent compile RACE=
+# build RACED IMAGE...: gets the images and other programs. Meanwhile it compiles all packages and tests, and
+# the packages RACED with the race detector, so that no two steps build the same.
+build() {
+	stage "builds" 3
+	step 20/600 "compile" make --silent compile RACE=
+	step 20/600 "compile with the race detector" make --silent compile PACKAGES="$1"
+	always=1 step 30/600 "images and programs" get_tools "${@:2}"
+	await_steps 0
+	((${#failed[@]} == 0)) || report
+	build_images "${@:2}" >/dev/null # they exist by now, so this only sets their variables
 }
+
+get_tools() { install_programs && build_images "$@"; }
 
 finish() {
 	stage "clean-up" 1
-	step "containers" check_leftovers
+	always=1 step "containers" check_leftovers
+	[[ -n $only ]] || touch "$warm_mark"
 	report
 }

@@ -18,6 +18,7 @@ func TestFilesAreNamedAfterPromises(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	rows := regexp.MustCompile(`(?m)^\|?([^|\n]+)\|(.*)`).FindAllStringSubmatch(string(page), -1)
 	unused, _ := filepath.Glob("promise_*.go")
 	for _, s := range Scenarios() {
 		code := reflect.ValueOf(s.run).Pointer()
@@ -26,8 +27,10 @@ func TestFilesAreNamedAfterPromises(t *testing.T) {
 		unused = slices.DeleteFunc(unused, func(name string) bool { return name == file })
 
 		var titles []string
-		for _, row := range regexp.MustCompile(`(?m)^\|?([^|\n]+)\|.*\b`+s.Name+`\b`).FindAllSubmatch(page, -1) {
-			titles = append(titles, strings.ToLower(strings.ReplaceAll(string(row[1]), " ", "")))
+		for _, row := range rows {
+			if strings.Contains(row[2], "`"+s.Name+"`") {
+				titles = append(titles, strings.ToLower(strings.ReplaceAll(row[1], " ", "")))
+			}
 		}
 		area, _, _ := strings.Cut(strings.ToLower(s.Name), "/")
 		parts := regexp.MustCompile(`^promise_([a-z]+)`).FindStringSubmatch(file)
