@@ -45,9 +45,14 @@ engine: ## the tests of one engine, which must be there: make engine E=postgres
 conformance: ## the conformance suite at full size on every engine that is there
 	export OUTBOX_FULL=1; $(call go,test,-count=1 -timeout 60m -run Conformance -v)
 
+# .ci/run gets the same version from conda-forge, which saves building it. The linter's cache holds
+# absolute paths, so each folder has its own.
+LINT_VERSION := 2.12.2
+LINT ?= go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
+lint: export GOLANGCI_LINT_CACHE = $(shell go env GOCACHE)/outbox-lint$(CURDIR)
 lint: ## all linters, go vet among them
-	$(TOOL) golangci-lint run --allow-serial-runners
-	cd test && $(TOOL) golangci-lint run --allow-serial-runners
+	$(LINT) run --allow-serial-runners
+	cd test && $(LINT) run --allow-serial-runners
 
 vuln: ## check the dependencies of a release for known vulnerabilities
 	sh deploy/release/modules.sh build

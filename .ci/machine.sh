@@ -127,10 +127,11 @@ check_leftovers() {
 	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
 }
 
-# install_programs: gets Redis 8, MySQL's client and the packages of examples/node.
+# install_programs: gets Redis 8, MySQL's client, the linter and the packages of examples/node.
 install_programs() {
 	npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
-		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1
+		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1 \
+			"golangci-lint=$(sed --quiet 's/^LINT_VERSION := //p' Makefile)"
 }
 
 # prepare PACKAGE...: installs these packages and the usual ones, starts Docker, and sets up

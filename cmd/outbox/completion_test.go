@@ -71,28 +71,31 @@ func offers(t *testing.T, got []string) {
 }
 
 func TestCompletionBash(t *testing.T) {
-	script := `source "$COMPLETION"
+	var script strings.Builder
+	script.WriteString(`source "$COMPLETION"
 		[[ $(complete -p outbox) == *'-F _outbox '* ]]
-		ask() { COMP_WORDS=(outbox "$@"); COMP_CWORD=$#; _outbox; echo "${COMPREPLY[@]}"; }` + "\n"
+		ask() { COMP_WORDS=(outbox "$@"); COMP_CWORD=$#; _outbox; echo "${COMPREPLY[@]}"; }` + "\n")
 	lines, _ := asked(t)
 	for _, line := range lines {
-		script += "ask '" + strings.Join(strings.Split(line, " "), "' '") + "'\n"
+		script.WriteString("ask '" + strings.Join(strings.Split(line, " "), "' '") + "'\n")
 	}
-	offers(t, shellRuns(t, "bash", script, "--norc", "--noprofile", "-e"))
+	offers(t, shellRuns(t, "bash", script.String(), "--norc", "--noprofile", "-e"))
 }
 
 func TestCompletionFish(t *testing.T) {
-	script := "source $COMPLETION\n"
+	var script strings.Builder
+	script.WriteString("source $COMPLETION\n")
 	lines, _ := asked(t)
 	for _, line := range lines {
-		script += "echo (complete -C 'outbox " + line + "' | string split -f1 \\t)\n"
+		script.WriteString("echo (complete -C 'outbox " + line + "' | string split -f1 \\t)\n")
 	}
-	offers(t, shellRuns(t, "fish", script, "--no-config"))
+	offers(t, shellRuns(t, "fish", script.String(), "--no-config"))
 }
 
 // TestCompletionZsh replaces zsh's completion functions with ones that print their arguments.
 func TestCompletionZsh(t *testing.T) {
-	script := `
+	var script strings.Builder
+	script.WriteString(`
 		_describe() { print -r -- ${${(P)2}%%:*} }
 		_arguments() {
 			local spec
@@ -107,12 +110,12 @@ func TestCompletionZsh(t *testing.T) {
 		compadd() { shift; print -r -- "$@" }
 		compdef() { [[ $1 = _outbox && $2 = outbox ]] }
 		source $COMPLETION
-		ask() { words=(outbox "$@"); CURRENT=$#words; _outbox }` + "\n"
+		ask() { words=(outbox "$@"); CURRENT=$#words; _outbox }` + "\n")
 	lines, _ := asked(t)
 	for _, line := range lines {
-		script += "ask '" + strings.Join(strings.Split(line, " "), "' '") + "'\n"
+		script.WriteString("ask '" + strings.Join(strings.Split(line, " "), "' '") + "'\n")
 	}
-	offers(t, shellRuns(t, "zsh", script, "-f", "-e"))
+	offers(t, shellRuns(t, "zsh", script.String(), "-f", "-e"))
 }
 
 func TestCompletionMistakes(t *testing.T) {

@@ -90,7 +90,7 @@ func (e *Envelope) Seal(ctx context.Context, m outbox.Message) (outbox.Message, 
 	headers := map[string]string{headerContentType: m.ContentType}
 	maps.Copy(headers, m.Headers)
 	maps.Copy(headers, key.headers)
-	m.Payload = key.aead.Seal(nil, nil, m.Payload, associatedData(m, m.ContentType)) //nolint:gosec // the AEAD makes a nonce itself
+	m.Payload = key.aead.Seal(nil, nil, m.Payload, associatedData(m, m.ContentType))
 	m.Headers = headers
 	m.ContentType = "application/octet-stream"
 	return m, nil

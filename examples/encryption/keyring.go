@@ -26,7 +26,7 @@ func (k *Keyring) Wrap(_ context.Context, dataKey []byte) (string, []byte, error
 	if err != nil {
 		return "", nil, err
 	}
-	return k.Current, aead.Seal(nil, nil, dataKey, []byte(k.Current)), nil //nolint:gosec // the AEAD makes a nonce itself
+	return k.Current, aead.Seal(nil, nil, dataKey, []byte(k.Current)), nil
 }
 
 // Unwrap implements [KEK].

@@ -246,15 +246,15 @@ func TestSlices(t *testing.T) {
 		seen := map[string]int{}
 		for turn := range slices.Chunk(order, 3*c.slice) {
 			met := map[string]bool{}
-			names := ""
+			var names strings.Builder
 			for slice := range slices.Chunk(turn, c.slice) {
 				if len(slices.Compact(slices.Clone(slice))) != 1 || met[slice[0]] {
 					t.Fatalf("%d writers: a turn is %v, want one unbroken slice of each way", c.writers, turn)
 				}
 				met[slice[0]] = true
-				names += slice[0]
+				names.WriteString(slice[0])
 			}
-			seen[names]++
+			seen[names.String()]++
 		}
 		if len(seen) != 6 {
 			t.Errorf("%d writers: the orders within a turn are %v, want all six", c.writers, seen)

@@ -174,7 +174,7 @@ func TestBodies(t *testing.T) {
 			add(key, []byte{}, long(size))
 		}
 		for i := range 1000 { // more text than one buffer holds
-			add(fmt.Sprint(storetest.Key(i%7+2)), []byte(fmt.Sprint("payload ", i)), long(50+i%50))
+			add(fmt.Sprint(storetest.Key(i%7+2)), fmt.Append(nil, "payload ", i), long(50+i%50))
 		}
 		f.Insert(all...)
 		compare := func(rows []dialect.Row, want []dialect.Message) {

@@ -107,7 +107,7 @@ func (p *Publisher) lock(ctx context.Context) (f *os.File, unlock func(), err er
 		case err = <-locked:
 		case <-ctx.Done():
 			go func() {
-				<-locked //nolint:errcheck // the caller has given up
+				<-locked
 				unlock()
 			}()
 			return nil, nil, waited(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -121,7 +122,7 @@ func (r *reverser) Publish(ctx context.Context, messages []relay.Message) []erro
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	errs := make([]error, len(messages))
-	for i := len(messages) - 1; i >= 0; i-- {
+	for i := range slices.Backward(messages) {
 		if got := r.Publisher.Publish(ctx, messages[i:i+1]); got != nil {
 			errs[i] = got[0]
 		}

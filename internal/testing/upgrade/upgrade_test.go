@@ -201,13 +201,13 @@ func (s olderStore) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspect
 func TestFixtures(t *testing.T) {
 	for _, e := range engines {
 		steps := e.steps(t)
-		ddl := ""
+		var ddl strings.Builder
 		for i, step := range steps[:max(len(steps)-1, releases.Last().Schema)] {
-			ddl += step.SQL
+			ddl.WriteString(step.SQL)
 			path := e.fixture(i + 1)
 			_, err := os.Stat(path)
 			if err != nil && *update {
-				must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(ddl), 0o644)))
+				must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(ddl.String()), 0o644)))
 			} else if err != nil {
 				t.Errorf("%s: version %d has no DDL in testdata: go test ./internal/testing/upgrade -run TestFixtures -update", e.name, i+1)
 			}

@@ -43,7 +43,7 @@ func relayProcess(dsn string) func(ctx context.Context, prefix string, lanes int
 		}()
 		return bench.Process{Polled: polled, Ended: ended, Stop: func() {
 			cancel()
-			for range ended {
+			for range ended { //nolint:revive // waits for the process
 			}
 		}}, nil
 	}
