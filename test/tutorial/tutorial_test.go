@@ -27,7 +27,7 @@ func TestTutorial(t *testing.T) {
 	long.Skip(t)
 	bin, dir := t.TempDir(), t.TempDir()
 	t.Setenv("GOBIN", bin)
-	t.Setenv("GOFLAGS", "-ldflags=-s") // links faster, and without the race detector
+	t.Setenv("GOFLAGS", "") // as a reader builds them: without the race detector
 	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	port := strconv.Itoa(freeport.For(t))
 	terminals := map[string]*terminal{"# main": {}, "# broker": {}, "# billing": {}, "# relay": {}}
