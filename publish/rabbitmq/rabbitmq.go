@@ -51,6 +51,7 @@
 //
 // A broker that is unreachable, or blocks publishers during a memory or disk alarm, is [relay.Unavailable].
 // The call that first encounters the alarm times out; later calls fail at once until the alarm clears.
+// If the server closes a channel at that moment, the client may miss the alarm, and later calls time out too.
 //
 // A nack, which a full queue sends, is [relay.Backpressure]. Each retry adds a copy
 // to the other queues that the message is routed to. A missing permission is

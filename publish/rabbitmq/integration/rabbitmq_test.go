@@ -393,7 +393,7 @@ func testAccess(t *testing.T, b *broker) {
 // During a memory alarm the first call waits and later calls fail at once. Publishing
 // resumes afterwards.
 func testAlarm(t *testing.T, b *broker) {
-	p := connect(t, b.URL(), rabbitmq.Config{Route: route})
+	p := connect(t, b.URL(), rabbitmq.Config{})
 	there := b.topic(t, amqp.QueueTypeQuorum, nil)
 	if err := suite.Publish(t, p, suite.Message(there, "a"))[0]; err != nil {
 		t.Fatal(err)
@@ -409,14 +409,17 @@ func testAlarm(t *testing.T, b *broker) {
 		return relay.IsUnavailable(err) && strings.Contains(err.Error(), "blocks publishers")
 	}
 	// Cancel the first call once the publisher has noticed the alarm. To find out when, keep publishing
-	// to a missing exchange: such a message is never sent, but its error changes.
+	// a message with oversized headers: it is never sent, but its error changes. The probe must not make the
+	// server close a channel. The client reads nothing until it has replied to that, and its socket is full.
+	probe := suite.Message(there, "a")
+	probe.Headers = map[string]string{"a": strings.Repeat("x", 140_000)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() {
 		defer cancel()
 		for known := false; !known && backoff.Sleep(ctx, 10*time.Millisecond); {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			known = blocked(p.Publish(ctx, []relay.Message{suite.Message("nowhere!key", "a")})[0])
+			known = blocked(p.Publish(ctx, []relay.Message{probe})[0])
 			cancel()
 		}
 	}()
