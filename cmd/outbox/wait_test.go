@@ -56,8 +56,8 @@ func TestWaitOnEveryDriver(t *testing.T) {
 			for _, line := range waiters {
 				s.Says(cli.ExitFailed, line)
 				p, _ := startWaiting(t, s, line)
-				if r := p.Stop(); r.Code != cli.ExitOK || strings.Contains(r.Err, marker) {
-					t.Errorf("%s: a stop during the wait ended with %v, want exit code 0 and no password", line, r)
+				if r := p.Stop(); r.Code != cli.ExitOK || !strings.Contains(r.Err, "stopped") || strings.Contains(r.Err, marker) {
+					t.Errorf("%s: a stop during the wait ended with %v, want exit code 0, a last line and no password", line, r)
 				}
 			}
 			s.Says(cli.ExitFailed, waiters[0]+" --wait-for-database --until-empty --timeout 50ms", "no answer from the database within 50ms")

@@ -127,7 +127,7 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 
 const (
 	httpUsage = "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none"
-	waitUsage = "wait if the database is slow or away at the start, instead of exiting with 1; wrong settings still exit at once"
+	waitUsage = "wait if the database is slow or away at the start, instead of exiting with 1; a refused login or a missing table still exits at once"
 )
 
 // DefineReceive defines the flags of outbox receive in fs.

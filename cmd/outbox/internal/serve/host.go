@@ -106,7 +106,8 @@ func (h *host) run(ctx context.Context, choose func() (fleet, error)) (err error
 	case errors.Is(context.Cause(ctx), errNotEmpty):
 		return fmt.Errorf("no answer from the database within %v: %w", h.Timeout, err)
 	case h.Wait && ctx.Err() != nil:
-		return nil // a stop during the wait is no error
+		h.logger.InfoContext(ctx, "stopped before the database was ready")
+		return nil
 	default:
 		return err
 	}
