@@ -71,7 +71,7 @@ fuzz: ## each fuzz target for FUZZTIME (20s)
 BENCH ?= .
 BENCHCOUNT ?= 6
 bench: ## a default relay's rate, latency and cost, compared with the last release
-	bench/compare '$(value BENCH)' $(BENCHCOUNT) $(BASE)
+	bench/compare '$(value BENCH)' '$(BENCHCOUNT)' '$(BASE)'
 
 # The other side is the main branch in a work tree of its own.
 benchmarks = $(call go,test,-run '^$$' -bench '$(BENCH)' -count $(BENCHCOUNT))
