@@ -21,6 +21,10 @@ type Candidate struct {
 	// Due reports whether a parked message is due. A relay skips [Turn.Surface] and
 	// [Turn.Due] until a poll sets it.
 	Due bool
+	// Owned reports whether the lane's row names an owner: the caller, or a relay whose lease expired without a
+	// release. That is how a relay learns of a crash. If an engine never sets it, a message that ends its
+	// relay's process is not found.
+	Owned bool
 	// Newest is the lane's highest ready seq, or 0.
 	//
 	// Deprecated: The relay ignores it. Implement [Rounder] to make a trickle cheap.

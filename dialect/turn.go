@@ -27,9 +27,16 @@ type Limit struct {
 	// behind those, and not count them toward the limit. If an engine returns such rows anyway, the
 	// relay parks them again after every pause.
 	Paused []string
+	// PausedTypes is like Paused, for the rows that have both the topic and the type of an entry.
+	PausedTypes []TopicType
 }
 
-// MaxPaused is the maximum number of topics in [Limit.Paused].
+// TopicType selects the messages of one type within one topic.
+type TopicType struct {
+	Topic, Type string
+}
+
+// MaxPaused is the maximum length of [Limit.Paused], and of [Limit.PausedTypes].
 const MaxPaused = 1000
 
 // MaxExcepted is the number of rows that a read may skip for [Limit.Except] before it stops.
@@ -53,6 +60,10 @@ type Row struct {
 	// Blocked reports whether a parked row blocks this ready row's key. If so, the payload
 	// may be omitted.
 	Blocked bool
+	// Overdue is how long a retry row has been due, by the database's clock. Only [Turn.Due] sets it. It is 0 for a held row.
+	Overdue time.Duration
+	// LastReason is the [Failure.Reason] that was last stored with a parked row. Only [Turn.Due] sets it.
+	LastReason string
 }
 
 // Ref names the row in a [Settlement].
