@@ -15,7 +15,10 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-var _ relay.Serial = (*Consumer)(nil)
+var (
+	_ relay.Serial     = (*Consumer)(nil)
+	_ relay.Classifier = (*Consumer)(nil)
+)
 
 // Publish implements [relay.Publisher]: it handles each message in its own transaction. The relay must
 // serve the consumer's outbox.
@@ -34,6 +37,15 @@ func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []erro
 
 // OneByOne implements [relay.Serial], so that a slow handler delays only its own key.
 func (*Consumer) OneByOne(string) bool { return true }
+
+// Classify implements [relay.Classifier], so that a slow or failing handler delays only its own type.
+// A consumer's only handler needs no name, and may then use all calls.
+func (c *Consumer) Classify(_, messageType string) relay.Class {
+	if len(c.handlers) == 1 || c.handlers[messageType] == nil {
+		return relay.Class{CountsTimeouts: true}
+	}
+	return relay.Class{Name: messageType, CountsTimeouts: true}
+}
 
 // apply runs m's handler in the inbox's transaction.
 func (c *Consumer) apply(ctx context.Context, m relay.Message) (Outcome, error) {
@@ -101,8 +113,11 @@ func (c *Consumer) judge(ctx context.Context, m *relay.Message, err error, ran b
 	if _, panicked := errors.AsType[*panicError](err); panicked && c.again(ctx, "panic "+m.ID.String()) {
 		return Permanent(err)
 	}
-	if ran || ctx.Err() != nil {
+	if ran {
 		return err
+	}
+	if ctx.Err() != nil { // the time ran out before the handler began
+		return relay.Unavailable(err)
 	}
 	if errors.Is(err, outbox.ErrInvalid) {
 		return Permanent(err)

@@ -172,6 +172,9 @@ func (c Config) withDefaults() (Config, error) {
 // and short enough to need no renewal.
 func (c *Config) keep() time.Duration { return min(c.PollMax, c.Lease/3) }
 
+// offer returns how long a busy relay leaves a free lane to others: long enough for an idle relay's next poll.
+func (c *Config) offer() time.Duration { return c.keep() * 3 / 2 }
+
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 

@@ -23,21 +23,21 @@ type driver struct {
 	results chan func()
 	running int // operations under way
 
-	holds           []*hold   // the lanes held, in the order in which they get publish calls
-	calls, doubtful int       // publish calls under way: all, and those likely to hang
-	short           bool      // a read waits for room in Relay.budget
-	roundAt         time.Time // the earliest time for the next round's read
-	settleAt        time.Time // the earliest time for the next round's settle
-	stalled         bool      // no publish succeeds, so lanes are left to other relays
-	ending          bool      // the run is ending, so no more lanes are claimed
-	polls           poller
+	holds    []*hold   // the lanes held, in the order in which they get publish calls
+	suspect  *call     // the call of a message that may have ended a process
+	answered time.Time // when the last publish call ended
+	short    bool      // a read waits for room in Relay.budget
+	roundAt  time.Time // the earliest time for the next round's read
+	settleAt time.Time // the earliest time for the next round's settle
+	ending   bool      // the run is ending, so no more lanes are claimed
+	polls    poller
 }
 
 // run drives the relay until it has stopped or has nothing left to do.
 func (d *driver) run() {
 	timer, stop := time.NewTimer(0), d.stop.Done()
 	defer timer.Stop()
-	d.hurry()
+	d.pollNow()
 	for {
 		d.now = time.Now()
 		d.wake = d.now.Add(time.Hour)
@@ -60,19 +60,17 @@ func (d *driver) run() {
 }
 
 func (d *driver) step() {
-	d.heed()
-	d.hear()
-	stalls, failing := d.relay.health.Stalls()
-	d.stalled = failing && d.reached(stalls)
+	d.checkFailover()
+	d.takeWakeUps()
 	d.ending = d.ending || d.stop.Err() != nil
 	for _, h := range d.holds {
-		d.guard(h)
+		d.keepLease(h)
 	}
 	d.send()
 	d.read()
 	d.settle()
-	d.leave()
-	d.note()
+	d.handOver()
+	d.writeNote()
 	d.poll()
 }
 
@@ -99,7 +97,7 @@ func (d *driver) query(ctx context.Context, op string, do func(context.Context) 
 func (d *driver) apply(result func()) {
 	d.now = time.Now()
 	d.running--
-	d.heed()
+	d.checkFailover()
 	result()
 }
 
@@ -114,16 +112,16 @@ func (d *driver) reached(t time.Time) bool {
 	return false
 }
 
-// heed resets the floors after a sign of a failover, since the new server may have other seqs and other leases.
-func (d *driver) heed() {
+// checkFailover resets the floors after a sign of a failover, since the new server may have other seqs and other leases.
+func (d *driver) checkFailover() {
 	if d.relay.failover.Swap(false) {
 		d.relay.floors.Reset()
 		d.polls.last = time.Time{} // force a poll, which checks the epochs
 	}
 }
 
-// look reads a horizon if one is due.
-func (d *driver) look(backlog bool) {
+// readHorizon reads a horizon if one is due.
+func (d *driver) readHorizon(backlog bool) {
 	r := d.relay
 	if r.sweeper == nil {
 		return

@@ -39,9 +39,9 @@ func Permanent(err error) error { return mark(err, permanent{}) }
 // IsPermanent reports whether err was marked by [Permanent].
 func IsPermanent(err error) bool { return is[permanent](err) }
 
-// Unavailable marks err as an outage of the broker. The relay counts no attempt and pauses the
-// topic. If the message keeps failing while others of its topic get through, its failures start
-// to count. A nil err stays nil.
+// Unavailable marks err as an outage of the broker, or of something that a handler needs. It never costs
+// an attempt, however long it lasts and whatever else succeeds. The relay pauses the retries of the
+// message's [Class]. A nil err stays nil.
 func Unavailable(err error) error { return mark(err, unavailable{}) }
 
 // IsUnavailable reports whether err was marked by [Unavailable].

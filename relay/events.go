@@ -85,6 +85,11 @@ type (
 		Message
 		Err error
 	}
+	// Suspected reports a message whose last publish never ended, after an earlier crash in its lane. The relay is about
+	// to publish it alone. If the process ends again, that costs the message an attempt.
+	Suspected struct {
+		Message
+	}
 	// Settled reports that the outcomes of some messages are stored.
 	Settled struct {
 		Lane                          int
@@ -132,19 +137,21 @@ type (
 		Published int
 		Took      time.Duration
 	}
-	// BreakerOpened reports that a destination pauses for Wait and is then probed.
+	// BreakerOpened reports that a destination's retries pause for Wait, and that one is then tried.
 	// Destination is empty if the publisher names none. If Topic is set, only that topic
-	// pauses.
+	// pauses. If Class is set too, only that class of a [Classifier] does.
 	BreakerOpened struct {
 		Destination string
 		Topic       string
 		Wait        time.Duration
 		Err         error
+		Class       string
 	}
 	// BreakerClosed reports that the pause of a destination or a topic has ended.
 	BreakerClosed struct {
 		Destination string
 		Topic       string
+		Class       string
 	}
 	// Purged counts the messages and partitions removed after their retention.
 	Purged struct {
@@ -174,6 +181,7 @@ func (Attempted) event()     {}
 func (WrongHash) event()     {}
 func (Failed) event()        {}
 func (Died) event()          {}
+func (Suspected) event()     {}
 func (Settled) event()       {}
 func (SettleRetried) event() {}
 func (ArchiveFailed) event() {}

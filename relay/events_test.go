@@ -48,7 +48,7 @@ func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
 		b := &broker{answer: taking(2 * time.Second)}
 		e := &events{}
-		drain(t, o, b, relay.Config{PublishConcurrency: 1, PublishSize: 1, Observer: e})
+		drain(t, o, b, relay.Config{Workers: 1, PublishConcurrency: 1, PublishSize: 1, Observer: e})
 		for i, got := range list[relay.Attempted](e) {
 			if want := time.Duration(i) * 2 * time.Second; got.Waited != want || got.Took != 2*time.Second {
 				t.Errorf("call %d: waited %v, took %v; want %v and 2s", i, got.Waited, got.Took, want)

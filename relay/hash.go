@@ -34,23 +34,22 @@ type notes struct {
 	next    time.Time // the earliest time to write it
 }
 
-// note starts to write the waiting note, so that status shows the wrong hash. A run ends only after the write. Delivery does
+// writeNote starts to write the waiting note, so that status shows the wrong hash. A run ends only after the write. Delivery does
 // not depend on it, so its failures are not [Erred] events.
-func (d *driver) note() {
+func (d *driver) writeNote() {
 	r, n := d.relay, &d.relay.notes
 	if n.waiting == "" || !d.reached(n.next) {
 		return
 	}
 	note := n.waiting
 	n.waiting, n.next = "", d.now.Add(noteEvery)
-	roster, ok := dialect.As[dialect.Roster](r.store)
-	if !ok {
+	if r.roster == nil {
 		return
 	}
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.Lease/3)
 		defer cancel()
-		err := r.connected(ctx, func(ctx context.Context) error { return wronghash.Leave(ctx, roster, r.db, note) })
+		err := r.connected(ctx, func(ctx context.Context) error { return wronghash.Leave(ctx, r.roster, r.db, note) })
 		return func() {
 			// Try again, unless the schema or the grants are too old for the list of relays.
 			if class := r.classify(err); err != nil && class != dialect.Missing && class != dialect.Other && n.waiting == "" {

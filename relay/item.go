@@ -10,7 +10,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/received"
-	"github.com/outbox-suite/outbox/relay/internal/health"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -28,14 +27,14 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 		case it.Row.Blocked:
 			it.Outcome = window.Held
 		case outbox.IsErased(it.Row.Headers): // an older version of the program has requeued or replayed an erased message
-			it.Kind, it.Err = window.Corrupt, Permanent(errors.New("erased"))
+			it.Kind, it.Err = window.Unsent, Permanent(errors.New("erased"))
 		case it.Row.Headers != "{}":
 			// Only another program's insert can store invalid headers, and no retry fixes them.
 			if err := json.Unmarshal([]byte(it.Row.Headers), &it.Headers); err != nil {
-				it.Kind, it.Headers = window.Corrupt, nil
+				it.Kind, it.Headers = window.Unsent, nil
 				it.Err = Permanent(fmt.Errorf("headers are not a JSON object of strings: %w", err))
 			} else if it.Row.Type == received.Undecodable {
-				it.Kind, it.Err = window.Corrupt, Permanent(errors.New("undecodable: "+it.Headers[received.Reason]))
+				it.Kind, it.Err = window.Unsent, Permanent(errors.New("undecodable: "+it.Headers[received.Reason]))
 			}
 		}
 	}
@@ -53,11 +52,6 @@ func message(lease dialect.Lease, it *window.Item) Message {
 		Seq: row.Seq, Lane: lease.Lane, Epoch: lease.Epoch,
 		Attempt: row.Attempts + 1, Replay: row.Replay, CreatedAt: row.CreatedAt, Age: row.Age,
 	}
-}
-
-// judged converts an item for package health.
-func judged(it *window.Item) health.Message {
-	return health.Message{ID: it.Row.ID, Parked: it.Parked(), Age: it.Row.Age}
 }
 
 // settlement converts outcomes for the store.

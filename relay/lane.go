@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -23,29 +24,44 @@ type lane struct {
 	hold    *hold
 	changed bool // the lane was claimed or released during the last poll, so that poll's result is stale
 
-	rest     time.Time // the lane is not claimed or read before this time
-	failures int       // claims and reads in a row that failed or led to nothing
-	peekAt   time.Time
+	rest      time.Time // the lane is not claimed or read before this time
+	failures  int       // claims and reads in a row that failed or led to nothing
+	claimedAt int64     // the epoch of this relay's last claim
+	freeAt    int64     // the epoch at which a poll last found the lane free
+	freeSince time.Time // when a poll first did so
 
-	// hidden maps the topics that reads of due messages skip to the time when that ends.
-	hidden  map[string]time.Time
-	dueLast bool // the last read was for due messages
+	hidden  map[dialect.TopicType]hiding // the classes that reads of due messages skip
+	misses  int                          // reads of due messages in a row that found nothing
+	dueAt   time.Time                    // the earliest time for the next such read
+	dueLast bool                         // the last read was for due messages
 	pins    pins
 	unkept  bool // the last settle could not write to the done table
 }
 
-func (l *lane) hide(topic string, until time.Time) {
+// hiding hides the retries of a class until a time, as long as they are paused or stuck.
+type hiding struct {
+	flow  *class.Flow
+	until time.Time
+}
+
+func (l *lane) hide(what dialect.TopicType, flow *class.Flow, until time.Time) {
 	if l.hidden == nil {
-		l.hidden = make(map[string]time.Time)
+		l.hidden = make(map[dialect.TopicType]hiding)
 	}
-	l.hidden[topic] = until
+	l.hidden[what] = hiding{flow, until}
+}
+
+// unhide reports whether a class was hidden, and ends that.
+func (l *lane) unhide(what dialect.TopicType) bool {
+	_, hidden := l.hidden[what]
+	delete(l.hidden, what)
+	return hidden
 }
 
 // hold is a relay's state for a lane that it holds, from just before the claim until the release.
 type hold struct {
 	lane       *lane
 	lease      dialect.Lease
-	purpose    purpose
 	publishing context.Context //nolint:containedctx // ends with the lease or the grace period
 	cancel     context.CancelCauseFunc
 
@@ -61,18 +77,18 @@ type hold struct {
 	// Each field is true while that database operation is under way.
 	leasing, reading, settling bool
 	calls                      []*call
-	doubtful                   int
+	turn                       turn
 
 	window     window.Window
 	ready, due source
-	scheduled  bool                 // a scheduled message may be due
-	misses     int                  // reads of due messages in a row that found nothing
-	filtered   map[string]time.Time // lane.hidden at the last read of due messages
-	urgent     bool                 // the last read was for a backlog or for due messages, so its settle does not wait
-	trickle    bool                 // the lane has little traffic, so it can be read in a round
-	passing    bool                 // a read may have skipped rows because their keys were in the window
-	lastRead   time.Time            // when rows last arrived
-	staleAt    time.Time            // when a lane with a backlog may next read past its slow calls
+	scheduled  bool                      // a scheduled message may be due
+	inherited  struct{ ready, due bool } // the last owner may have crashed on a message that the next such read returns
+	urgent     bool                      // the last read was for a backlog or for due messages, so its settle does not wait
+	trickle    bool                      // the lane has little traffic, so it can be read in a round
+	passing    bool                      // a read may have skipped rows because their keys were in the window
+	lastRead   time.Time                 // when rows last arrived
+	readyAt    time.Time                 // the earliest time for the next read of ready messages
+	staleAt    time.Time                 // when a lane with a backlog may next read past its slow calls
 	reserved   window.Load
 	rows       []dialect.Row // buffers, for the next read into an empty window
 	items      []window.Item
@@ -80,11 +96,8 @@ type hold struct {
 	last int64
 	mark floors.Mark
 
-	active time.Time // when it last had something to do
-	behind time.Time // when its backlog began, or zero
-	// trouble and troubled are the first and last time in a series of failures that another relay might not have.
-	trouble, troubled time.Time
-	outcome           time.Time // when the oldest unsettled outcome was first seen
+	active  time.Time // when it last had something to do
+	outcome time.Time // when the oldest unsettled outcome was first seen
 
 	published, unsettled int // accepted messages: those settled, and those that never will be
 }
@@ -93,14 +106,6 @@ type hold struct {
 type source struct {
 	wanted bool // there may be messages to read
 	more   bool // the last read reached its limit
-	next   time.Time
-}
-
-func (h *hold) source(it *window.Item) *source {
-	if it.Parked() {
-		return &h.due
-	}
-	return &h.ready
 }
 
 // want notes what a poll has seen in the lane.

@@ -10,44 +10,38 @@ import (
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
-// take claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
-func (d *driver) take() {
+// claimOffers claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
+func (d *driver) claimOffers() {
 	workers := 0
 	for _, h := range d.holds {
-		// A lane that is kept beyond its turn only waits for a slow call, so it does not count as a worker.
-		if !h.behind.IsZero() && (d.saturated() || !d.reached(h.behind.Add(d.cfg.Turn))) {
+		// A lane that is kept beyond its turn only waits for its calls, so it does not count as a worker.
+		if !h.turn.behind.IsZero() && !d.behindForTurn(h) {
 			workers++
 		}
 	}
 	d.polls.offers = slices.DeleteFunc(d.polls.offers, func(c dialect.Candidate) bool {
-		l := &d.relay.lanes[c.Lane]
-		if workers >= d.cfg.Workers || !d.reached(l.rest) {
+		if workers >= d.cfg.Workers || !d.mayClaim(&d.relay.lanes[c.Lane]) {
 			return false
 		}
-		if d.stalled {
-			return d.scout(c, &workers)
-		}
 		workers++
-		d.claim(d.open(c), anything)
+		d.claim(c)
 		return true
 	})
 }
 
-// open begins a hold on a lane.
-func (d *driver) open(c dialect.Candidate) *hold {
-	h := &hold{lane: &d.relay.lanes[c.Lane], lease: dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}, behind: d.now, unread: true}
+// claim begins a hold, and leases its lane. Stopping the relay does not cancel the query, because a
+// canceled claim might still commit and block the lane for a whole lease.
+func (d *driver) claim(c dialect.Candidate) {
+	r, l, began := d.relay, &d.relay.lanes[c.Lane], d.now
+	lease := dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}
+	h := &hold{lane: l, lease: lease, leasing: true, unread: true, turn: turn{behind: d.now}}
 	h.publishing, h.cancel = context.WithCancelCause(d.publish)
 	h.want(c)
-	h.lane.pins.expire(d.now)
-	h.lane.hold, d.holds = h, append(d.holds, h)
-	return h
-}
-
-// claim leases a lane. Stopping the relay does not cancel the query, because a canceled claim
-// might still commit and block the lane for a whole lease.
-func (d *driver) claim(h *hold, p purpose) {
-	r, lease, began := d.relay, h.lease, d.now
-	h.leasing, h.purpose = true, p
+	if c.Owned && c.Epoch != l.claimedAt {
+		h.inherited.ready, h.inherited.due = true, c.Due
+	}
+	l.pins.expire(d.now)
+	l.hold, d.holds = h, append(d.holds, h)
 	var ok bool
 	d.query(d.work, "claim", func(ctx context.Context) (err error) {
 		if lease.Epoch, ok, err = r.store.Claim(ctx, r.db, lease.Lane, lease.Owner, d.cfg.Lease); ok && err == nil {
@@ -57,24 +51,24 @@ func (d *driver) claim(h *hold, p purpose) {
 	}, func(err error) {
 		if err != nil || !ok { // if the claim did commit, a later poll offers us the lane again
 			d.drop(h)
-			h.lane.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
+			l.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
 			return
 		}
-		h.leasing, h.leased, h.lease, h.lane.changed = false, true, lease, true
-		h.since, h.behind = began, d.now
-		d.extended(h, began)
+		h.leasing, h.leased, h.lease, l.changed, l.claimedAt = false, true, lease, true, lease.Epoch
+		h.since, h.turn.behind = began, d.now
+		d.noteRenewal(h, began)
 	})
 }
 
-// extended records a renewal that was requested at began.
-func (d *driver) extended(h *hold, began time.Time) {
+// noteRenewal records a renewal that was requested at began.
+func (d *driver) noteRenewal(h *hold, began time.Time) {
 	if until := began.Add(d.cfg.Lease); until.After(h.until) {
 		h.until, h.renewAt = until, began.Add(d.cfg.Lease/3)
 	}
 }
 
-// guard renews a lane's lease when that is due. It closes the hold when the relay stops or the lease expires.
-func (d *driver) guard(h *hold) {
+// keepLease renews a lane's lease when that is due. It closes the hold when the relay stops or the lease expires.
+func (d *driver) keepLease(h *hold) {
 	if d.stop.Err() != nil {
 		h.close()
 	}
@@ -110,7 +104,7 @@ func (d *driver) guard(h *hold) {
 		case err != nil, queued:
 			h.renewAt = d.now.Add(d.cfg.Lease / 10)
 		case ok:
-			d.extended(h, began)
+			d.noteRenewal(h, began)
 		default:
 			d.lose(h)
 		}
@@ -129,10 +123,8 @@ func (d *driver) lose(h *hold) {
 // this relay claims the lane again.
 func (d *driver) release(h *hold) {
 	r, lease := d.relay, h.lease
-	if h.close(); h.ready.next.After(h.lane.rest) {
-		h.lane.rest = h.ready.next
-	}
-	h.leasing, h.leased, h.behind = true, false, time.Time{}
+	h.close()
+	h.leasing, h.leased, h.turn.behind = true, false, time.Time{}
 	d.query(d.work, "release", func(ctx context.Context) error {
 		if h.lost {
 			r.observe(LeaseLost{Lane: lease.Lane, Epoch: lease.Epoch, Accepted: h.unsettled})
@@ -144,7 +136,7 @@ func (d *driver) release(h *hold) {
 	}, func(error) {
 		d.drop(h)
 		if h.lane.changed = true; h.missed && !d.now.Before(h.lane.rest) {
-			d.hurry()
+			d.pollNow()
 		}
 	})
 }
@@ -154,8 +146,8 @@ func (d *driver) drop(h *hold) {
 	h.lane.hold, d.holds = nil, slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h })
 }
 
-// fault pauses a lane, for longer each time, so that the relay does not spin on it.
-func (d *driver) fault(h *hold, most time.Duration) {
+// restLane pauses a lane, for longer each time, so that the relay does not spin on it.
+func (d *driver) restLane(h *hold, most time.Duration) {
 	h.lane.failures++
 	h.lane.rest = d.now.Add(d.relay.dice.Jitter(backoff.Ceiling(h.lane.failures, min(d.cfg.PollMin, patienceMost), most)))
 }

@@ -117,6 +117,8 @@ func (l *Log) Observe(e Event) {
 	case Died:
 		l.repeats.add(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, append(l.message(e.Message),
 			"kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead")...)
+	case Suspected: // never condensed: this may be the process's last line
+		log(slog.LevelWarn, "message may have ended a process, and is tried alone", append(l.message(e.Message), "type", e.Type)...)
 	case Settled:
 		l.succeeded(true)
 		log(slog.LevelDebug, "settled", "lane", e.Lane, "published", e.Published, "held", e.Held, "failed", e.Failed,
@@ -130,10 +132,10 @@ func (l *Log) Observe(e Event) {
 	case Released:
 		log(slog.LevelDebug, "lane released", "lane", e.Lane, "epoch", e.Epoch, "published", e.Published, "took", e.Took)
 	case BreakerOpened:
-		what, args := named(e.Destination, e.Topic)
+		what, args := named(e.Destination, e.Topic, e.Class)
 		l.repeats.add(lineKind{slog.LevelWarn, what + " is left alone", ""}, append(args, "wait", e.Wait, "error", e.Err)...)
 	case BreakerClosed:
-		what, args := named(e.Destination, e.Topic)
+		what, args := named(e.Destination, e.Topic, e.Class)
 		message := map[string]string{"topic": "topic is tried again", "destination": "destination is back"}[what]
 		l.repeats.add(lineKind{slog.LevelInfo, message, recovery}, args...)
 	case Purged:
@@ -204,7 +206,10 @@ func (l *Log) message(m Message) []any {
 var correlations = []string{"traceparent", "correlation-id", "correlationid", "x-correlation-id"}
 
 // named returns whether a breaker pauses a "topic" or a "destination", and a log attribute with its name, if any.
-func named(destination, topic string) (what string, args []any) {
+func named(destination, topic, class string) (what string, args []any) {
+	if class != "" {
+		return "topic", []any{"topic", topic, "class", class}
+	}
 	if topic != "" {
 		return "topic", []any{"topic", topic}
 	}

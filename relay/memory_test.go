@@ -91,6 +91,16 @@ func inMemory(t *testing.T, lanes int, f func(t *testing.T, m *memory, o *outbox
 	})
 }
 
+// listed is inMemory on an engine with rounds and a list of relays, as every real engine has.
+func listed(t *testing.T, lanes int, f func(t *testing.T, m *memory, o *outbox.Outbox)) {
+	t.Helper()
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(lanes)
+		m.Full = true
+		f(t, m, m.open(t))
+	})
+}
+
 // failAlways makes an operation fail with an error of the class.
 func (m *memory) failAlways(op string, class dialect.Class) {
 	m.Fail = func(got string) error {

@@ -156,7 +156,7 @@ func TestUntilEmptyWaitsForBackpressure(t *testing.T) {
 	})
 }
 
-// The first success after an outage ends it for every topic and lane.
+// The first success after an outage ends it in every lane.
 func TestOutageEndsAtOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m, b := newMemory(8), &broker{}
@@ -165,7 +165,7 @@ func TestOutageEndsAtOnce(t *testing.T) {
 		ids := m.enqueue(t, o, keyed("a", 100)...)
 		defer run(t, o, b, relay.Config{})()
 		time.Sleep(2 * time.Minute)
-		m.enqueue(t, o, outbox.Message{Topic: "new"})
+		m.enqueue(t, o, outbox.Message{Topic: "a"})
 		time.Sleep(6 * time.Second)
 		m.wantState(t, "done", ids...)
 	})

@@ -30,14 +30,14 @@ const (
 	searchShare = 10
 )
 
-// hurry makes the next poll start at once.
-func (d *driver) hurry() {
+// pollNow makes the next poll start at once.
+func (d *driver) pollNow() {
 	d.polls.hurried = true
-	d.stir()
+	d.pollSoon()
 }
 
-// stir brings the next poll forward, since activity suggests that more work is coming.
-func (d *driver) stir() {
+// pollSoon brings the next poll forward, since activity suggests that more work is coming.
+func (d *driver) pollSoon() {
 	p := &d.polls
 	p.pause, p.clean = d.cfg.PollMin, false
 	if soon := d.now.Add(p.pause); soon.Before(p.next) && d.enough == nil {
@@ -57,18 +57,15 @@ func (d *driver) poll() {
 	if d.ending {
 		return
 	}
-	d.take()
+	d.claimOffers()
 	if d.draining() {
 		p.calm = p.last.Add(min(d.cfg.PollMax, patienceMost))
 	}
-	if d.finishes(); d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
+	if d.endIfDone(); d.ending || p.running || !p.hurried && (!d.reached(p.next) || !d.reached(p.calm)) {
 		return
 	}
 	wait := d.relay.dice.Jitter(p.pause)
 	p.hurried, p.pause = false, min(2*p.pause, d.cfg.PollMax)
-	if d.stalled {
-		wait, p.calm = min(wait, max(d.cfg.BreakerMax, d.cfg.PollMin)), d.now.Add(d.cfg.glance())
-	}
 	if d.enough != nil {
 		wait = max(wait, d.cfg.PollMax/2) // the caller of Drain reports new work
 	}
@@ -123,17 +120,17 @@ func (d *driver) startPoll() {
 		if took := d.now.Sub(began); took >= searchSlow && len(found) == 0 && len(d.holds) == 0 {
 			p.calm = d.now.Add(min(searchShare*took, patienceMost))
 		}
-		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.offered(c) })
-		d.look(false)
+		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
+		d.readHorizon(false)
 		if d.enough != nil && d.stop.Err() == nil {
-			d.take()
+			d.claimOffers()
 			d.ending = d.enough()
 		}
 	})
 }
 
-// offered handles a lane that a poll found, and updates its hold, if any. It reports whether to claim the lane.
-func (d *driver) offered(c dialect.Candidate) bool {
+// noteCandidate handles a lane that a poll found, and updates its hold, if any. It reports whether to claim the lane.
+func (d *driver) noteCandidate(c dialect.Candidate) bool {
 	if c.Lane >= len(d.relay.lanes) {
 		return false // the schema has changed, which the next check reports
 	}
@@ -141,8 +138,11 @@ func (d *driver) offered(c dialect.Candidate) bool {
 	h, stale := l.hold, l.changed
 	switch {
 	case h == nil && stale:
-		d.hurry()
+		d.pollNow()
 	case h == nil:
+		if l.freeSince.IsZero() || l.freeAt != c.Epoch {
+			l.freeSince, l.freeAt = d.now, c.Epoch
+		}
 		return true
 	case h.closed:
 		h.missed = true
@@ -150,9 +150,7 @@ func (d *driver) offered(c dialect.Candidate) bool {
 		d.lose(h) // another relay claimed the lane, or a failover lost our claim
 		h.missed = true
 	default:
-		h.want(c)
-		if len(l.hidden) > 0 && c.Due {
-			d.suspect(h)
+		if h.want(c); c.Due && d.inTrouble(h) {
 			h.active = d.now // keep the lane: after a release, the next poll would find it again
 		}
 	}
@@ -164,8 +162,8 @@ func (d *driver) idle() bool {
 	return !slices.ContainsFunc(d.holds, func(h *hold) bool { return h.busy() || d.cfg.UntilEmpty })
 }
 
-// finishes ends a Drain, or a run with Config.UntilEmpty, once a poll has found nothing to do.
-func (d *driver) finishes() {
+// endIfDone ends a Drain, or a run with Config.UntilEmpty, once a poll has found nothing to do.
+func (d *driver) endIfDone() {
 	r, p := d.relay, &d.polls
 	switch {
 	case d.enough == nil && !d.cfg.UntilEmpty, p.running, p.hurried, !d.idle():

@@ -66,78 +66,6 @@ func TestQuietTopicUnavailableAlone(t *testing.T) {
 	}
 }
 
-// An outage costs no attempts, even for a message that was blamed for its failures before.
-func TestOutageOfSuspect(t *testing.T) {
-	for _, ordered := range []bool{false, true} {
-		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			id := m.enqueue(t, o, outbox.Message{Key: "suspect"})[0]
-			var away, well atomic.Bool
-			b := &broker{ordered: ordered, answer: failingIf(errAway, func(msg relay.Message) bool { return away.Load() || msg.ID == id && !well.Load() })}
-			defer run(t, o, b, relay.Config{MaxAttempts: 8, RetryMax: time.Second})()
-			others := 0
-			for {
-				time.Sleep(time.Second)
-				if _, row := m.State(id); row.Attempts > 0 {
-					break
-				}
-				if others++; others > 300 {
-					t.Fatalf("ordered=%v: the failing message lost no attempt while %d others were published, want one counted", ordered, others)
-				}
-				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(others)})
-			}
-			away.Store(true)
-			time.Sleep(10 * time.Second) // successes from before the outage may cost the message one more attempt
-			_, before := m.State(id)
-			time.Sleep(10 * time.Minute)
-			if state, row := m.State(id); row.Attempts != before.Attempts || state == dialect.Dead {
-				t.Errorf("ordered=%v: state %s after %d attempts in an outage, want %d as before", ordered, state, row.Attempts, before.Attempts)
-			}
-			well.Store(true)
-			away.Store(false)
-			time.Sleep(2 * time.Minute)
-			if state, _ := m.State(id); state != "done" {
-				t.Errorf("ordered=%v: state %s after the outage, want done", ordered, state)
-			}
-		})
-	}
-}
-
-// An unavailable parked message does not delay the ready messages of its lane.
-func TestUnavailableForOneParkedMessage(t *testing.T) {
-	for _, ordered := range []bool{false, true} {
-		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			id := m.enqueue(t, o, outbox.Message{Key: "poison"})[0]
-			first := true
-			b := &broker{ordered: ordered}
-			b.answer = func(_ context.Context, msg relay.Message) error {
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				switch {
-				case msg.ID != id:
-					return nil
-				case first:
-					first = false
-					return errors.New("not now")
-				}
-				return errAway
-			}
-			stop := run(t, o, b, relay.Config{MaxAttempts: 5, RetryMax: 2 * time.Second})
-			time.Sleep(10 * time.Second)
-			for i := range 600 {
-				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
-				time.Sleep(time.Second)
-			}
-			stop()
-			if n := len(b.got()); n != 600 {
-				t.Errorf("ordered=%v: %d other messages were published in ten minutes, want 600", ordered, n)
-			}
-			if state, row := m.State(id); state != dialect.Dead {
-				t.Errorf("ordered=%v: the failing message is %s after %d attempts, want dead", ordered, state, row.Attempts)
-			}
-		})
-	}
-}
-
 // trickle enqueues n messages of a healthy topic, gap apart. It fails the test if any of them waits longer than most.
 func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, most time.Duration) {
 	t.Helper()
@@ -212,18 +140,7 @@ func TestParkedUnavailableStopNothing(t *testing.T) {
 					}
 					defer stop()
 					trickle(t, m, o, b, map[time.Duration]int{busy: 500, rare: 4}[c.gap], c.gap, 5*time.Minute)
-					dead := 0
-					for _, id := range ids {
-						if state, _ := m.State(id); state == dialect.Dead {
-							dead++
-						}
-					}
-					switch {
-					case c.topic == "sick" && dead > 0:
-						t.Errorf("%d messages of an unavailable topic are dead, want none", dead)
-					case c.topic == "well" && c.gap == busy && dead < sick:
-						t.Errorf("%d of the always failing messages are dead, want all %d", dead, sick)
-					}
+					m.wantState(t, dialect.Retry, ids...)
 				})
 			})
 		}
@@ -256,8 +173,8 @@ func TestOutageOfParked(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		away.Store(true)
 		time.Sleep(5 * time.Minute)
-		if n := refused.Load(); n < 5 || n > parked+30 {
-			t.Errorf("%d tries in an outage of five minutes, want one for each message and each pause", n)
+		if n := refused.Load(); n < 5 || n > 3*parked {
+			t.Errorf("%d tries in an outage of five minutes, want at most three for each message", n)
 		}
 	})
 }
@@ -327,28 +244,6 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 			t.Errorf("%d failures were stored for 1000 messages, want at most 1050", m.Parkings)
 		}
 	})
-}
-
-// A relay that cannot publish holds one lane to try ready messages, and one for parked ones.
-func TestStalledRelayGivesUpItsLanes(t *testing.T) {
-	for name, b := range map[string]*broker{
-		"hangs":   hanging(func(string) bool { return true }),
-		"refused": {answer: func(context.Context, relay.Message) error { return relay.Unavailable(errors.New("refused")) }},
-	} {
-		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			defer run(t, o, b, relay.Config{Owner: "me", Grace: time.Millisecond})()
-			held := make(map[int]int)
-			for i := range 3000 {
-				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
-				if time.Sleep(100 * time.Millisecond); i > 250 {
-					held[m.owners()["me"]]++
-				}
-			}
-			if len(held) > 3 || name == "refused" && held[0] < 2500 {
-				t.Errorf("%s: samples by the number of lanes held: %v, want at most 2 lanes, and mostly none if refused", name, held)
-			}
-		})
-	}
 }
 
 // A destination that takes 20 messages a second gets all of them in the end.
@@ -532,27 +427,3 @@ func TestDrainHasEnough(t *testing.T) {
 	})
 }
 
-// With a tiny batch, a message that hung before is not retried until the backlog is gone, since it
-// would probably hang again. A message that failed quickly is retried sooner.
-func TestOnlyHangingSuspectWaitsForBacklog(t *testing.T) {
-	for took, waits := range map[time.Duration]bool{0: false, 2 * time.Second: true} {
-		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			const backlog = 200
-			id := m.enqueue(t, o, keyed("a", 1+backlog)...)[0]
-			b := &broker{}
-			b.answer = func(_ context.Context, msg relay.Message) error {
-				if msg.ID == id && len(b.times(id)) <= 2 { // a second failure after successes makes it a suspect
-					time.Sleep(took)
-					return errAway
-				}
-				time.Sleep(200 * time.Millisecond) // quick, so the topic does not count as slow
-				return nil
-			}
-			drainDelayed(t, m, o, b, relay.Config{Batch: 7, PublishConcurrency: 2, PublishSize: 1, BreakerMax: time.Second})
-			after := slices.IndexFunc(b.got(), func(msg relay.Message) bool { return msg.ID == id })
-			if waited := after > backlog/2; waited != waits {
-				t.Errorf("a suspect whose failures took %v was published after %d of %d others; want it to wait: %v", took, after, backlog, waits)
-			}
-		})
-	}
-}

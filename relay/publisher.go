@@ -16,7 +16,7 @@ type Message struct {
 	// Lane and Epoch identify the lease of this attempt.
 	Lane  int
 	Epoch int64
-	// Attempt counts from 1. Attempts lost to a crash are not counted.
+	// Attempt counts from 1. A crash costs an attempt only after a [Suspected] event.
 	Attempt int
 	// Replay counts how often an operator replayed the message. A publisher
 	// whose broker drops duplicate ids must make it part of its duplicate id.
@@ -66,6 +66,20 @@ type Orderer interface {
 // delay the rest of its call. If so, the relay passes one message per call.
 type Serial interface {
 	OneByOne(topic string) bool
+}
+
+// Classifier is an optional interface of a [Publisher] whose messages fail or are slow by something other than their
+// topic, as a consumer's do by their type. Classify must be quick, and give the same result for the same arguments.
+type Classifier interface {
+	Classify(topic, messageType string) Class
+}
+
+// Class describes messages that share a limit of calls, and pause together.
+type Class struct {
+	// Name names the class, across topics. If it is empty, the class is the topic.
+	Name string
+	// CountsTimeouts makes Config.PublishTimeout cost an attempt, as suits a handler. Otherwise a timeout is an outage.
+	CountsTimeouts bool
 }
 
 // Destinations is an optional interface of a [Publisher] that serves several brokers. Destination

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -25,7 +27,7 @@ func (d *driver) read() {
 		free = free.Minus(h.window.Load).Minus(h.reserved)
 	}
 	for _, h := range d.holds {
-		if !h.leased || h.closed || h.reading || !d.wants(&h.ready) && !d.wantsDue(h) || !d.reached(h.lane.rest) || d.leaving(h) {
+		if !h.leased || h.closed || h.reading || !d.wantsReady(h) && !d.wantsDue(h) || !d.reached(h.lane.rest) || !d.mayRead(h) {
 			continue
 		}
 		before := h.window.Load
@@ -54,7 +56,7 @@ func (d *driver) read() {
 		h.reading, h.reserved = true, d.relay.fitting(want.AtMost(free))
 		free = free.Minus(h.reserved)
 		// Due and ready messages take turns.
-		if h.lane.dueLast = d.wantsDue(h) && (!h.lane.dueLast || !d.wants(&h.ready)); h.lane.dueLast {
+		if h.lane.dueLast = d.wantsDue(h) && (!h.lane.dueLast || !d.wantsReady(h)); h.lane.dueLast {
 			d.readDue(h)
 		} else {
 			d.readReady(h)
@@ -66,12 +68,12 @@ func (d *driver) read() {
 	}
 }
 
-func (d *driver) wants(s *source) bool { return s.wanted && d.reached(s.next) }
+func (d *driver) wantsReady(h *hold) bool { return h.ready.wanted && d.reached(h.readyAt) }
 
-// wantsDue reports whether to read due messages. It is false while earlier retries still wait for a publish call.
+// wantsDue reports whether to read due messages. It is false while earlier retries are about to get a publish call.
 func (d *driver) wantsDue(h *hold) bool {
-	return d.wants(&h.due) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
-		return q.Kind == window.Retry && q.Len() > 0 && !d.relay.health.Topic(q.Topic).Slow()
+	return h.due.wanted && d.reached(h.lane.dueAt) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
+		return q.Kind == window.Retry && q.Len() > 0 && !q.Flow.Stuck(d.now)
 	})
 }
 
@@ -80,7 +82,7 @@ func (d *driver) wantsDue(h *hold) bool {
 func (d *driver) share() window.Load {
 	lanes := 0
 	for _, h := range d.holds {
-		if h.window.Waiting > 0 || !h.behind.IsZero() {
+		if h.window.Waiting > 0 || !h.turn.behind.IsZero() {
 			lanes++
 		}
 	}
@@ -135,12 +137,13 @@ func (d *driver) trim(h *hold, most window.Load, kinds ...window.Kind) bool {
 
 // reading is a read of one lane.
 type reading struct {
-	hold  *hold
-	began time.Time
-	known window.Known
-	mark  floors.Mark
-	items []window.Item
-	rows  int // the number of new rows that the budget allows
+	hold   *hold
+	began  time.Time
+	known  window.Known
+	mark   floors.Mark
+	items  []window.Item
+	hidden map[dialect.TopicType]hiding // the classes that the read should skip
+	rows   int                          // the number of new rows that the budget allows
 }
 
 // begin notes the state before a read.
@@ -173,7 +176,7 @@ func (r *reading) fetched(rows []dialect.Row, limit dialect.Limit) (full bool) {
 func (d *driver) readReady(h *hold) {
 	relay := d.relay
 	if h.ready.more {
-		d.look(true)
+		d.readHorizon(true)
 	}
 	r := d.begin(h, &h.ready, relay.floors.ForRead())
 	limit, full := r.limit(), false
@@ -184,7 +187,7 @@ func (d *driver) readReady(h *hold) {
 		return relay.shrink(ctx, r.rows, err)
 	}, func(err error) {
 		if d.add(r, &h.ready, full, err) == 0 && len(limit.Except) > 0 {
-			h.ready.next = d.now.Add(min(readShare*d.now.Sub(r.began), patienceMost))
+			h.readyAt = d.now.Add(min(readShare*d.now.Sub(r.began), patienceMost))
 		}
 		h.trickle = relay.rounder != nil && err == nil && !h.ready.more && len(limit.Except) == 0 && h.lane.pins.none()
 	})
@@ -229,7 +232,8 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 func (d *driver) readDue(h *hold) {
 	relay, r := d.relay, d.begin(h, &h.due, floors.Mark{})
 	limit, scheduled := r.limit(), h.scheduled
-	limit.Paused, h.scheduled = d.hiddenTopics(h), false
+	h.scheduled = false
+	d.skipHidden(r, &limit)
 	moved, held, full, more := 0, true, false, false
 	d.query(h.publishing, "read due", func(ctx context.Context) error {
 		if scheduled {
@@ -244,17 +248,17 @@ func (d *driver) readDue(h *hold) {
 		if !held {
 			d.lose(h)
 		}
-		took := d.searchTime(r.began)
+		l, took := h.lane, d.searchTime(r.began)
 		switch added := d.add(r, &h.due, full, err); {
 		case added+moved == 0:
-			h.misses++
-			h.due.next = d.now.Add(max(backoff.Ceiling(h.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
-		case len(limit.Paused) > 0:
-			h.misses, h.due.next = 0, d.now.Add(readShare*took)
+			l.misses++
+			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
+		case len(r.hidden) > 0:
+			l.misses, l.dueAt = 0, d.now.Add(readShare*took)
 		default:
-			h.misses = 0
+			l.misses = 0
 		}
-		if moved > 0 || len(limit.Paused) > 0 {
+		if moved > 0 || len(r.hidden) > 0 {
 			h.active = d.now
 		}
 		h.ready.wanted = h.ready.wanted || moved > 0
@@ -264,12 +268,24 @@ func (d *driver) readDue(h *hold) {
 	})
 }
 
-// hiddenTopics returns the topics that a read of due messages should leave out.
-func (d *driver) hiddenTopics(h *hold) []string {
-	maps.DeleteFunc(h.lane.hidden, func(_ string, until time.Time) bool { return !d.now.Before(until) })
-	h.filtered = maps.Clone(h.lane.hidden)
-	topics := slices.Sorted(maps.Keys(h.filtered))
-	return topics[:min(len(topics), dialect.MaxPaused)]
+// skipHidden makes a read of due messages leave out the classes that are hidden in its lane.
+func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
+	hidden := r.hold.lane.hidden
+	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
+		return !d.now.Before(h.until) || !h.flow.Class.Paused(d.now) && !h.flow.Stuck(d.now)
+	})
+	r.hidden = maps.Clone(hidden)
+	for _, what := range slices.SortedFunc(maps.Keys(hidden), func(a, b dialect.TopicType) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
+	}) {
+		switch d.noteTrouble(r.hold, hidden[what].flow.Class); {
+		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
+		case what.Type == "":
+			limit.Paused = append(limit.Paused, what.Topic)
+		default:
+			limit.PausedTypes = append(limit.PausedTypes, what)
+		}
+	}
 }
 
 // surface moves due scheduled messages to the ready table. It only reports an error, such as a
@@ -301,7 +317,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 		s.wanted = true
 		return 0
 	case err != nil:
-		d.fault(h, restMost)
+		d.restLane(h, restMost)
 		h.active = time.Time{}
 		return 0
 	case !d.relay.floors.Valid(r.mark, h.lease.Lane):
@@ -319,13 +335,14 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 			items, full, further = items[:i], true, true
 			break
 		}
-		switch sum = sum.Plus(it.Load()); {
-		case h.lane.pins.published(&it.Row):
+		sum = sum.Plus(it.Load())
+		it.Flow, it.Due = d.classOf(&it.Row).Flow(it.Parked()), r.began.Add(-it.Row.Overdue)
+		_, it.Unwanted = r.hidden[it.TopicType()]
+		if d.watch(h, it); h.lane.pins.published(&it.Row) {
 			it.Outcome = window.Accepted
-		case it.Kind == window.Retry && d.relay.health.Suspect(it.Row.ID):
-			it.Kind = window.Suspect
 		}
 	}
+	h.inherited.ready, h.inherited.due = h.inherited.ready && s != &h.ready, h.inherited.due && s != &h.due
 	s.more = full && further
 	if s.wanted = s.wanted || s.more; len(items) == 0 {
 		return 0
@@ -339,4 +356,13 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 	h.window.Add(items)
 	h.lane.failures, h.active, h.lastRead, h.staleAt = 0, d.now, d.now, d.now.Add(patience)
 	return len(items)
+}
+
+// classOf returns the class of a row.
+func (d *driver) classOf(row *dialect.Row) *class.Class {
+	var named Class
+	if d.relay.classifier != nil {
+		named = d.relay.classifier.Classify(row.Topic, row.Type)
+	}
+	return d.relay.classes.Of(d.now, row.Topic, class.Traits(named))
 }

@@ -17,27 +17,29 @@ import (
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
-	"github.com/outbox-suite/outbox/relay/internal/health"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // Relay delivers the messages of one outbox. It is safe for concurrent use;
 // Run is called once.
 type Relay struct {
-	outbox    *outbox.Outbox
-	db        *sql.DB
-	store     dialect.Store
-	sweeper   dialect.Sweeper // nil if the engine needs no floors
-	rounder   dialect.Rounder // nil if the engine reads and settles one lane at a time
-	classify  func(error) dialect.Class
-	publisher Publisher
-	ordered   bool
-	serial    Serial // nil unless the publisher implements Serial
-	cfg       Config
-	observe   func(Event)
-	created   time.Time
-	// batch limits one window, and budget all windows. concurrency limits the calls of one lane, and slots all calls.
+	outbox     *outbox.Outbox
+	db         *sql.DB
+	store      dialect.Store
+	sweeper    dialect.Sweeper // nil if the engine needs no floors
+	rounder    dialect.Rounder // nil if the engine reads and settles one lane at a time
+	roster     dialect.Roster  // nil if the engine lists no relays
+	classify   func(error) dialect.Class
+	publisher  Publisher
+	ordered    bool
+	serial     Serial     // nil unless the publisher implements Serial
+	classifier Classifier // likewise
+	cfg        Config
+	observe    func(Event)
+	created    time.Time
+	// batch limits one window, and budget all windows. A batch is spread over concurrency calls, and slots limits all calls.
 	batch, budget      window.Load
 	concurrency, slots int
 
@@ -55,12 +57,10 @@ type Relay struct {
 	dice     backoff.Dice
 	lanes    []lane
 	floors   *floors.Floors
-	health   *health.Health
-	resumed  bool // a pause has just ended
+	classes  *class.Set
 	single   bool // no other relay is listed; see driver.alone
 	rosterAt time.Time
 	notes    notes
-	cool     time.Time // with few calls per lane, no call that is likely to hang starts before this time
 }
 
 // New returns a relay. It checks cfg and does no I/O.
@@ -90,17 +90,19 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		dice: backoff.Seeded(uint64(dialect.KeyHash(cfg.Owner))), //nolint:gosec // any bits will do
 	}
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
+	r.roster, _ = dialect.As[dialect.Roster](r.store)
 	r.rounder, _ = r.store.(dialect.Rounder)
 	if p, ok := p.(Orderer); ok {
 		r.ordered = p.KeepsOrder()
 	}
 	r.serial, _ = p.(Serial)
-	state := health.Config{Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Report: r.report}
-	if p, ok := p.(Destinations); ok {
-		state.Destination = p.Destination
-	}
-	r.health = health.New(state)
+	r.classifier, _ = p.(Classifier)
 	r.setLimits()
+	destination := func(string) string { return "" }
+	if p, ok := p.(Destinations); ok {
+		destination = p.Destination
+	}
+	r.classes = class.New(class.Config{Calls: r.slots, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
 	return r, nil
 }
 
@@ -206,11 +208,11 @@ func (r *Relay) erred(ctx context.Context, op string, err error) {
 // suspectFailover tells the driver that the server may have changed, unless err shows that the same
 // server still answers. It also closes connections that a failover has made read-only.
 func (r *Relay) suspectFailover(ctx context.Context, err error) {
-	class := r.classify(err)
-	if class != dialect.Conflict && class != dialect.Duplicate && !step.OverLimit(ctx, r.store, err) {
+	kind := r.classify(err)
+	if kind != dialect.Conflict && kind != dialect.Duplicate && !step.OverLimit(ctx, r.store, err) {
 		r.failover.Store(true)
 	}
-	if class == dialect.ReadOnly {
+	if kind == dialect.ReadOnly {
 		pool.CloseIdle(ctx, r.db) // we cannot tell which connection it was
 	}
 }

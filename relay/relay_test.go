@@ -532,7 +532,7 @@ func TestOneDestinationAway(t *testing.T) {
 
 // A topic whose publishes hang holds the others up once, not again and again.
 func TestSlowTopic(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		for i := range 50 {
 			m.enqueue(t, o, outbox.Message{Topic: "slow", Key: fmt.Sprint("s", i)})
 		}
@@ -822,7 +822,7 @@ func TestStopPublishesNothingMore(t *testing.T) {
 				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
 			}
 			b := &broker{ordered: ordered, answer: taking(time.Second)}
-			stop := run(t, o, b, relay.Config{PublishConcurrency: 1, PublishSize: 1, Grace: time.Minute})
+			stop := run(t, o, b, relay.Config{Workers: 1, PublishConcurrency: 1, PublishSize: 1, Grace: time.Minute})
 			time.Sleep(3500 * time.Millisecond)
 			stop()
 			if n := len(b.got()); n != 4 || len(m.DoneRows) != 4 {
@@ -1054,26 +1054,19 @@ func TestUnreadableLaneRests(t *testing.T) {
 	})
 }
 
-// A message that always gets Unavailable while others succeed ends up dead.
+// A message that always gets Unavailable spends no attempt, whatever else succeeds, and is retried after each longest pause.
 func TestUnavailableForOneMessage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-			ids := m.enqueue(t, o, outbox.Message{Key: "poison"})
-			for i := range 200 {
-				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(i)})
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			id := m.enqueue(t, o, outbox.Message{Key: "poison", Topic: "well"})[0]
+			b := &broker{ordered: ordered, answer: failingID(id, errAway)}
+			defer run(t, o, b, relay.Config{MaxAttempts: 1})()
+			trickle(t, m, o, b, 600, time.Second, 1300*time.Millisecond)
+			if state, row := m.State(id); state != dialect.Retry || row.Attempts != 0 {
+				t.Errorf("ordered=%v: the failing message is %s after %d attempts, want retry after 0", ordered, state, row.Attempts)
 			}
-			b := &broker{ordered: ordered, answer: failingID(ids[0], errAway)}
-			stop := run(t, o, b, relay.Config{MaxAttempts: 3, RetryMax: 2 * time.Second})
-			for i := range 600 {
-				time.Sleep(time.Second)
-				m.enqueue(t, o, outbox.Message{Key: fmt.Sprint(1000 + i)})
-			}
-			stop()
-			if n := len(b.got()); n < 700 {
-				t.Errorf("ordered=%v: %d other messages were published in ten minutes, want 800", ordered, n)
-			}
-			if state, row := m.State(ids[0]); state != dialect.Dead {
-				t.Errorf("ordered=%v: the failing message is %s after %d attempts, want dead", ordered, state, row.Attempts)
+			if n := len(b.times(id)); n < 20 || n > 40 {
+				t.Errorf("ordered=%v: %d tries in ten minutes, want 20 to 40", ordered, n)
 			}
 		})
 	}

@@ -105,13 +105,18 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 		h.unsettled += accepted(items) - accepted(s.stored)
 		d.lose(h)
 	} else if !s.renewed.IsZero() {
-		d.extended(h, s.renewed)
+		d.noteRenewal(h, s.renewed)
 	}
 	r, pins := d.relay, &h.lane.pins
 	for _, it := range s.stored {
 		pins.remove(&it.Row)
 		if it.Outcome == window.Failed && !it.Counted { // the database counts its delay from the settle
 			r.expected.Store(max(r.expected.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
+		}
+		if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
+			it.Flow.Class.Sweep(d.now)
+			h.lane.unhide(it.TopicType())
+			h.due.wanted = true
 		}
 		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // the key's next held message may be due now
 	}

@@ -5,130 +5,146 @@ import (
 	"slices"
 	"time"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/wronghash"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 
-// This file decides when a lane is better off with another relay.
+// This file hands lanes over. There is one rule: a lane whose messages have waited here for a turn is released
+// as soon as its calls have ended. They may wait behind a backlog, or because this relay cannot publish them.
+// Meanwhile the lane yields its calls to other lanes, unless one of them is slow: its other keys never wait for that.
 
-// leave releases the lanes that are idle, have had their turn, or keep failing in this relay.
-func (d *driver) leave() {
+// turn is the state of a hold's turn.
+type turn struct {
+	behind   time.Time     // when its backlog began, or zero
+	trouble  *class.Class  // the class that this relay last could not publish in the lane
+	troubled time.Time     // when that began
+	called   bool          // a call has begun, so the turn counts
+	took     time.Duration // the duration of the last call that succeeded
+}
+
+// handOver closes the lanes that have had their turn, and releases those that are closed or idle.
+func (d *driver) handOver() {
 	for _, h := range d.holds {
 		if !h.leased {
 			continue
 		}
 		unknown := h.unread || h.reading && h.lastRead.IsZero()
-		switch backlog := h.ready.more || h.due.more || h.window.Waiting > 0 && d.pressed(); {
+		switch backlog := h.ready.more || h.due.more || h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy()); {
 		case !backlog && !unknown:
-			h.behind = time.Time{}
-		case h.behind.IsZero():
-			h.behind = d.now
+			h.turn.behind = time.Time{}
+		case h.turn.behind.IsZero():
+			h.turn.behind = d.now
 		}
-		keep := d.cfg.keep()
-		if d.stalled || d.ending || d.cfg.UntilEmpty {
-			keep = 0
-		}
-		if !h.closed && d.quits(h) && !h.reading && (len(h.calls) == 0 || d.pressed()) {
+		if !h.closed && !h.reading && len(h.calls) == 0 && d.turnOver(h) && (h.window.Waiting == 0 || !d.mayCall(h, nil)) {
 			h.close()
 			d.wake = d.now
 		}
-		if h.busy() || !h.closed && !d.reached(h.active.Add(keep)) {
+		if h.busy() || !h.closed && !d.ending && !d.cfg.UntilEmpty && !d.reached(h.active.Add(d.cfg.keep())) {
 			continue
 		}
 		switch {
-		case !h.trouble.IsZero() && (d.stalled && !d.alone() || !d.stalled && d.yields(h)):
-			rest := d.cfg.keep() * 3 / 2 // long enough for another relay's next poll
-			if d.refuses(h) {
-				rest = max(rest, d.cfg.BreakerMax/3) // each time this relay claims the lane, its messages lose attempts
-			}
-			h.lane.rest = d.now.Add(rest)
-		case d.stalled:
-			h.lane.peekAt = d.now.Add(2 * d.cfg.glance()) // other lanes go first
+		case d.inTrouble(h) && (!d.alone() || d.failedForTurn(h)):
+			h.lane.rest = d.now.Add(2 * d.cfg.offer()) // even a busy relay takes the lane in this time
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
 			// waits for an open transaction.
-			d.fault(h, d.cfg.PollMax)
+			d.restLane(h, d.cfg.PollMax)
 		}
 		d.release(h)
 	}
 }
 
-// leaving reports whether a lane is about to be released, and so should read no new messages. A lane with a slow call
-// is kept, since all its keys would have to wait for that call, unless the relay is ending or saturated.
-func (d *driver) leaving(h *hold) bool {
-	if len(h.calls) > 0 && d.reached(h.calls[0].began.Add(patienceMost)) && !d.pressed() {
+func (d *driver) turnOver(h *hold) bool { return d.behindForTurn(h) || d.failedForTurn(h) }
+
+// behindForTurn reports whether the lane has had a backlog for a turn. A lane with messages gets at least one call.
+func (d *driver) behindForTurn(h *hold) bool {
+	t := &h.turn
+	return !t.behind.IsZero() && !h.lastRead.IsZero() && (t.called || h.window.Waiting == 0) && d.reached(t.behind.Add(d.cfg.Turn))
+}
+
+// noteTrouble records that the lane has a message of the class, in case this relay cannot publish that class.
+func (d *driver) noteTrouble(h *hold, c *class.Class) {
+	if !d.inTrouble(h) && c.Failing(d.now) {
+		h.turn.trouble, h.turn.troubled = c, d.now
+	}
+}
+
+func (d *driver) inTrouble(h *hold) bool {
+	return h.turn.trouble != nil && h.turn.trouble.Failing(d.now)
+}
+
+// failedForTurn reports whether a class has failed in the lane for a turn. That turn is at least as long
+// as the rest that follows, so that a lane that fails in every relay still has an owner.
+func (d *driver) failedForTurn(h *hold) bool {
+	if !d.inTrouble(h) {
 		return false
 	}
-	return d.yields(h) || !h.behind.IsZero() && !h.lastRead.IsZero() && d.reached(h.behind.Add(d.cfg.Turn))
-}
-
-func (d *driver) pressed() bool { return d.ending || d.saturated() }
-
-// quits reports whether a lane that is leaving should start no more calls.
-func (d *driver) quits(h *hold) bool {
-	return d.leaving(h) && (h.window.Waiting == 0 || d.reached(h.lastRead.Add(patienceMost)))
-}
-
-// suspect records a failure that another relay might not have. It starts a new series of failures
-// if the last one was longer ago than the time between two probes.
-func (d *driver) suspect(h *hold) {
-	if d.now.Sub(h.troubled) > d.cfg.BreakerMax+d.cfg.PublishTimeout+2*d.cfg.PollMax {
-		h.trouble = d.now
+	turn := max(d.cfg.Turn, 2*d.cfg.offer())
+	if d.alone() {
+		turn = max(turn, 20*d.cfg.BreakerMax) // another relay may run without being listed
 	}
-	h.troubled = d.now
+	return d.reached(h.turn.troubled.Add(turn))
 }
 
-// yields reports whether to release a lane with failures, so that another relay can try its messages.
-func (d *driver) yields(h *hold) bool {
-	stay := max(d.cfg.Turn, d.cfg.BreakerMax/3, 2*d.cfg.keep()) // keep the lane for longer than it is left to others afterwards
+// hasSlowCall reports whether one of the lane's calls has taken so long that a handover should not wait for it.
+func (d *driver) hasSlowCall(h *hold) bool {
+	if len(h.calls) == 0 || !d.reached(h.calls[0].Began.Add(class.Quick)) {
+		return false
+	}
+	return d.alone() || d.reached(h.calls[0].Began.Add(class.Quick+2*h.turn.took))
+}
+
+// overtime returns how long a lane that yields its calls has had its backlog, or 0 if it does not yield.
+func (d *driver) overtime(h *hold) time.Duration {
+	if !d.behindForTurn(h) || d.hasSlowCall(h) {
+		return 0
+	}
+	return d.now.Sub(h.turn.behind) + time.Duration(h.lease.Lane) // the lane's number breaks a tie
+}
+
+// mayCall reports whether the lane's turn allows a call for a class. After its turn, a lane with a backlog goes
+// on while it has calls, or to finish a quick batch. One that fails goes on only beside a slow call, with what works.
+func (d *driver) mayCall(h *hold, c *class.Class) bool {
 	switch {
-	case h.trouble.IsZero():
-	case d.alone():
-		stay = 20 * d.cfg.BreakerMax // another relay may run without being listed
-	case d.refuses(h):
-		stay = 0
+	case h.closed:
+		return false
+	case d.failedForTurn(h):
+		return d.hasSlowCall(h) && !c.Failing(d.now) && d.relay.classes.Working(d.now)
+	case d.behindForTurn(h):
+		return len(h.calls) > 0 && !d.ending || !d.reached(h.lastRead.Add(class.Quick))
 	}
-	if d.stalled {
-		return h.purpose == anything || d.reached(h.since.Add(d.cfg.Turn))
-	}
-	return h.troubled.Sub(h.trouble) >= stay
+	return true
 }
 
-// refuses reports whether the broker refuses all of this relay's messages, so that keeping the lane only costs
-// attempts. It is false during a backlog, which may be a series of bad messages with good ones behind it.
-func (d *driver) refuses(h *hold) bool {
-	return d.relay.health.Refuses() && !h.ready.more && !h.ready.wanted
+// mayRead reports whether the lane's turn allows a read.
+func (d *driver) mayRead(h *hold) bool { return !d.turnOver(h) || len(h.calls) > 0 && !d.ending }
+
+// mayClaim reports whether to claim a free lane. A busy relay first leaves it to others for a while. A
+// relay whose calls all hang claims nothing.
+func (d *driver) mayClaim(l *lane) bool {
+	switch classes := d.relay.classes; {
+	case !d.reached(l.rest), classes.Free() == 0 && d.answered.Before(l.freeSince):
+		return false
+	default:
+		return !classes.Busy() || d.alone() || d.reached(l.freeSince.Add(d.cfg.offer()))
+	}
 }
 
 // alone reports whether this relay was the only one on the list of running relays when that was last read.
+// A run until empty is never listed.
 func (d *driver) alone() bool {
 	r := d.relay
-	if roster, ok := dialect.As[dialect.Roster](r.store); ok && !d.ending && d.now.After(r.rosterAt) {
-		r.rosterAt = d.now.Add(d.cfg.BreakerMax / 3)
+	if r.roster != nil && !d.ending && d.now.After(r.rosterAt) {
+		r.rosterAt = d.now.Add(d.cfg.Lease / 3)
 		d.start(func() func() {
 			ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
 			defer cancel()
-			list, err := roster.Relays(ctx, r.db)
+			list, err := r.roster.Relays(ctx, r.db)
 			list = slices.DeleteFunc(list, wronghash.IsNote)
-			return func() { r.single = err == nil && len(list) == 1 && list[0].Owner == d.cfg.Owner }
+			return func() {
+				r.single = err == nil && (len(list) == 1 && list[0].Owner == d.cfg.Owner || len(list) == 0 && d.cfg.UntilEmpty)
+			}
 		})
 	}
 	return r.single
-}
-
-// saturated reports whether publish calls are the relay's bottleneck. That is so if all calls are in use.
-// With several topics some calls always stay free, so three quarters in use can count too. But a lane's
-// change of owner delays quick messages. So if calls were quick lately, three quarters count only if more
-// lanes wait than there are workers, and another relay is running.
-func (d *driver) saturated() bool {
-	if most := d.relay.slots; d.calls == most || 4*(d.calls-d.doubtful) < 3*most {
-		return d.calls == most
-	}
-	queued := 0
-	for _, h := range d.holds {
-		if h.window.Waiting > len(h.calls) {
-			queued++
-		}
-	}
-	return !d.relay.health.Brisk(d.now) || queued > d.cfg.Workers && !d.alone()
 }

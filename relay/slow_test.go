@@ -127,7 +127,7 @@ func TestOrderedLaneLeavesCalls(t *testing.T) {
 // A message of a paused topic is not parked while an earlier message of its key is being
 // published. Otherwise it would be published first after a crash.
 func TestKeyIsSettledInOrder(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{ordered: true, answer: func(_ context.Context, msg relay.Message) error {
 			if msg.Topic == "full" {
 				return relay.Backpressure(errors.New("full"))

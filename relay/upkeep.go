@@ -72,13 +72,12 @@ func (r *Relay) listen(ctx context.Context) {
 // announce keeps the relay on the list of running relays. Delivery does not depend on
 // the list, so its failures are not [Erred] events.
 func (r *Relay) announce(ctx context.Context) {
-	roster, ok := dialect.As[dialect.Roster](r.store)
-	if !ok || r.cfg.Heartbeat == NoHeartbeat || r.cfg.UntilEmpty {
+	if r.roster == nil || r.cfg.Heartbeat == NoHeartbeat || r.cfg.UntilEmpty {
 		return
 	}
 	for refusals := 0; ; {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
-		err := roster.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
+		err := r.roster.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
 		cancel()
 		switch class := r.classify(err); {
 		case err == nil:
@@ -95,7 +94,7 @@ func (r *Relay) announce(ctx context.Context) {
 	}
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.cfg.Grace, time.Second))
 	defer cancel()
-	_ = roster.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
+	_ = r.roster.Withdraw(call, r.db, r.cfg.Owner) // if this fails, the entry expires
 }
 
 // recheckEvery is the longest time between two checks of a running relay.

@@ -34,21 +34,21 @@ func (r *Relay) WakeLanes(lanes []int) {
 	}
 }
 
-// hear handles the pending wake-ups.
-func (d *driver) hear() {
+// takeWakeUps handles the pending wake-ups.
+func (d *driver) takeWakeUps() {
 	n := &d.relay.news
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, lane := range n.lanes {
 		if h := d.relay.lanes[lane].hold; h != nil && !h.closed {
 			h.ready.wanted = true
-			d.stir() // poll soon: the transaction may also have written to lanes that the wake-up does not name
+			d.pollSoon() // poll soon: the transaction may also have written to lanes that the wake-up does not name
 		} else {
 			n.all = true
 		}
 	}
 	if n.all {
-		d.hurry()
+		d.pollNow()
 	}
 	n.all, n.lanes = false, n.lanes[:0]
 }

@@ -60,6 +60,7 @@ type Router struct {
 
 var (
 	_ relay.Orderer      = (*Router)(nil)
+	_ relay.Classifier   = (*Router)(nil)
 	_ relay.Destinations = (*Router)(nil)
 )
 
@@ -150,6 +151,16 @@ func (r *Router) OneByOne(topic string) bool {
 	}
 	s, ok := route.Publisher.(relay.Serial)
 	return ok && s.OneByOne(topic)
+}
+
+// Classify implements [relay.Classifier] by asking the topic's publisher. If several routes have one publisher, they share its classes.
+func (r *Router) Classify(topic, messageType string) relay.Class {
+	if route := r.route(topic); route != nil {
+		if c, ok := route.Publisher.(relay.Classifier); ok {
+			return c.Classify(topic, messageType)
+		}
+	}
+	return relay.Class{}
 }
 
 // RetryDefaults implements [relay.Retrier]. A relay has one retry schedule for all routes, so the

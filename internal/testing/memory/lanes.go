@@ -35,7 +35,7 @@ func (m *Store) work(floors dialect.Floors) (lanes []dialect.Candidate) {
 	}
 	for lane := range m.Lanes {
 		if ready[lane] || due[lane] {
-			lanes = append(lanes, dialect.Candidate{Lane: lane, Epoch: m.Lanes[lane].Epoch, Due: due[lane]})
+			lanes = append(lanes, dialect.Candidate{Lane: lane, Epoch: m.Lanes[lane].Epoch, Due: due[lane], Owned: m.Lanes[lane].Owner != ""})
 		}
 	}
 	return lanes

@@ -25,8 +25,8 @@ type Store struct {
 	Skew       time.Duration     // the offset of the store's clock
 	Server     int64             // identifies the server; 0 means unknown
 	Referenced map[[16]byte]bool // ready rows that a foreign key refers to
-	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except and
-	// Limit.Paused.
+	// Full adds [dialect.Rounder] and [dialect.Roster]. Lax makes reads ignore Limit.Except,
+	// Limit.Paused and Limit.PausedTypes.
 	Full, Lax bool
 
 	// Around runs an operation, outside the lock. lane is -1 unless the operation concerns a single lane.

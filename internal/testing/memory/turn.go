@@ -57,7 +57,8 @@ func (b *batch) add(r *Row, age time.Duration) {
 }
 
 func (m *Store) excepted(r *Row, limit *dialect.Limit) bool {
-	return !m.Lax && (r.KeyHash.Valid && slices.Contains(limit.Except, r.KeyHash.V) || r.Pos != 0 && slices.Contains(limit.Paused, r.Topic))
+	paused := slices.Contains(limit.Paused, r.Topic) || slices.Contains(limit.PausedTypes, dialect.TopicType{Topic: r.Topic, Type: r.Type})
+	return !m.Lax && (r.KeyHash.Valid && slices.Contains(limit.Except, r.KeyHash.V) || r.Pos != 0 && paused)
 }
 
 // keys returns a lane's blocked keys, and its held rows in seq order.
@@ -102,6 +103,10 @@ func (m *Store) Due(ctx context.Context, _ dialect.DB, lane int, limit dialect.L
 			}
 			for i := 0; i < len(run) && !b.full(); i++ {
 				b.add(run[i], now.Sub(run[i].CreatedAt))
+				row := &b.rows[len(b.rows)-1]
+				if row.LastReason = run[i].Reason; i == 0 {
+					row.Overdue = now.Sub(head.Due)
+				}
 			}
 		}
 		return nil

@@ -1,17 +1,21 @@
 package window
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/class"
+)
 
 type name struct {
-	Topic string
-	Kind  Kind
+	dialect.TopicType
+	Flow *class.Flow
+	Kind Kind
 }
 
-// Queue holds the items of one topic and kind that wait for a publish call. Each is the head of its key.
+// Queue holds the items of one class, topic and kind that wait for a publish call. Each is the head of its key.
 type Queue struct {
 	name
-	// Calls counts the calls under way. The caller maintains it.
-	Calls int
 	items []*Item
 }
 
@@ -21,15 +25,10 @@ func (q *Queue) Len() int { return len(q.items) }
 // Front returns the oldest item.
 func (q *Queue) Front() *Item { return q.items[0] }
 
-// Take removes and returns up to n items: the newest if newest is set, otherwise the oldest. The
-// caller must pass each to [Window.Finish] or [Window.Return].
-func (q *Queue) Take(n int, newest bool) (taken []*Item) {
-	if n = min(n, len(q.items)); newest {
-		rest := len(q.items) - n
-		taken, q.items = slices.Clone(q.items[rest:]), q.items[:rest]
-	} else {
-		taken, q.items = q.items[:n:n], q.items[n:]
-	}
+// Take removes and returns up to n of the oldest items. The caller must pass each to [Window.Finish] or [Window.Return].
+func (q *Queue) Take(n int) (taken []*Item) {
+	n = min(n, len(q.items))
+	taken, q.items = q.items[:n:n], q.items[n:]
 	for _, it := range taken {
 		it.taken = true
 	}
@@ -37,7 +36,7 @@ func (q *Queue) Take(n int, newest bool) (taken []*Item) {
 }
 
 func (w *Window) push(it *Item) {
-	n := name{it.Row.Topic, it.Kind}
+	n := name{it.TopicType(), it.Flow, it.Kind}
 	q := w.byName[n]
 	if q == nil {
 		q = &Queue{name: n}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 
 // Outcome is what became of a row that was read.
@@ -34,8 +35,8 @@ type Kind uint8
 const (
 	Ready   Kind = iota
 	Retry        // parked and due
-	Suspect      // parked, and gets a call of its own
-	Corrupt      // cannot be published
+	Suspect      // parked, and may have ended a process
+	Unsent       // gets the outcome of its Err without a call
 )
 
 // Item is a row in the window, with the state of its publish.
@@ -43,9 +44,12 @@ type Item struct {
 	Row     dialect.Row
 	Read    time.Time
 	Headers map[string]string
+	Flow    *class.Flow
 	Kind    Kind
 	Outcome Outcome
-	// These describe a failure.
+	// Watched reports whether the row is marked before its call, and Unwanted whether its read asked to skip it.
+	Watched, Unwanted bool
+	// These describe a failure. Until there is one, Due is when a retry came due.
 	Counted bool
 	Err     error
 	Due     time.Time
@@ -61,6 +65,14 @@ func (it *Item) Parked() bool { return it.Row.Pos != 0 }
 
 // Load returns the item's load.
 func (it *Item) Load() Load { return of(&it.Row) }
+
+// TopicType returns what selects the item's class in a read. The type is empty if the class is the whole topic.
+func (it *Item) TopicType() dialect.TopicType {
+	if it.Flow.Class.Name == "" {
+		return dialect.TopicType{Topic: it.Row.Topic}
+	}
+	return dialect.TopicType{Topic: it.Row.Topic, Type: it.Row.Type}
+}
 
 // Head reports whether the item is its key's first waiting one.
 func (it *Item) Head() bool { return it.head && it.Outcome == Waiting }
@@ -156,7 +168,7 @@ func (w *Window) set(it *Item, o Outcome) {
 // Prune removes the items with the outcome Left, and reports whether there were any.
 func (w *Window) Prune() bool {
 	w.queues = slices.DeleteFunc(w.queues, func(q *Queue) bool {
-		idle := len(q.items) == 0 && q.Calls == 0
+		idle := len(q.items) == 0
 		if idle {
 			delete(w.byName, q.name)
 		}

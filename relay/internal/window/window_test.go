@@ -6,12 +6,16 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/class"
 )
+
+var flow = &class.Flow{Class: new(class.Class)}
 
 // filled returns a window with one message per letter, which is its key. A dash has no key.
 func filled(keys string) *Window {
 	w, items := new(Window), make([]Item, len(keys))
 	for i, key := range []byte(keys) {
+		items[i].Flow = flow
 		items[i].Row = dialect.Row{Seq: int64(i), Message: dialect.Message{KeyHash: sql.Null[int64]{V: int64(key), Valid: key != '-'}}}
 	}
 	w.Add(items)
@@ -36,7 +40,7 @@ func show(w *Window) string {
 	return b.String()
 }
 
-func first(w *Window) *Item { return w.Queues()[0].Take(1, false)[0] }
+func first(w *Window) *Item { return w.Queues()[0].Take(1)[0] }
 
 func TestFinish(t *testing.T) {
 	for outcome, want := range map[Outcome]struct {
@@ -83,7 +87,7 @@ func TestTrim(t *testing.T) {
 
 func TestFollowAndReturn(t *testing.T) {
 	w := filled("abaab")
-	run := Follow(w.Queues()[0].Take(2, false), 4, func(*Item) bool { return true })
+	run := Follow(w.Queues()[0].Take(2), 4, func(*Item) bool { return true })
 	if show(w) != "!!!!." || run[2].Row.Seq != 2 {
 		t.Fatalf("after taking a run, the window is %s, want four items taken", show(w))
 	}
@@ -102,7 +106,7 @@ func TestFollowAndReturn(t *testing.T) {
 func TestKnownKeepsTablesApart(t *testing.T) {
 	var w Window
 	key := dialect.Message{KeyHash: sql.Null[int64]{Valid: true}}
-	w.Add([]Item{{Row: dialect.Row{Seq: 7, Blocked: true, Message: key}, Outcome: Held}})
+	w.Add([]Item{{Flow: flow, Row: dialect.Row{Seq: 7, Blocked: true, Message: key}, Outcome: Held}})
 	if k := w.Known(true); len(k.Keys)+len(k.Rows) > 0 {
 		t.Errorf("a read of due messages would skip %+v, want nothing", k)
 	}

@@ -1,0 +1,82 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay/internal/class"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file moves messages out of the way of others.
+
+// inWayAfter is how long a message of a stuck flow may fill a window that others need.
+const inWayAfter = 100 * time.Millisecond
+
+// errSetAside is the reason of a message that is parked without a try.
+var errSetAside = errors.New("topic is set aside")
+
+// untried reports whether err means that the relay parked the message without calling the publisher.
+func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(err, errUnreleased) }
+
+// moveAside gives an outcome to each message at the front of a queue that cannot wait there for a call.
+func (d *driver) moveAside(h *hold, q *window.Queue) {
+	c := q.Flow.Class
+	if q.Len() > 0 && q.Kind != window.Unsent {
+		d.noteTrouble(h, c)
+	}
+	for q.Len() > 0 {
+		switch it := q.Front(); {
+		case h.closed:
+			h.window.Finish(q.Take(1)[0], window.Left)
+		case q.Kind == window.Unsent && untried(it.Err):
+			d.park(h, q.Take(1)[0], it.Err, 0)
+		case q.Kind == window.Unsent:
+			d.spend(h, q.Take(1)[0], it.Err)
+		case it.Parked() && d.wait(it) > 0:
+			d.skipRetry(h, q)
+		case it.Parked():
+			if q.Flow.Stuck(d.now) { // let reads reach the retries of other classes
+				h.lane.hide(q.TopicType, q.Flow, d.now.Add(2*d.cfg.glance()))
+			}
+			return
+		case d.wait(it) > 0, d.inWay(h, it):
+			d.park(h, q.Take(1)[0], d.setAside(c), 0)
+		default:
+			return
+		}
+	}
+}
+
+// inWay reports whether a new message that has no call keeps the lane from reading other classes. A backlog that is only
+// slow stays in place if there is no other class. It also does if calls mix classes, so that none is known to be the slow one.
+func (d *driver) inWay(h *hold, it *window.Item) bool {
+	f := it.Flow
+	return h.ready.more && (f.Failed() || f.Class.Shared() && !d.relay.ordered) && f.Stuck(d.now) && d.reached(it.Read.Add(inWayAfter))
+}
+
+// skipRetry leaves a paused retry in its table, and makes the lane's reads skip its class until the next probe. If
+// they cannot, and other retries may be behind it, it parks the retry again.
+func (d *driver) skipRetry(h *hold, q *window.Queue) {
+	it, roll := q.Take(1)[0], d.relay.dice
+	if it.Unwanted && h.due.more {
+		d.park(h, it, d.setAside(q.Flow.Class), roll.Jitter(d.cfg.BreakerMax))
+		return
+	}
+	// A random delay decides which lane gets the probe.
+	h.lane.hide(q.TopicType, q.Flow, d.now.Add(min(d.wait(it), d.cfg.BreakerMax)+roll(d.cfg.glance())))
+	h.window.Finish(it, window.Left)
+}
+
+// setAside returns the reason for parking a message of the class untried.
+func (d *driver) setAside(c *class.Class) error {
+	switch {
+	case !c.Paused(d.now) || !IsUnavailable(c.Cause):
+		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
+	case IsBackpressure(c.Cause):
+		return Backpressure(fmt.Errorf("%w: %s", errSetAside, reason(c.Cause)))
+	default:
+		return Unavailable(fmt.Errorf("%w: %s", errSetAside, reason(c.Cause)))
+	}
+}

@@ -1,0 +1,94 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file finds a message that ends its relay's process. Each step is stored as the message's reason,
+// so any relay can take the next:
+//
+//  1. After a lease has expired, the lane's first messages are parked and watched.
+//  2. A watched message is marked before its call, and its outcome replaces the mark. That costs no attempt.
+//  3. A message that still has the mark is a suspect. It is tried alone, and its attempt is stored beforehand.
+
+// Relays of other releases read the texts of the first two errors, so do not change them.
+var (
+	errUnreleased = errors.New("its lane was not released")
+	errCrashed    = errors.New("the process ended while it was being published or handled")
+	errUnmarked   = errors.New("the message could not be marked")
+)
+
+// watch prepares a message that was just read for the step that it has reached.
+func (d *driver) watch(h *hold, it *window.Item) {
+	switch last := it.Row.LastReason; {
+	case it.Kind == window.Unsent:
+	case it.Kind == window.Ready:
+		if h.inherited.ready {
+			it.Kind, it.Err = window.Unsent, errUnreleased
+		}
+	case last != errCrashed.Error():
+		it.Watched = h.inherited.due || last == errUnreleased.Error()
+	case it.Row.Attempts < d.cfg.MaxAttempts:
+		it.Kind, it.Watched = window.Suspect, true
+	default:
+		it.Row.Attempts-- // its death counts the last attempt again
+		it.Kind, it.Err = window.Unsent, Permanent(errCrashed)
+	}
+}
+
+// sendSuspect starts the call of a suspect when no other is under way. It reports whether other messages must
+// wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
+func (d *driver) sendSuspect() bool {
+	recent := func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
+	if d.suspect != nil {
+		return recent(d.suspect)
+	}
+	for _, h := range d.holds {
+		for _, q := range h.window.Queues() {
+			if q.Kind != window.Suspect || !d.admits(h, q) {
+				continue
+			}
+			if d.relay.classes.Free() > 0 && !slices.ContainsFunc(d.holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, recent) }) {
+				d.relay.observe(Suspected{Message: message(h.lease, q.Front())})
+				d.suspect = d.publishCall(h, q, q.Take(1))
+				recent(d.suspect) // step again when it is no longer recent
+			}
+			return true
+		}
+	}
+	return false
+}
+
+// marks returns what to store before a call, in case the process does not survive it.
+func (d *driver) marks(items []*window.Item) (marks []dialect.Failure) {
+	for _, it := range items {
+		if !it.Watched {
+			continue
+		}
+		f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Blocking: it.Row.KeyHash.Valid, Reason: errCrashed.Error()}
+		if it.Kind == window.Suspect {
+			f.Attempts++
+			f.Delay = d.relay.dice.Retry(f.Attempts, d.cfg.RetryMin, d.cfg.RetryMax)
+		}
+		marks = append(marks, f)
+	}
+	return marks
+}
+
+// storeMarks reports whether the marks are stored. The call must not begin otherwise.
+func (r *Relay) storeMarks(ctx context.Context, lease dialect.Lease, marks []dialect.Failure) bool {
+	if len(marks) == 0 {
+		return true
+	}
+	s := settler{relay: r, lease: lease}
+	err := r.shrink(ctx, len(marks), s.once(ctx, dialect.Settlement{FailedParked: marks}, r.cfg.Lease))
+	if err != nil && !errors.Is(err, errLeaseLost) { // the next poll or renewal reports a lost lease
+		r.erred(ctx, "settle", err)
+	}
+	return err == nil
+}

@@ -1,0 +1,137 @@
+package class
+
+import "time"
+
+// firstSweep is the length of an outage, in longest pauses, after which all its retries get another try.
+const firstSweep = 20
+
+// Class is the state of messages that are likely to fail together.
+type Class struct {
+	Traits
+	// Cause is the last failure that paused the class.
+	Cause error
+
+	set                      *Set
+	topic                    string // the topic of its first message
+	destination              *destination
+	fresh, retries           Flow
+	used, accepted, answered time.Time
+
+	pauses         int       // the pauses in a row, or 0
+	since, probeAt time.Time // when the first pause began, and when the last ends
+	sweep          time.Time // retries that were due by this time are tried in spite of the pause
+	asked          time.Time // the end of the pause that the broker asked for
+	reported       bool      // its pause is reported, and the end is not
+}
+
+func (c *Class) calls() int { return c.fresh.calls + c.retries.calls }
+
+// Shared reports whether other classes may need the relay's calls.
+func (c *Class) Shared() bool { return c.Name != "" || len(c.set.classes) > 1 }
+
+func (c *Class) working(now time.Time) bool { return now.Sub(c.accepted) < c.set.cfg.Most }
+
+// Failing reports whether this relay cannot publish the class: it is paused, or fails and has had no success lately.
+func (c *Class) Failing(now time.Time) bool {
+	return c.Paused(now) || (c.fresh.failed || c.retries.failed) && !c.working(now)
+}
+
+// Paused reports whether the class's retries are paused.
+func (c *Class) Paused(now time.Time) bool { return c.pauses > 0 || c.Asked(now) > 0 }
+
+// Asked returns the rest of the pause that the broker asked for. Nothing is tried during it.
+func (c *Class) Asked(now time.Time) time.Duration {
+	return max(0, c.asked.Sub(now), c.destination.asked.Sub(now))
+}
+
+// Wait returns how long a retry that came due at the given time must wait. After each pause, any one retry
+// is tried: the probe. In case the probes meet only bad messages, a sweep tries each retry once: when the
+// outage begins, and whenever it has lasted four times as long.
+func (c *Class) Wait(now, due time.Time) time.Duration {
+	if now.Sub(c.sweep) >= max(firstSweep*c.set.cfg.Most, 3*c.sweep.Sub(c.since)) {
+		c.sweep = now
+	}
+	if c.pauses == 0 || due.Before(c.sweep) {
+		return c.Asked(now)
+	}
+	return max(c.Asked(now), c.probeAt.Sub(now))
+}
+
+// Sweep gives each retry that is due by now a try, because some were parked without one.
+func (c *Class) Sweep(now time.Time) { c.sweep = now.Add(1) }
+
+// Answered records an answer that shows a working broker, and ends the pause. A pause that the broker
+// asked for stays, since the answer may belong to an earlier call.
+func (c *Class) Answered(now time.Time) {
+	if c.Asked(now) > 0 {
+		return
+	}
+	d := c.destination
+	c.answered, d.answered = now, now
+	if c.resume(); !d.reported {
+		return
+	}
+	d.reported = false
+	c.set.cfg.Report(Change{Destination: d.name})
+}
+
+func (c *Class) resume() {
+	if c.pauses = 0; c.reported {
+		c.reported = false
+		c.set.cfg.Report(Change{Topic: c.topic, Class: c.Name})
+	}
+}
+
+// Outage describes a failure that costs no attempt.
+type Outage struct {
+	Err error
+	// Began is when the call began, and Age the message's age.
+	Began time.Time
+	Age   time.Duration
+	// Local reports that the error says nothing about the destination's other classes.
+	Local bool
+	// Asked is the pause that the broker asks for.
+	Asked time.Duration
+}
+
+// Pause records an outage, and returns how long to park its message. That does not include the class's
+// pause, because another relay or the next run may be able to publish the message.
+func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
+	c, cfg := f.Class, &f.Class.set.cfg
+	o.Local = o.Local || c.Name != ""
+	longer := o.Asked >= c.Asked(now)+cfg.Least
+	if o.Asked > c.Asked(now) {
+		if o.Local {
+			c.asked = now.Add(o.Asked)
+		} else {
+			c.destination.asked = now.Add(o.Asked)
+		}
+	}
+	switch {
+	case c.pauses > 0:
+		if longer || f.isRetries() && !now.Before(c.probeAt) {
+			c.nextPause(now, o)
+		}
+	case o.Asked > 0, !c.answered.After(o.Began) && (!f.isRetries() || !c.working(now)): // nothing else gets through
+		c.since, c.sweep = now, now
+		c.nextPause(now, o)
+	}
+	if c.working(now) { // successes end every pause, so only its delay paces the message
+		return max(c.Asked(now), cfg.Dice.Pause(1, max(o.Age, cfg.Least), cfg.Most))
+	}
+	return c.Asked(now)
+}
+
+func (c *Class) nextPause(now time.Time, o Outage) {
+	cfg, d := &c.set.cfg, c.destination
+	c.pauses++
+	wait := cfg.Dice.Pause(c.pauses, cfg.Least, cfg.Most)
+	c.probeAt, c.Cause = now.Add(wait), o.Err
+	change := Change{Wait: max(wait, c.Asked(now)), Err: o.Err}
+	if !o.Local && (o.Asked > 0 || !d.answered.After(c.since) && !d.answered.After(o.Began)) {
+		change.Destination, d.reported = d.name, true
+	} else {
+		change.Topic, change.Class, c.reported = c.topic, c.Name, true
+	}
+	cfg.Report(change)
+}

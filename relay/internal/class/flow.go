@@ -1,0 +1,128 @@
+package class
+
+import "time"
+
+const (
+	// Quick is the time within which a call must end to count as quick.
+	Quick = 250 * time.Millisecond
+	// stuckAfter is how long a flow may have calls under way without a quick success before it is stuck.
+	stuckAfter = time.Second
+)
+
+// Flow is either the new messages or the retries of a class. They are apart so that messages that
+// keep failing do not lower the limit of new ones.
+type Flow struct {
+	Class        *Class
+	limit, calls int
+	failed, hung bool          // the last message failed; it did so by a timeout
+	moved, ended time.Time     // the last quick success or start from idle, and the end of the last call
+	spent        time.Duration // the duration of its calls, for taking turns
+}
+
+// Call is a publish call under way.
+type Call struct {
+	Flow  *Flow
+	Began time.Time
+	// Hanging reports whether the call is likely to hang, as the one before it did.
+	Hanging bool
+}
+
+// Flow returns the flow of the class's retries, or of its new messages.
+func (c *Class) Flow(retry bool) *Flow {
+	if retry {
+		return &c.retries
+	}
+	return &c.fresh
+}
+
+func (f *Flow) isRetries() bool { return f == &f.Class.retries }
+
+// Limit returns the most calls that the flow may have under way.
+func (f *Flow) Limit() int {
+	if f.isRetries() && f.Class.pauses > 0 {
+		return 1
+	}
+	return f.limit
+}
+
+// HasRoom reports whether the flow may start another call.
+func (f *Flow) HasRoom() bool {
+	s := f.Class.set
+	return f.calls < f.Limit() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
+}
+
+// MostHanging returns how many of n calls may be likely to hang.
+func MostHanging(n int) int { return max(1, n*3/4) }
+
+// Greedy reports whether another call would leave too few for other flows. A class leaves an eighth of
+// what it could get. Only the new messages of a relay's only topic may take all.
+func (f *Flow) Greedy() bool {
+	c := f.Class
+	return (c.Shared() || f.isRetries()) && f.calls > 0 && c.calls() >= 7*(c.set.Free()-1)
+}
+
+// Before reports whether f gets a free call before g: it has fewer calls, or has had less time.
+func (f *Flow) Before(g *Flow) bool {
+	if f.calls != g.calls {
+		return f.calls < g.calls
+	}
+	clock := f.Class.set.clock
+	return max(f.spent, clock) < max(g.spent, clock)
+}
+
+// Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
+func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.pauses > 0) }
+
+// Failed reports whether the flow's last message failed.
+func (f *Flow) Failed() bool { return f.failed }
+
+// Hung reports whether the flow's last message timed out.
+func (f *Flow) Hung() bool { return f.hung }
+
+// Stuck reports whether the flow's own calls keep its messages waiting, because they fail or are slow.
+func (f *Flow) Stuck(now time.Time) bool {
+	return (f.calls > 0 || f.hung) && now.Sub(f.moved) >= stuckAfter
+}
+
+// Begin records the start of a call. When the call returns, report each of its results, and then call End.
+func (f *Flow) Begin(now time.Time) Call {
+	s := f.Class.set
+	if f.calls == 0 && now.Sub(f.ended) >= stuckAfter {
+		f.moved = now
+	}
+	f.spent = max(f.spent, s.clock) // an idle flow saves no time up
+	s.clock = f.spent
+	call := Call{Flow: f, Began: now, Hanging: f.hung}
+	call.count(1)
+	return call
+}
+
+// End records the end of a call.
+func (c Call) End(now time.Time) {
+	c.count(-1)
+	c.Flow.ended, c.Flow.Class.used = now, now
+	c.Flow.spent += now.Sub(c.Began)
+}
+
+func (c Call) count(n int) {
+	s := c.Flow.Class.set
+	c.Flow.calls += n
+	if s.calls += n; c.Hanging {
+		s.hanging += n
+	}
+}
+
+// Accept records that the broker accepted a message of a call that began at the given time. That
+// raises both limits of the class by one.
+func (f *Flow) Accept(now, began time.Time) {
+	c, s := f.Class, f.Class.set
+	c.fresh.limit, c.retries.limit = min(c.fresh.limit+1, s.cfg.Calls), min(c.retries.limit+1, s.cfg.Calls)
+	f.failed, f.hung, c.accepted, s.accepted = false, false, now, now
+	if now.Sub(began) < Quick {
+		f.moved = now
+	}
+	c.Answered(now)
+}
+
+// Fail records a failure or a timeout. It lowers the flow's limit by a quarter, down to one.
+func (f *Flow) Fail(timeout bool) { f.limit, f.failed, f.hung = max(1, f.limit*3/4), true, timeout }

@@ -1,0 +1,116 @@
+// Package class decides which messages get a relay's publish calls. It is a state machine: the caller
+// supplies time, randomness and the broker's answers. It never decides what an error costs.
+//
+// A [Class] is the messages that are likely to fail together: a topic, or what the publisher names. Its
+// new messages and its retries are two [Flow]s, each with a limit of calls. An outage pauses the retries.
+package class
+
+import (
+	"maps"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+)
+
+// memory is how long an unused class is remembered.
+const memory = 10 * time.Minute
+
+// Config configures a [Set].
+type Config struct {
+	// Calls is the number of publish calls that the relay may have under way.
+	Calls int
+	// Least and Most bound a pause.
+	Least, Most time.Duration
+	Dice        backoff.Dice
+	// Destination names a topic's destination.
+	Destination func(topic string) string
+	// Report is called when a pause begins, grows or ends.
+	Report func(Change)
+}
+
+// Change describes a pause of a class or, if Topic is empty, of a destination. Err is nil if the pause has ended.
+type Change struct {
+	Destination, Topic, Class string
+	Wait                      time.Duration
+	Err                       error
+}
+
+// Traits are what a publisher says about a class. Without a Name, the class is a topic.
+type Traits struct {
+	Name           string
+	CountsTimeouts bool
+}
+
+type key struct {
+	topic string
+	Traits
+}
+
+// Set is the classes that a relay has met.
+type Set struct {
+	cfg              Config
+	classes          map[key]*Class
+	destinations     map[string]*destination
+	accepted, pruned time.Time
+	calls, hanging   int           // the calls under way: all, and those that are likely to hang
+	clock            time.Duration // Flow.spent of the last flow that got a call
+}
+
+// destination is a broker that serves several classes.
+type destination struct {
+	name            string
+	asked, answered time.Time
+	reported        bool // its pause is reported, and the end is not
+}
+
+// New returns an empty set.
+func New(cfg Config) *Set {
+	return &Set{cfg: cfg, classes: map[key]*Class{}, destinations: map[string]*destination{}}
+}
+
+// Of returns the class of a message.
+func (s *Set) Of(now time.Time, topic string, traits Traits) *Class {
+	k := key{Traits: traits}
+	if traits.Name == "" {
+		k.topic = topic
+	}
+	if now.Sub(s.pruned) >= memory {
+		s.prune(now)
+	}
+	c := s.classes[k]
+	if c == nil {
+		to := s.cfg.Destination(topic)
+		if s.destinations[to] == nil {
+			s.destinations[to] = &destination{name: to}
+		}
+		c = &Class{Traits: traits, set: s, topic: topic, destination: s.destinations[to]}
+		c.fresh, c.retries = Flow{Class: c, limit: s.cfg.Calls}, Flow{Class: c, limit: s.cfg.Calls}
+		s.classes[k] = c
+	}
+	c.used = now
+	return c
+}
+
+// Free returns the number of calls that are not in use.
+func (s *Set) Free() int { return s.cfg.Calls - s.calls }
+
+// Busy reports whether three quarters of the calls are in use.
+func (s *Set) Busy() bool { return 4*s.calls >= 3*s.cfg.Calls }
+
+// Working reports whether a message of any class was accepted within the longest pause.
+func (s *Set) Working(now time.Time) bool { return now.Sub(s.accepted) < s.cfg.Most }
+
+// prune forgets unused classes, to bound memory. A paused class with retries is used after every pause.
+func (s *Set) prune(now time.Time) {
+	s.pruned = now
+	used := make(map[*destination]bool)
+	maps.DeleteFunc(s.classes, func(_ key, c *Class) bool {
+		if c.calls() > 0 || c.Asked(now) > 0 || now.Sub(c.used) < memory+2*s.cfg.Most {
+			used[c.destination] = true
+			return false
+		}
+		c.resume()
+		return true
+	})
+	maps.DeleteFunc(s.destinations, func(_ string, d *destination) bool { return !used[d] && !d.reported })
+}
