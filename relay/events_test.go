@@ -44,7 +44,7 @@ func TestFailuresTellTheMessage(t *testing.T) {
 
 // Age, Waited and Took add up to the time of acceptance.
 func TestAttemptedTellsHowLongMessagesWaited(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{Key: "a"}, outbox.Message{Key: "b"}, outbox.Message{Key: "c"})
 		b := &broker{answer: taking(2 * time.Second)}
 		e := &events{}

@@ -43,6 +43,7 @@ func eachPublisher(t *testing.T, f func(t *testing.T, b *broker, p relay.Publish
 func TestBackpressurePausesItsTopic(t *testing.T) {
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(2)
+		m.Full = true
 		o := m.open(t)
 		began := time.Now()
 		var refused atomic.Int64

@@ -426,4 +426,3 @@ func TestDrainHasEnough(t *testing.T) {
 		}
 	})
 }
-

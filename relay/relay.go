@@ -87,10 +87,10 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 		outbox: o, db: o.DB(), store: o.Store(), classify: o.Dialect().Classify,
 		publisher: p, cfg: cfg, observe: cfg.Observer.Observe, created: time.Now(),
 		news: news{signal: make(chan struct{}, 1)}, lanes: make([]lane, lanes), floors: floors.New(lanes),
-		dice: backoff.Seeded(uint64(dialect.KeyHash(cfg.Owner))), //nolint:gosec // any bits will do
 	}
+	r.dice = r.newDice("driver")
 	r.sweeper, _ = dialect.As[dialect.Sweeper](r.store)
-	r.roster, _ = dialect.As[dialect.Roster](r.store)
+	r.roster, r.single = dialect.As[dialect.Roster](r.store)
 	r.rounder, _ = r.store.(dialect.Rounder)
 	if p, ok := p.(Orderer); ok {
 		r.ordered = p.KeepsOrder()
@@ -104,6 +104,11 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	r.classes = class.New(class.Config{Calls: r.slots, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
 	return r, nil
+}
+
+// newDice returns dice for one job. They depend only on the job and the owner, so that a simulation can repeat a run.
+func (r *Relay) newDice(job string) backoff.Dice {
+	return backoff.Seeded(uint64(dialect.KeyHash(r.cfg.Owner + job))) //nolint:gosec // any bits will do
 }
 
 func (r *Relay) setLimits() {

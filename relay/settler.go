@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -106,7 +107,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) || late && step.OverLimit(ctx, r.store, err) {
 			return r.shrink(ctx, len(items), err)
 		}
-		backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, restMost))
+		backoff.Sleep(ctx, r.newDice(fmt.Sprint(s.lease, try)).Retry(try, 10*time.Millisecond, restMost))
 	}
 	return context.Cause(ctx)
 }

@@ -28,6 +28,10 @@ func (d *driver) handOver() {
 		if !h.leased {
 			continue
 		}
+		if !h.closed && !h.reading && len(h.calls) == 0 && d.turnOver(h) && !d.finishesBatch(h) {
+			h.close()
+			d.wake = d.now
+		}
 		unknown := h.unread || h.reading && h.lastRead.IsZero()
 		switch backlog := h.ready.more || h.due.more || h.window.Waiting > 0 && (d.ending || d.relay.classes.Busy()); {
 		case !backlog && !unknown:
@@ -35,15 +39,11 @@ func (d *driver) handOver() {
 		case h.turn.behind.IsZero():
 			h.turn.behind = d.now
 		}
-		if !h.closed && !h.reading && len(h.calls) == 0 && d.turnOver(h) && (h.window.Waiting == 0 || !d.mayCall(h, nil)) {
-			h.close()
-			d.wake = d.now
-		}
 		if h.busy() || !h.closed && !d.ending && !d.cfg.UntilEmpty && !d.reached(h.active.Add(d.cfg.keep())) {
 			continue
 		}
 		switch {
-		case d.inTrouble(h) && (!d.alone() || d.failedForTurn(h)):
+		case d.inTrouble(h) && !d.alone():
 			h.lane.rest = d.now.Add(2 * d.cfg.offer()) // even a busy relay takes the lane in this time
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
@@ -76,14 +76,7 @@ func (d *driver) inTrouble(h *hold) bool {
 // failedForTurn reports whether a class has failed in the lane for a turn. That turn is at least as long
 // as the rest that follows, so that a lane that fails in every relay still has an owner.
 func (d *driver) failedForTurn(h *hold) bool {
-	if !d.inTrouble(h) {
-		return false
-	}
-	turn := max(d.cfg.Turn, 2*d.cfg.offer())
-	if d.alone() {
-		turn = max(turn, 20*d.cfg.BreakerMax) // another relay may run without being listed
-	}
-	return d.reached(h.turn.troubled.Add(turn))
+	return d.inTrouble(h) && !d.alone() && d.reached(h.turn.troubled.Add(max(d.cfg.Turn, 2*d.cfg.offer())))
 }
 
 // hasSlowCall reports whether one of the lane's calls has taken so long that a handover should not wait for it.
@@ -111,9 +104,14 @@ func (d *driver) mayCall(h *hold, c *class.Class) bool {
 	case d.failedForTurn(h):
 		return d.hasSlowCall(h) && !c.Failing(d.now) && d.relay.classes.Working(d.now)
 	case d.behindForTurn(h):
-		return len(h.calls) > 0 && !d.ending || !d.reached(h.lastRead.Add(class.Quick))
+		return !d.ending && (len(h.calls) > 0 || d.alone()) || d.finishesBatch(h)
 	}
 	return true
+}
+
+// finishesBatch reports whether the lane has messages that it read a moment ago.
+func (d *driver) finishesBatch(h *hold) bool {
+	return h.window.Waiting > 0 && !d.reached(h.lastRead.Add(class.Quick))
 }
 
 // mayRead reports whether the lane's turn allows a read.

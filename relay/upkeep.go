@@ -75,6 +75,7 @@ func (r *Relay) announce(ctx context.Context) {
 	if r.roster == nil || r.cfg.Heartbeat == NoHeartbeat || r.cfg.UntilEmpty {
 		return
 	}
+	roll := r.newDice("announce")
 	for refusals := 0; ; {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 		err := r.roster.Announce(call, r.db, r.cfg.Owner, 3*r.cfg.Heartbeat)
@@ -88,7 +89,7 @@ func (r *Relay) announce(ctx context.Context) {
 				r.observe(Unlisted{Err: err})
 			}
 		}
-		if !backoff.Sleep(ctx, backoff.Shared.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))) {
+		if !backoff.Sleep(ctx, roll.Jitter(backoff.Ceiling(refusals+1, r.cfg.Heartbeat, 30*r.cfg.Heartbeat))) {
 			break
 		}
 	}
@@ -104,7 +105,7 @@ const recheckEvery = 30 * time.Second
 // errors, such as emptied tables or row security, where polls just find nothing.
 func (r *Relay) recheck(ctx context.Context) {
 	var last error
-	for backoff.Sleep(ctx, backoff.Shared.Jitter(min(r.cfg.PurgeEvery, recheckEvery))) {
+	for roll := r.newDice("recheck"); backoff.Sleep(ctx, roll.Jitter(min(r.cfg.PurgeEvery, recheckEvery))); {
 		call, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 		err := r.outbox.Check(call)
 		cancel()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,50 +17,22 @@ type publisher struct {
 	process *process
 }
 
-type (
-	ordered struct{}
-	serial  struct{}
-	routed  struct{}
-)
-
-func (ordered) KeepsOrder() bool    { return true }
-func (serial) OneByOne(string) bool { return true }
+func (p publisher) KeepsOrder() bool     { return p.Ordered }
+func (p publisher) OneByOne(string) bool { return p.Serial }
 
 // Destination maps topics so that each healthy topic shares a destination with some failing topics.
-func (routed) Destination(topic string) string { return []string{"a", "b"}[topic[len(topic)-1]%2] }
-
-func (w *world) publisher(process *process) relay.Publisher {
-	p := publisher{w, process}
-	switch {
-	case w.Ordered && w.Routed:
-		return struct {
-			publisher
-			ordered
-			routed
-		}{publisher: p}
-	case w.Serial && w.Routed:
-		return struct {
-			publisher
-			serial
-			routed
-		}{publisher: p}
-	case w.Ordered:
-		return struct {
-			publisher
-			ordered
-		}{publisher: p}
-	case w.Serial:
-		return struct {
-			publisher
-			serial
-		}{publisher: p}
-	case w.Routed:
-		return struct {
-			publisher
-			routed
-		}{publisher: p}
+func (p publisher) Destination(topic string) string {
+	if !p.Routed {
+		return ""
 	}
-	return p
+	return []string{"a", "b"}[topic[len(topic)-1]%2]
+}
+
+func (p publisher) Classify(_, messageType string) relay.Class {
+	if !p.Typed {
+		return relay.Class{}
+	}
+	return relay.Class{Name: messageType, CountsTimeouts: true}
 }
 
 var errBroker = errors.New("no")
@@ -74,7 +47,7 @@ func (w *world) lasting(m *message) ailment {
 	switch {
 	case w.LastingOutage:
 		return unavailable
-	case strings.HasPrefix(m.Topic, "sick"):
+	case strings.HasPrefix(m.class, "sick"):
 		return w.TopicAilment
 	}
 	return m.ailment
@@ -86,7 +59,7 @@ func (p publisher) answer(m *message) (ailment, error) {
 	select {
 	case <-p.cured:
 	default:
-		if sick := p.process.sick; sick != sound && (!p.PartlySick || m.Topic == "well1") {
+		if sick := p.process.sick; sick != sound && (!p.PartlySick || m.class == "well1") {
 			a = sick
 		}
 	}
@@ -107,12 +80,13 @@ func (p publisher) answer(m *message) (ailment, error) {
 }
 
 func (p publisher) Publish(ctx context.Context, messages []relay.Message) []error {
-	if ctx.Err() != nil || !p.thaw(p.process) {
+	if ctx.Err() != nil || !p.thaw(p.process, string(messages[0].Payload)) {
 		return p.failAll(messages, relay.Unavailable(errBroker))
 	}
-	p.enter(messages)
-	time.Sleep(p.noise(p.process.name+string(messages[0].Payload), 10*ms))
-	errs, worst := p.deliver(messages)
+	own := p.enter(messages)
+	name := p.process.name + string(messages[0].Payload)
+	time.Sleep(p.Latency + p.noise(name, 10*ms))
+	errs, worst := p.deliver(messages, own)
 	switch worst {
 	case hangs, stuck:
 		<-ctx.Done()
@@ -120,11 +94,10 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 		time.Sleep(p.Config.PublishTimeout * 3 / 4)
 	default:
 	}
-	if worst != sound { // keep calls that began together from ending together
-		time.Sleep(p.noise(string(messages[0].Payload), ms))
-	}
-	if p.leave(messages); worst == stuck {
+	time.Sleep(p.noise(name, ms)) // keep calls that began together from ending together
+	if p.leave(messages, own, errs, ctx.Err() != nil); worst == stuck {
 		<-p.cured
+		time.Sleep(p.noise(name, ms))
 	}
 	return errs
 }
@@ -137,7 +110,7 @@ func (p publisher) failAll(messages []relay.Message, err error) (errs []error) {
 }
 
 // deliver answers a call, and returns the ailment that decides how long it takes.
-func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailment) {
+func (p publisher) deliver(messages []relay.Message, own []*activity) (errs []error, worst ailment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var whole error
@@ -148,9 +121,24 @@ func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailmen
 		if a == hangs || a == stuck || a == slow && worst == sound {
 			worst = a
 		}
+		if a == kills && !p.process.dead {
+			p.find(messages[i].ID).tries++
+			p.kill(p.process)
+		}
 		// A failure may fail the whole call only if it would not use up an attempt by itself.
 		if a == stuck || p.WholeCall && (a == hangs || a == unavailable) {
 			whole = errs[i]
+		}
+	}
+	if p.process.dead {
+		return p.failAll(messages, relay.Unavailable(errBroker)), sound
+	}
+	for _, a := range own {
+		if worst != sound {
+			if a.slow = p.Config.PublishTimeout; worst == stuck {
+				a.slow += time.Second // until the relay gives the call up
+			}
+			a.slowUntil = time.Now().Add(a.slow)
 		}
 	}
 	failed := make(map[string]bool)
@@ -176,15 +164,11 @@ func (p publisher) deliver(messages []relay.Message) (errs []error, worst ailmen
 	return errs, worst
 }
 
-// enter checks that a call meets the guarantees that a publisher may rely on.
-func (p publisher) enter(messages []relay.Message) {
+// enter checks that a call meets the guarantees that a publisher may rely on. It returns the activities that the call is part of.
+func (p publisher) enter(messages []relay.Message) (part []*activity) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	most := p.Config.Workers
-	if !p.Ordered {
-		most *= p.Config.PublishConcurrency
-	}
-	if p.process.calls++; p.process.calls > most && p.crashes == 0 {
+	if p.process.calls++; p.process.calls > p.slots() && p.crashes == 0 {
 		p.fail(nil, "%s has %d calls under way", p.process.name, p.process.calls)
 	}
 	if size := p.Config.PublishSize; size > 0 && len(messages) > size || p.Serial && len(messages) > 1 {
@@ -196,7 +180,7 @@ func (p publisher) enter(messages []relay.Message) {
 		switch {
 		case m.committed.IsZero(), time.Now().Before(m.committed) && p.crashes == 0:
 			p.fail(m, "a message is published before it is committed and due")
-		case got.Topic != m.Topic || got.Key != m.Key || !bytes.Equal(got.Payload, m.Payload):
+		case got.Topic != m.Topic || got.Type != m.Type || got.Key != m.Key || !bytes.Equal(got.Payload, m.Payload):
 			p.fail(m, "a message has changed")
 		case got.Lane != messages[0].Lane || got.Epoch != messages[0].Epoch:
 			p.fail(m, "a call mixes leases")
@@ -204,14 +188,41 @@ func (p publisher) enter(messages []relay.Message) {
 			p.fail(m, "two messages of a key are under way")
 		}
 		own[got.Key], p.process.busy[got.Key] = true, true
+		p.checkAttempts(m, got.Attempt-1)
+		m.calls, m.wait, part = m.calls+1, wait{}, append(part, p.activity(flow{m.class, m.failed}))
+	}
+	part = append(part, &p.all, &p.lanes[messages[0].Lane])
+	p.count(part, len(messages), 1)
+	return part
+}
+
+// count adds a call to the activities, or removes it. The caller holds mu.
+func (p publisher) count(part []*activity, messages, sign int) {
+	if p.isFull(p.process) {
+		p.process.full = time.Now()
+	}
+	p.process.messages += sign * messages
+	for _, a := range part {
+		a.calls, a.messages, a.ended = a.calls+sign, a.messages+sign*messages, time.Now()
 	}
 }
 
-func (p publisher) leave(messages []relay.Message) {
+// leave ends a call, and records what its errors may cost by the rules of the manual.
+func (p publisher) leave(messages []relay.Message, part []*activity, errs []error, late bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.count(part, len(messages), -1)
 	p.process.calls--
-	for i := range messages {
-		delete(p.process.busy, messages[i].Key)
+	for i, err := range errs {
+		m := p.find(messages[i].ID)
+		delete(p.process.busy, m.Key)
+		m.calls--
+		free := relay.IsUnavailable(err) || late && !p.Typed && !relay.IsPermanent(err)
+		if err != nil && (!free || p.process.dead && m.suspected) {
+			m.owed++
+		}
+		if err == nil && !slices.ContainsFunc(errs, func(err error) bool { return err != nil }) || free {
+			p.process.outages[m.class] = err != nil
+		}
 	}
 }

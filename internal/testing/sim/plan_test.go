@@ -21,6 +21,7 @@ const (
 	stuck       ailment = "stuck"   // ignores the context
 	refuses     ailment = "refuses" // a plain error
 	rejects     ailment = "rejects" // a permanent error
+	kills       ailment = "kills"   // ends the relay's process
 	slow        ailment = "slow"    // accepts just before the timeout
 )
 
@@ -31,10 +32,12 @@ type plan struct {
 	// These fields configure the engine.
 	Full, Lax, Sure bool
 	// These fields configure the publisher. If WholeCall is set, one bad message fails its whole call.
-	Ordered, Serial, Routed, WholeCall bool
-	Wakes                              int           // 0: no wake-ups, 1: plain wake-ups, 2: wake-ups with keys
-	Keys                               int           // the number of keys of sound messages
-	Gap                                time.Duration // the time between sound messages
+	// If Typed is set, it is a consumer: all messages share a topic, and what would be their topic is their type.
+	Ordered, Serial, Routed, WholeCall, Typed bool
+	Latency                                   time.Duration // the least duration of a call
+	Wakes                                     int           // 0: no wake-ups, 1: plain wake-ups, 2: wake-ups with keys
+	Keys                                      int           // the number of keys of sound messages
+	Gap                                       time.Duration // the time between sound messages
 
 	// These faults last while the guarantees are checked.
 	SickTopics    int
@@ -47,6 +50,10 @@ type plan struct {
 	PartlySick    bool // the sick relay fails for one topic only
 	HotKey        bool
 	LastingOutage bool
+	OnlySickRelay bool
+	Overload      bool // one half of the lanes gets more sound messages than the relays can publish
+	Rush          int  // the size of a burst of sound messages
+	Churn         bool // relays join and leave
 	// Storm lists the temporary faults.
 	Storm []string
 }
@@ -70,20 +77,28 @@ func newPlan(r *rand.Rand) *plan {
 		Full: !odds(3), Lax: odds(6), Sure: !odds(3),
 		Ordered: odds(3), Routed: odds(2), WholeCall: odds(5), Wakes: r.IntN(3), Gap: pick(r, 100*ms, 400*ms, 5000*ms),
 	}
-	p.Serial, p.Keys = !p.Ordered && odds(2), 30
-	switch r.IntN(12) {
+	p.Serial, p.Keys, p.Churn = !p.Ordered && odds(2), 30, odds(6)
+	switch r.IntN(14) {
 	case 0: // only a few messages that hang, with calls to spare
 		p.Poison, p.Poisons, p.Ordered, p.Relays = hangs, 1+r.IntN(10), false, 1
 		p.Config.Workers, p.Config.Batch, p.Config.PublishConcurrency, p.Config.PublishSize = 4, 100, 32, 1
 		p.Config.PublishTimeout, p.Gap = 5*time.Second, pick(r, 400*ms, 1500*ms, 7000*ms)
-	case 1: // only a sick relay
-		p.SickRelay, p.Relays, p.Lanes, p.Gap = pick(r, hangs, unavailable), 2, 8, 100*ms
-		p.Config.PublishTimeout = 4 * time.Second
+	case 1:
+		p.OnlySickRelay, p.SickRelay, p.Relays, p.Lanes, p.Gap, p.Churn = true, pick(r, hangs, unavailable), 2, 8, 100*ms, false
 	case 2:
 		p.LastingOutage, p.Burst = true, pick(r, 0, 200)
+	case 3:
+		p.Overload, p.Lanes, p.Latency, p.Gap = true, 8, pick(r, 100*ms, 400*ms), 400*ms
+		p.Config.Workers, p.Config.PublishConcurrency, p.Config.PublishSize = pick(r, 1, 2), pick(r, 1, 2), 1
+	case 4: // a slow call during a burst
+		p.SickTopics, p.TopicAilment, p.Rush, p.Latency, p.Ordered, p.Serial = 1, slow, 200, 200*ms, false, true
+		p.Config.Workers, p.Config.PublishConcurrency, p.Config.PublishTimeout = pick(r, 2, 4), 4, 40*time.Second
+	case 5:
+		p.Poison, p.Poisons, p.Rush = kills, pick(r, 1, 1, 3), pick(r, 0, 100)
 	default:
 		p.mix(r, odds)
 	}
+	p.Typed = p.Serial && odds(2)
 	return p
 }
 
@@ -98,7 +113,7 @@ func (p *plan) mix(r *rand.Rand, odds func(int) bool) {
 	if p.SickTopics > 0 || p.Poison != sound {
 		p.Inflow, p.Burst = odds(3), pick(r, 0, 0, 50, 300)
 	}
-	if p.Poison == hangs || p.Poison == stuck { // each such message costs a timeout; see bound
+	if p.Poison == hangs || p.Poison == stuck { // each such message costs a timeout
 		p.Poisons, p.Inflow, p.Burst = min(p.Poisons, 3*p.calls(), 10), false, 0
 	}
 	if p.TopicAilment == slow {
@@ -120,6 +135,25 @@ func (p *plan) calls() int {
 	}
 	return min(p.Config.PublishConcurrency, p.Config.Batch/4)
 }
+
+// slots returns the most calls of one relay.
+func (p *plan) slots() int {
+	if p.Ordered {
+		return p.Config.Workers
+	}
+	return p.Config.Workers * min(p.Config.PublishConcurrency, p.Config.Batch)
+}
+
+// batch returns the messages in a batch. One takes up to six bytes.
+func (p *plan) batch() int {
+	if p.Config.BatchBytes > 0 {
+		return min(p.Config.Batch, int(p.Config.BatchBytes/6))
+	}
+	return p.Config.Batch
+}
+
+// window returns the messages that a lane can count on reading at a time: a quarter of its share of the relay's batches.
+func (p *plan) window() int { return max(1, min(p.batch(), p.batch()*p.Config.Workers/p.Lanes)/4) }
 
 func (p *plan) String() string {
 	type plain plan

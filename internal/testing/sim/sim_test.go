@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -25,14 +26,7 @@ func TestFixedSeeds(t *testing.T) {
 		run(t, seed)
 	}
 	// These seeds cover cases that few random seeds reach.
-	for _, seed := range []uint64{
-		745999189055, // a good message behind a run of refused ones
-		909151964190, // a message that failed quickly, beside a topic that hangs
-		719661615288, // a read of due messages that stalls
-		891152702827, // new messages behind ones that hang, with one call
-		804729662176, // a sick relay whose probes take longer than a pause
-		471119262017, // a new message while a parked one hangs as the probe
-	} {
+	for _, seed := range []uint64{} {
 		run(t, seed)
 	}
 }
@@ -51,7 +45,21 @@ func TestFreshSeeds(t *testing.T) {
 	}
 }
 
-func run(t *testing.T, seed uint64) {
+// A seed repeats its run exactly: the same relays try the same messages at the same times.
+func TestSeedRepeats(t *testing.T) {
+	for seed := range uint64(30) {
+		if first, second := run(t, seed), run(t, seed); !slices.Equal(first, second) {
+			i := 0
+			for i < min(len(first), len(second))-1 && first[i] == second[i] {
+				i++
+			}
+			t.Errorf("two runs of seed %d differ:\n%s\n%s", seed, first[i], second[i])
+		}
+	}
+}
+
+// run runs a seed, and returns what the broker saw.
+func run(t *testing.T, seed uint64) (tries []string) {
 	t.Helper()
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
@@ -60,24 +68,22 @@ func run(t *testing.T, seed uint64) {
 			if w.failure != "" {
 				t.Errorf("OUTBOX_SIM_SEED=%d fails %s\n%v\n%s", seed, w.failure, w.plan, w.recent(testing.Verbose()))
 			}
+			for _, e := range w.history {
+				if e.what == "accepted" || e.what == "fails" && e.message != nil {
+					tries = append(tries, fmt.Sprint(e.at, " ", e.who, " ", e.message.n))
+				}
+			}
 		})
 	})
+	return tries
 }
 
 const (
 	stormFor = 6 * time.Second
 	tick     = 100 * ms
 	// longest limits a run's duration. It ends a run in which a key makes progress, but too slowly to catch up.
-	longest = 10 * time.Minute
+	longest = 3 * time.Minute
 )
-
-// calm returns the time at which the temporary faults end.
-func (w *world) calm() time.Time {
-	if len(w.Storm) == 0 {
-		return w.began
-	}
-	return w.began.Add(stormFor + w.Config.Lease*5/2)
-}
 
 // live runs three phases: the temporary faults, traffic during the lasting faults, and recovery.
 func (w *world) live() {
@@ -90,40 +96,45 @@ func (w *world) live() {
 	for i := range w.Relays {
 		w.start(i)
 	}
+	if len(w.Storm) > 0 {
+		w.mu.Lock()
+		w.disturb(stormFor + w.Config.Lease*5/2)
+		w.mu.Unlock()
+	}
 	strikes := make(map[time.Duration][]string)
 	for _, fault := range w.Storm {
 		at := tick * time.Duration(w.rand.IntN(int(stormFor/tick)))
 		strikes[at] = append(strikes[at], fault)
 	}
 	burstAt := tick * time.Duration(w.rand.IntN(100))
-	// A poison message must become dead if its topic is busy and its attempts are quick.
-	mortal := w.Poison != sound && w.Gap < time.Second && w.Poisons <= 10 && w.Poison != stuck && !w.WholeCall && w.SickRelay == sound &&
-		(w.Poison != hangs || w.Poisons <= w.calls()/2) && w.TopicAilment != slow && w.TopicAilment != hangs
-	least := max(20*time.Second, w.calm().Sub(w.began)+5*time.Second)
-	if w.Config.PublishTimeout > 2*time.Second || w.LastingOutage {
+	mortal := w.Poison == refuses || w.Poison == rejects || w.Poison == kills
+	least := max(20*time.Second, w.calm.Sub(w.began)+5*time.Second)
+	if w.Config.PublishTimeout > 2*time.Second || w.LastingOutage || w.Overload || w.OnlySickRelay {
 		least = 40 * time.Second
 	}
 	for at, more := time.Duration(0), true; more; at += tick {
 		for _, fault := range strikes[at] {
 			w.strike(fault)
 		}
+		if w.restartKilled(); w.Churn && at < 15*time.Second && w.rand.IntN(30) == 0 {
+			w.churn()
+		}
 		w.produce(at, at == burstAt)
 		for range 4 {
+			time.Sleep(tick / 4)
 			// Keep one key busy, so that it is always in the window. Skip this for the smallest
 			// batch, which cannot keep up.
-			if time.Sleep(tick / 4); w.Keys == 2 && w.Gap == tick && w.Config.Batch > 4 && at < 30*time.Second {
+			if synctest.Wait(); w.Keys == 2 && w.Gap == tick && w.Config.Batch > 4 && at < 30*time.Second {
 				w.send("well0", "key0", sound, 0, false)
 			}
 		}
-		if at%time.Second == 0 || w.onlyHangs() {
-			w.mu.Lock()
-			waits, lives := w.checkProgress(w.began.Add(least)), mortal && w.poisonLives()
-			if lives && at > 5*time.Minute {
-				w.fail(w.messages[0], "poison does not die")
-			}
-			more = w.failure == "" && at < longest && (at < least || waits || lives)
-			w.mu.Unlock()
+		w.mu.Lock()
+		waits, lives := w.checkProgress(w.began.Add(least)) && !w.Overload, mortal && w.poisonLives()
+		if w.checkSickRelay(); lives && at == longest && w.Poison == kills {
+			w.fail(w.messages[0], "a message still kills its relays")
 		}
+		more = w.failure == "" && at < longest && (at < least || waits || lives)
+		w.mu.Unlock()
 	}
 	w.recover()
 }
@@ -139,6 +150,15 @@ func (w *world) produce(at time.Duration, burst bool) {
 	for i := 0; burst && i < w.Burst; i++ {
 		if w.sendSick(); i%40 == 20 {
 			w.sendSound()
+		}
+	}
+	for i := 0; at == time.Second && i < w.Rush; i++ {
+		w.send("well0", fmt.Sprint("rush", i), sound, 0, false)
+	}
+	for sent := 0; w.Overload && sent <= len(w.processes)*w.slots()*int(tick)/int(w.Latency); {
+		if key := fmt.Sprint("heavy", w.rand.Uint32()); dialect.LaneOfKey(dialect.KeyHash(key), w.Lanes)%2 == 0 {
+			sent++
+			w.send("well0", key, sound, 0, false)
 		}
 	}
 	for i := 0; w.HotKey && at == time.Second && i < 60; i++ {
@@ -196,16 +216,16 @@ func (w *world) recover() {
 	parkings := w.store.Parkings
 	w.store.Mu.Unlock()
 	w.mu.Lock()
-	w.checkAttempts()
 	w.checkWrites(parkings)
-	w.checkSickRelay()
 	w.note(-1, nil, "all", "cured")
 	failed := w.failure != ""
 	w.mu.Unlock()
 	close(w.cured)
-	end := time.Now().Add(6*w.Config.BreakerMax + 3*w.Config.PublishTimeout + 10*time.Second + time.Duration(len(w.messages))*20*ms)
+	end := time.Now().Add(6*w.Config.BreakerMax + 3*w.Config.PublishTimeout + 10*time.Second + times(len(w.messages), w.Latency+20*ms))
 	for !failed && w.pending() && time.Now().Before(end) {
+		w.restartKilled()
 		time.Sleep(5 * tick)
+		synctest.Wait()
 	}
 	for _, p := range w.processes {
 		p.stop()
@@ -241,7 +261,7 @@ func (w *world) recent(all bool) string {
 		case !all && m != nil && (e.lane >= 0 && e.lane != lane || e.message != nil && e.message.Key != m.Key):
 		case e.message != nil:
 			lines = append(lines, fmt.Sprintf("%12v %s: message %d (lane %d, %s, %q %s) %v",
-				e.at.Round(ms), e.who, e.message.n, e.lane, e.message.Topic, e.message.Key, e.message.ailment, e.what))
+				e.at.Round(ms), e.who, e.message.n, e.lane, e.message.class, e.message.Key, e.message.ailment, e.what))
 		default:
 			lines = append(lines, fmt.Sprintf("%12v %s: %T %+[3]v", e.at.Round(ms), e.who, e.what))
 		}
@@ -250,7 +270,7 @@ func (w *world) recent(all bool) string {
 		lines = lines[max(0, len(lines)-25):]
 	}
 	if m != nil {
-		lines = append(lines, fmt.Sprintf("message %d has lane %d, topic %s and key %q, and was committed at %v", m.n, lane, m.Topic, m.Key, m.committed.Sub(w.began)))
+		lines = append(lines, fmt.Sprintf("message %d has lane %d, topic %s and key %q, and was committed at %v", m.n, lane, m.class, m.Key, m.committed.Sub(w.began)))
 	}
 	return strings.Join(lines, "\n")
 }

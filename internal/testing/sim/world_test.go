@@ -49,19 +49,28 @@ type world struct {
 	history   []entry
 	failure   string
 	culprit   *message
+	calm      time.Time // no bound applies before this time
+	flows     map[flow]*activity
+	lanes     []activity
+	all       activity
 }
 
 // message is what the world knows about a message.
 type message struct {
 	outbox.Message
-	n         int
+	n, lane   int
+	class     string
 	ailment   ailment // the message's own ailment
 	committed time.Time
 	accepted  []time.Time
 	tries     int
-	failed    bool // a try has failed, or a storm or a sick relay has parked it
+	calls     int  // those under way
+	failed    bool // it has been parked
 	attempt   int  // the attempt number of its last try
+	owed      int  // the attempts that its errors may have cost
+	suspected bool
 	dead      bool
+	wait      wait
 }
 
 type transaction struct {
@@ -71,14 +80,15 @@ type transaction struct {
 
 // process is a running relay.
 type process struct {
-	name   string
-	sick   ailment
-	stop   context.CancelFunc
-	done   chan struct{}
-	dead   bool
-	frozen time.Time
-	calls  int
-	busy   map[string]bool // the keys that are in a running publish call
+	name            string
+	sick            ailment
+	stop            context.CancelFunc
+	dead            bool
+	frozen          time.Time
+	calls, messages int             // those under way
+	full            time.Time       // when it last could take no more
+	outages         map[string]bool // the classes whose last answer was an outage
+	busy            map[string]bool // the keys that are in a running publish call
 }
 
 type processKey struct{}
@@ -97,7 +107,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{
 		plan: newPlan(r), t: t, seed: seed, rand: r, began: time.Now(), cured: make(chan struct{}),
 		open: map[string]transaction{}, keys: map[string][]*message{}, until: map[string]time.Time{}, begun: 1,
+		flows: map[flow]*activity{},
 	}
+	w.lanes = make([]activity, w.Lanes)
 	w.store = memory.New(w.Lanes)
 	w.store.Full, w.store.Lax, w.store.Server = w.Full, w.Lax, 1
 	w.store.Around, w.store.OnHorizon = w.around, w.horizon
@@ -148,12 +160,12 @@ func (w *world) fail(m *message, format string, args ...any) {
 }
 
 // thaw waits while a process is paused, and reports whether the process is still alive.
-func (w *world) thaw(p *process) bool {
+func (w *world) thaw(p *process, name string) bool {
 	w.mu.Lock()
 	frozen, dead := time.Until(p.frozen), p.dead
 	w.mu.Unlock()
 	if frozen > 0 {
-		time.Sleep(frozen)
+		time.Sleep(frozen + w.noise(name, ms))
 	}
 	return !dead
 }
@@ -163,7 +175,7 @@ func (w *world) around(ctx context.Context, op string, lane int, do func() error
 	op += strconv.Itoa(lane)
 	p, _ := ctx.Value(processKey{}).(*process)
 	time.Sleep(w.noise(p.name+op, 2*ms))
-	alive := w.thaw(p)
+	alive := w.thaw(p, op)
 	w.mu.Lock()
 	away, lossy := w.during("database outage"), w.during("lost replies")
 	w.mu.Unlock()
@@ -172,7 +184,7 @@ func (w *world) around(ctx context.Context, op string, lane int, do func() error
 	}
 	err := do()
 	time.Sleep(w.noise(op+p.name, 2*ms))
-	if w.thaw(p); lossy && w.noise(p.name+op, 3) == 0 {
+	if w.thaw(p, op); lossy && w.noise(p.name+op, 3) == 0 {
 		return memory.Error(dialect.OutcomeUnknown)
 	}
 	return err
@@ -184,7 +196,7 @@ func (w *world) start(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.started++
-	p := &process{name: fmt.Sprint("relay-", w.started), done: make(chan struct{}), busy: map[string]bool{}}
+	p := &process{name: fmt.Sprint("relay-", w.started), busy: map[string]bool{}, outages: map[string]bool{}}
 	if i == 1 {
 		p.sick = w.SickRelay
 	}
@@ -194,14 +206,13 @@ func (w *world) start(i int) {
 	w.processes[i] = p
 	cfg := w.Config
 	cfg.Owner, cfg.Observer = fmt.Sprint(p.name, "-", w.seed), relay.ObserverFunc(func(e relay.Event) { w.observe(p, e) })
-	r, err := relay.New(w.box, w.publisher(p), cfg)
+	r, err := relay.New(w.box, publisher{w, p}, cfg)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	var ctx context.Context
 	ctx, p.stop = context.WithCancel(context.WithValue(w.t.Context(), processKey{}, p))
 	w.jobs.Go(func() {
-		defer close(p.done)
 		if err := r.Run(ctx); err != nil {
 			w.t.Error(err)
 		}
@@ -221,10 +232,18 @@ func (w *world) observe(p *process, e relay.Event) {
 	case relay.Failed:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if m := w.find(e.ID); !m.failed && (p.sick != sound || time.Now().Before(w.calm())) {
+		if m := w.find(e.ID); !m.failed {
 			m.failed = true
 			w.note(e.Lane, m, p.name, "parked")
 		}
+		return
+	case relay.Suspected:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		m := w.find(e.ID)
+		m.suspected, m.owed = true, m.owed+min(1, len(w.Storm)) // a storm may end its call
+		w.disturb(guarantee[suspect].wait(situation{Config: w.Config}))
+		w.note(e.Lane, m, p.name, "suspected")
 		return
 	case relay.Died:
 		w.mu.Lock()
@@ -232,6 +251,8 @@ func (w *world) observe(p *process, e relay.Event) {
 		m := w.find(e.ID)
 		m.dead = true
 		w.note(e.Lane, m, p.name, "dead")
+		w.checkAttempts(m, e.Attempt)
+		w.checkDeath(m, e.Err)
 		return
 	default:
 		return
@@ -244,10 +265,13 @@ func (w *world) observe(p *process, e relay.Event) {
 func (w *world) find(id [16]byte) *message { return w.messages[binary.BigEndian.Uint64(id[8:])] }
 
 // send enqueues a message. If late is set, the message commits when its key is next used, or at commitAll.
-func (w *world) send(topic, key string, own ailment, delay time.Duration, late bool) {
+func (w *world) send(class, key string, own ailment, delay time.Duration, late bool) {
 	w.commit(key)
 	w.mu.Lock()
-	m := &message{Message: outbox.Message{Topic: topic, Key: key, Type: "t", Delay: delay}, n: len(w.messages), ailment: own}
+	m := &message{Message: outbox.Message{Topic: class, Key: key, Type: "t", Delay: delay}, n: len(w.messages), class: class, ailment: own}
+	if w.Typed {
+		m.Topic, m.Type = "t", class
+	}
 	m.ID[0], m.Payload = 1, fmt.Append(nil, m.n)
 	binary.BigEndian.PutUint64(m.ID[8:], uint64(m.n))
 	if w.messages = append(w.messages, m); key != "" {
@@ -294,7 +318,7 @@ func (w *world) commit(key string) {
 
 // strike starts a temporary fault.
 func (w *world) strike(fault string) {
-	i, d := w.rand.IntN(w.Relays), time.Duration(w.rand.Int64N(int64(w.Config.Lease*3/2)))
+	i, d := w.rand.IntN(len(w.processes)), time.Duration(w.rand.Int64N(int64(w.Config.Lease*3/2)))
 	w.mu.Lock()
 	p := w.processes[i]
 	w.note(-1, nil, p.name, fmt.Sprint(fault, " for ", d))
@@ -318,4 +342,45 @@ func (w *world) strike(fault string) {
 		w.store.Skew += pick(w.rand, d, -d)
 		w.store.Mu.Unlock()
 	}
+}
+
+// disturb suspends the bounds for d. The caller holds mu.
+func (w *world) disturb(d time.Duration) {
+	if until := time.Now().Add(d); until.After(w.calm) {
+		w.calm = until
+	}
+}
+
+// kill ends a relay's process at once. The next tick restarts it. The caller holds mu.
+func (w *world) kill(p *process) {
+	p.dead, w.crashes = true, w.crashes+1
+	p.stop()
+	w.disturb(guarantee[crashed].wait(situation{Config: w.Config}))
+	w.note(-1, nil, p.name, "killed")
+}
+
+// restartKilled replaces the relays that a message has killed.
+func (w *world) restartKilled() {
+	for i, p := range w.processes {
+		if p.dead {
+			w.start(i)
+		}
+	}
+}
+
+// churn lets a relay join, or stops the one that joined last. The sick relay never runs alone.
+func (w *world) churn() {
+	n := len(w.processes)
+	if n == 1 || n <= w.Relays && w.rand.IntN(2) == 0 {
+		w.start(n)
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := w.processes[n-1]
+	w.processes = w.processes[:n-1]
+	if p.stop(); p.calls > 0 {
+		w.crashes++ // the stop may cut a call short
+	}
+	w.disturb(guarantee[crashed].wait(situation{Config: w.Config}))
 }

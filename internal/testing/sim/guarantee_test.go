@@ -1,0 +1,100 @@
+package sim
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// statements is the time that the guarantee leaves to the simulated database: for each call, and once more.
+const statements = 50 * ms
+
+// cause is a row of guarantee 9. Those below causes add to a message's bound while they apply.
+type cause int
+
+const (
+	ownClass cause = iota
+	otherLanes
+	noRoom
+	failingLane
+	paused
+	causes
+)
+
+const (
+	isNew = causes + iota
+	isRetry
+	probe
+	crashed
+	suspect
+)
+
+// situation holds the quantities that the guarantee names.
+type situation struct {
+	relay.Config
+	lanes, calls, classes int
+	ahead, windows        int           // the messages of its class, itself included, and the windows that are ahead in its lane
+	call, anyCall         time.Duration // the longest call of its class, and of any class
+	outage                time.Duration
+}
+
+func (s situation) poll() time.Duration { return s.PollMax * 5 / 4 }
+
+func times(n int, d time.Duration) time.Duration { return time.Duration(n) * d }
+
+// guarantee is the table of guarantee 9. TestBoundsAreTheGuarantees keeps it equal to the manual's.
+var guarantee = map[cause]struct {
+	when, text string
+	wait       func(s situation) time.Duration
+}{
+	isNew:   {"it is new", "a poll", func(s situation) time.Duration { return s.poll() }},
+	isRetry: {"it is a due retry", "two polls", func(s situation) time.Duration { return 2 * s.poll() }},
+	probe:   {"it is a paused class's only retry", "`BreakerMax`", func(s situation) time.Duration { return s.BreakerMax }},
+	paused: {"it is one of several, and none succeeds", "21 × `BreakerMax`, and three times the outage so far", func(s situation) time.Duration {
+		return 21*s.BreakerMax + 3*s.outage
+	}},
+	ownClass: {"its class is busy", "a call per lane, for each message ahead in its lane", func(s situation) time.Duration {
+		return times(s.lanes*s.ahead, s.call)
+	}},
+	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s situation) time.Duration {
+		return times((s.lanes-1)/s.Workers+1, s.Turn+2*s.poll())
+	}},
+	noRoom: {"other classes fill the calls or the window", "1 s and their longest call, per class and per window ahead", func(s situation) time.Duration {
+		return times(s.classes+s.windows, time.Second+s.anyCall)
+	}},
+	failingLane: {"a class fails in its lane, and other relays run", "`Turn`, five polls and the longest call", func(s situation) time.Duration {
+		return s.Turn + 5*s.poll() + s.anyCall
+	}},
+	crashed: {"its relay crashed or stopped", "`Lease`", func(s situation) time.Duration { return s.Lease }},
+	suspect: {"a [suspect](#faults) is tried", "2 × `Turn`", func(s situation) time.Duration { return 2 * s.Turn }},
+}
+
+// The manual has exactly these rows, and its figures are those of the default settings.
+func TestBoundsAreTheGuarantees(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text, _ := strings.Cut(string(manual), "## 9. Progress\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	r, err := relay.New(newWorld(t, 0).box, relay.PublisherFunc(nil), relay.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	example := situation{Config: r.Config(), lanes: 8, classes: 2, ahead: 1, call: 10 * ms, anyCall: r.Config().PublishTimeout}
+	for _, row := range guarantee {
+		if line := fmt.Sprintf("\n%s | %s | %v s\n", row.when, row.text, row.wait(example).Seconds()); !strings.Contains(text, line) {
+			t.Errorf("guarantee 9 lacks the row %q", line)
+		}
+	}
+	if rows := strings.Count(text, " s\n"); rows != len(guarantee) {
+		t.Errorf("guarantee 9 has %d rows, and the simulation checks %d", rows, len(guarantee))
+	}
+	if n := len(strings.Fields(strings.NewReplacer("|", "", "---", "", "×", "").Replace(text))); n > 200 {
+		t.Errorf("guarantee 9 has %d words, want at most 200", n)
+	}
+}
