@@ -24,7 +24,7 @@ type driver struct {
 	running int // operations under way
 
 	holds    []*hold   // the lanes held, in the order in which they get publish calls
-	suspect  *call     // the call of a message that may have ended a process
+	suspect  *call     // the call of a message that may have ended a process, until it is settled
 	answered time.Time // when the last publish call ended
 	short    bool      // a read waits for room in Relay.budget
 	roundAt  time.Time // the earliest time for the next round's read

@@ -56,6 +56,7 @@ func (d *driver) claim(c dialect.Candidate) {
 		}
 		h.leasing, h.leased, h.lease, l.changed, l.claimedAt = false, true, lease, true, lease.Epoch
 		h.since, h.turn.behind = began, d.now
+		l.dueLast = lease.Epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
 		d.noteRenewal(h, began)
 	})
 }

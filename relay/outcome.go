@@ -41,7 +41,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	c.End(d.now)
 	h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
-	if d.suspect == c {
+	if d.suspect == c && c.items[0].Outcome == window.Left {
 		d.suspect = nil
 	}
 	h.active, d.answered = d.now, d.now

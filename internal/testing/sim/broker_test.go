@@ -201,7 +201,6 @@ func (p publisher) count(part []*activity, messages, sign int) {
 	if p.isFull(p.process) {
 		p.process.full = time.Now()
 	}
-	p.process.messages += sign * messages
 	for _, a := range part {
 		a.calls, a.messages, a.ended = a.calls+sign, a.messages+sign*messages, time.Now()
 	}

@@ -45,7 +45,7 @@ func (w *world) checkDeath(m *message, err error) {
 
 // checkAttempts runs when a message is tried or dies. It checks that no attempt was spent without an error that costs one.
 func (w *world) checkAttempts(m *message, spent int) {
-	if spent > m.owed {
+	if spent > m.owed && (!w.Typed || w.lasting(m) != stuck) { // a handler that has not returned times out without a call
 		w.fail(m, "message %d has spent %d attempts, and its errors cost %d", m.n, spent, m.owed)
 	}
 }
@@ -78,7 +78,7 @@ func (w *world) checkSickRelay() {
 		return
 	}
 	s := situation{Config: w.Config, anyCall: w.Config.PublishTimeout}
-	bound := 2 * (guarantee[isRetry].wait(s) + guarantee[failingLane].wait(s))
+	bound := 2 * (guarantee[isRetry].wait(&s) + guarantee[failingLane].wait(&s))
 	for _, m := range w.messages {
 		if len(m.accepted) == 0 && !m.committed.IsZero() && time.Since(m.committed) > bound {
 			w.fail(m, "message %d has waited for over %v beside a sick relay", m.n, bound)

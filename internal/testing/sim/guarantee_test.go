@@ -20,6 +20,7 @@ const (
 	ownClass cause = iota
 	otherLanes
 	noRoom
+	noCall
 	failingLane
 	paused
 	causes
@@ -36,41 +37,44 @@ const (
 // situation holds the quantities that the guarantee names.
 type situation struct {
 	relay.Config
-	lanes, calls, classes int
-	ahead, windows        int           // the messages of its class, itself included, and the windows that are ahead in its lane
-	call, anyCall         time.Duration // the longest call of its class, and of any class
-	outage                time.Duration
+	lanes, classes int
+	ahead, windows int           // the messages of its class, itself included, and the windows that are ahead in its lane
+	call, anyCall  time.Duration // the longest call of its class, and of any class
+	outage         time.Duration
 }
 
-func (s situation) poll() time.Duration { return s.PollMax * 5 / 4 }
+func (s *situation) poll() time.Duration { return s.PollMax * 5 / 4 }
 
 func times(n int, d time.Duration) time.Duration { return time.Duration(n) * d }
 
 // guarantee is the table of guarantee 9. TestBoundsAreTheGuarantees keeps it equal to the manual's.
-var guarantee = map[cause]struct {
+var guarantee = [...]struct {
 	when, text string
-	wait       func(s situation) time.Duration
+	wait       func(s *situation) time.Duration
 }{
-	isNew:   {"it is new", "a poll", func(s situation) time.Duration { return s.poll() }},
-	isRetry: {"it is a due retry", "two polls", func(s situation) time.Duration { return 2 * s.poll() }},
-	probe:   {"it is a paused class's only retry", "`BreakerMax`", func(s situation) time.Duration { return s.BreakerMax }},
-	paused: {"it is one of several, and none succeeds", "21 × `BreakerMax`, and three times the outage so far", func(s situation) time.Duration {
+	isNew:   {"it is new", "a poll", func(s *situation) time.Duration { return s.poll() }},
+	isRetry: {"it is a due retry", "two polls", func(s *situation) time.Duration { return 2 * s.poll() }},
+	probe:   {"it is a paused class's only retry", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
+	paused: {"it is one of several, and none succeeds", "21 × `BreakerMax`, and three times the outage so far", func(s *situation) time.Duration {
 		return 21*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"its class is busy", "a call per lane, for each message ahead in its lane", func(s situation) time.Duration {
+	ownClass: {"its class is busy", "a call per lane, for each message ahead in its lane", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
-	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s situation) time.Duration {
+	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s *situation) time.Duration {
 		return times((s.lanes-1)/s.Workers+1, s.Turn+2*s.poll())
 	}},
-	noRoom: {"other classes fill the calls or the window", "1 s and their longest call, per class and per window ahead", func(s situation) time.Duration {
-		return times(s.classes+s.windows, time.Second+s.anyCall)
+	noRoom: {"other classes fill its window", "1 s and the longest call, per window ahead", func(s *situation) time.Duration {
+		return times(s.windows+1, time.Second+s.anyCall)
 	}},
-	failingLane: {"a class fails in its lane, and other relays run", "`Turn`, five polls and the longest call", func(s situation) time.Duration {
+	noCall: {"other classes take all calls", "twice the longest call per class, before each call", func(s *situation) time.Duration {
+		return times(2*s.classes*s.lanes*s.ahead, s.anyCall)
+	}},
+	failingLane: {"a class fails in its lane, and other relays run", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
-	crashed: {"its relay crashed or stopped", "`Lease`", func(s situation) time.Duration { return s.Lease }},
-	suspect: {"a [suspect](#faults) is tried", "2 × `Turn`", func(s situation) time.Duration { return 2 * s.Turn }},
+	crashed: {"its relay crashed or stopped", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
+	suspect: {"a [suspect](#faults) is tried", "2 × `Turn`", func(s *situation) time.Duration { return 2 * s.Turn }},
 }
 
 // The manual has exactly these rows, and its figures are those of the default settings.
@@ -87,7 +91,7 @@ func TestBoundsAreTheGuarantees(t *testing.T) {
 	}
 	example := situation{Config: r.Config(), lanes: 8, classes: 2, ahead: 1, call: 10 * ms, anyCall: r.Config().PublishTimeout}
 	for _, row := range guarantee {
-		if line := fmt.Sprintf("\n%s | %s | %v s\n", row.when, row.text, row.wait(example).Seconds()); !strings.Contains(text, line) {
+		if line := fmt.Sprintf("\n%s | %s | %v s\n", row.when, row.text, row.wait(&example).Seconds()); !strings.Contains(text, line) {
 			t.Errorf("guarantee 9 lacks the row %q", line)
 		}
 	}

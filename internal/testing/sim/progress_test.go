@@ -128,8 +128,8 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 	applies[otherLanes] = backlogs > 0
 	applies[failingLane] = l.failing && (len(w.processes) > 1 || !w.Full)
 	others := l.rows - l.fresh[m.class] - l.retries[m.class]
-	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() ||
-		slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })
+	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
+	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })
 	for c, holds := range applies {
 		if wait.causes[c] = wait.causes[c] || holds; holds && cause(c) != paused {
 			wait.relief = time.Now()
@@ -144,24 +144,31 @@ func (w *world) checkWait(m *message) {
 		return
 	}
 	s := situation{
-		Config: w.Config, lanes: w.Lanes, calls: w.slots(), classes: 2 + w.SickTopics, ahead: wait.own, windows: (wait.rows - 1) / w.window(),
+		Config: w.Config, lanes: w.Lanes, classes: 2 + w.SickTopics, ahead: wait.own, windows: (wait.rows - 1) / w.window(),
 		call: max(wait.longest[0], w.Latency) + statements, anyCall: max(wait.longest[1], w.Latency) + statements, outage: wait.since.Sub(w.began),
 	}
-	base, terms := guarantee[isNew].wait(s)+statements, "a poll"
+	first := isNew
 	if wait.retry {
-		base, terms = guarantee[isRetry].wait(s)+statements, "two polls"
+		first = isRetry
 	}
+	base := guarantee[first].wait(&s) + statements
 	bound := base
 	for c := range causes {
 		if wait.causes[c] {
-			bound, terms = bound+guarantee[c].wait(s), fmt.Sprintf("%s + %v (%s)", terms, guarantee[c].wait(s), guarantee[c].when)
+			bound += guarantee[c].wait(&s)
 		}
 	}
 	if time.Since(wait.since) > bound {
-		w.fail(m, "message %d has waited for %v, and the bound is %v: %s", m.n, time.Since(wait.since), bound, terms)
+		terms := guarantee[first].when
+		for c := range causes {
+			if wait.causes[c] {
+				terms += fmt.Sprintf("; %s: %v", guarantee[c].when, guarantee[c].wait(&s))
+			}
+		}
+		w.fail(m, "message %d has waited for %v, and the bound is %v (%s)", m.n, time.Since(wait.since), bound, terms)
 	}
 	if wait.causes[paused] {
-		base += guarantee[probe].wait(s)
+		base += guarantee[probe].wait(&s)
 	}
 	if time.Since(wait.relief) > base {
 		w.fail(m, "message %d has waited for %v without a cause, and the bound is %v", m.n, time.Since(wait.relief), base)
@@ -175,11 +182,11 @@ func (w *world) activity(f flow) *activity {
 	return w.flows[f]
 }
 
-// isFull reports whether a relay can take no more: its calls are in use, or hold half of its messages.
+// isFull reports whether a relay may have no call left. Calls that are likely to hang get only three quarters.
 func (w *world) isFull(p *process) bool {
 	most := w.slots()
 	if w.Ordered {
-		most = max(1, min(most/2, w.Config.PublishConcurrency)) // the calls of one lane
+		most = min(most/2, w.Config.PublishConcurrency) // the calls of one lane
 	}
-	return p.calls >= most || 2*p.messages >= w.Config.Workers*w.batch()
+	return p.calls >= max(1, most*3/4)
 }

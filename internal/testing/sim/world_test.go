@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -80,15 +81,15 @@ type transaction struct {
 
 // process is a running relay.
 type process struct {
-	name            string
-	sick            ailment
-	stop            context.CancelFunc
-	dead            bool
-	frozen          time.Time
-	calls, messages int             // those under way
-	full            time.Time       // when it last could take no more
-	outages         map[string]bool // the classes whose last answer was an outage
-	busy            map[string]bool // the keys that are in a running publish call
+	name    string
+	sick    ailment
+	stop    context.CancelFunc
+	dead    bool
+	frozen  time.Time
+	calls   int             // those under way
+	full    time.Time       // when it last could take no more
+	outages map[string]bool // the classes whose last answer was an outage
+	busy    map[string]bool // the keys that are in a running publish call
 }
 
 type processKey struct{}
@@ -232,7 +233,11 @@ func (w *world) observe(p *process, e relay.Event) {
 	case relay.Failed:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if m := w.find(e.ID); !m.failed {
+		m := w.find(e.ID)
+		if strings.Contains(e.Err.Error(), "has not returned from") { // the stated limit on calls that never return
+			m.wait = wait{}
+		}
+		if !m.failed {
 			m.failed = true
 			w.note(e.Lane, m, p.name, "parked")
 		}
@@ -242,7 +247,7 @@ func (w *world) observe(p *process, e relay.Event) {
 		defer w.mu.Unlock()
 		m := w.find(e.ID)
 		m.suspected, m.owed = true, m.owed+min(1, len(w.Storm)) // a storm may end its call
-		w.disturb(guarantee[suspect].wait(situation{Config: w.Config}))
+		w.disturb(guarantee[suspect].wait(&situation{Config: w.Config}))
 		w.note(e.Lane, m, p.name, "suspected")
 		return
 	case relay.Died:
@@ -355,7 +360,7 @@ func (w *world) disturb(d time.Duration) {
 func (w *world) kill(p *process) {
 	p.dead, w.crashes = true, w.crashes+1
 	p.stop()
-	w.disturb(guarantee[crashed].wait(situation{Config: w.Config}))
+	w.disturb(guarantee[crashed].wait(&situation{Config: w.Config}))
 	w.note(-1, nil, p.name, "killed")
 }
 
@@ -382,5 +387,5 @@ func (w *world) churn() {
 	if p.stop(); p.calls > 0 {
 		w.crashes++ // the stop may cut a call short
 	}
-	w.disturb(guarantee[crashed].wait(situation{Config: w.Config}))
+	w.disturb(guarantee[crashed].wait(&situation{Config: w.Config}))
 }
