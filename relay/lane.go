@@ -25,6 +25,7 @@ type lane struct {
 	changed bool // the lane was claimed or released during the last poll, so that poll's result is stale
 
 	rest      time.Time // the lane is not claimed or read before this time
+	yielded   time.Time // the lane is left to other relays until this time
 	failures  int       // claims and reads in a row that failed or led to nothing
 	claimedAt int64     // the epoch of this relay's last claim
 	freeAt    int64     // the epoch at which a poll last found the lane free

@@ -44,7 +44,7 @@ func (d *driver) handOver() {
 		}
 		switch {
 		case d.inTrouble(h) && !d.alone():
-			h.lane.rest = d.now.Add(2 * d.cfg.offer()) // even a busy relay takes the lane in this time
+			h.lane.yielded = d.now.Add(2 * d.cfg.offer()) // even a busy relay takes the lane in this time
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
 			// waits for an open transaction.
@@ -124,7 +124,7 @@ func (d *driver) mayClaim(l *lane) bool {
 	case !d.reached(l.rest), classes.Free() == 0 && d.answered.Before(l.freeSince):
 		return false
 	default:
-		return !classes.Busy() || d.alone() || d.reached(l.freeSince.Add(d.cfg.offer()))
+		return d.reached(l.yielded) && (!classes.Busy() || d.reached(l.freeSince.Add(d.cfg.offer()))) || d.alone()
 	}
 }
 
