@@ -109,3 +109,38 @@ func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
 	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
 	return list, o.wrap("find", err)
 }
+
+// Wait is the age of a topic's oldest message in one state.
+type Wait = dialect.Wait
+
+// Waits returns the age of the oldest message that should have been delivered, for each topic and
+// for the states [Ready] and [Retry], oldest first. A retry counts whether or not it is due.
+//
+// If the Store is not a [dialect.WaitViewer], the result is [Stats.OldestReady] as a ready message
+// without a topic, or empty if that is 0.
+func (o *Outbox) Waits(ctx context.Context) ([]Wait, error) {
+	viewer, ok := dialect.As[dialect.WaitViewer](o.store)
+	if !ok {
+		s, err := o.store.Stats(ctx, o.db, 1)
+		if err != nil || s.OldestReady <= 0 {
+			return nil, o.wrap("waits", err)
+		}
+		return []Wait{{State: Ready, Age: s.OldestReady}}, nil
+	}
+	list, err := viewer.ViewWaits(ctx, o.db)
+	if err != nil {
+		return nil, o.wrap("waits", err)
+	}
+	slices.SortFunc(list, func(a, b Wait) int {
+		return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.State, b.State))
+	})
+	var oldest []Wait
+	seen := map[Wait]bool{}
+	for _, w := range list {
+		if kind := (Wait{Topic: w.Topic, State: w.State}); !seen[kind] {
+			seen[kind], w.Age = true, max(w.Age, 0)
+			oldest = append(oldest, w)
+		}
+	}
+	return oldest, nil
+}
