@@ -29,6 +29,7 @@ type overviewData struct {
 	Relays   []relayRow
 	// RelaysError says why the list of relays cannot be read.
 	RelaysError string
+	LaneAdvice  string
 	Consumer    survey.Consumer
 }
 
@@ -105,6 +106,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		data.RelaysError = err.Error()
 	}
+	data.LaneAdvice = survey.LaneAdvice(len(relays), now.stats.LanesTotal, consumer)
 	for _, relay := range relays {
 		row := relayRow{RelayState: relay}
 		if i := slices.IndexFunc(data.Owners, func(o owner) bool { return o.Name == relay.Owner }); i >= 0 {

@@ -41,6 +41,15 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	shows(">working<")
+	for _, owner := range []string{"west", "north"} {
+		if strings.Contains(shows(), "--to-lanes") {
+			t.Error("the page advises more lanes, though each relay can have one")
+		}
+		if err := box.Store().(dialect.Roster).Announce(t.Context(), box.DB(), owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shows("3 relays run, but the number of lanes is 2", "--to-lanes", "Nothing needs a person")
 
 	for _, step := range [][2]string{
 		{"CREATE TABLE order_event (id REFERENCES outbox (id))", "Warning: "},

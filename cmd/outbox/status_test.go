@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -115,6 +116,31 @@ func TestStatusShowsIdleRelays(t *testing.T) {
 		stop()
 		s.Says(cli.ExitOK, "status --json", `"relays": []`)
 	})
+}
+
+// The advice for more relays than lanes is no finding, and following it works.
+func TestStatusAdvisesMoreLanes(t *testing.T) {
+	s := cmdtest.New(t)
+	s.OK("", "migrate", "--lanes", "1")
+	o, err := outbox.New(openDB(t, s.Env["OUTBOX_DSN"]), sqlite.New(), outbox.Config{Lanes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	announce := func(owner string) {
+		if err := o.Store().(dialect.Roster).Announce(t.Context(), o.DB(), owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	announce("east")
+	s.Says(cli.ExitOK, "status --json", `"advice": []`)
+	announce("west")
+	s.Says(cli.ExitOK, "status", "ADVICE 2 relays run, but the number of lanes is 1", "outbox move --to DSN --to-prefix NAME --to-lanes N")
+	s.Says(cli.ExitOK, "status --json", `"advice": [ "2 relays run`, `"warnings": []`)
+	s.Says(cli.ExitOK, "health", "healthy")
+
+	s.EnqueueKeys("orders", 1, "k")
+	s.OK("", "move", "--to", s.Env["OUTBOX_DSN"], "--to-prefix", "wider", "--to-lanes", "2")
+	s.Says(cli.ExitOK, "status --prefix wider", "2 lanes", "ready 1")
 }
 
 func TestStatusOnSchema3(t *testing.T) {

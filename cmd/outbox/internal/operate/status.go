@@ -36,7 +36,7 @@ with any backlog. It needs no relay.
 
 A relay holds a lane only while working on it, so an idle outbox usually has no held
 lanes. A lane is expired if its relay did not release it; any relay can take it
-over.
+over. If more relays run than there are lanes, ADVICE says how to get more lanes.
 
 If a relay meets a message with a wrong key_hash, status warns for a day. That needs
 the list of relays, which came with schema 4.
@@ -81,6 +81,7 @@ type statusReport struct {
 	Owners             []laneOwner `json:"owners"`
 	Problems           []string    `json:"problems"`
 	Warnings           []string    `json:"warnings"`
+	Advice             []string    `json:"advice"`
 	Published          published   `json:"published"`
 	// Relays is nil if the list cannot be read. RelaysError then says why.
 	Relays      []runningRelay `json:"relays"`
@@ -213,10 +214,14 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Lanes: s.LanesTotal, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append([]string{}, survey.Warnings(ctx, o.Outbox, o.Found)...),
+		Advice:    []string{},
 		Published: published{recent.Published, recent.Within.Seconds(), secondsJSON(recent.Last)},
 		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
 	}
 	relays := r.addRelays(ctx, o)
+	if advice := survey.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
+		r.Advice = append(r.Advice, advice)
+	}
 	rows := [][]string{
 		{"server", r.Server},
 		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, r.Schema)},
@@ -241,6 +246,9 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, warning := range r.Warnings {
 		rows = append(rows, []string{"WARNING", warning})
 	}
+	for _, advice := range r.Advice {
+		rows = append(rows, []string{"ADVICE", advice})
+	}
 	c := survey.Condition{Stats: s.Stats, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer}
 	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s, consumer), Condition: c}, nil
 }
@@ -251,7 +259,7 @@ func (r *statusReport) cells(s counted, c survey.Consumer) []string {
 	if r.Relays != nil {
 		relays = fmt.Sprint(len(r.Relays))
 	}
-	notes := slices.Concat(r.Problems, r.Warnings)
+	notes := slices.Concat(r.Problems, r.Warnings, r.Advice)
 	if c.Exists() {
 		notes = append(notes, cli.Printable(c.Summary()))
 	}
