@@ -61,7 +61,7 @@ type seen struct {
 	autocommit bool
 	lane       int
 	epoch      int64
-	due        bool
+	due, owned bool
 	served     sql.Null[int64]
 }
 
@@ -69,7 +69,7 @@ type seen struct {
 // row, and so missed no lane.
 func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string, floor int64, limit int) (lanes []dialect.Candidate, all, autocommit bool, err error) {
 	list, err := sqlstore.Query(ctx, on, func(l *seen) []any {
-		return []any{&l.autocommit, &l.lane, &l.epoch, &l.due, &l.served}
+		return []any{&l.autocommit, &l.lane, &l.epoch, &l.due, &l.owned, &l.served}
 	}, s.sql.look, floor, readyAboveRows, []byte(owner))
 	if err != nil {
 		return nil, false, false, err
@@ -86,7 +86,7 @@ func (s *store) quickPoll(ctx context.Context, on sqlstore.Querier, owner string
 		return cmp.Or(cmp.Compare(a.served.V, b.served.V), cmp.Compare(a.lane, b.lane))
 	})
 	for _, l := range list[:min(limit, len(list))] {
-		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due})
+		lanes = append(lanes, dialect.Candidate{Lane: l.lane, Epoch: l.epoch, Due: l.due, Owned: l.owned})
 	}
 	s.counted(rows)
 	return lanes, rows < readyAboveRows, autocommit, nil

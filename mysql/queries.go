@@ -81,17 +81,17 @@ const (
 const lookSQL = `
 -- Polls in one round trip and locks nothing. The first part lists the lanes of the first ready
 -- rows above a floor. Grouping them would need a temporary table. The second lists the free
--- lanes, whether a parked row is due, and when each was served.
-(SELECT 0, r.lane, 0, 0, NULL ` + fromFirstReady + `)
+-- lanes, whether a parked row is due, whether each has an owner, and when it was served.
+(SELECT 0, r.lane, 0, 0, 0, NULL ` + fromFirstReady + `)
 UNION ALL
-SELECT @@autocommit, l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
+SELECT @@autocommit, l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), l.owner <> '', TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, ` + servedSQL + `)
 FROM {lane} AS l
 WHERE ` + freeSQL
 
 const pollSQL = `
 -- Polls during a backlog and locks nothing. It reads each lane's newest ready row, because
 -- unpurged deleted rows lie at the old end.
-SELECT l.lane, l.epoch, COALESCE(` + dueSQL + `, 0)
+SELECT l.lane, l.epoch, COALESCE(` + dueSQL + `, 0), l.owner <> ''
 FROM {lane} AS l
 WHERE ` + freeSQL + `
   AND (` + readySomeSQL + ` IS NOT NULL
@@ -390,7 +390,8 @@ LIMIT ?`
 const readParkedSQL = `
 -- Returns rows in list order.
 SELECT COALESCE(m.seq, 0), 0,
-    ` + packed + `, TIMESTAMPDIFF(MICROSECOND, m.created_at, UTC_TIMESTAMP(6)), m.pos, m.attempts
+    ` + packed + `, TIMESTAMPDIFF(MICROSECOND, m.created_at, UTC_TIMESTAMP(6)), m.pos, m.attempts,
+    TIMESTAMPDIFF(MICROSECOND, m.available_at, UTC_TIMESTAMP(6)), m.reason
 FROM ` + posList + `
 STRAIGHT_JOIN {parked} AS m FORCE INDEX (PRIMARY) ON m.pos = n.pos
 ORDER BY n.nth`

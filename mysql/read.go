@@ -120,8 +120,8 @@ func except(limit dialect.Limit) *sqlstore.Where {
 	return &w
 }
 
-// dueFilter returns the conditions for limit.Except and limit.Paused. It names as many topics
-// as fit listBytes.
+// dueFilter returns the conditions for limit.Except, limit.Paused and limit.PausedTypes. Of
+// each list it names as many entries as fit listBytes.
 func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	var topics []any
 	room := listBytes
@@ -134,6 +134,17 @@ func dueFilter(limit dialect.Limit) *sqlstore.Where {
 	w := except(limit)
 	if len(topics) > 0 {
 		w.Add("p.topic NOT IN ("+sqlstore.Marks(len(topics))+")", topics...)
+	}
+	var pairs []any
+	room = listBytes
+	for _, paused := range limit.PausedTypes {
+		if room -= len(paused.Topic) + len(paused.Type); room < 0 {
+			break
+		}
+		pairs = append(pairs, []byte(paused.Topic), []byte(paused.Type))
+	}
+	if len(pairs) > 0 {
+		w.Add("(p.topic, p.type) NOT IN ("+sqlstore.Pairs(len(pairs)/2)+")", pairs...)
 	}
 	return w
 }

@@ -27,10 +27,10 @@ func inlined(limit dialect.Limit) int64 {
 // or a payload retains its chunk.
 type unpacker struct {
 	lane int
-	// parked reports whether the rows are parked ones, which also carry their place and attempts.
+	// parked reports whether the rows are parked ones, which also carry their place, attempts, due time and reason.
 	parked bool
 	rows   []dialect.Row
-	// names interns topics and types.
+	// names interns topics, types and reasons.
 	names map[string]string
 	// text buffers the keys and headers of rows[fresh:], and sizes holds their lengths.
 	text  []byte
@@ -47,9 +47,9 @@ const chunk = 64 << 10
 
 // packedRow holds a message's scan destinations. Numbers stay in the driver's form.
 type packedRow struct {
-	seq, blocked, replica, missing, hash, revision, replay, created, age, pos, attempts any
+	seq, blocked, replica, missing, hash, revision, replay, created, age, pos, attempts, overdue any
 
-	headers, payload, idTopic, key, kind, content sql.RawBytes
+	headers, payload, idTopic, key, kind, content, reason sql.RawBytes
 }
 
 func (p *packedRow) columns(parked bool) []any {
@@ -59,7 +59,7 @@ func (p *packedRow) columns(parked bool) []any {
 		&p.age,
 	}
 	if parked {
-		columns = append(columns, &p.pos, &p.attempts)
+		columns = append(columns, &p.pos, &p.attempts, &p.overdue, &p.reason)
 	}
 	return columns
 }
@@ -117,6 +117,7 @@ func (u *unpacker) add(p *packedRow) (size int64, err error) {
 	row.Age = max(0, time.Duration(number(p.age))*time.Microsecond)
 	if u.parked {
 		row.Pos, row.Attempts = number(p.pos), int(number(p.attempts))
+		row.Overdue, row.LastReason = max(0, time.Duration(number(p.overdue))*time.Microsecond), u.name(p.reason)
 	}
 	if len(p.idTopic) < len(row.ID) {
 		return 0, fmt.Errorf("id and topic have %d bytes, fewer than an id", len(p.idTopic))

@@ -44,7 +44,9 @@ func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 			case "chooseExcept", "ready":
 				where = new(exceptKeys(make([]int64, ids)))
 			case "dueHeads":
-				where = new(exceptTopics(slices.Repeat([]string{"t"}, ids)))
+				where = new(exceptPaused(dialect.Limit{
+					Paused: slices.Repeat([]string{"t"}, ids), PausedTypes: slices.Repeat([]dialect.TopicType{{Topic: "t", Type: "y"}}, ids),
+				}))
 			}
 			list = append(list, Text{name, peek.Field[filtered](&store.sql, name).with(where)})
 		case reflect.TypeFor[listed]():

@@ -92,8 +92,10 @@ const isFree = `(l.owner IS NULL OR l.lease_until <= ` + now + ` OR l.owner = ?)
 // pollSQL reads, per lane, at most one entry of ready's primary key and two of
 // parked_due_at. A future time means that the clock was set back.
 const pollSQL = `
-SELECT c.lane, c.epoch, c.due FROM (
-  SELECT l.lane, l.epoch, CASE WHEN ` + dueSQL + ` THEN 1 ELSE 0 END AS due FROM {lane} l
+SELECT c.lane, c.epoch, c.due, c.owned FROM (
+  SELECT l.lane, l.epoch, CASE WHEN ` + dueSQL + ` THEN 1 ELSE 0 END AS due,
+    CASE WHEN l.owner IS NULL THEN 0 ELSE 1 END AS owned
+  FROM {lane} l
   WHERE ` + isFree + `
     AND ` + workSQL + `
   ORDER BY CASE WHEN l.served_at <= ` + now + ` THEN l.served_at ELSE ` + epoch + ` END, l.lane

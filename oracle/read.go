@@ -52,15 +52,26 @@ func exceptKeys(hashes []int64) sqlstore.Where {
 	return notIn("(r.key_hash IS NULL OR r.key_hash NOT IN (%s))", hashes)
 }
 
-// exceptTopics returns the conditions that leave out the parked rows of these topics.
-func exceptTopics(topics []string) sqlstore.Where {
-	var list [][]byte
-	for _, topic := range topics {
-		if topic != "" { // an empty topic would be NULL, and NOT IN would then match no row
-			list = append(list, raw(topic))
+// exceptPaused returns the conditions that leave out the parked rows of paused topics and types. It
+// drops entries with an empty text: that would be NULL, and NOT IN would then match no row.
+func exceptPaused(limit dialect.Limit) sqlstore.Where {
+	var topics [][]byte
+	for _, topic := range limit.Paused {
+		if topic != "" {
+			topics = append(topics, raw(topic))
 		}
 	}
-	return notIn("p.topic NOT IN (%s)", list)
+	w := notIn("p.topic NOT IN (%s)", topics)
+	types := slices.DeleteFunc(slices.Clone(limit.PausedTypes), func(t dialect.TopicType) bool { return t.Topic == "" || t.Type == "" })
+	for part := range slices.Chunk(types, mostInList/2) {
+		var args []any
+		for i := range padded(len(part)) {
+			t := part[min(i, len(part)-1)]
+			args = append(args, raw(t.Topic), raw(t.Type))
+		}
+		w.Add("(p.topic, p.type) NOT IN ("+sqlstore.Pairs(len(args)/2)+")", args...)
+	}
+	return w
 }
 
 // notIn splits values into lists and returns one condition per list. In format, %s stands for the list.
@@ -101,6 +112,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			}
 			for _, p := range run {
 				if parked := byPos[p.Place]; parked != nil {
+					parked.Overdue, parked.LastReason = max(0, -parked.DueIn.V), parked.Reason
 					rows = append(rows, parked.Row)
 				}
 			}
@@ -115,7 +127,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 
 // chooseDue chooses the rows for Due, grouped by key.
 func (s *store) chooseDue(ctx context.Context, tx *sql.Tx, lane int, limit dialect.Limit) (chosen [][]sqlstore.Due, err error) {
-	paused := exceptTopics(limit.Paused)
+	paused := exceptPaused(limit)
 	heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {
 		return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads.with(&paused), paused.Between([]any{lane}, n)...)
 	})

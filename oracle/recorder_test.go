@@ -395,12 +395,13 @@ func TestOperationsSend(t *testing.T) {
 		IDs: make([][16]byte, 2500), Key: sql.Null[string]{V: "k", Valid: true}, Topic: "t", Type: "y", States: []string{dialect.Dead, dialect.Held, "none"},
 		DoneWithin: 1<<63 - 1, DoneBefore: time.Nanosecond,
 	}
+	paused := dialect.Limit{Rows: 3, Paused: []string{"t"}, PausedTypes: []dialect.TopicType{{Topic: "u", Type: "y"}}}
 	for name, do := range map[string]func(tx *sql.Tx) error{
 		"Poll":       func(*sql.Tx) error { _, err := store.Poll(ctx, db, "me", 3); return err },
 		"Pending":    func(*sql.Tx) error { _, _, err := store.Pending(ctx, db, "me"); return err },
 		"Claim":      func(*sql.Tx) error { _, _, err := store.Claim(ctx, db, 3, "me", time.Minute); return err },
 		"Ready":      func(*sql.Tx) error { _, err := store.Ready(ctx, db, 3, 9, dialect.Limit{Rows: 3}); return err },
-		"Due":        func(*sql.Tx) error { _, err := store.Due(ctx, db, 3, dialect.Limit{Rows: 3}); return err },
+		"Due":        func(*sql.Tx) error { _, err := store.Due(ctx, db, 3, paused); return err },
 		"Surface":    func(*sql.Tx) error { _, _, err := store.Surface(ctx, db, lease, 9); return err },
 		"Stats":      func(*sql.Tx) error { _, err := store.Stats(ctx, db, 100); return err },
 		"Parked":     func(*sql.Tx) error { _, err := store.Parked(ctx, db, full, 0, 9); return err },
@@ -457,7 +458,7 @@ func answer(t *testing.T, store dialect.Store) func(string, []driver.NamedValue)
 		return append(list, "1", "1", nil)
 	}
 	byName := map[string][]driver.Value{
-		"poll": {"3", "6", "0"}, "pending": {"1", "0"}, "claim": {"3"}, "free": {"6"}, "fence": {"7"},
+		"poll": {"3", "6", "0", "1"}, "pending": {"1", "0"}, "claim": {"3"}, "free": {"6"}, "fence": {"7"},
 		"dueScheduled": {"6", id, "0"}, "chooseReady": {"5", "20"}, "ready": row(false),
 		"dueHeads": {"6", "5", "9", "20", "1"}, "dueHeld": {"7", "8", "9", "20", "0"}, "lockLane": {"3"},
 		"stats":  {"1", "1", "1", "1", "1", "1", "5", nil, "1", "1", "16"},

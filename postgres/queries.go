@@ -37,7 +37,7 @@ const pollSQL = `
 -- Reads one entry each of ready's primary key and parked_due_at per lane, and locks
 -- nothing. It looks for the newest row, because dead entries collect at the old end. In an
 -- empty lane the floor, from $3, keeps the scan above them. Floors count only on server $4.
-SELECT l.lane, l.epoch, ` + dueSomeSQL + `
+SELECT l.lane, l.epoch, ` + dueSomeSQL + `, l.owner <> ''
 FROM {lane} AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
@@ -320,9 +320,9 @@ const readyBlockedSQL = `CASE WHEN (
     END`
 
 const dueSQL = `
--- Reads heads by parked_due_at, and passes the keys in $4 and the topics in $5. After a
--- blocking head come its key's held rows, by parked_key, up to the next blocking row. Held
--- rows share what the heads leave of the limit.
+-- Reads heads by parked_due_at, and passes the keys in $4, the topics in $5 and the pairs of
+-- topic and type in $6 and $7. After a blocking head come its key's held rows, by parked_key,
+-- up to the next blocking row. Held rows share what the heads leave of the limit.
 WITH head AS MATERIALIZED (
     SELECT h.pos, h.key_hash, h.blocking, row_number() OVER (ORDER BY h.available_at, h.pos) AS place
     FROM (
@@ -330,6 +330,7 @@ WITH head AS MATERIALIZED (
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
           AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
+          AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
         ORDER BY p.available_at, p.pos
         LIMIT $2::bigint
     ) AS h
@@ -354,11 +355,12 @@ WITH head AS MATERIALIZED (
     ORDER BY h.place, q.seq
     LIMIT (SELECT rest FROM share)
 )
-SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts
+SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
 FROM (
     SELECT p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
-        p.created_at, p.revision, p.replay, p.pos, p.attempts,
+        p.created_at, p.revision, p.replay, p.pos, p.attempts, p.reason,
         (date_part('epoch', statement_timestamp() - p.created_at) * 1000000)::bigint AS age,
+        (date_part('epoch', statement_timestamp() - p.available_at) * 1000000)::bigint AS overdue,
         d.place, d.nth,
         sum(octet_length(p.headers) + coalesce(octet_length(p.payload), 0))
             OVER (ORDER BY d.place, d.nth ROWS UNBOUNDED PRECEDING)

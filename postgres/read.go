@@ -26,5 +26,10 @@ func (s *store) Ready(ctx context.Context, db dialect.DB, lane int, after int64,
 
 // Due reads the first row of each key, if it is due, and the rows held behind it. It takes one statement.
 func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.Limit) ([]dialect.Row, error) {
-	return messages(ctx, s.on(db), batchOf{lane, limit, parkedColumns, decodeParked}, s.sql.due, lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused)
+	var topics, types []string
+	for _, paused := range limit.PausedTypes {
+		topics, types = append(topics, paused.Topic), append(types, paused.Type)
+	}
+	return messages(ctx, s.on(db), batchOf{lane, limit, dueColumns, decodeDue}, s.sql.due,
+		lane, limit.Rows, sqlstore.MaxBytes(limit), limit.Except, limit.Paused, topics, types)
 }

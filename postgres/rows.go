@@ -125,7 +125,7 @@ func binaryRows(ctx context.Context, conn *pgx.Conn, b batchOf, text string, arg
 type decoder struct {
 	values [][]byte
 	texts  map[string]string
-	last   [9]string // the previous string of each column
+	last   [17]string // the previous string of each column
 	room   []byte
 	err    error
 }
@@ -162,9 +162,10 @@ func decodeRound(d *decoder, r *dialect.Row) {
 	r.Lane = int(d.int(14))
 }
 
-// decodeParked decodes the rest of parkedColumns.
-func decodeParked(d *decoder, r *dialect.Row) {
+// decodeDue decodes the rest of dueColumns.
+func decodeDue(d *decoder, r *dialect.Row) {
 	r.Pos, r.Attempts = d.int(13), int(d.int(14))
+	r.Overdue, r.LastReason = time.Duration(d.int(15))*time.Microsecond, d.common(16)
 }
 
 // postgresEpoch is 2000-01-01 UTC, the zero of timestamps, in Unix microseconds.
@@ -288,7 +289,12 @@ func readyColumns(r *dialect.Row) []any {
 // roundColumns scans a row of readRoundSQL.
 func roundColumns(r *dialect.Row) []any { return append(readyColumns(r), &r.Lane) }
 
-// parkedColumns scans a row of dueSQL, or the first columns of parkedSQL.
+// parkedColumns scans the first columns of dueSQL and parkedSQL.
 func parkedColumns(r *dialect.Row) []any {
 	return append(messageColumns(r), &r.Pos, &r.Attempts)
+}
+
+// dueColumns scans a row of dueSQL.
+func dueColumns(r *dialect.Row) []any {
+	return append(parkedColumns(r), sqlstore.Duration(&r.Overdue), zeroColumn[string]{&r.LastReason})
 }

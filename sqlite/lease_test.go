@@ -39,7 +39,7 @@ func TestPollFindsWork(t *testing.T) {
 	e.insert(e.messageIn(0))
 	lanes, err := e.store.Poll(e.ctx, e.db, owner, 10)
 	e.must(err)
-	e.equal(lanes, []dialect.Candidate{{Lane: 2}, {Lane: 0, Epoch: 1, Due: true}}, "with a ready message beside a due one")
+	e.equal(lanes, []dialect.Candidate{{Lane: 2}, {Lane: 0, Epoch: 1, Due: true, Owned: true}}, "with a ready message beside a due one")
 }
 
 func TestPending(t *testing.T) {

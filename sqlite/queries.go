@@ -129,7 +129,7 @@ const dueSQL = `EXISTS (SELECT 1 FROM {parked} AS p
 // pollSQL reads, per lane, at most one entry of ready_lane and two of parked_due. A lane
 // served in the future sorts as never served, because the clock was set back.
 const pollSQL = `
-SELECT l.lane, l.epoch, ` + dueSQL + ` FROM {lane} AS l
+SELECT l.lane, l.epoch, ` + dueSQL + `, l.owner <> '' FROM {lane} AS l
 WHERE (l.owner = '' OR l.lease_until <= ` + now + ` OR l.owner = ?1)
   AND (EXISTS (SELECT 1 FROM {ready} AS r WHERE r.lane = l.lane)
     OR ` + dueSQL + `)
@@ -207,20 +207,25 @@ const parkedColumns = `
   4 * p.replay + (p.payload IS NULL), p.payload,
   p.lane, p.pos, p.attempts`
 
-// dueHeadsSQL reads parked_due in its order. It skips the keys in ?3 and the topics in ?4.
+// dueColumns adds how long the row has been due, and its reason.
+const dueColumns = parkedColumns + `, ` + once + ` - p.available_at, ifnull(p.reason, '')`
+
+// dueHeadsSQL reads parked_due in its order. It skips the keys in ?3, the topics in ?4 and the
+// types in ?5.
 const dueHeadsSQL = `
-SELECT` + parkedColumns + `
+SELECT` + dueColumns + `
 FROM {parked} AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= ` + now + `
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
   AND (p.topic IN (SELECT value FROM json_each(?4))) IS NOT TRUE
+  AND ((p.topic, p.type) IN (SELECT value ->> 'Topic', value ->> 'Type' FROM json_each(?5))) IS NOT TRUE
 ORDER BY p.available_at, p.pos
 LIMIT ?2`
 
 // dueHeldSQL reads a key's first held rows from parked_key, up to its next row in
 // parked_blocked.
 const dueHeldSQL = `
-SELECT` + parkedColumns + `
+SELECT` + dueColumns + `
 FROM {parked} AS p
 WHERE p.lane = ?1 AND p.key_hash = ?2 AND p.state = 'held'
   AND p.seq < ifnull((SELECT min(b.seq) FROM {parked} AS b

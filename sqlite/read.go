@@ -175,7 +175,8 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 	var due []dialect.Row
 	err := s.read(ctx, db, func(tx *sql.Tx) error {
 		b := sqlstore.NewBudget(limit)
-		heads, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeads, lane, b.Rows, list(limit.Except), sqlstore.JSON(limit.Paused))
+		heads, err := readRows(ctx, tx, b, dueScanner(), s.sql.dueHeads,
+			lane, b.Rows, list(limit.Except), sqlstore.JSON(limit.Paused), sqlstore.JSON(limit.PausedTypes))
 		if err != nil {
 			return err
 		}
@@ -192,7 +193,7 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			if !b.Left() {
 				continue
 			}
-			held, err := readRows(ctx, tx, b, parkedScanner(), s.sql.dueHeld, lane, head.KeyHash, head.Seq, share)
+			held, err := readRows(ctx, tx, b, dueScanner(), s.sql.dueHeld, lane, head.KeyHash, head.Seq, share)
 			if err != nil {
 				return err
 			}
@@ -227,6 +228,13 @@ func newScanner() *scanner {
 func parkedScanner() *scanner {
 	s := newScanner()
 	s.into = append(s.into, &s.row.Lane, &s.row.Pos, &s.row.Attempts)
+	return s
+}
+
+// dueScanner reads dueColumns.
+func dueScanner() *scanner {
+	s := parkedScanner()
+	s.into = append(s.into, sqlstore.Duration(&s.row.Overdue), &s.row.LastReason)
 	return s
 }
 

@@ -95,7 +95,7 @@ func dirty(index string) string {
 const (
 	refList     = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i')`
 	keyList     = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
-	topicList   = `OPENJSON(@p1) WITH (topic varchar(max) '$.t')`
+	pausedList  = `OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y')`
 	failureList = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r')`
 	messageList = `OPENJSON(CAST(@p1 AS nvarchar(max))) WITH (nth int '$.n', lane int '$.lane', id varchar(32) '$.id', topic varchar(max) '$.topic',
@@ -139,7 +139,8 @@ var pollSQL = `
 -- locked rows: a lane being settled is not free, and an uncommitted row is not ready. A
 -- served_at in the future means that the clock was set back. So does a lease_until there
 -- without an owner.
-SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN ` + someDue(probe("parked_due_at")) + ` THEN 1 ELSE 0 END
+SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN ` + someDue(probe("parked_due_at")) + ` THEN 1 ELSE 0 END,
+    CASE WHEN l.owner = 0x THEN 0 ELSE 1 END
 FROM {lane} AS l WITH (` + probePast + `)
 WHERE (l.owner = 0x OR l.lease_until <= ` + now + ` OR l.owner = @p1)
   AND (` + someReady(probePK) + ` > 0
@@ -307,12 +308,13 @@ WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= ` + now + `
 ORDER BY p.available_at, p.pos`
 
 var dueUnpausedSQL = `
--- Like dueHeads, without the listed topics.
+-- Like dueHeads, without the listed topics and types. An entry without a type matches any.
 SELECT TOP (@p3) ` + placeColumns + `
 FROM {parked} AS p ` + seek("parked_due_at") + `
 WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= ` + now + `
-  AND NOT EXISTS (SELECT 1 FROM ` + topicList + ` AS n
-    WHERE p.topic = ` + hexBytes(`n.topic`) + ` AND DATALENGTH(p.topic) = DATALENGTH(` + hexBytes(`n.topic`) + `))
+  AND NOT EXISTS (SELECT 1 FROM ` + pausedList + ` AS n
+    WHERE p.topic = ` + hexBytes(`n.topic`) + ` AND DATALENGTH(p.topic) = DATALENGTH(` + hexBytes(`n.topic`) + `)
+      AND (n.type IS NULL OR (p.type = ` + hexBytes(`n.type`) + ` AND DATALENGTH(p.type) = DATALENGTH(` + hexBytes(`n.type`) + `))))
 ORDER BY p.available_at, p.pos`
 
 var dueBarrierSQL = `
@@ -337,7 +339,8 @@ var parkedColumns = `COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topi
 
 var readParkedSQL = `
 -- By parked's primary key, in the order of the list.
-SELECT ` + parkedColumns + `
+SELECT ` + parkedColumns + `,
+    ` + age(`p.available_at`) + `, COALESCE(p.reason, 0x)
 FROM ` + refList + ` AS n
 ` + parkedOf + `
 ORDER BY n.nth`

@@ -102,8 +102,8 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 			return err
 		}
 		heads, err := sqlstore.DueHeads(limit, func(n int) ([]sqlstore.Due, error) {
-			if len(limit.Paused) > 0 {
-				return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueUnpaused, topicEntries(limit.Paused), number(lane), int64(n))
+			if len(limit.Paused)+len(limit.PausedTypes) > 0 {
+				return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueUnpaused, pausedEntries(limit), number(lane), int64(n))
 			}
 			return sqlstore.Query(ctx, tx, dueColumns, s.sql.dueHeads, number(lane), int64(n))
 		})
@@ -116,7 +116,9 @@ func (s *store) Due(ctx context.Context, db dialect.DB, lane int, limit dialect.
 		if err != nil {
 			return err
 		}
-		rows, err = sqlstore.Query(ctx, tx, sqlstore.RowColumns, s.sql.readParked, entries(sqlstore.DueRefs(runs)), number(lane))
+		rows, err = sqlstore.Query(ctx, tx, func(r *dialect.Row) []any {
+			return append(sqlstore.RowColumns(r), sqlstore.Duration(&r.Overdue), &r.LastReason)
+		}, s.sql.readParked, entries(sqlstore.DueRefs(runs)), number(lane))
 		return err
 	})
 	return rows, err

@@ -83,13 +83,14 @@ func keyEntries(keys []int64) mssql.NVarCharMax {
 	return asJSON(list)
 }
 
-// topicEntries encodes topics as a list.
-func topicEntries(topics []string) mssql.NVarCharMax {
-	list := make([]struct {
-		Topic string `json:"t"`
-	}, len(topics))
-	for i, topic := range topics {
-		list[i].Topic = sqlstore.Hex(topic)
+// pausedEntries encodes the paused topics and types as one list; see pausedList.
+func pausedEntries(limit dialect.Limit) mssql.NVarCharMax {
+	var list []map[string]string
+	for _, topic := range limit.Paused {
+		list = append(list, map[string]string{"t": sqlstore.Hex(topic)})
+	}
+	for _, paused := range limit.PausedTypes {
+		list = append(list, map[string]string{"t": sqlstore.Hex(paused.Topic), "y": sqlstore.Hex(paused.Type)})
 	}
 	return asJSON(list)
 }

@@ -66,7 +66,7 @@ func render(r func(text string) string) statements {
 		// Reads one entry of ready_by_lane and two of parked_by_time for each lane. The clock may have been
 		// set back. So a lane without an owner is free whatever its lease_until says, and a lane whose
 		// served_at is in the future sorts first.
-		poll: r(`SELECT l.lane, l.epoch, ` + due + ` FROM {lane} AS l
+		poll: r(`SELECT l.lane, l.epoch, ` + due + `, l.owner <> '' FROM {lane} AS l
 			WHERE (l.owner = '' OR l.lease_until <= {now} OR l.owner = ?1) AND (` + work + `)
 			ORDER BY iif(l.served_at <= {now}, l.served_at, 0), l.lane LIMIT ?2`),
 		pending: r(`SELECT EXISTS (SELECT 1 FROM {lane} AS l WHERE ` + work + `),
@@ -80,17 +80,18 @@ func render(r func(text string) string) statements {
 
 		// Uses ready_by_lane, with one lookup in parked_heads per row. A blocked row's
 		// payload is not needed.
-		ready: r(`SELECT m.seq, 0, 0, {now} - m.ready_at, ` + blocked + `, ` + row + `, iif(` + blocked + `, NULL, m.payload)
+		ready: r(`SELECT m.seq, 0, 0, {now} - m.ready_at, ` + blocked + `, ` + row + `, iif(` + blocked + `, NULL, m.payload), 0, ''
 			FROM {ready} AS m WHERE m.lane = ?1 AND m.seq > ?2 ORDER BY m.seq LIMIT ?3`),
 		// Uses parked_by_time.
 		dueHeads: r(`SELECT pos, key_hash FROM {parked}
 			WHERE lane = ?1 AND state = 'retry' AND available_at <= {now}
 			ORDER BY available_at, pos LIMIT ?2`),
-		parkedRow: r(`SELECT ifnull(m.seq, 0), m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload
+		parkedRow: r(`SELECT ifnull(m.seq, 0), m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload,
+				{now} - m.available_at, m.reason
 			FROM {parked} AS m WHERE m.pos = ?1`),
 		// Reads the held rows behind a key's head, using parked_by_key. It stops at the next blocking row,
 		// such as a dead message after the head.
-		heldBehind: r(`SELECT m.seq, m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload
+		heldBehind: r(`SELECT m.seq, m.pos, m.attempts, {now} - m.created_at, 0, ` + row + `, m.payload, 0, m.reason
 			FROM {parked} AS m
 			WHERE m.lane = ?1 AND m.key_hash = ?2 AND m.state = 'held'
 			  AND NOT EXISTS (SELECT 1 FROM {parked} AS b

@@ -47,7 +47,7 @@ func (s *store) Insert(ctx context.Context, tx dialect.Tx, messages []dialect.Me
 // Poll implements [dialect.Lanes].
 func (s *store) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
 	return query(ctx, db, func(rows *sql.Rows) (c dialect.Candidate, err error) {
-		err = rows.Scan(&c.Lane, &c.Epoch, &c.Due)
+		err = rows.Scan(&c.Lane, &c.Epoch, &c.Due, &c.Owned)
 		return c, err
 	}, s.sql.poll, owner, limit)
 }
@@ -324,9 +324,11 @@ func (r *reader) read(ctx context.Context, q querier, text string, args ...any) 
 	defer rows.Close() //nolint:errcheck // rows.Err reports any error
 	for !r.full() && rows.Next() {
 		var m dialect.Row
-		if err := scanRow(rows, &m); err != nil {
+		var overdue int64
+		if err := scanRow(rows, &m, &overdue, &m.LastReason); err != nil {
 			return err
 		}
+		m.Overdue = time.Duration(overdue) * time.Microsecond
 		r.bytes += int64(len(m.Payload) + len(m.Headers))
 		r.rows = append(r.rows, m)
 	}

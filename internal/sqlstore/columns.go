@@ -11,7 +11,7 @@ func One[T any](v *T) []any { return []any{v} }
 
 // CandidateColumns scans a lane that a poll found.
 func CandidateColumns(c *dialect.Candidate) []any {
-	return []any{&c.Lane, &c.Epoch, &c.Due}
+	return []any{&c.Lane, &c.Epoch, &c.Due, &c.Owned}
 }
 
 // RowColumns scans a message.

@@ -136,3 +136,6 @@ func (q Filtered) Numbered(w *Where, mark string, own int) string {
 
 // Marks returns "?, ?, ?" for n = 3.
 func Marks(n int) string { return "?" + strings.Repeat(", ?", n-1) }
+
+// Pairs returns "(?, ?), (?, ?)" for n = 2.
+func Pairs(n int) string { return "(?, ?)" + strings.Repeat(", (?, ?)", n-1) }

@@ -69,6 +69,12 @@ func TestCost(t *testing.T) {
 				return err
 			}},
 			{"Due", 300, func() error { _, err := store.Due(ctx, db, 1, limit); return err }},
+			{"Due with paused types", 300, func() error {
+				paused := limit
+				paused.PausedTypes = []dialect.TopicType{{Topic: "retry", Type: "x"}, {Topic: "t", Type: "y"}}
+				_, err := store.Due(ctx, db, 1, paused)
+				return err
+			}},
 			{"Surface", 30, func() error { _, _, err := store.Surface(ctx, db, lease, 100); return err }},
 			{"Settle", 400, func() error {
 				_, err := store.Settle(ctx, db, lease, time.Hour, dialect.Settlement{

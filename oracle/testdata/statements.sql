@@ -345,11 +345,13 @@ ALTER SESSION DISABLE PARALLEL DML
 SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM DUAL
 
 -- poll --
-SELECT c.lane, c.epoch, c.due FROM (
+SELECT c.lane, c.epoch, c.due, c.owned FROM (
   SELECT l.lane, l.epoch, CASE WHEN (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
          WHERE p.state = 2 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
     OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
-         WHERE p.state = 1 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP) THEN 1 ELSE 0 END AS due FROM "Odd x"."ORDER_LANE" l
+         WHERE p.state = 1 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP) THEN 1 ELSE 0 END AS due,
+    CASE WHEN l.owner IS NULL THEN 0 ELSE 1 END AS owned
+  FROM "Odd x"."ORDER_LANE" l
   WHERE (l.owner IS NULL OR l.lease_until <= SYS_EXTRACT_UTC(SYSTIMESTAMP) OR l.owner = :1)
     AND ((SELECT /*+ NO_UNNEST INDEX(r (lane seq)) */ MAX(r.seq) FROM "Odd x"."ORDER" r
          WHERE r.lane = l.lane) IS NOT NULL
@@ -896,9 +898,10 @@ SELECT c.pos, c.seq, c.key_hash, c.weight, c.followed FROM (
   FROM "Odd x"."ORDER_PARKED" p
   WHERE p.state = 2 AND p.lane = :1 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
     AND p.topic NOT IN (:2)
+    AND (p.topic, p.type) NOT IN ((:3, :4))
   ORDER BY p.available_at, p.pos
 ) c
-WHERE ROWNUM <= :3
+WHERE ROWNUM <= :5
 
 -- parked --
 SELECT NVL(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type,

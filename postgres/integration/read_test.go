@@ -31,7 +31,7 @@ func TestBatchBothWays(t *testing.T) {
 		lease := f.Claim(1, "me")
 		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{
 			{Ref: f.Ref("0"), Attempts: 3, Blocking: true},
-			{Ref: f.Ref("2"), Attempts: 1},
+			{Ref: f.Ref("2"), Attempts: 1, Reason: "no"},
 		}})
 		boxed := f.Open(with(f.DSN, "default_query_exec_mode", "simple_protocol"))
 
@@ -42,7 +42,7 @@ func TestBatchBothWays(t *testing.T) {
 			f.OK(err)
 			for _, list := range [][]dialect.Row{ready, due} {
 				for i := range list {
-					list[i].Age = 0
+					list[i].Age, list[i].Overdue = 0, min(list[i].Overdue, 1)
 				}
 			}
 			return ready, due

@@ -304,7 +304,7 @@ SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHER
         ORDER BY p.available_at LIMIT 1) IS NOT NULL
     OR (SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'scheduled'
           AND p.available_at <= statement_timestamp()
-        ORDER BY p.available_at LIMIT 1) IS NOT NULL)
+        ORDER BY p.available_at LIMIT 1) IS NOT NULL), l.owner <> ''
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
@@ -479,6 +479,7 @@ WITH head AS MATERIALIZED (
         WHERE p.lane = $1::int AND p.state = 'retry' AND p.available_at <= statement_timestamp()
           AND (p.key_hash IN (SELECT unnest($4::bigint[]))) IS NOT TRUE
           AND (p.topic IN (SELECT unnest($5::text[]))) IS NOT TRUE
+          AND ((p.topic, p.type) IN (SELECT unnest($6::text[]), unnest($7::text[]))) IS NOT TRUE
         ORDER BY p.available_at, p.pos
         LIMIT $2::bigint
     ) AS h
@@ -503,11 +504,12 @@ WITH head AS MATERIALIZED (
     ORDER BY h.place, q.seq
     LIMIT (SELECT rest FROM share)
 )
-SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts
+SELECT seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, age, pos, attempts, overdue, reason
 FROM (
     SELECT p.seq, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.payload, p.headers,
-        p.created_at, p.revision, p.replay, p.pos, p.attempts,
+        p.created_at, p.revision, p.replay, p.pos, p.attempts, p.reason,
         (date_part('epoch', statement_timestamp() - p.created_at) * 1000000)::bigint AS age,
+        (date_part('epoch', statement_timestamp() - p.available_at) * 1000000)::bigint AS overdue,
         d.place, d.nth,
         sum(octet_length(p.headers) + coalesce(octet_length(p.payload), 0))
             OVER (ORDER BY d.place, d.nth ROWS UNBOUNDED PRECEDING)

@@ -339,7 +339,7 @@ VALUES;
 
 -- poll
 SELECT l.lane, l.epoch, EXISTS (SELECT 1 FROM "order ""x""_parked" AS p
-               WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) FROM "order ""x""_lane" AS l
+               WHERE p.lane = l.lane AND p.state IN ('scheduled', 'retry') AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)), l.owner <> '' FROM "order ""x""_lane" AS l
 WHERE (l.owner = '' OR l.lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR l.owner = ?1)
   AND (EXISTS (SELECT 1 FROM "order ""x""" AS r WHERE r.lane = l.lane)
     OR EXISTS (SELECT 1 FROM "order ""x""_parked" AS p
@@ -401,11 +401,12 @@ SELECT
   ifnull(p.seq, 0), p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.headers,
   p.created_at, ifnull(p.revision, 0), max(0, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.created_at),
   4 * p.replay + (p.payload IS NULL), p.payload,
-  p.lane, p.pos, p.attempts
+  p.lane, p.pos, p.attempts, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.available_at, ifnull(p.reason, '')
 FROM "order ""x""_parked" AS p
 WHERE p.lane = ?1 AND p.state = 'retry' AND p.available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)
   AND (p.key_hash IN (SELECT value FROM json_each(?3))) IS NOT TRUE
   AND (p.topic IN (SELECT value FROM json_each(?4))) IS NOT TRUE
+  AND ((p.topic, p.type) IN (SELECT value ->> 'Topic', value ->> 'Type' FROM json_each(?5))) IS NOT TRUE
 ORDER BY p.available_at, p.pos
 LIMIT ?2;
 
@@ -414,7 +415,7 @@ SELECT
   ifnull(p.seq, 0), p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.headers,
   p.created_at, ifnull(p.revision, 0), max(0, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.created_at),
   4 * p.replay + (p.payload IS NULL), p.payload,
-  p.lane, p.pos, p.attempts
+  p.lane, p.pos, p.attempts, (SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)) - p.available_at, ifnull(p.reason, '')
 FROM "order ""x""_parked" AS p
 WHERE p.lane = ?1 AND p.key_hash = ?2 AND p.state = 'held'
   AND p.seq < ifnull((SELECT min(b.seq) FROM "order ""x""_parked" AS b

@@ -417,7 +417,8 @@ IF CHARINDEX(N'outbox routine, ', OBJECT_DEFINITION(OBJECT_ID(N'[a]]b[].[]]]]; -
 SELECT TOP (@p2) l.lane, l.epoch, CASE WHEN (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
          WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6))
     OR (SELECT TOP (1) p.available_at FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
-         WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6)) THEN 1 ELSE 0 END
+         WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.available_at) <= CAST(SYSUTCDATETIME() AS datetime2(6)) THEN 1 ELSE 0 END,
+    CASE WHEN l.owner = 0x THEN 0 ELSE 1 END
 FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK)
 WHERE (l.owner = 0x OR l.lease_until <= CAST(SYSUTCDATETIME() AS datetime2(6)) OR l.owner = @p1)
   AND ((SELECT TOP (1) r.seq FROM [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)
@@ -576,12 +577,13 @@ WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETI
 ORDER BY p.available_at, p.pos
 
 -- dueUnpaused --
--- Like dueHeads, without the listed topics.
+-- Like dueHeads, without the listed topics and types. An entry without a type matches any.
 SELECT TOP (@p3) p.pos, p.id, p.seq, p.key_hash, p.blocking, DATALENGTH(p.headers) + COALESCE(DATALENGTH(p.payload), 0)
 FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]))
 WHERE p.lane = @p2 AND p.state = 'retry' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6))
-  AND NOT EXISTS (SELECT 1 FROM OPENJSON(@p1) WITH (topic varchar(max) '$.t') AS n
-    WHERE p.topic = CONVERT(varbinary(max), n.topic, 2) AND DATALENGTH(p.topic) = DATALENGTH(CONVERT(varbinary(max), n.topic, 2)))
+  AND NOT EXISTS (SELECT 1 FROM OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y') AS n
+    WHERE p.topic = CONVERT(varbinary(max), n.topic, 2) AND DATALENGTH(p.topic) = DATALENGTH(CONVERT(varbinary(max), n.topic, 2))
+      AND (n.type IS NULL OR (p.type = CONVERT(varbinary(max), n.type, 2) AND DATALENGTH(p.type) = DATALENGTH(CONVERT(varbinary(max), n.type, 2)))))
 ORDER BY p.available_at, p.pos
 
 -- dueBarrier --
@@ -603,7 +605,8 @@ ORDER BY p.seq
 SELECT COALESCE(p.seq, 0), p.pos, p.attempts, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type,
     p.payload, p.headers,
     DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.created_at), COALESCE(p.revision, 0), p.replay,
-    DATEDIFF_BIG(microsecond, p.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), 0
+    DATEDIFF_BIG(microsecond, p.created_at, CAST(SYSUTCDATETIME() AS datetime2(6))), 0,
+    DATEDIFF_BIG(microsecond, p.available_at, CAST(SYSUTCDATETIME() AS datetime2(6))), COALESCE(p.reason, 0x)
 FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
    ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2

@@ -31,7 +31,7 @@ var groups = []struct{ statements, tests string }{
 	{"surfaceDue surfaceNeeded", "SurfaceOneLane OtherLease"},
 	{"dueScheduled surfacedTwice scheduledIsReady", "SurfaceOneLane Surface"},
 	{"surface", "SurfaceOneLane Surface LostDuringSurface ThiefHasNotCommitted"},
-	{"due dueHeads dueUnpaused dueBarrier dueHeld readParked parkedBodies", "DueOneLane Due PausedTopics"},
+	{"due dueHeads dueUnpaused dueBarrier dueHeld readParked parkedBodies", "DueOneLane Due PausedTopics PausedTypes"},
 	{"readRound", "ReadRound"},
 	{"settleRound settleRoundArchive fenceRound renewRound archiveRound deleteRound", "SettleRound"},
 	{"readySmall readyFew readyBodies chooseReady blocked", "ReadyPaths"},

@@ -24,7 +24,8 @@ func (f *Fixture) CheckRequeue() {
 	f.Is("parked", f.Parked(), []string{"first:dead", "second:retry*", "twin:dead"})
 	f.Is("requeued", f.Requeue(dialect.Filter{States: []string{dialect.Dead}}, 9), 2)
 	f.Is("parked", f.Parked(), []string{"first:retry*", "second:held", "twin:scheduled"})
-	f.Is("due messages with a paused topic", f.Due(dialect.Limit{Rows: 9, Paused: []string{"first"}}), "[]")
+	paused := dialect.Limit{Rows: 9, Paused: []string{"first"}, PausedTypes: []dialect.TopicType{{Topic: "first", Type: "other"}}}
+	f.Is("due messages with a paused topic", f.Due(paused), "[]")
 }
 
 // CheckRevisions numbers four messages, one of them large, and records a consumer's progress.

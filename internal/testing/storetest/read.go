@@ -54,6 +54,55 @@ func testPoll(f *Fixture) {
 	f.Is("Poll and Pending with only dead messages waiting", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
 }
 
+// testPollOwned checks that Poll tells a released lane from one that still names an owner. An
+// engine may poll in another way during a backlog.
+func testPollOwned(f *Fixture) {
+	f.OK(f.Store.Release(f.Context(), f.DB, f.Claim(1, "me")))
+	f.Claim(2, "me")
+	f.Claim(3, " ")
+	f.Exec(`UPDATE {lane} SET lease_until = {past} WHERE lane = 3`)
+	for _, n := range []int{1, 100} {
+		for lane := range Lanes {
+			f.Fill(lane, n)
+		}
+		list, err := f.Store.Poll(f.Context(), f.DB, "me", 9)
+		f.OK(err)
+		owned := map[int]bool{}
+		for _, c := range list {
+			owned[c.Lane] = c.Owned
+		}
+		f.Is("unused, released, own and expired lane", owned, map[int]bool{0: false, 1: false, 2: true, 3: true})
+	}
+}
+
+// testDueFailures checks that Due says how long each row has been due, and why it last failed.
+func testDueFailures(f *Fixture) {
+	start := time.Now()
+	f.Insert(lettered("a1 a2 a3 x y")...)
+	lease, odd := f.Claim(1, "me"), "it's \"ä😀\" \\ "
+	f.Settle(lease, dialect.Settlement{Hold: f.Refs("a3"), Failed: []dialect.Failure{
+		{Ref: f.Ref("a2"), Blocking: true, Reason: "was the head"}, {Ref: f.Ref("x"), Reason: "first"}, {Ref: f.Ref("y")},
+	}})
+	f.Settle(lease, dialect.Settlement{
+		Failed:       []dialect.Failure{{Ref: f.Ref("a1"), Blocking: true, Reason: odd}},
+		FailedParked: []dialect.Failure{{Ref: f.ParkedRef("x"), Reason: "second"}},
+	})
+	for topic, overdue := range map[string]time.Duration{"a1": 72 * time.Hour, "x": 48 * time.Hour, "y": 24 * time.Hour} {
+		f.Exec(`UPDATE {parked} SET available_at = `+f.fromNow(-overdue)+` WHERE topic = {arg}`, Text(topic))
+	}
+	rows, err := f.Store.Due(f.Context(), f.DB, 1, dialect.Limit{Rows: 9})
+	f.OK(err)
+	var got []string
+	for _, r := range rows {
+		days := r.Overdue.Round(24 * time.Hour)
+		if off := (r.Overdue - days).Abs(); off > time.Since(start)+time.Minute || days == 0 && off != 0 {
+			f.Fatalf("%s is overdue by %v, want %v", r.Topic, r.Overdue, days)
+		}
+		got = append(got, fmt.Sprint(r.Topic, " ", days.Hours(), " ", r.LastReason))
+	}
+	f.Is("hours overdue and reasons", got, []string{"a1 72 " + odd, "a2 0 was the head", "a3 0 ", "x 48 second", "y 24 "})
+}
+
 // testReady checks the limits of Ready, and that it marks blocked rows.
 func testReady(f *Fixture) {
 	a, b := Key(0), Key(1)
