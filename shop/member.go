@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -125,7 +126,7 @@ func (m *Member) Status() Status {
 func (m *Member) status() Status {
 	s := Status{Name: m.name, Engine: m.server.dialect.Name(), Err: cmp.Or(m.server.err, m.err), Asleep: m.server.asleep}
 	if s.Err == nil && m.stats != nil {
-		s.Stats = new(*m.stats)
+		s.Stats, s.Waits = new(*m.stats), slices.Clone(m.waits)
 	}
 	return s
 }

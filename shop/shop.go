@@ -189,6 +189,8 @@ type Status struct {
 	// Stats holds the last counts, each up to 100,000. It is nil without Config.Stats, and
 	// while the outbox cannot be counted.
 	Stats *outbox.Stats
+	// Waits holds the ages of the oldest undelivered messages when Stats was counted; see [outbox.Outbox.Waits].
+	Waits []outbox.Wait
 }
 
 // Status lists the outboxes by name, without I/O. If the shop finds no outbox for a pattern, the

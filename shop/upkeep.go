@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // upkeep is the state of a member's background jobs.
@@ -15,6 +16,7 @@ type upkeep struct {
 
 	erred     bool // the database failed since the last check
 	stats     *outbox.Stats
+	waits     []outbox.Wait
 	countSize step.Size
 	listed    bool // the relay has an entry in the list of relays
 	refusals  int  // heartbeats in a row that the database refused
@@ -154,11 +156,15 @@ func (m *Member) purge(ctx context.Context, b *binding) { b.relay.Purge(ctx) }
 
 func (m *Member) count(ctx context.Context, b *binding) {
 	stats, _, err := m.countSize.Stats(ctx, b.Store(), b.DB(), statsLimit)
+	var waits []outbox.Wait
+	if err == nil {
+		waits, err = survey.ReadWaits(ctx, b.Outbox, stats)
+	}
 	m.with(func() {
-		if m.stats = &stats; err != nil {
+		if m.stats, m.waits = &stats, waits; err != nil {
 			m.stats = nil
 		}
 		// These counts can change while this relay does nothing, so count again soon.
-		m.counting.stale = m.counting.stale || stats.Ready > 0 || stats.OldestReady > 0 || stats.LanesHeld > 0
+		m.counting.stale = m.counting.stale || stats.Ready > 0 || len(waits) > 0 || stats.LanesHeld > 0
 	})
 }

@@ -41,6 +41,7 @@
 //	outbox.relay.settle.duration        time to record outcomes
 //	outbox.relay.database.errors        operations on the database that failed
 //	outbox.messages                     messages in the tables, by state
+//	outbox.undelivered.age              age of the oldest message by topic and state: ready, retry
 //	outbox.oldest.age                   age of the oldest ready message or overdue retry
 //	outbox.blocked.keys                 keys that are held back
 //	outbox.lanes                        lanes by state: held, expired, free

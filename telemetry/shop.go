@@ -45,7 +45,10 @@ func Attach(ctx context.Context, m *shop.Member, cfg Config) (*Observer, error) 
 	if err != nil {
 		return nil, err
 	}
-	stop, err := watchStats(o.cfg, func(context.Context) (*outbox.Stats, error) { return m.Status().Stats, nil })
+	stop, err := watchStats(o.cfg, func(context.Context) (*outbox.Stats, []outbox.Wait, error) {
+		s := m.Status()
+		return s.Stats, s.Waits, nil
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // WatchTables reports table metrics until stop is called. It queries the tables when
@@ -30,26 +30,23 @@ func WatchTables(o *outbox.Outbox, cfg Config) (stop func() error, err error) {
 		return nil, fmt.Errorf("watch tables: %w", err)
 	}
 	t := &tables{outbox: o, cfg: cfg}
-	return watchStats(cfg, func(ctx context.Context) (*outbox.Stats, error) {
-		s, err := t.stats(ctx)
-		return &s, err
-	})
+	return watchStats(cfg, t.stats)
 }
 
-// watchStats reports the counts that stats returns, unless they are nil.
-func watchStats(cfg Config, stats func(context.Context) (*outbox.Stats, error)) (stop func() error, err error) {
+// watchStats reports the counts and waits that stats returns, unless the counts are nil.
+func watchStats(cfg Config, stats func(context.Context) (*outbox.Stats, []outbox.Wait, error)) (stop func() error, err error) {
 	m := cfg.meter()
 	messages := m.gauge("outbox.messages", "{message}", fmt.Sprintf("Messages in the tables by state, each counted up to %d.", cfg.StatsLimit))
 	keys := m.gauge("outbox.blocked.keys", "{key}", fmt.Sprintf("Keys that are held back by a message that failed, counted up to %d.", cfg.StatsLimit))
 	lanes := m.gauge("outbox.lanes", "{lane}", "Lanes by state: held by a relay; expired, whose relay neither renewed nor released; free.")
-	oldest, err := m.Float64ObservableGauge("outbox.oldest.age", metric.WithUnit("s"),
-		metric.WithDescription("How long the oldest ready message has waited, or a retry is overdue; 0 when there is none."))
-	if err := errors.Join(m.err, err); err != nil {
-		return nil, fmt.Errorf("watch tables: %w", err)
+	oldest := m.age("outbox.oldest.age", "How long the oldest ready message has waited, or a retry is overdue; 0 when there is none.")
+	undelivered := m.age("outbox.undelivered.age", "How long the oldest message has waited for delivery, by topic and state: ready, or retry, due or not; 0 when there is none.")
+	if m.err != nil {
+		return nil, fmt.Errorf("watch tables: %w", m.err)
 	}
 	name := with(m.name...)
 	registration, err := m.RegisterCallback(func(ctx context.Context, observer metric.Observer) error {
-		s, err := stats(ctx)
+		s, waits, err := stats(ctx)
 		if err != nil || s == nil {
 			return err
 		}
@@ -71,8 +68,11 @@ func watchStats(cfg Config, stats func(context.Context) (*outbox.Stats, error)) 
 		}
 		observer.ObserveInt64(keys, s.BlockedKeys, name)
 		observer.ObserveFloat64(oldest, s.OldestReady.Seconds(), name)
+		for of, age := range longestWaits(waits, cfg.Topics) {
+			observer.ObserveFloat64(undelivered, age.Seconds(), with(attribute.String("topic", of.topic), stateKey.String(of.state)), name)
+		}
 		return nil
-	}, messages, keys, lanes, oldest)
+	}, messages, keys, lanes, oldest, undelivered)
 	if err != nil {
 		return nil, fmt.Errorf("watch tables: %w", err)
 	}
@@ -81,32 +81,55 @@ func watchStats(cfg Config, stats func(context.Context) (*outbox.Stats, error)) 
 
 const stateKey = attribute.Key("state")
 
+// waitSeries identifies a series of outbox.undelivered.age.
+type waitSeries struct{ topic, state string }
+
+// longestWaits returns the value of every series. Topics that are not named share theirs.
+func longestWaits(waits []outbox.Wait, named []string) map[waitSeries]time.Duration {
+	longest := make(map[waitSeries]time.Duration)
+	for _, topic := range append([]string{other}, named...) {
+		longest[waitSeries{topic, outbox.Ready}], longest[waitSeries{topic, outbox.Retry}] = 0, 0
+	}
+	for _, w := range waits {
+		of := waitSeries{w.Topic, w.State}
+		if _, ok := longest[of]; !ok {
+			of.topic = other
+		}
+		longest[of] = max(longest[of], w.Age)
+	}
+	return longest
+}
+
 // tables caches the latest counts.
 type tables struct {
 	outbox *outbox.Outbox
 	cfg    Config
 	size   step.Size
 
-	mu   sync.Mutex
-	last outbox.Stats
-	err  error
-	next time.Time
+	mu    sync.Mutex
+	last  *outbox.Stats
+	waits []outbox.Wait
+	err   error
+	next  time.Time
 }
 
 // statsShare limits counting to 1/statsShare of the time.
 const statsShare = 20
 
-func (t *tables) stats(ctx context.Context) (outbox.Stats, error) {
+func (t *tables) stats(ctx context.Context) (*outbox.Stats, []outbox.Wait, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	began := time.Now()
 	if began.Before(t.next) {
-		return t.last, t.err
+		return t.last, t.waits, t.err
 	}
 	// Ignore this reader's cancellation, or the next reader would get the cached error.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.cfg.StatsTimeout)
 	defer cancel()
-	t.last, _, t.err = t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)
+	s, _, err := t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)
+	if t.last, t.err = &s, err; err == nil {
+		t.waits, t.err = survey.ReadWaits(ctx, t.outbox, s)
+	}
 	pause := t.cfg.StatsEvery
 	if t.err != nil {
 		// Retry soon even after a slow failure, since the metrics are absent until then.
@@ -115,5 +138,5 @@ func (t *tables) stats(ctx context.Context) (outbox.Stats, error) {
 		pause = max(pause, statsShare*time.Since(began))
 	}
 	t.next = time.Now().Add(pause)
-	return t.last, t.err
+	return t.last, t.waits, t.err
 }

@@ -49,8 +49,8 @@ type Config struct {
 	// Default: none.
 	ServerAddress string
 	ServerPort    int
-	// Topics lists the topics that get their own series in two counters and two
-	// histograms. All others share one. Default: no topic attribute.
+	// Topics lists the topics that get their own series in two counters, two
+	// histograms and outbox.undelivered.age. All others share one. Default: none.
 	Topics []string
 	// Keys puts keys into traces; they may be personal data. Default: their hashes.
 	Keys bool
@@ -144,6 +144,12 @@ func (m *meter) histogram(name, description string, bounds ...float64) metric.Fl
 
 func (m *meter) gauge(name, unit, description string) metric.Int64ObservableGauge {
 	g, err := m.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(description))
+	m.err = errors.Join(m.err, err)
+	return g
+}
+
+func (m *meter) age(name, description string) metric.Float64ObservableGauge {
+	g, err := m.Float64ObservableGauge(name, metric.WithUnit("s"), metric.WithDescription(description))
 	m.err = errors.Join(m.err, err)
 	return g
 }

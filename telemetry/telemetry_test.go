@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -287,6 +288,44 @@ func TestTables(t *testing.T) {
 	}
 	if all, err := m.read(); err != nil || len(all) != 0 {
 		t.Errorf("after stop, the metrics are %v, %v, want none", all, err)
+	}
+}
+
+// waiting is an engine with fixed waits.
+type waiting struct{ dialect.Dialect }
+
+func (w waiting) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := w.Dialect.Bind(tables)
+	return waitingStore{store}, err
+}
+
+type waitingStore struct{ dialect.Store }
+
+func (waitingStore) ViewWaits(context.Context, dialect.DB) ([]dialect.Wait, error) {
+	return []dialect.Wait{
+		{Topic: "orders", State: outbox.Retry, Age: 9 * time.Second},
+		{Topic: "mail", State: outbox.Ready, Age: 7 * time.Second},
+		{Topic: "stock", State: outbox.Ready, Age: 5 * time.Second},
+	}, nil
+}
+
+func TestOnlyNamedTopicsHaveAnAge(t *testing.T) {
+	m := newMetrics(t)
+	ob, err := outbox.New(outboxtest.New(t, outbox.Config{}).DB(), waiting{sqlite.New()}, outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := telemetry.WatchTables(ob, telemetry.Config{MeterProvider: m.provider, Topics: []string{"orders"}, StatsTimeout: time.Minute}); err != nil {
+		t.Fatal(err)
+	}
+	got, err := m.read()
+	maps.DeleteFunc(got, func(name string, _ float64) bool { return !strings.HasPrefix(name, "outbox.undelivered.age") })
+	want := map[string]float64{
+		"outbox.undelivered.age{state=ready,topic=orders}": 0, "outbox.undelivered.age{state=retry,topic=orders}": 9,
+		"outbox.undelivered.age{state=ready,topic=_OTHER}": 7, "outbox.undelivered.age{state=retry,topic=_OTHER}": 0,
+	}
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 

@@ -135,7 +135,7 @@ func charts(all []sample, viewable bool) []chart {
 	for i, s := range all {
 		at := func(v float64, ok bool) point { return point{s.at, v, ok} }
 		waiting = append(waiting, at(float64(s.stats.Ready+s.stats.Retry+s.stats.Held), true))
-		oldest = append(oldest, at(s.stats.OldestReady.Seconds(), true))
+		oldest = append(oldest, at(s.waits.Oldest().Age.Seconds(), true))
 		if !viewable {
 			continue
 		}
@@ -150,7 +150,7 @@ func charts(all []sample, viewable bool) []chart {
 	}
 	list := []chart{
 		draw("Waiting: ready, retry, held", "no sample yet", wholes, series{points: waiting}),
-		draw("Age of the oldest ready", "no sample yet", seconds, series{points: oldest}),
+		draw("Age of the oldest undelivered", "no sample yet", seconds, series{points: oldest}),
 	}
 	if viewable {
 		list = append(list,

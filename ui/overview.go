@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 // overviewData is the data of the overview page.
 type overviewData struct {
 	Stats    outbox.Stats
+	Oldest   outbox.Wait
 	Limit    int64 // where the counts stopped
 	Findings []finding
 	Charts   []chart
@@ -86,8 +88,8 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	found, problems, warnings := p.inspect(ctx)
 	consumer := p.consumer(ctx)
 	data := overviewData{
-		Stats: now.stats, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
-		Findings: findings(problems, now.stats, now.limit, consumer), Warnings: warnings, Database: found, Consumer: consumer,
+		Stats: now.stats, Oldest: now.waits.Oldest(), Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
+		Findings: findings(problems, now, consumer), Warnings: warnings, Database: found, Consumer: consumer,
 	}
 	if p.viewer != nil {
 		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())
@@ -138,7 +140,8 @@ func (p *Page) consumer(ctx context.Context) survey.Consumer {
 	return c
 }
 
-func findings(problems []string, s outbox.Stats, limit int64, c survey.Consumer) (list []finding) {
+func findings(problems []string, now sample, c survey.Consumer) (list []finding) {
+	s := now.stats
 	for _, problem := range problems {
 		list = append(list, finding{Text: "Problem: " + visible(problem)})
 	}
@@ -150,10 +153,10 @@ func findings(problems []string, s outbox.Stats, limit int64, c survey.Consumer)
 		if s.Dead == 1 {
 			what = " message is dead and needs a person."
 		}
-		list = append(list, finding{count(s.Dead, limit) + what, "parked?state=dead", "Look at them"})
+		list = append(list, finding{count(s.Dead, now.limit) + what, "parked?state=dead", "Look at them"})
 	}
-	if s.OldestReady > survey.TooOld {
-		list = append(list, finding{Text: "The oldest ready message has waited for " + age(s.OldestReady) + ": " + lateQuestion(c)})
+	if now.waits.Oldest().Age > survey.TooOld {
+		list = append(list, late(now.waits, c))
 	}
 	if s.LanesExpired > 0 {
 		list = append(list, finding{Text: plural(s.LanesExpired, "lane") + " had an owner that let its lease expire. Another relay will take over."})
@@ -161,12 +164,18 @@ func findings(problems []string, s outbox.Stats, limit int64, c survey.Consumer)
 	return list
 }
 
-// lateQuestion returns what to check if messages wait too long.
-func lateQuestion(c survey.Consumer) string {
-	if c.Exists() {
-		return survey.LateConsumer
+// late describes messages that wait too long, and what to check.
+func late(waits survey.Waits, c survey.Consumer) (f finding) {
+	oldest, check := waits.Oldest(), "is a relay running, and does it reach its broker?"
+	switch {
+	case oldest.State == outbox.Retry:
+		check = waits.SeeRetries()
+		f.Where, f.Link = "parked?"+url.Values{"state": {oldest.State}, "topic": {oldest.Topic}}.Encode(), "See why"
+	case c.Exists():
+		check = survey.LateConsumer
 	}
-	return "is a relay running, and does it reach its broker?"
+	f.Text = "The oldest message (" + waits.Which() + ") has waited for " + age(oldest.Age) + waits.AlsoLate(survey.TooOld) + "; " + check
+	return f
 }
 
 // owners groups lanes by owner, with the free lanes last.

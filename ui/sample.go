@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // Samples is the number of samples kept: an hour's worth at the default of 10s.
@@ -21,6 +22,7 @@ const Newest = 200
 type sample struct {
 	at    time.Time
 	stats outbox.Stats
+	waits survey.Waits
 	limit int64 // where the counts stopped
 	// settled is the highest row number in the done table, or 0.
 	settled int64
@@ -132,6 +134,9 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 		return sample{}, err
 	}
 	taken := sample{stats: stats, limit: limit}
+	if taken.waits, err = survey.ReadWaits(ctx, p.box, stats); err != nil {
+		return sample{}, err
+	}
 	if p.viewer != nil {
 		done, err := p.viewer.ViewDone(ctx, p.box.DB(), Newest)
 		if err != nil {

@@ -19,6 +19,7 @@ type shopData struct {
 	// Name and State filter the list. Sum and Tally are filtered only by Name.
 	Name, State string
 	Sum         outbox.Stats
+	Oldest      time.Duration
 	Tally       []stateCount
 	Limit       int64 // the lowest limit at which any count stopped
 	// Matching counts the rows on all pages. Unread counts the outboxes that are missing from Sum.
@@ -47,10 +48,10 @@ func (r shopRow) Product() string {
 }
 
 // Late reports whether a message has waited too long.
-func (r shopRow) Late() bool { return r.OldestReady > survey.TooOld }
+func (r shopRow) Late() bool { return r.Age() > survey.TooOld }
 
 // LateNote is the note about a late outbox.
-func (r shopRow) LateNote() string { return "Messages wait too long: " + lateQuestion(r.Consumer) }
+func (r shopRow) LateNote() string { return late(r.Waits, r.Consumer).Text }
 
 func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
@@ -98,7 +99,7 @@ func (d *shopData) add(r reading) {
 	d.Sum.Held += r.Held
 	d.Sum.Dead += r.Dead
 	d.Sum.BlockedKeys += r.BlockedKeys
-	d.Sum.OldestReady = max(d.Sum.OldestReady, r.OldestReady)
+	d.Oldest = max(d.Oldest, r.Age())
 	if r.Err != nil {
 		d.Unread++
 	} else {

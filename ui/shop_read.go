@@ -92,9 +92,9 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: survey.Condition{Stats: now.stats, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
+	r := reading{Condition: survey.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
 	if r.State() == survey.Moved {
-		r.Stats, r.Consumer = outbox.Stats{}, survey.Consumer{}
+		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, survey.Consumer{}
 	}
 	if p.viewer != nil && r.Dead+r.Retry > 0 {
 		all, err := p.viewer.ViewReasons(ctx, p.box.DB(), maxReasons)

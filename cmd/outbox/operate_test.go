@@ -327,7 +327,7 @@ func TestHealth(t *testing.T) {
 	s.OK("", "health", "--max-age", "1h")
 	await.True(t, "the message to age", func() bool { return s.Run(nil, "health", "--max-age", "1ms").Code == cli.ExitFinding })
 	r := s.Run(nil, "health", "--max-age", "1ms")
-	if !strings.Contains(r.Out, "unhealthy: the message that has waited longest, ready or overdue, has waited") || r.Err != "" {
+	if !strings.Contains(r.Out, "unhealthy: a message has waited longer than 1ms; the oldest waits") || r.Err != "" {
 		t.Errorf("health says %v, want unhealthy because a message has waited too long", r)
 	}
 	s.Refuse()
@@ -341,7 +341,7 @@ func TestHealth(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &report); err != nil || r.Code != cli.ExitFinding || report.Healthy || report.Dead != 1 || len(report.Findings) != 1 {
 		t.Errorf("health --json ended with %[2]v (decoding error %[1]v), want unhealthy with one dead message and one finding", err, r)
 	}
-	s.OK("", "health") // by default, any number of retries is healthy
+	s.OK("", "health") // by default, any number of dead and held messages is healthy
 	s.Env["OUTBOX_DSN"] = "postgres://app:secret@127.0.0.1:1/shop"
 	s.Fails(cli.ExitFailed, "", []string{"health"})
 }

@@ -8,17 +8,26 @@ groups:
   - name: outbox
     rules:
       - alert: OutboxOldestMessage
-        expr: max by (job, outbox) (outbox_oldest_age_seconds) > 60
+        # Topics outside --metric-topics are _OTHER. The second line covers relays that lack the first metric.
+        expr: |
+          max by (job, outbox, topic, state) (outbox_undelivered_age_seconds) > 60
+          or on (job, outbox) max by (job, outbox) (outbox_oldest_age_seconds) > 60
         for: 2m
         labels:
           severity: warning
         annotations: &oldest
           summary: Messages of {{ or $labels.outbox $labels.job }} wait to be published.
-          description: The oldest ready message has waited {{ $value | humanizeDuration }}.
+          description: >-
+            The oldest {{ or $labels.state "ready" }} message
+            {{- if eq $labels.topic "" "_OTHER" }} has waited {{ $value | humanizeDuration }}; outbox health names its topic.
+            {{- else }} of topic {{ $labels.topic | printf "%q" }} has waited {{ $value | humanizeDuration }}.{{ end }}
+            {{- if eq $labels.state "retry" }} See outbox parked --state retry.{{ end }}
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxoldestmessage
 
       - alert: OutboxOldestMessage
-        expr: max by (job, outbox) (outbox_oldest_age_seconds) > 600
+        expr: |
+          max by (job, outbox, topic, state) (outbox_undelivered_age_seconds) > 600
+          or on (job, outbox) max by (job, outbox) (outbox_oldest_age_seconds) > 600
         for: 2m
         labels:
           severity: critical

@@ -8,6 +8,7 @@ tests:
     input_series:
       - { series: 'outbox_relay_polls_total{job="shop",instance="a"}', values: '0+60x160' }
       - { series: 'outbox_oldest_age_seconds{job="shop",instance="a"}', values: '2x160' }
+      - { series: 'outbox_undelivered_age_seconds{job="shop",instance="a",topic="_OTHER",state="retry"}', values: '60x160' }
       - { series: 'outbox_messages{job="shop",instance="a",state="ready"}', values: '5000-1x160' }
       - { series: 'outbox_relay_messages_total{job="shop",instance="a",outcome="published"}', values: '0+1x160' }
       - { series: 'outbox_messages{job="shop",instance="a",state="dead"}', values: '0x160' }
@@ -38,7 +39,7 @@ tests:
           - exp_labels: { severity: warning, job: shop }
             exp_annotations:
               summary: Messages of shop wait to be published.
-              description: The oldest ready message has waited 4m 0s.
+              description: The oldest ready message has waited 4m 0s; outbox health names its topic.
               runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxoldestmessage
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
@@ -46,6 +47,35 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="shop",severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="shop",severity="critical"}', value: 1 }
+
+  - name: retries keep failing, and none is overdue
+    interval: 15s
+    input_series:
+      - { series: 'outbox_undelivered_age_seconds{job="shop",instance="a",topic="orders",state="retry"}', values: '0+15x160' }
+      - { series: 'outbox_undelivered_age_seconds{job="shop",instance="a",topic="orders",state="ready"}', values: '0x160' }
+      - { series: 'outbox_oldest_age_seconds{job="shop",instance="a"}', values: '0x160' }
+      # A ready message is in both metrics, and fires once.
+      - { series: 'outbox_undelivered_age_seconds{job="stock",instance="b",topic="_OTHER",state="ready"}', values: '90x160' }
+      - { series: 'outbox_oldest_age_seconds{job="stock",instance="b"}', values: '90x160' }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: OutboxOldestMessage
+        exp_alerts:
+          - exp_labels: { severity: warning, job: shop, topic: orders, state: retry }
+            exp_annotations:
+              summary: Messages of shop wait to be published.
+              description: The oldest retry message of topic "orders" has waited 4m 0s. See outbox parked --state retry.
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxoldestmessage
+          - exp_labels: { severity: warning, job: stock, topic: _OTHER, state: ready }
+            exp_annotations:
+              summary: Messages of stock wait to be published.
+              description: The oldest ready message has waited 1m 30s; outbox health names its topic.
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxoldestmessage
+    promql_expr_test:
+      - expr: ALERTS{alertname="OutboxOldestMessage",alertstate="firing",severity="critical"}
+        eval_time: 13m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="shop",severity="critical",state="retry",topic="orders"}', value: 1 }
 
   - name: ready messages stand still, whatever their age
     interval: 15s

@@ -16,7 +16,7 @@ const (
 	Down     = "down"     // it cannot be read
 	Problem  = "problem"  // it is not ready; see [outbox.Outbox.Problems]
 	Stalled  = "stalled"  // it is a consumer's, and no receiver works; see [Consumer.Stall]
-	Late     = "late"     // a ready message has waited longer than TooOld
+	Late     = "late"     // a message, ready or in retry, has waited longer than TooOld
 	Stuck    = "stuck"    // it has dead messages
 	Retrying = "retrying" // it has messages that failed and will be tried again
 	Warning  = "warning"  // see [Warnings]
@@ -28,7 +28,7 @@ const (
 // States lists the states, worst first.
 var States = []string{Down, Problem, Stalled, Late, Stuck, Retrying, Warning, Pending, OK, Moved}
 
-// TooOld is how long a ready message may wait before its outbox is late.
+// TooOld is how long a message may wait for delivery before its outbox is late.
 const TooOld = time.Minute
 
 // ErrPending is the Err of a [Condition] that is not known yet.
@@ -37,10 +37,14 @@ var ErrPending = errors.New("no answer yet")
 // A Condition is what is known about an outbox.
 type Condition struct {
 	outbox.Stats
+	Waits              Waits
 	Problems, Warnings []string
 	Consumer           Consumer
 	Err                error
 }
+
+// Age returns the longest wait. It also works if only Stats is set.
+func (c Condition) Age() time.Duration { return max(c.Waits.Oldest().Age, c.OldestReady) }
 
 // State returns the worst state that applies.
 func (c Condition) State() string {
@@ -55,7 +59,7 @@ func (c Condition) State() string {
 		return Down
 	case c.Consumer.Stall != "":
 		return Stalled
-	case c.OldestReady > TooOld:
+	case c.Age() > TooOld:
 		return Late
 	case c.Dead > 0:
 		return Stuck
@@ -77,7 +81,7 @@ func HasMoved(problems []string) bool {
 func Compare(a, b Condition) int {
 	return cmp.Or(
 		slices.Index(States, a.State())-slices.Index(States, b.State()),
-		cmp.Compare(max(b.OldestReady, TooOld), max(a.OldestReady, TooOld)),
+		cmp.Compare(max(b.Age(), TooOld), max(a.Age(), TooOld)),
 		cmp.Compare(b.Dead, a.Dead),
 		cmp.Compare(b.Retry, a.Retry),
 	)

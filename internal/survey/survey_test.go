@@ -55,6 +55,7 @@ func TestWorstFirst(t *testing.T) {
 		{Err: errors.New("refused")},
 		{Err: outbox.ErrNotReady},
 		{Stats: outbox.Stats{OldestReady: time.Hour}},
+		{Stats: outbox.Stats{Retry: 1}, Waits: survey.Waits{{State: outbox.Retry, Age: 3 * time.Minute}}},
 		{Stats: outbox.Stats{OldestReady: 2 * time.Minute, Dead: 9}},
 		{Stats: outbox.Stats{Dead: 2}},
 		{Stats: outbox.Stats{Dead: 1, OldestReady: time.Second}},

@@ -23,11 +23,13 @@ var Health = cli.Command{
 	Name: "health", Summary: "exit with 3 when messages have waited too long",
 	Help: `
 For alarms and probes. It reads only the tables, so it works when no relay is
-running. It exits with 3 if a ready message or an overdue retry has waited longer
-than --max-age. Dead, held and retrying messages count only with --max-dead,
---max-held and --max-retry; without them, it lists what it left out. It says whether
-the backlog drains or stands still. If the database's clock was set back, a message
+running. It exits with 3 if a message has waited for delivery longer than --max-age,
+whether it is ready or in retry, due or not. It names the topic, and says whether
+a backlog drains or stands still. If the database's clock was set back, a message
 has no age; it is late if no relay has worked on its lane within --max-age.
+
+The numbers of dead, held and retrying messages count only with --max-dead,
+--max-held and --max-retry; without them, it lists what it left out.
 
 For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
 consumer has had a source, and no receiver runs and works now. A killed receiver
@@ -41,13 +43,13 @@ Example:
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ReadFlags(fs)
-		maxAge := fs.Duration("max-age", time.Minute, "the longest `duration` that a ready message may have waited")
+		maxAge := fs.Duration("max-age", time.Minute, "the longest `duration` that a message, ready or in retry, may have waited")
 		most := make(map[string]*int64)
 		for _, state := range troubled {
 			most[state] = fs.Int64("max-"+state, -1, "the maximum `number` of "+state+" messages; -1: no limit")
 		}
 		fs.Lookup("timeout").Usage = "exit with 1 if an outbox does not answer within this `duration`"
-		asJSON := fs.Bool("json", false, "print a JSON object: healthy, oldest_ready_seconds, dead, counted_up_to, findings, not_counted")
+		asJSON := fs.Bool("json", false, "print a JSON object: healthy, oldest_seconds, waits, oldest_ready_seconds, dead, counted_up_to, findings, not_counted")
 		return func(ctx context.Context, p *cli.Process) error {
 			if *maxAge <= 0 || s.Timeout <= 0 {
 				return cli.Usagef("max-age and timeout must be durations above 0, for example 1m")
@@ -100,6 +102,7 @@ type healthReport struct {
 	Findings           []string     `json:"findings"`
 	NotCounted         []notCounted `json:"not_counted"`
 	ReceiversError     string       `json:"receivers_error,omitempty"`
+	waitsReport
 }
 
 // notCounted counts the messages in a state that has no limit. They do not affect the verdict.
@@ -140,7 +143,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	problems := o.Problems(o.Found)
 	findings := append([]string{}, problems...)
 	consumer, unread := survey.ReadConsumer(ctx, o.Outbox)
-	late, err := lateness(ctx, o.Outbox, s.Stats, limits.age, consumer)
+	late, err := lateness(ctx, o.Outbox, s, limits.age, consumer)
 	if err = cmp.Or(err, unread); err != nil && len(problems) == 0 {
 		return scope.Reply{}, err
 	}
@@ -163,8 +166,8 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		}
 	}
 	r := scope.Reply{
-		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown},
-		Condition: survey.Condition{Stats: s.Stats, Consumer: consumer}, Weight: len(findings),
+		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, waitsJSON(s.waits)},
+		Condition: survey.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer}, Weight: len(findings),
 	}
 	word, lines := "unhealthy: ", slices.Clone(findings)
 	switch {
@@ -173,7 +176,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	case len(findings) > 0:
 		r.State, err = "unhealthy", cli.ErrFinding // the reply lists the findings
 	default:
-		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", cli.Age(max(s.OldestReady, 0)), s.text(s.Dead))}
+		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", cli.Age(s.waits.Oldest().Age), s.text(s.Dead))}
 		if s.Dead > 0 {
 			lines[0] += ", which need a person: see `outbox parked --state dead`; --max-dead 0 makes them a finding"
 		}
@@ -195,17 +198,20 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 }
 
 // lateness describes messages that have waited longer than maxAge, or returns "".
-func lateness(ctx context.Context, o *outbox.Outbox, s outbox.Stats, maxAge time.Duration, c survey.Consumer) (string, error) {
+func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Duration, c survey.Consumer) (string, error) {
 	viewer, sees := dialect.As[dialect.Viewer](o.Store())
-	switch {
-	case s.OldestReady > maxAge:
+	late := fmt.Sprintf("a message has waited longer than %v; the oldest waits %s", maxAge, waitsText(s.waits, maxAge))
+	switch oldest := s.waits.Oldest(); {
+	case oldest.Age > maxAge && oldest.State == outbox.Retry && s.OldestReady <= maxAge: // relays try it, and it fails
+		return late, nil
+	case oldest.Age > maxAge:
 		cause, err := "is a relay running, and does it reach the broker?", error(nil)
 		if c.Exists() {
 			cause = survey.LateConsumer
 		} else if sees {
 			cause, err = movement(ctx, o, viewer)
 		}
-		return fmt.Sprintf("the message that has waited longest, ready or overdue, has waited %s, the limit is %v; %s", cli.Age(s.OldestReady), maxAge, cause), err
+		return late + "; " + cause, err
 	case s.Ready == 0 || !sees:
 		return "", nil
 	}

@@ -34,6 +34,9 @@ with any backlog. It needs no relay.
   held       wait behind a failed message of their key
   dead       need a person: see parked, requeue and discard
 
+The oldest is the message that has waited longest for delivery, ready or in retry.
+--json lists that wait for each topic.
+
 A relay holds a lane only while working on it, so an idle outbox usually has no held
 lanes. A lane is expired if its relay did not release it; any relay can take it
 over. If more relays run than there are lanes, ADVICE says how to get more lanes.
@@ -46,7 +49,7 @@ handled. Stored, duplicates and undecodable count the deliveries to the receiver
 the last day, since each started. STALLED means that no receiver works.
 
 Example:
-  outbox status --json | jq .oldest_ready_seconds
+  outbox status --json | jq .oldest_seconds
   outbox status --config shop.yaml` + scope.Help,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -83,6 +86,7 @@ type statusReport struct {
 	Warnings           []string    `json:"warnings"`
 	Advice             []string    `json:"advice"`
 	Published          published   `json:"published"`
+	waitsReport
 	// Relays is nil if the list cannot be read. RelaysError then says why.
 	Relays      []runningRelay `json:"relays"`
 	RelaysError string         `json:"relays_error,omitempty"`
@@ -167,9 +171,10 @@ func owners(ctx context.Context, o *database.Opened) ([]laneOwner, error) {
 	return list, nil
 }
 
-// counted holds counts that stop at limit.
+// counted holds counts that stop at limit, and the waits.
 type counted struct {
 	outbox.Stats
+	waits survey.Waits
 	limit int64
 }
 
@@ -177,9 +182,13 @@ type counted struct {
 func count(ctx context.Context, o *database.Opened) (counted, error) {
 	s, limit, err := new(step.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
 	if err != nil {
-		err = cmp.Or(o.Check(ctx), o.Failed("stats", err))
+		return counted{}, cmp.Or(o.Check(ctx), o.Failed("stats", err))
 	}
-	return counted{s, limit}, err
+	waits, err := survey.ReadWaits(ctx, o.Outbox, s)
+	if err != nil {
+		err = cmp.Or(o.Check(ctx), err)
+	}
+	return counted{s, waits, limit}, err
 }
 
 // text formats the count n, and marks it if counting stopped at the limit.
@@ -210,7 +219,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	r := statusReport{
 		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
 		Ready: s.Ready, Scheduled: s.Scheduled, Retry: s.Retry, Held: s.Held, Dead: s.Dead,
-		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(),
+		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(), waitsReport: waitsJSON(s.waits),
 		Lanes: s.LanesTotal, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append([]string{}, survey.Warnings(ctx, o.Outbox, o.Found)...),
@@ -226,7 +235,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		{"server", r.Server},
 		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, r.Schema)},
 		{"ready", s.text(r.Ready)},
-		{"oldest waits", cli.Age(s.OldestReady.Truncate(time.Millisecond))},
+		{"oldest waits", waitsText(s.waits, survey.TooOld)},
 		{"scheduled", s.text(r.Scheduled)},
 		{"retry", s.text(r.Retry)},
 		{"held", s.text(r.Held)},
@@ -249,7 +258,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})
 	}
-	c := survey.Condition{Stats: s.Stats, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer}
+	c := survey.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer}
 	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s, consumer), Condition: c}, nil
 }
 
@@ -260,6 +269,9 @@ func (r *statusReport) cells(s counted, c survey.Consumer) []string {
 		relays = fmt.Sprint(len(r.Relays))
 	}
 	notes := slices.Concat(r.Problems, r.Warnings, r.Advice)
+	if s.waits.Oldest().Age > survey.TooOld {
+		notes = append(notes, "the oldest waits "+waitsText(s.waits, survey.TooOld))
+	}
 	if c.Exists() {
 		notes = append(notes, cli.Printable(c.Summary()))
 	}
@@ -267,5 +279,5 @@ func (r *statusReport) cells(s counted, c survey.Consumer) []string {
 		notes = append(notes, cli.Printable(c.Stall))
 	}
 	note := cmp.Or(strings.Join(notes, "; "), "-")
-	return []string{s.text(r.Ready), cli.Age(s.OldestReady), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
+	return []string{s.text(r.Ready), cli.Age(s.waits.Oldest().Age), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}
 }

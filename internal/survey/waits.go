@@ -1,0 +1,74 @@
+package survey
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/shell"
+)
+
+// Waits holds the ages of the messages that should have been delivered, oldest first.
+type Waits []outbox.Wait
+
+// ReadWaits returns [outbox.Outbox.Waits]. If s knows of a longer wait, such as that of an overdue
+// scheduled message, it comes first and has no topic.
+func ReadWaits(ctx context.Context, o *outbox.Outbox, s outbox.Stats) (Waits, error) {
+	list, err := o.Waits(ctx)
+	if err == nil && s.OldestReady > Waits(list).Oldest().Age {
+		list = slices.Insert(list, 0, outbox.Wait{State: outbox.Ready, Age: s.OldestReady})
+	}
+	return list, err
+}
+
+// Oldest returns the longest wait, or the zero value.
+func (w Waits) Oldest() outbox.Wait {
+	if len(w) == 0 {
+		return outbox.Wait{}
+	}
+	return w[0]
+}
+
+// Which describes the oldest message, for example as `ready, topic "orders"`.
+func (w Waits) Which() string {
+	oldest := w.Oldest()
+	if oldest.Topic == "" {
+		return "ready or overdue"
+	}
+	return fmt.Sprintf("%s, topic %q", oldest.State, oldest.Topic)
+}
+
+// SeeRetries advises the command that shows why the oldest message is in retry. It leaves out a topic
+// that needs quotes, since terminals and pages escape text and the shell would then read something else.
+func (w Waits) SeeRetries() string {
+	command := "outbox parked --state retry"
+	if topic := w.Oldest().Topic; shell.Quote(topic) == topic {
+		command += " --topic " + topic
+	}
+	return "see `" + command + "`"
+}
+
+// mostNamed is how many topics [Waits.AlsoLate] names. An outage makes all of them late.
+const mostNamed = 3
+
+// AlsoLate returns a clause about the topics, other than the oldest, that have waited longer than limit. It
+// begins with a semicolon, or is empty.
+func (w Waits) AlsoLate(limit time.Duration) string {
+	var names []string
+	seen := map[string]bool{"": true, w.Oldest().Topic: true}
+	for _, one := range w {
+		if one.Age > limit && !seen[one.Topic] {
+			seen[one.Topic], names = true, append(names, fmt.Sprintf("%q", one.Topic))
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(names) > mostNamed:
+		names = append(names[:mostNamed], fmt.Sprintf("and %d more", len(names)-mostNamed))
+	}
+	return "; also late: " + strings.Join(names, ", ")
+}
