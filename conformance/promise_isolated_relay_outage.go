@@ -21,10 +21,10 @@ var outageConsumesNoAttempts = Scenario{
 		t.produce(load{messages: messages, keys: 20, unkeyed: 5})
 		opened := func() int { return len(eventsOf[relay.BreakerOpened](relays...)) }
 		t.await("the relays to probe again and again", func() bool { return opened() >= probes })
-		// After each pause, a relay probes with one ready and one parked message. It also tries each message
-		// once, and again each time the outage's duration quadruples.
+		// After each pause, a relay probes with one retry. It also tries each message when it is new, when
+		// the relay meets the outage, and each time the outage's duration quadruples.
 		tries, probed, took := away.seen(), opened(), time.Since(began)
-		if most := 4 * (5 + int(took/(mostPause*3/4))); probed > most {
+		if most := 2 * (5 + int(took/(mostPause*3/4))); probed > most {
 			t.error("during the outage two relays made %d probes in %v, more than %d", probed, took, most)
 		}
 		rounds := 2
@@ -34,11 +34,7 @@ var outageConsumesNoAttempts = Scenario{
 		if most := 2*rounds*messages + probed; tries > most {
 			t.error("during the outage %d messages were tried %d times, more than %d", messages, tries, most)
 		}
-		for _, p := range t.parked(everything) {
-			if p.Attempts != 0 || p.State == outbox.Dead {
-				t.fail("during the outage a message is %s after %d attempts", p.State, p.Attempts)
-			}
-		}
+		t.noAttemptSpent()
 		away.remove()
 		t.finishWithoutDuplicates()
 		t.noAttemptLost()
@@ -75,7 +71,7 @@ var outageOfOneDestination = Scenario{
 
 var slowTopic = Scenario{
 	Name:    "Relay/SlowTopicDelaysOnlyItself",
-	Promise: "a topic whose publishes time out delays the others only once, by one publish timeout",
+	Promise: "a topic whose publishes time out does not stop the others, and its retries pause",
 	lanes:   1,
 	run: func(t *trial) {
 		const rounds, timeout = 12, 300 * time.Millisecond
@@ -85,20 +81,15 @@ var slowTopic = Scenario{
 			c.Workers, c.PublishTimeout, c.BreakerMin, c.BreakerMax = 1, timeout, time.Hour, time.Hour
 		})
 		t.await("the slow topic to hang", func() bool { return hung.seen() > 0 })
-		began, first := time.Now(), 0
+		began := time.Now()
 		for round := range rounds {
 			t.enqueueAll(append(t.mixed("slow", 2), t.message(""), t.message("healthy"))...)
 			t.await("the other topic's messages to be published", func() bool { return t.broker.count() == 2*(round+1) })
-			if round == 1 {
-				t.await("the slow topic to be set aside", func() bool { return t.stats().Ready == 0 })
-				first = hung.seen()
-			}
 		}
 		took := time.Since(began)
-		// The slow topic cannot delay the others unless it is tried again. Allow two tries: the first
-		// success of another topic makes the relay probe with a ready and a parked message.
-		if n := hung.seen(); n > first+2 {
-			t.error("the slow topic was retried %d times while its breaker should be open", n-first)
+		// The slow topic's retries are paused, so each of its messages is tried at most once.
+		if n, most := hung.seen(), 50+2*rounds; n > most {
+			t.error("%d messages of the slow topic were tried %d times while its retries should be paused", most, n)
 		}
 		t.note("%d times two messages took %v, with a publish timeout of %v", rounds, took.Round(time.Millisecond), timeout)
 		r.stop()

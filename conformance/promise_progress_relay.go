@@ -3,24 +3,26 @@ package conformance
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 var sickMessages = Scenario{
 	Name: "Relay/SickMessagesStopNoOthers",
-	Promise: "healthy messages pass any number of unavailable ones, ready or parked, also after a restart; those that " +
-		"fail beside others of their topic die, and those of an unavailable topic keep their attempts",
+	Promise: "healthy messages pass any number of unavailable ones, ready or parked, also after a restart; " +
+		"the unavailable ones keep their attempts, whatever else succeeds",
 	lanes: 2,
 	run: func(t *trial) {
 		const batch, many = 20, 60 // more than one read returns
 		config := func(c *relay.Config) { c.Batch, c.MaxAttempts = batch, 2 }
 		sick, poison := t.singles("sick", many), t.singles("well", many)
 		t.broker.when(ofTopic("sick"), refuse(relay.Unavailable(errAway)))
-		t.broker.when(ofMessages(poison), refuse(relay.Unavailable(errAway)))
+		refused := t.broker.when(ofMessages(poison), refuse(relay.Unavailable(errAway)))
 		hidden := t.singles("well", 1)
 		t.enqueueUnrecorded(slices.Concat(sick, poison[:many/2])...)
 		t.enqueueAll(hidden...)
@@ -32,13 +34,9 @@ var sickMessages = Scenario{
 		r = t.start(config)
 		t.await("the next relay to meet them", func() bool { return len(eventsOf[relay.BreakerOpened](r)) > 0 })
 		t.passes("other", "parked sick ones")
-		t.awaitDead("well", many)
+		t.passesRetries("well", refused, 3*many)
 		r.stop()
-		for _, p := range t.parked(outbox.Filter{Topic: "sick"}) {
-			if p.Attempts > 0 {
-				t.fail("a message of an unavailable topic is %s after %d attempts", p.State, p.Attempts)
-			}
-		}
+		t.noAttemptSpent()
 		t.noAttemptLost()
 		t.verify()
 	},
@@ -46,17 +44,63 @@ var sickMessages = Scenario{
 
 var hangingMessages = Scenario{
 	Name:    "Relay/HangingMessagesStopNoOthers",
-	Promise: "messages that hang until the timeout cost the others of their topic no attempts, and die",
+	Promise: "messages that hang until the timeout stop no others of their topic, and a broker's timeout costs no attempt",
 	lanes:   1,
 	run: func(t *trial) {
 		poison := t.singles("well", 3)
-		t.broker.when(ofMessages(poison), hang)
+		hung := t.broker.when(ofMessages(poison), hang)
 		t.enqueueUnrecorded(poison...)
 		t.start(func(c *relay.Config) { c.PublishSize, c.PublishTimeout, c.MaxAttempts = 1, 200*time.Millisecond, 2 })
-		t.awaitDead("well", len(poison))
+		t.passesRetries("well", hung, 3*len(poison))
+		t.noAttemptSpent()
 		t.noAttemptLost()
 		t.verify()
 	},
+}
+
+var crashingMessage = Scenario{
+	Name: "Relay/CrashingMessageDiesAlone",
+	Promise: "a message during whose publish the relay dies again and again ends up dead, with that reason; " +
+		"the others are published, and lose no attempts",
+	lanes: 1,
+	run: func(t *trial) {
+		const attempts = 2
+		killer := t.message("crashing")
+		hung := t.broker.when(ofID(killer.ID), hang)
+		t.enqueueAll(t.messages("crashing", 2)...)
+		t.enqueueUnrecorded(killer)
+		t.produce(load{messages: 30, keys: 10, perTx: 10, unkeyed: 5})
+		for crashes := 0; t.stats().Dead == 0; crashes++ {
+			// A crash is free if the message was not yet watched, or not yet alone. Its key's earlier messages may hide it once more.
+			if crashes > attempts+3 {
+				t.fail("a message has ended %d relays, and MaxAttempts is %d", crashes, attempts)
+			}
+			r := t.start(func(c *relay.Config) { c.PublishSize, c.MaxAttempts, c.Turn = 1, attempts, longTime })
+			t.await("the message to end the relay or to die", func() bool { return hung.seen() > crashes || t.stats().Dead > 0 })
+			if r.kill(); crashes == 0 && !t.showsOwners() {
+				t.omit("the search for a crashing message, since the engine's polls do not set Candidate.Owned")
+				return
+			}
+		}
+		if dead := t.parked(outbox.Filter{States: []string{outbox.Dead}}); len(dead) != 1 || dead[0].ID != killer.ID ||
+			dead[0].Attempts != attempts || !strings.Contains(dead[0].Reason, "the process ended") {
+			t.error("%d messages are dead, the first after %d attempts with the reason %q", len(dead), dead[0].Attempts, dead[0].Reason)
+		}
+		t.start()
+		t.await("the others to be settled", func() bool { s := t.stats(); return s.Ready+s.Retry+s.Held == 0 })
+		t.noAttemptLost()
+		t.verify()
+	},
+}
+
+// showsOwners waits until a poll offers the lane of a killed relay, and reports whether the poll says that it has an owner.
+func (t *trial) showsOwners() bool {
+	var lanes []dialect.Candidate
+	t.await("the killed relay's lane to be free", func() bool {
+		lanes, _ = t.store().Poll(t.ctx, t.db, "nobody", 1) // an error is tried again
+		return len(lanes) > 0
+	})
+	return lanes[0].Owned
 }
 
 var sickRelay = Scenario{
@@ -124,14 +168,23 @@ func (t *trial) passes(topic, beside string) {
 	t.await("a healthy message to be published beside "+beside, func() bool { return t.broker.count(m.ID) > 0 })
 }
 
-// awaitDead keeps a topic busy until n messages are dead.
-func (t *trial) awaitDead(topic string, n int) {
+// passesRetries publishes healthy messages of a topic until a rule has met n more tries.
+func (t *trial) passesRetries(topic string, failing *rule, n int) {
 	const most = 3000 // a limit on the healthy messages; a few dozen usually suffice
-	for sent := 0; t.stats().Dead < int64(n); sent++ {
+	for sent, before := 0, failing.seen(); failing.seen() < before+n; sent++ {
 		if sent == most {
-			t.fail("%d of %d failing messages are dead after %d others of their topic got through", t.stats().Dead, n, most)
+			t.fail("failing messages had %d of %d tries while %d others of their topic got through", failing.seen()-before, n, most)
 		}
 		t.passes(topic, "failing ones")
 		backoff.Sleep(t.ctx, 10*time.Millisecond)
+	}
+}
+
+// noAttemptSpent checks that no parked message has spent an attempt.
+func (t *trial) noAttemptSpent() {
+	for _, p := range t.parked(everything) {
+		if p.Attempts != 0 || p.State == outbox.Dead {
+			t.fail("a message that met only an outage is %s after %d attempts", p.State, p.Attempts)
+		}
 	}
 }

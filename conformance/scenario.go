@@ -35,7 +35,7 @@ func Scenarios() []Scenario {
 		poisonAhead, badRoute, corruptHeaders, backoffGrows, backoffSurvivesRestart,
 		retriesFollowOneSchedule, backoffCountsFromFailure,
 		outageConsumesNoAttempts, outageOfOneDestination, outageInMidBatch, slowTopic,
-		sickMessages, hangingMessages, sickRelay,
+		sickMessages, hangingMessages, crashingMessage, sickRelay,
 		gracefulStop, backToWork, laneMoves, claimableAtOnce, readsIntoRoom, delayed, delayedTwin,
 		slowPublish, killedBesideSlow,
 		fenceHoldsTheLane,

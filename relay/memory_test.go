@@ -40,7 +40,9 @@ func (m *memory) enqueue(t *testing.T, o *outbox.Outbox, messages ...outbox.Mess
 		if messages[i].Topic == "" {
 			messages[i].Topic = "orders"
 		}
-		messages[i].Type = "test"
+		if messages[i].Type == "" {
+			messages[i].Type = "test"
+		}
 	}
 	ids, err := o.Enqueue(t.Context(), new(sql.Tx), messages...)
 	if err != nil {

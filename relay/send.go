@@ -72,9 +72,10 @@ func (d *driver) laneHasRoom(h *hold) bool {
 	return !d.relay.ordered || n == 0 || n < d.relay.concurrency && d.reached(h.calls[n-1].Began.Add(patience))
 }
 
+// flowHasRoom reports whether a flow may have another call in a lane. It must leave calls, and room in the window, to other flows.
 func (d *driver) flowHasRoom(h *hold, f *class.Flow) bool {
 	if !d.relay.ordered {
-		return f.HasRoom() && !f.Greedy()
+		return f.HasRoom() && !f.Greedy() && (!f.Class.Shared() || 2*len(h.calls) < d.relay.batch.Rows || f.Idle())
 	}
 	hanging := 0
 	for _, c := range h.calls {

@@ -133,7 +133,7 @@ func (d *driver) mayClaim(l *lane) bool {
 func (d *driver) alone() bool {
 	r := d.relay
 	if r.roster != nil && !d.ending && d.now.After(r.rosterAt) {
-		r.rosterAt = d.now.Add(d.cfg.Lease / 3)
+		r.rosterAt = d.now.Add(d.cfg.Turn)
 		d.start(func() func() {
 			ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
 			defer cancel()

@@ -1,9 +1,13 @@
 package relay_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
@@ -19,12 +23,11 @@ func TestLoneRelayKeepsItsLanes(t *testing.T) {
 		b := &broker{answer: failingTopic("sick", errAway)}
 		defer run(t, o, b, relay.Config{PollMax: 3 * time.Second})()
 		m.enqueue(t, o, keyed("sick", 10)...)
-		trickle(t, m, o, b, 60, time.Second, 10*time.Second) // the relay may first read the list of relays before it is listed itself
 		trickle(t, m, o, b, 300, 200*time.Millisecond, 4*time.Second)
 	})
 }
 
-// A stalled relay still claims a lane for a topic that has worked, although its calls for other topics hang.
+// A quiet topic is published beside ever new topics that hang.
 func TestQuietTopicBesideManyThatHang(t *testing.T) {
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := hanging(func(key string) bool { return key == "" })
@@ -36,6 +39,108 @@ func TestQuietTopicBesideManyThatHang(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			trickle(t, m, o, b, 1, 0, 23*time.Second)
+		}
+	})
+}
+
+// Relays add up until there are as many as lanes, since each may use all its calls in one lane.
+func TestRelaysAddUp(t *testing.T) {
+	for _, c := range []struct{ lanes, relays int }{{1, 1}, {8, 4}, {8, 8}} {
+		listed(t, c.lanes, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, keyed("a", 1000*c.relays)...)
+			b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+				time.Sleep(time.Second/2 + time.Duration(msg.Seq*37%1000)*time.Millisecond)
+				return nil
+			}}
+			for i := range c.relays {
+				cfg := sixteen
+				cfg.Owner, cfg.Batch = fmt.Sprint("relay-", i), 100
+				defer run(t, o, serial{b}, cfg)()
+				time.Sleep(time.Second)
+			}
+			time.Sleep(20 * time.Second)
+			before := len(b.got())
+			time.Sleep(20 * time.Second)
+			if n, ideal := len(b.got())-before, 20*16*c.relays; n < ideal*9/10 {
+				t.Errorf("%d relays on %d lanes published %d messages, want nine tenths of %d", c.relays, c.lanes, n, ideal)
+			}
+		})
+	}
+}
+
+// A slow call does not hold up the other keys of its lane, during a burst or after it.
+func TestSlowCallClosesNoLane(t *testing.T) {
+	for _, relays := range []int{1, 2} {
+		listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			b, cfg := &broker{}, sixteen
+			b.answer = func(ctx context.Context, msg relay.Message) error {
+				time.Sleep(200 * time.Millisecond)
+				return ofType("slow", taking(5*time.Minute))(ctx, msg)
+			}
+			cfg.PublishTimeout, cfg.Grace = time.Hour, time.Hour
+			m.enqueue(t, o, outbox.Message{Type: "slow", Key: keyIn(0, 8, 0)})
+			for range relays {
+				defer run(t, o, handlers{b}, cfg)()
+			}
+			time.Sleep(2 * time.Second)
+			var first []uuid.UUID
+			for n := range 100 {
+				first = append(first, m.enqueue(t, o, outbox.Message{Key: keyIn(0, 8, 1+n)})...)
+			}
+			m.enqueue(t, o, keyed("a", 5000)...)
+			time.Sleep(20 * time.Second)
+			b.wantAccepted(t, first...)
+		})
+	}
+}
+
+// A relay that cannot publish a topic leaves it to one that can, even if that one is busy. Other topics go on.
+func TestSickRelayHandsOver(t *testing.T) {
+	for name, a := range map[string]answer{"hangs": hang, "unavailable": always(errAway), "refused": always(errors.New("wrong password"))} {
+		for _, load := range []int{0, 4000} {
+			t.Run(fmt.Sprint(name, " ", load), func(t *testing.T) {
+				listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+					sick, well := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+						time.Sleep(300 * time.Millisecond)
+						return ofType("far", a)(ctx, msg)
+					}}, &broker{answer: taking(300 * time.Millisecond)}
+					cfg := sixteen
+					cfg.Owner, cfg.RetryMax = "sick", time.Second
+					defer run(t, o, handlers{sick}, cfg)()
+					var far []uuid.UUID
+					for i := range 400 {
+						m.enqueue(t, o, outbox.Message{Key: keyIn(0, 2, i)})
+						if i%20 == 0 && i < 200 {
+							far = append(far, m.enqueue(t, o, outbox.Message{Type: "far", Key: keyIn(0, 2, 400+i)})...)
+						}
+						if time.Sleep(100 * time.Millisecond); i == 50 {
+							for n := range load {
+								m.enqueue(t, o, outbox.Message{Key: keyIn(1, 2, n%100)})
+							}
+							cfg.Owner = "well"
+							defer run(t, o, handlers{well}, cfg)()
+						}
+					}
+					well.wantAccepted(t, far...)
+				})
+			})
+		}
+	}
+}
+
+// With calls that last longer than a turn, every lane still gets its calls.
+func TestEveryLaneGetsACall(t *testing.T) {
+	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, keyed("a", 400)...)
+		b := &broker{answer: taking(7 * time.Second)}
+		defer run(t, o, serial{b}, relay.Config{Workers: 2, PublishConcurrency: 1})()
+		time.Sleep(time.Minute)
+		lanes := make(map[int]bool)
+		for _, msg := range b.got() {
+			lanes[msg.Lane] = true
+		}
+		if len(lanes) != 8 {
+			t.Errorf("the lanes %v had calls, want all 8", lanes)
 		}
 	})
 }

@@ -88,8 +88,11 @@ func (p publisher) Publish(ctx context.Context, messages []relay.Message) []erro
 	time.Sleep(p.Latency + p.noise(name, 10*ms))
 	errs, worst := p.deliver(messages, own)
 	switch worst {
-	case hangs, stuck:
+	case hangs:
 		<-ctx.Done()
+	case stuck:
+		<-ctx.Done()
+		time.Sleep(time.Second - 2*ms) // then the relay gives the call up
 	case slow:
 		time.Sleep(p.Config.PublishTimeout * 3 / 4)
 	default:
@@ -136,7 +139,7 @@ func (p publisher) deliver(messages []relay.Message, own []*activity) (errs []er
 	for _, a := range own {
 		if worst != sound {
 			if a.slow = p.Config.PublishTimeout; worst == stuck {
-				a.slow += time.Second // until the relay gives the call up
+				a.slow += time.Second
 			}
 			a.slowUntil = time.Now().Add(a.slow)
 		}

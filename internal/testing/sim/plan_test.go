@@ -85,7 +85,7 @@ func newPlan(r *rand.Rand) *plan {
 		p.Config.PublishTimeout, p.Gap = 5*time.Second, pick(r, 400*ms, 1500*ms, 7000*ms)
 	case 1:
 		p.OnlySickRelay, p.SickRelay, p.Relays, p.Lanes, p.Gap, p.Churn = true, pick(r, hangs, unavailable), 2, 8, 100*ms, false
-		p.Config.MaxAttempts = 100 // a handler that times out there spends attempts
+		p.Lax, p.Config.MaxAttempts = false, 100 // a handler that times out there spends attempts
 	case 2:
 		p.LastingOutage, p.Burst = true, pick(r, 0, 200)
 	case 3:

@@ -99,6 +99,9 @@ func (w *world) checkProgress(before time.Time) (waits bool) {
 	}
 	backlogs := 0
 	for i := range lanes {
+		if lanes[i].failing {
+			w.failed[i] = time.Now()
+		}
 		if lanes[i].backlog || lanes[i].rows >= w.window() {
 			backlogs++
 		}
@@ -126,7 +129,8 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 		backlogs--
 	}
 	applies[otherLanes] = backlogs > 0
-	applies[failingLane] = l.failing && (len(w.processes) > 1 || !w.Full)
+	// A lane is left to others for three times PollMax. A relay that cannot list the others assumes that there are some.
+	applies[failingLane] = time.Since(w.failed[m.lane]) <= 3*w.Config.PollMax && (len(w.processes) > 1 || !w.Full)
 	others := l.rows - l.fresh[m.class] - l.retries[m.class]
 	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
 	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })

@@ -53,6 +53,7 @@ type world struct {
 	calm      time.Time // no bound applies before this time
 	flows     map[flow]*activity
 	lanes     []activity
+	failed    []time.Time // by lane: when it last had a message that fails
 	all       activity
 }
 
@@ -110,7 +111,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		open: map[string]transaction{}, keys: map[string][]*message{}, until: map[string]time.Time{}, begun: 1,
 		flows: map[flow]*activity{},
 	}
-	w.lanes = make([]activity, w.Lanes)
+	w.lanes, w.failed = make([]activity, w.Lanes), make([]time.Time, w.Lanes)
 	w.store = memory.New(w.Lanes)
 	w.store.Full, w.store.Lax, w.store.Server = w.Full, w.Lax, 1
 	w.store.Around, w.store.OnHorizon = w.around, w.horizon

@@ -73,6 +73,9 @@ func (f *Flow) Before(g *Flow) bool {
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
 func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.pauses > 0) }
 
+// Idle reports whether the flow has no call under way.
+func (f *Flow) Idle() bool { return f.calls == 0 }
+
 // Failed reports whether the flow's last message failed.
 func (f *Flow) Failed() bool { return f.failed }
 

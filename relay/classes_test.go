@@ -1,0 +1,287 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// handlers is a publisher like a consumer with several handlers.
+type handlers struct{ *broker }
+
+func (handlers) OneByOne(string) bool { return true }
+
+func (handlers) Classify(_, messageType string) relay.Class {
+	return relay.Class{Name: messageType, CountsTimeouts: true}
+}
+
+// sixteen is a consumer's default number of calls.
+var sixteen = relay.Config{PublishConcurrency: 4}
+
+// typed returns n messages of a type in the topic that trickle uses, each with its own key.
+func typed(messageType string, n int) []outbox.Message {
+	messages := keyed(messageType, n)
+	for i := range messages {
+		messages[i].Topic, messages[i].Type = "well", messageType
+	}
+	return messages
+}
+
+// ofType gives the messages of a type to an answer, and accepts the others.
+func ofType(messageType string, a answer) answer {
+	return func(ctx context.Context, m relay.Message) error {
+		if m.Type == messageType {
+			return a(ctx, m)
+		}
+		return nil
+	}
+}
+
+func hang(ctx context.Context, _ relay.Message) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func always(err error) answer { return func(context.Context, relay.Message) error { return err } }
+
+// gauge measures how many calls are under way.
+type gauge struct {
+	mu        sync.Mutex
+	now, most int
+}
+
+func (g *gauge) of(a answer) answer {
+	add := func(n int) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.now += n
+		g.most = max(g.most, g.now)
+	}
+	return func(ctx context.Context, m relay.Message) error {
+		add(1)
+		defer add(-1)
+		return a(ctx, m)
+	}
+}
+
+// take returns the most calls since the last take.
+func (g *gauge) take() (most int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	most, g.most = g.most, g.now
+	return most
+}
+
+// An error costs the same alone and beside successes of its class.
+func TestErrorSaysWhatItCosts(t *testing.T) {
+	no := errors.New("no")
+	for _, c := range []struct {
+		name     string
+		answer   answer
+		handler  bool
+		state    string
+		attempts int
+		reason   string
+	}{
+		{"permanent", always(relay.Permanent(no)), false, dialect.Dead, 1, "no"},
+		{"plain", always(no), false, dialect.Dead, 3, "no"},
+		{"unavailable", always(errAway), false, dialect.Retry, 0, "connection refused"},
+		{"backpressure", always(relay.Backpressure(no)), false, dialect.Retry, 0, "no"},
+		{"a broker's timeout", hang, false, dialect.Retry, 0, "publish timeout"},
+		{"a handler's timeout", hang, true, dialect.Dead, 3, "the handler took longer than PublishTimeout, 10s"},
+		{"a handler's outage", always(errAway), true, dialect.Retry, 0, "connection refused"},
+	} {
+		for _, others := range []int{0, 300} {
+			listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				id := m.enqueue(t, o, outbox.Message{Topic: "well", Key: "bad"})[0]
+				b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+					if msg.ID == id {
+						return c.answer(ctx, msg)
+					}
+					return nil
+				}}
+				var p relay.Publisher = serial{b}
+				if c.handler {
+					p = handlers{b}
+				}
+				defer run(t, o, p, relay.Config{MaxAttempts: 3, Grace: time.Millisecond})()
+				trickle(t, m, o, b, others, time.Second, 1300*time.Millisecond)
+				time.Sleep(15 * time.Minute)
+				if state, row := m.State(id); state != c.state || row.Attempts != c.attempts || !strings.Contains(row.Reason, c.reason) {
+					t.Errorf("%s beside %d successes: %s after %d attempts, with the reason %q; want %s, %d and %q",
+						c.name, others, state, row.Attempts, row.Reason, c.state, c.attempts, c.reason)
+				}
+			})
+		}
+	}
+}
+
+// A type that is slow or fails delays no other type of its topic, however many of its messages are ahead.
+func TestSickTypeDelaysNoOther(t *testing.T) {
+	for name, a := range map[string]answer{
+		"hangs": hang, "is slow": taking(5 * time.Second), "is unavailable": always(errAway),
+		"asks for a pause": always(relay.Unavailable(relay.RetryAfter(errors.New("429"), time.Hour))),
+		"fails slowly":     func(context.Context, relay.Message) error { time.Sleep(100 * time.Millisecond); return errAway },
+	} {
+		t.Run(name, func(t *testing.T) {
+			listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, typed("sick", 1500)...)
+				b, cfg := &broker{answer: ofType("sick", a)}, sixteen
+				cfg.Batch = 200
+				defer run(t, o, handlers{b}, cfg)()
+				trickle(t, m, o, b, 1, 0, 3*time.Second)
+				for i := range 30 {
+					m.enqueue(t, o, outbox.Message{Topic: "well", Type: "sick", Key: fmt.Sprint(i)})
+					trickle(t, m, o, b, 1, 0, 1300*time.Millisecond)
+				}
+			})
+		})
+	}
+}
+
+// The retries of a sick type neither hide those of another type nor are written again and again.
+func TestRetryPassesSickType(t *testing.T) {
+	for name, a := range map[string]answer{"is slow": taking(5 * time.Second), "is unavailable": always(errAway)} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, typed("sick", 1000)...)
+			b, cfg := &broker{}, sixteen
+			b.answer = func(ctx context.Context, msg relay.Message) error {
+				if msg.Type == "once" && msg.Attempt == 1 {
+					return errors.New("not now")
+				}
+				return ofType("sick", a)(ctx, msg)
+			}
+			cfg.Batch = 100
+			stop := run(t, o, handlers{b}, cfg)
+			time.Sleep(2 * time.Minute)
+			ids := m.enqueue(t, o, typed("once", 1)...)
+			time.Sleep(5 * time.Second)
+			b.wantAccepted(t, ids...)
+			if stop(); m.Parkings > 1050 {
+				t.Errorf("a type that %s: %d failures were stored for 1000 messages, want at most 1050", name, m.Parkings)
+			}
+		})
+	}
+}
+
+// If an engine's reads cannot skip a paused topic, its retries are parked again, so that others come first.
+func TestRetryPassesPausedTopicOnAnyEngine(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.Lax = true
+		m.enqueue(t, o, keyed("sick", 200)...)
+		b := &broker{answer: failingIf(errAway, func(msg relay.Message) bool { return msg.Topic == "sick" })}
+		sick := b.answer
+		b.answer = func(ctx context.Context, msg relay.Message) error {
+			if msg.Topic == "once" && msg.Attempt == 1 {
+				return errors.New("not now")
+			}
+			return sick(ctx, msg)
+		}
+		defer run(t, o, b, relay.Config{Batch: 20})()
+		time.Sleep(time.Minute)
+		ids := m.enqueue(t, o, keyed("once", 1)...)
+		time.Sleep(10 * time.Second)
+		b.wantAccepted(t, ids...)
+	})
+}
+
+// Types that hang leave calls to the others, however many they are.
+func TestManyHangingTypesLeaveCalls(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		for i := range 20 {
+			m.enqueue(t, o, typed(fmt.Sprint("sick", i), 20)...)
+		}
+		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
+		defer run(t, o, handlers{b}, sixteen)()
+		time.Sleep(time.Minute) // until each type has timed out, as a new message and as a retry
+		trickle(t, m, o, b, 60, time.Second, 1300*time.Millisecond)
+	})
+}
+
+// With one call, a type that hangs gets about half of the time, not half of the calls.
+func TestOneCallIsSharedByTime(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, typed("sick", 20)...)
+		ids := m.enqueue(t, o, typed("quick", 200)...)
+		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+			time.Sleep(10 * time.Millisecond)
+			return ofType("sick", hang)(ctx, msg)
+		}}
+		defer run(t, o, handlers{b}, relay.Config{Workers: 1, PublishConcurrency: 1, Grace: time.Millisecond})()
+		time.Sleep(25 * time.Second)
+		b.wantAccepted(t, ids...)
+	})
+}
+
+// In an outage, a class gets one call at a time, and each message is tried and written a few times an hour. All
+// calls are in use again soon after it.
+func TestOutageOverBacklog(t *testing.T) {
+	listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		const backlog = 2000
+		m.enqueue(t, o, keyed("a", backlog)...)
+		var calls gauge
+		down := failingFor(time.Hour, errAway)
+		b := &broker{answer: calls.of(func(ctx context.Context, msg relay.Message) error {
+			time.Sleep(20 * time.Millisecond)
+			return down(ctx, msg)
+		})}
+		stop := run(t, o, serial{b}, relay.Config{Batch: 200})
+		time.Sleep(time.Second)
+		calls.take()
+		time.Sleep(time.Hour - 2*time.Second)
+		if most := calls.take(); most > 2 {
+			t.Errorf("%d calls at a time during the outage, want one for new messages and one for retries", most)
+		}
+		time.Sleep(36 * time.Second)
+		stop()
+		if n, most := len(b.got()), calls.take(); n != backlog || most < 100 {
+			t.Errorf("%d of %d messages were published after the outage, in %d calls at a time; want all, in over 100", n, backlog, most)
+		}
+		// Each is parked, gets its first try, and meets the sweeps after 10 and 40 minutes.
+		if m.Parkings > 4*backlog+200 {
+			t.Errorf("%d failures were stored for %d messages, want at most four each and the probes", m.Parkings, backlog)
+		}
+	})
+}
+
+// A healthy message among thousands that fail is published, although nothing else of its topic succeeds.
+func TestNeedleAmongPoison(t *testing.T) {
+	for name, c := range map[string]struct{ blip, within time.Duration }{
+		"parked without a try": {0, 30 * time.Second},
+		"failed in a blip":     {time.Minute, 11 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				ids := m.enqueue(t, o, keyed("a", 2000)...)
+				needle, blip := ids[1900], failingFor(c.blip, errAway)
+				b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+					if time.Sleep(10 * time.Millisecond); msg.ID != needle {
+						return errAway
+					}
+					return blip(ctx, msg)
+				}}
+				defer run(t, o, serial{b}, relay.Config{Batch: 100})()
+				time.Sleep(c.within)
+				b.wantAccepted(t, needle)
+			})
+		})
+	}
+}
+
+// A slow backlog stays in place if there is no other class to overtake it.
+func TestOnlyClassIsNotParked(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, keyed("a", 300)...)
+		if drain(t, o, serial{&broker{answer: taking(2 * time.Second)}}, relay.Config{Batch: 50, PublishConcurrency: 4}); m.Parkings > 0 {
+			t.Errorf("%d healthy messages were parked, want none", m.Parkings)
+		}
+	})
+}

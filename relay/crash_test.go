@@ -1,0 +1,157 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	engine "github.com/outbox-suite/outbox/internal/testing/memory"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// live runs one relay after another for an hour. A message of the type "killer" ends the relay: from then
+// on, nothing reaches the database. It returns the number of crashes.
+func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config) (crashes int) {
+	t.Helper()
+	var dead atomic.Bool
+	m.Around = func(_ context.Context, _ string, _ int, do func() error) error {
+		if time.Sleep(time.Millisecond); dead.Load() {
+			return classError(dialect.Transient)
+		}
+		return do()
+	}
+	killed := make(chan struct{}, 1)
+	b.answer = func(_ context.Context, msg relay.Message) error {
+		if time.Sleep(5 * time.Millisecond); msg.Type == "killer" && !dead.Swap(true) {
+			killed <- struct{}{}
+		}
+		if time.Sleep(20 * time.Millisecond); dead.Load() {
+			return errAway
+		}
+		return nil
+	}
+	cfg.Grace = time.Millisecond
+	for end := time.After(time.Hour); ; crashes++ {
+		stop := run(t, o, serial{b}, cfg)
+		select {
+		case <-end:
+			stop()
+			return crashes
+		case <-killed:
+			stop()
+			dead.Store(false)
+		}
+	}
+}
+
+func TestCrashingMessageDiesAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		killers, attempts int
+		owner             string
+	}{
+		"one":                {1, 3, ""},
+		"one attempt":        {1, 1, ""},
+		"many":               {20, 1, ""},
+		"a name that recurs": {1, 3, "pod-0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			listed(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				others := m.enqueue(t, o, typed("before", 100)...)
+				killers := m.enqueue(t, o, typed("killer", c.killers)...)
+				others = append(others, m.enqueue(t, o, typed("after", 100)...)...)
+				b, e := &broker{}, &events{}
+				crashes := live(t, m, o, b, relay.Config{MaxAttempts: c.attempts, Owner: c.owner, Observer: e})
+				if most := c.killers * (c.attempts + 2); crashes > most {
+					t.Errorf("%d crashes, want at most %d", crashes, most)
+				}
+				for _, id := range killers {
+					if state, row := m.State(id); state != dialect.Dead || row.Attempts != c.attempts || !strings.Contains(row.Reason, "the process ended") {
+						t.Errorf("a killer is %s after %d attempts, with the reason %q; want dead after %d", state, row.Attempts, row.Reason, c.attempts)
+					}
+					if !slices.ContainsFunc(list[relay.Suspected](e), func(s relay.Suspected) bool { return s.ID == id }) {
+						t.Error("no event names a killer")
+					}
+				}
+				m.wantState(t, "done", others...)
+				if slices.ContainsFunc(b.got(), func(msg relay.Message) bool { return msg.Attempt > 1 }) {
+					t.Error("a neighbour lost an attempt")
+				}
+			})
+		})
+	}
+}
+
+// A retry that ends its relay is found too, and so is a message that is held behind a retry.
+func TestCrashingRetryDies(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k", Type: "killer"}, outbox.Message{Key: "k"})
+		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Minute))}, relay.Config{})
+		if crashes := live(t, m, o, &broker{}, relay.Config{MaxAttempts: 2}); crashes > 4 {
+			t.Errorf("%d crashes, want at most 4", crashes)
+		}
+		for i, state := range []string{"done", dialect.Dead, dialect.Held} {
+			m.wantState(t, state, ids[i])
+		}
+	})
+}
+
+// A crash costs one batch a few writes and no attempts. A release costs nothing, even if it fails.
+func TestOnlyACrashIsFollowedUp(t *testing.T) {
+	for owner, want := range map[string]int{"": 0, "crashed": 2 * 20} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.Lanes[0] = engine.Lane{Owner: owner, Epoch: 7}
+			m.failAlways("release", dialect.Transient)
+			b, e := &broker{}, &events{}
+			stop := run(t, o, b, relay.Config{Batch: 20, MaxAttempts: 1, Observer: e})
+			for range 2 {
+				ids := m.enqueue(t, o, keyed("a", 100)...)
+				time.Sleep(time.Minute)
+				m.wantState(t, "done", ids...)
+			}
+			if stop(); m.Parkings != want || count[relay.Suspected](e) > 0 {
+				t.Errorf("after the owner %q: %d writes to parked rows and %d suspects, want %d and none", owner, m.Parkings, count[relay.Suspected](e), want)
+			}
+		})
+	}
+}
+
+// A watched message is not published before its mark is stored.
+func TestMarkPrecedesTheCall(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 7}
+		id := m.enqueue(t, o, outbox.Message{Key: "k"})[0]
+		until := time.Now().Add(10 * time.Second)
+		m.Fail = func(op string) error {
+			if op == "settle" && time.Now().Before(until) { // a mark archives nothing
+				return classError(dialect.Transient)
+			}
+			return nil
+		}
+		b := &broker{}
+		defer run(t, o, b, relay.Config{MaxAttempts: 1})()
+		time.Sleep(time.Minute)
+		if tries := b.times(id); len(tries) != 1 || tries[0].Before(until) {
+			t.Errorf("the message was tried at %v, want once after %v", tries, until)
+		}
+	})
+}
+
+// Suspects that hang hold the others up for a turn each, not for a timeout.
+func TestHangingSuspectStopsNoOthers(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, keyed("sick", 5)...)
+		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("the process ended while it was being published or handled"), time.Second))}, relay.Config{})
+		b, e := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") }), &events{}
+		defer run(t, o, handlers{b}, relay.Config{Observer: e, Grace: time.Millisecond})()
+		trickle(t, m, o, b, 60, time.Second, 3300*time.Millisecond)
+		if n := count[relay.Suspected](e); n != 5 {
+			t.Errorf("%d suspects were tried, want 5", n)
+		}
+	})
+}
