@@ -148,7 +148,7 @@ var readsIntoRoom = Scenario{
 						t.fail("read %d %s messages, but %d with a buffer of %d, in round %d", len(want), name, len(got), size, again)
 					}
 					for i := range want {
-						got[i].Age = want[i].Age // the age grows between the reads
+						got[i].Age, got[i].Overdue = want[i].Age, want[i].Overdue // they grow between the reads
 						if !reflect.DeepEqual(got[i], want[i]) {
 							t.fail("message %d (%s) differs when read into a buffer of %d", i, name, size)
 						}

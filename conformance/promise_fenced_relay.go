@@ -86,8 +86,8 @@ var pausedRelayIsFenced = Scenario{
 		paused.proceed()
 		paused.resume()
 		t.await("the paused relay to settle, or to find its lease lost", func() bool { return paused.saw("LeaseLost")+paused.saw("Settled") > 0 })
-		if s := t.stats(); s.Ready != int64(len(messages)) {
-			t.error("the paused relay's settle took effect: %d of %d messages are ready while their new owner publishes them", s.Ready, len(messages))
+		if s := t.stats(); s.Ready+s.Retry+s.Held != int64(len(messages)) {
+			t.error("the paused relay's settle took effect: %d of %d messages wait while their new owner publishes them", s.Ready+s.Retry+s.Held, len(messages))
 		}
 		if paused.saw("LeaseLost") == 0 {
 			t.error("the paused relay was told that its settle took effect")

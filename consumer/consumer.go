@@ -28,8 +28,9 @@
 //
 // A dead message holds its key until an operator requeues or discards it.
 //
-// A handler's context ends after relay.Config.PublishTimeout. That counts as an attempt only if other messages
-// of the topic get through, so an overload makes nothing dead. Nor does a database that fails before the handler starts.
+// A handler's context ends after relay.Config.PublishTimeout, and that counts as an attempt. An error marked
+// by [relay.Unavailable] never does, so use it when a service that the handler needs is down. Nor does a database
+// that fails before the handler starts. Each type has its own limit of handlers, so a slow or failing one delays no other.
 //
 // On an engine with a single writer, or with a pool of one or two connections, handlers run one at a time. A
 // handler that hangs then delays all keys, so keep the timeout short. With a single writer,

@@ -49,8 +49,8 @@ type Config struct {
 	// since a relay keeps an empty lane for PollMax or a third of Lease, whichever is shorter. At least 1s. Default:
 	// 15s.
 	Lease time.Duration
-	// Turn is how long the relay stays in a lane with a backlog. It then releases the lane, unless
-	// it has slow calls there and capacity to spare. Default: 2s.
+	// Turn is how long the relay stays in a lane with a backlog, or with messages that it cannot publish. It then
+	// releases the lane as soon as its calls have ended. Default: 2s.
 	Turn time.Duration
 	// PollMin and PollMax bound the pause between empty polls. The pause doubles from PollMin to PollMax, with jitter.
 	// After a poll that takes 5ms or more, an idle relay pauses at least ten times that long, up to 250ms. While every
@@ -62,8 +62,8 @@ type Config struct {
 	Listen bool
 	// PublishTimeout bounds one call of the publisher. Default: 10s.
 	PublishTimeout time.Duration
-	// PublishConcurrency is the most calls of the publisher under way at a time,
-	// per worker. Default: 32. A publisher that keeps order gets one per worker.
+	// PublishConcurrency is the most calls of the publisher under way at a time, per worker. One
+	// lane may use those of all workers. Default: 32. A publisher that keeps order gets one per worker.
 	PublishConcurrency int
 	// PublishSize is the most messages in one call of the publisher.
 	// Default: 500.
@@ -75,9 +75,9 @@ type Config struct {
 	// below a ceiling that doubles from RetryMin to RetryMax. See also [RetryAfter] and
 	// [Retrier]. Defaults: 1s, 5m.
 	RetryMin, RetryMax time.Duration
-	// BreakerMin and BreakerMax bound the pause before an unavailable topic is probed: it
-	// doubles from one to the other, jittered. No pause holds a ready message for longer than
-	// BreakerMax, unless the broker asks for it. Defaults: 500ms, 30s.
+	// BreakerMin and BreakerMax bound the pause between two retries of an unavailable [Class]: it
+	// doubles from one to the other, jittered. They also bound the delay of a message whose failure cost no
+	// attempt. No pause holds a new message, unless the broker asks for it. Defaults: 500ms, 30s.
 	BreakerMin, BreakerMax time.Duration
 	// OnDead says what becomes of a key whose message is dead. Default: HoldKey.
 	OnDead OnDead
@@ -178,7 +178,7 @@ func (c *Config) offer() time.Duration { return c.keep() * 3 / 2 }
 // maxOwner is the width of the owner column.
 const maxOwner = 128
 
-// glance returns the time between two reads of a lane whose messages are paused.
+// glance returns about how soon a lane looks again at retries that it has hidden.
 func (c *Config) glance() time.Duration { return min(c.BreakerMin/2, patienceMost) }
 
 // settleEvery returns the period in which lanes without a backlog share one settle.

@@ -48,7 +48,7 @@ func Unavailable(err error) error { return mark(err, unavailable{}) }
 func IsUnavailable(err error) bool { return is[unavailable](err) }
 
 // Backpressure marks err as the answer of a broker that works but takes nothing for this
-// topic now: its queue is full, or missing for a moment. The relay pauses the topic and
+// topic now: its queue is full, or missing for a moment. The relay pauses its retries and
 // counts no attempt, however long that lasts. Other topics go on. The result is also
 // [Unavailable]. A nil err stays nil.
 func Backpressure(err error) error { return Unavailable(mark(err, backpressure{})) }
@@ -57,7 +57,7 @@ func Backpressure(err error) error { return Unavailable(mark(err, backpressure{}
 func IsBackpressure(err error) bool { return is[backpressure](err) }
 
 // RetryAfter marks err as the answer of a broker that asks for a pause. If err is also [Unavailable], the whole
-// destination pauses for that long. With [Backpressure], only the topic does. Otherwise only this message waits, for at
+// destination pauses for that long. With [Backpressure] or a named [Class], only the class does. Otherwise only this message waits, for at
 // most Config.RetryMax. RetryAfter has no effect on a [Permanent] error. A nil err stays nil.
 func RetryAfter(err error, after time.Duration) error { return mark(err, after) }
 
@@ -84,7 +84,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("publisher panicked: %v
 const (
 	KindPermanent   = "permanent"   // marked by [Permanent]
 	KindUnavailable = "unavailable" // marked by [Unavailable]
-	KindTimeout     = "timeout"     // exceeded Config.PublishTimeout, or parked untried because its topic is slow
+	KindTimeout     = "timeout"     // exceeded Config.PublishTimeout, or parked untried because its class is slow
 	KindInterrupted = "interrupted" // ended by a lost lease or the relay's stop
 	KindRefused     = "refused"     // any other
 )

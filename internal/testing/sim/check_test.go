@@ -92,6 +92,7 @@ func (w *world) checkEnd() {
 	for _, m := range w.messages {
 		repeats += max(0, len(m.accepted)-1)
 		switch state, _ := w.store.State(m.ID); {
+		case state == "gone" && len(m.accepted) > 0 && w.unarchived:
 		case state == "done" && len(m.accepted) == 0, state == "gone":
 			w.fail(m, "message %d is lost", m.n)
 		case state != "done" && state != dialect.Dead && (state != dialect.Held || w.Config.OnDead == relay.PassKey):

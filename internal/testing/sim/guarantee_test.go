@@ -21,6 +21,7 @@ const (
 	otherLanes
 	noRoom
 	noCall
+	fewCalls
 	failingLane
 	paused
 	causes
@@ -54,23 +55,24 @@ var guarantee = [...]struct {
 }{
 	isNew:   {"it is new", "a poll", func(s *situation) time.Duration { return s.poll() }},
 	isRetry: {"it is a due retry", "two polls", func(s *situation) time.Duration { return 2 * s.poll() }},
-	probe:   {"it is a paused class's only retry", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
-	paused: {"it is one of several, and none succeeds", "21 × `BreakerMax`, and three times the outage so far", func(s *situation) time.Duration {
-		return 21*s.BreakerMax + 3*s.outage
+	probe:   {"that retry's class is paused", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
+	paused: {"its other retries keep failing too", "20 × `BreakerMax`, and thrice the outage so far", func(s *situation) time.Duration {
+		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"its class is busy", "a call per lane, for each message ahead in its lane", func(s *situation) time.Duration {
+	ownClass: {"its class is busy", "a call per lane, per message ahead in its lane", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
 	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s *situation) time.Duration {
 		return times((s.lanes-1)/s.Workers+1, s.Turn+2*s.poll())
 	}},
-	noRoom: {"other classes fill its window", "1 s and the longest call, per window ahead", func(s *situation) time.Duration {
+	noRoom: {"other classes fill its window", "1 s and the longest call, per window", func(s *situation) time.Duration {
 		return times(s.windows+1, time.Second+s.anyCall)
 	}},
-	noCall: {"other classes take all calls", "twice the longest call per class, before each call", func(s *situation) time.Duration {
+	noCall: {"they take all calls", "the longest call", func(s *situation) time.Duration { return s.anyCall }},
+	fewCalls: {"classes have under four calls each", "two longest calls per class, before each call", func(s *situation) time.Duration {
 		return times(2*s.classes*s.lanes*s.ahead, s.anyCall)
 	}},
-	failingLane: {"a class fails in its lane, and other relays run", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
+	failingLane: {"its lane has failures, and other relays run", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
 	crashed: {"its relay crashed or stopped", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
@@ -89,16 +91,20 @@ func TestBoundsAreTheGuarantees(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	example := situation{Config: r.Config(), lanes: 8, classes: 2, ahead: 1, call: 10 * ms, anyCall: r.Config().PublishTimeout}
+	example := situation{Config: r.Config(), lanes: 8, anyCall: r.Config().PublishTimeout}
 	for _, row := range guarantee {
-		if line := fmt.Sprintf("\n%s | %s | %v s\n", row.when, row.text, row.wait(&example).Seconds()); !strings.Contains(text, line) {
+		figure := "–" // it depends on the traffic
+		if wait := row.wait(&example); wait > 0 {
+			figure = fmt.Sprint(wait.Seconds())
+		}
+		if line := fmt.Sprintf("\n%s | %s | %s\n", row.when, row.text, figure); !strings.Contains(text, line) {
 			t.Errorf("guarantee 9 lacks the row %q", line)
 		}
 	}
-	if rows := strings.Count(text, " s\n"); rows != len(guarantee) {
+	if rows := strings.Count(text, " | ")/2 - 1; rows != len(guarantee) {
 		t.Errorf("guarantee 9 has %d rows, and the simulation checks %d", rows, len(guarantee))
 	}
-	if n := len(strings.Fields(strings.NewReplacer("|", "", "---", "", "×", "").Replace(text))); n > 200 {
+	if n := len(strings.Fields(strings.NewReplacer("|", "", "---", "", "×", "", "–", "").Replace(text))); n > 200 {
 		t.Errorf("guarantee 9 has %d words, want at most 200", n)
 	}
 }

@@ -145,6 +145,8 @@ func (p *plan) slots() int {
 	return p.Config.Workers * min(p.Config.PublishConcurrency, p.Config.Batch)
 }
 
+func (p *plan) classes() int { return 2 + p.SickTopics }
+
 // batch returns the messages in a batch. One takes up to six bytes.
 func (p *plan) batch() int {
 	if p.Config.BatchBytes > 0 {

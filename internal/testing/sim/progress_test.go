@@ -134,6 +134,7 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 	others := l.rows - l.fresh[m.class] - l.retries[m.class]
 	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
 	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })
+	applies[fewCalls] = applies[noCall] && (w.Ordered || w.slots() < 4*w.classes())
 	for c, holds := range applies {
 		if wait.causes[c] = wait.causes[c] || holds; holds && cause(c) != paused {
 			wait.relief = time.Now()
@@ -148,7 +149,7 @@ func (w *world) checkWait(m *message) {
 		return
 	}
 	s := situation{
-		Config: w.Config, lanes: w.Lanes, classes: 2 + w.SickTopics, ahead: wait.own, windows: (wait.rows - 1) / w.window(),
+		Config: w.Config, lanes: w.Lanes, classes: w.classes(), ahead: wait.own, windows: (wait.rows - 1) / w.window(),
 		call: max(wait.longest[0], w.Latency) + statements, anyCall: max(wait.longest[1], w.Latency) + statements, outage: wait.since.Sub(w.began),
 	}
 	first := isNew
@@ -156,6 +157,9 @@ func (w *world) checkWait(m *message) {
 		first = isRetry
 	}
 	base := guarantee[first].wait(&s) + statements
+	if wait.causes[paused] {
+		base += guarantee[probe].wait(&s)
+	}
 	bound := base
 	for c := range causes {
 		if wait.causes[c] {
@@ -170,9 +174,6 @@ func (w *world) checkWait(m *message) {
 			}
 		}
 		w.fail(m, "message %d has waited for %v, and the bound is %v (%s)", m.n, time.Since(wait.since), bound, terms)
-	}
-	if wait.causes[paused] {
-		base += guarantee[probe].wait(&s)
 	}
 	if time.Since(wait.relief) > base {
 		w.fail(m, "message %d has waited for %v without a cause, and the bound is %v", m.n, time.Since(wait.relief), base)

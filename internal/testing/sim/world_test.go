@@ -38,23 +38,24 @@ type world struct {
 	begun    int64
 	holdNext bool
 
-	mu        sync.Mutex
-	processes []*process
-	started   int
-	messages  []*message // by the number in their id
-	keys      map[string][]*message
-	until     map[string]time.Time // the end of each temporary fault
-	tokens    time.Time            // when an overloaded broker next accepts a message
-	sick      int                  // the number of sick messages
-	crashes   int                  // the number of faults that may cause duplicates
-	history   []entry
-	failure   string
-	culprit   *message
-	calm      time.Time // no bound applies before this time
-	flows     map[flow]*activity
-	lanes     []activity
-	failed    []time.Time // by lane: when it last had a message that fails
-	all       activity
+	mu         sync.Mutex
+	processes  []*process
+	started    int
+	messages   []*message // by the number in their id
+	keys       map[string][]*message
+	until      map[string]time.Time // the end of each temporary fault
+	tokens     time.Time            // when an overloaded broker next accepts a message
+	sick       int                  // the number of sick messages
+	crashes    int                  // the number of faults that may cause duplicates
+	unarchived bool                 // a relay has reported that it deleted messages without a copy
+	history    []entry
+	failure    string
+	culprit    *message
+	calm       time.Time // no bound applies before this time
+	flows      map[flow]*activity
+	lanes      []activity
+	failed     []time.Time // by lane: when it last had a message that fails
+	all        activity
 }
 
 // message is what the world knows about a message.
@@ -231,6 +232,10 @@ func (w *world) observe(p *process, e relay.Event) {
 	case relay.LeaseLost:
 		lane = e.Lane
 	case relay.BreakerOpened, relay.BreakerClosed, relay.Started, relay.Stopping:
+	case relay.ArchiveFailed: // a long outage that ends between two tries looks like a full disk
+		w.mu.Lock()
+		w.unarchived = w.crashes > 0
+		w.mu.Unlock()
 	case relay.Failed:
 		w.mu.Lock()
 		defer w.mu.Unlock()
