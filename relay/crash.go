@@ -28,11 +28,11 @@ func (d *driver) watch(h *hold, it *window.Item) {
 	switch last := it.Row.LastReason; {
 	case it.Kind == window.Unsent:
 	case it.Kind == window.Ready:
-		if h.inherited.ready {
+		if h.ready.inherited {
 			it.Kind, it.Err = window.Unsent, errUnreleased
 		}
 	case last != errCrashed.Error():
-		it.Watched = h.inherited.due || last == errUnreleased.Error()
+		it.Watched = h.due.inherited || last == errUnreleased.Error()
 	case it.Row.Attempts < d.cfg.MaxAttempts:
 		it.Kind, it.Watched = window.Suspect, true
 	default:

@@ -1,12 +1,9 @@
 package relay
 
 import (
-	"context"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/relay/internal/class"
-	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -39,74 +36,22 @@ type lane struct {
 	unkept  bool // the last settle could not write to the done table
 }
 
-// hiding hides the retries of a class until a time, as long as they are paused or stuck.
-type hiding struct {
-	flow  *class.Flow
-	until time.Time
-}
-
-func (l *lane) hide(what dialect.TopicType, flow *class.Flow, until time.Time) {
-	if l.hidden == nil {
-		l.hidden = make(map[dialect.TopicType]hiding)
-	}
-	l.hidden[what] = hiding{flow, until}
-}
-
-// unhide reports whether a class was hidden, and ends that.
-func (l *lane) unhide(what dialect.TopicType) bool {
-	_, hidden := l.hidden[what]
-	delete(l.hidden, what)
-	return hidden
-}
-
 // hold is a relay's state for a lane that it holds, from just before the claim until the release.
 type hold struct {
-	lane       *lane
-	lease      dialect.Lease
-	publishing context.Context //nolint:containedctx // ends with the lease or the grace period
-	cancel     context.CancelCauseFunc
+	lane *lane
+	tenure
+	reader
+	turn   turn
+	window window.Window
+	calls  []*call
 
-	leased bool // the claim has succeeded
-	closed bool // nothing more is read or sent
-	lost   bool // the fence refused a write, or a settle failed for good
-	unread bool // no read has begun
-	missed bool // work remained or arrived after the hold was closed
-	// since is when the claim began. until is when the lease expires by the local clock, measured from
-	// before the request.
-	since, until, renewAt time.Time
+	closed bool      // nothing more is read or sent
+	missed bool      // work remained or arrived after the hold was closed
+	active time.Time // when it last had something to do
 
-	// Each field is true while that database operation is under way.
-	leasing, reading, settling bool
-	calls                      []*call
-	turn                       turn
-
-	window     window.Window
-	ready, due source
-	scheduled  bool                      // a scheduled message may be due
-	inherited  struct{ ready, due bool } // the last owner may have crashed on a message that the next such read returns
-	urgent     bool                      // the last read was for a backlog or for due messages, so its settle does not wait
-	trickle    bool                      // the lane has little traffic, so it can be read in a round
-	passing    bool                      // a read may have skipped rows because their keys were in the window
-	lastRead   time.Time                 // when rows last arrived
-	readyAt    time.Time                 // the earliest time for the next read of ready messages
-	staleAt    time.Time                 // when a lane with a backlog may next read past its slow calls
-	reserved   window.Load
-	rows       []dialect.Row // buffers, for the next read into an empty window
-	items      []window.Item
-	// last is the highest seq read. The floor may rise to it once the window is empty.
-	last int64
-	mark floors.Mark
-
-	active  time.Time // when it last had something to do
-	outcome time.Time // when the oldest unsettled outcome was first seen
-
-	published, unsettled int // accepted messages: those settled, and those that never will be
-}
-
-// source is the read state of a lane's ready messages, or of its due messages.
-type source struct {
-	wanted bool // there may be messages to read
-	more   bool // the last read reached its limit
+	settling             bool      // a settle is under way
+	outcome              time.Time // when the oldest unsettled outcome was first seen
+	published, unsettled int       // accepted messages: those settled, and those that never will be
 }
 
 // want notes what a poll has seen in the lane.

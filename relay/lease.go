@@ -10,6 +10,20 @@ import (
 	"github.com/outbox-suite/outbox/internal/step"
 )
 
+// tenure is the state of a hold's lease.
+type tenure struct {
+	lease      dialect.Lease
+	publishing context.Context //nolint:containedctx // ends with the lease or the grace period
+	cancel     context.CancelCauseFunc
+
+	leasing bool // a claim, renewal or release is under way
+	leased  bool // the claim has succeeded
+	lost    bool // the fence refused a write, or a settle failed for good
+	// since is when the claim began. until is when the lease expires by the local clock, measured from
+	// before the request.
+	since, until, renewAt time.Time
+}
+
 // claimOffers claims the lanes that the last poll found, as long as fewer than Config.Workers held lanes have a backlog.
 func (d *driver) claimOffers() {
 	workers := 0
@@ -34,11 +48,11 @@ func (d *driver) claimOffers() {
 func (d *driver) claim(c dialect.Candidate) {
 	r, l, began := d.relay, &d.relay.lanes[c.Lane], d.now
 	lease := dialect.Lease{Lane: c.Lane, Owner: d.cfg.Owner}
-	h := &hold{lane: l, lease: lease, leasing: true, unread: true, turn: turn{behind: d.now}}
+	h := &hold{lane: l, tenure: tenure{lease: lease, leasing: true}, reader: reader{unread: true}, turn: turn{behind: d.now}}
 	h.publishing, h.cancel = context.WithCancelCause(d.publish)
 	h.want(c)
 	if c.Owned && c.Epoch != l.claimedAt {
-		h.inherited.ready, h.inherited.due = true, c.Due
+		h.ready.inherited, h.due.inherited = true, c.Due
 	}
 	l.pins.expire(d.now)
 	l.hold, d.holds = h, append(d.holds, h)

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -17,6 +15,33 @@ import (
 
 // After a read that may have skipped thousands of rows, the lane waits readShare times the read's duration.
 const readShare = 4
+
+// reader is the state of a hold's reads.
+type reader struct {
+	ready, due source
+	unread     bool      // no read has begun
+	reading    bool      // a read is under way
+	scheduled  bool      // a scheduled message may be due
+	urgent     bool      // the last read was for a backlog or for due messages, so its settle does not wait
+	trickle    bool      // the lane has little traffic, so it can be read in a round
+	passing    bool      // a read may have skipped rows because their keys were in the window
+	lastRead   time.Time // when rows last arrived
+	readyAt    time.Time // the earliest time for the next read of ready messages
+	staleAt    time.Time // when a lane with a backlog may next read past its slow calls
+	reserved   window.Load
+	rows       []dialect.Row // buffers, for the next read into an empty window
+	items      []window.Item
+	// last is the highest seq read. The floor may rise to it once the window is empty.
+	last int64
+	mark floors.Mark
+}
+
+// source is the read state of a lane's ready messages, or of its due messages.
+type source struct {
+	wanted    bool // there may be messages to read
+	more      bool // the last read reached its limit
+	inherited bool // the lane's last owner may have crashed on a message that the next read returns
+}
 
 // read starts a read in each lane that may have messages and has room for them. Lanes with little
 // traffic share one read.
@@ -69,71 +94,6 @@ func (d *driver) read() {
 }
 
 func (d *driver) wantsReady(h *hold) bool { return h.ready.wanted && d.reached(h.readyAt) }
-
-// wantsDue reports whether to read due messages. It is false while earlier retries are about to get a publish call.
-func (d *driver) wantsDue(h *hold) bool {
-	return h.due.wanted && d.reached(h.lane.dueAt) && !slices.ContainsFunc(h.window.Queues(), func(q *window.Queue) bool {
-		return q.Kind == window.Retry && q.Len() > 0 && !q.Flow.Stuck(d.now)
-	})
-}
-
-// share returns the most that a window may hold. All windows together hold one batch per worker.
-// That bounds memory, and the duplicates after a crash.
-func (d *driver) share() window.Load {
-	lanes := 0
-	for _, h := range d.holds {
-		if h.window.Waiting > 0 || !h.turn.behind.IsZero() {
-			lanes++
-		}
-	}
-	return d.relay.batch.AtMost(d.relay.budget.Part(max(1, lanes)))
-}
-
-// makeRoom reports whether the lane may read now. A lane with a backlog normally waits until its window is empty. If
-// calls are slow, makeRoom drops the messages that wait behind them from the window, so that other keys can be read.
-func (d *driver) makeRoom(h *hold, share window.Load) bool {
-	w, half := &h.window, share.Part(2)
-	if w.Load.Rows == 0 || !h.ready.more && !h.due.more && w.Load.Below(half) {
-		return true
-	}
-	if w.Waiting == 0 || !d.stale(h) {
-		return false
-	}
-	if w.Flowing() && !w.Load.Below(share.Part(4)) && d.now.Sub(h.lastRead) < patienceMost {
-		return false
-	}
-	if slices.ContainsFunc(w.Queues(), func(q *window.Queue) bool { return q.Kind == window.Ready && q.Len() > 0 }) {
-		return w.Load.Below(half)
-	}
-	d.trim(h, half, window.Retry, window.Suspect)
-	return w.Load.Below(half) || w.Load.Rows == w.Waiting && w.Load.Below(share)
-}
-
-// stale reports whether a lane has waited too long for its calls. After returning true, it returns false for patience.
-func (d *driver) stale(h *hold) bool {
-	if !d.reached(h.staleAt) {
-		return false
-	}
-	h.staleAt = d.now.Add(patience)
-	return !d.reached(h.staleAt)
-}
-
-// reclaim trims the windows of lanes with slow calls, so that other lanes have room to read.
-func (d *driver) reclaim(most window.Load) {
-	for _, h := range d.holds {
-		if h.window.Waiting > 0 && d.reached(h.lastRead.Add(patience)) && d.trim(h, most, window.Ready, window.Retry, window.Suspect) {
-			d.wake = d.now
-		}
-	}
-}
-
-func (d *driver) trim(h *hold, most window.Load, kinds ...window.Kind) bool {
-	if h.window.Load.Below(most) {
-		return false
-	}
-	h.window.Trim(most, kinds...)
-	return h.prune()
-}
 
 // reading is a read of one lane.
 type reading struct {
@@ -228,84 +188,6 @@ func (d *driver) readRound(holds []*hold, each window.Load) {
 	})
 }
 
-// readDue moves due scheduled messages to the ready table, and reads due retries.
-func (d *driver) readDue(h *hold) {
-	relay, r := d.relay, d.begin(h, &h.due, floors.Mark{})
-	limit, scheduled := r.limit(), h.scheduled
-	h.scheduled = false
-	d.skipHidden(r, &limit)
-	moved, held, full, more := 0, true, false, false
-	d.query(h.publishing, "read due", func(ctx context.Context) error {
-		if scheduled {
-			if moved, held, more = relay.surface(ctx, h.lease); !held {
-				return nil
-			}
-		}
-		rows, err := relay.store.Due(ctx, relay.db, h.lease.Lane, limit)
-		full = r.fetched(rows, limit)
-		return relay.shrink(ctx, r.rows, err)
-	}, func(err error) {
-		if !held {
-			d.lose(h)
-		}
-		l, took := h.lane, d.searchTime(r.began)
-		switch added := d.add(r, &h.due, full, err); {
-		case added+moved == 0:
-			l.misses++
-			l.dueAt = d.now.Add(max(backoff.Ceiling(l.misses, d.cfg.PollMin, d.cfg.PollMax)/2, searchShare*took))
-		case len(r.hidden) > 0:
-			l.misses, l.dueAt = 0, d.now.Add(readShare*took)
-		default:
-			l.misses = 0
-		}
-		if moved > 0 || len(r.hidden) > 0 {
-			h.active = d.now
-		}
-		h.ready.wanted = h.ready.wanted || moved > 0
-		if more {
-			h.scheduled, h.due.wanted, h.due.more = true, true, true
-		}
-	})
-}
-
-// skipHidden makes a read of due messages leave out the classes that are hidden in its lane.
-func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
-	hidden := r.hold.lane.hidden
-	maps.DeleteFunc(hidden, func(_ dialect.TopicType, h hiding) bool {
-		return !d.now.Before(h.until) || !h.flow.Class.Paused(d.now) && !h.flow.Stuck(d.now)
-	})
-	r.hidden = maps.Clone(hidden)
-	for _, what := range slices.SortedFunc(maps.Keys(hidden), func(a, b dialect.TopicType) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
-	}) {
-		switch d.noteTrouble(r.hold, hidden[what].flow.Class); {
-		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
-		case what.Type == "":
-			limit.Paused = append(limit.Paused, what.Topic)
-		default:
-			limit.PausedTypes = append(limit.PausedTypes, what)
-		}
-	}
-}
-
-// surface moves due scheduled messages to the ready table. It only reports an error, such as a
-// lock timeout, so that the lane continues with its other messages.
-func (r *Relay) surface(ctx context.Context, lease dialect.Lease) (moved int, held, more bool) {
-	err := r.surfaces.Do(ctx, r.store, r.cfg.Batch, func(limit int) (err error) {
-		moved, held, err = r.store.Surface(ctx, r.db, lease, limit)
-		more = moved == limit
-		return err
-	})
-	if err != nil {
-		r.erred(ctx, "surface", err)
-		return 0, true, false
-	}
-	if moved > 0 {
-		r.observe(Surfaced{Lane: lease.Lane, Messages: moved})
-	}
-	return moved, held, more
-}
-
 // add puts the result of a read into the window, and returns the number of new messages.
 func (d *driver) add(r *reading, s *source, full bool, err error) int {
 	h, most := r.hold, r.hold.reserved
@@ -342,8 +224,7 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 			it.Outcome = window.Accepted
 		}
 	}
-	h.inherited.ready, h.inherited.due = h.inherited.ready && s != &h.ready, h.inherited.due && s != &h.due
-	s.more = full && further
+	s.more, s.inherited = full && further, false
 	if s.wanted = s.wanted || s.more; len(items) == 0 {
 		return 0
 	}
