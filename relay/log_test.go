@@ -44,6 +44,8 @@ func TestLog(t *testing.T) {
 			"remedy": "fix the producer's hash as docs/producers.md says",
 		}},
 		{relay.Died{Message: m, Err: relay.Permanent(other)}, slog.LevelError, map[string]any{"msg": "message is dead", "kind": "permanent"}},
+		{relay.Suspected{Message: m}, slog.LevelWarn, map[string]any{"id": m.ID.String(), "topic": "orders", "type": "order.placed", "attempt": 2.0}},
+		{relay.BreakerOpened{Topic: "orders", Class: "order.placed", Err: other}, slog.LevelWarn, map[string]any{"topic": "orders", "class": "order.placed"}},
 		{relay.Settled{Lane: 3, Published: 5}, slog.LevelDebug, map[string]any{"published": 5.0}},
 		{relay.SettleRetried{Lane: 3, Try: 2, Err: conflict}, slog.LevelWarn, map[string]any{"try": 2.0}},
 		{relay.SettleRetried{Lane: 3, Try: 2, Err: other}, slog.LevelError, map[string]any{"try": 2.0}},
