@@ -114,7 +114,19 @@ func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
 type Wait = dialect.Wait
 
 // Waits returns the age of the oldest message that should have been delivered, for each topic and
-// for the states [Ready] and [Retry], oldest first. A retry counts whether or not it is due.
+// for the states [Ready] and [Retry], oldest first. It takes no locks.
+//
+// A ready message counts from when it became ready, and a scheduled one counts as ready from when it
+// became due. A retry counts from its insert, whether or not it is due. That includes the time that it was
+// delayed, held or dead, so such a message looks older than it is until it is delivered. A replayed
+// message in retry counts only from its last failure. Held and dead messages do not count.
+//
+// The cost does not grow with the backlog. In each lane, Waits reads the first 100 ready messages, the
+// first 100 scheduled ones that are due, and the 100 retries that are due first and the 100 that are due
+// last. It also reads the 1,000 parked messages that were parked first. A topic whose messages are all
+// outside these rows is missing, and one whose oldest is outside looks younger. The first entry can miss
+// the oldest retry only if its lane has more than 200 retries and 1,000 messages were parked before it. Even
+// then the first entry is as old as the longest time that a retry has been overdue.
 //
 // If the Store is not a [dialect.WaitViewer], the result is [Stats.OldestReady] as a ready message
 // without a topic, or empty if that is 0.

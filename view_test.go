@@ -63,3 +63,41 @@ func TestViewsAreOptional(t *testing.T) {
 		}
 	}
 }
+
+func TestWaits(t *testing.T) {
+	o := migrated(t, outbox.Config{})
+	basic, err := outbox.New(o.DB(), plain{o.Dialect()}, outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(o *outbox.Outbox, want ...outbox.Wait) {
+		t.Helper()
+		got, err := o.Waits(t.Context())
+		for i := range got {
+			got[i].Age = got[i].Age.Truncate(time.Hour)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("Waits = (%v, %v), want %v", got, err, want)
+		}
+	}
+	check(o)
+	check(basic)
+
+	// The last message is from the future, as after the clock was set back.
+	for i, hours := range []int{1, 3, 2, -2} {
+		topic := []string{"a", "b", "b", "c"}[i]
+		id := uuid.New()
+		if _, err := enqueue(t, o, outbox.Message{ID: id, Topic: topic, Type: "x"}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := o.DB().ExecContext(t.Context(), "UPDATE outbox SET ready_at = ready_at - ?*3600*1000000 WHERE id = ?", hours, id[:]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(o, outbox.Wait{Topic: "b", State: outbox.Ready, Age: 3 * time.Hour}, outbox.Wait{Topic: "a", State: outbox.Ready, Age: time.Hour},
+		outbox.Wait{Topic: "c", State: outbox.Ready})
+	if _, err := o.DB().ExecContext(t.Context(), "DELETE FROM outbox WHERE topic <> 'a'"); err != nil {
+		t.Fatal(err)
+	}
+	check(basic, outbox.Wait{State: outbox.Ready, Age: time.Hour})
+}

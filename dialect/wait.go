@@ -9,6 +9,7 @@ import (
 type WaitViewer interface {
 	// ViewWaits returns the longest wait of each topic and state, in any order. An entry may be repeated
 	// with a shorter wait. It reads a bounded number of rows in each lane, no payloads, and locks nothing.
+	// Outbox.Waits in the root package says which messages count, and since when.
 	ViewWaits(ctx context.Context, db DB) ([]Wait, error)
 }
 

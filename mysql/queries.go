@@ -815,6 +815,46 @@ FROM {parked} FORCE INDEX (PRIMARY)
 ORDER BY pos DESC
 LIMIT ?`
 
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+const waitingLanesSQL = `
+-- Like poll, but covers all lanes and all retries.
+SELECT l.lane FROM {lane} AS l
+WHERE ` + readySomeSQL + ` IS NOT NULL
+   OR (SELECT p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+       WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) IS NOT NULL
+   OR ` + dueSQL
+
+const laneWaitsSQL = `
+-- Reads a lane's first rows. MariaDB has no lateral join that would do this for all lanes.
+SELECT w.topic, w.state, TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM {ready} AS r FORCE INDEX (PRIMARY)
+     WHERE r.lane = ? ORDER BY r.seq LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'ready', p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'scheduled' AND p.available_at <= UTC_TIMESTAMP(6)
+     ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'retry', ` + waitSince + ` FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'retry', ` + waitSince + ` FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT ` + sqlstore.WaitRows + `)
+) AS w
+GROUP BY w.topic, w.state`
+
+const firstWaitsSQL = `
+-- Reads the first parked rows.
+SELECT w.topic, 'retry', TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    SELECT p.topic, p.state, ` + waitSince + ` AS since FROM {parked} AS p FORCE INDEX (PRIMARY)
+    ORDER BY p.pos LIMIT ` + sqlstore.WaitParked + `
+) AS w
+WHERE w.state = 'retry'
+GROUP BY w.topic`
+
 const viewMessageSQL = `
 -- Looks the id up in all three tables.
 SELECT 'ready', lane, seq, topic, {key}, type, 0, replay, '',
@@ -1021,7 +1061,7 @@ type statements struct {
 	beginProgress, advance, lastProgress                       string
 	progress, setProgress                                      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons        string
-	viewMessage                                                string
+	viewMessage, waitingLanes, laneWaits, firstWaits           string
 	readyContent, parkedContent, doneContent                   string
 	announce, expiredRelays, withdraw, relays                  string
 	report, oldReports, deleteReport, reports                  string
@@ -1062,6 +1102,7 @@ func render(t dialect.Tables) statements {
 		progress: x(progressSQL), setProgress: x(setProgressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
+		waitingLanes: x(waitingLanesSQL), laneWaits: x(laneWaitsSQL), firstWaits: x(firstWaitsSQL),
 		readyContent: x(readyContentSQL), parkedContent: x(parkedContentSQL), doneContent: x(doneContentSQL),
 		announce: x(announceSQL), expiredRelays: x(expiredRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
 		report: x(reportSQL), oldReports: x(oldReportsSQL), deleteReport: x(deleteReportSQL), reports: x(reportsSQL),

@@ -658,6 +658,55 @@ SELECT c.state, c.topic, c.reason FROM (
 ) c
 WHERE ROWNUM <= ?`
 
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+// waitingLanesSQL is like pollSQL, but covers all lanes and all retries.
+const waitingLanesSQL = `
+SELECT l.lane FROM {lane} l
+WHERE ` + workSQL + `
+   OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM {parked} p
+       WHERE p.state = 2 AND p.lane = l.lane) IS NOT NULL`
+
+// laneWaitsSQL reads a lane's first rows by ready's primary key and parked_due_at.
+const laneWaitsSQL = `
+SELECT w.topic, w.state, {micros ` + now + ` - w.since} FROM (
+  SELECT u.topic, u.state, MIN(u.since) AS since FROM (
+    (SELECT c.topic, 'ready' AS state, c.since FROM (
+      SELECT /*+ INDEX(r (lane seq)) */ r.topic, r.ready_at AS since FROM {ready} r
+      WHERE r.lane = ? ORDER BY r.seq
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'ready', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, p.available_at AS since FROM {parked} p
+      WHERE p.state = 1 AND p.lane = ? AND p.available_at <= ` + now + ` ORDER BY p.available_at
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, ` + waitSince + ` AS since FROM {parked} p
+      WHERE p.state = 2 AND p.lane = ? ORDER BY p.available_at
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX_DESC(p (state lane available_at)) */ p.topic, ` + waitSince + ` AS since FROM {parked} p
+      WHERE p.state = 2 AND p.lane = ? ORDER BY p.available_at DESC
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+  ) u
+  GROUP BY u.topic, u.state
+) w`
+
+// firstWaitsSQL reads the first rows of parked's primary key.
+const firstWaitsSQL = `
+SELECT w.topic, 'retry', {micros ` + now + ` - w.since} FROM (
+  SELECT f.topic, MIN(f.since) AS since FROM (
+    SELECT c.topic, c.state, c.since FROM (
+      SELECT /*+ INDEX(p (pos)) */ p.topic, p.state, ` + waitSince + ` AS since FROM {parked} p ORDER BY p.pos
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitParked + `
+  ) f
+  WHERE f.state = 2
+  GROUP BY f.topic
+) w`
+
 // viewMessageSQL uses the three indexes on id.
 const viewMessageSQL = `
 SELECT 'ready', r.lane, r.seq, r.topic, r.key, CASE WHEN r.key_hash IS NULL THEN 0 ELSE 1 END, r.type, 0, r.replay, CAST(NULL AS RAW(2000)),
@@ -882,7 +931,7 @@ type statements struct {
 	beginRevision, raiseRevision, lastRevision, revise      string
 	beginProgress, lastProgress, setProgress, progress      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons     string
-	viewMessage                                             string
+	viewMessage, waitingLanes, laneWaits, firstWaits        string
 	readyHeaders, parkedHeaders, doneHeaders                string
 	readyPayload, parkedPayload, donePayload                string
 	announce, withdraw, lockExpired, relays                 string
@@ -940,6 +989,7 @@ func render(t dialect.Tables) statements {
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
+		waitingLanes: x(waitingLanesSQL), laneWaits: x(laneWaitsSQL), firstWaits: x(firstWaitsSQL),
 		readyHeaders: x(viewHeaders + ofReady), parkedHeaders: x(viewHeaders + ofParked), doneHeaders: x(viewHeaders + ofDone),
 		readyPayload: x(viewPayload + ofReady), parkedPayload: x(viewPayload + ofParked), donePayload: x(viewPayload + ofDone),
 		announce: x(announceSQL), withdraw: x(withdrawSQL), lockExpired: x(lockExpiredSQL), relays: x(relaysSQL),

@@ -11,6 +11,7 @@ import (
 var (
 	_ dialect.Viewer        = (*store)(nil)
 	_ dialect.ContentViewer = (*store)(nil)
+	_ dialect.WaitViewer    = (*store)(nil)
 )
 
 func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
@@ -63,4 +64,8 @@ func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, pay
 		return err
 	})
 	return c, found, err
+}
+
+func (s *store) ViewWaits(ctx context.Context, db dialect.DB) ([]dialect.Wait, error) {
+	return sqlstore.LaneWaits(ctx, db, read, s.sql.waitingLanes, s.sql.laneWaits, s.sql.firstWaits)
 }

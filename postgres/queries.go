@@ -776,6 +776,42 @@ FROM {parked}
 ORDER BY pos DESC
 LIMIT $1::bigint`
 
+// waitSinceSQL is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSinceSQL = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+const indexOrderSQL = `
+-- For this transaction only. With stale statistics the planner expects fewer rows than a
+-- limit, and would read and sort a whole backlog. Compiling costs more than viewWaits.
+SELECT set_config('enable_sort', 'off', true), set_config('jit', 'off', true)`
+
+const viewWaitsSQL = `
+-- Reads the first rows of each lane by ready's primary key and parked_due_at, and the first
+-- rows of parked's primary key. Runs after indexOrder.
+SELECT w.topic, w.state, (date_part('epoch', statement_timestamp() - min(w.since)) * 1000000)::bigint
+FROM (
+    SELECT s.topic, s.state, s.since FROM generate_series(0, {lanes} - 1) AS l(lane)
+    CROSS JOIN LATERAL (
+        (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM {ready} AS r
+         WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'ready', p.available_at FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+         ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'retry', ` + waitSinceSQL + ` FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'retry', ` + waitSinceSQL + ` FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT ` + sqlstore.WaitRows + `)
+    ) AS s
+    UNION ALL
+    SELECT f.topic, f.state, f.since FROM (
+        SELECT p.topic, p.state, ` + waitSinceSQL + ` AS since FROM {parked} AS p
+        ORDER BY p.pos LIMIT ` + sqlstore.WaitParked + `) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state`
+
 const viewMessageSQL = `
 -- By the three indexes on id.
 SELECT 'ready', lane, seq, topic, key, type, 0, replay, '',
@@ -1084,7 +1120,7 @@ type statements struct {
 	setProgress                                 string
 	writeAudit, audit                           string
 	viewLanes, viewDone, viewReasons            string
-	viewMessage                                 string
+	viewMessage, indexOrder, viewWaits          string
 	createSchema, meta, missingLanes            string
 	unlogged, setID                             string
 	missingDays                                 string
@@ -1119,7 +1155,7 @@ func render(t dialect.Tables) statements {
 		createSchema: x(createSchemaSQL), meta: x(metaSQL), missingLanes: x(missingLanesSQL), missingDays: x(missingDaysSQL),
 		unlogged: x(unloggedSQL), setID: x(setIDSQL),
 		done: x(doneSQL), grants: x(grantsSQL), oldPartitions: x(oldPartitionsSQL),
-		wake: x(wakeSQL), viewContent: x(viewContentSQL),
+		wake: x(wakeSQL), viewContent: x(viewContentSQL), indexOrder: x(indexOrderSQL), viewWaits: x(viewWaitsSQL),
 		announce: x(announceSQL), expireRelays: x(expireRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
 		report: x(reportSQL), purgeReports: x(purgeReportsSQL), reports: x(reportsSQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),

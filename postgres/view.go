@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -10,6 +11,7 @@ import (
 var (
 	_ dialect.Viewer        = (*store)(nil)
 	_ dialect.ContentViewer = (*store)(nil)
+	_ dialect.WaitViewer    = (*store)(nil)
 )
 
 func (s *store) ViewLanes(ctx context.Context, db dialect.DB) ([]dialect.LaneState, error) {
@@ -31,4 +33,14 @@ func (s *store) ViewMessage(ctx context.Context, db dialect.DB, id [16]byte) ([]
 func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, payload bool) (c dialect.Content, found bool, err error) {
 	found, err = query1(ctx, s.on(db), sqlstore.ContentColumns(&c), s.sql.viewContent, uuidText(id), payload)
 	return c, found, err
+}
+
+func (s *store) ViewWaits(ctx context.Context, db dialect.DB) (waits []dialect.Wait, err error) {
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
+		if err = run(ctx, tx, s.sql.indexOrder); err == nil {
+			waits, err = query(ctx, tx, sqlstore.WaitColumns, s.sql.viewWaits)
+		}
+		return false, err
+	})
+	return waits, err
 }

@@ -1,6 +1,9 @@
 package sqlite
 
-import "github.com/outbox-suite/outbox/dialect"
+import (
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
 
 // The statements use the placeholders of dialect.Expand. A list is one JSON array, which
 // json_each turns into rows, so the text never varies and the limit on variables does not
@@ -618,6 +621,32 @@ FROM {done} ORDER BY done_at DESC, pos DESC LIMIT ?1`
 const viewReasonsSQL = `
 SELECT state, topic, ifnull(reason, '') FROM {parked} ORDER BY pos DESC LIMIT ?1`
 
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `iif(p.replay = 0, p.created_at, p.parked_at)`
+
+// viewWaitsSQL reads the first rows of each lane by ready_lane and parked_due, and the first
+// parked rows by rowid.
+const viewWaitsSQL = `
+SELECT topic, state, ` + now + ` - min(since) FROM (
+  SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM {lane} AS l CROSS JOIN {ready} AS r
+  WHERE r.seq IN (SELECT seq FROM {ready} WHERE lane = l.lane ORDER BY seq LIMIT ` + sqlstore.WaitRows + `)
+  UNION ALL
+  SELECT p.topic, 'ready', p.available_at FROM {lane} AS l CROSS JOIN {parked} AS p
+  WHERE p.pos IN (SELECT pos FROM {parked} WHERE lane = l.lane AND state = 'scheduled' AND available_at <= ` + now + `
+                  ORDER BY available_at LIMIT ` + sqlstore.WaitRows + `)
+  UNION ALL
+  SELECT p.topic, 'retry', ` + waitSince + ` FROM {lane} AS l CROSS JOIN {parked} AS p
+  WHERE p.pos IN (SELECT pos FROM {parked} WHERE lane = l.lane AND state = 'retry' ORDER BY available_at LIMIT ` + sqlstore.WaitRows + `)
+  UNION ALL
+  SELECT p.topic, 'retry', ` + waitSince + ` FROM {lane} AS l CROSS JOIN {parked} AS p
+  WHERE p.pos IN (SELECT pos FROM {parked} WHERE lane = l.lane AND state = 'retry' ORDER BY available_at DESC LIMIT ` + sqlstore.WaitRows + `)
+  UNION ALL
+  SELECT topic, state, since FROM (
+    SELECT p.topic, p.state, ` + waitSince + ` AS since FROM {parked} AS p ORDER BY p.pos LIMIT ` + sqlstore.WaitParked + `) AS m
+  WHERE state = 'retry'
+) AS m
+GROUP BY topic, state`
+
 // viewMessageSQL uses the three indexes on id.
 const viewMessageSQL = `
 SELECT 'ready', lane, seq, topic, key, type, 0, replay, '', ` + once + ` - created_at, ` + once + ` - ready_at, NULL
@@ -693,7 +722,7 @@ type statements struct {
 	advance, progress, setProgress              string
 
 	writeAudit, audit, viewLanes, viewDone, viewReasons string
-	viewMessage, viewContent                            string
+	viewMessage, viewContent, viewWaits                 string
 
 	announce, expireRelays, withdraw, relays string
 	report, purgeReports, reports            string
@@ -806,6 +835,7 @@ func newStore(tables dialect.Tables) *store {
 			viewReasons: render(viewReasonsSQL),
 			viewMessage: render(viewMessageSQL),
 			viewContent: render(viewContentSQL),
+			viewWaits:   render(viewWaitsSQL),
 
 			announce:     inMain(announceSQL),
 			expireRelays: inMain(expireRelaysSQL),

@@ -130,9 +130,10 @@ func bounded(detail, name string) bool {
 	case "CONSTANT", "outbox_meta": // one row
 		return true
 	}
-	// The operators' views may scan a table's newest rows, and all lanes.
+	// The operators' views may scan a table's first or newest rows, and all lanes.
 	if views := map[string]string{
 		"viewLanes": "SCAN outbox_lane", "viewDone": "SCAN outbox_done USING INDEX outbox_done_at", "viewReasons": "SCAN outbox_parked",
+		"viewWaits": "SCAN p",
 	}; views[name] == detail {
 		return true
 	}

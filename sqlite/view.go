@@ -12,6 +12,7 @@ import (
 var (
 	_ dialect.Viewer        = (*store)(nil)
 	_ dialect.ContentViewer = (*store)(nil)
+	_ dialect.WaitViewer    = (*store)(nil)
 )
 
 // ViewLanes implements [dialect.Viewer].
@@ -45,4 +46,9 @@ func (s *store) ViewContent(ctx context.Context, db dialect.DB, id [16]byte, pay
 		c.Payload = []byte{} // the driver may read an empty blob as nil
 	}
 	return c, err == nil, err
+}
+
+// ViewWaits implements [dialect.WaitViewer].
+func (s *store) ViewWaits(ctx context.Context, db dialect.DB) ([]dialect.Wait, error) {
+	return sqlstore.Query(ctx, db, sqlstore.WaitColumns, s.sql.viewWaits)
 }

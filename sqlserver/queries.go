@@ -736,6 +736,39 @@ FROM {parked} AS p ` + probePK + `
 WHERE p.pos > 0
 ORDER BY p.pos DESC`
 
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+// laneWaits selects the first rows that a query finds in each lane.
+func laneWaits(state, query string) string {
+	return `SELECT s.topic, '` + state + `' AS state, s.since FROM {lane} AS l CROSS APPLY (
+        SELECT TOP (` + sqlstore.WaitRows + `) ` + query + `) AS s`
+}
+
+var viewWaitsSQL = `
+-- Reads the first rows of each lane by ready's primary key and parked_due_at, and the first
+-- rows of parked's primary key. Like stats, it skips locked messages.
+SELECT w.topic, w.state, ` + age(`MIN(w.since)`) + `
+FROM (
+    ` + laneWaits(dialect.Ready, `r.topic, r.ready_at AS since FROM {ready} AS r `+probePK+`
+        WHERE r.lane = l.lane ORDER BY r.seq`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Ready, `p.topic, p.available_at AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= `+now+` ORDER BY p.available_at`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Retry, `p.topic, `+waitSince+` AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Retry, `p.topic, `+waitSince+` AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC`) + `
+    UNION ALL
+    SELECT f.topic, 'retry', f.since FROM (
+        SELECT TOP (` + sqlstore.WaitParked + `) p.topic, p.state, ` + waitSince + ` AS since FROM {parked} AS p ` + probePK + `
+        WHERE p.pos > 0 ORDER BY p.pos) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state`
+
 var viewMessageSQL = `
 -- By the three indexes on id.
 SELECT 'ready', r.lane, r.seq, r.topic, r.[key], r.type, 0, r.replay, 0x, ` + age(`r.created_at`) + `, ` + age(`r.ready_at`) + `, CAST(NULL AS bigint)
@@ -966,7 +999,7 @@ type statements struct {
 	viewLanes, viewDone, viewReasons, viewMessage      string
 	renewReport, addReport, oldReports                 string
 	deleteReport, reports                              string
-	viewContent, renewRelay, addRelay                  string
+	viewContent, viewWaits, renewRelay, addRelay       string
 	expiredRelays, deleteRelay, relays                 string
 	readable, nextNumber, reseed                       string
 	sampleReady, highestReady, lockReady               string
@@ -1008,7 +1041,7 @@ func render(t dialect.Tables) statements {
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
 		renewReport: x(renewReportSQL), addReport: x(addReportSQL), oldReports: x(oldReportsSQL),
 		deleteReport: x(deleteReportSQL), reports: x(reportsSQL),
-		viewContent: x(viewContentSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
+		viewContent: x(viewContentSQL), viewWaits: x(viewWaitsSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
 		expiredRelays: x(expiredRelaysSQL), deleteRelay: x(deleteRelaySQL), relays: x(relaysSQL),
 		readable: readableSQL, nextNumber: nextNumberSQL, reseed: reseedSQL,
 		sampleReady: x(sampleReadySQL), highestReady: x(highestReadySQL), lockReady: x(lockTableSQL("{ready}")),

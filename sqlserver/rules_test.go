@@ -36,7 +36,7 @@ func TestRules(t *testing.T) {
 	clock := regexp.MustCompile(`.{0,5}SYSUTCDATETIME\(\).{0,17}`)
 	skips := []string{
 		"choosePurge", "choosePurgeInbox", "claim", "dueScheduled", "expiredRelays", "oldReports", "poll", "recorded",
-		"sampleAudit", "sampleDone", "sampleParked", "sampleReady", "stats", "viewDone", "viewReasons",
+		"sampleAudit", "sampleDone", "sampleParked", "sampleReady", "stats", "viewDone", "viewReasons", "viewWaits",
 	}
 	locks := []string{"choosePurge", "choosePurgeInbox", "claim", "expiredRelays", "fence", "lastProgress", "lastRevision", "lockLane", "oldReports", "purgeDue"}
 	// In these statements the filter determines the index, so their main table has no index hint.

@@ -83,6 +83,7 @@ func TestCost(t *testing.T) {
 				})
 				return err
 			}},
+			{"ViewWaits", 3500, func() error { _, err := store.(dialect.WaitViewer).ViewWaits(ctx, db); return err }},
 			{"PollParked", 60, func() error {
 				f.Exec(`DELETE FROM {ready}`)
 				_, err := store.Poll(ctx, db, "me", 4)

@@ -887,6 +887,47 @@ SELECT outcome, lane, COALESCE(seq, 0), topic, `key`, type, attempts, replay, CO
     TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, done_at, UTC_TIMESTAMP(6)), NULL
 FROM `Odd "x"`.`order_done` FORCE INDEX (`order_done_id`) WHERE id = ?
 
+-- waitingLanes --
+-- Like poll, but covers all lanes and all retries.
+SELECT l.lane FROM `Odd "x"`.`order_lane` AS l
+WHERE (SELECT r.seq FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+         WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
+   OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+       WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) IS NOT NULL
+   OR ((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
+    OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+         WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6))
+
+-- laneWaits --
+-- Reads a lane's first rows. MariaDB has no lateral join that would do this for all lanes.
+SELECT w.topic, w.state, TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+     WHERE r.lane = ? ORDER BY r.seq LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'ready', p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'scheduled' AND p.available_at <= UTC_TIMESTAMP(6)
+     ORDER BY p.available_at LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT 100)
+) AS w
+GROUP BY w.topic, w.state
+
+-- firstWaits --
+-- Reads the first parked rows.
+SELECT w.topic, 'retry', TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    SELECT p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY)
+    ORDER BY p.pos LIMIT 1000
+) AS w
+WHERE w.state = 'retry'
+GROUP BY w.topic
+
 -- readyContent --
 SELECT content_type, headers, COALESCE(LENGTH(payload), 0), CASE WHEN ? = 1 THEN payload END
 FROM `Odd "x"`.`order` FORCE INDEX (`order_id`) WHERE id = ?

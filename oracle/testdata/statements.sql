@@ -694,6 +694,54 @@ SELECT d.outcome, d.lane, NVL(d.seq, 0), d.topic, d.key, CASE WHEN d.key_hash IS
   (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.created_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.created_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.created_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.created_at)) * 1000000)), (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.done_at)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.done_at)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.done_at)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - d.done_at)) * 1000000)), CAST(NULL AS NUMBER)
 FROM "Odd x"."ORDER_DONE" d WHERE d.id = :3
 
+-- waitingLanes --
+SELECT l.lane FROM "Odd x"."ORDER_LANE" l
+WHERE ((SELECT /*+ NO_UNNEST INDEX(r (lane seq)) */ MAX(r.seq) FROM "Odd x"."ORDER" r
+         WHERE r.lane = l.lane) IS NOT NULL
+    OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
+         WHERE p.state = 2 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP)
+    OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
+         WHERE p.state = 1 AND p.lane = l.lane) <= SYS_EXTRACT_UTC(SYSTIMESTAMP))
+   OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM "Odd x"."ORDER_PARKED" p
+       WHERE p.state = 2 AND p.lane = l.lane) IS NOT NULL
+
+-- laneWaits --
+SELECT w.topic, w.state, (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 1000000)) FROM (
+  SELECT u.topic, u.state, MIN(u.since) AS since FROM (
+    (SELECT c.topic, 'ready' AS state, c.since FROM (
+      SELECT /*+ INDEX(r (lane seq)) */ r.topic, r.ready_at AS since FROM "Odd x"."ORDER" r
+      WHERE r.lane = :1 ORDER BY r.seq
+    ) c WHERE ROWNUM <= 100)
+    UNION ALL
+    (SELECT c.topic, 'ready', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, p.available_at AS since FROM "Odd x"."ORDER_PARKED" p
+      WHERE p.state = 1 AND p.lane = :2 AND p.available_at <= SYS_EXTRACT_UTC(SYSTIMESTAMP) ORDER BY p.available_at
+    ) c WHERE ROWNUM <= 100)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM "Odd x"."ORDER_PARKED" p
+      WHERE p.state = 2 AND p.lane = :3 ORDER BY p.available_at
+    ) c WHERE ROWNUM <= 100)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX_DESC(p (state lane available_at)) */ p.topic, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM "Odd x"."ORDER_PARKED" p
+      WHERE p.state = 2 AND p.lane = :4 ORDER BY p.available_at DESC
+    ) c WHERE ROWNUM <= 100)
+  ) u
+  GROUP BY u.topic, u.state
+) w
+
+-- firstWaits --
+SELECT w.topic, 'retry', (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - w.since)) * 1000000)) FROM (
+  SELECT f.topic, MIN(f.since) AS since FROM (
+    SELECT c.topic, c.state, c.since FROM (
+      SELECT /*+ INDEX(p (pos)) */ p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM "Odd x"."ORDER_PARKED" p ORDER BY p.pos
+    ) c WHERE ROWNUM <= 1000
+  ) f
+  WHERE f.state = 2
+  GROUP BY f.topic
+) w
+
 -- readyHeaders --
 SELECT m.content_type, NVL(DBMS_LOB.GETLENGTH(m.payload), 0), m.headers
 FROM "Odd x"."ORDER" m WHERE m.id = :1

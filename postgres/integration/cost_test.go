@@ -60,6 +60,14 @@ func TestPlans(t *testing.T) {
 			if analyzed {
 				f.Exec(`ANALYZE {ready}, {parked}, {done}, {inbox}`)
 			}
+			// A sort would read all rows of a lane.
+			g := *f
+			g.DB = f.Single()
+			g.Script(`BEGIN`, f.statement("indexOrder"))
+			if plan := strings.Join(g.List(`EXPLAIN (COSTS off) `+f.statement("viewWaits")), "\n"); strings.Contains(plan, "Sort") {
+				t.Errorf("viewWaits sorts, analyzed %t:\n%s", analyzed, plan)
+			}
+			g.Script(`ROLLBACK`)
 			for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
 				db := f.Single("plan_cache_mode", mode)
 				for _, name := range slices.Sorted(maps.Keys(statements)) {

@@ -915,6 +915,35 @@ SELECT outcome, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coal
     (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint
 FROM "Odd ""x"""."order_done" WHERE id = $1::uuid
 
+-- indexOrder --
+SELECT set_config('enable_sort', 'off', true), set_config('jit', 'off', true)
+
+-- viewWaits --
+SELECT w.topic, w.state, (date_part('epoch', statement_timestamp() - min(w.since)) * 1000000)::bigint
+FROM (
+    SELECT s.topic, s.state, s.since FROM generate_series(0, 11 - 1) AS l(lane)
+    CROSS JOIN LATERAL (
+        (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM "Odd ""x"""."order" AS r
+         WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'ready', p.available_at FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+         ORDER BY p.available_at LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT 100)
+    ) AS s
+    UNION ALL
+    SELECT f.topic, f.state, f.since FROM (
+        SELECT p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM "Odd ""x"""."order_parked" AS p
+        ORDER BY p.pos LIMIT 1000) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state
+
 -- createSchema --
 CREATE SCHEMA "Odd ""x"""
 

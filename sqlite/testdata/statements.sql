@@ -757,6 +757,27 @@ UNION ALL
 SELECT 3, content_type, headers, length(payload), CASE WHEN ?2 THEN payload END FROM "order ""x""_done" WHERE pos = (SELECT max(pos) FROM "order ""x""_done" WHERE id = ?1)
 ORDER BY 1 LIMIT 1;
 
+-- viewWaits
+SELECT topic, state, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - min(since) FROM (
+  SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""" AS r
+  WHERE r.seq IN (SELECT seq FROM "order ""x""" WHERE lane = l.lane ORDER BY seq LIMIT 100)
+  UNION ALL
+  SELECT p.topic, 'ready', p.available_at FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_parked" AS p
+  WHERE p.pos IN (SELECT pos FROM "order ""x""_parked" WHERE lane = l.lane AND state = 'scheduled' AND available_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000)
+                  ORDER BY available_at LIMIT 100)
+  UNION ALL
+  SELECT p.topic, 'retry', iif(p.replay = 0, p.created_at, p.parked_at) FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_parked" AS p
+  WHERE p.pos IN (SELECT pos FROM "order ""x""_parked" WHERE lane = l.lane AND state = 'retry' ORDER BY available_at LIMIT 100)
+  UNION ALL
+  SELECT p.topic, 'retry', iif(p.replay = 0, p.created_at, p.parked_at) FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_parked" AS p
+  WHERE p.pos IN (SELECT pos FROM "order ""x""_parked" WHERE lane = l.lane AND state = 'retry' ORDER BY available_at DESC LIMIT 100)
+  UNION ALL
+  SELECT topic, state, since FROM (
+    SELECT p.topic, p.state, iif(p.replay = 0, p.created_at, p.parked_at) AS since FROM "order ""x""_parked" AS p ORDER BY p.pos LIMIT 1000) AS m
+  WHERE state = 'retry'
+) AS m
+GROUP BY topic, state;
+
 -- announce
 INSERT INTO "main"."order ""x""_relay" (owner, seen_at, expires_at) VALUES (?1, (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000), (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) + ?2)
 ON CONFLICT (owner) DO UPDATE SET seen_at = excluded.seen_at, expires_at = excluded.expires_at;

@@ -992,6 +992,34 @@ FROM (
 ) AS c
 ORDER BY c.nth, c.done_at DESC, c.pos DESC
 
+-- viewWaits --
+-- Reads the first rows of each lane by ready's primary key and parked_due_at, and the first
+-- rows of parked's primary key. Like stats, it skips locked messages.
+SELECT w.topic, w.state, DATEDIFF_BIG(microsecond, MIN(w.since), CAST(SYSUTCDATETIME() AS datetime2(6)))
+FROM (
+    SELECT s.topic, 'ready' AS state, s.since FROM [a]]b[].[]]]]; -- '_lane] AS l CROSS APPLY (
+        SELECT TOP (100) r.topic, r.ready_at AS since FROM [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)
+        WHERE r.lane = l.lane ORDER BY r.seq) AS s
+    UNION ALL
+    SELECT s.topic, 'ready' AS state, s.since FROM [a]]b[].[]]]]; -- '_lane] AS l CROSS APPLY (
+        SELECT TOP (100) p.topic, p.available_at AS since FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
+        WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= CAST(SYSUTCDATETIME() AS datetime2(6)) ORDER BY p.available_at) AS s
+    UNION ALL
+    SELECT s.topic, 'retry' AS state, s.since FROM [a]]b[].[]]]]; -- '_lane] AS l CROSS APPLY (
+        SELECT TOP (100) p.topic, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at) AS s
+    UNION ALL
+    SELECT s.topic, 'retry' AS state, s.since FROM [a]]b[].[]]]]; -- '_lane] AS l CROSS APPLY (
+        SELECT TOP (100) p.topic, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX ([]]]]; -- '_parked_due_at]), READPAST, ROWLOCK, READCOMMITTEDLOCK)
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC) AS s
+    UNION ALL
+    SELECT f.topic, 'retry', f.since FROM (
+        SELECT TOP (1000) p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)
+        WHERE p.pos > 0 ORDER BY p.pos) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state
+
 -- renewRelay --
 UPDATE [a]]b[].[]]]]; -- '_relay] SET seen_at = CAST(SYSUTCDATETIME() AS datetime2(6)), expires_at = CAST(DATEADD(microsecond, CAST(@p2 % 1000000 AS int), DATEADD(second, CAST(@p2 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p2 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6)) WHERE owner = @p1
 

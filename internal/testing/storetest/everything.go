@@ -102,6 +102,7 @@ func (f *Fixture) Everything() {
 	}
 	stats.OldestReady = 0
 	f.Is("stats", stats, dialect.Stats{Ready: 1, Scheduled: 1, Retry: 1, Held: 1, Dead: 1, BlockedKeys: 1, LanesTotal: Lanes})
+	f.Is("waits", f.waitDays(), "map[empty:retry:0 soon:ready:0]")
 	list, err := f.Store.Parked(ctx, f.DB, dialect.Filter{All: true}, 0, 10)
 	f.OK(err)
 	f.Is("number of listed messages", len(list), 4)

@@ -66,6 +66,8 @@ var tests = []struct {
 	{"RequeueScheduled", testRequeueScheduled},
 	{"Discard", testDiscard},
 	{"OperatorWaitsForTheLane", testOperatorWaitsForTheLane},
+	{"Waits", testWaits},
+	{"WaitsInBacklog", testWaitsInBacklog},
 	{"Replay", testReplay},
 	{"ReplayNewestRow", testReplayNewestRow},
 	{"ReplayBounds", testReplayBounds},

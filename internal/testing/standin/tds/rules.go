@@ -92,6 +92,7 @@ var rules = []rule{
 	replace(`^UPDATE (\w+) (SET .*) FROM (.*) INNER LOOP JOIN (\S+) AS \w+ ON`, "update $4 as $1 $2 from $3 where"),
 	replace(`^DELETE (\w+) FROM (.*) INNER LOOP JOIN (\S+) AS \w+ ON`, "delete from $3 as $1 using $2 where"),
 	replace(`INNER LOOP JOIN`, "join"),
+	replace(`CROSS APPLY {}`, "cross join lateral $1"),
 	replace(`OUTER APPLY {} AS (\w+)`, "left join lateral $1 as $2 on true"),
 	rewrite(`\b([A-Z]\w*) {}`, (*translator).call),
 }
