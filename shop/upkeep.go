@@ -7,7 +7,6 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // upkeep is the state of a member's background jobs.
@@ -158,7 +157,7 @@ func (m *Member) count(ctx context.Context, b *binding) {
 	stats, _, err := m.countSize.Stats(ctx, b.Store(), b.DB(), statsLimit)
 	var waits []outbox.Wait
 	if err == nil {
-		waits, err = survey.ReadWaits(ctx, b.Outbox, stats)
+		waits, err = b.Waits(ctx)
 	}
 	m.with(func() {
 		if m.stats, m.waits = &stats, waits; err != nil {

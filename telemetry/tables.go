@@ -12,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // WatchTables reports table metrics until stop is called. It queries the tables when
@@ -128,7 +127,7 @@ func (t *tables) stats(ctx context.Context) (*outbox.Stats, []outbox.Wait, error
 	defer cancel()
 	s, _, err := t.size.Stats(ctx, t.outbox.Store(), t.outbox.DB(), t.cfg.StatsLimit)
 	if t.last, t.err = &s, err; err == nil {
-		t.waits, t.err = survey.ReadWaits(ctx, t.outbox, s)
+		t.waits, t.err = t.outbox.Waits(ctx)
 	}
 	pause := t.cfg.StatsEvery
 	if t.err != nil {

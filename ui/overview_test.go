@@ -65,6 +65,20 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 	}
 }
 
+func TestPagesNameALateTopic(t *testing.T) {
+	box := uitest.NewBox(t, 2)
+	uitest.Put(t, box, outbox.Message{Topic: "<a>&b", Type: "x"})
+	uitest.Drain(t, box, func(relay.Message) error { return errors.New("refused") })
+	if _, err := box.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET created_at = created_at - 86400000000, parked_at = parked_at - 86400000000"); err != nil {
+		t.Fatal(err)
+	}
+	const want = "The oldest message (retry, topic &#34;&lt;a&gt;&amp;b&#34;) has waited for 1 d; see `outbox parked --state retry`"
+	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
+	c.sees(c.get("/"), want, "<dd>1 d</dd>", "in topic &lt;a&gt;&amp;b", `href="/parked?state=retry&amp;topic=%3Ca%3E%26b"`)
+	c.page = uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})
+	c.sees(c.lists("/", "a late"), want, "<dd>1 d</dd>", `class="n bad">1 d<`)
+}
+
 func TestPagesWarnOfAWrongHash(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	id := uitest.Put(t, box, outbox.Message{Topic: "<orders>", Key: "k", Type: "x"})[0]

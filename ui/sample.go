@@ -134,7 +134,7 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 		return sample{}, err
 	}
 	taken := sample{stats: stats, limit: limit}
-	if taken.waits, err = survey.ReadWaits(ctx, p.box, stats); err != nil {
+	if taken.waits, err = p.box.Waits(ctx); err != nil {
 		return sample{}, err
 	}
 	if p.viewer != nil {

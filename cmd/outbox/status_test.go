@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
@@ -52,6 +55,37 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 			s.Says(test.code, "health --max-age 1h", test.want)
 		})
 	}
+}
+
+// By default, every view of an outbox, alone or in a shop, reports an old retry that is not due.
+func TestOldRetryIsLate(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	o, err := outbox.New(openDB(t, s.Env["OUTBOX_DSN"]), sqlite.New(), outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.EnqueueKeys("orders", 1, "k")
+	uitest.Drain(t, o, func(relay.Message) error { return errors.New("refused") })
+	execSQL(s, "UPDATE outbox_parked SET created_at = created_at - 86400000000, parked_at = parked_at - 86400000000")
+	s.Says(cli.ExitFinding, "health", "unhealthy", `(retry, topic "orders")`)
+	s.Says(cli.ExitFinding, "health --json", `"oldest_ready_seconds": 0,`, `"oldest_seconds": 86`)
+	file := saveShop(t, t.TempDir(), "outboxes:\n  a:\n    publish: 'discard:'\n    dsn: "+s.Env["OUTBOX_DSN"]+"\n")
+	shop := cmdtest.With(t, map[string]string{})
+	shop.Says(cli.ExitOK, "status --config "+file, "state late", `(retry, topic "orders")`)
+	single, _, _ := serving(t, s, "--http", "127.0.0.1:0")
+	awaitText(t, `outbox_undelivered_age_seconds{state="retry",topic="_OTHER"} 86`, metricsOf(t, single))
+	many, _, _ := serving(t, shop, "--config", file, "--http", "127.0.0.1:0", "--metric-topics", "orders")
+	awaitText(t, `outbox_undelivered_age_seconds{outbox="a",state="retry",topic="orders"} 86`, metricsOf(t, many))
+	awaitStatus(t, single+"/readyz", http.StatusOK)
+	awaitStatus(t, many+"/readyz", http.StatusOK)
+}
+
+func TestOverdueScheduledIsLate(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"orders","type":"placed","available_in":"1h"}`, "enqueue")
+	s.Says(cli.ExitOK, "health --max-age 1ms", "healthy")
+	execSQL(s, "UPDATE outbox_parked SET available_at = available_at - 86400000000")
+	s.Says(cli.ExitFinding, "health", "no relay works on it")
 }
 
 func TestStatusNamesOwners(t *testing.T) {

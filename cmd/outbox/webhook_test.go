@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -60,6 +61,27 @@ func TestRelayToWebhook(t *testing.T) {
 		"&secrets_file="+cmdtest.File(t, webhookSecretOld)+"&authorization_file="+expired, "--until-empty", "--max-attempts", "1", "--timeout", "1m")
 	if r.Code != cli.ExitOK || accepted.Load() != 8 || !strings.Contains(r.Err, "401 Unauthorized: correct the authorization") || strings.Contains(r.Err, "token") {
 		t.Errorf("the endpoint accepted %d messages and the relay ended with %v, want 8, success, advice about the 401 and no token", accepted.Load(), r)
+	}
+}
+
+// A webhook that fails every request makes the outbox unhealthy, although no retry is overdue.
+func TestFailingWebhookIsUnhealthy(t *testing.T) {
+	for _, status := range []int{http.StatusInternalServerError, http.StatusUnauthorized} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+			defer endpoint.Close()
+			onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+				s.EnqueueKeys("orders", 1, "a")
+				p := s.Go("relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--retry-min", "1h", "--retry-max", "1h", "--breaker-min", "1h", "--breaker-max", "1h")
+				p.Await("a retry", func() bool { return s.Status("retry") == 1 })
+				p.Stop()
+				const want = `(retry, topic "orders"): see ` + "`outbox parked --state retry --topic orders`"
+				comesToSay(s, cli.ExitFinding, "health --max-age 1ms", want)
+				s.Says(cli.ExitOK, "health --max-age 1h", "healthy")
+				s.Says(cli.ExitOK, "status", want)
+				s.Says(cli.ExitOK, "status --json", `"waits": [ { "topic": "orders", "state": "retry", "seconds":`)
+			})
+		})
 	}
 }
 

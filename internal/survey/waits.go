@@ -1,9 +1,7 @@
 package survey
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,18 +9,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/shell"
 )
 
-// Waits holds the ages of the messages that should have been delivered, oldest first.
+// Waits is the result of [outbox.Outbox.Waits].
 type Waits []outbox.Wait
-
-// ReadWaits returns [outbox.Outbox.Waits]. If s knows of a longer wait, such as that of an overdue
-// scheduled message, it comes first and has no topic.
-func ReadWaits(ctx context.Context, o *outbox.Outbox, s outbox.Stats) (Waits, error) {
-	list, err := o.Waits(ctx)
-	if err == nil && s.OldestReady > Waits(list).Oldest().Age {
-		list = slices.Insert(list, 0, outbox.Wait{State: outbox.Ready, Age: s.OldestReady})
-	}
-	return list, err
-}
 
 // Oldest returns the longest wait, or the zero value.
 func (w Waits) Oldest() outbox.Wait {

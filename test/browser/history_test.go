@@ -30,6 +30,7 @@ type historyStore struct {
 	n       int           // samples so far
 	settled int64
 	median  time.Duration
+	oldest  time.Duration
 	over    bool // set once the whole hour has been sampled
 }
 
@@ -46,8 +47,12 @@ func (h *historyStore) Stats(context.Context, dialect.DB, int64) (s dialect.Stat
 	if h.n++; h.n >= historySamples {
 		s = h.now
 	}
-	s.OldestReady = time.Duration((0.04 + 0.03*wave + 6.5*burst) * float64(time.Second))
+	h.oldest = time.Duration((0.04 + 0.03*wave + 6.5*burst) * float64(time.Second))
 	return s, nil
+}
+
+func (h *historyStore) ViewWaits(context.Context, dialect.DB) ([]dialect.Wait, error) {
+	return []dialect.Wait{{Topic: "orders", State: dialect.Ready, Age: h.oldest}}, nil
 }
 
 func (h *historyStore) ViewDone(ctx context.Context, db dialect.DB, limit int) ([]dialect.Settled, error) {

@@ -24,9 +24,10 @@ var Health = cli.Command{
 	Help: `
 For alarms and probes. It reads only the tables, so it works when no relay is
 running. It exits with 3 if a message has waited for delivery longer than --max-age,
-whether it is ready or in retry, due or not. It names the topic, and says whether
-a backlog drains or stands still. If the database's clock was set back, a message
-has no age; it is late if no relay has worked on its lane within --max-age.
+whether it is ready or in retry, due or not. A retry counts from its enqueue, even
+if it was delayed, held or dead since. Health names the topic, and says whether a backlog
+drains or stands still. If the database's clock was set back, a message has no age;
+it is late if no relay has worked on its lane within --max-age.
 
 The numbers of dead, held and retrying messages count only with --max-dead,
 --max-held and --max-retry; without them, it lists what it left out.

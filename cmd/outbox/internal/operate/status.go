@@ -35,7 +35,7 @@ with any backlog. It needs no relay.
   dead       need a person: see parked, requeue and discard
 
 The oldest is the message that has waited longest for delivery, ready or in retry.
---json lists that wait for each topic.
+--json lists that wait by topic; a topic far back in a large backlog may be missing.
 
 A relay holds a lane only while working on it, so an idle outbox usually has no held
 lanes. A lane is expired if its relay did not release it; any relay can take it
@@ -184,7 +184,7 @@ func count(ctx context.Context, o *database.Opened) (counted, error) {
 	if err != nil {
 		return counted{}, cmp.Or(o.Check(ctx), o.Failed("stats", err))
 	}
-	waits, err := survey.ReadWaits(ctx, o.Outbox, s)
+	waits, err := o.Waits(ctx)
 	if err != nil {
 		err = cmp.Or(o.Check(ctx), err)
 	}
