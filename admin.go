@@ -2,7 +2,9 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/step"
@@ -81,18 +83,85 @@ func (o *Outbox) Requeue(ctx context.Context, f Filter, limit int) (int, error) 
 	return n, o.wrap("requeue", err)
 }
 
-// Discard moves parked messages to done with the outcome discarded, which releases the messages
-// they held back. The filter, limit and result work as in [Outbox.Requeue].
+// Discard moves messages to done with the outcome discarded, which releases the messages they
+// held back. The filter, limit and result work as in [Outbox.Requeue].
+//
+// Discard also reaches ready messages, if f has IDs without States or if its States include [Ready].
+// A relay that has already read such a message may still publish it. If the Store is not a
+// [dialect.ReadyDiscarder], IDs select only parked messages, and the state Ready gives an error that
+// matches [errors.ErrUnsupported].
 func (o *Outbox) Discard(ctx context.Context, f Filter, limit int) (int, error) {
-	d, err := f.forChange()
+	ready, parked, err := o.discardOf(f)
 	if err != nil {
-		return 0, fmt.Errorf("discard: %w", err)
+		return 0, err
 	}
-	n, err := o.inSteps(ctx, limit, func(n int) (int, error) { return o.store.Discard(ctx, o.db, d, n) })
-	if n > 0 {
+	// Ready messages go first. Otherwise a relay could publish those that a discarded head blocked.
+	n, err := o.eachReady(ctx, ready, limit, func(d dialect.ReadyDiscarder, lane int, rows []dialect.Ref) (int, error) {
+		return d.DiscardReady(ctx, o.db, lane, rows)
+	})
+	if err != nil {
+		return n, o.wrap("discard ready messages", err)
+	}
+	if parked == nil || limit > 0 && n == limit {
+		return n, nil
+	}
+	more, err := o.inSteps(ctx, rest(limit, n), func(n int) (int, error) { return o.store.Discard(ctx, o.db, *parked, n) })
+	if more > 0 {
 		o.Wake() //nolint:contextcheck // the signal outlives the call
 	}
-	return n, o.wrap("discard", err)
+	return n + more, o.wrap("discard", err)
+}
+
+// discardOf is [Filter.forDiscard] for what the store can do.
+func (o *Outbox) discardOf(f Filter) (ready, parked *dialect.Filter, err error) {
+	if ready, parked, err = f.forDiscard(); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", ActionDiscard, err)
+	}
+	if _, ok := dialect.As[dialect.ReadyDiscarder](o.store); ok {
+		return ready, parked, nil
+	}
+	if slices.Contains(f.States, Ready) {
+		return nil, nil, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.dialect.Name(), errors.ErrUnsupported)
+	}
+	return nil, parked, nil
+}
+
+// eachReady passes the ready rows that match f to do, in steps and lane by lane, until the results of do add
+// up to limit (0 means no limit). A nil f matches nothing. The search holds no lock, because it may be long.
+func (o *Outbox) eachReady(ctx context.Context, f *dialect.Filter, limit int, do func(d dialect.ReadyDiscarder, lane int, rows []dialect.Ref) (int, error)) (int, error) {
+	if f == nil {
+		return 0, nil
+	}
+	discarder, _ := dialect.As[dialect.ReadyDiscarder](o.store)
+	lane, after := 0, int64(0)
+	return o.inSteps(ctx, limit, func(most int) (total int, err error) {
+		for total < most && lane < o.tables.Lanes {
+			rows, err := discarder.FindReady(ctx, o.db, *f, lane, after, most-total)
+			if err != nil {
+				return total, err
+			}
+			last := len(rows) < most-total
+			if len(rows) > 0 {
+				n, err := do(discarder, lane, rows)
+				if err != nil {
+					return total, err
+				}
+				total, after = total+n, rows[len(rows)-1].Place
+			}
+			if last {
+				lane, after = lane+1, 0
+			}
+		}
+		return total, nil
+	})
+}
+
+// rest returns what is left of limit after n. A limit of 0 means no limit.
+func rest(limit, n int) int {
+	if limit <= 0 {
+		return limit
+	}
+	return limit - n
 }
 
 // inSteps calls do until it changes fewer messages than asked for, or until the total reaches limit (0 means
@@ -104,7 +173,10 @@ func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, er
 // Requeueable counts the messages that [Outbox.Requeue] would change, up to limit (0
 // means all). It reads them in small batches.
 func (o *Outbox) Requeueable(ctx context.Context, f Filter, limit int) (int, error) {
-	return o.countParked(ctx, ActionRequeue, f, limit, func(m *Parked) bool {
+	if _, err := f.forChange(); err != nil {
+		return 0, fmt.Errorf("%s: %w", ActionRequeue, err)
+	}
+	return o.countParked(ctx, f, limit, func(m *Parked) bool {
 		switch m.State {
 		case Dead:
 			return !IsErased(m.Headers)
@@ -118,13 +190,20 @@ func (o *Outbox) Requeueable(ctx context.Context, f Filter, limit int) (int, err
 // Discardable counts the messages that [Outbox.Discard] would change now, as
 // [Outbox.Requeueable] does.
 func (o *Outbox) Discardable(ctx context.Context, f Filter, limit int) (int, error) {
-	return o.countParked(ctx, ActionDiscard, f, limit, func(*Parked) bool { return true })
+	ready, parked, err := o.discardOf(f)
+	if err != nil {
+		return 0, err
+	}
+	n, err := o.eachReady(ctx, ready, max(limit, 0), func(_ dialect.ReadyDiscarder, _ int, rows []dialect.Ref) (int, error) { return len(rows), nil })
+	if err != nil || parked == nil || limit > 0 && n == limit {
+		return n, o.wrap("discard", err)
+	}
+	f.States = parked.States
+	more, err := o.countParked(ctx, f, rest(limit, n), func(*Parked) bool { return true })
+	return n + more, err
 }
 
-func (o *Outbox) countParked(ctx context.Context, action string, f Filter, limit int, affects func(*Parked) bool) (int, error) {
-	if _, err := f.forChange(); err != nil {
-		return 0, fmt.Errorf("%s: %w", action, err)
-	}
+func (o *Outbox) countParked(ctx context.Context, f Filter, limit int, affects func(*Parked) bool) (int, error) {
 	f = f.ForParked()
 	n, after := 0, int64(0)
 	for {

@@ -27,6 +27,7 @@ type Filter struct {
 	// States selects parked messages: Scheduled, Retry, Held or Dead. The default is Dead, or
 	// any state when listing or when IDs is set. For a replay it selects done messages:
 	// Published or Discarded. There the default is Published, or both when IDs is set.
+	// Discard also takes Ready, and includes it by default when IDs is set.
 	States []string
 	// Since and Until select done messages that were settled less than Since ago and at least
 	// Until ago, by the database's clock. Zero means no bound.
@@ -37,6 +38,9 @@ func (f Filter) toDialect() (dialect.Filter, error) {
 	d, err := f.withoutStates()
 	d.States = f.States
 	for _, s := range f.States {
+		if s == Ready {
+			return d, &InvalidError{Field: "state", Reason: `"ready" is only for discard: use scheduled, retry, held or dead`}
+		}
 		if !slices.Contains([]string{Scheduled, Retry, Held, Dead}, s) {
 			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, held or dead", text.Clip(s, longestShown))}
 		}
@@ -93,6 +97,25 @@ func (f Filter) forChange() (dialect.Filter, error) {
 		return dialect.Filter{}, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
 	}
 	return f.ForParked().toDialect()
+}
+
+// forDiscard resolves f for a discard, into one filter for ready messages and one for parked ones. Either
+// is nil if f selects no such messages.
+func (f Filter) forDiscard() (ready, parked *dialect.Filter, err error) {
+	named := slices.Contains(f.States, Ready)
+	if named && (f.Since != 0 || f.Until != 0) {
+		return nil, nil, &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out"}
+	}
+	if named || len(f.States) == 0 && len(f.IDs) > 0 {
+		d, _ := f.withoutStates() // forChange reports the same error
+		d.All, ready = true, &d
+	}
+	f.States = slices.DeleteFunc(slices.Clone(f.States), func(s string) bool { return s == Ready })
+	if named && len(f.States) == 0 {
+		return ready, nil, nil
+	}
+	d, err := f.forChange()
+	return ready, &d, err
 }
 
 // ForParked returns f as Requeue and Discard apply it: without States or IDs, it selects

@@ -50,18 +50,21 @@ func (o *Outbox) As(who, why string) (*Operator, error) {
 
 // Requeue calls [Outbox.Requeue] and records the action.
 func (p *Operator) Requeue(ctx context.Context, f Filter, limit int) (int, error) {
-	return p.parked(ctx, ActionRequeue, f, limit, p.o.Requeue)
+	if _, err := f.forChange(); err != nil {
+		return 0, fmt.Errorf("%s: %w", ActionRequeue, err)
+	}
+	return p.change(ctx, ActionRequeue, f, limit, p.o.Requeue)
 }
 
 // Discard calls [Outbox.Discard] and records the action.
 func (p *Operator) Discard(ctx context.Context, f Filter, limit int) (int, error) {
-	return p.parked(ctx, ActionDiscard, f, limit, p.o.Discard)
+	if _, _, err := p.o.discardOf(f); err != nil {
+		return 0, err
+	}
+	return p.change(ctx, ActionDiscard, f, limit, p.o.Discard)
 }
 
-func (p *Operator) parked(ctx context.Context, action string, f Filter, limit int, change func(context.Context, Filter, int) (int, error)) (int, error) {
-	if _, err := f.forChange(); err != nil {
-		return 0, fmt.Errorf("%s: %w", action, err)
-	}
+func (p *Operator) change(ctx context.Context, action string, f Filter, limit int, change func(context.Context, Filter, int) (int, error)) (int, error) {
 	f = f.ForParked()
 	return p.record(ctx, action, limited(f.String(), limit), func() (int, error) { return change(ctx, f, limit) })
 }

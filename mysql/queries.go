@@ -685,6 +685,20 @@ STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 WHERE p.lane = ?
 ORDER BY n.nth`
 
+const findReadySQL = `
+-- Uses the primary key, or the index on id. Locks nothing.
+SELECT r.seq, r.id FROM {ready} AS r FORCE INDEX (PRIMARY, {name:id})
+WHERE r.lane = ? AND r.seq > ?{filter}
+ORDER BY r.seq
+LIMIT ?`
+
+const discardReadySQL = `
+-- Runs under the lane row's lock.
+INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+FROM ` + readyRefs + `
+ORDER BY n.nth`
+
 const clockSQL = `
 -- Returns the server's time in Unix microseconds.
 SELECT TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, UTC_TIMESTAMP(6))`
@@ -1052,7 +1066,7 @@ type statements struct {
 	deleteReady, deleteOne, demote, promote                    string
 	stats, lockLane, keepOwner                                 string
 	requeueWaiting, requeueUnplaced                            string
-	requeueKeyless, requeueKeyed, discard                      string
+	requeueKeyless, requeueKeyed, discard, discardReady        string
 	replay, choosePurge, purge, purgeable                      string
 	purgeDue, claimPurge                                       string
 	record, recorded, recordedOf, choosePurgeInbox, purgeInbox string
@@ -1071,7 +1085,7 @@ type statements struct {
 	restoreLanes, restoreMeta, restoreStep, setID              string
 	createSchema, meta, lanes                                  string
 	readRound, fenceRound, renewRound, readyExcept, dueHeads   sqlstore.Filtered
-	parked, requeueLanes, discardLanes                         sqlstore.Filtered
+	parked, requeueLanes, discardLanes, findReady              sqlstore.Filtered
 	chooseRequeue, chooseDiscard, chooseReplay                 sqlstore.Filtered
 }
 
@@ -1093,7 +1107,7 @@ func render(t dialect.Tables) statements {
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
-		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), recordedOf: x(recordedOfSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
 		nextRevision: x(nextRevisionSQL), beginRevision: x(beginRevisionSQL), givenRevision: x(givenRevisionSQL),
@@ -1111,7 +1125,7 @@ func render(t dialect.Tables) statements {
 		markScheduled: x(markScheduledSQL), lastPos: x(lastPosSQL), nthPos: x(nthPosSQL),
 		failBefore5: x(before5(failSQL)), holdBefore5: x(before5(holdSQL)),
 		createSchema: x(createSchemaSQL), meta: x(metaSQL), lanes: x(lanesSQL),
-		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL),
+		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL), findReady: f(findReadySQL),
 		chooseRequeue: f(chooseRequeueSQL), chooseDiscard: f(chooseDiscardSQL), chooseReplay: f(chooseReplaySQL),
 	}
 }

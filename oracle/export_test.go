@@ -43,6 +43,8 @@ func StatementsFor(s dialect.Store, ids, elements int) (list []Text) {
 				where = store.filters().Requeue(peek.EveryCondition(ids))
 			case "chooseExcept", "ready":
 				where = new(exceptKeys(make([]int64, ids)))
+			case "findReady":
+				where = store.filters().Ready(peek.EveryCondition(ids))
 			case "dueHeads":
 				where = new(exceptPaused(dialect.Limit{
 					Paused: slices.Repeat([]string{"t"}, ids), PausedTypes: slices.Repeat([]dialect.TopicType{{Topic: "t", Type: "y"}}, ids),

@@ -474,6 +474,22 @@ SELECT p.seq, p.attempts, 'discarded', p.reason, ` + parkedContent + `
 FROM {parked} p
 WHERE p.pos = ?`
 
+// findReadySQL scans ready's primary key or its index on id. It locks nothing.
+const findReadySQL = `
+SELECT c.seq, c.id FROM (
+  SELECT r.seq, r.id FROM {ready} r
+  WHERE r.lane = ? AND r.seq > ?{filter}
+  ORDER BY r.seq
+) c
+WHERE ROWNUM <= ?`
+
+// discardReadySQL runs under the lane row's lock, by ready's primary key.
+const discardReadySQL = `
+INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
+SELECT r.seq, 0, 'discarded', ` + readyContent + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
 // clockSQL is the server's time in microseconds since 1970.
 const clockSQL = `
 SELECT {micros ` + now + ` - ` + epoch + `} FROM DUAL`
@@ -924,7 +940,7 @@ type statements struct {
 	deleteReady, demote, promote                            string
 	stats, lockLane                                         string
 	requeueWaiting, requeueUnplaced                         string
-	requeueKeyless, requeueKeyed, discard                   string
+	requeueKeyless, requeueKeyed, discard, discardReady     string
 	clock, replay, choosePurge, purge                       string
 	purgeDue, claimPurge, purgeable                         string
 	record, recorded, choosePurgeInbox, purgeInbox          string
@@ -943,7 +959,7 @@ type statements struct {
 	id, setID, restoreID                                    string
 	session, tables, indexes, meta, lanes                   string
 	chooseExcept, ready, dueHeads                           filtered
-	parked, requeueLanes, discardLanes                      filtered
+	parked, requeueLanes, discardLanes, findReady           filtered
 	chooseRequeue, chooseDiscard, chooseReplay              filtered
 	readParked, keysOfReady, keysOfParked                   listed
 	lockPurge, lockPurgeInbox                               listed
@@ -981,7 +997,7 @@ func render(t dialect.Tables) statements {
 		deleteReady: x(deleteReadySQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
-		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
@@ -1000,7 +1016,7 @@ func render(t dialect.Tables) statements {
 		schema: schemaSQL, columns: x(columnsSQL), synonyms: x(synonymsSQL), unlogged: x(unloggedSQL), forced: forcedSQL,
 		id: x(idSQL), setID: x(setIDSQL), restoreID: x(restoreIDSQL),
 		session: x(sessionSQL), tables: x(tablesSQL), indexes: x(indexesSQL), meta: x(metaSQL), lanes: x(lanesSQL),
-		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL),
+		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL), findReady: f(findReadySQL),
 		chooseRequeue: f(chooseRequeueSQL), chooseDiscard: f(chooseDiscardSQL), chooseReplay: f(chooseReplaySQL),
 		readParked: l(readParkedSQL, 1), keysOfReady: l(keysOfReadySQL, 1), keysOfParked: l(keysOfParkedSQL, 1),
 		lockPurge: l(lockPurgeSQL, 1), lockPurgeInbox: l(lockPurgeInboxSQL, 2),

@@ -617,6 +617,27 @@ WITH gone AS (
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash`
 
+const findReadySQL = `
+-- Along ready's primary key, or its index on id. Locks nothing.
+SELECT r.seq, r.id FROM {ready} AS r
+WHERE r.lane = $1::int AND r.seq > $2::bigint{filter}
+ORDER BY r.lane, r.seq
+LIMIT (SELECT $3::bigint)`
+
+const discardReadySQL = `
+-- Runs under the lane row's lock, by ready's primary key.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
+)
+SELECT count(*) FROM gone`
+
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the window, and $5 is when the replay began.
 const chosenToReplay = `
@@ -1111,7 +1132,7 @@ type statements struct {
 	readRound, settleRound, settleRoundArchive  string
 	publishParked, publishParkedArchive         string
 	fail, failParked, hold, promote             string
-	stats, lockLane, clock                      string
+	stats, lockLane, clock, discardReady        string
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
 	revise, reviseGiven, take, lastRevision     string
@@ -1132,7 +1153,7 @@ type statements struct {
 	waiting, restoreLanes, renumber             string
 	sequence, counter, rowSecurity, foreignKeys string
 	parked, requeueLanes, requeue, discardLanes sqlstore.Filtered
-	discard, replay, replayable                 sqlstore.Filtered
+	discard, findReady, replay, replayable      sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
@@ -1162,6 +1183,6 @@ func render(t dialect.Tables) statements {
 		waiting: x(waitingSQL), restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),
 		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), requeue: f(requeueSQL), discardLanes: f(discardLanesSQL),
-		discard: f(discardSQL), replay: f(replaySQL), replayable: f(replayableSQL),
+		discard: f(discardSQL), findReady: f(findReadySQL), discardReady: x(discardReadySQL), replay: f(replaySQL), replayable: f(replayableSQL),
 	}
 }

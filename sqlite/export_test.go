@@ -29,6 +29,7 @@ func Statements(bound dialect.Store) []Statement {
 		Statement{"hasState", hasStateSQL},
 		Statement{"requeueable", requeueableSQL},
 		Statement{"parkedOrder", parkedOrderSQL},
+		Statement{"readyOrder", readyOrderSQL},
 		Statement{"selectOrder", selectOrderSQL},
 		Statement{"selectDoneOrder", selectDoneOrderSQL},
 	)

@@ -481,6 +481,23 @@ FROM {parked}
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq, pos`
 
+// findReadyOfIDsSQL finds a lane's matching rows by ready_id, and findReadySQL along ready_lane.
+const findReadyOfIDsSQL = `
+SELECT seq, id FROM {ready} WHERE +lane = ? AND +seq > ?`
+
+const findReadySQL = `
+SELECT seq, id FROM {ready} WHERE lane = ? AND seq > ?`
+
+const readyOrderSQL = `
+ORDER BY seq LIMIT ?`
+
+const discardReadySQL = `
+INSERT INTO {done} (` + content + `, attempts, outcome)
+SELECT ` + content + `, 0, 'discarded'
+FROM {ready}
+WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
+ORDER BY seq`
+
 const nowSQL = `SELECT ` + now
 
 // selectDoneOfIDsSQL (by done_id, with a sort) and selectDoneSQL (by done_at) select
@@ -713,6 +730,7 @@ type statements struct {
 
 	stats, parked, lanesOfIDs, lanesOf, lockLane, selectParkedOfIDs, selectParked string
 	requeueUnplaced, requeueKeyless, requeueKeyed, discard                        string
+	findReadyOfIDs, findReady, discardReady                                       string
 	now, selectDoneOfIDs, selectDone, replay, purgeNeeded, purgeDone, purgeable   string
 	claimPurgeNeeded, claimPurge                                                  string
 
@@ -804,6 +822,9 @@ func newStore(tables dialect.Tables) *store {
 			requeueKeyless:    render(requeueKeylessSQL),
 			requeueKeyed:      render(requeueKeyedSQL),
 			discard:           render(discardSQL),
+			findReadyOfIDs:    render(findReadyOfIDsSQL),
+			findReady:         render(findReadySQL),
+			discardReady:      render(discardReadySQL),
 			now:               render(nowSQL),
 			selectDoneOfIDs:   render(selectDoneOfIDsSQL),
 			selectDone:        render(selectDoneSQL),

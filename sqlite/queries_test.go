@@ -39,13 +39,14 @@ func plans(store dialect.Store) []sqlite.Statement {
 		"parked":          byName["parkedOrder"],
 		"selectParked":    byName["selectOrder"],
 		"selectDone":      byName["selectDoneOrder"],
+		"findReady":       byName["readyOrder"],
 		"lanesOf":         ")",
 	}
 	for _, s := range sqlite.Statements(store) {
 		switch s.Name {
 		case "lockSchema", "unlockSchema", "findObjects", "columns", "definition", "foreignKeys", "renumber", "dropCounter", "setCounter": // one-time schema work
 			continue
-		case "lanesOfIDs", "selectParkedOfIDs", "selectDoneOfIDs": // only by id, see below
+		case "lanesOfIDs", "selectParkedOfIDs", "selectDoneOfIDs", "findReadyOfIDs": // only by id, see below
 			continue
 		case "revisedValues": // see below
 			continue
@@ -60,6 +61,7 @@ func plans(store dialect.Store) []sqlite.Statement {
 				sqlite.Statement{Name: "lanesOf dead", Text: byName["lanesOf"] + byName["hasState"] + byName["requeueable"] + ")"},
 				sqlite.Statement{Name: "selectParkedOfIDs by id", Text: byName["selectParkedOfIDs"] + byName["hasID"] + byName["selectOrder"]},
 				sqlite.Statement{Name: "selectParked by key", Text: byName["selectParked"] + byName["hasKey"] + byName["selectOrder"]},
+				sqlite.Statement{Name: "findReadyOfIDs by id", Text: byName["findReadyOfIDs"] + byName["hasID"] + byName["readyOrder"]},
 				sqlite.Statement{Name: "selectDoneOfIDs by id", Text: byName["selectDoneOfIDs"] + byName["hasID"] + byName["selectDoneOrder"]},
 			)
 		}

@@ -12,7 +12,7 @@ import (
 //
 //   - Every statement runs in a READ COMMITTED transaction. A pooled session may have been
 //     left at SNAPSHOT or SERIALIZABLE, which refuse READPAST.
-//   - Polls, stats, samples, claims, purges and Surface use READPAST. Reads for delivery
+//   - Polls, stats, samples, claims, purges, FindReady and Surface use READPAST. Reads for delivery
 //     never do: skipping a locked row would publish a newer one of its key first. READPAST
 //     needs READCOMMITTEDLOCK if READ_COMMITTED_SNAPSHOT is ON, and ROWLOCK because it
 //     skips only row locks ("Table hints"). That page allows only one of the two per table,
@@ -558,6 +558,28 @@ FROM ` + refList + ` AS n
 ` + parkedOf + `
 ORDER BY n.nth`
 
+const findReadySQL = `
+-- Scans ready's primary key, or its index on id. Skips uncommitted rows, and those that are
+-- being settled.
+SELECT TOP (@p3) r.seq, r.id
+FROM {ready} AS r WITH (` + probePast + `)
+WHERE r.lane = @p1 AND r.seq > @p2{filter}
+ORDER BY r.seq`
+
+var countReadySQL = `
+-- By ready's primary key, under the lane row's lock.
+SELECT COUNT(*)
+FROM ` + refList + ` AS n
+` + readyOf
+
+var discardReadySQL = `
+-- Like countReady.
+INSERT INTO {done} (seq, ` + content + `, attempts, outcome)
+SELECT r.seq, ` + contentOf(`r`) + `, 0, 'discarded'
+FROM ` + refList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
 var clockSQL = `
 -- The server's time in microseconds since 1970.
 SELECT ` + micros1970(now)
@@ -990,6 +1012,7 @@ type statements struct {
 	stats, lockLane, updateability                     string
 	requeueWaiting, requeueUnplaced                    string
 	requeueKeyless, requeueKeyed, discard              string
+	countReady, discardReady                           string
 	clock, replay, choosePurge, purge                  string
 	purgeDue, claimPurge, purgeable                    string
 	record, recorded, choosePurgeInbox, purgeInbox     string
@@ -1010,7 +1033,7 @@ type statements struct {
 	who, objects, attached, setID, restoreID           string
 	migrateLock, tables, indexes, identity             string
 	schemaExists, createSchema, meta, server, lanes    string
-	parked, requeueLanes, discardLanes                 sqlstore.Filtered
+	parked, requeueLanes, discardLanes, findReady      sqlstore.Filtered
 	chooseRequeue, chooseDiscard, chooseReplay         sqlstore.Filtered
 }
 
@@ -1032,6 +1055,7 @@ func render(t dialect.Tables) statements {
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), updateability: updateabilitySQL,
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		findReady: f(findReadySQL), countReady: x(countReadySQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),

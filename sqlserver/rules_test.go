@@ -35,12 +35,12 @@ func TestRules(t *testing.T) {
 	table := regexp.MustCompile(`(?:FROM|JOIN) (\[s\]\.\[x(?:_parked|_done|_inbox|_revision|_progress|_audit)?\] AS \w+)( WITH \(FORCESEEK)?`)
 	clock := regexp.MustCompile(`.{0,5}SYSUTCDATETIME\(\).{0,17}`)
 	skips := []string{
-		"choosePurge", "choosePurgeInbox", "claim", "dueScheduled", "expiredRelays", "oldReports", "poll", "recorded",
+		"choosePurge", "choosePurgeInbox", "claim", "dueScheduled", "expiredRelays", "findReady", "oldReports", "poll", "recorded",
 		"sampleAudit", "sampleDone", "sampleParked", "sampleReady", "stats", "viewDone", "viewReasons", "viewWaits",
 	}
 	locks := []string{"choosePurge", "choosePurgeInbox", "claim", "expiredRelays", "fence", "lastProgress", "lastRevision", "lockLane", "oldReports", "purgeDue"}
 	// In these statements the filter determines the index, so their main table has no index hint.
-	filters := []string{"chooseDiscard", "chooseReplay", "chooseRequeue", "discardLanes", "parked", "requeueLanes"}
+	filters := []string{"chooseDiscard", "chooseReplay", "chooseRequeue", "discardLanes", "findReady", "parked", "requeueLanes"}
 	var skip, lock []string
 	for name, text := range statements(t) {
 		if slices.Contains([]string{"lockReady", "lockParked", "lockDone", "lockAudit"}, name) {

@@ -14,6 +14,9 @@ func CandidateColumns(c *dialect.Candidate) []any {
 	return []any{&c.Lane, &c.Epoch, &c.Due, &c.Owned}
 }
 
+// RefColumns scans a row's place and id.
+func RefColumns(r *dialect.Ref) []any { return []any{&r.Place, ID(&r.ID)} }
+
 // RowColumns scans a message.
 func RowColumns(r *dialect.Row) []any {
 	return []any{

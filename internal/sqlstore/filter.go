@@ -41,7 +41,7 @@ func (w *Where) Between(before []any, after ...any) []any {
 func (w *Where) After(own ...any) []any { return w.Between(own) }
 
 // Filters turns an operator's filter into an engine's conditions. The parked table has the
-// alias p, and the done table d.
+// alias p, the ready table r, and the done table d.
 type Filters struct {
 	Lanes int
 	// Match adds the condition that a column, such as "p.topic", has a value. The value is a string, a lane (int), a
@@ -59,6 +59,9 @@ func (e Filters) Parked(f dialect.Filter) *Where {
 	}
 	return w
 }
+
+// Ready returns the conditions on ready messages. It ignores states and the time bounds.
+func (e Filters) Ready(f dialect.Filter) *Where { return e.content(f, "r.") }
 
 // Requeue is Parked without the erased messages.
 func (e Filters) Requeue(f dialect.Filter) *Where { return e.notErased(e.Parked(f)) }

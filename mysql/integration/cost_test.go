@@ -84,6 +84,13 @@ func TestCost(t *testing.T) {
 				return err
 			}},
 			{"ViewWaits", 3500, func() error { _, err := store.(dialect.WaitViewer).ViewWaits(ctx, db); return err }},
+			{"Discard of a ready message by id", 40, func() error {
+				discarder := store.(dialect.ReadyDiscarder)
+				found, err := discarder.FindReady(ctx, db, dialect.Filter{IDs: [][16]byte{f.Ref("3990").ID, f.Ref("3991").ID}}, 1, 0, 20)
+				f.OK(err)
+				_, err = discarder.DiscardReady(ctx, db, 1, found)
+				return err
+			}},
 			{"PollParked", 60, func() error {
 				f.Exec(`DELETE FROM {ready}`)
 				_, err := store.Poll(ctx, db, "me", 4)

@@ -728,6 +728,14 @@ STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.p
 WHERE p.lane = ?
 ORDER BY n.nth
 
+-- discardReady --
+-- Runs under the lane row's lock.
+INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.`key`, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY) ON r.seq = n.pos AND r.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32)) AND r.lane = ?
+ORDER BY n.nth
+
 -- replay --
 -- Inserts like a producer and locks no lane. The replay count exceeds that of every done
 -- row with this id, so each replay is distinct.
@@ -1168,6 +1176,20 @@ WHERE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p WHERE p.lane = l.lane
       AND p.type = ?
       AND p.state IN (?) LIMIT 1) IS NOT NULL
 ORDER BY l.lane
+
+-- findReady --
+-- Uses the primary key, or the index on id. Locks nothing.
+SELECT r.seq, r.id FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY, `order_id`)
+WHERE r.lane = ? AND r.seq > ?
+      AND p.id IN (x'00000000000000000000000000000000')
+      AND p.lane = ?
+      AND p.key_hash = ?
+      AND p.`key` = ?
+      AND p.topic = ?
+      AND p.type = ?
+      AND p.state IN (?)
+ORDER BY r.seq
+LIMIT ?
 
 -- chooseRequeue --
 -- Sorts by seq, so the limit cuts off only a key's newest rows.

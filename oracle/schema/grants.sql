@@ -38,7 +38,7 @@ GRANT SELECT ON {receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON {meta} TO outbox_operator;
-GRANT SELECT, INSERT ON {ready} TO outbox_operator;
+GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_operator;
 GRANT SELECT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {done} TO outbox_operator;
 -- Only for erase.

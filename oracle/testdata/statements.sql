@@ -550,6 +550,12 @@ SELECT p.seq, p.attempts, 'discarded', p.reason, p.lane, p.id, p.topic, p.key, p
 FROM "Odd x"."ORDER_PARKED" p
 WHERE p.pos = :1
 
+-- discardReady --
+INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
+SELECT r.seq, 0, 'discarded', r.lane, r.id, r.topic, r.key, r.key_hash, r.type, r.content_type, r.created_at, r.revision, r.replay, r.payload_empty, r.headers, r.payload
+FROM "Odd x"."ORDER" r
+WHERE r.lane = :1 AND r.seq = :2 AND r.id = :3
+
 -- clock --
 SELECT (EXTRACT(DAY FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (SYS_EXTRACT_UTC(SYSTIMESTAMP) - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM DUAL
 
@@ -1009,6 +1015,20 @@ WHERE EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED" p
     AND p.type = :6
     AND p.state IN (:7))
 ORDER BY l.lane
+
+-- findReady --
+SELECT c.seq, c.id FROM (
+  SELECT r.seq, r.id FROM "Odd x"."ORDER" r
+  WHERE r.lane = :1 AND r.seq > :2
+    AND (r.id IN (:3))
+    AND r.lane = :4
+    AND r.key_hash = :5
+    AND r.key = :6
+    AND r.topic = :7
+    AND r.type = :8
+  ORDER BY r.seq
+) c
+WHERE ROWNUM <= :9
 
 -- chooseRequeue --
 SELECT c.pos, c.id, c.key_hash, c.placed, c.dead FROM (

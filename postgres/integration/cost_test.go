@@ -51,6 +51,7 @@ func TestPlans(t *testing.T) {
 			"fail":                 `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
 			"failParked":           `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
 			"hold":                 `1, ` + many("1") + `, ` + many(anID),
+			"discardReady":         `1, ` + many("1") + `, ` + many(anID),
 			"promote":              `1, ` + many("1"),
 			"purge":                `0, 500`,
 			"recorded":             `'me', '7'`,
@@ -61,13 +62,12 @@ func TestPlans(t *testing.T) {
 				f.Exec(`ANALYZE {ready}, {parked}, {done}, {inbox}`)
 			}
 			// A sort would read all rows of a lane.
-			g := *f
-			g.DB = f.Single()
-			g.Script(`BEGIN`, f.statement("indexOrder"))
-			if plan := strings.Join(g.List(`EXPLAIN (COSTS off) `+f.statement("viewWaits")), "\n"); strings.Contains(plan, "Sort") {
-				t.Errorf("viewWaits sorts, analyzed %t:\n%s", analyzed, plan)
+			tx, waits := f.Lock(f.statement("indexOrder")), ""
+			f.OK(tx.QueryRowContext(t.Context(), `EXPLAIN (FORMAT json) `+f.statement("viewWaits")).Scan(&waits))
+			f.OK(tx.Rollback())
+			if strings.Contains(waits, "Sort") {
+				t.Errorf("viewWaits sorts, analyzed %t:\n%s", analyzed, waits)
 			}
-			g.Script(`ROLLBACK`)
 			for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
 				db := f.Single("plan_cache_mode", mode)
 				for _, name := range slices.Sorted(maps.Keys(statements)) {

@@ -742,6 +742,19 @@ SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int FOR UPDATE
 -- clock --
 SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint
 
+-- discardReady --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
+)
+SELECT count(*) FROM gone
+
 -- purge --
 WITH old AS MATERIALIZED (
     SELECT ctid, done_at, pos FROM "Odd ""x"""."order_done"
@@ -1241,6 +1254,19 @@ WITH gone AS (
     FROM gone ORDER BY seq, pos
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash
+
+-- findReady --
+SELECT r.seq, r.id FROM "Odd ""x"""."order" AS r
+WHERE r.lane = $1::int AND r.seq > $2::bigint
+      AND p.id = ANY ($4::text[]::uuid[])
+      AND p.lane = $5::int
+      AND p.key_hash = $6::bigint
+      AND p.key = $7::text
+      AND p.topic = $8::text
+      AND p.type = $9::text
+      AND p.state = ANY ($10::text[])
+ORDER BY r.lane, r.seq
+LIMIT (SELECT $3::bigint)
 
 -- replay --
 WITH batch AS MATERIALIZED (

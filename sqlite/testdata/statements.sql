@@ -630,6 +630,19 @@ FROM "order ""x""_parked"
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq, pos;
 
+-- findReadyOfIDs
+SELECT seq, id FROM "order ""x""" WHERE +lane = ? AND +seq > ?;
+
+-- findReady
+SELECT seq, id FROM "order ""x""" WHERE lane = ? AND seq > ?;
+
+-- discardReady
+INSERT INTO "order ""x""_done" (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, outcome)
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, 0, 'discarded'
+FROM "order ""x"""
+WHERE +lane = ?1 AND seq IN (SELECT value FROM json_each(?2))
+ORDER BY seq;
+
 -- now
 SELECT (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000);
 
@@ -827,6 +840,9 @@ AND (state = 'dead' OR (state IN ('scheduled', 'retry') AND available_at > (CAST
 
 -- parkedOrder
 ORDER BY p.pos LIMIT ?;
+
+-- readyOrder
+ORDER BY seq LIMIT ?;
 
 -- selectOrder
 ORDER BY seq IS NULL, seq, pos LIMIT ?;

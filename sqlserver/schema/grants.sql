@@ -43,7 +43,7 @@ GRANT SELECT ON OBJECT::{receiver} TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON OBJECT::{meta} TO outbox_operator;
-GRANT SELECT, INSERT ON OBJECT::{ready} TO outbox_operator;
+GRANT SELECT, INSERT, DELETE ON OBJECT::{ready} TO outbox_operator;
 GRANT SELECT, UPDATE, DELETE ON OBJECT::{parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{done} TO outbox_operator;
 -- Needed only for erase.

@@ -361,7 +361,7 @@ GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_receiver] TO outbox_relay;
 
 -- operator: status, parked, requeue, discard, replay, purge, audit, ui.
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_operator;
-GRANT SELECT, INSERT ON OBJECT::[a]]b[].[]]]]; -- '] TO outbox_operator;
+GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '] TO outbox_operator;
 GRANT SELECT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_parked] TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
 -- Needed only for erase.
@@ -789,6 +789,22 @@ FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i'
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
    ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
 ORDER BY n.nth
+
+-- countReady --
+-- By ready's primary key, under the lane row's lock.
+SELECT COUNT(*)
+FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
+   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+
+-- discardReady --
+-- Like countReady.
+INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.seq, r.lane, r.id, r.topic, r.[key], r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+INNER LOOP JOIN [a]]b[].[]]]]; -- '] AS r WITH (FORCESEEK, INDEX (1))
+   ON r.lane = @p2 AND r.seq = n.place AND r.id = CONVERT(binary(16), n.id, 2)
+ORDER BY r.seq
 
 -- clock --
 -- The server's time in microseconds since 1970.
@@ -1237,6 +1253,20 @@ WHERE EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_parked] AS p WHERE p.lane = l.la
       AND p.type = @p6 AND DATALENGTH(p.type) = DATALENGTH(@p6)
       AND p.state IN ('dead', 'retry'))
 ORDER BY l.lane
+
+-- findReady --
+-- Scans ready's primary key, or its index on id. Skips uncommitted rows, and those that are
+-- being settled.
+SELECT TOP (@p3) r.seq, r.id
+FROM [a]]b[].[]]]]; -- '] AS r WITH (READPAST, ROWLOCK, READCOMMITTEDLOCK)
+WHERE r.lane = @p1 AND r.seq > @p2
+      AND r.id IN (SELECT CONVERT(binary(16), i.id, 2) FROM OPENJSON(@p4) WITH (id varchar(32) '$.i') AS i)
+      AND r.lane = @p5
+      AND r.key_hash = @p6
+      AND r.[key] = @p7 AND DATALENGTH(r.[key]) = DATALENGTH(@p7)
+      AND r.topic = @p8 AND DATALENGTH(r.topic) = DATALENGTH(@p8)
+      AND r.type = @p9 AND DATALENGTH(r.type) = DATALENGTH(@p9)
+ORDER BY r.seq
 
 -- chooseRequeue --
 -- Runs under the lane row's lock. Sorts by seq, so that a limit leaves out a key's newest

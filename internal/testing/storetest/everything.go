@@ -134,10 +134,11 @@ func (f *Fixture) Everything() {
 		f.OK(err)
 		f.Is("replayed", []any{n, next == nil}, []any{1, true})
 	}
+	f.Is("ready messages discarded", f.discardReady(1, f.findReady(full, 1, 0, 10)...), 1)
 	f.tick()
 	n, err = f.Store.Purge(ctx, f.DB, 0, 10)
 	f.OK(err)
-	f.Is("purged", n, 3)
+	f.Is("purged", n, 4)
 	for _, want := range []bool{true, false} {
 		ok, err = f.Store.ClaimPurge(ctx, f.DB, time.Hour)
 		f.OK(err)

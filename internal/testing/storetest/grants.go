@@ -21,6 +21,9 @@ import (
 // As opens a pool for a user that has only the privileges that schema/grants.sql gives to roles.
 type As = func(ctx context.Context, tables dialect.Tables, roles ...conformance.Role) (*sql.DB, error)
 
+// earlierOperator is the operator as earlier releases granted it, without DELETE on ready.
+const earlierOperator conformance.Role = "earlier"
+
 // Users says how an engine creates users.
 type Users struct {
 	// Create and Drop are statements in which {user} and {password} stand for a user's name and password.
@@ -85,7 +88,12 @@ func (u Users) As(t *testing.T, e *Engine, dsn string) As {
 			}
 			users[user] = true
 		}
-		if err := run(ctx, user, u.grants(store.(dialect.Granter).Grants(), roles)...); err != nil {
+		script := store.(dialect.Granter).Grants()
+		if slices.Contains(roles, earlierOperator) {
+			m := readyGrant.FindStringSubmatch(script)
+			script, roles = strings.Replace(script, m[0], "INSERT"+m[1], 1), []conformance.Role{conformance.Operator}
+		}
+		if err := run(ctx, user, u.grants(script, roles)...); err != nil {
 			return nil, err
 		}
 		if u.DSN != nil {
@@ -122,7 +130,9 @@ func (u Users) grants(script string, roles []conformance.Role) (list []string) {
 
 var (
 	comments = regexp.MustCompile(`(?m)^--.*$`)
-	grantee  = regexp.MustCompile(` TO outbox_(producer|relay|operator|consumer)\b`)
+	// The first match of readyGrant is the operator's grant on ready.
+	readyGrant = regexp.MustCompile(`INSERT, DELETE( ON .* TO outbox_operator;)`)
+	grantee    = regexp.MustCompile(` TO outbox_(producer|relay|operator|consumer)\b`)
 )
 
 // Role returns a copy of the fixture whose store has only the privileges of the roles.
@@ -139,6 +149,7 @@ func (f *Fixture) Role(as As, roles ...conformance.Role) *Fixture {
 // CheckRoles checks that each role but the consumer can inspect the schema and call Migrate, which has
 // nothing to do. The relay must be able to find a floor, and together with the consumer to receive and handle.
 func (f *Fixture) CheckRoles(as As) {
+	f.subtest("discard", func(f *Fixture) { f.checkDiscardGrants(as) })
 	f.subtest("receiver", func(f *Fixture) { f.checkConsumer(as) })
 	f.PrepareWrites()
 	for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator} {
@@ -150,6 +161,9 @@ func (f *Fixture) CheckRoles(as As) {
 			if sweeper, ok := dialect.As[dialect.Sweeper](g.Store); ok && role == conformance.Relay {
 				_, err := sweeper.Horizon(g.Context(), g.DB, dialect.Floors{})
 				g.OK(err)
+			}
+			if role != conformance.Producer {
+				g.waitDays()
 			}
 		})
 	}
@@ -176,7 +190,7 @@ var privileges = map[string]string{
 	"relay ready": "SELECT INSERT DELETE", "relay parked": "SELECT INSERT UPDATE DELETE", "relay done": "SELECT INSERT DELETE",
 	"relay lane": "SELECT UPDATE", "relay meta": "SELECT UPDATE(purge_at)", "relay relay": "SELECT INSERT UPDATE DELETE", "relay receiver": "SELECT",
 
-	"operator ready": "SELECT INSERT", "operator parked": "SELECT UPDATE DELETE", "operator audit": "SELECT INSERT",
+	"operator ready": "SELECT INSERT DELETE", "operator parked": "SELECT UPDATE DELETE", "operator audit": "SELECT INSERT",
 	"operator done": "SELECT INSERT UPDATE(headers payload reason) DELETE",
 	"operator lane": "SELECT UPDATE(owner)", "operator meta": "SELECT", "operator relay": "SELECT",
 	"operator receiver": "SELECT", "operator inbox": "SELECT",

@@ -1,0 +1,140 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// backlog returns an outbox with 1,200 ready messages of topic a, and one ready and one scheduled
+// message of topic b. It also returns the ids of the last two.
+func backlog(t *testing.T) (*outbox.Outbox, []uuid.UUID) {
+	t.Helper()
+	o, ids := migrated(t, outbox.Config{Lanes: 2}), []uuid.UUID{uuid.New(), uuid.New()}
+	messages := append(slices.Repeat([]outbox.Message{{Topic: "a", Type: "x"}}, 1200),
+		outbox.Message{ID: ids[0], Topic: "b", Type: "x", Key: "k"}, outbox.Message{ID: ids[1], Topic: "b", Type: "x", Delay: time.Hour})
+	if _, err := enqueue(t, o, messages...); err != nil {
+		t.Fatal(err)
+	}
+	return o, ids
+}
+
+func TestDiscardReady(t *testing.T) {
+	ready, both := []string{outbox.Ready}, []string{outbox.Ready, outbox.Scheduled}
+	for name, c := range map[string]struct {
+		filter                  outbox.Filter
+		byID                    bool
+		limit, ready, scheduled int
+	}{
+		"All":           {filter: outbox.Filter{All: true}},
+		"Topic":         {filter: outbox.Filter{Topic: "b"}},
+		"IDs":           {byID: true, ready: 1, scheduled: 1},
+		"IDsWithLimit":  {byID: true, limit: 1, ready: 1},
+		"IDsScheduled":  {filter: outbox.Filter{States: []string{outbox.Scheduled}}, byID: true, scheduled: 1},
+		"IDsReady":      {filter: outbox.Filter{States: ready}, byID: true, ready: 1},
+		"Ready":         {filter: outbox.Filter{States: ready}, ready: 1201},
+		"ReadyOfTopic":  {filter: outbox.Filter{States: ready, Topic: "a"}, ready: 1200},
+		"ReadyOfKey":    {filter: outbox.Filter{States: ready, Key: "k"}, ready: 1},
+		"Both":          {filter: outbox.Filter{States: both, Topic: "b"}, ready: 1, scheduled: 1},
+		"BothWithLimit": {filter: outbox.Filter{States: both}, limit: 700, ready: 700},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, ids := backlog(t)
+			if c.byID {
+				c.filter.IDs = ids
+			}
+			want := c.ready + c.scheduled
+			if n, err := o.Discardable(t.Context(), c.filter, c.limit); n != want || err != nil {
+				t.Errorf("Discardable = (%d, %v), want %d", n, err, want)
+			}
+			operator, err := o.As("me", "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if n, err := operator.Discard(t.Context(), c.filter, c.limit); n != want || err != nil {
+				t.Errorf("Discard = (%d, %v), want %d", n, err, want)
+			}
+			if s, err := o.Stats(t.Context()); int(s.Ready) != 1201-c.ready || int(s.Scheduled) != 1-c.scheduled || err != nil {
+				t.Errorf("Stats = (%+v, %v), want %d ready and %d scheduled", s, err, 1201-c.ready, 1-c.scheduled)
+			}
+		})
+	}
+}
+
+func TestReadyIsOnlyForDiscard(t *testing.T) {
+	o, _ := backlog(t)
+	ctx, f := t.Context(), outbox.Filter{States: []string{outbox.Dead, outbox.Ready}}
+	_, requeue := o.Requeue(ctx, f, 0)
+	_, requeueable := o.Requeueable(ctx, f, 0)
+	_, parked := o.Parked(ctx, f, 0, 1)
+	for _, err := range []error{requeue, requeueable, parked} {
+		if !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "only for discard") {
+			t.Errorf("got %v, want an error that says that the state is only for discard", err)
+		}
+	}
+	// Ignoring any of these would discard more than was meant.
+	for _, f := range []outbox.Filter{
+		{States: []string{outbox.Ready}, Until: time.Hour}, {States: []string{outbox.Ready}, Since: time.Hour}, {States: []string{outbox.Ready, "daed"}},
+	} {
+		if n, err := o.Discard(ctx, f, 0); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Discard(%v) = (%d, %v), want ErrInvalid", f, n, err)
+		}
+	}
+}
+
+func TestDiscardReadyIsOptional(t *testing.T) {
+	full, ids := backlog(t)
+	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, do := range []func(context.Context, outbox.Filter, int) (int, error){o.Discardable, o.Discard} {
+		if n, err := do(t.Context(), outbox.Filter{States: []string{outbox.Scheduled, outbox.Ready}}, 0); n != 0 || !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("with the state ready: (%d, %v), want ErrUnsupported", n, err)
+		}
+		if n, err := do(t.Context(), outbox.Filter{IDs: ids}, 0); n != 1 || err != nil {
+			t.Errorf("by id: (%d, %v), want only the scheduled message", n, err)
+		}
+	}
+}
+
+// overtaken is a dialect whose store lets a relay take the first row of each step before it is discarded.
+type overtaken struct{ dialect.Dialect }
+
+type overtakenStore struct {
+	dialect.Store
+	dialect.ReadyDiscarder
+}
+
+func (d overtaken) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	discarder, _ := dialect.As[dialect.ReadyDiscarder](s)
+	return overtakenStore{s, discarder}, err
+}
+
+func (s overtakenStore) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
+	if _, err := db.ExecContext(ctx, "DELETE FROM outbox WHERE seq = ?", rows[0].Place); err != nil {
+		return 0, err
+	}
+	return s.ReadyDiscarder.DiscardReady(ctx, db, lane, rows)
+}
+
+func TestDiscardGoesOnBesideARelay(t *testing.T) {
+	full, _ := backlog(t)
+	o, err := outbox.New(full.DB(), overtaken{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := o.Discard(t.Context(), outbox.Filter{States: []string{outbox.Ready}}, 0)
+	if s, _ := o.Stats(t.Context()); n >= 1201 || s.Ready != 0 || err != nil {
+		t.Errorf("Discard = (%d, %v) and %d messages are ready, want fewer than 1201 discarded and none ready", n, err, s.Ready)
+	}
+}
