@@ -22,7 +22,9 @@ type action struct {
 	Danger       bool
 	past         string // the verb in the past tense
 	// done is set if the action applies to done messages.
-	done  bool
+	done bool
+	// also lists the states that it accepts besides those of parked messages.
+	also  []string
 	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error)
 	do    func(*outbox.Operator, context.Context, outbox.Filter, int) (int, error)
 }
@@ -35,9 +37,9 @@ var actions = map[string]action{
 	},
 	outbox.ActionDiscard: {
 		Word: "Discard", past: "discarded",
-		Effect: "The messages will not be published, and those they held back are released. You can replay them until the retention ends.",
-		Danger: true,
-		count:  (*outbox.Outbox).Discardable, do: (*outbox.Operator).Discard,
+		Effect: "The messages will not be published, unless a relay has already read them. Those they held back are released. You can replay them until the retention ends.",
+		Danger: true, also: []string{outbox.Ready},
+		count: (*outbox.Outbox).Discardable, do: (*outbox.Operator).Discard,
 	},
 	outbox.ActionReplay: {
 		Word: "Replay", past: "replayed",
@@ -47,14 +49,17 @@ var actions = map[string]action{
 	},
 }
 
-// deadRow is the data of a dead message's buttons.
-type deadRow struct {
+// buttonRow is the data of the buttons beside a dead or ready message.
+type buttonRow struct {
 	Root   string
 	ID     uuid.UUID
+	State  string
 	Erased bool
 }
 
-func deadRowOf(root string, id [16]byte, erased bool) deadRow { return deadRow{root, id, erased} }
+func buttonRowOf(root string, id [16]byte, state string, erased bool) buttonRow {
+	return buttonRow{root, id, state, erased}
+}
 
 // confirmData is the data of the confirmation page.
 type confirmData struct {
@@ -93,7 +98,7 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) error {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return failure{http.StatusForbidden, "Another site asked for this", "Begin on this page."}
 	}
-	s, err := searchOf(r.URL.Query())
+	s, err := searchOf(r.URL.Query(), a.also...)
 	if err != nil {
 		return err
 	}
@@ -122,6 +127,8 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) error {
 	}
 	if a.done {
 		data.Back = template.URL(p.path + "replay") //nolint:gosec // a plain path
+	} else if s.Has(outbox.Ready) { // the list of parked messages has no such state
+		data.Back = template.URL(p.path+"find?") + s.Encode() //nolint:gosec // a plain path
 	}
 	if n == 0 {
 		p.render(w, r, http.StatusOK, "confirm", a.Word, data)

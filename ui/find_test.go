@@ -138,3 +138,25 @@ func TestErasedMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestDiscardReady(t *testing.T) {
+	box := uitest.NewBox(t, 2)
+	id := uitest.Put(t, box, message("k"), message("k"))[0].String()
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
+	for _, path := range []string{"/find?key=k", "/parked?id=" + id} {
+		text := c.get(path)
+		if c.sees(text, "/act/discard?id="+id+"&amp;state=ready"); strings.Contains(text, "act/requeue") {
+			t.Errorf("%s offers to requeue a ready message", path)
+		}
+	}
+	if status, _, _ := c.ask(http.MethodGet, "/act/requeue?state=ready", ""); status != http.StatusBadRequest {
+		t.Errorf("a requeue of ready messages has status %d, want 400", status)
+	}
+	order, text := c.order("discard", "id="+id+"&state=ready")
+	c.sees(text, "Discard 1 message?", "--state ready", `href="/find?id=`+id)
+	c.confirm("discard", order, "poison")
+	c.sees(c.get("/audit"), "poison", "--state ready")
+	if s, err := box.Stats(t.Context()); err != nil || s.Ready != 1 {
+		t.Errorf("%d messages are ready (error %v), want 1", s.Ready, err)
+	}
+}

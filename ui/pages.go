@@ -43,8 +43,8 @@ type search struct {
 	limit                int
 }
 
-// searchOf parses a query.
-func searchOf(q url.Values) (search, error) {
+// searchOf parses a query. It accepts the states of parked messages, and those in also.
+func searchOf(q url.Values, also ...string) (search, error) {
 	s := search{
 		States: q["state"], ID: strings.TrimSpace(q.Get("id")), Key: q.Get("key"), Topic: q.Get("topic"), Type: q.Get("type"),
 		EmptyKey: q.Get("emptykey") != "", Since: strings.TrimSpace(q.Get("since")), Until: strings.TrimSpace(q.Get("until")),
@@ -67,7 +67,7 @@ func searchOf(q url.Values) (search, error) {
 		s.filter.IDs = append(s.filter.IDs, id)
 	}
 	for _, state := range s.States {
-		if !slices.Contains(states, state) {
+		if !slices.Contains(states, state) && !slices.Contains(also, state) {
 			return s, bad("state", "Use scheduled, retry, held or dead.")
 		}
 	}

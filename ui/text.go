@@ -29,7 +29,7 @@ var functions = template.FuncMap{
 	"id":      func(id [16]byte) string { return uuid.UUID(id).String() },
 	"plural":  plural,
 	"erased":  outbox.IsErased,
-	"dead":    deadRowOf,
+	"row":     buttonRowOf,
 	"short":   short,
 	"rfc3339": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }

@@ -304,6 +304,8 @@ func TestOperatorsMistakes(t *testing.T) {
 		{"requeue --topic=", "is empty"},
 		{"discard --type=", "is empty"},
 		{"requeue --state done", "use scheduled, retry, held or dead"},
+		{"requeue --state ready", "use scheduled, retry, held or dead"},
+		{"discard --state done", "use ready, scheduled, retry, held or dead"},
 		{"parked --limit 0", "limit is 0"},
 		{"parked --limit 1000000", "limit is 1000000"},
 		{"replay --since tomorrow", "give an age such as"},
@@ -316,6 +318,23 @@ func TestOperatorsMistakes(t *testing.T) {
 	} {
 		s.Fails(cli.ExitUsage, "", strings.Fields(test.args), test.want)
 	}
+}
+
+func TestDiscardReady(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+		id := strings.Fields(s.OK(`{"topic":"mail","type":"sent"}`, "enqueue", "--print-ids"))[0]
+		s.EnqueueKeys("orders", 2, "a", "b")
+		s.Says(cli.ExitOK, "discard --all", "0 messages discarded: without --state only dead ones")
+		s.Says(cli.ExitOK, "discard --dry-run --id "+id, "1 message would be discarded")
+		s.Says(cli.ExitOK, "discard --id "+id, "1 message discarded")
+		s.Says(cli.ExitOK, "discard --id "+id, "0 messages discarded: outbox find")
+		s.Says(cli.ExitOK, "discard --state ready --topic orders --dry-run", "4 messages would be discarded")
+		s.Says(cli.ExitOK, "discard --state ready --key a --reason poison", "2 messages discarded")
+		s.Says(cli.ExitOK, "audit", "--key a --state ready", "poison")
+		if events := s.Deliver(); len(events) != 2 {
+			t.Errorf("the relay published %v, want the two messages of key b", events)
+		}
+	})
 }
 
 func TestHealth(t *testing.T) {

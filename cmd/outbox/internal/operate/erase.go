@@ -98,7 +98,7 @@ func eraseAdvice(all []scope.Outcome) (text string, _ error) {
 		})
 	}
 	if some("left") {
-		text += "Messages that are left keep their content. Erase again when they are published, or discard the parked ones first.\n"
+		text += "Messages that are left keep their content. Erase again when they are published, or discard them first.\n"
 	}
 	if some("dead") {
 		text += "An erased dead message cannot be requeued, and may hold its key back until you discard it.\n"

@@ -3,7 +3,6 @@ package operate
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -38,15 +37,19 @@ func (f *filterFlags) addID(s string) error {
 	return err
 }
 
-func (f *filterFlags) states(fs *flag.FlagSet, usage string) {
-	f.stateOf(fs, usage, outbox.Scheduled, outbox.Retry, outbox.Held, outbox.Dead)
+// parkedStates lists the states of parked messages.
+var parkedStates = []string{outbox.Scheduled, outbox.Retry, outbox.Held, outbox.Dead}
+
+// oneOf formats two or more words as "a, b or c".
+func oneOf(words []string) string {
+	last := len(words) - 1
+	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-func (f *filterFlags) stateOf(fs *flag.FlagSet, usage string, states ...string) {
+func (f *filterFlags) states(fs *flag.FlagSet, usage string, states ...string) {
 	fs.Func("state", usage, func(s string) error {
 		if !slices.Contains(states, s) {
-			last := len(states) - 1
-			return fmt.Errorf("use %s or %s", strings.Join(states[:last], ", "), states[last])
+			return errors.New("use " + oneOf(states))
 		}
 		f.States = append(f.States, s)
 		return nil

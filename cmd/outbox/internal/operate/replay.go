@@ -40,7 +40,7 @@ Example:
 		s.ChangeFlags(fs)
 		by.flags(fs)
 		f.flags(fs)
-		f.stateOf(fs, "messages with this `outcome`: published or discarded; may be repeated; default: published, with --id both",
+		f.states(fs, "messages with this `outcome`: published or discarded; may be repeated; default: published, with --id both",
 			outbox.Published, outbox.Discarded)
 		fs.Var(&from, "since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z")
 		fs.Var(&to, "until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z")

@@ -27,28 +27,31 @@ Example:
   outbox requeue --topic orders --dry-run
   outbox requeue --topic orders
   outbox requeue --config shop.yaml --outbox billing --all` + scope.ChangeHelp,
-	Setup: changeSetup("requeued", (*outbox.Operator).Requeue, (*outbox.Outbox).Requeueable),
+	Setup: changeSetup("requeued", parkedStates, (*outbox.Operator).Requeue, (*outbox.Outbox).Requeueable),
 }
 
 // Discard is the command outbox discard.
 var Discard = cli.Command{
-	Name: "discard", Summary: "give up on parked messages",
+	Name: "discard", Summary: "give up on ready or parked messages",
 	Help: `
-Moves parked messages to done without publishing them, which releases the messages
-they held back. You can replay them until the retention ends. Without --state or
---id it selects only dead messages. It is safe while relays run. Give a filter, or
+Moves ready or parked messages to done without publishing them, which releases the
+messages they held back. You can replay them until the retention ends. Without
+--state or --id it selects only dead messages. It is safe while relays run, but a
+message that a relay has already read may still be published. Give a filter, or
 --all. Consumers that track revisions will wait for the discarded one; see
-docs/runbook.md.
+docs/runbook.md. If discarding a ready message is denied, apply the grants again.
 
 Example:
-  outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11` + scope.ChangeHelp,
-	Setup: changeSetup("discarded", (*outbox.Operator).Discard, (*outbox.Outbox).Discardable),
+  outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
+  outbox discard --state ready --topic orders --dry-run` + scope.ChangeHelp,
+	Setup: changeSetup("discarded", append([]string{outbox.Ready}, parkedStates...), (*outbox.Operator).Discard, (*outbox.Outbox).Discardable),
 }
 
-// changeSetup returns the setup for a command that changes parked messages. A dry run calls
-// count instead of change.
+// changeSetup returns the setup for a command that changes messages in the given states. A dry run
+// calls count instead of change.
 func changeSetup(
 	done string,
+	states []string,
 	change func(*outbox.Operator, context.Context, outbox.Filter, int) (int, error),
 	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error),
 ) func(*flag.FlagSet) cli.Action {
@@ -59,7 +62,7 @@ func changeSetup(
 		s.ChangeFlags(fs)
 		f.flags(fs)
 		by.flags(fs)
-		f.states(fs, "messages in this `state`: scheduled, retry, held or dead; may be repeated; default: dead, and any with --id")
+		f.states(fs, "messages in this `state`: "+oneOf(states)+"; may be repeated; default: dead, and any with --id", states...)
 		limit := limitFlag(fs)
 		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
@@ -114,6 +117,8 @@ func whyNone(n int, f outbox.Filter, done string) string {
 	switch {
 	case n > 0:
 		return ""
+	case len(f.IDs) > 0 && done == "discarded":
+		return ": outbox find --id ID shows a message's state"
 	case len(f.IDs) > 0:
 		return ": due messages are published automatically; outbox find --id ID shows a message's state"
 	case len(f.States) == 0 && done == "requeued":
