@@ -8,6 +8,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
+var _ dialect.ReadyDiscarder = (*store)(nil)
+
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
 	_, err = query1(ctx, s.on(db), sqlstore.StatsColumns(&stats), s.sql.stats, limit)
 	return stats, err
@@ -29,6 +31,33 @@ func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filte
 
 func (s *store) Discard(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
 	return s.change(ctx, db, s.filters().Parked(filter), limit, s.sql.discardLanes, s.sql.discard)
+}
+
+func (s *store) FindReady(ctx context.Context, db dialect.DB, filter dialect.Filter, lane int, after int64, limit int) ([]dialect.Ref, error) {
+	f := s.filters().Ready(filter)
+	if f.Empty() {
+		return nil, nil
+	}
+	return query(ctx, s.on(db), func(r *dialect.Ref) []any { return []any{&r.Place, uuidColumn{&r.ID}} },
+		s.sql.findReady.Numbered(f, "$", 3), f.After(lane, after, limit)...)
+}
+
+func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
+	ids := make([]string, len(rows))
+	for i := range rows {
+		ids[i] = uuidText(rows[i].ID)
+	}
+	var n int
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		if err := run(ctx, tx, s.sql.lockLane, lane); err != nil {
+			return false, err
+		}
+		return query1(ctx, tx, []any{&n}, s.sql.discardReady, lane, sqlstore.Places(rows), ids)
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
 }
 
 // change runs a statement in each lane that find selects, under the lane row's lock, until limit

@@ -10,6 +10,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
+var _ dialect.ReadyDiscarder = (*store)(nil)
+
 // Stats implements [dialect.Operator]. All counts come from one snapshot.
 func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats dialect.Stats, err error) {
 	err = db.QueryRowContext(ctx, s.sql.stats, limit).Scan(sqlstore.StatsColumns(&stats)...)
@@ -92,6 +94,43 @@ func (s *store) discard(ctx context.Context, tx *sql.Tx, lane int, rows string) 
 		return 0, err
 	}
 	return n, s.promote(ctx, tx, lane, keys)
+}
+
+// FindReady implements [dialect.ReadyDiscarder].
+func (s *store) FindReady(ctx context.Context, db dialect.DB, filter dialect.Filter, lane int, after int64, limit int) ([]dialect.Ref, error) {
+	where, ok := s.content(filter)
+	if !ok {
+		return nil, nil
+	}
+	find := s.sql.findReady
+	if len(filter.IDs) > 0 {
+		find = s.sql.findReadyOfIDs
+	}
+	return sqlstore.Query(ctx, db, sqlstore.RefColumns, find+where.text+readyOrderSQL, slices.Concat([]any{lane, after}, where.args, []any{limit})...)
+}
+
+// DiscardReady implements [dialect.ReadyDiscarder].
+func (s *store) DiscardReady(ctx context.Context, db dialect.DB, lane int, rows []dialect.Ref) (int, error) {
+	var n int
+	err := s.write(ctx, db, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, s.sql.lockLane, lane); err != nil {
+			return err
+		}
+		replaced, err := taken(ctx, tx, s.sql.takenReady, rows)
+		if err != nil {
+			return err
+		}
+		seqs := replaced.without(rows)
+		if _, err := tx.ExecContext(ctx, s.sql.discardReady, lane, seqs); err != nil {
+			return err
+		}
+		n, err = affected(tx.ExecContext(ctx, s.sql.deleteReady, lane, seqs))
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
 }
 
 // eachLane runs change on the matching rows of each lane, in one transaction that holds the

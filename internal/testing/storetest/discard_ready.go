@@ -21,9 +21,10 @@ func (f *Fixture) findReady(filter dialect.Filter, lane int, after int64, limit 
 	return rows
 }
 
-func (f *Fixture) discardReady(lane int, rows ...dialect.Ref) int {
+// discardReady discards rows of lane 1.
+func (f *Fixture) discardReady(rows ...dialect.Ref) int {
 	f.Helper()
-	n, err := f.Store.(dialect.ReadyDiscarder).DiscardReady(f.Context(), f.DB, lane, rows)
+	n, err := f.Store.(dialect.ReadyDiscarder).DiscardReady(f.Context(), f.DB, 1, rows)
 	f.OK(err)
 	return n
 }
@@ -63,8 +64,8 @@ func testDiscardReady(f *Fixture) {
 	replaced := f.Ref("y")
 	replaced.ID = messages[4].ID
 	rows := append(f.Refs("a1", "x", "other"), replaced)
-	f.Is("discarded", f.discardReady(1, rows...), 2)
-	f.Is("discarded by a second call", f.discardReady(1, rows...), 0)
+	f.Is("discarded", f.discardReady(rows...), 2)
+	f.Is("discarded by a second call", f.discardReady(rows...), 0)
 	f.Is("ready", f.ReadyTopics(), "[a2 y z other]")
 	f.Is("done", f.List(`SELECT topic, outcome, attempts FROM {done} ORDER BY seq`), "[a1 discarded 0 x discarded 0]")
 
@@ -86,7 +87,7 @@ func testDiscardReadyInFlight(f *Fixture) {
 		f.Insert(in(1, "after"))
 		f.Exec(`UPDATE {ready} SET ready_at = ` + f.fromNow(-time.Hour))
 		s := f.published(0, rangeRows)
-		f.Is("discarded", f.discardReady(1, s.Published[gone]), 1)
+		f.Is("discarded", f.discardReady(s.Published[gone]), 1)
 		f.Settle(lease, s)
 		f.Is("ready", f.ReadyTopics(), "[after]")
 		f.Is("done", f.List(`SELECT outcome, COUNT(*) FROM {done} GROUP BY outcome ORDER BY outcome`), fmt.Sprint("[discarded 1 published ", rangeRows-1, "]"))
@@ -97,7 +98,7 @@ func testDiscardReadyInFlight(f *Fixture) {
 	// The relay holds a2 behind a1, which is gone. So a2 must become the head.
 	f.Insert(lettered("a1 a2 a3")...)
 	s := dialect.Settlement{Failed: []dialect.Failure{failed(f.Ref("a1"), "dead*")}, Hold: f.Refs("a2", "a3")}
-	f.Is("discarded", f.discardReady(1, f.Refs("a1", "a3")...), 2)
+	f.Is("discarded", f.discardReady(f.Refs("a1", "a3")...), 2)
 	f.Settle(lease, s)
 	f.Is("parked", f.Parked(), "[a2:retry*]")
 }

@@ -134,7 +134,7 @@ func (f *Fixture) Everything() {
 		f.OK(err)
 		f.Is("replayed", []any{n, next == nil}, []any{1, true})
 	}
-	f.Is("ready messages discarded", f.discardReady(1, f.findReady(full, 1, 0, 10)...), 1)
+	f.Is("ready messages discarded", f.discardReady(f.findReady(full, 1, 0, 10)...), 1)
 	f.tick()
 	n, err = f.Store.Purge(ctx, f.DB, 0, 10)
 	f.OK(err)
