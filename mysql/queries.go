@@ -685,6 +685,20 @@ STRAIGHT_JOIN {parked} AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 WHERE p.lane = ?
 ORDER BY n.nth`
 
+const findReadySQL = `
+-- Uses the primary key, or the index on id. Locks nothing.
+SELECT r.seq, r.id FROM {ready} AS r FORCE INDEX (PRIMARY, {name:id})
+WHERE r.lane = ? AND r.seq > ?{filter}
+ORDER BY r.seq
+LIMIT ?`
+
+const discardReadySQL = `
+-- Runs under the lane row's lock.
+INSERT INTO {done} (lane, seq, id, topic, {key}, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.{key}, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+FROM ` + readyRefs + `
+ORDER BY n.nth`
+
 const clockSQL = `
 -- Returns the server's time in Unix microseconds.
 SELECT TIMESTAMPDIFF(MICROSECOND, ` + epoch + `, UTC_TIMESTAMP(6))`
@@ -814,6 +828,46 @@ SELECT state, topic, COALESCE(reason, '')
 FROM {parked} FORCE INDEX (PRIMARY)
 ORDER BY pos DESC
 LIMIT ?`
+
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+const waitingLanesSQL = `
+-- Like poll, but covers all lanes and all retries.
+SELECT l.lane FROM {lane} AS l
+WHERE ` + readySomeSQL + ` IS NOT NULL
+   OR (SELECT p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+       WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) IS NOT NULL
+   OR ` + dueSQL
+
+const laneWaitsSQL = `
+-- Reads a lane's first rows. MariaDB has no lateral join that would do this for all lanes.
+SELECT w.topic, w.state, TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM {ready} AS r FORCE INDEX (PRIMARY)
+     WHERE r.lane = ? ORDER BY r.seq LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'ready', p.available_at FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'scheduled' AND p.available_at <= UTC_TIMESTAMP(6)
+     ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'retry', ` + waitSince + ` FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT p.topic, 'retry', ` + waitSince + ` FROM {parked} AS p FORCE INDEX ({name:parked_due_at})
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT ` + sqlstore.WaitRows + `)
+) AS w
+GROUP BY w.topic, w.state`
+
+const firstWaitsSQL = `
+-- Reads the first parked rows.
+SELECT w.topic, 'retry', TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    SELECT p.topic, p.state, ` + waitSince + ` AS since FROM {parked} AS p FORCE INDEX (PRIMARY)
+    ORDER BY p.pos LIMIT ` + sqlstore.WaitParked + `
+) AS w
+WHERE w.state = 'retry'
+GROUP BY w.topic`
 
 const viewMessageSQL = `
 -- Looks the id up in all three tables.
@@ -1012,7 +1066,7 @@ type statements struct {
 	deleteReady, deleteOne, demote, promote                    string
 	stats, lockLane, keepOwner                                 string
 	requeueWaiting, requeueUnplaced                            string
-	requeueKeyless, requeueKeyed, discard                      string
+	requeueKeyless, requeueKeyed, discard, discardReady        string
 	replay, choosePurge, purge, purgeable                      string
 	purgeDue, claimPurge                                       string
 	record, recorded, recordedOf, choosePurgeInbox, purgeInbox string
@@ -1021,7 +1075,7 @@ type statements struct {
 	beginProgress, advance, lastProgress                       string
 	progress, setProgress                                      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons        string
-	viewMessage                                                string
+	viewMessage, waitingLanes, laneWaits, firstWaits           string
 	readyContent, parkedContent, doneContent                   string
 	announce, expiredRelays, withdraw, relays                  string
 	report, oldReports, deleteReport, reports                  string
@@ -1031,7 +1085,7 @@ type statements struct {
 	restoreLanes, restoreMeta, restoreStep, setID              string
 	createSchema, meta, lanes                                  string
 	readRound, fenceRound, renewRound, readyExcept, dueHeads   sqlstore.Filtered
-	parked, requeueLanes, discardLanes                         sqlstore.Filtered
+	parked, requeueLanes, discardLanes, findReady              sqlstore.Filtered
 	chooseRequeue, chooseDiscard, chooseReplay                 sqlstore.Filtered
 }
 
@@ -1053,7 +1107,7 @@ func render(t dialect.Tables) statements {
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
-		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), recordedOf: x(recordedOfSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
 		nextRevision: x(nextRevisionSQL), beginRevision: x(beginRevisionSQL), givenRevision: x(givenRevisionSQL),
@@ -1062,6 +1116,7 @@ func render(t dialect.Tables) statements {
 		progress: x(progressSQL), setProgress: x(setProgressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
+		waitingLanes: x(waitingLanesSQL), laneWaits: x(laneWaitsSQL), firstWaits: x(firstWaitsSQL),
 		readyContent: x(readyContentSQL), parkedContent: x(parkedContentSQL), doneContent: x(doneContentSQL),
 		announce: x(announceSQL), expiredRelays: x(expiredRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
 		report: x(reportSQL), oldReports: x(oldReportsSQL), deleteReport: x(deleteReportSQL), reports: x(reportsSQL),
@@ -1070,7 +1125,7 @@ func render(t dialect.Tables) statements {
 		markScheduled: x(markScheduledSQL), lastPos: x(lastPosSQL), nthPos: x(nthPosSQL),
 		failBefore5: x(before5(failSQL)), holdBefore5: x(before5(holdSQL)),
 		createSchema: x(createSchemaSQL), meta: x(metaSQL), lanes: x(lanesSQL),
-		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL),
+		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL), findReady: f(findReadySQL),
 		chooseRequeue: f(chooseRequeueSQL), chooseDiscard: f(chooseDiscardSQL), chooseReplay: f(chooseReplaySQL),
 	}
 }

@@ -474,6 +474,22 @@ SELECT p.seq, p.attempts, 'discarded', p.reason, ` + parkedContent + `
 FROM {parked} p
 WHERE p.pos = ?`
 
+// findReadySQL scans ready's primary key or its index on id. It locks nothing.
+const findReadySQL = `
+SELECT c.seq, c.id FROM (
+  SELECT r.seq, r.id FROM {ready} r
+  WHERE r.lane = ? AND r.seq > ?{filter}
+  ORDER BY r.seq
+) c
+WHERE ROWNUM <= ?`
+
+// discardReadySQL runs under the lane row's lock, by ready's primary key.
+const discardReadySQL = `
+INSERT INTO {done} (seq, attempts, outcome, ` + content + `)
+SELECT r.seq, 0, 'discarded', ` + readyContent + `
+FROM {ready} r
+WHERE r.lane = ? AND r.seq = ? AND r.id = ?`
+
 // clockSQL is the server's time in microseconds since 1970.
 const clockSQL = `
 SELECT {micros ` + now + ` - ` + epoch + `} FROM DUAL`
@@ -657,6 +673,55 @@ SELECT c.state, c.topic, c.reason FROM (
   ORDER BY p.pos DESC
 ) c
 WHERE ROWNUM <= ?`
+
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+// waitingLanesSQL is like pollSQL, but covers all lanes and all retries.
+const waitingLanesSQL = `
+SELECT l.lane FROM {lane} l
+WHERE ` + workSQL + `
+   OR (SELECT /*+ NO_UNNEST INDEX(p (state lane available_at)) */ MIN(p.available_at) FROM {parked} p
+       WHERE p.state = 2 AND p.lane = l.lane) IS NOT NULL`
+
+// laneWaitsSQL reads a lane's first rows by ready's primary key and parked_due_at.
+const laneWaitsSQL = `
+SELECT w.topic, w.state, {micros ` + now + ` - w.since} FROM (
+  SELECT u.topic, u.state, MIN(u.since) AS since FROM (
+    (SELECT c.topic, 'ready' AS state, c.since FROM (
+      SELECT /*+ INDEX(r (lane seq)) */ r.topic, r.ready_at AS since FROM {ready} r
+      WHERE r.lane = ? ORDER BY r.seq
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'ready', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, p.available_at AS since FROM {parked} p
+      WHERE p.state = 1 AND p.lane = ? AND p.available_at <= ` + now + ` ORDER BY p.available_at
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX(p (state lane available_at)) */ p.topic, ` + waitSince + ` AS since FROM {parked} p
+      WHERE p.state = 2 AND p.lane = ? ORDER BY p.available_at
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+    UNION ALL
+    (SELECT c.topic, 'retry', c.since FROM (
+      SELECT /*+ INDEX_DESC(p (state lane available_at)) */ p.topic, ` + waitSince + ` AS since FROM {parked} p
+      WHERE p.state = 2 AND p.lane = ? ORDER BY p.available_at DESC
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitRows + `)
+  ) u
+  GROUP BY u.topic, u.state
+) w`
+
+// firstWaitsSQL reads the first rows of parked's primary key.
+const firstWaitsSQL = `
+SELECT w.topic, 'retry', {micros ` + now + ` - w.since} FROM (
+  SELECT f.topic, MIN(f.since) AS since FROM (
+    SELECT c.topic, c.state, c.since FROM (
+      SELECT /*+ INDEX(p (pos)) */ p.topic, p.state, ` + waitSince + ` AS since FROM {parked} p ORDER BY p.pos
+    ) c WHERE ROWNUM <= ` + sqlstore.WaitParked + `
+  ) f
+  WHERE f.state = 2
+  GROUP BY f.topic
+) w`
 
 // viewMessageSQL uses the three indexes on id.
 const viewMessageSQL = `
@@ -875,14 +940,14 @@ type statements struct {
 	deleteReady, demote, promote                            string
 	stats, lockLane                                         string
 	requeueWaiting, requeueUnplaced                         string
-	requeueKeyless, requeueKeyed, discard                   string
+	requeueKeyless, requeueKeyed, discard, discardReady     string
 	clock, replay, choosePurge, purge                       string
 	purgeDue, claimPurge, purgeable                         string
 	record, recorded, choosePurgeInbox, purgeInbox          string
 	beginRevision, raiseRevision, lastRevision, revise      string
 	beginProgress, lastProgress, setProgress, progress      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons     string
-	viewMessage                                             string
+	viewMessage, waitingLanes, laneWaits, firstWaits        string
 	readyHeaders, parkedHeaders, doneHeaders                string
 	readyPayload, parkedPayload, donePayload                string
 	announce, withdraw, lockExpired, relays                 string
@@ -894,7 +959,7 @@ type statements struct {
 	id, setID, restoreID                                    string
 	session, tables, indexes, meta, lanes                   string
 	chooseExcept, ready, dueHeads                           filtered
-	parked, requeueLanes, discardLanes                      filtered
+	parked, requeueLanes, discardLanes, findReady           filtered
 	chooseRequeue, chooseDiscard, chooseReplay              filtered
 	readParked, keysOfReady, keysOfParked                   listed
 	lockPurge, lockPurgeInbox                               listed
@@ -932,7 +997,7 @@ func render(t dialect.Tables) statements {
 		deleteReady: x(deleteReadySQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
-		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
@@ -940,6 +1005,7 @@ func render(t dialect.Tables) statements {
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
+		waitingLanes: x(waitingLanesSQL), laneWaits: x(laneWaitsSQL), firstWaits: x(firstWaitsSQL),
 		readyHeaders: x(viewHeaders + ofReady), parkedHeaders: x(viewHeaders + ofParked), doneHeaders: x(viewHeaders + ofDone),
 		readyPayload: x(viewPayload + ofReady), parkedPayload: x(viewPayload + ofParked), donePayload: x(viewPayload + ofDone),
 		announce: x(announceSQL), withdraw: x(withdrawSQL), lockExpired: x(lockExpiredSQL), relays: x(relaysSQL),
@@ -950,7 +1016,7 @@ func render(t dialect.Tables) statements {
 		schema: schemaSQL, columns: x(columnsSQL), synonyms: x(synonymsSQL), unlogged: x(unloggedSQL), forced: forcedSQL,
 		id: x(idSQL), setID: x(setIDSQL), restoreID: x(restoreIDSQL),
 		session: x(sessionSQL), tables: x(tablesSQL), indexes: x(indexesSQL), meta: x(metaSQL), lanes: x(lanesSQL),
-		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL),
+		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), discardLanes: f(discardLanesSQL), findReady: f(findReadySQL),
 		chooseRequeue: f(chooseRequeueSQL), chooseDiscard: f(chooseDiscardSQL), chooseReplay: f(chooseReplaySQL),
 		readParked: l(readParkedSQL, 1), keysOfReady: l(keysOfReadySQL, 1), keysOfParked: l(keysOfParkedSQL, 1),
 		lockPurge: l(lockPurgeSQL, 1), lockPurgeInbox: l(lockPurgeInboxSQL, 2),

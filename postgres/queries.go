@@ -617,6 +617,27 @@ WITH gone AS (
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash`
 
+const findReadySQL = `
+-- Along ready's primary key, or its index on id. Locks nothing.
+SELECT r.seq, r.id FROM {ready} AS r
+WHERE r.lane = $1::int AND r.seq > $2::bigint{filter}
+ORDER BY r.lane, r.seq
+LIMIT (SELECT $3::bigint)`
+
+const discardReadySQL = `
+-- Runs under the lane row's lock, by ready's primary key.
+WITH gone AS (
+    DELETE FROM {ready}
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
+)
+SELECT count(*) FROM gone`
+
 // chosenToReplay selects the done rows d for a replay. $1 and $2 are the cursor, $3 is the
 // end of the window, and $5 is when the replay began.
 const chosenToReplay = `
@@ -775,6 +796,42 @@ SELECT state, topic, coalesce(reason, '')
 FROM {parked}
 ORDER BY pos DESC
 LIMIT $1::bigint`
+
+// waitSinceSQL is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSinceSQL = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+const indexOrderSQL = `
+-- For this transaction only. With stale statistics the planner expects fewer rows than a
+-- limit, and would read and sort a whole backlog. Compiling costs more than viewWaits.
+SELECT set_config('enable_sort', 'off', true), set_config('jit', 'off', true)`
+
+const viewWaitsSQL = `
+-- Reads the first rows of each lane by ready's primary key and parked_due_at, and the first
+-- rows of parked's primary key. Runs after indexOrder.
+SELECT w.topic, w.state, (date_part('epoch', statement_timestamp() - min(w.since)) * 1000000)::bigint
+FROM (
+    SELECT s.topic, s.state, s.since FROM generate_series(0, {lanes} - 1) AS l(lane)
+    CROSS JOIN LATERAL (
+        (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM {ready} AS r
+         WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'ready', p.available_at FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+         ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'retry', ` + waitSinceSQL + ` FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at LIMIT ` + sqlstore.WaitRows + `)
+        UNION ALL
+        (SELECT p.topic, 'retry', ` + waitSinceSQL + ` FROM {parked} AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT ` + sqlstore.WaitRows + `)
+    ) AS s
+    UNION ALL
+    SELECT f.topic, f.state, f.since FROM (
+        SELECT p.topic, p.state, ` + waitSinceSQL + ` AS since FROM {parked} AS p
+        ORDER BY p.pos LIMIT ` + sqlstore.WaitParked + `) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state`
 
 const viewMessageSQL = `
 -- By the three indexes on id.
@@ -1075,7 +1132,7 @@ type statements struct {
 	readRound, settleRound, settleRoundArchive  string
 	publishParked, publishParkedArchive         string
 	fail, failParked, hold, promote             string
-	stats, lockLane, clock                      string
+	stats, lockLane, clock, discardReady        string
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
 	revise, reviseGiven, take, lastRevision     string
@@ -1084,7 +1141,7 @@ type statements struct {
 	setProgress                                 string
 	writeAudit, audit                           string
 	viewLanes, viewDone, viewReasons            string
-	viewMessage                                 string
+	viewMessage, indexOrder, viewWaits          string
 	createSchema, meta, missingLanes            string
 	unlogged, setID                             string
 	missingDays                                 string
@@ -1096,7 +1153,7 @@ type statements struct {
 	waiting, restoreLanes, renumber             string
 	sequence, counter, rowSecurity, foreignKeys string
 	parked, requeueLanes, requeue, discardLanes sqlstore.Filtered
-	discard, replay, replayable                 sqlstore.Filtered
+	discard, findReady, replay, replayable      sqlstore.Filtered
 }
 
 func render(t dialect.Tables) statements {
@@ -1119,13 +1176,13 @@ func render(t dialect.Tables) statements {
 		createSchema: x(createSchemaSQL), meta: x(metaSQL), missingLanes: x(missingLanesSQL), missingDays: x(missingDaysSQL),
 		unlogged: x(unloggedSQL), setID: x(setIDSQL),
 		done: x(doneSQL), grants: x(grantsSQL), oldPartitions: x(oldPartitionsSQL),
-		wake: x(wakeSQL), viewContent: x(viewContentSQL),
+		wake: x(wakeSQL), viewContent: x(viewContentSQL), indexOrder: x(indexOrderSQL), viewWaits: x(viewWaitsSQL),
 		announce: x(announceSQL), expireRelays: x(expireRelaysSQL), withdraw: x(withdrawSQL), relays: x(relaysSQL),
 		report: x(reportSQL), purgeReports: x(purgeReportsSQL), reports: x(reportsSQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),
 		waiting: x(waitingSQL), restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),
 		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), requeue: f(requeueSQL), discardLanes: f(discardLanesSQL),
-		discard: f(discardSQL), replay: f(replaySQL), replayable: f(replayableSQL),
+		discard: f(discardSQL), findReady: f(findReadySQL), discardReady: x(discardReadySQL), replay: f(replaySQL), replayable: f(replayableSQL),
 	}
 }

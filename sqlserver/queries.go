@@ -12,7 +12,7 @@ import (
 //
 //   - Every statement runs in a READ COMMITTED transaction. A pooled session may have been
 //     left at SNAPSHOT or SERIALIZABLE, which refuse READPAST.
-//   - Polls, stats, samples, claims, purges and Surface use READPAST. Reads for delivery
+//   - Polls, stats, samples, claims, purges, FindReady and Surface use READPAST. Reads for delivery
 //     never do: skipping a locked row would publish a newer one of its key first. READPAST
 //     needs READCOMMITTEDLOCK if READ_COMMITTED_SNAPSHOT is ON, and ROWLOCK because it
 //     skips only row locks ("Table hints"). That page allows only one of the two per table,
@@ -558,6 +558,28 @@ FROM ` + refList + ` AS n
 ` + parkedOf + `
 ORDER BY n.nth`
 
+const findReadySQL = `
+-- Scans ready's primary key, or its index on id. Skips uncommitted rows, and those that are
+-- being settled.
+SELECT TOP (@p3) r.seq, r.id
+FROM {ready} AS r WITH (` + probePast + `)
+WHERE r.lane = @p1 AND r.seq > @p2{filter}
+ORDER BY r.seq`
+
+var countReadySQL = `
+-- By ready's primary key, under the lane row's lock.
+SELECT COUNT(*)
+FROM ` + refList + ` AS n
+` + readyOf
+
+var discardReadySQL = `
+-- Like countReady.
+INSERT INTO {done} (seq, ` + content + `, attempts, outcome)
+SELECT r.seq, ` + contentOf(`r`) + `, 0, 'discarded'
+FROM ` + refList + ` AS n
+` + readyOf + `
+ORDER BY r.seq`
+
 var clockSQL = `
 -- The server's time in microseconds since 1970.
 SELECT ` + micros1970(now)
@@ -735,6 +757,39 @@ SELECT TOP (@p1) p.state, p.topic, COALESCE(p.reason, 0x)
 FROM {parked} AS p ` + probePK + `
 WHERE p.pos > 0
 ORDER BY p.pos DESC`
+
+// waitSince is the start of a retry's wait. A replay keeps the created_at of the original.
+const waitSince = `CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END`
+
+// laneWaits selects the first rows that a query finds in each lane.
+func laneWaits(state, query string) string {
+	return `SELECT s.topic, '` + state + `' AS state, s.since FROM {lane} AS l CROSS APPLY (
+        SELECT TOP (` + sqlstore.WaitRows + `) ` + query + `) AS s`
+}
+
+var viewWaitsSQL = `
+-- Reads the first rows of each lane by ready's primary key and parked_due_at, and the first
+-- rows of parked's primary key. Like stats, it skips locked messages.
+SELECT w.topic, w.state, ` + age(`MIN(w.since)`) + `
+FROM (
+    ` + laneWaits(dialect.Ready, `r.topic, r.ready_at AS since FROM {ready} AS r `+probePK+`
+        WHERE r.lane = l.lane ORDER BY r.seq`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Ready, `p.topic, p.available_at AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= `+now+` ORDER BY p.available_at`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Retry, `p.topic, `+waitSince+` AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at`) + `
+    UNION ALL
+    ` + laneWaits(dialect.Retry, `p.topic, `+waitSince+` AS since FROM {parked} AS p `+probe("parked_due_at")+`
+        WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC`) + `
+    UNION ALL
+    SELECT f.topic, 'retry', f.since FROM (
+        SELECT TOP (` + sqlstore.WaitParked + `) p.topic, p.state, ` + waitSince + ` AS since FROM {parked} AS p ` + probePK + `
+        WHERE p.pos > 0 ORDER BY p.pos) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state`
 
 var viewMessageSQL = `
 -- By the three indexes on id.
@@ -957,6 +1012,7 @@ type statements struct {
 	stats, lockLane, updateability                     string
 	requeueWaiting, requeueUnplaced                    string
 	requeueKeyless, requeueKeyed, discard              string
+	countReady, discardReady                           string
 	clock, replay, choosePurge, purge                  string
 	purgeDue, claimPurge, purgeable                    string
 	record, recorded, choosePurgeInbox, purgeInbox     string
@@ -966,7 +1022,7 @@ type statements struct {
 	viewLanes, viewDone, viewReasons, viewMessage      string
 	renewReport, addReport, oldReports                 string
 	deleteReport, reports                              string
-	viewContent, renewRelay, addRelay                  string
+	viewContent, viewWaits, renewRelay, addRelay       string
 	expiredRelays, deleteRelay, relays                 string
 	readable, nextNumber, reseed                       string
 	sampleReady, highestReady, lockReady               string
@@ -977,7 +1033,7 @@ type statements struct {
 	who, objects, attached, setID, restoreID           string
 	migrateLock, tables, indexes, identity             string
 	schemaExists, createSchema, meta, server, lanes    string
-	parked, requeueLanes, discardLanes                 sqlstore.Filtered
+	parked, requeueLanes, discardLanes, findReady      sqlstore.Filtered
 	chooseRequeue, chooseDiscard, chooseReplay         sqlstore.Filtered
 }
 
@@ -999,6 +1055,7 @@ func render(t dialect.Tables) statements {
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), updateability: updateabilitySQL,
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
+		findReady: f(findReadySQL), countReady: x(countReadySQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
@@ -1008,7 +1065,7 @@ func render(t dialect.Tables) statements {
 		viewLanes: x(viewLanesSQL), viewDone: x(viewDoneSQL), viewReasons: x(viewReasonsSQL), viewMessage: x(viewMessageSQL),
 		renewReport: x(renewReportSQL), addReport: x(addReportSQL), oldReports: x(oldReportsSQL),
 		deleteReport: x(deleteReportSQL), reports: x(reportsSQL),
-		viewContent: x(viewContentSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
+		viewContent: x(viewContentSQL), viewWaits: x(viewWaitsSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
 		expiredRelays: x(expiredRelaysSQL), deleteRelay: x(deleteRelaySQL), relays: x(relaysSQL),
 		readable: readableSQL, nextNumber: nextNumberSQL, reseed: reseedSQL,
 		sampleReady: x(sampleReadySQL), highestReady: x(highestReadySQL), lockReady: x(lockTableSQL("{ready}")),

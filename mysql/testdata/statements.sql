@@ -728,6 +728,14 @@ STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.p
 WHERE p.lane = ?
 ORDER BY n.nth
 
+-- discardReady --
+-- Runs under the lane row's lock.
+INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+SELECT r.lane, r.seq, r.id, r.topic, r.`key`, r.key_hash, r.type, r.content_type, r.payload, r.headers, r.created_at, r.revision, r.replay, 0, 'discarded'
+FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY) ON r.seq = n.pos AND r.id = UNHEX(SUBSTRING(CAST(? AS BINARY), n.nth * 32 - 31, 32)) AND r.lane = ?
+ORDER BY n.nth
+
 -- replay --
 -- Inserts like a producer and locks no lane. The replay count exceeds that of every done
 -- row with this id, so each replay is distinct.
@@ -886,6 +894,47 @@ UNION ALL
 SELECT outcome, lane, COALESCE(seq, 0), topic, `key`, type, attempts, replay, COALESCE(reason, ''),
     TIMESTAMPDIFF(MICROSECOND, created_at, UTC_TIMESTAMP(6)), TIMESTAMPDIFF(MICROSECOND, done_at, UTC_TIMESTAMP(6)), NULL
 FROM `Odd "x"`.`order_done` FORCE INDEX (`order_done_id`) WHERE id = ?
+
+-- waitingLanes --
+-- Like poll, but covers all lanes and all retries.
+SELECT l.lane FROM `Odd "x"`.`order_lane` AS l
+WHERE (SELECT r.seq FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+         WHERE r.lane = l.lane ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
+   OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+       WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) IS NOT NULL
+   OR ((SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6)
+    OR (SELECT p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+         WHERE p.lane = l.lane AND p.state = 'scheduled' ORDER BY p.lane, p.available_at LIMIT 1) <= UTC_TIMESTAMP(6))
+
+-- laneWaits --
+-- Reads a lane's first rows. MariaDB has no lateral join that would do this for all lanes.
+SELECT w.topic, w.state, TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY)
+     WHERE r.lane = ? ORDER BY r.seq LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'ready', p.available_at FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'scheduled' AND p.available_at <= UTC_TIMESTAMP(6)
+     ORDER BY p.available_at LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at LIMIT 100)
+    UNION ALL
+    (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (`order_parked_due_at`)
+     WHERE p.lane = ? AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT 100)
+) AS w
+GROUP BY w.topic, w.state
+
+-- firstWaits --
+-- Reads the first parked rows.
+SELECT w.topic, 'retry', TIMESTAMPDIFF(MICROSECOND, MIN(w.since), UTC_TIMESTAMP(6))
+FROM (
+    SELECT p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY)
+    ORDER BY p.pos LIMIT 1000
+) AS w
+WHERE w.state = 'retry'
+GROUP BY w.topic
 
 -- readyContent --
 SELECT content_type, headers, COALESCE(LENGTH(payload), 0), CASE WHEN ? = 1 THEN payload END
@@ -1127,6 +1176,20 @@ WHERE (SELECT 1 FROM `Odd "x"`.`order_parked` AS p WHERE p.lane = l.lane
       AND p.type = ?
       AND p.state IN (?) LIMIT 1) IS NOT NULL
 ORDER BY l.lane
+
+-- findReady --
+-- Uses the primary key, or the index on id. Locks nothing.
+SELECT r.seq, r.id FROM `Odd "x"`.`order` AS r FORCE INDEX (PRIMARY, `order_id`)
+WHERE r.lane = ? AND r.seq > ?
+      AND p.id IN (x'00000000000000000000000000000000')
+      AND p.lane = ?
+      AND p.key_hash = ?
+      AND p.`key` = ?
+      AND p.topic = ?
+      AND p.type = ?
+      AND p.state IN (?)
+ORDER BY r.seq
+LIMIT ?
 
 -- chooseRequeue --
 -- Sorts by seq, so the limit cuts off only a key's newest rows.

@@ -51,6 +51,7 @@ func TestPlans(t *testing.T) {
 			"fail":                 `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
 			"failParked":           `1, ` + many("1") + `, ` + many(anID) + `, ` + many("1") + `, ` + many("f") + `, ` + many("1") + `, ` + many("t") + `, ` + many("x"),
 			"hold":                 `1, ` + many("1") + `, ` + many(anID),
+			"discardReady":         `1, ` + many("1") + `, ` + many(anID),
 			"promote":              `1, ` + many("1"),
 			"purge":                `0, 500`,
 			"recorded":             `'me', '7'`,
@@ -59,6 +60,13 @@ func TestPlans(t *testing.T) {
 		for _, analyzed := range []bool{false, true} {
 			if analyzed {
 				f.Exec(`ANALYZE {ready}, {parked}, {done}, {inbox}`)
+			}
+			// A sort would read all rows of a lane.
+			tx, waits := f.Lock(f.statement("indexOrder")), ""
+			f.OK(tx.QueryRowContext(t.Context(), `EXPLAIN (FORMAT json) `+f.statement("viewWaits")).Scan(&waits))
+			f.OK(tx.Rollback())
+			if strings.Contains(waits, "Sort") {
+				t.Errorf("viewWaits sorts, analyzed %t:\n%s", analyzed, waits)
 			}
 			for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
 				db := f.Single("plan_cache_mode", mode)

@@ -742,6 +742,19 @@ SELECT lane FROM "Odd ""x"""."order_lane" WHERE lane = $1::int FOR UPDATE
 -- clock --
 SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint
 
+-- discardReady --
+WITH gone AS (
+    DELETE FROM "Odd ""x"""."order"
+    WHERE lane = $1::int AND seq = ANY (ARRAY(SELECT unnest($2::bigint[])))
+      AND ((seq, id) IN (SELECT unnest($2::bigint[]), unnest($3::text[]::uuid[]))) IS TRUE
+    RETURNING *
+), kept AS (
+    INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome)
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, 0, 'discarded'
+    FROM gone ORDER BY seq
+)
+SELECT count(*) FROM gone
+
 -- purge --
 WITH old AS MATERIALIZED (
     SELECT ctid, done_at, pos FROM "Odd ""x"""."order_done"
@@ -914,6 +927,35 @@ SELECT outcome, lane, coalesce(seq, 0), topic, key, type, attempts, replay, coal
     (extract(epoch FROM statement_timestamp() - created_at) * 1000000)::bigint,
     (extract(epoch FROM statement_timestamp() - done_at) * 1000000)::bigint, NULL::bigint
 FROM "Odd ""x"""."order_done" WHERE id = $1::uuid
+
+-- indexOrder --
+SELECT set_config('enable_sort', 'off', true), set_config('jit', 'off', true)
+
+-- viewWaits --
+SELECT w.topic, w.state, (date_part('epoch', statement_timestamp() - min(w.since)) * 1000000)::bigint
+FROM (
+    SELECT s.topic, s.state, s.since FROM generate_series(0, 11 - 1) AS l(lane)
+    CROSS JOIN LATERAL (
+        (SELECT r.topic, 'ready' AS state, r.ready_at AS since FROM "Odd ""x"""."order" AS r
+         WHERE r.lane = l.lane ORDER BY r.lane, r.seq LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'ready', p.available_at FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'scheduled' AND p.available_at <= statement_timestamp()
+         ORDER BY p.available_at LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at LIMIT 100)
+        UNION ALL
+        (SELECT p.topic, 'retry', CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END FROM "Odd ""x"""."order_parked" AS p
+         WHERE p.lane = l.lane AND p.state = 'retry' ORDER BY p.available_at DESC LIMIT 100)
+    ) AS s
+    UNION ALL
+    SELECT f.topic, f.state, f.since FROM (
+        SELECT p.topic, p.state, CASE WHEN p.replay = 0 THEN p.created_at ELSE p.parked_at END AS since FROM "Odd ""x"""."order_parked" AS p
+        ORDER BY p.pos LIMIT 1000) AS f
+    WHERE f.state = 'retry'
+) AS w
+GROUP BY w.topic, w.state
 
 -- createSchema --
 CREATE SCHEMA "Odd ""x"""
@@ -1212,6 +1254,19 @@ WITH gone AS (
     FROM gone ORDER BY seq, pos
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash
+
+-- findReady --
+SELECT r.seq, r.id FROM "Odd ""x"""."order" AS r
+WHERE r.lane = $1::int AND r.seq > $2::bigint
+      AND p.id = ANY ($4::text[]::uuid[])
+      AND p.lane = $5::int
+      AND p.key_hash = $6::bigint
+      AND p.key = $7::text
+      AND p.topic = $8::text
+      AND p.type = $9::text
+      AND p.state = ANY ($10::text[])
+ORDER BY r.lane, r.seq
+LIMIT (SELECT $3::bigint)
 
 -- replay --
 WITH batch AS MATERIALIZED (

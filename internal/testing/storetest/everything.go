@@ -102,6 +102,7 @@ func (f *Fixture) Everything() {
 	}
 	stats.OldestReady = 0
 	f.Is("stats", stats, dialect.Stats{Ready: 1, Scheduled: 1, Retry: 1, Held: 1, Dead: 1, BlockedKeys: 1, LanesTotal: Lanes})
+	f.Is("waits", f.waitDays(), "map[empty:retry:0 soon:ready:0]")
 	list, err := f.Store.Parked(ctx, f.DB, dialect.Filter{All: true}, 0, 10)
 	f.OK(err)
 	f.Is("number of listed messages", len(list), 4)
@@ -133,10 +134,11 @@ func (f *Fixture) Everything() {
 		f.OK(err)
 		f.Is("replayed", []any{n, next == nil}, []any{1, true})
 	}
+	f.Is("ready messages discarded", f.discardReady(f.findReady(full, 1, 0, 10)...), 1)
 	f.tick()
 	n, err = f.Store.Purge(ctx, f.DB, 0, 10)
 	f.OK(err)
-	f.Is("purged", n, 3)
+	f.Is("purged", n, 4)
 	for _, want := range []bool{true, false} {
 		ok, err = f.Store.ClaimPurge(ctx, f.DB, time.Hour)
 		f.OK(err)
