@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -283,5 +284,71 @@ func TestOnlyClassIsNotParked(t *testing.T) {
 		if drain(t, o, serial{&broker{answer: taking(2 * time.Second)}}, relay.Config{Batch: 50, PublishConcurrency: 4}); m.Parkings > 0 {
 			t.Errorf("%d healthy messages were parked, want none", m.Parkings)
 		}
+	})
+}
+
+// Any answer of the broker ends an outage, even a refusal.
+func TestRefusalEndsAnOutage(t *testing.T) {
+	for _, refusal := range []error{errors.New("no"), relay.Permanent(errors.New("no"))} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, keyed("a", 1)...)
+			down, e := failingFor(time.Minute, errAway), &events{}
+			b := &broker{answer: func(ctx context.Context, msg relay.Message) error { return cmp.Or(down(ctx, msg), refusal) }}
+			stop := run(t, o, b, relay.Config{MaxAttempts: 1, Observer: e})
+			time.Sleep(2 * time.Minute)
+			if stop(); count[relay.BreakerClosed](e) != 1 {
+				t.Errorf("the breaker closed %d times, want once", count[relay.BreakerClosed](e))
+			}
+		})
+	}
+}
+
+// Slow calls leave room in a small window, so that the lane can read other classes.
+func TestSlowCallsLeaveRoom(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, typed("slow", 200)...)
+		b := &broker{answer: ofType("slow", taking(8*time.Second))}
+		defer run(t, o, handlers{b}, relay.Config{Batch: 100})()
+		trickle(t, m, o, b, 1, 0, 3*time.Second)
+	})
+}
+
+// If the publisher keeps order, a topic that hangs gets neither all calls of a lane nor the company of other topics.
+func TestHangingTopicOfOrderedPublisher(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
+		b.ordered = true
+		m.enqueue(t, o, keyed("sick", 30)...)
+		defer run(t, o, b, relay.Config{Grace: time.Millisecond})()
+		time.Sleep(time.Minute)
+		for i := range 30 {
+			m.enqueue(t, o, outbox.Message{Topic: "sick", Key: fmt.Sprint("sick-", i)})
+			trickle(t, m, o, b, 1, 0, 1300*time.Millisecond)
+		}
+	})
+}
+
+// If the publisher keeps order, calls mix topics, so slow calls are no reason to park one of them.
+func TestOrderedBacklogIsNotParked(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		for range 10 {
+			m.enqueue(t, o, append(keyed("a", 20), keyed("b", 20)...)...)
+		}
+		if drain(t, o, &broker{ordered: true, answer: taking(100 * time.Millisecond)}, relay.Config{Batch: 100, PublishSize: 10}); m.Parkings > 0 {
+			t.Errorf("%d healthy messages were parked, want none", m.Parkings)
+		}
+	})
+}
+
+// A backlog whose calls fail slowly is parked even if the relay knows no other class, since one may be behind it.
+func TestFailingBacklogIsPassed(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, keyed("sick", 1000)...)
+		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+			time.Sleep(100 * time.Millisecond)
+			return failingTopic("sick", errAway)(ctx, msg)
+		}}
+		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
+		trickle(t, m, o, b, 1, 0, 5*time.Second)
 	})
 }

@@ -76,13 +76,6 @@ func (l *lane) hide(what dialect.TopicType, flow *class.Flow, until time.Time) {
 	l.hidden[what] = hiding{flow, until}
 }
 
-// unhide reports whether a class was hidden, and ends that.
-func (l *lane) unhide(what dialect.TopicType) bool {
-	_, hidden := l.hidden[what]
-	delete(l.hidden, what)
-	return hidden
-}
-
 // skipHidden makes a read of due messages leave out the classes that are hidden in its lane.
 func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
 	hidden := r.hold.lane.hidden

@@ -107,7 +107,7 @@ func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 			items = append(items, other.Take(n-len(items))...)
 		}
 	}
-	return window.Follow(items, n, func(it *window.Item) bool { return fits(it) && !it.Watched })
+	return window.Follow(items, n, fits)
 }
 
 // publishCall starts a call of the publisher in the background, and moves its lane and queue to the end of the line.
@@ -116,9 +116,6 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 	h.calls, h.turn.called = append(h.calls, c), true
 	h.window.Served(q)
 	d.holds = append(slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h }), h)
-	if q.Kind == window.Retry && q.Len() == 0 && h.lane.unhide(q.TopicType) {
-		h.due.wanted = true
-	}
 	marks := d.marks(items)
 	d.start(func() func() {
 		messages := make([]Message, len(items))

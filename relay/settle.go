@@ -115,7 +115,7 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 		}
 		if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
 			it.Flow.Class.Sweep(d.now)
-			h.lane.unhide(it.TopicType())
+			delete(h.lane.hidden, it.TopicType())
 			h.due.wanted = true
 		}
 		h.due.wanted = h.due.wanted || it.Parked() && it.Row.KeyHash.Valid && it.Outcome != window.Failed // the key's next held message may be due now

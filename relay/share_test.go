@@ -144,3 +144,18 @@ func TestEveryLaneGetsACall(t *testing.T) {
 		}
 	})
 }
+
+// A relay whose calls fail polls rarely, so that a relay that works finds new messages first.
+func TestFailingRelayPollsRarely(t *testing.T) {
+	listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		e := &events{}
+		stop := run(t, o, &broker{answer: always(errAway)}, relay.Config{Observer: e})
+		for i := range 600 {
+			m.enqueue(t, o, outbox.Message{Key: keyIn(0, 2, i)})
+			time.Sleep(100 * time.Millisecond)
+		}
+		if stop(); count[relay.Polled](e) > 100 {
+			t.Errorf("%d polls in a minute, want at most 100", count[relay.Polled](e))
+		}
+	})
+}

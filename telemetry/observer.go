@@ -34,8 +34,8 @@ type Observer struct {
 // class identifies a series of message measurements.
 type class struct{ topic, errorType string }
 
-// breaker identifies a circuit breaker by its attributes.
-type breaker struct{ destination, topic string }
+// breaker identifies a circuit breaker. The classes of a topic add up in its series.
+type breaker struct{ destination, topic, class string }
 
 // The bounds of histograms, in seconds.
 var (
@@ -165,9 +165,9 @@ func (o *Observer) Observe(e relay.Event) {
 	case relay.ArchiveFailed:
 		o.unarchived.Add(ctx, int64(e.Messages))
 	case relay.BreakerOpened:
-		o.breaker(ctx, breaker{e.Destination, e.Topic}, true)
+		o.breaker(ctx, breaker{e.Destination, e.Topic, e.Class}, true)
 	case relay.BreakerClosed:
-		o.breaker(ctx, breaker{e.Destination, e.Topic}, false)
+		o.breaker(ctx, breaker{e.Destination, e.Topic, e.Class}, false)
 	case relay.Purged:
 		o.purged.Add(ctx, int64(e.Messages))
 	case relay.Erred:
