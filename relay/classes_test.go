@@ -222,8 +222,8 @@ func TestOneCallIsSharedByTime(t *testing.T) {
 	})
 }
 
-// In an outage, a class gets one call at a time, and each message is tried and written a few times an hour. All
-// calls are in use again soon after it.
+// In an outage, a class gets about 200 calls a second, and each message is tried and written a few times an
+// hour. All calls are in use again soon after it.
 func TestOutageOverBacklog(t *testing.T) {
 	listed(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		const backlog = 2000
@@ -235,11 +235,11 @@ func TestOutageOverBacklog(t *testing.T) {
 			return down(ctx, msg)
 		})}
 		stop := run(t, o, serial{b}, relay.Config{Batch: 200})
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second) // until the limits of new messages and of retries have fallen
 		calls.take()
-		time.Sleep(time.Hour - 2*time.Second)
-		if most := calls.take(); most > 2 {
-			t.Errorf("%d calls at a time during the outage, want one for new messages and one for retries", most)
+		time.Sleep(time.Hour - 3*time.Second)
+		if most := calls.take(); most > 6 {
+			t.Errorf("%d calls of 20 ms at a time during the outage, want at most three for new messages and three for retries", most)
 		}
 		time.Sleep(36 * time.Second)
 		stop()
@@ -247,8 +247,58 @@ func TestOutageOverBacklog(t *testing.T) {
 			t.Errorf("%d of %d messages were published after the outage, in %d calls at a time; want all, in over 100", n, backlog, most)
 		}
 		// Each is parked, gets its first try, and meets the sweeps after 10 and 40 minutes.
-		if m.Parkings > 4*backlog+200 {
-			t.Errorf("%d failures were stored for %d messages, want at most four each and the probes", m.Parkings, backlog)
+		if m.Parkings > 4*backlog+500 {
+			t.Errorf("%d failures were stored for %d messages, want about four each", m.Parkings, backlog)
+		}
+	})
+}
+
+// Messages that hang or fail slowly do not hold up the healthy ones of their own class for long.
+func TestPoisonOfTheSameClass(t *testing.T) {
+	slowly := func(err error) answer {
+		return func(context.Context, relay.Message) error { time.Sleep(200 * time.Millisecond); return err }
+	}
+	for name, c := range map[string]struct {
+		answer answer
+		ahead  int
+	}{"hangs": {hang, 300}, "500": {slowly(errors.New("500")), 2000}, "503": {slowly(errAway), 2000}} {
+		t.Run(name, func(t *testing.T) {
+			listed(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
+				m.enqueue(t, o, typed("poison", c.ahead)...)
+				b := &broker{answer: ofType("poison", c.answer)}
+				defer run(t, o, serial{b}, relay.Config{RetryMin: time.Minute})()
+				trickle(t, m, o, b, 20, time.Second, 45*time.Second)
+			})
+		})
+	}
+}
+
+// One unavailable answer delays a message briefly, however old it is.
+func TestBlipDelaysOldMessageBriefly(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		ids := m.enqueue(t, o, make([]outbox.Message, 2)...)
+		time.Sleep(time.Hour)
+		b := &broker{}
+		b.answer = failingIf(errAway, func(msg relay.Message) bool {
+			time.Sleep(time.Duration(msg.Seq) * time.Millisecond)
+			return msg.ID == ids[1] && len(b.times(msg.ID)) == 1
+		})
+		defer run(t, o, b, relay.Config{})()
+		time.Sleep(3 * time.Second)
+		b.wantAccepted(t, ids...)
+	})
+}
+
+// After a pause, one retry is tried, even if it takes long.
+func TestProbeGoesAlone(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, keyed("a", 20)...)
+		var calls gauge
+		defer run(t, o, serial{&broker{answer: calls.of(hang)}}, relay.Config{Grace: time.Millisecond})()
+		time.Sleep(time.Minute)
+		calls.take()
+		if time.Sleep(5 * time.Minute); calls.take() != 1 {
+			t.Error("the probes overlap, or there are none")
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/relay/internal/window"
@@ -16,11 +18,10 @@ import (
 //  2. A watched message is marked before its call, and its outcome replaces the mark. That costs no attempt.
 //  3. A message that still has the mark is a suspect. It is tried alone, and its attempt is stored beforehand.
 
-// Relays of other releases read the texts of the first two errors, so do not change them.
+// Relays of other releases read the texts of these errors, so do not change them.
 var (
 	errUnreleased = errors.New("its lane was not released")
 	errCrashed    = errors.New("the process ended while it was being published or handled")
-	errUnmarked   = errors.New("the message could not be marked")
 )
 
 // watch prepares a message that was just read for the step that it has reached.
@@ -41,27 +42,57 @@ func (d *driver) watch(h *hold, it *window.Item) {
 	}
 }
 
+// suspecting is true while any relay of this process tries a suspect, since a crash would count against all of them.
+var suspecting atomic.Bool
+
+// search is the state of a relay's suspects.
+type search struct {
+	call  *call     // the call of a suspect, until it is settled
+	since time.Time // when other messages began to wait for it
+	next  time.Time // the earliest time for the next suspect
+}
+
 // sendSuspect starts the call of a suspect when no other is under way. It reports whether other messages must
 // wait for that. It disregards calls that are older than a turn, so that slow calls do not stop the relay.
 func (d *driver) sendSuspect() bool {
-	recent := func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
-	if d.suspect != nil {
-		return recent(d.suspect)
+	s, recent := &d.search, func(c *call) bool { return !d.reached(c.Began.Add(d.cfg.Turn)) }
+	if s.call != nil {
+		return recent(s.call)
 	}
+	h, q := d.nextSuspect()
+	if q == nil || !d.reached(s.next) || suspecting.Load() && !d.reached(d.now.Add(patience)) {
+		s.since = time.Time{}
+		return false
+	}
+	if s.since.IsZero() {
+		s.since = d.now
+	}
+	if d.relay.classes.Free() == 0 || slices.ContainsFunc(d.holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, recent) }) {
+		return true
+	}
+	if suspecting.Swap(true) {
+		return d.sendSuspect() // another relay was quicker
+	}
+	d.relay.observe(Suspected{Message: message(h.lease, q.Front())})
+	s.call = d.publishCall(h, q, q.Take(1))
+	return recent(s.call)
+}
+
+func (d *driver) nextSuspect() (*hold, *window.Queue) {
 	for _, h := range d.holds {
 		for _, q := range h.window.Queues() {
-			if q.Kind != window.Suspect || !d.admits(h, q) {
-				continue
+			if q.Kind == window.Suspect && d.admits(h, q) {
+				return h, q
 			}
-			if d.relay.classes.Free() > 0 && !slices.ContainsFunc(d.holds, func(h *hold) bool { return slices.ContainsFunc(h.calls, recent) }) {
-				d.relay.observe(Suspected{Message: message(h.lease, q.Front())})
-				d.suspect = d.publishCall(h, q, q.Take(1))
-				recent(d.suspect) // step again when it is no longer recent
-			}
-			return true
 		}
 	}
-	return false
+	return nil, nil
+}
+
+// clearSuspect ends a suspect's try. Other messages then get as much time as they have waited, up to a turn.
+func (d *driver) clearSuspect() {
+	d.search = search{next: d.now.Add(min(d.now.Sub(d.search.since), d.cfg.Turn))}
+	suspecting.Store(false)
 }
 
 // marks returns what to store before a call, in case the process does not survive it.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
@@ -31,6 +33,9 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 		if time.Sleep(5 * time.Millisecond); msg.Type == "killer" && !dead.Swap(true) {
 			killed <- struct{}{}
 		}
+		if msg.Topic == "slow" {
+			time.Sleep(3 * time.Second) // longer than a turn
+		}
 		if time.Sleep(20 * time.Millisecond); dead.Load() {
 			return errAway
 		}
@@ -45,6 +50,7 @@ func live(t *testing.T, m *memory, o *outbox.Outbox, b *broker, cfg relay.Config
 			return crashes
 		case <-killed:
 			stop()
+			time.Sleep(5 * time.Second) // its calls end
 			dead.Store(false)
 		}
 	}
@@ -62,7 +68,7 @@ func TestCrashingMessageDiesAlone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			listed(t, 4, func(t *testing.T, m *memory, o *outbox.Outbox) {
-				others := m.enqueue(t, o, typed("before", 100)...)
+				others := m.enqueue(t, o, append(keyed("slow", 20), typed("before", 100)...)...)
 				killers := m.enqueue(t, o, typed("killer", c.killers)...)
 				others = append(others, m.enqueue(t, o, typed("after", 100)...)...)
 				b, e := &broker{}, &events{}
@@ -126,9 +132,10 @@ func TestMarkPrecedesTheCall(t *testing.T) {
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 7}
 		id := m.enqueue(t, o, outbox.Message{Key: "k"})[0]
-		until := time.Now().Add(10 * time.Second)
+		until, refused := time.Now().Add(10*time.Second), 0
 		m.Fail = func(op string) error {
 			if op == "settle" && time.Now().Before(until) { // a mark archives nothing
+				refused++
 				return classError(dialect.Transient)
 			}
 			return nil
@@ -136,8 +143,8 @@ func TestMarkPrecedesTheCall(t *testing.T) {
 		b := &broker{}
 		defer run(t, o, b, relay.Config{MaxAttempts: 1})()
 		time.Sleep(time.Minute)
-		if tries := b.times(id); len(tries) != 1 || tries[0].Before(until) {
-			t.Errorf("the message was tried at %v, want once after %v", tries, until)
+		if tries := b.times(id); len(tries) != 1 || tries[0].Before(until) || refused > 20 {
+			t.Errorf("the message was tried at %v after %d refused marks, want once after %v, and at most 20", tries, refused, until)
 		}
 	})
 }
@@ -145,13 +152,62 @@ func TestMarkPrecedesTheCall(t *testing.T) {
 // Suspects that hang hold the others up for a turn each, not for a timeout.
 func TestHangingSuspectStopsNoOthers(t *testing.T) {
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-		m.enqueue(t, o, keyed("sick", 5)...)
-		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("the process ended while it was being published or handled"), time.Second))}, relay.Config{})
+		suspects(t, m, o, keyed("sick", 5))
 		b, e := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") }), &events{}
 		defer run(t, o, handlers{b}, relay.Config{Observer: e, Grace: time.Millisecond})()
 		trickle(t, m, o, b, 60, time.Second, 3300*time.Millisecond)
 		if n := count[relay.Suspected](e); n != 5 {
 			t.Errorf("%d suspects were tried, want 5", n)
 		}
+	})
+}
+
+// suspects parks messages with the mark that a crash leaves.
+func suspects(t *testing.T, m *memory, o *outbox.Outbox, messages []outbox.Message) []uuid.UUID {
+	t.Helper()
+	ids := m.enqueue(t, o, messages...)
+	drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("the process ended while it was being published or handled"), time.Second))}, relay.Config{})
+	time.Sleep(time.Second)
+	return ids
+}
+
+// No call starts or ends beside a suspect's, and no other suspect of the process is tried. Yet healthy messages go on.
+func TestSuspectsGoAlone(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		other := newMemory(1)
+		otherBox := other.open(t)
+		ids := suspects(t, m, o, typed("suspect", 20))
+		suspects(t, other, otherBox, typed("suspect", 20))
+		var inProcess gauge
+		var healthy atomic.Int64
+		b := &broker{answer: func(ctx context.Context, msg relay.Message) error {
+			if msg.Type != "suspect" {
+				healthy.Add(1)
+				defer healthy.Add(-1)
+				return taking(300*time.Millisecond)(ctx, msg)
+			}
+			before := healthy.Load()
+			if _ = inProcess.of(taking(time.Second))(ctx, msg); before+healthy.Load() > 0 {
+				t.Error("a healthy message is published beside a suspect")
+			}
+			return nil
+		}}
+		defer run(t, o, serial{b}, relay.Config{})()
+		defer run(t, otherBox, serial{&broker{answer: inProcess.of(taking(time.Second))}}, relay.Config{})()
+		trickle(t, m, o, b, 400, 200*time.Millisecond, 3*time.Second)
+		if b.wantAccepted(t, ids...); inProcess.take() != 1 {
+			t.Error("two suspects of one process were tried at once")
+		}
+	})
+}
+
+// A suspect is settled at once, so that many quick ones pass quickly.
+func TestManySuspectsPassQuickly(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		ids := suspects(t, m, o, keyed("a", 100))
+		b := &broker{answer: taking(time.Millisecond)}
+		defer run(t, o, b, relay.Config{})()
+		time.Sleep(time.Second)
+		b.wantAccepted(t, ids...)
 	})
 }

@@ -24,13 +24,13 @@ type driver struct {
 	running int // operations under way
 
 	holds    []*hold   // the lanes held, in the order in which they get publish calls
-	suspect  *call     // the call of a message that may have ended a process, until it is settled
 	answered time.Time // when the last publish call ended
 	short    bool      // a read waits for room in Relay.budget
 	roundAt  time.Time // the earliest time for the next round's read
 	settleAt time.Time // the earliest time for the next round's settle
 	ending   bool      // the run is ending, so no more lanes are claimed
 	polls    poller
+	search   search
 }
 
 // run drives the relay until it has stopped or has nothing left to do.

@@ -12,9 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// interrupted reports whether the relay ended the call, or did not make it.
+// interrupted reports whether the relay ended the call.
 func interrupted(err error) bool {
-	return errors.Is(err, errLeaseLost) || errors.Is(err, errStopped) || errors.Is(err, errUnmarked)
+	return errors.Is(err, errLeaseLost) || errors.Is(err, errStopped)
 }
 
 // finishCall records the results of a call. If several messages of one key fail, only the first failure counts.
@@ -41,8 +41,8 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	c.End(d.now)
 	h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
-	if d.suspect == c && c.items[0].Outcome == window.Left {
-		d.suspect = nil
+	if d.search.call == c && c.items[0].Outcome == window.Left {
+		d.clearSuspect()
 	}
 	h.active, d.answered = d.now, d.now
 	h.ready.wanted = h.ready.wanted || h.passing && w.Waiting == 0
@@ -62,7 +62,10 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		h.window.Finish(it, window.Left)
 	case away || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
-		outage := class.Outage{Err: err, Began: c.Began, Age: it.Row.Age + d.now.Sub(it.Read), Local: !away || IsBackpressure(err)}
+		outage := class.Outage{Err: err, Began: c.Began, Local: !away || IsBackpressure(err)}
+		if last := it.Row.LastReason; last != "" && !it.Watched && !strings.HasPrefix(last, errSetAside.Error()) {
+			outage.Age = it.Row.Age
+		}
 		if away {
 			outage.Asked = min(AskedDelay(err), 365*24*time.Hour) // cap the delay so that sums do not overflow
 		}

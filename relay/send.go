@@ -41,7 +41,7 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			continue
 		}
 		for _, q := range h.window.Queues() {
-			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q.Flow) {
+			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) {
 				continue
 			}
 			if next == nil || q.Flow.Before(next.Flow) || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
@@ -52,9 +52,10 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 	return lane, next
 }
 
-// admits reports whether the first message of a queue may be tried now, if there is a call for it.
+// admits reports whether the first message of a queue may be tried now, if there is a call for it. No
+// watched message starts beside a suspect, since it may be the one that ends the process.
 func (d *driver) admits(h *hold, q *window.Queue) bool {
-	return q.Len() > 0 && d.wait(q.Front()) <= 0 && d.mayCall(h, q.Flow.Class)
+	return q.Len() > 0 && d.wait(q.Front()) <= 0 && (d.search.call == nil || !q.Front().Watched) && d.mayCall(h, q.Flow.Class)
 }
 
 // wait returns how long a pause keeps a message from being tried. Only the broker can pause a new message.
@@ -72,10 +73,14 @@ func (d *driver) laneHasRoom(h *hold) bool {
 	return !d.relay.ordered || n == 0 || n < d.relay.concurrency && d.reached(h.calls[n-1].Began.Add(patience))
 }
 
-// flowHasRoom reports whether a flow may have another call in a lane. It must leave calls, and room in the window, to other flows.
-func (d *driver) flowHasRoom(h *hold, f *class.Flow) bool {
-	if !d.relay.ordered {
-		return f.HasRoom() && !f.Greedy() && (!f.Class.Shared() || 2*len(h.calls) < d.relay.batch.Rows || f.Idle())
+// flowHasRoom reports whether a queue's flow may have another call. It must leave calls, and room in the window, to other flows.
+func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
+	f := q.Flow
+	switch at, ok := f.NextCall(); {
+	case !ok, !d.reached(at), q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due) && !f.Idle():
+		return false
+	case !d.relay.ordered:
+		return !f.Greedy() && (!f.Class.Shared() && !f.Hung() || 2*len(h.calls) < d.relay.batch.Rows || f.Idle())
 	}
 	hanging := 0
 	for _, c := range h.calls {
@@ -83,7 +88,7 @@ func (d *driver) flowHasRoom(h *hold, f *class.Flow) bool {
 			hanging++
 		}
 	}
-	return f.HasRoom() && (!f.Hung() || hanging < class.MostHanging(d.relay.concurrency))
+	return !f.Hung() || hanging < class.MostHanging(d.relay.concurrency)
 }
 
 // pick takes the messages for a queue's next call. If the publisher keeps order, it adds later messages of the
@@ -116,6 +121,9 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 	h.calls, h.turn.called = append(h.calls, c), true
 	h.window.Served(q)
 	d.holds = append(slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h }), h)
+	if q.Kind == window.Retry && q.Len() == 0 {
+		delete(h.lane.hidden, q.TopicType) // the next read may bring more
+	}
 	marks := d.marks(items)
 	d.start(func() func() {
 		messages := make([]Message, len(items))
@@ -125,7 +133,11 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		}
 		note := r.checkHashes(items, messages)
 		if !r.storeMarks(h.publishing, h.lease, marks) {
-			return func() { d.finishCall(h, c, all(len(items), errUnmarked)) }
+			return func() { // the database takes no writes, so leave the lane alone for a while
+				d.finishCall(h, c, all(len(items), errStopped))
+				h.close()
+				h.lane.rest = d.now.Add(d.cfg.PollMax)
+			}
 		}
 		began := time.Now()
 		errs := r.call(h.publishing, messages)

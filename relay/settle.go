@@ -25,7 +25,7 @@ func (d *driver) settle() {
 		}
 		finished, backlog := h.window.Waiting == 0, h.ready.more || h.due.more
 		switch {
-		case h.lost, d.suspect != nil, finished && (backlog || h.closed || d.ending || d.short || h.urgent),
+		case h.lost, d.search.call != nil, finished && (backlog || h.closed || d.ending || d.short || h.urgent),
 			d.short && d.reached(h.outcome.Add(patience)), backlog && d.reached(h.outcome.Add(every)):
 			d.settleLane(h, h.collect())
 		case !backlog:
@@ -125,8 +125,8 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 			r.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
-	if d.suspect != nil && slices.Contains(items, d.suspect.items[0]) {
-		d.suspect = nil
+	if c := d.search.call; c != nil && slices.Contains(items, c.items[0]) {
+		d.clearSuspect()
 	}
 	h.window.Settled()
 	h.ready.wanted = h.ready.wanted || h.passing

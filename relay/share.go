@@ -129,7 +129,7 @@ func (d *driver) mayClaim(l *lane) bool {
 }
 
 // alone reports whether this relay was the only one on the list of running relays when that was last read.
-// A run until empty is never listed.
+// A run until empty, or a Drain, does not list itself.
 func (d *driver) alone() bool {
 	r := d.relay
 	if r.roster != nil && !d.ending && d.now.After(r.rosterAt) {
@@ -140,7 +140,7 @@ func (d *driver) alone() bool {
 			list, err := r.roster.Relays(ctx, r.db)
 			list = slices.DeleteFunc(list, wronghash.IsNote)
 			return func() {
-				r.single = err == nil && (len(list) == 1 && list[0].Owner == d.cfg.Owner || len(list) == 0 && d.cfg.UntilEmpty)
+				r.single = err == nil && (len(list) == 1 && list[0].Owner == d.cfg.Owner || len(list) == 0 && (d.cfg.UntilEmpty || d.enough != nil))
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,5 +158,83 @@ func TestFailingRelayPollsRarely(t *testing.T) {
 		if stop(); count[relay.Polled](e) > 100 {
 			t.Errorf("%d polls in a minute, want at most 100", count[relay.Polled](e))
 		}
+	})
+}
+
+// A relay that runs alone never gives up a lane for its failures, whether it runs or drains.
+func TestLoneRelayHandsNothingOver(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		b, e := &broker{answer: failingTopic("sick", errAway)}, &events{}
+		m.enqueue(t, o, keyed("sick", 1)...)
+		stop := run(t, o, b, relay.Config{Observer: e})
+		trickle(t, m, o, b, 100, 500*time.Millisecond, 1300*time.Millisecond)
+		if stop(); count[relay.Claimed](e) != 1 {
+			t.Errorf("%d claims, want 1", count[relay.Claimed](e))
+		}
+		r := newRelay(t, o, b, relay.Config{})
+		for range 10 {
+			ids := m.enqueue(t, o, outbox.Message{})
+			if err := r.Drain(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
+			b.wantAccepted(t, ids...)
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+// While a lane waits for a hanging call before its handover, its healthy topics go on.
+func TestHandoverHoldsUpNoHealthyTopic(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
+		m.enqueue(t, o, keyed("sick", 500)...)
+		for range 2 {
+			defer run(t, o, serial{b}, relay.Config{PublishTimeout: 30 * time.Second, Grace: time.Millisecond})()
+		}
+		time.Sleep(2 * time.Minute)
+		trickle(t, m, o, b, 300, 500*time.Millisecond, 5*time.Second)
+	})
+}
+
+// A relay that can publish nothing gives its lane up, although ever new topics come that it has not tried.
+func TestSickRelayGivesUpNewTopics(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		defer run(t, o, serial{&broker{answer: hang}}, relay.Config{Grace: time.Millisecond})()
+		well := &broker{}
+		for i := range 100 {
+			m.enqueue(t, o, keyed(fmt.Sprint("tenant", i), 1)...)
+			if time.Sleep(500 * time.Millisecond); i == 1 {
+				defer run(t, o, well, relay.Config{})()
+			}
+		}
+		if n := len(well.got()); n < 90 {
+			t.Errorf("the other relay published %d of 100 messages, want at least 90", n)
+		}
+	})
+}
+
+// A relay whose calls all hang claims no more lanes.
+func TestHangingRelayClaimsNothing(t *testing.T) {
+	listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, outbox.Message{Key: keyIn(0, 8, 0)})
+		defer run(t, o, &broker{answer: hang}, relay.Config{Owner: "me", Workers: 1, PublishConcurrency: 1, PublishTimeout: time.Hour, Grace: time.Millisecond})()
+		time.Sleep(5 * time.Second)
+		m.enqueue(t, o, keyed("a", 100)...)
+		if time.Sleep(time.Minute); m.owners()["me"] != 1 {
+			t.Errorf("it holds %d lanes, want 1", m.owners()["me"])
+		}
+	})
+}
+
+// If each turn lasts for one call, retries that hang do not get all of them.
+func TestNewMessagesGetEverySecondTurn(t *testing.T) {
+	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.delay("ready", time.Millisecond)
+		m.enqueue(t, o, keyed("sick", 20)...)
+		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Second))}, relay.Config{})
+		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
+		defer run(t, o, serial{b}, relay.Config{Workers: 1, PublishConcurrency: 1, Grace: time.Millisecond})()
+		time.Sleep(time.Second)
+		trickle(t, m, o, b, 1, 0, 40*time.Second)
 	})
 }

@@ -59,7 +59,7 @@ var guarantee = [...]struct {
 	paused: {"its other retries keep failing too", "20 × `BreakerMax`, and thrice the outage so far", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"its class is busy", "a call per lane, per message ahead in its lane", func(s *situation) time.Duration {
+	ownClass: {"its class is busy, or quick ones are ahead", "a call per lane, per message ahead in its lane", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
 	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s *situation) time.Duration {
@@ -76,7 +76,7 @@ var guarantee = [...]struct {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
 	crashed: {"its relay crashed or stopped", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
-	suspect: {"a [suspect](#faults) is tried", "2 × `Turn`", func(s *situation) time.Duration { return 2 * s.Turn }},
+	suspect: {"[suspects](#faults) are tried", "2 × `Turn` and the longest call, each", func(s *situation) time.Duration { return 2*s.Turn + s.anyCall }},
 }
 
 // The manual has exactly these rows, and its figures are those of the default settings.

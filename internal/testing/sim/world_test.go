@@ -253,7 +253,7 @@ func (w *world) observe(p *process, e relay.Event) {
 		defer w.mu.Unlock()
 		m := w.find(e.ID)
 		m.suspected, m.owed = true, m.owed+min(1, len(w.Storm)) // a storm may end its call
-		w.disturb(guarantee[suspect].wait(&situation{Config: w.Config}))
+		w.disturb(guarantee[suspect].wait(&situation{Config: w.Config, anyCall: w.Config.PublishTimeout}))
 		w.note(e.Lane, m, p.name, "suspected")
 		return
 	case relay.Died:

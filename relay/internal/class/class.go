@@ -18,7 +18,7 @@ type Class struct {
 	used, accepted, answered time.Time
 
 	pauses         int       // the pauses in a row, or 0
-	since, probeAt time.Time // when the first pause began, and when the last ends
+	since, probeAt time.Time // when the outage began, and when its last pause ends
 	sweep          time.Time // retries that were due by this time are tried in spite of the pause
 	asked          time.Time // the end of the pause that the broker asked for
 	reported       bool      // its pause is reported, and the end is not
@@ -51,11 +51,14 @@ func (c *Class) Wait(now, due time.Time) time.Duration {
 	if now.Sub(c.sweep) >= max(firstSweep*c.set.cfg.Most, 3*c.sweep.Sub(c.since)) {
 		c.sweep = now
 	}
-	if c.pauses == 0 || due.Before(c.sweep) {
+	if !c.IsProbe(due) {
 		return c.Asked(now)
 	}
 	return max(c.Asked(now), c.probeAt.Sub(now))
 }
+
+// IsProbe reports whether a retry that came due at the given time can be tried only as a probe, which goes alone.
+func (c *Class) IsProbe(due time.Time) bool { return c.pauses > 0 && !due.Before(c.sweep) }
 
 // Sweep gives each retry that is due by now a try, because some were parked without one.
 func (c *Class) Sweep(now time.Time) { c.sweep = now.Add(1) }
@@ -85,7 +88,7 @@ func (c *Class) resume() {
 // Outage describes a failure that costs no attempt.
 type Outage struct {
 	Err error
-	// Began is when the call began, and Age the message's age.
+	// Began is when the call began, and Age the message's age if it has failed before.
 	Began time.Time
 	Age   time.Duration
 	// Local reports that the error says nothing about the destination's other classes.
@@ -113,7 +116,9 @@ func (f *Flow) Pause(now time.Time, o Outage) time.Duration {
 			c.nextPause(now, o)
 		}
 	case o.Asked > 0, !c.answered.After(o.Began) && (!f.isRetries() || !c.working(now)): // nothing else gets through
-		c.since, c.sweep = now, now
+		if !c.accepted.Before(c.since) { // otherwise only a refusal has interrupted the outage
+			c.since, c.sweep = now, now
+		}
 		c.nextPause(now, o)
 	}
 	if c.working(now) { // successes end every pause, so only its delay paces the message

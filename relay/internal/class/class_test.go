@@ -42,10 +42,12 @@ func (r *rig) outage(f *Flow, o Outage) time.Duration {
 
 // fill starts as many calls as the flow may.
 func (r *rig) fill(f *Flow) (n int) {
-	for ; r.Free() > 0 && f.HasRoom() && !f.Greedy(); n++ {
+	for ; ; n++ {
+		if at, ok := f.NextCall(); !ok || at.After(r.now) || r.Free() == 0 || f.Greedy() {
+			return n
+		}
 		f.Begin(r.now)
 	}
-	return n
 }
 
 func (r *rig) want(what string, got, want any) {
@@ -70,8 +72,9 @@ func TestLimits(t *testing.T) {
 	c.fresh.Fail(false)
 	r.accept(&c.retries)
 	r.want("both after a retry's success", []int{c.fresh.Limit(), c.retries.Limit()}, []int{13, 3})
-	r.outage(&c.fresh, Outage{})
-	r.want("the limit of paused retries", c.retries.Limit(), 1)
+	r.want("the calls at once", r.fill(&c.retries), 3)
+	r.pass(pace)
+	r.want("the calls beyond the limit, in each 10 ms", r.fill(&c.retries), 1)
 }
 
 func TestCallsAreLeftToOthers(t *testing.T) {
@@ -180,6 +183,9 @@ func TestSweeps(t *testing.T) {
 			minutes, due = append(minutes, r.now.Sub(start).Minutes()), r.now
 		}
 	}
+	c.Answered(r.now)
+	r.outage(&c.retries, Outage{})
+	r.want("only a probe after a refusal", c.IsProbe(due), true)
 	r.want("the minutes at which a retry gets its try", minutes, []float64{0, 10, 40, 160})
 }
 

@@ -7,6 +7,9 @@ const (
 	Quick = 250 * time.Millisecond
 	// stuckAfter is how long a flow may have calls under way without a quick success before it is stuck.
 	stuckAfter = time.Second
+	// pace is the time between two calls beyond a flow's limit. That floods no broker, and
+	// keeps messages that fail slowly from holding up the healthy ones of their class.
+	pace = 10 * time.Millisecond
 )
 
 // Flow is either the new messages or the retries of a class. They are apart so that messages that
@@ -15,7 +18,8 @@ type Flow struct {
 	Class        *Class
 	limit, calls int
 	failed, hung bool          // the last message failed; it did so by a timeout
-	moved, ended time.Time     // the last quick success or start from idle, and the end of the last call
+	began, ended time.Time     // the last start and the last end of a call
+	moved        time.Time     // the last quick success, or start from idle
 	spent        time.Duration // the duration of its calls, for taking turns
 }
 
@@ -37,18 +41,16 @@ func (c *Class) Flow(retry bool) *Flow {
 
 func (f *Flow) isRetries() bool { return f == &f.Class.retries }
 
-// Limit returns the most calls that the flow may have under way.
-func (f *Flow) Limit() int {
-	if f.isRetries() && f.Class.pauses > 0 {
-		return 1
-	}
-	return f.limit
-}
+// Limit returns how many calls the flow may have under way without being paced.
+func (f *Flow) Limit() int { return f.limit }
 
-// HasRoom reports whether the flow may start another call.
-func (f *Flow) HasRoom() bool {
+// NextCall returns the time from which the flow may start another call. ok is false if a call must end first.
+func (f *Flow) NextCall() (at time.Time, ok bool) {
 	s := f.Class.set
-	return f.calls < f.Limit() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
+	if f.calls >= f.limit {
+		at = f.began.Add(pace)
+	}
+	return at, !f.hung || s.hanging < MostHanging(s.cfg.Calls)
 }
 
 // MostHanging returns how many of n calls may be likely to hang.
@@ -94,7 +96,7 @@ func (f *Flow) Begin(now time.Time) Call {
 		f.moved = now
 	}
 	f.spent = max(f.spent, s.clock) // an idle flow saves no time up
-	s.clock = f.spent
+	s.clock, f.began = f.spent, now
 	call := Call{Flow: f, Began: now, Hanging: f.hung}
 	call.count(1)
 	return call
