@@ -80,7 +80,7 @@ func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 	case !ok, !d.reached(at), q.Kind == window.Retry && f.Class.IsProbe(q.Front().Due) && !f.Idle():
 		return false
 	case !d.relay.ordered:
-		return !f.Greedy() && (!f.Class.Shared() && !f.Hung() || 2*len(h.calls) < d.relay.batch.Rows || f.Idle())
+		return !f.Yields() || !f.Greedy() && 2*len(h.calls) < d.relay.batch.Rows
 	}
 	hanging := 0
 	for _, c := range h.calls {
@@ -123,6 +123,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 	d.holds = append(slices.DeleteFunc(d.holds, func(other *hold) bool { return other == h }), h)
 	if q.Kind == window.Retry && q.Len() == 0 {
 		delete(h.lane.hidden, q.TopicType) // the next read may bring more
+		h.due.wanted = true
 	}
 	marks := d.marks(items)
 	d.start(func() func() {

@@ -43,7 +43,7 @@ func (r *rig) outage(f *Flow, o Outage) time.Duration {
 // fill starts as many calls as the flow may.
 func (r *rig) fill(f *Flow) (n int) {
 	for ; ; n++ {
-		if at, ok := f.NextCall(); !ok || at.After(r.now) || r.Free() == 0 || f.Greedy() {
+		if at, ok := f.NextCall(); !ok || at.After(r.now) || r.Free() == 0 || f.Yields() && f.Greedy() {
 			return n
 		}
 		f.Begin(r.now)

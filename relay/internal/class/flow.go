@@ -56,12 +56,12 @@ func (f *Flow) NextCall() (at time.Time, ok bool) {
 // MostHanging returns how many of n calls may be likely to hang.
 func MostHanging(n int) int { return max(1, n*3/4) }
 
-// Greedy reports whether another call would leave too few for other flows. A class leaves an eighth of
-// what it could get. Only the new messages of a relay's only topic may take all.
-func (f *Flow) Greedy() bool {
-	c := f.Class
-	return (c.Shared() || f.isRetries()) && f.calls > 0 && c.calls() >= 7*(c.set.Free()-1)
-}
+// Yields reports whether the flow must leave something to others before its next call. Its first call is
+// free, and the new messages of a relay's only topic may take all, unless they hang.
+func (f *Flow) Yields() bool { return f.calls > 0 && (f.Class.Shared() || f.isRetries() || f.hung) }
+
+// Greedy reports whether the flow's class has seven eighths of the calls that it could get.
+func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1) }
 
 // Before reports whether f gets a free call before g: it has fewer calls, or has had less time.
 func (f *Flow) Before(g *Flow) bool {
