@@ -46,7 +46,7 @@ func (w *world) checkDeath(m *message, err error) {
 // checkAttempts runs when a message is tried or dies. It checks that no attempt was spent without an error that costs one.
 func (w *world) checkAttempts(m *message, spent int) {
 	// A handler also times out if it has not returned from earlier calls, or if its process is paused.
-	if spent > m.owed && (!w.Typed || w.lasting(m) != stuck && !slices.Contains(w.Storm, "pause")) {
+	if spent > m.owed && (!w.Typed || m.ailment != stuck && !slices.Contains(w.Storm, "pause")) {
 		w.fail(m, "message %d has spent %d attempts, and its errors cost %d", m.n, spent, m.owed)
 	}
 }

@@ -6,6 +6,6 @@
 //	OUTBOX_SIM=10000 go test ./internal/testing/sim -run Fresh  # new ones
 //	OUTBOX_SIM_SEED=42 go test ./internal/testing/sim -run Fresh -v
 //
-// A seed repeats the same world. Goroutines that are ready at the same instant may still run in
-// another order, so repeat a rare failure with -count.
+// A seed repeats its run exactly. The bounds of progress are those of the manual's guarantee 9, and a
+// test keeps the two equal.
 package sim

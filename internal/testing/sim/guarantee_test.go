@@ -72,7 +72,7 @@ var guarantee = [...]struct {
 	fewCalls: {"classes have under four calls each", "two longest calls per class, before each call", func(s *situation) time.Duration {
 		return times(2*s.classes*s.lanes*s.ahead, s.anyCall)
 	}},
-	failingLane: {"its lane has failures, and other relays run", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
+	failingLane: {"its lane has failures, and `status` lists other relays", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
 	crashed: {"its relay crashed or stopped", "`Lease`", func(s *situation) time.Duration { return s.Lease }},

@@ -130,7 +130,7 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 	}
 	applies[otherLanes] = backlogs > 0
 	// A lane is left to others for three times PollMax. A relay that cannot list the others assumes that there are some.
-	applies[failingLane] = time.Since(w.failed[m.lane]) <= 3*w.Config.PollMax && (len(w.processes) > 1 || !w.Full)
+	applies[failingLane] = time.Since(w.failed[m.lane]) <= 3*w.Config.PollMax && (len(w.processes) > 1 || !w.Full || time.Now().Before(w.listed))
 	others := l.rows - l.fresh[m.class] - l.retries[m.class]
 	applies[noRoom] = others >= w.window() || w.lanes[m.lane].messages >= w.window() || 2*w.all.messages >= w.Config.Workers*w.batch()
 	applies[noCall] = slices.ContainsFunc(w.processes, func(p *process) bool { return time.Since(p.full) <= tick || w.isFull(p) })

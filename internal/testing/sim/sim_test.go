@@ -26,7 +26,10 @@ func TestFixedSeeds(t *testing.T) {
 		run(t, seed)
 	}
 	// These seeds cover cases that few random seeds reach.
-	for _, seed := range []uint64{} {
+	for _, seed := range []uint64{
+		297472545575, // a killed relay that is still listed
+		441609693431, // a handler that never returns
+	} {
 		run(t, seed)
 	}
 }

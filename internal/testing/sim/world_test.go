@@ -52,6 +52,7 @@ type world struct {
 	failure    string
 	culprit    *message
 	calm       time.Time // no bound applies before this time
+	listed     time.Time // until when a relay may believe that one that is gone still runs
 	flows      map[flow]*activity
 	lanes      []activity
 	failed     []time.Time // by lane: when it last had a message that fails
@@ -340,6 +341,7 @@ func (w *world) strike(fault string) {
 		w.crashes++
 	}
 	p.dead = p.dead || fault == "kill"
+	w.unlist()
 	if fault == "pause" {
 		p.frozen = time.Now().Add(d)
 	}
@@ -362,10 +364,16 @@ func (w *world) disturb(d time.Duration) {
 	}
 }
 
+// unlist notes that a relay may be gone. Its entry lasts for three heartbeats, and others read the list once a turn. The caller holds mu.
+func (w *world) unlist() {
+	w.listed = time.Now().Add(3*w.Config.Heartbeat + 2*w.Config.Turn + 2*w.Config.Lease)
+}
+
 // kill ends a relay's process at once. The next tick restarts it. The caller holds mu.
 func (w *world) kill(p *process) {
 	p.dead, w.crashes = true, w.crashes+1
 	p.stop()
+	w.unlist()
 	w.disturb(guarantee[crashed].wait(&situation{Config: w.Config}))
 	w.note(-1, nil, p.name, "killed")
 }
@@ -390,6 +398,7 @@ func (w *world) churn() {
 	defer w.mu.Unlock()
 	p := w.processes[n-1]
 	w.processes = w.processes[:n-1]
+	w.unlist()
 	if p.stop(); p.calls > 0 {
 		w.crashes++ // the stop may cut a call short
 	}
