@@ -167,13 +167,13 @@ func (w *world) checkWait(m *message) {
 		}
 	}
 	if time.Since(wait.since) > bound {
-		terms := guarantee[first].when
+		terms := []string{guarantee[first].when}
 		for c := range causes {
 			if wait.causes[c] {
-				terms += fmt.Sprintf("; %s: %v", guarantee[c].when, guarantee[c].wait(&s))
+				terms = append(terms, fmt.Sprintf("%s: %v", guarantee[c].when, guarantee[c].wait(&s)))
 			}
 		}
-		w.fail(m, "message %d has waited for %v, and the bound is %v (%s)", m.n, time.Since(wait.since), bound, terms)
+		w.fail(m, "message %d has waited for %v, and the bound is %v: %q", m.n, time.Since(wait.since), bound, terms)
 	}
 	if time.Since(wait.relief) > base {
 		w.fail(m, "message %d has waited for %v without a cause, and the bound is %v", m.n, time.Since(wait.relief), base)
