@@ -55,28 +55,28 @@ var guarantee = [...]struct {
 }{
 	isNew:   {"it is new", "a poll", func(s *situation) time.Duration { return s.poll() }},
 	isRetry: {"it is a due retry", "two polls", func(s *situation) time.Duration { return 2 * s.poll() }},
-	probe:   {"that retry's class is paused", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
-	paused: {"its other retries keep failing too", "20 × `BreakerMax`, and thrice the outage so far", func(s *situation) time.Duration {
+	probe:   {"that retry's [class](scheduling.md) is paused", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
+	paused: {"its other retries keep failing", "20 × `BreakerMax` + thrice the outage", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
-	ownClass: {"its class is busy, or quick ones are ahead", "a call per lane, per message ahead in its lane", func(s *situation) time.Duration {
+	ownClass: {"its class, or a quick class, is busy", "lanes × messages ahead in its lane × their call", func(s *situation) time.Duration {
 		return times(s.lanes*s.ahead, s.call)
 	}},
-	otherLanes: {"other lanes have a backlog", "`Turn` and two polls, per `Workers` lanes", func(s *situation) time.Duration {
+	otherLanes: {"other lanes have a backlog", "(`Turn` + two polls) × lanes / `Workers`", func(s *situation) time.Duration {
 		return times((s.lanes-1)/s.Workers+1, s.Turn+2*s.poll())
 	}},
-	noRoom: {"other classes fill its window", "1 s and the longest call, per window", func(s *situation) time.Duration {
+	noRoom: {"slow classes fill its [window](glossary.md)", "1 s + a call, per window ahead", func(s *situation) time.Duration {
 		return times(s.windows+1, time.Second+s.anyCall)
 	}},
-	noCall: {"they take all calls", "the longest call", func(s *situation) time.Duration { return s.anyCall }},
-	fewCalls: {"classes have under four calls each", "two longest calls per class, before each call", func(s *situation) time.Duration {
+	noCall: {"no call is free", "a call", func(s *situation) time.Duration { return s.anyCall }},
+	fewCalls: {"classes have under four calls each", "two calls per class, before each call", func(s *situation) time.Duration {
 		return times(2*s.classes*s.lanes*s.ahead, s.anyCall)
 	}},
-	failingLane: {"its lane has failures, and `status` lists other relays", "`Turn`, five polls and the longest call", func(s *situation) time.Duration {
+	failingLane: {"its lane has failures, and `status` lists other relays", "`Turn` + five polls + a call", func(s *situation) time.Duration {
 		return s.Turn + 5*s.poll() + s.anyCall
 	}},
-	crashed: {"its relay crashed or stopped", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
-	suspect: {"[suspects](#faults) are tried", "2 × `Turn` and the longest call, each", func(s *situation) time.Duration { return 2*s.Turn + s.anyCall }},
+	crashed: {"its relay is gone", "`Lease`", func(s *situation) time.Duration { return s.Lease }},
+	suspect: {"[suspects](#faults) are tried", "2 × `Turn` + a call, each", func(s *situation) time.Duration { return 2*s.Turn + s.anyCall }},
 }
 
 // The manual has exactly these rows, and its figures are those of the default settings.
@@ -104,7 +104,7 @@ func TestBoundsAreTheGuarantees(t *testing.T) {
 	if rows := strings.Count(text, " | ")/2 - 1; rows != len(guarantee) {
 		t.Errorf("guarantee 9 has %d rows, and the simulation checks %d", rows, len(guarantee))
 	}
-	if n := len(strings.Fields(strings.NewReplacer("|", "", "---", "", "×", "", "–", "").Replace(text))); n > 200 {
+	if n := len(strings.Fields(text)); n > 200 {
 		t.Errorf("guarantee 9 has %d words, want at most 200", n)
 	}
 }
