@@ -89,10 +89,13 @@ func (d *driver) nextSuspect() (*hold, *window.Queue) {
 	return nil, nil
 }
 
-// clearSuspect ends a suspect's try. Other messages then get as much time as they have waited, up to a turn.
-func (d *driver) clearSuspect() {
-	d.search = search{next: d.now.Add(min(d.now.Sub(d.search.since), d.cfg.Turn))}
-	suspecting.Store(false)
+// clearSuspect ends a suspect's try if it is among the settled items. Other messages then get as much
+// time as they have waited, up to a turn.
+func (d *driver) clearSuspect(settled []*window.Item) {
+	if s := d.search; s.call != nil && slices.Contains(settled, s.call.items[0]) {
+		d.search = search{next: d.now.Add(min(d.now.Sub(s.since), d.cfg.Turn))}
+		suspecting.Store(false)
+	}
 }
 
 // marks returns what to store before a call, in case the process does not survive it.

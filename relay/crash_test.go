@@ -127,18 +127,19 @@ func TestOnlyACrashIsFollowedUp(t *testing.T) {
 	}
 }
 
-// A watched message is not published before its mark is stored.
+// A watched message is not published before its mark is stored. A mark that is stored without an answer costs nothing.
 func TestMarkPrecedesTheCall(t *testing.T) {
 	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 7}
 		id := m.enqueue(t, o, outbox.Message{Key: "k"})[0]
 		until, refused := time.Now().Add(10*time.Second), 0
-		m.Fail = func(op string) error {
+		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+			err := do()
 			if op == "settle" && time.Now().Before(until) { // a mark archives nothing
 				refused++
-				return classError(dialect.Transient)
+				return classError(dialect.OutcomeUnknown)
 			}
-			return nil
+			return err
 		}
 		b := &broker{}
 		defer run(t, o, b, relay.Config{MaxAttempts: 1})()

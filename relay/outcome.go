@@ -41,9 +41,6 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 	}
 	c.End(d.now)
 	h.calls = slices.DeleteFunc(h.calls, func(other *call) bool { return other == c })
-	if d.search.call == c && c.items[0].Outcome == window.Left {
-		d.clearSuspect()
-	}
 	h.active, d.answered = d.now, d.now
 	h.ready.wanted = h.ready.wanted || h.passing && w.Waiting == 0
 	if !c.Flow.Class.Failing(d.now) { // otherwise let other relays find new messages first
@@ -58,6 +55,8 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	case IsPermanent(err):
 		f.Class.Answered(d.now)
 		d.spend(h, it, err)
+	case interrupted(err) && it.Watched: // the process lives, so take back the mark, which may have been stored
+		d.park(h, it, errUnreleased, d.cfg.PollMax)
 	case interrupted(err):
 		h.window.Finish(it, window.Left)
 	case away || timeout && !f.Class.CountsTimeouts:

@@ -134,11 +134,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		}
 		note := r.checkHashes(items, messages)
 		if !r.storeMarks(h.publishing, h.lease, marks) {
-			return func() { // the database takes no writes, so leave the lane alone for a while
-				d.finishCall(h, c, all(len(items), errStopped))
-				h.close()
-				h.lane.rest = d.now.Add(d.cfg.PollMax)
-			}
+			return func() { d.finishCall(h, c, all(len(items), errStopped)) }
 		}
 		began := time.Now()
 		errs := r.call(h.publishing, messages)

@@ -125,9 +125,7 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 			r.observe(Pinned{Message: message(h.lease, unit[0]), Published: unit[0].Outcome == window.Accepted, Err: s.refusal})
 		}
 	}
-	if c := d.search.call; c != nil && slices.Contains(items, c.items[0]) {
-		d.clearSuspect()
-	}
+	d.clearSuspect(items)
 	h.window.Settled()
 	h.ready.wanted = h.ready.wanted || h.passing
 	if h.window.Load.Rows == 0 && !h.lost && pins.none() {

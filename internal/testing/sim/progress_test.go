@@ -71,7 +71,7 @@ func (w *world) checkProgress(before time.Time) (waits bool) {
 		} else {
 			l.fresh[m.class]++
 		}
-		if len(m.accepted) > 0 || !retry && keys[row.KeyHash.V] {
+		if len(m.accepted) > 0 && m.calls == 0 || !retry && keys[row.KeyHash.V] {
 			return
 		}
 		if keys[row.KeyHash.V] = row.KeyHash.Valid; m.calls > 0 {

@@ -28,6 +28,7 @@ func TestFixedSeeds(t *testing.T) {
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
 		297472545575, // a killed relay that is still listed
+		524883700230, // marks whose answers are lost
 		441609693431, // a handler that never returns
 	} {
 		run(t, seed)

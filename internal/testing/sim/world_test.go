@@ -253,7 +253,10 @@ func (w *world) observe(p *process, e relay.Event) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		m := w.find(e.ID)
-		m.suspected, m.owed = true, m.owed+min(1, len(w.Storm)) // a storm may end its call
+		m.suspected = true
+		if slices.ContainsFunc(w.Storm, func(fault string) bool { return fault != "lost replies" }) {
+			m.owed++ // its relay may die or lose the lease before the outcome is stored
+		}
 		w.disturb(guarantee[suspect].wait(&situation{Config: w.Config, anyCall: w.Config.PublishTimeout}))
 		w.note(e.Lane, m, p.name, "suspected")
 		return
