@@ -44,6 +44,9 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) {
 				continue
 			}
+			if q.Flow.First() { // with many classes, this saves most of the search
+				return h, q
+			}
 			if next == nil || q.Flow.Before(next.Flow) || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
 				lane, next = h, q
 			}

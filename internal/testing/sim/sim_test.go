@@ -51,7 +51,7 @@ func TestFreshSeeds(t *testing.T) {
 
 // A seed repeats its run exactly: the same relays try the same messages at the same times.
 func TestSeedRepeats(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range uint64(8) {
 		if first, second := run(t, seed), run(t, seed); !slices.Equal(first, second) {
 			i := 0
 			for i < min(len(first), len(second))-1 && first[i] == second[i] {

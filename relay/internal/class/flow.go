@@ -68,9 +68,14 @@ func (f *Flow) Before(g *Flow) bool {
 	if f.calls != g.calls {
 		return f.calls < g.calls
 	}
-	clock := f.Class.set.clock
-	return max(f.spent, clock) < max(g.spent, clock)
+	return f.lead() < g.lead()
 }
+
+// First reports whether no flow can be before f.
+func (f *Flow) First() bool { return f.calls == 0 && f.lead() == 0 }
+
+// lead returns how much more time the flow has had than others. The time of a quick call does not count.
+func (f *Flow) lead() time.Duration { return max(0, f.spent-f.Class.set.clock-Quick) }
 
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
 func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.pauses > 0) }
