@@ -234,7 +234,7 @@ func TestNewMessagesGetEverySecondTurn(t *testing.T) {
 		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Second))}, relay.Config{})
 		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
 		defer run(t, o, serial{b}, relay.Config{Workers: 1, PublishConcurrency: 1, Grace: time.Millisecond})()
-		time.Sleep(time.Second)
+		time.Sleep(time.Minute)
 		trickle(t, m, o, b, 1, 0, 40*time.Second)
 	})
 }
