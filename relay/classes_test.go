@@ -402,3 +402,19 @@ func TestFailingBacklogIsPassed(t *testing.T) {
 		trickle(t, m, o, b, 1, 0, 5*time.Second)
 	})
 }
+
+// Two types with a backlog get about as many calls at a time, although one returns its calls ten times as often.
+func TestBusyTypesShareCallsEvenly(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.enqueue(t, o, append(typed("slow", 100), typed("quick", 300)...)...)
+		b := &broker{answer: func(_ context.Context, msg relay.Message) error {
+			time.Sleep(map[string]time.Duration{"slow": 4 * time.Second, "quick": 400 * time.Millisecond}[msg.Type] + time.Duration(msg.Seq)*time.Microsecond)
+			return nil
+		}}
+		defer run(t, o, handlers{b}, sixteen)()
+		time.Sleep(15 * time.Second)
+		if n := len(b.got()); n < 250 {
+			t.Errorf("%d messages were published, want at least 250", n)
+		}
+	})
+}

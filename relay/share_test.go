@@ -226,15 +226,22 @@ func TestHangingRelayClaimsNothing(t *testing.T) {
 	})
 }
 
-// If each turn lasts for one call, retries that hang do not get all of them.
+// A turn may last for only one call, so new messages get the first call of every second turn.
 func TestNewMessagesGetEverySecondTurn(t *testing.T) {
-	inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
-		m.delay("ready", time.Millisecond)
-		m.enqueue(t, o, keyed("sick", 20)...)
-		drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Second))}, relay.Config{})
-		b := hanging(func(key string) bool { return strings.HasPrefix(key, "sick") })
-		defer run(t, o, serial{b}, relay.Config{Workers: 1, PublishConcurrency: 1, Grace: time.Millisecond})()
-		time.Sleep(time.Minute)
-		trickle(t, m, o, b, 1, 0, 40*time.Second)
-	})
+	var first []string
+	for epoch := range int64(2) {
+		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			m.enqueue(t, o, keyed("retry", 1)...)
+			drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Second))}, relay.Config{})
+			time.Sleep(time.Minute)
+			m.enqueue(t, o, keyed("new", 1)...)
+			m.Lanes[0].Epoch = epoch
+			b := &broker{}
+			drain(t, o, b, relay.Config{Workers: 1, PublishConcurrency: 1})
+			first = append(first, b.got()[0].Topic)
+		})
+	}
+	if first[0] == first[1] {
+		t.Errorf("two turns began with %v, want one with each", first)
+	}
 }
