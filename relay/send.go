@@ -44,10 +44,10 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) {
 				continue
 			}
-			if q.Flow.First() { // with many classes, this saves most of the search
+			if q.Flow.First() {
 				return h, q
 			}
-			if next == nil || q.Flow.Before(next.Flow) || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
+			if next == nil || q.Flow == next.Flow && d.overtime(h) < d.overtime(lane) {
 				lane, next = h, q
 			}
 		}

@@ -102,17 +102,17 @@ func TestTurns(t *testing.T) {
 	a, b := &r.topic("a").fresh, &r.topic("b").fresh
 	for range 2 {
 		call := a.Begin(r.now)
-		r.want("the flow with fewer calls goes first", []bool{b.Before(a), a.Before(b)}, []bool{true, false})
+		r.want("first, with a call and without", []bool{a.First(), b.First()}, []bool{false, true})
 		r.pass(10 * time.Second)
 		call.End(r.now)
 	}
 	calls := 0
-	for ; b.Before(a); calls++ {
+	for ; !a.First() && calls < 100; calls++ {
 		call := b.Begin(r.now)
 		r.pass(time.Second)
 		call.End(r.now)
 	}
-	r.want("calls of a second after one of ten", calls, 10)
+	r.want("calls of a second until one of ten is first again", calls, 11)
 }
 
 func TestSingle(t *testing.T) {

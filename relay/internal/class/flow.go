@@ -63,19 +63,9 @@ func (f *Flow) Yields() bool { return f.calls > 0 && (f.Class.Shared() || f.isRe
 // Greedy reports whether the flow's class has seven eighths of the calls that it could get.
 func (f *Flow) Greedy() bool { return f.Class.calls() >= 7*(f.Class.set.Free()-1) }
 
-// Before reports whether f gets a free call before g: it has fewer calls, or has had less time.
-func (f *Flow) Before(g *Flow) bool {
-	if f.calls != g.calls {
-		return f.calls < g.calls
-	}
-	return f.lead() < g.lead()
-}
-
-// First reports whether no flow can be before f.
-func (f *Flow) First() bool { return f.calls == 0 && f.lead() == 0 }
-
-// lead returns how much more time the flow has had than others. The time of a quick call does not count.
-func (f *Flow) lead() time.Duration { return max(0, f.spent-f.Class.set.clock-Quick) }
+// First reports whether the flow gets the next call out of turn: it has none, and has had no more
+// time than the others. The time of one quick call does not count.
+func (f *Flow) First() bool { return f.calls == 0 && f.spent <= f.Class.set.clock+Quick }
 
 // Single reports whether the flow's next call gets one message, so that no others fail or hang with it.
 func (f *Flow) Single() bool { return f.hung || f.isRetries() && (f.failed || f.Class.pauses > 0) }
