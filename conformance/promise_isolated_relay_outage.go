@@ -87,10 +87,8 @@ var slowTopic = Scenario{
 			t.await("the other topic's messages to be published", func() bool { return t.broker.count() == 2*(round+1) })
 		}
 		took := time.Since(began)
-		// The slow topic's retries are paused, so each of its messages is tried at most once.
-		if n, most := hung.seen(), 50+2*rounds; n > most {
-			t.error("%d messages of the slow topic were tried %d times while its retries should be paused", most, n)
-		}
+		t.await("the slow topic's retries to pause", func() bool { return len(eventsOf[relay.BreakerOpened](r)) > 0 })
+		t.noAttemptSpent()
 		t.note("%d times two messages took %v, with a publish timeout of %v", rounds, took.Round(time.Millisecond), timeout)
 		r.stop()
 		hung.remove()

@@ -70,13 +70,16 @@ var crashingMessage = Scenario{
 		t.enqueueAll(t.messages("crashing", 2)...)
 		t.enqueueUnrecorded(killer)
 		t.produce(load{messages: 30, keys: 10, perTx: 10, unkeyed: 5})
-		for crashes := 0; t.stats().Dead == 0; crashes++ {
+		for crashes := 0; ; crashes++ {
 			// A crash is free if the message was not yet watched, or not yet alone. Its key's earlier messages may hide it once more.
 			if crashes > attempts+3 {
 				t.fail("a message has ended %d relays, and MaxAttempts is %d", crashes, attempts)
 			}
 			r := t.start(func(c *relay.Config) { c.PublishSize, c.MaxAttempts, c.Turn = 1, attempts, longTime })
 			t.await("the message to end the relay or to die", func() bool { return hung.seen() > crashes || t.stats().Dead > 0 })
+			if hung.seen() == crashes {
+				break // the message is dead, and this relay publishes the rest
+			}
 			if r.kill(); crashes == 0 && !t.showsOwners() {
 				t.omit("the search for a crashing message, since the engine's polls do not set Candidate.Owned")
 				return
@@ -86,7 +89,6 @@ var crashingMessage = Scenario{
 			dead[0].Attempts != attempts || !strings.Contains(dead[0].Reason, "the process ended") {
 			t.error("%d messages are dead, the first after %d attempts with the reason %q", len(dead), dead[0].Attempts, dead[0].Reason)
 		}
-		t.start()
 		t.await("the others to be settled", func() bool { s := t.stats(); return s.Ready+s.Retry+s.Held == 0 })
 		t.noAttemptLost()
 		t.verify()

@@ -25,7 +25,7 @@ type Limit struct {
 	Except []int64
 	// Paused lists up to [MaxPaused] topics. [Turn.Due] should skip their retry rows and the held rows
 	// behind those, and not count them toward the limit. If an engine returns such rows anyway, the
-	// relay parks them again after every pause.
+	// relay parks them again after every pause, and other retries wait behind those that it can try.
 	Paused []string
 	// PausedTypes is like Paused, for the rows that have both the topic and the type of an entry.
 	PausedTypes []TopicType

@@ -72,7 +72,7 @@ func TestBreakersTellTopicsFromDestinations(t *testing.T) {
 			return ctx.Err()
 		}}
 		e := &events{}
-		stop := run(t, o, fleet{b}, relay.Config{PublishConcurrency: 1, Observer: e})
+		stop := run(t, o, fleet{b}, relay.Config{Workers: 1, PublishConcurrency: 1, Observer: e})
 		time.Sleep(5 * time.Minute)
 		stop()
 		got := map[string]int{}

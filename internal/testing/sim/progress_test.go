@@ -123,6 +123,9 @@ func (w *world) observeCauses(m *message, l *laneView, backlogs int) {
 		retries := w.activity(flow{m.class, true})
 		wait.own, wait.rows = max(wait.own, l.retries[m.class]), max(wait.rows, l.rows)
 		applies[ownClass], wait.longest[0] = applies[ownClass] || retries.lately(), max(wait.longest[0], retries.longest())
+		if w.Lax && l.rows > w.window() { // as dialect.Limit says, reads then cannot skip the retries of other classes
+			applies[ownClass], wait.own, wait.longest[0] = true, wait.rows, wait.longest[1]
+		}
 		applies[paused] = slices.ContainsFunc(w.processes, func(p *process) bool { return p.outages[m.class] })
 	}
 	if l.backlog || l.rows >= w.window() {

@@ -29,6 +29,7 @@ func TestFixedSeeds(t *testing.T) {
 	for _, seed := range []uint64{
 		297472545575, // a killed relay that is still listed
 		524883700230, // marks whose answers are lost
+		960202969547, // a retry behind those of a topic that hangs, with one call a turn
 		441609693431, // a handler that never returns
 	} {
 		run(t, seed)

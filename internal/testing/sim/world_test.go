@@ -233,6 +233,11 @@ func (w *world) observe(p *process, e relay.Event) {
 	case relay.LeaseLost:
 		lane = e.Lane
 	case relay.BreakerOpened, relay.BreakerClosed, relay.Started, relay.Stopping:
+	case relay.Attempted: // the relay gives up calls that began together at the same instant, so spread them
+		if e.Errors[0] != nil {
+			time.Sleep(w.noise(p.name+string(e.Messages[0].Payload), ms/10))
+		}
+		return
 	case relay.ArchiveFailed: // a long outage that ends between two tries looks like a full disk
 		w.mu.Lock()
 		w.unarchived = w.crashes > 0
