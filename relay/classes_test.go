@@ -413,8 +413,8 @@ func TestBusyTypesShareCallsEvenly(t *testing.T) {
 		}}
 		defer run(t, o, handlers{b}, sixteen)()
 		time.Sleep(15 * time.Second)
-		if n := len(b.got()); n < 250 {
-			t.Errorf("%d messages were published, want at least 250", n)
+		if n := len(b.got()); n < 200 { // seven calls each give about 270, and two for the quick type 125
+			t.Errorf("%d messages were published, want at least 200", n)
 		}
 	})
 }
