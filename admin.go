@@ -86,12 +86,12 @@ func (o *Outbox) Requeue(ctx context.Context, f Filter, limit int) (int, error) 
 // Discard moves messages to done with the outcome discarded, which releases the messages they
 // held back. The filter, limit and result work as in [Outbox.Requeue].
 //
-// Discard also reaches ready messages, if f has IDs without States or if its States include [Ready].
+// Discard also reaches ready messages, if f's States include [Ready], or by an id that is not parked if it has no States.
 // A relay that has already read such a message may still publish it. If the Store is not a
 // [dialect.ReadyDiscarder], IDs select only parked messages, and the state Ready gives an error that
 // matches [errors.ErrUnsupported].
 func (o *Outbox) Discard(ctx context.Context, f Filter, limit int) (int, error) {
-	ready, parked, err := o.discardOf(f)
+	ready, parked, err := o.discardTargets(ctx, f)
 	if err != nil {
 		return 0, err
 	}
@@ -124,6 +124,21 @@ func (o *Outbox) discardOf(f Filter) (ready, parked *dialect.Filter, err error) 
 		return nil, nil, fmt.Errorf("%s (%s): the engine can discard only parked messages: %w", ActionDiscard, o.dialect.Name(), errors.ErrUnsupported)
 	}
 	return nil, parked, nil
+}
+
+// discardTargets is discardOf for the messages that exist now. An id that is parked does not name its ready twin.
+func (o *Outbox) discardTargets(ctx context.Context, f Filter) (ready, parked *dialect.Filter, err error) {
+	if ready, parked, err = o.discardOf(f); ready == nil || len(f.States) > 0 {
+		return ready, parked, err
+	}
+	_, err = o.countParked(ctx, f, 0, func(m *Parked) bool {
+		ready.IDs = slices.DeleteFunc(ready.IDs, func(id [16]byte) bool { return id == m.ID })
+		return false
+	})
+	if len(ready.IDs) == 0 {
+		ready = nil
+	}
+	return ready, parked, err
 }
 
 // eachReady passes the ready rows that match f to do, in steps and lane by lane, until the results of do add
@@ -190,7 +205,7 @@ func (o *Outbox) Requeueable(ctx context.Context, f Filter, limit int) (int, err
 // Discardable counts the messages that [Outbox.Discard] would change now, as
 // [Outbox.Requeueable] does.
 func (o *Outbox) Discardable(ctx context.Context, f Filter, limit int) (int, error) {
-	ready, parked, err := o.discardOf(f)
+	ready, parked, err := o.discardTargets(ctx, f)
 	if err != nil {
 		return 0, err
 	}

@@ -2,6 +2,7 @@ package outbox_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/outboxtest"
 )
 
 // backlog returns an outbox with 1,200 ready messages of topic a, and one ready and one scheduled
@@ -136,5 +138,26 @@ func TestDiscardGoesOnBesideARelay(t *testing.T) {
 	n, err := o.Discard(t.Context(), outbox.Filter{States: []string{outbox.Ready}}, 0)
 	if s, _ := o.Stats(t.Context()); n >= 1201 || s.Ready != 0 || err != nil {
 		t.Errorf("Discard = (%d, %v) and %d messages are ready, want fewer than 1201 discarded and none ready", n, err, s.Ready)
+	}
+}
+
+// An id that is both parked and ready names only the parked message.
+func TestDiscardSparesReadyTwin(t *testing.T) {
+	o, id := outboxtest.New(t, outbox.Config{}), uuid.New()
+	err := o.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := o.Enqueue(ctx, tx, outbox.Message{ID: id, Topic: "a", Type: "t"}); err != nil {
+			return err
+		}
+		_, err := o.Enqueue(ctx, tx, outbox.Message{ID: id, Topic: "a", Type: "t", Delay: time.Hour})
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ready := range []int64{1, 0} {
+		n, err := o.Discard(t.Context(), outbox.Filter{IDs: []uuid.UUID{id}}, 0)
+		if s, _ := o.Stats(t.Context()); n != 1 || err != nil || s.Ready != ready || s.Scheduled != 0 {
+			t.Errorf("Discard = %d, %v, and left %+v; want 1, and %d ready", n, err, s, ready)
+		}
 	}
 }
