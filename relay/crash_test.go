@@ -123,6 +123,11 @@ func TestOnlyACrashIsFollowedUp(t *testing.T) {
 			if stop(); m.Parkings != want || count[relay.Suspected](e) > 0 {
 				t.Errorf("after the owner %q: %d writes to parked rows and %d suspects, want %d and none", owner, m.Parkings, count[relay.Suspected](e), want)
 			}
+			for _, f := range list[relay.Failed](e) {
+				if kind := relay.ErrorKind(f.Err); kind != relay.KindInterrupted {
+					t.Fatalf("a message that was parked after the crash has the kind %q, want %q", kind, relay.KindInterrupted)
+				}
+			}
 		})
 	}
 }

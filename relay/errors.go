@@ -85,7 +85,7 @@ const (
 	KindPermanent   = "permanent"   // marked by [Permanent]
 	KindUnavailable = "unavailable" // marked by [Unavailable]
 	KindTimeout     = "timeout"     // exceeded Config.PublishTimeout, or parked untried because its class is slow
-	KindInterrupted = "interrupted" // ended by a lost lease or the relay's stop
+	KindInterrupted = "interrupted" // ended by a lost lease or the relay's stop, or parked untried after a crash
 	KindRefused     = "refused"     // any other
 )
 
@@ -101,7 +101,7 @@ func ErrorKind(err error) string {
 		return KindUnavailable
 	case errors.Is(err, errPublishTimeout), errors.Is(err, errSetAside):
 		return KindTimeout
-	case interrupted(err):
+	case interrupted(err), errors.Is(err, errUnreleased):
 		return KindInterrupted
 	default:
 		return KindRefused
