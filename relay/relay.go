@@ -39,9 +39,9 @@ type Relay struct {
 	cfg        Config
 	observe    func(Event)
 	created    time.Time
-	// batch limits one window, and budget all windows. A batch is spread over concurrency calls, and slots limits all calls.
-	batch, budget      window.Load
-	concurrency, slots int
+	// batch limits one window, and budget all windows. A batch is spread over concurrency calls.
+	batch, budget window.Load
+	concurrency   int
 
 	// Any goroutine may use these.
 	ran                           atomic.Bool
@@ -97,12 +97,12 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	r.serial, _ = p.(Serial)
 	r.classifier, _ = p.(Classifier)
-	r.setLimits()
+	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	if p, ok := p.(Destinations); ok {
 		destination = p.Destination
 	}
-	r.classes = class.New(class.Config{Calls: r.slots, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
+	r.classes = class.New(class.Config{Calls: calls, Least: cfg.BreakerMin, Most: cfg.BreakerMax, Dice: r.dice, Destination: destination, Report: r.reportPause})
 	return r, nil
 }
 
@@ -111,18 +111,20 @@ func (r *Relay) newDice(job string) backoff.Dice {
 	return backoff.Seeded(uint64(dialect.KeyHash(r.cfg.Owner + job))) //nolint:gosec // any bits will do
 }
 
-func (r *Relay) setLimits() {
+// setLimits derives the relay's limits from its settings. It returns how many publish calls may be under way.
+func (r *Relay) setLimits() (calls int) {
 	const most = 1 << 28 // a cap that keeps the products below from overflowing
 	workers := min(r.cfg.Workers, most)
 	r.batch = window.Load{Rows: min(r.cfg.Batch, most/workers), Bytes: min(r.cfg.BatchBytes, 1<<60/int64(workers))}
 	r.budget = window.Load{Rows: r.batch.Rows * workers, Bytes: r.batch.Bytes * int64(workers)}
 	r.concurrency = min(r.cfg.PublishConcurrency, r.batch.Rows)
-	r.slots = workers * r.concurrency
-	r.abandoned.most, r.sessions = max(4*r.slots, 64), make(chan struct{}, 2*workers+8)
+	calls = workers * r.concurrency
+	r.abandoned.most, r.sessions = max(4*calls, 64), make(chan struct{}, 2*workers+8)
 	if r.ordered {
 		// The publisher may queue a lane's calls, so leave some to other lanes.
-		r.slots, r.concurrency = workers, min(r.concurrency, workers, max(2, workers/2))
+		calls, r.concurrency = workers, min(r.concurrency, workers, max(2, workers/2))
 	}
+	return calls
 }
 
 // Run checks the database and delivers messages until ctx ends. Then it claims

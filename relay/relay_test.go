@@ -160,8 +160,16 @@ func (e *events) Observe(ev relay.Event) {
 
 func count[E relay.Event](e *events) int { return len(list[E](e)) }
 
+// started counts the relays of each test.
+var started sync.Map
+
+// newRelay returns a relay. Its owner seeds its jitter, so each run of the tests has the same owners. With -count, each repeat has new ones.
 func newRelay(t *testing.T, o *outbox.Outbox, p relay.Publisher, cfg relay.Config) *relay.Relay {
 	t.Helper()
+	if cfg.Owner == "" {
+		n, _ := started.LoadOrStore(t.Name(), new(atomic.Int64))
+		cfg.Owner = fmt.Sprint("seed-", n.(*atomic.Int64).Add(1))
+	}
 	r, err := relay.New(o, p, cfg)
 	if err != nil {
 		t.Fatal(err)

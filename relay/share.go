@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/wronghash"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 )
@@ -128,8 +129,8 @@ func (d *driver) mayClaim(l *lane) bool {
 	}
 }
 
-// alone reports whether this relay was the only one on the list of running relays when that was last read.
-// A run until empty, or a Drain, does not list itself.
+// alone reports whether the list of running relays had no other when it was last read. It does not look for this
+// relay, whose first heartbeat may be under way. If heartbeats are off here, they may be off in other relays too.
 func (d *driver) alone() bool {
 	r := d.relay
 	if r.roster != nil && !d.ending && d.now.After(r.rosterAt) {
@@ -138,9 +139,9 @@ func (d *driver) alone() bool {
 			ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
 			defer cancel()
 			list, err := r.roster.Relays(ctx, r.db)
-			list = slices.DeleteFunc(list, wronghash.IsNote)
+			others := slices.ContainsFunc(list, func(e dialect.RelayState) bool { return e.Owner != d.cfg.Owner && !wronghash.IsNote(e) })
 			return func() {
-				r.single = err == nil && (len(list) == 1 && list[0].Owner == d.cfg.Owner || len(list) == 0 && (d.cfg.UntilEmpty || d.enough != nil))
+				r.single = err == nil && !others && (d.cfg.Heartbeat != NoHeartbeat || d.cfg.UntilEmpty || d.enough != nil)
 			}
 		})
 	}

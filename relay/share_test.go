@@ -129,6 +129,22 @@ func TestSickRelayHandsOver(t *testing.T) {
 	}
 }
 
+// The only relay keeps a lane that fails, even if it reads the list of relays before its own first heartbeat.
+func TestOnlyRelayYieldsToNobody(t *testing.T) {
+	listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		m.Around = func(_ context.Context, op string, _ int, do func() error) error {
+			if op == "announce" {
+				time.Sleep(10 * time.Second)
+			}
+			return do()
+		}
+		id := m.enqueue(t, o, outbox.Message{Key: "poison", Topic: "sick"})[0]
+		b := &broker{answer: failingID(id, errAway)}
+		defer run(t, o, b, relay.Config{})()
+		trickle(t, m, o, b, 6, 2*time.Second, 1300*time.Millisecond)
+	})
+}
+
 // With calls that last longer than a turn, every lane still gets its calls.
 func TestEveryLaneGetsACall(t *testing.T) {
 	inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
