@@ -41,6 +41,9 @@ message that a relay has already read may still be published. Give a filter, or
 --all. Consumers that track revisions will wait for the discarded one; see
 docs/runbook.md. If discarding a ready message is denied, apply the grants again.
 
+A released message shows as a retry, without a reason, until a relay tries it. A
+second discard of retries would take it too, so check outbox parked first.
+
 Example:
   outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
   outbox discard --state ready --topic orders --dry-run` + scope.ChangeHelp,

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // backlog returns an outbox with 1,200 ready messages of topic a, and one ready and one scheduled
@@ -160,4 +162,57 @@ func TestDiscardSparesReadyTwin(t *testing.T) {
 			t.Errorf("Discard = %d, %v, and left %+v; want 1, and %d ready", n, err, s, ready)
 		}
 	}
+}
+
+// Discarding a retry makes its key's next message a retry. A later step of the same call must spare that one.
+func TestDiscardSparesWhatItReleases(t *testing.T) {
+	const keys = 600 // more than one step
+	for name, c := range map[string]struct {
+		states       []string
+		limit, first int // the limit, and how many first messages it discards
+		second       int // how many second messages it discards
+	}{
+		"retries":          {states: []string{outbox.Retry}, first: keys},
+		"up to a limit":    {states: []string{outbox.Retry}, limit: keys - 50, first: keys - 50},
+		"any but held":     {states: []string{outbox.Ready, outbox.Dead, outbox.Retry}, first: keys},
+		"retries and held": {states: []string{outbox.Retry, outbox.Held}, first: keys, second: keys},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, f := failedPairs(t, keys), outbox.Filter{Topic: "a", States: c.states}
+			counted, countErr := o.Discardable(t.Context(), f, c.limit)
+			n, err := o.Discard(t.Context(), f, c.limit)
+			if want := c.first + c.second; counted != want || n != want || errors.Join(countErr, err) != nil {
+				t.Errorf("Discardable = %d, %v and Discard = %d, %v; want %d", counted, countErr, n, err, want)
+			}
+			for kind, gone := range map[string]int{"first": c.first, "second": c.second} {
+				if left, err := o.Parked(t.Context(), outbox.Filter{Type: kind}, 0, keys); len(left) != keys-gone || err != nil {
+					t.Errorf("%d %s messages are left (%v), want %d", len(left), kind, err, keys-gone)
+				}
+			}
+		})
+	}
+}
+
+// failedPairs returns an outbox where each key has a retry of type first, and a held message of type second.
+func failedPairs(t *testing.T, keys int) *outbox.Outbox {
+	t.Helper()
+	o := migrated(t, outbox.Config{Lanes: 1})
+	var messages []outbox.Message
+	for k := range keys {
+		key := strconv.Itoa(k)
+		messages = append(messages, outbox.Message{Topic: "a", Key: key, Type: "first"}, outbox.Message{Topic: "a", Key: key, Type: "second"})
+	}
+	if _, err := enqueue(t, o, messages...); err != nil {
+		t.Fatal(err)
+	}
+	var broker outboxtest.Publisher
+	broker.FailIf(func(relay.Message) error { return errors.New("refused") })
+	r, err := relay.New(o, &broker, relay.Config{UntilEmpty: true, RetryMin: time.Hour, RetryMax: time.Hour})
+	if err == nil {
+		err = r.Run(t.Context())
+	}
+	if s, _ := o.Stats(t.Context()); err != nil || s.Retry != int64(keys) || s.Held != int64(keys) {
+		t.Fatalf("the relay returned %v and left %+v, want %d retries and as many held", err, s, keys)
+	}
+	return o
 }
