@@ -56,7 +56,7 @@ var guarantee = [...]struct {
 	isNew:   {"it is new", "a poll", func(s *situation) time.Duration { return s.poll() }},
 	isRetry: {"it is a due retry", "two polls", func(s *situation) time.Duration { return 2 * s.poll() }},
 	probe:   {"that retry's [class](scheduling.md) is paused", "`BreakerMax`", func(s *situation) time.Duration { return s.BreakerMax }},
-	paused: {"its other retries keep failing", "20 × `BreakerMax` + thrice the outage", func(s *situation) time.Duration {
+	paused: {"its other retries keep failing", "20 × `BreakerMax` + 3 × outage", func(s *situation) time.Duration {
 		return 20*s.BreakerMax + 3*s.outage
 	}},
 	ownClass: {"its class, or a quick class, is busy", "lanes × messages ahead in its lane × their call", func(s *situation) time.Duration {
