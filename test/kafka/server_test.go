@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
@@ -96,45 +94,6 @@ func (r reader) create(ctx context.Context, name string, partitions int32, confi
 	return name, kafkatest.CreateTopic(ctx, k, name, partitions, config)
 }
 
-// ends returns the end offsets of a topic's partitions.
-func ends(ctx context.Context, k *kgo.Client, topic string) (map[int32]int64, error) {
-	meta := kmsg.NewPtrMetadataRequest()
-	mt := kmsg.NewMetadataRequestTopic()
-	mt.Topic = new(topic)
-	meta.Topics = append(meta.Topics, mt)
-	info, err := meta.RequestWith(ctx, k)
-	if err != nil {
-		return nil, err
-	}
-	if err := kerr.ErrorForCode(info.Topics[0].ErrorCode); err != nil {
-		return nil, err
-	}
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	rt := kmsg.NewListOffsetsRequestTopic()
-	rt.Topic = topic
-	for _, p := range info.Topics[0].Partitions {
-		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp = p.Partition, -1
-		rt.Partitions = append(rt.Partitions, rp)
-	}
-	req.Topics = append(req.Topics, rt)
-	resp, err := req.RequestWith(ctx, k)
-	if err != nil {
-		return nil, err
-	}
-	all := make(map[int32]int64)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, err
-			}
-			all[p.Partition] = p.Offset
-		}
-	}
-	return all, nil
-}
-
 // records reads what is committed in a topic, from its beginning.
 func (r reader) records(ctx context.Context, topic string) ([]*kgo.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -144,7 +103,7 @@ func (r reader) records(ctx context.Context, topic string) ([]*kgo.Record, error
 		return nil, err
 	}
 	defer k.Close()
-	end, err := ends(ctx, k, topic)
+	end, err := kafkatest.Ends(ctx, k, topic)
 	if err != nil {
 		return nil, err
 	}

@@ -67,9 +67,7 @@ func sourceTarget(address string, options ...kgo.Opt) sourcetest.Target {
 				return err
 			}
 			defer k.Close()
-			request := kmsg.NewPtrDeleteTopicsRequest()
-			request.TopicNames, request.Topics = []string{topic}, []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}
-			if _, err := request.RequestWith(ctx, k); err != nil {
+			if err := kafkatest.DeleteTopic(ctx, k, topic); err != nil {
 				return err
 			}
 			return await.Poll(ctx, func(ctx context.Context) error { return kafkatest.CreateTopic(ctx, k, topic, 3, nil) })

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -71,6 +72,18 @@ func (p *Process) Kill(context.Context) error {
 	if p.cmd != nil {
 		_ = p.cmd.Process.Kill() // it may have ended
 		_ = p.cmd.Wait()
+		p.cmd = nil
+	}
+	return nil
+}
+
+// Stop sends SIGTERM and waits for the process to end. It does nothing if the server is down.
+func (p *Process) Stop(context.Context) error {
+	if p.cmd != nil {
+		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+			return err
+		}
+		_ = p.cmd.Wait() // the exit code may tell of the signal
 		p.cmd = nil
 	}
 	return nil

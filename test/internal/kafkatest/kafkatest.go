@@ -1,73 +1,115 @@
-// Package kafkatest runs kfake, which speaks Kafka's protocol, as a child process of the test
-// binary.
+// Package kafkatest starts brokers for tests: Apache Kafka, or kfake, which needs no Java.
 package kafkatest
 
 import (
 	"context"
-	"os"
-	"strconv"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/internal/testing/proctest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
-// These are the credentials of the server's only user.
-const (
-	User     = "app"
-	Password = "hunter2"
-)
-
-// Auth logs a client in.
-func Auth() kgo.Opt { return kgo.SASL(plain.Auth{User: User, Pass: Password}.AsMechanism()) }
-
-// A Server keeps topics and committed offsets in files.
-type Server struct {
-	proctest.Process
-	Address string // host:port
-}
-
-// New starts a server that is killed when the test ends.
-func New(tb testing.TB) *Server {
+// Script returns the path of the script that runs Kafka's programs, once it has their jars.
+// It skips the test without Java and Maven, and unless slow tests run.
+func Script(tb testing.TB) string {
 	tb.Helper()
-	port := freeport.For(tb)
-	s := &Server{Address: freeport.Address(port)}
-	s.Args = []string{os.Args[0], "kfake", strconv.Itoa(port), tb.TempDir()}
-	s.Launch(tb)
-	return s
-}
-
-// Serve runs the server if [New] started this process. Call it first in TestMain.
-func Serve() {
-	proctest.Serve("kfake", func(args []string) error {
-		port, err := strconv.Atoi(args[0])
-		if err == nil {
-			_, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.DataDir(args[1]),
-				kfake.EnableSASL(), kfake.Superuser("PLAIN", User, Password))
+	long.Skip(tb)
+	for _, program := range []string{"java", "mvn"} {
+		if _, err := exec.LookPath(program); err != nil {
+			long.Missing(tb, "java", err)
 		}
-		return err
-	})
+	}
+	path, err := script()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return path
 }
 
-// CreateTopic creates a topic with one replica.
-func CreateTopic(ctx context.Context, k *kgo.Client, name string, partitions int32, config map[string]string) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 5000
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
-	for name, value := range config {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(value)})
+var script = sync.OnceValues(func() (string, error) {
+	module, err := exec.CommandContext(context.Background(), "go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", err
 	}
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, k)
+	path := filepath.Join(filepath.Dir(string(module)), "..", ".ci", "kafka", "kafka")
+	if out, err := exec.CommandContext(context.Background(), path, "jars").CombinedOutput(); err != nil { //nolint:gosec // our script
+		return "", fmt.Errorf("get Kafka: %w\n%s", err, out)
+	}
+	return path, nil
+})
+
+// Start starts Apache Kafka with one broker, which needs no login. It is killed when the test ends.
+// Each setting has the form name=value.
+func Start(tb testing.TB, settings ...string) *Server {
+	tb.Helper()
+	return StartCluster(tb, 1, settings...)[0]
+}
+
+// StartCluster is like [Start] for several brokers. Each is also a controller, and its node id is its index.
+// By default, every broker has a replica of each topic, and a majority must be in sync.
+//
+// The setting listeners adds to a broker's own, so it suits only a single broker.
+func StartCluster(tb testing.TB, size int, settings ...string) []*Server {
+	tb.Helper()
+	script, all := Script(tb), make([]*Server, size)
+	var controllers, voters []string
+	for id := range all {
+		all[id] = &Server{Address: freeport.Address(freeport.For(tb))}
+		controllers = append(controllers, freeport.Address(freeport.For(tb)))
+		voters = append(voters, fmt.Sprintf("%d@%s", id, controllers[id]))
+	}
+	common := []string{"controller.quorum.voters=" + strings.Join(voters, ",")}
+	for _, name := range []string{"default", "offsets.topic", "transaction.state.log"} {
+		common = append(common, fmt.Sprintf("%s.replication.factor=%d", name, size))
+	}
+	for _, name := range []string{"min.insync.replicas", "transaction.state.log.min.isr"} {
+		common = append(common, fmt.Sprintf("%s=%d", name, size/2+1))
+	}
+	var started sync.WaitGroup
+	errs := make([]error, size)
+	for id, s := range all {
+		listeners := fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.Address, controllers[id])
+		// The log goes to standard output, which only a failed start prints.
+		s.Args = slices.Concat([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", script, "serve", tb.TempDir(), fmt.Sprint("node.id=", id), listeners}, common)
+		for _, setting := range settings {
+			if more, ok := strings.CutPrefix(setting, "listeners="); ok {
+				setting = listeners + "," + more
+			}
+			s.Args = append(s.Args, setting)
+		}
+		s.Ready = func(ctx context.Context) error { return listed(ctx, s.Address, id) }
+		tb.Cleanup(func() { _ = s.Kill(context.Background()) })
+		started.Go(func() { errs[id] = s.Start(tb.Context()) }) // a broker needs a majority to get ready
+	}
+	started.Wait()
+	if err := errors.Join(errs...); err != nil {
+		tb.Fatal(err)
+	}
+	return all
+}
+
+// listed succeeds once the broker at address lists itself among the cluster's.
+func listed(ctx context.Context, address string, id int) error {
+	k, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0))
 	if err != nil {
 		return err
 	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	defer k.Close()
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{}
+	cluster, err := request.RequestWith(ctx, k)
+	if err == nil && !slices.ContainsFunc(cluster.Brokers, func(b kmsg.MetadataResponseBroker) bool { return int(b.NodeID) == id }) {
+		err = fmt.Errorf("broker %d has not joined its cluster", id)
+	}
+	return err
 }

@@ -1,0 +1,90 @@
+package kafka_test
+
+import (
+	"context"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/testcontainers/testcontainers-go"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/dockertest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/publish/kafka"
+	"github.com/outbox-suite/outbox/publish/publishtest"
+	"github.com/outbox-suite/outbox/publish/sourcetest"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/test/internal/kafkatest"
+)
+
+// TestKafka runs the suites on Apache Kafka.
+func TestKafka(t *testing.T) {
+	t.Parallel()
+	b := kafkatest.Start(t)
+	runSuites(t, b.Address, b)
+}
+
+// TestServers runs the suites on the container images that the environment names.
+func TestServers(t *testing.T) {
+	for _, s := range []struct {
+		name, env, image string
+		cmd              []string
+	}{
+		{"kafka", "OUTBOX_IMAGE_KAFKA", "apache/kafka", nil},
+		{"redpanda", "OUTBOX_IMAGE_REDPANDA", "redpandadata/redpanda", []string{"redpanda", "start", "--mode=dev-container", "--smp=1"}},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			image := os.Getenv(s.env)
+			if image == "" {
+				long.Missing(t, s.name, s.env+" names no image; "+s.image+" would do")
+			}
+			b := dockertest.Launch(t, image, "9092/tcp", func(ctx context.Context, address string) error {
+				_, err := reader{"broker:9092", []kgo.Opt{via(address)}}.newTopic(ctx, 1, nil)
+				return err
+			}, testcontainers.WithCmd(s.cmd...))
+			b.RemoveAfter(t)
+			runSuites(t, b.Address, b)
+		})
+	}
+}
+
+// process is a broker's process or container.
+type process interface {
+	Kill(context.Context) error
+	Start(context.Context) error
+	Pause(context.Context) error
+	Resume(context.Context) error
+}
+
+// runSuites runs publishtest and sourcetest on a single broker, and ignores its advertised address.
+func runSuites(t *testing.T, address string, b process) {
+	t.Helper()
+	r := reader{address, []kgo.Opt{via(address)}}
+	for name, c := range map[string]kafka.Config{"plain": {}, "transactions": {TransactionalID: "shop"}} {
+		c.MissingGrace = 4 * time.Second
+		through := func(_ context.Context, addr string) (relay.Publisher, error) {
+			return kafka.Connect(addr, c, via(addr))
+		}
+		t.Run(name, func(t *testing.T) {
+			publishtest.Run(t, publishtest.Target{
+				New:     func(ctx context.Context) (relay.Publisher, error) { return through(ctx, address) },
+				Topic:   func(ctx context.Context) (string, error) { return r.newTopic(ctx, 2, nil) },
+				Consume: r.consume, Later: r.later,
+				Kill: b.Kill, Start: b.Start,
+				Pause: b.Pause, Resume: b.Resume,
+				Network:  &publishtest.Network{Address: address, New: through},
+				TooLarge: 1 << 20,
+				Unknown:  "topic.nowhere", Remedy: "--create --topic topic.nowhere", Unroutable: "no/topic",
+				KeepsNil: true,
+				Patience: await.Patience,
+			})
+		})
+	}
+	t.Run("source", func(t *testing.T) {
+		target := sourceTarget(address)
+		target.Kill, target.Start = b.Kill, b.Start
+		sourcetest.Run(t, target)
+	})
+}
