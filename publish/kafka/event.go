@@ -77,16 +77,25 @@ func Decode(r *kgo.Record) (relay.Message, error) {
 	return event.Decode("kafka", attributesOf(r), r.Value)
 }
 
-// attributesOf returns the CloudEvents attributes among a record's headers.
+// attributesOf returns the CloudEvents attributes among a record's headers. A null header counts as absent.
+// Other producers, such as Debezium, do not mark an empty key or a missing payload, so the record must tell.
 func attributesOf(r *kgo.Record) []cloudevents.Attribute {
 	attributes := make([]cloudevents.Attribute, 0, len(r.Headers))
+	ours := false
 	for _, h := range r.Headers {
+		ours = ours || h.Key == prefix+"epoch"
 		switch {
+		case h.Value == nil:
+		case h.Key == prefix+"subject" && len(h.Value) == 0 && r.Key != nil && len(r.Key) == 0:
+			attributes = append(attributes, cloudevents.Attribute{Name: "emptykey", Value: "true"})
 		case h.Key == contentType:
 			attributes = append(attributes, cloudevents.Attribute{Name: "datacontenttype", Value: string(h.Value)})
 		case len(h.Key) > len(prefix) && h.Key[:len(prefix)] == prefix:
 			attributes = append(attributes, cloudevents.Attribute{Name: h.Key[len(prefix):], Value: string(h.Value)})
 		}
+	}
+	if r.Value == nil && !ours {
+		attributes = append(attributes, cloudevents.Attribute{Name: "nodata", Value: "true"})
 	}
 	return attributes
 }
