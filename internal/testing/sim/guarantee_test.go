@@ -69,8 +69,8 @@ var guarantee = [...]struct {
 		return times(s.windows+1, time.Second+s.anyCall)
 	}},
 	noCall: {"no call is free", "a call", func(s *situation) time.Duration { return s.anyCall }},
-	fewCalls: {"classes have under four calls each", "two calls per class, before each call", func(s *situation) time.Duration {
-		return times(2*s.classes*s.lanes*s.ahead, s.anyCall)
+	fewCalls: {"classes have under four calls each", "two calls per class, per call or window ahead", func(s *situation) time.Duration {
+		return times(2*s.classes*(s.lanes*s.ahead+s.windows), s.anyCall)
 	}},
 	failingLane: {"its lane has failures, and `status` lists other relays", "`Turn` + five polls + a call", func(s *situation) time.Duration {
 		return s.Turn + 5*s.poll() + s.anyCall

@@ -31,6 +31,7 @@ func TestFixedSeeds(t *testing.T) {
 		524883700230, // marks whose answers are lost
 		960202969547, // a retry behind those of a topic that hangs, with one call a turn
 		441609693431, // a handler that never returns
+		716322082724, // probes that fail without a call, since earlier calls never return
 	} {
 		run(t, seed)
 	}

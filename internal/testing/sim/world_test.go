@@ -248,6 +248,8 @@ func (w *world) observe(p *process, e relay.Event) {
 		m := w.find(e.ID)
 		if strings.Contains(e.Err.Error(), "has not returned from") { // the stated limit on calls that never return
 			m.wait = wait{}
+			// This counts as a retry that timed out, although the broker did not see it.
+			w.activity(flow{m.class, true}).ended, p.outages[m.class] = time.Now(), true
 		}
 		if !m.failed {
 			m.failed = true
