@@ -81,9 +81,7 @@ func Decode(r *kgo.Record) (relay.Message, error) {
 // Other producers, such as Debezium, do not mark an empty key or a missing payload, so the record must tell.
 func attributesOf(r *kgo.Record) []cloudevents.Attribute {
 	attributes := make([]cloudevents.Attribute, 0, len(r.Headers))
-	ours := false
 	for _, h := range r.Headers {
-		ours = ours || h.Key == prefix+"epoch"
 		switch {
 		case h.Value == nil:
 		case h.Key == prefix+"subject" && len(h.Value) == 0 && r.Key != nil && len(r.Key) == 0:
@@ -94,7 +92,7 @@ func attributesOf(r *kgo.Record) []cloudevents.Attribute {
 			attributes = append(attributes, cloudevents.Attribute{Name: h.Key[len(prefix):], Value: string(h.Value)})
 		}
 	}
-	if r.Value == nil && !ours {
+	if r.Value == nil {
 		attributes = append(attributes, cloudevents.Attribute{Name: "nodata", Value: "true"})
 	}
 	return attributes

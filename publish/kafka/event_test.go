@@ -25,7 +25,7 @@ func TestDecodeTellsNullFromEmpty(t *testing.T) {
 		"only empty subject": {header: kgo.RecordHeader{Key: "ce_subject", Value: empty}},
 		"only empty key":     {key: empty},
 		"empty value":        {value: empty, want: outbox.Message{Payload: empty}},
-		"a relay's event":    {header: kgo.RecordHeader{Key: "ce_epoch", Value: []byte("1")}, want: outbox.Message{Payload: empty}},
+		"empty extension":    {header: kgo.RecordHeader{Key: "ce_tenant", Value: empty}, want: outbox.Message{Headers: map[string]string{"tenant": ""}}},
 	} {
 		r := &kgo.Record{Key: c.key, Value: c.value, Headers: []kgo.RecordHeader{c.header}}
 		for _, required := range []string{"specversion", "id", "source", "type"} {
