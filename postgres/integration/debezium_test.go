@@ -23,7 +23,7 @@ import (
 
 // TestDebeziumFindsItsColumns reads the logical stream with the publication and configuration
 // of docs/debezium.md, and builds records as Debezium's outbox event router would. Package
-// kafka must decode them to the enqueued messages.
+// kafka must decode them to the enqueued messages. test/debezium runs Debezium itself.
 func TestDebeziumFindsItsColumns(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		publication, config := debezium(t)
@@ -84,7 +84,7 @@ func TestDebeziumFindsItsColumns(t *testing.T) {
 			}
 			f.Is("header id, which the inbox takes", header(record, "id"), got.ID)
 		}
-		f.Is("revision", header(route(t, config, changes[0].columns), "revision"), 7)
+		f.Is("revision", header(route(t, config, changes[0].columns), "ce_revision"), 7)
 
 		// Check the table of log entries in docs/debezium.md.
 		var seen []string
@@ -125,7 +125,7 @@ func debezium(t *testing.T) (publication string, config map[string]string) {
 	if config["publication.name"] != "outbox_debezium" || config["plugin.name"] != "pgoutput" {
 		t.Errorf("the connector reads %s through %s, want outbox_debezium through pgoutput", config["publication.name"], config["plugin.name"])
 	}
-	return block("sql"), config
+	return regexp.MustCompile("CREATE PUBLICATION .*").FindString(block("sql")), config
 }
 
 // route builds the event router's record for an inserted row, with Debezium's column formats.
@@ -169,6 +169,9 @@ func route(t *testing.T, config map[string]string, columns map[string]*string) *
 	for transform := range strings.SplitSeq(config["transforms"], ",") {
 		if name := config["transforms."+transform+".header"]; name != "" {
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(config["transforms."+transform+".value.literal"])})
+		}
+		if name := config["transforms."+transform+".headers"]; name != "" {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(config["transforms.version.static.value"])})
 		}
 	}
 	return r

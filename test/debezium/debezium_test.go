@@ -1,0 +1,277 @@
+package debezium
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/publish/kafka"
+	"github.com/outbox-suite/outbox/relay"
+	"github.com/outbox-suite/outbox/test/internal/kafkatest"
+)
+
+func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
+
+// TestPage follows docs/debezium.md while producers commit and our consumer applies their messages.
+func TestPage(t *testing.T) {
+	kafkatest.Script(t) // it may skip the test
+	ok(t, cmdtest.Build(t.TempDir()))
+	for _, e := range engines {
+		t.Run(e.name, func(t *testing.T) {
+			for _, server := range containers.Servers(t, e.name) {
+				t.Run(server.Version, func(t *testing.T) { follow(newShop(t, e, server)) })
+			}
+		})
+	}
+}
+
+func follow(s *shop) {
+	stop, handled := s.produce(), s.consume()
+	s.startRelay()
+	old := s.enqueue(sampleMessages()...)
+	s.flow()
+	s.checkEffects("the relay's start")
+
+	s.switchToDebezium(func() { s.replay(old) })
+	s.checkEffects("the switch to Debezium")
+	s.checkLikeRelay(old, 1) // from the snapshot
+	s.replay(old)
+	s.checkLikeRelay(old, 2) // from the log
+	s.checkHandled(handled)
+	s.checkDelay()
+
+	// The MySQL connector parses all DDL in the log.
+	s.shell.OK("", "migrate", "--prefix", "other", "--partition-done", "day")
+	s.shell.Says(0, "replay --topic "+orders+" --limit 100", "100")
+	s.flow()
+	s.checkEffects("a migration and a replay")
+
+	ok(s.t, s.worker.Kill(s.t.Context()))
+	s.awaitHousekeeper()
+	ok(s.t, s.worker.Start(s.t.Context()))
+	s.flow()
+	s.checkEffects("a kill of the worker")
+
+	s.switchToRelay()
+	s.checkEffects("the switch to the relay")
+	s.switchToDebezium(func() {})
+	s.checkEffects("the second switch to Debezium")
+
+	stop()
+	s.checkEffects("the producers' end")
+	if effects, steps := s.count("SELECT count(*) FROM effects"), s.committed(); effects != steps {
+		s.t.Errorf("%d steps had %d effects", steps, effects)
+	}
+	s.checkNoneDead()
+	s.checkRefusal()
+}
+
+func (s *shop) startRelay() {
+	s.relay = s.shell.Go("relay", "--publish", "kafka://"+s.broker, "--retention", "72h")
+}
+
+func (s *shop) stopRelay() {
+	s.t.Helper()
+	if result := s.relay.Stop(); result.Code != 0 {
+		s.t.Fatal(result)
+	}
+}
+
+// switchToDebezium takes the page's steps. It calls meanwhile when nothing publishes.
+func (s *shop) switchToDebezium(meanwhile func()) {
+	const parked = "SELECT count(*) FROM outbox_parked WHERE state <> 'scheduled'"
+	for s.stopRelay(); s.count(parked) > 0; s.stopRelay() {
+		s.startRelay()
+		s.await("the end of the retries", func() bool { return s.count(parked) == 0 })
+	}
+	meanwhile()
+	s.flow()
+	// PostgreSQL stores rows wherever it has room. An update brings that disorder about at once.
+	s.exec(s.db, "UPDATE outbox SET lane = lane WHERE seq % 2 = 0")
+	s.worker.call(s.page.says("PUT /connectors/outbox/config"), s.config, nil)
+	s.awaitOffset(position{})
+	s.relay = s.shell.Go(strings.Fields(s.page.section("The housekeeper").find(`\n    outbox (.*)`))...)
+	s.awaitHousekeeper()
+}
+
+// switchToRelay takes the page's steps. It begins with a connector that lags, so the housekeeper
+// has removed messages that are not in Kafka yet.
+func (s *shop) switchToRelay() {
+	s.worker.call("PUT /connectors/outbox/pause", nil, nil)
+	s.awaitTask("PAUSED")
+	s.awaitHousekeeper()
+
+	s.stopRelay()
+	end := s.end(s)
+	twice := s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type})[0]
+	s.worker.call("PUT /connectors/outbox/resume", nil, nil)
+	s.awaitOffset(end)
+	s.record(twice, 0, true)
+	s.worker.call(s.page.says("PUT /connectors/outbox/stop"), nil, nil)
+	s.startRelay()
+	s.record(twice, 0, false)
+	s.worker.call(s.page.says("DELETE /connectors/outbox/offsets"), nil, nil)
+	s.worker.call(s.page.says("DELETE /connectors/outbox"), nil, nil)
+	s.forget(s)
+	s.flow()
+}
+
+// awaitOffset waits until the connector has stored an offset that lies after its snapshot, and not before p.
+func (s *shop) awaitOffset(p position) {
+	s.t.Helper()
+	s.await(fmt.Sprintf("an offset from %+v on", p), func() bool {
+		var stored struct{ Offsets []struct{ Offset position } }
+		s.worker.call(s.page.says("GET /connectors/outbox/offsets"), nil, &stored)
+		return len(stored.Offsets) == 1 && stored.Offsets[0].Offset.Snapshot == nil && stored.Offsets[0].Offset.reached(p)
+	})
+}
+
+// awaitTask waits for a state of the connector's task, and returns the task's error.
+func (s *shop) awaitTask(want string) (trace string) {
+	s.t.Helper()
+	await.True(s.t, "the state "+want, func() bool {
+		var state string
+		state, trace = s.worker.task(s.t.Context())
+		return state == want
+	})
+	return trace
+}
+
+// awaitHousekeeper waits until the housekeeper has removed messages that are not committed yet, and all before them.
+func (s *shop) awaitHousekeeper() {
+	s.t.Helper()
+	s.flow()
+	last := s.count("SELECT coalesce(max(seq), 0) FROM outbox")
+	s.await("the housekeeper", func() bool { return s.count(fmt.Sprint("SELECT count(*) FROM outbox WHERE seq <= ", last)) == 0 })
+}
+
+// replay replays messages as soon as they are done.
+func (s *shop) replay(ids []uuid.UUID) {
+	s.t.Helper()
+	for _, id := range ids {
+		s.await("a replay", func() bool {
+			n, err := s.box.Replay(s.t.Context(), outbox.Filter{IDs: []uuid.UUID{id}}, 0)
+			ok(s.t, err)
+			return n == 1
+		})
+	}
+}
+
+// sampleMessages returns a message for each form that a column can take.
+func sampleMessages() []outbox.Message {
+	var everyByte []byte
+	for b := range 256 {
+		everyByte = append(everyByte, byte(b))
+	}
+	zeros := uuid.New()
+	clear(zeros[12:])
+	all := []outbox.Message{
+		{Key: "é 日本 😀\\\"", Payload: everyByte, ContentType: "application/octet-stream", Revision: 1 << 40, Headers: map[string]string{"traceparent": "00-1", "X-Tenant": `"é\`}},
+		{Payload: []byte(`{"key": "none"}`)},
+		{EmptyKey: true, Payload: []byte(`{"key": "empty"}`)},
+		{Key: "no payload"},
+		{Key: "empty payload", Payload: []byte{}},
+		{Key: "blank payload", Payload: []byte(" ")},
+		{Key: "large payload", Payload: bytes.Repeat(everyByte, 2000)},
+		{Key: "007", ID: zeros},
+	}
+	for i := range all {
+		all[i].Topic, all[i].Type = samples, sampled.Type
+		if all[i].ContentType == "" {
+			all[i].ContentType = "application/json"
+		}
+	}
+	return all
+}
+
+func decode(t *testing.T, r *kgo.Record) relay.Message {
+	t.Helper()
+	m, err := kafka.Decode(r)
+	ok(t, err)
+	return m
+}
+
+// same compares two values. Nil and empty differ.
+func same(t *testing.T, what string, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s:\n got %.700s\nwant %.700s", what, fmt.Sprintf("%#v", got), fmt.Sprintf("%#v", want))
+	}
+}
+
+// checkLikeRelay compares the connector's records of a replay with those that the relay published.
+func (s *shop) checkLikeRelay(ids []uuid.UUID, replay int) {
+	for i, id := range ids {
+		what := fmt.Sprintf("replay %d of sample %d", replay, i)
+		theirs, ours := s.record(id, replay, true), s.record(id, 0, false)
+		same(s.t, what+": topic, key and value", []any{theirs.Topic, theirs.Key, theirs.Value}, []any{ours.Topic, ours.Key, ours.Value})
+		same(s.t, what+": header id", header(theirs, "id"), id.String())
+		if ours.Key != nil {
+			same(s.t, what+": partition", theirs.Partition, ours.Partition)
+		}
+		got, want := decode(s.t, theirs), decode(s.t, ours)
+		same(s.t, what, got.Message, want.Message)
+		same(s.t, what+": lane and time", []any{got.Lane, got.CreatedAt}, []any{want.Lane, want.CreatedAt})
+		if got.Seq <= want.Seq {
+			s.t.Errorf("%s has sequence %d, want more than %d", what, got.Seq, want.Seq)
+		}
+	}
+}
+
+// checkHandled checks that the consumer's handler gets new messages as they were enqueued.
+func (s *shop) checkHandled(handled *sync.Map) {
+	messages := sampleMessages()
+	for i, id := range s.enqueue(messages...) {
+		var got outbox.Message
+		s.await("a handled sample", func() bool {
+			m, found := handled.Load(id)
+			got, _ = m.(outbox.Message)
+			return found
+		})
+		want := messages[i]
+		want.ID, want.Headers = id, map[string]string{
+			"origin": s.config["transforms.source.value.literal"], "origintime": decode(s.t, s.record(id, 0, true)).CreatedAt.Format(time.RFC3339Nano),
+		}
+		maps.Copy(want.Headers, messages[i].Headers)
+		same(s.t, fmt.Sprint("handled sample ", i), got, want)
+		if slices.ContainsFunc(s.read(id), func(r *kgo.Record) bool { return !byConnector(r) }) {
+			s.t.Error("the housekeeper has published a message")
+		}
+	}
+}
+
+// checkDelay checks that a delayed message waits, and then follows a newer one of its key.
+func (s *shop) checkDelay() {
+	m := outbox.Message{Topic: samples, Key: "delayed", Type: sampled.Type}
+	later := m
+	later.Delay = time.Hour
+	delayed := s.enqueue(later)[0]
+	newer := s.record(s.enqueue(m)[0], 0, true)
+	same(s.t, "records before the delay ends", len(s.read(delayed)), 0)
+	s.exec(s.db, "UPDATE outbox_parked SET available_at = created_at WHERE state = 'scheduled'")
+	if r := s.record(delayed, 0, true); r.Partition != newer.Partition || r.Offset < newer.Offset {
+		s.t.Error("the delayed message does not follow the newer one")
+	}
+}
+
+// checkRefusal checks that a payload which the outbox accepts can stop the connector.
+func (s *shop) checkRefusal() {
+	s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type, Payload: make([]byte, 1<<20)})
+	if trace := s.awaitTask("FAILED"); !strings.Contains(trace, "RecordTooLargeException") {
+		s.t.Errorf("the connector failed for another reason than the record's size: %s", trace)
+	}
+}

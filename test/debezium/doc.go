@@ -1,0 +1,6 @@
+// Package debezium runs docs/debezium.md with Debezium in Kafka Connect, on PostgreSQL.
+//
+// It is a slow test. It needs Java, Maven and a database server, and starts Kafka itself:
+//
+//	OUTBOX_LONG=1 go test -C test ./debezium -timeout 30m
+package debezium

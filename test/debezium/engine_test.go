@@ -1,0 +1,47 @@
+package debezium
+
+import (
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/postgres"
+)
+
+// A position is a place in the database's log, as the connector's offset shows it.
+type position struct {
+	File     string
+	Pos, LSN int64
+	Snapshot any
+}
+
+func (p position) reached(q position) bool {
+	return p.File > q.File || p.File == q.File && p.Pos >= q.Pos && p.LSN >= q.LSN
+}
+
+// An engine holds what differs between the databases.
+type engine struct {
+	name, title string
+	dialect     func() dialect.Dialect
+	open        func(dsn string) (*sql.DB, error)
+	// drop removes the database and the connector's user.
+	drop []string
+	// end returns the end of the database's log.
+	end func(*shop) position
+	// forget removes what a deleted connector leaves behind.
+	forget func(*shop)
+}
+
+var engines = []engine{
+	{
+		name: "postgres", title: "PostgreSQL", dialect: postgres.New, open: postgres.Open,
+		drop: []string{
+			"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = 'shop'",
+			"DROP DATABASE IF EXISTS shop", "DROP ROLE IF EXISTS debezium",
+		},
+		end: func(s *shop) (p position) {
+			ok(s.t, s.db.QueryRowContext(s.t.Context(), s.page.says("SELECT pg_current_wal_insert_lsn() - '0/0'")).Scan(&p.LSN))
+			return p
+		},
+		forget: func(s *shop) { s.insist(s.db, s.page.says("SELECT pg_drop_replication_slot('outbox_debezium')")) },
+	},
+}
