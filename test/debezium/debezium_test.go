@@ -40,44 +40,53 @@ func TestPage(t *testing.T) {
 }
 
 func follow(s *shop) {
-	stop, handled := s.produce(), s.consume()
-	s.startRelay()
-	old := s.enqueue(sampleMessages()...)
-	s.flow()
+	handled := s.consume()
+	s.startConnector() // on a new outbox, with nothing in the table or the log
+	s.record(s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type})[0], 0, true)
+	s.await("the housekeeper", func() bool { return s.count("SELECT count(*) FROM outbox") == 0 })
+	s.switchToRelay()
+
+	stop := s.produce()
+	old, delayed := s.enqueue(sampleMessages()...), s.delay()
+	for _, id := range old {
+		s.record(id, 0, false)
+	}
 	s.checkEffects("the relay's start")
 
-	s.switchToDebezium(func() { s.replay(old) })
+	s.switchToDebezium(old)
 	s.checkEffects("the switch to Debezium")
 	s.checkLikeRelay(old, 1) // from the snapshot
 	s.replay(old)
 	s.checkLikeRelay(old, 2) // from the log
 	s.checkHandled(handled)
-	s.checkDelay()
+	s.checkDelay(true, delayed, s.delay())
 
-	// The MySQL connector parses all DDL in the log.
-	s.shell.OK("", "migrate", "--prefix", "other", "--partition-done", "day")
+	s.shell.OK("", "migrate")
+	s.shell.OK("", "migrate", "--prefix", "other", "--partition-done", "day") // the MySQL connector parses all DDL in the log
 	s.shell.Says(0, "replay --topic "+orders+" --limit 100", "100")
-	s.flow()
 	s.checkEffects("a migration and a replay")
+
+	s.checkRefusal()
+	s.checkEffects("a refused record and a restart of the connector")
 
 	ok(s.t, s.worker.Kill(s.t.Context()))
 	s.awaitHousekeeper()
 	ok(s.t, s.worker.Start(s.t.Context()))
-	s.flow()
 	s.checkEffects("a kill of the worker")
 
+	// The connector lags, so the housekeeper removes messages that are not in Kafka yet.
+	s.worker.call("PUT /connectors/outbox/pause", nil, nil)
+	s.awaitTask("PAUSED")
+	s.awaitHousekeeper()
+	delayed = s.delay()
 	s.switchToRelay()
+	s.checkDelay(false, delayed)
 	s.checkEffects("the switch to the relay")
-	s.switchToDebezium(func() {})
-	s.checkEffects("the second switch to Debezium")
 
 	stop()
-	s.checkEffects("the producers' end")
-	if effects, steps := s.count("SELECT count(*) FROM effects"), s.committed(); effects != steps {
-		s.t.Errorf("%d steps had %d effects", steps, effects)
-	}
+	s.checkSteps("the producers' end")
+	same(s.t, "effects", s.count("SELECT count(*) FROM effects"), s.committed())
 	s.checkNoneDead()
-	s.checkRefusal()
 }
 
 func (s *shop) startRelay() {
@@ -91,33 +100,33 @@ func (s *shop) stopRelay() {
 	}
 }
 
-// switchToDebezium takes the page's steps. It calls meanwhile when nothing publishes.
-func (s *shop) switchToDebezium(meanwhile func()) {
+// switchToDebezium takes the page's steps. While nothing publishes, it replays messages and lets a backlog grow.
+func (s *shop) switchToDebezium(replays []uuid.UUID) {
 	const parked = "SELECT count(*) FROM outbox_parked WHERE state <> 'scheduled'"
 	for s.stopRelay(); s.count(parked) > 0; s.stopRelay() {
 		s.startRelay()
 		s.await("the end of the retries", func() bool { return s.count(parked) == 0 })
 	}
-	meanwhile()
+	s.replay(replays)
 	s.flow()
 	// PostgreSQL stores rows wherever it has room. An update brings that disorder about at once.
 	s.exec(s.db, "UPDATE outbox SET lane = lane WHERE seq % 2 = 0")
-	s.worker.call(s.page.says("PUT /connectors/outbox/config"), s.config, nil)
-	s.awaitOffset(position{})
-	s.relay = s.shell.Go(strings.Fields(s.page.section("The housekeeper").find(`\n    outbox (.*)`))...)
+	s.startConnector()
 	s.awaitHousekeeper()
 }
 
-// switchToRelay takes the page's steps. It begins with a connector that lags, so the housekeeper
-// has removed messages that are not in Kafka yet.
-func (s *shop) switchToRelay() {
-	s.worker.call("PUT /connectors/outbox/pause", nil, nil)
-	s.awaitTask("PAUSED")
-	s.awaitHousekeeper()
+// startConnector takes the page's last steps to Debezium.
+func (s *shop) startConnector() {
+	s.worker.call(s.page.says("PUT /connectors/outbox/config"), s.config, nil)
+	s.awaitOffset(position{})
+	s.relay = s.shell.Go(strings.Fields(s.page.section("The housekeeper").find(`\n    outbox (.*)`))...)
+}
 
+// switchToRelay takes the page's steps. A paused connector resumes after the second.
+func (s *shop) switchToRelay() {
 	s.stopRelay()
 	end := s.end(s)
-	twice := s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type})[0]
+	twice := s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type})[0] // it also moves the offset of an idle outbox
 	s.worker.call("PUT /connectors/outbox/resume", nil, nil)
 	s.awaitOffset(end)
 	s.record(twice, 0, true)
@@ -127,7 +136,6 @@ func (s *shop) switchToRelay() {
 	s.worker.call(s.page.says("DELETE /connectors/outbox/offsets"), nil, nil)
 	s.worker.call(s.page.says("DELETE /connectors/outbox"), nil, nil)
 	s.forget(s)
-	s.flow()
 }
 
 // awaitOffset waits until the connector has stored an offset that lies after its snapshot, and not before p.
@@ -151,7 +159,7 @@ func (s *shop) awaitTask(want string) (trace string) {
 	return trace
 }
 
-// awaitHousekeeper waits until the housekeeper has removed messages that are not committed yet, and all before them.
+// awaitHousekeeper waits until the housekeeper has removed a good many new messages, and all before them.
 func (s *shop) awaitHousekeeper() {
 	s.t.Helper()
 	s.flow()
@@ -254,24 +262,42 @@ func (s *shop) checkHandled(handled *sync.Map) {
 	}
 }
 
-// checkDelay checks that a delayed message waits, and then follows a newer one of its key.
-func (s *shop) checkDelay() {
-	m := outbox.Message{Topic: samples, Key: "delayed", Type: sampled.Type}
-	later := m
-	later.Delay = time.Hour
-	delayed := s.enqueue(later)[0]
-	newer := s.record(s.enqueue(m)[0], 0, true)
-	same(s.t, "records before the delay ends", len(s.read(delayed)), 0)
+// delay enqueues a message that is due in an hour.
+func (s *shop) delay() uuid.UUID {
+	return s.enqueue(outbox.Message{Topic: samples, Key: "delayed", Type: sampled.Type, Delay: time.Hour})[0]
+}
+
+// checkDelay checks that delayed messages wait, and then follow a newer one of their key.
+func (s *shop) checkDelay(fromConnector bool, delayed ...uuid.UUID) {
+	newer := s.record(s.enqueue(outbox.Message{Topic: samples, Key: "delayed", Type: sampled.Type})[0], 0, fromConnector)
+	for _, id := range delayed {
+		same(s.t, "records before the delay ends", len(s.read(id)), 0)
+	}
 	s.exec(s.db, "UPDATE outbox_parked SET available_at = created_at WHERE state = 'scheduled'")
-	if r := s.record(delayed, 0, true); r.Partition != newer.Partition || r.Offset < newer.Offset {
-		s.t.Error("the delayed message does not follow the newer one")
+	for _, id := range delayed {
+		s.checkFollows(s.record(id, 0, fromConnector), newer)
 	}
 }
 
-// checkRefusal checks that a payload which the outbox accepts can stop the connector.
-func (s *shop) checkRefusal() {
-	s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type, Payload: make([]byte, 1<<20)})
-	if trace := s.awaitTask("FAILED"); !strings.Contains(trace, "RecordTooLargeException") {
-		s.t.Errorf("the connector failed for another reason than the record's size: %s", trace)
+func (s *shop) checkFollows(second, first *kgo.Record) {
+	s.t.Helper()
+	if second.Partition != first.Partition || second.Offset < first.Offset {
+		s.t.Errorf("the records of key %q are out of order", first.Key)
 	}
+}
+
+// checkRefusal checks that a payload which the outbox accepts stops the connector, and that the page's remedy keeps the order.
+func (s *shop) checkRefusal() {
+	small := outbox.Message{Topic: samples, Key: "refused", Type: sampled.Type}
+	large := small
+	large.Payload = make([]byte, 1<<20)
+	ids := s.enqueue(large, small)
+	if trace := s.awaitTask("FAILED"); !strings.Contains(trace, "RecordTooLargeException") {
+		s.t.Fatalf("the connector failed for another reason than the record's size: %s", trace)
+	}
+	s.config[s.page.says("producer.override.max.request.size")] = raisedLimit
+	s.worker.call("PUT /connectors/outbox/config", s.config, nil)
+	s.worker.call(s.page.says("POST /connectors/outbox/restart?includeTasks=true"), nil, nil)
+	s.awaitTask("RUNNING")
+	s.checkFollows(s.record(ids[1], 0, true), s.record(ids[0], 0, true))
 }

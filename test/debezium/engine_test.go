@@ -1,10 +1,15 @@
 package debezium
 
 import (
+	"context"
 	"database/sql"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
 // A position is a place in the database's log, as the connector's offset shows it.
@@ -43,5 +48,25 @@ var engines = []engine{
 			return p
 		},
 		forget: func(s *shop) { s.insist(s.db, s.page.says("SELECT pg_drop_replication_slot('outbox_debezium')")) },
+	},
+	{
+		name: "mysql", title: "MySQL", dialect: mysql.New, open: mysql.Open,
+		drop: []string{"DROP DATABASE IF EXISTS shop", "DROP USER IF EXISTS debezium"},
+		end: func(s *shop) (p position) {
+			query := "SHOW BINARY LOG STATUS"
+			if strings.HasPrefix(s.version, "8.0") {
+				query = "SHOW MASTER STATUS"
+			}
+			ok(s.t, s.db.QueryRowContext(s.t.Context(), s.page.says(query)).Scan(&p.File, &p.Pos, new(any), new(any), new(any)))
+			return p
+		},
+		forget: func(s *shop) {
+			topic := s.page.says("outbox.schema")
+			ok(s.t, kafkatest.DeleteTopic(s.t.Context(), s.kafka, topic))
+			await.True(s.t, "the topic's end", func() bool {
+				_, err := kafkatest.Partitions(context.Background(), s.kafka, topic)
+				return err != nil
+			})
+		},
 	},
 }

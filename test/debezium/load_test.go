@@ -114,9 +114,16 @@ func (s *shop) flow() {
 	s.await("more steps", func() bool { return s.committed() >= want })
 }
 
-// checkEffects waits until the consumer has applied as many steps as are committed now. Each account's
-// effects must count 1, 2, 3.
+// checkEffects lets the producers go on, and then checks all steps so far.
 func (s *shop) checkEffects(after string) {
+	s.t.Helper()
+	s.flow()
+	s.checkSteps(after)
+}
+
+// checkSteps waits until the consumer has applied as many steps as are committed now. Each account's
+// effects must count 1, 2, 3.
+func (s *shop) checkSteps(after string) {
 	s.t.Helper()
 	want := s.committed()
 	s.await(fmt.Sprintf("%d effects after %s", want, after), func() bool { return s.count("SELECT count(*) FROM effects") >= want })

@@ -23,6 +23,9 @@ import (
 // The load goes to the first topic. The second has each kind of character that Kafka allows.
 const orders, samples = "orders", "Any.topic_2-b"
 
+// raisedLimit is a size of records that every message fits.
+const raisedLimit = "2000000"
+
 // A shop is the page's database "shop", with a broker and a worker of its own.
 type shop struct {
 	engine
@@ -57,9 +60,10 @@ func newShop(t *testing.T, e engine, server *containers.Server) *shop {
 	s.box, err = outbox.New(s.db, e.dialect(), outbox.Config{})
 	ok(t, err)
 
-	section, password := s.page.section(e.title), rand.Text()
-	for statement := range strings.Lines(section.block("sql")) {
-		s.exec(s.db, strings.Replace(statement, "change me", password, 1))
+	section, password, session := s.page.section(e.title), rand.Text(), s.connect(dsn)
+	session.SetMaxOpenConns(1)
+	for statement := range strings.SplitSeq(strings.TrimSuffix(section.block("sql"), ";\n"), ";\n") {
+		s.exec(session, strings.Replace(statement, "change me", password, 1))
 	}
 
 	s.broker = kafkatest.Start(t).Address
@@ -67,7 +71,7 @@ func newShop(t *testing.T, e engine, server *containers.Server) *shop {
 	ok(t, err)
 	t.Cleanup(s.kafka.Close)
 	for _, topic := range []string{orders, samples, s.page.says("__debezium-heartbeat.outbox")} {
-		ok(t, kafkatest.CreateTopic(t.Context(), s.kafka, topic, 3, nil))
+		ok(t, kafkatest.CreateTopic(t.Context(), s.kafka, topic, 3, map[string]string{s.page.says("max.message.bytes"): raisedLimit}))
 	}
 	s.kafka.AddConsumeTopics(orders, samples)
 	s.worker = startWorker(t, s.broker, plugin(t, e.name), s.page.section("Kafka Connect").block("properties"))
@@ -151,16 +155,17 @@ func (s *shop) read(id uuid.UUID) []*kgo.Record {
 	return s.records[id]
 }
 
-// record waits for a message's record that carries a number of replays, from the connector or else the relay.
+// record waits for a message's first record that carries a number of replays, from the connector or else the relay.
 func (s *shop) record(id uuid.UUID, replay int, fromConnector bool) (found *kgo.Record) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("replay %d of message %s", replay, id), func() bool {
 		for _, r := range s.read(id) {
 			if byConnector(r) == fromConnector && decode(s.t, r).Replay == replay {
 				found = r
+				return true
 			}
 		}
-		return found != nil
+		return false
 	})
 	return found
 }
