@@ -44,6 +44,7 @@ func follow(s *shop) {
 	s.startConnector() // on a new outbox, with nothing in the table or the log
 	s.record(s.enqueue(outbox.Message{Topic: samples, Type: sampled.Type})[0], 0, true)
 	s.await("the housekeeper", func() bool { return s.count("SELECT count(*) FROM outbox") == 0 })
+	s.checkIdle()
 	s.switchToRelay()
 
 	stop := s.produce()
@@ -141,11 +142,13 @@ func (s *shop) switchToRelay() {
 // awaitOffset waits until the connector has stored an offset that lies after its snapshot, and not before p.
 func (s *shop) awaitOffset(p position) {
 	s.t.Helper()
-	s.await(fmt.Sprintf("an offset from %+v on", p), func() bool {
-		var stored struct{ Offsets []struct{ Offset position } }
-		s.worker.call(s.page.says("GET /connectors/outbox/offsets"), nil, &stored)
-		return len(stored.Offsets) == 1 && stored.Offsets[0].Offset.Snapshot == nil && stored.Offsets[0].Offset.reached(p)
-	})
+	s.await(fmt.Sprintf("an offset from %+v on", p), func() bool { return s.stored(p) })
+}
+
+func (s *shop) stored(p position) bool {
+	var all struct{ Offsets []struct{ Offset position } }
+	s.worker.call(s.page.says("GET /connectors/outbox/offsets"), nil, &all)
+	return len(all.Offsets) == 1 && all.Offsets[0].Offset.Snapshot == nil && all.Offsets[0].Offset.reached(p)
 }
 
 // awaitTask waits for a state of the connector's task, and returns the task's error.
@@ -217,7 +220,7 @@ func decode(t *testing.T, r *kgo.Record) relay.Message {
 func same(t *testing.T, what string, got, want any) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s:\n got %.700s\nwant %.700s", what, fmt.Sprintf("%#v", got), fmt.Sprintf("%#v", want))
+		t.Errorf("%s:\n got %.3000s\nwant %.3000s", what, fmt.Sprintf("%#v", got), fmt.Sprintf("%#v", want))
 	}
 }
 
@@ -260,6 +263,17 @@ func (s *shop) checkHandled(handled *sync.Map) {
 			s.t.Error("the housekeeper has published a message")
 		}
 	}
+}
+
+// checkIdle checks that the connector lets go of the log while only other tables change.
+func (s *shop) checkIdle() {
+	s.exec(s.db, "CREATE TABLE others (n int)")
+	s.exec(s.db, "INSERT INTO others VALUES (1)")
+	end := s.end(s)
+	s.await("the connector to pass other tables' changes", func() bool {
+		s.exec(s.db, "UPDATE others SET n = n + 1")
+		return s.passed(s, end)
+	})
 }
 
 // delay enqueues a message that is due in an hour.

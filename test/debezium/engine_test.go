@@ -32,6 +32,8 @@ type engine struct {
 	drop []string
 	// end returns the end of the database's log.
 	end func(*shop) position
+	// passed reports whether the connector no longer needs the log before a position.
+	passed func(*shop, position) bool
 	// forget removes what a deleted connector leaves behind.
 	forget func(*shop)
 }
@@ -47,6 +49,9 @@ var engines = []engine{
 			ok(s.t, s.db.QueryRowContext(s.t.Context(), s.page.says("SELECT pg_current_wal_insert_lsn() - '0/0'")).Scan(&p.LSN))
 			return p
 		},
+		passed: func(s *shop, p position) bool {
+			return int64(s.count(s.rename("SELECT confirmed_flush_lsn - '0/0' FROM pg_replication_slots WHERE slot_name = 'outbox_debezium'"))) >= p.LSN
+		},
 		forget: func(s *shop) { s.insist(s.db, s.page.says("SELECT pg_drop_replication_slot('outbox_debezium')")) },
 	},
 	{
@@ -60,6 +65,7 @@ var engines = []engine{
 			ok(s.t, s.db.QueryRowContext(s.t.Context(), s.page.says(query)).Scan(&p.File, &p.Pos, new(any), new(any), new(any)))
 			return p
 		},
+		passed: (*shop).stored,
 		forget: func(s *shop) {
 			topic := s.page.says("outbox.schema")
 			ok(s.t, kafkatest.DeleteTopic(s.t.Context(), s.kafka, topic))
