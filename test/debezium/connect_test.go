@@ -118,7 +118,9 @@ func (w *worker) try(ctx context.Context, request string, body, answer any) erro
 
 // task returns the state of the connector's task, and its error if it has failed. Both are empty if there is no task.
 func (w *worker) task(ctx context.Context) (state, trace string) {
-	var status struct{ Tasks []struct{ State, Trace string } }
+	var status struct {
+		Tasks []struct{ State, Trace string }
+	}
 	if w.try(ctx, "GET /connectors/outbox/status", nil, &status) != nil || len(status.Tasks) == 0 {
 		return "", ""
 	}

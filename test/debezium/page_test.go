@@ -54,7 +54,7 @@ func (p page) config(title string) (config map[string]string) {
 		return config
 	}
 	section := p.section(title)
-	for _, pattern := range strings.Split(section.find("(?s)Remove (`.*?`)\\.\\s"), "`") {
+	for pattern := range strings.SplitSeq(section.find("(?s)Remove (`.*?`)\\.\\s"), "`") {
 		maps.DeleteFunc(config, func(name, _ string) bool {
 			matches, _ := path.Match(pattern, name)
 			return matches
