@@ -8,6 +8,7 @@ export GOGC=300 # trades memory for time, in the compiler and in tests
 readonly DEBIAN_PACKAGES=(
 	ca-certificates # for Go's downloads
 	debootstrap     # for the images
+	openjdk-17-jdk-headless maven # for Kafka
 	docker.io       # for testcontainers
 	iptables        # for Docker's networks
 	gcc libc6-dev   # for -race
@@ -127,9 +128,9 @@ check_leftovers() {
 	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
 }
 
-# install_programs: gets Redis 8, MySQL's client, the linter and the packages of examples/node.
+# install_programs: gets Kafka, Redis 8, MySQL's client, the linter and the packages of examples/node.
 install_programs() {
-	npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
+	.ci/kafka/kafka jars && npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
 		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1 \
 			"golangci-lint=$(sed --quiet 's/^LINT_VERSION := //p' Makefile)"
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dockertest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
@@ -24,6 +25,19 @@ func TestKafka(t *testing.T) {
 	t.Parallel()
 	b := kafkatest.Start(t)
 	runSuites(t, b.Address, b)
+	t.Run("fences", func(t *testing.T) {
+		r := reader{addr: b.Address}
+		awaitTransactions(t, r)
+		t.Run("StaleRelayIsFenced", func(t *testing.T) { staleRelayIsFenced(t, r) })
+		t.Run("OwnerTakesTheProducerBack", func(t *testing.T) { ownerTakesTheProducerBack(t, r) })
+	})
+}
+
+// awaitTransactions waits until a broker that has just started can coordinate transactions.
+func awaitTransactions(t *testing.T, r reader) {
+	t.Helper()
+	p, name := connect(t, r, kafka.Config{TransactionalID: "first"}), topic(t, r, 1, nil)
+	await.NoError(t, "a transaction", func(context.Context) error { return suite.Publish(t, p, suite.Message(name, "a"))[0] })
 }
 
 // TestServers runs the suites on the container images that the environment names.

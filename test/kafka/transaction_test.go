@@ -153,23 +153,25 @@ func TestFirstMessageOfTopicIsCommitted(t *testing.T) {
 }
 
 func TestStaleRelayIsFenced(t *testing.T) {
-	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) {
-		stale, owner := connect(t, r, kafka.Config{TransactionalID: "shop"}), connect(t, r, kafka.Config{TransactionalID: "shop"})
-		name := topic(t, r, 1, nil)
-		accepted(t, stale, leased(name, "a", 5))
-		accepted(t, owner, leased(name, "b", 6))
-		fenced(t, suite.Publish(t, stale, leased(name, "stale", 5), leased(name, "stale, too", 5)))
-		accepted(t, owner, leased(name, "c", 6))
-		// Other lanes are unaffected.
-		other := leased(name, "d", 5)
-		other.Lane = 4
-		accepted(t, stale, other)
-		// The stale relay regains the lane, with a gap in the epochs.
-		accepted(t, stale, leased(name, "e", 7))
-		fenced(t, suite.Publish(t, owner, leased(name, "stale", 6)))
-		accepted(t, owner, leased(name, "f", 8))
-		sees(t, r, name, "a", "b", "c", "d", "e", "f")
-	})
+	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) { staleRelayIsFenced(t, r) })
+}
+
+func staleRelayIsFenced(t *testing.T, r reader) {
+	stale, owner := connect(t, r, kafka.Config{TransactionalID: "shop"}), connect(t, r, kafka.Config{TransactionalID: "shop"})
+	name := topic(t, r, 1, nil)
+	accepted(t, stale, leased(name, "a", 5))
+	accepted(t, owner, leased(name, "b", 6))
+	fenced(t, suite.Publish(t, stale, leased(name, "stale", 5), leased(name, "stale, too", 5)))
+	accepted(t, owner, leased(name, "c", 6))
+	// Other lanes are unaffected.
+	other := leased(name, "d", 5)
+	other.Lane = 4
+	accepted(t, stale, other)
+	// The stale relay regains the lane, with a gap in the epochs.
+	accepted(t, stale, leased(name, "e", 7))
+	fenced(t, suite.Publish(t, owner, leased(name, "stale", 6)))
+	accepted(t, owner, leased(name, "f", 8))
+	sees(t, r, name, "a", "b", "c", "d", "e", "f")
 }
 
 // The old owner is about to commit when the new owner publishes.
@@ -196,19 +198,21 @@ func TestStaleCommitIsFenced(t *testing.T) {
 	})
 }
 
+func TestOwnerTakesTheProducerBack(t *testing.T) {
+	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) { ownerTakesTheProducerBack(t, r) })
+}
+
 // A relay that stalled before its first call fences the lane's new owner when it resumes. The
 // owner's next call fences that relay in turn.
-func TestOwnerTakesTheProducerBack(t *testing.T) {
-	transactionally(t, func(t *testing.T, _ *kfake.Cluster, r reader) {
-		late, owner := connect(t, r, kafka.Config{TransactionalID: "shop"}), connect(t, r, kafka.Config{TransactionalID: "shop"})
-		name := topic(t, r, 1, nil)
-		accepted(t, owner, leased(name, "a", 6))
-		accepted(t, late, leased(name, "late", 5))
-		fenced(t, suite.Publish(t, owner, leased(name, "b", 6)))
-		accepted(t, owner, leased(name, "b", 7))
-		fenced(t, suite.Publish(t, late, leased(name, "stale", 5)))
-		sees(t, r, name, "a", "late", "b")
-	})
+func ownerTakesTheProducerBack(t *testing.T, r reader) {
+	late, owner := connect(t, r, kafka.Config{TransactionalID: "shop"}), connect(t, r, kafka.Config{TransactionalID: "shop"})
+	name := topic(t, r, 1, nil)
+	accepted(t, owner, leased(name, "a", 6))
+	accepted(t, late, leased(name, "late", 5))
+	fenced(t, suite.Publish(t, owner, leased(name, "b", 6)))
+	accepted(t, owner, leased(name, "b", 7))
+	fenced(t, suite.Publish(t, late, leased(name, "stale", 5)))
+	sees(t, r, name, "a", "late", "b")
 }
 
 // Records stay invisible if the broker refuses the commit or does not answer it.
