@@ -72,6 +72,8 @@ func (d *driver) skipRetry(h *hold, q *window.Queue) {
 // setAside returns the reason for parking a message of the class untried.
 func (d *driver) setAside(c *class.Class) error {
 	switch {
+	case c.Asked(d.now) > 0 && !IsUnavailable(c.Cause):
+		return fmt.Errorf("%w: its destination asked for a pause", errSetAside)
 	case !c.Paused(d.now) || !IsUnavailable(c.Cause):
 		return fmt.Errorf("%w: its publishes are slow or fail", errSetAside)
 	case IsBackpressure(c.Cause):

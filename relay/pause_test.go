@@ -128,6 +128,23 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 	})
 }
 
+// A topic that has never failed is not blamed for its destination's pause.
+func TestReasonNamesTheDestinationsPause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMemory(1)
+		o := m.open(t)
+		asks := relay.Unavailable(relay.RetryAfter(errors.New("429"), time.Hour))
+		m.enqueue(t, o, outbox.Message{Topic: "a"})
+		defer run(t, o, &broker{answer: failingIf(asks, func(relay.Message) bool { return true })}, relay.Config{})()
+		time.Sleep(time.Minute)
+		id := m.enqueue(t, o, outbox.Message{Topic: "b"})[0]
+		time.Sleep(time.Minute)
+		if _, row := m.State(id); !strings.Contains(row.Reason, "asked for a pause") {
+			t.Errorf("got the reason %q, want the destination's pause", row.Reason)
+		}
+	})
+}
+
 type patientBroker struct{ *broker }
 
 func (patientBroker) RetryDefaults() (int, time.Duration) { return 30, 2 * time.Second }
