@@ -32,7 +32,8 @@
 // not disturb each other's batches. Config.Clients sets the number of clients.
 //
 // Consumers get a key's records in order within a partition. Adding partitions to a topic moves
-// keys, and there is no order between a key's old and new partition.
+// keys, and there is no order between a key's old and new partition. For up to ten seconds a key may use
+// both, until every client has noticed the change.
 //
 // # Duplicates
 //
@@ -58,14 +59,16 @@
 // The stale relay then fences the owner. The owner's call fails as Unavailable, and its next call
 // fences the stale relay. Until the owner has published, only the lease stops a stale relay.
 //
-// The user needs Write and Describe permissions on the transactional ids. Transactions are
-// tested with kfake, which speaks Kafka's protocol, but not with a real broker.
+// The user needs Write and Describe permissions on the transactional ids.
+//
+// Do not use transactions with Kafka 4.3.0 to 4.3.2, or 4.4.0. If a partition has no leader just after a commit,
+// those brokers never finish the transaction there, and its consumers stop (KAFKA-20734).
 //
 // # Receiving
 //
 // A [Source] reads topics in a consumer group, and only their committed records. The user needs the
 // permission Read on the topics and on the group. No other kind of consumer may use the group. A new group
-// starts at the oldest record. The source is tested with kfake, but not with a real broker.
+// starts at the oldest record.
 //
 // Each partition is read in order from the group's offset, and an offset is committed only after its records
 // are stored. So a partition's next owner may repeat records, but skips none. A key is in order as long as all
@@ -139,6 +142,8 @@ const (
 	defaultMaxBytes = 1 << 20
 	defaultClients  = 8
 	defaultLanes    = 64
+	// partitionsEvery is how often a client looks for new partitions. Until all have, they disagree on a key's partition.
+	partitionsEvery = 10 * time.Second
 	// transactionTimeout is the broker's timeout for a transaction.
 	transactionTimeout = 30 * time.Second
 	// minBytes is the lowest valid Config.MaxBytes. Any message without payload and headers fits in it.
@@ -200,7 +205,7 @@ func Connect(brokers string, cfg Config, options ...kgo.Opt) (*Publisher, error)
 	}
 	p := &Publisher{cfg: cfg, clients: make(chan *client, cfg.Clients), closed: make(chan struct{})}
 	p.missing.Grace = cfg.MissingGrace
-	p.options = append(slices.Concat([]kgo.Opt{kgo.ClientID("outbox-relay")}, options, connection),
+	p.options = append(slices.Concat([]kgo.Opt{kgo.ClientID("outbox-relay"), kgo.MetadataMaxAge(partitionsEvery)}, options, connection),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(1<<30),                  // in effect no limit: a call's size bounds the buffer
