@@ -6,20 +6,16 @@ package languages
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"log"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
-	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/long"
-	"github.com/outbox-suite/outbox/mysql"
-	"github.com/outbox-suite/outbox/postgres"
+	"github.com/outbox-suite/outbox/test/internal/dbtest"
 )
 
 func TestMain(m *testing.M) {
@@ -62,21 +58,8 @@ func everywhere(t *testing.T, test func(*testing.T, *language, database)) {
 }
 
 func newDatabase(t *testing.T, engine, server string) database {
-	open, options := postgres.Open, ""
-	if engine != "postgres" {
-		engine, open, options = "mysql", mysql.Open, " CHARACTER SET utf8mb4"
-	}
-	connect := func(dsn string) database {
-		db, err := open(dsn)
-		check(t, err)
-		t.Cleanup(func() { db.Close() })
-		return database{db, t, dsn, engine}
-	}
-	name := "languages_" + strings.ToLower(rand.Text()[:8])
-	admin := connect(server)
-	admin.exec("CREATE DATABASE " + name + options)
-	t.Cleanup(func() { admin.exec("DROP DATABASE " + name) })
-	return connect(dsns.WithDatabase(server, name))
+	db := dbtest.New(t, engine, server)
+	return database{db.DB, t, db.DSN, db.Dialect.Name()}
 }
 
 func (db database) exec(statement string) {

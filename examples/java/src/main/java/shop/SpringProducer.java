@@ -1,0 +1,14 @@
+package shop;
+
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+
+/** Starts Spring with Hibernate, and calls {@link Orders#changeAddress}. */
+@SpringBootApplication
+public class SpringProducer {
+    public static void main(String[] args) {
+        try (var context = SpringApplication.run(SpringProducer.class)) {
+            System.out.println(context.getBean(Orders.class).changeAddress(args[0], args[1]));
+        }
+    }
+}
