@@ -52,6 +52,8 @@ func TestSchemaRoutines(t *testing.T) {
 		{"atlas", "DELIMITER //\n", "+goose"},
 		{"goose", "END;\n-- +goose StatementEnd\n", "DELIMITER"},
 		{"golang-migrate", "END;\n\nCREATE PROCEDURE `mail_inbox_record`", "DELIMITER"},
+		{"flyway", "DELIMITER //\n", "+goose"},
+		{"liquibase", "END\n/\n", "DELIMITER"},
 	} {
 		out := s.OK("", "schema", "--engine", "mysql", "--prefix", "mail", "--routines", "--tool", c.tool)
 		if !strings.Contains(out, c.has) || strings.Contains(out, c.lacks) {
@@ -64,5 +66,21 @@ func TestSchemaRoutines(t *testing.T) {
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "sqlite", "--routines"}, "sqlite has no routines")
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--routines", "--tool", "gose"}, "use goose, ")
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--routines", "--grants"}, "leave out --grants")
-	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--tool", "goose"}, "only to --routines")
+}
+
+func TestSchemaForTools(t *testing.T) {
+	s := cmdtest.With(t, nil)
+	for tool, want := range map[string]string{
+		"flyway":    "-- version 4: ",
+		"goose":     "-- +goose Up\n\n-- version 4: ",
+		"liquibase": "--liquibase formatted sql\n\n--changeset outbox:version-4\n-- version 4: ",
+	} {
+		if out := s.OK("", "schema", "--engine", "mysql", "--from", "3", "--tool", tool); !strings.HasPrefix(out, want) {
+			t.Errorf("the script for %s should begin with %q:\n%s", tool, want, out)
+		}
+	}
+	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--tool", "gose"}, "use goose, ")
+	for _, flag := range []string{"--grants", "--json"} {
+		s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "mysql", "--tool", "goose", flag}, "leave out --grants and --json")
+	}
 }

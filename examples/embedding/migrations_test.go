@@ -22,7 +22,7 @@ import (
 )
 
 func TestGoose(t *testing.T) {
-	migrateWith(t, "goose", ".sql", "-- +goose Up\n", func(t *testing.T, d database, folder string) {
+	migrateWith(t, "goose", ".sql", func(t *testing.T, d database, folder string) {
 		provider, err := goose.NewProvider(goose.Dialect(d.dialect.Name()), d.open(t), os.DirFS(folder))
 		check(t, err)
 		_, err = provider.Up(t.Context())
@@ -31,7 +31,7 @@ func TestGoose(t *testing.T) {
 }
 
 func TestGolangMigrate(t *testing.T) {
-	migrateWith(t, "golang-migrate", ".up.sql", "", func(t *testing.T, d database, folder string) {
+	migrateWith(t, "golang-migrate", ".up.sql", func(t *testing.T, d database, folder string) {
 		if d.isMySQL() {
 			d.dsn = "mysql://" + d.dsn
 		}
@@ -44,7 +44,7 @@ func TestGolangMigrate(t *testing.T) {
 
 // TestAtlas does what `atlas migrate hash` and `atlas migrate apply` do.
 func TestAtlas(t *testing.T) {
-	migrateWith(t, "atlas", ".sql", "", func(t *testing.T, d database, folder string) {
+	migrateWith(t, "atlas", ".sql", func(t *testing.T, d database, folder string) {
 		dir, err := atlas.NewLocalDir(folder)
 		check(t, err)
 		sum, err := dir.Checksum()
@@ -63,11 +63,11 @@ func TestAtlas(t *testing.T) {
 }
 
 // migrateWith saves the tables and the routines as two migrations, and has a tool apply them.
-func migrateWith(t *testing.T, tool, extension, header string, apply func(t *testing.T, d database, folder string)) {
+func migrateWith(t *testing.T, tool, extension string, apply func(t *testing.T, d database, folder string)) {
 	onBoth(t, func(t *testing.T, d database) {
 		folder := t.TempDir()
 		for name, script := range map[string]string{
-			"001_outbox":   header + d.command(t, "schema"),
+			"001_outbox":   d.command(t, "schema", "--tool", tool),
 			"002_routines": d.command(t, "schema", "--routines", "--tool", tool),
 		} {
 			check(t, os.WriteFile(filepath.Join(folder, name+extension), []byte(script), 0o600))

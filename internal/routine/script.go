@@ -6,7 +6,18 @@ import (
 )
 
 // Tools lists the migration tools that [Engine.Script] writes for.
-var Tools = []string{"goose", "golang-migrate", "atlas"}
+var Tools = []string{"goose", "golang-migrate", "atlas", "flyway", "liquibase"}
+
+// Header returns the lines that a tool needs at the top of each migration.
+func Header(tool string) string {
+	switch tool {
+	case "goose":
+		return "-- +goose Up\n\n"
+	case "liquibase":
+		return "--liquibase formatted sql\n\n"
+	}
+	return ""
+}
 
 // Script returns a script that creates all routines, for one of [Tools] or else for the engine's command-line client.
 // They disagree on how to end a statement that contains semicolons.
@@ -19,13 +30,14 @@ func (e Engine) Script(tool string) string {
 	if e.Atomic && tool == "" { // the tools begin their own
 		statements = slices.Concat([]string{"BEGIN"}, statements, []string{"COMMIT"})
 	}
-	if e.Frame != nil && (tool == "" || tool == "atlas") { // Atlas reads the clients' delimiters
+	if e.Frame != nil && (tool == "" || tool == "atlas" || tool == "flyway") { // these read the clients' delimiters
 		return e.Frame(statements)
 	}
-	var parts []string
-	if tool == "goose" {
-		parts = append(parts, "-- +goose Up\n")
+	if tool == "liquibase" {
+		// One changeset, so that a retry prepares its session again. The comments stay, because one may be a routine's mark.
+		return Header(tool) + "--changeset outbox:routines endDelimiter:/ stripComments:false\n" + strings.Join(statements, "\n/\n\n") + "\n/\n"
 	}
+	var parts []string
 	for _, statement := range statements {
 		if tool == "golang-migrate" && e.Embed != nil { // it sends the file as one batch
 			statement = e.Embed(statement)
@@ -35,5 +47,5 @@ func (e Engine) Script(tool string) string {
 		}
 		parts = append(parts, statement)
 	}
-	return strings.Join(parts, "\n")
+	return Header(tool) + strings.Join(parts, "\n")
 }

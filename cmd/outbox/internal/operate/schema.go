@@ -26,8 +26,10 @@ version, which outbox status shows, as --from.
 
 With --routines it instead prints the optional step that migrate runs last: the
 routines that producers in other languages call. Run it after the tables, with the
-same --schema, --prefix and --lanes. It is written for the engine's own client, or
-for the migration tool that --tool names.
+same --schema, --prefix and --lanes.
+
+Both scripts are written for the engine's own client, or for the migration tool that
+--tool names.
 
 With --grants it instead prints the least privileges for four roles: producer,
 relay, operator and consumer. --partition-done day adds a final step that partitions
@@ -36,6 +38,7 @@ done.
 Example:
   outbox schema --engine postgres --schema shop --lanes 32 > outbox.sql
   outbox schema --engine postgres --schema shop --lanes 32 --from 2 > upgrade.sql
+  outbox schema --engine mysql --tool goose > migrations/001_outbox.sql
   outbox schema --engine mysql --routines --tool goose > migrations/002_routines.sql
   outbox schema --engine mysql --grants`,
 	Setup: func(fs *flag.FlagSet) cli.Action {
@@ -44,7 +47,7 @@ Example:
 		name := fs.String("engine", "", "the `engine`: "+strings.Join(database.EngineNames(), ", ")+"; default: that of the DSN")
 		grants := fs.Bool("grants", false, "print the GRANT statements instead")
 		routines := fs.Bool("routines", false, "print the routines for other languages instead")
-		tool := fs.String("tool", "", "with --routines, the migration `tool` to write for: "+strings.Join(routine.Tools, ", "))
+		tool := fs.String("tool", "", "the migration `tool` to write for: "+strings.Join(routine.Tools, ", "))
 		from := fs.Int("from", 0, "only the steps after this `version` of the schema")
 		partition := partitionFlag(fs)
 		asJSON := fs.Bool("json", false, "print a JSON array of steps: version, name, sql")
@@ -52,8 +55,10 @@ Example:
 			switch {
 			case *routines && (*grants || *from != 0 || *partition):
 				return cli.Usagef("routines are a step of their own: leave out --grants, --from and --partition-done")
-			case *tool != "" && !*routines:
-				return cli.Usagef("tool applies only to --routines: every tool runs the tables' steps as they are")
+			case *tool != "" && !slices.Contains(routine.Tools, *tool):
+				return cli.Usagef("tool is %q: use %s, or leave it out for the engine's own client and for tools that read its scripts", *tool, strings.Join(routine.Tools, ", "))
+			case *tool != "" && (*grants || *asJSON && !*routines):
+				return cli.Usagef("tool writes a migration of the tables or routines: leave out --grants and --json")
 			}
 			e, store, err := chosenStore(p, t, *name)
 			switch {
@@ -64,7 +69,7 @@ Example:
 			case *routines:
 				return printRoutines(p, e, store, *tool, *asJSON)
 			}
-			return printSteps(p, e, store, *from, *partition, *asJSON)
+			return printSteps(p, e, store, *tool, *from, *partition, *asJSON)
 		}
 	},
 }
@@ -88,7 +93,7 @@ func chosenStore(p *cli.Process, t database.Target, name string) (e database.Eng
 	return e, store, err
 }
 
-func printSteps(p *cli.Process, e database.Engine, store dialect.Store, from int, partition, asJSON bool) error {
+func printSteps(p *cli.Process, e database.Engine, store dialect.Store, tool string, from int, partition, asJSON bool) error {
 	steps := store.Steps()
 	newest := steps[len(steps)-1].Version
 	if from < 0 || from > newest {
@@ -114,16 +119,25 @@ func printSteps(p *cli.Process, e database.Engine, store dialect.Store, from int
 		}
 		return cli.WriteJSON(p.Stdout, all)
 	}
+	_, err := fmt.Fprint(p.Stdout, stepsScript(steps, tool))
+	return err
+}
+
+// stepsScript joins steps into a script for a tool, or else for the engine's client.
+func stepsScript(steps []dialect.Step, tool string) string {
+	var script strings.Builder
+	script.WriteString(routine.Header(tool))
 	for i, s := range steps {
 		title := fmt.Sprintf("version %d", s.Version)
 		if i > 0 && s.Version == steps[i-1].Version {
 			title = "behind " + title
 		}
-		if _, err := fmt.Fprintf(p.Stdout, "-- %s: %s\n\n%s\n", title, s.Name, s.SQL); err != nil {
-			return err
+		if tool == "liquibase" {
+			fmt.Fprintf(&script, "--changeset outbox:%s\n", strings.ReplaceAll(title, " ", "-"))
 		}
+		fmt.Fprintf(&script, "-- %s: %s\n\n%s\n", title, s.Name, s.SQL)
 	}
-	return nil
+	return script.String()
 }
 
 func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON bool) error {
@@ -142,9 +156,6 @@ func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool 
 	routines, ok := routine.Of(store)
 	if !ok {
 		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
-	}
-	if tool != "" && !slices.Contains(routine.Tools, tool) {
-		return cli.Usagef("tool is %q: use %s, or leave it out for the engine's own client and for tools that read its scripts", tool, strings.Join(routine.Tools, ", "))
 	}
 	script := routines.Script(tool)
 	if asJSON {

@@ -1,0 +1,105 @@
+//go:build unix
+
+// Package clients tests against other people's libraries and tools: Kafka's Java client, the CloudEvents SDKs,
+// Standard Webhooks, Flyway and Liquibase.
+//
+// The tests need OUTBOX_LONG=1, a JDK with Maven, and Python 3.11 with pip. They download the versions
+// that testdata pins into the user's cache.
+package clients
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/test/internal/javatest"
+)
+
+// scratch is the folder for what the tests build.
+var scratch string
+
+func TestMain(m *testing.M) {
+	var err error
+	if scratch, err = os.MkdirTemp("", "outbox"); err != nil {
+		log.Fatal(err)
+	}
+	status := containers.Main(m)
+	_ = os.RemoveAll(scratch) // it is temporary
+	os.Exit(status)
+}
+
+// A program is a command line that runs someone else's library.
+type program struct {
+	javatest.Command
+	line []string
+}
+
+// java returns the program that runs a class of testdata/java or of a library.
+func java(t *testing.T, class string) program {
+	t.Helper()
+	javatest.Require(t)
+	path, err := classPath()
+	check(t, err)
+	return program{line: []string{"java", "-cp", path, class}}
+}
+
+var classPath = sync.OnceValues(func() (string, error) {
+	const pom = "testdata/java/pom.xml"
+	jars, err := download(pom, "-DoutputDirectory=", "mvn", "--batch-mode", "--quiet", "--file", pom,
+		"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
+	if err != nil {
+		return "", err
+	}
+	path := scratch + ":" + jars + "/*"
+	sources, _ := filepath.Glob("testdata/java/*.java") // the pattern is valid
+	_, err = javatest.Command{}.Run(context.Background(), "javac", append([]string{"-proc:none", "-cp", path, "-d", scratch}, sources...)...)
+	return path, err
+})
+
+// download runs a command that gets the packages of a list, unless the cache has them, and returns their folder.
+// The command takes the folder in the flag target.
+func download(list, target, name string, args ...string) (string, error) {
+	content, err := os.ReadFile(list)
+	if err != nil {
+		return "", err
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(cache, "outbox", fmt.Sprintf("clients-%.8x", sha256.Sum256(content)))
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
+	}
+	part := fmt.Sprint(dir, ".", os.Getpid())
+	defer func() { _ = os.RemoveAll(part) }()
+	if _, err := (javatest.Command{}).Run(context.Background(), name, append(args, target+part)...); err != nil {
+		return "", err
+	}
+	if err := os.Rename(part, dir); err != nil && !os.IsExist(err) { // another run may have been faster
+		return "", err
+	}
+	return dir, nil
+}
+
+// run runs the program, which must succeed, and returns its output.
+func (p program) run(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := p.Run(t.Context(), p.line[0], slices.Concat(p.line[1:], args)...)
+	check(t, err)
+	return out
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
