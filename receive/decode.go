@@ -94,10 +94,17 @@ func (e *envelope) parse(body []byte, plain bool) bool {
 // payload returns m's payload. An event in JSON form carries text of another content type as a JSON string.
 func (e *envelope) payload(m *relay.Message) []byte {
 	var text string
-	if m.ContentType != "" && !strings.Contains(strings.ToLower(m.ContentType), "json") && bytes.HasPrefix(e.Data, []byte(`"`)) && json.Unmarshal(e.Data, &text) == nil {
+	if !isJSON(m.ContentType) && bytes.HasPrefix(e.Data, []byte(`"`)) && json.Unmarshal(e.Data, &text) == nil {
 		return []byte(text)
 	}
 	return m.Payload
+}
+
+// isJSON reports whether an event's data is a JSON value. That of application/x-ndjson, for example, is text.
+func isJSON(contentType string) bool {
+	mediaType, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	mediaType = strings.TrimSpace(mediaType)
+	return mediaType == "" || strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
 }
 
 // readPlain decodes a message that is not a CloudEvent.

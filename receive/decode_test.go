@@ -54,6 +54,18 @@ func TestDecode(t *testing.T) {
 		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop]"},
 		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":42,"data":{"a": 1}}`)}, want: foreignID + ` t 42 paid application/json {"a": 1} map[origin:/shop]`},
 		"JSONWithText": {in: delivery{Body: []byte(json + `"datacontenttype":"text/xml","data":"<a b=\"c\"/>"}`)}, want: foreignID + ` t  paid text/xml <a b="c"/> map[origin:/shop]`},
+		"JSONWithLines": {
+			in:   delivery{Body: []byte(json + `"datacontenttype":"application/x-ndjson","data":"1\n2"}`)},
+			want: foreignID + " t  paid application/x-ndjson 1\n2 map[origin:/shop]",
+		},
+		"JSONWithParameter": {
+			in:   delivery{Body: []byte(json + `"datacontenttype":"text/plain; of=a+json","data":"a"}`)},
+			want: foreignID + " t  paid text/plain; of=a+json a map[origin:/shop]",
+		},
+		"JSONWithString": {
+			in:   delivery{Body: []byte(json + `"datacontenttype":"application/vnd.a+JSON ; v","data":"a"}`)},
+			want: foreignID + ` t  paid application/vnd.a+JSON ; v "a" map[origin:/shop]`,
+		},
 		"Plain": {
 			cfg: receive.Config{Plain: true}, in: delivery{ID: "1", Topic: "/shop", Key: "k", Headers: pairs("a b:", "1\n", "x", "1", "x", "2", "Content-Type", "text/csv"), Body: []byte("1,2")},
 			want: foreignID + " /shop k /shop text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A x:1, 2]",
