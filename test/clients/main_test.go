@@ -12,6 +12,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/test/internal/javatest"
 )
 
@@ -30,6 +32,7 @@ func TestMain(m *testing.M) {
 	if scratch, err = os.MkdirTemp("", "outbox"); err != nil {
 		log.Fatal(err)
 	}
+	slog.SetLogLoggerLevel(slog.LevelError)
 	status := containers.Main(m)
 	_ = os.RemoveAll(scratch) // it is temporary
 	os.Exit(status)
@@ -63,6 +66,22 @@ var classPath = sync.OnceValues(func() (string, error) {
 	return path, err
 })
 
+// python returns the program that runs a script of testdata/python.
+func python(t *testing.T, script string) program {
+	t.Helper()
+	long.Skip(t)
+	var p program
+	if _, err := p.Run(t.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)"); err != nil {
+		long.Missing(t, "python", err)
+	}
+	const pins = "testdata/python/requirements.txt"
+	packages, err := download(pins, "--target=", "python3", "-m", "pip", "install", "--quiet", "--no-deps", "--requirement", pins)
+	check(t, err)
+	p.line = []string{"python3", "-S", "testdata/python/" + script} // -S hides the machine's own packages
+	p.Env = []string{"PYTHONPATH=" + packages}
+	return p
+}
+
 // download runs a command that gets the packages of a list, unless the cache has them, and returns their folder.
 // The command takes the folder in the flag target.
 func download(list, target, name string, args ...string) (string, error) {
@@ -89,10 +108,14 @@ func download(list, target, name string, args ...string) (string, error) {
 	return dir, nil
 }
 
+func (p program) try(t *testing.T, args ...string) (string, error) {
+	return p.Run(t.Context(), p.line[0], slices.Concat(p.line[1:], args)...)
+}
+
 // run runs the program, which must succeed, and returns its output.
 func (p program) run(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := p.Run(t.Context(), p.line[0], slices.Concat(p.line[1:], args)...)
+	out, err := p.try(t, args...)
 	check(t, err)
 	return out
 }
