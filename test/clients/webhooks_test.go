@@ -44,7 +44,7 @@ func TestStandardWebhooks(t *testing.T) {
 		for key, want := range map[string]int{shortest: http.StatusNoContent, longest: http.StatusNoContent, stranger: http.StatusUnauthorized} {
 			for _, r := range list[wire](t, library.with(t, requests), "sign", key) {
 				if got := serve(t, source, r); got != want {
-					t.Errorf("%s: got the status %d, want %d", r.Headers["webhook-id"], got, want)
+					t.Fatalf("%s: got the status %d, want %d", r.Headers["webhook-id"], got, want)
 				}
 				if r.Body = append(r.Body, ' '); serve(t, source, r) != http.StatusUnauthorized {
 					t.Errorf("%s: a changed body was accepted", r.Headers["webhook-id"])

@@ -3,7 +3,7 @@
 import json
 import sys
 from base64 import b64decode
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from standardwebhooks import Webhook, WebhookVerificationError
 
@@ -11,7 +11,7 @@ webhook = Webhook(sys.argv[2])
 
 
 def sign(request):
-    headers, now = request["headers"], datetime.now(timezone.utc)
+    headers, now = request["headers"], datetime.now(UTC)
     headers["webhook-timestamp"] = str(int(now.timestamp()))
     headers["webhook-signature"] = webhook.sign(headers["webhook-id"], now, b64decode(request["body"]))
     return request
