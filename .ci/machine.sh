@@ -128,10 +128,10 @@ check_leftovers() {
 	left=$(orphans) && [[ -z $left ]] || { echo "the tests left containers behind: $left"; return 1; }
 }
 
-# install_programs: gets Kafka, Redis 8, MySQL's client, the linter and the packages of examples/node.
+# install_programs: gets Kafka, Redis 8, MySQL's client, the linters and the packages of examples/node.
 install_programs() {
 	.ci/kafka/kafka jars && npm ci --prefix examples/node --no-audit --no-fund --loglevel=error &&
-		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1 \
+		conda "$tmp/programs" redis-server=8.6.1 mysql-client=9.7.1 ruff=0.16.9 \
 			"golangci-lint=$(sed --quiet 's/^LINT_VERSION := //p' Makefile)"
 }
 

@@ -4,12 +4,13 @@ import json
 import sys
 from base64 import b64decode, b64encode
 from datetime import datetime
+from typing import Any
 
 from cloudevents.core.bindings import http, kafka
 from cloudevents.core.v1.event import CloudEvent
 
 
-def encode(binding, mode, given):
+def encode(binding: str, mode: str, given: dict[str, Any]) -> dict[str, Any]:
     attributes, data = given["attributes"], given["data"]
     attributes["time"] = datetime.fromisoformat(attributes["time"])
     if data is not None:  # an application passes an object for JSON, and a string for text
@@ -27,7 +28,7 @@ def encode(binding, mode, given):
     return {"key": record.key and record.key.encode(), "headers": headers, "body": record.value}
 
 
-def decode(binding, wire):
+def decode(binding: str, wire: dict[str, Any]) -> dict[str, Any]:
     key, body = (wire[name] and b64decode(wire[name]) for name in ("key", "body"))
     if binding == "http":
         event = http.from_http_event(http.HTTPMessage(wire["headers"], body or b""))
