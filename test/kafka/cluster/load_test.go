@@ -131,7 +131,7 @@ func (l *load) relay(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	defer p.Close() //nolint:errcheck // it never fails
+	defer p.Close()
 	// A fault of the cluster must cost no attempt. With one attempt, a message that pays for a fault is dead.
 	r, err := relay.New(l.producer, p, relay.Config{MaxAttempts: 1, BreakerMax: 2 * time.Second, Observer: relay.NewLog(l.producer, relay.LogConfig{Logger: log})})
 	if err != nil {

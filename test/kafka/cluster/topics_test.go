@@ -97,7 +97,7 @@ func compaction(t *testing.T, c *cluster) {
 		}))
 		p, err := kafka.Connect(c.addresses, cfg)
 		must(t, err)
-		defer p.Close() //nolint:errcheck // it never fails
+		defer p.Close()
 		await.NoError(t, "a refusal", func(context.Context) error {
 			errs := suite.Publish(t, p, suite.Message(topic, "a"), suite.Message(topic, ""), suite.Message(topic, "b"))
 			if errs[0] != nil || !relay.IsPermanent(errs[1]) || errs[2] != nil {
