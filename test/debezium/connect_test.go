@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
+	"github.com/outbox-suite/outbox/test/internal/javatest"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
@@ -26,21 +26,10 @@ type worker struct {
 	address string
 }
 
-// output runs a program and returns what it prints.
-func output(t *testing.T, cmd *exec.Cmd) string {
-	t.Helper()
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %v\n%s%s", cmd, err, out, &log)
-	}
-	return strings.TrimSpace(string(out))
-}
-
 // plugin returns a copy of an engine's connector, alone in its parent folder.
 func plugin(t *testing.T, engine string) string {
-	jars := output(t, exec.CommandContext(t.Context(), root+"/.ci/debezium/debezium", engine))
+	jars, err := javatest.Command{}.Run(t.Context(), root+"/.ci/debezium/debezium", engine)
+	ok(t, err)
 	t.Log("with", filepath.Base(jars))
 	dir := filepath.Join(t.TempDir(), "debezium")
 	ok(t, os.CopyFS(dir, os.DirFS(jars)))

@@ -40,7 +40,11 @@ func (s *shop) produce() (stop func()) {
 	}
 	var running sync.WaitGroup
 	stopped := make(chan struct{})
-	for range producers {
+	seed := rand.Uint64()
+	s.t.Logf("seed %d", seed)
+	for i := range uint64(producers) {
+		dice := rand.New(rand.NewPCG(seed, i))
+		change := func(ctx context.Context, tx *sql.Tx) error { return s.change(ctx, tx, dice) }
 		running.Go(func() {
 			for {
 				select {
@@ -48,7 +52,7 @@ func (s *shop) produce() (stop func()) {
 					return
 				case <-time.After(60 * time.Millisecond):
 				}
-				if err := s.box.InTx(context.Background(), nil, s.change); err != nil && !errors.Is(err, errRollback) {
+				if err := s.box.InTx(context.Background(), nil, change); err != nil && !errors.Is(err, errRollback) {
 					s.t.Errorf("produce: %v", err)
 					return
 				}
@@ -61,8 +65,8 @@ func (s *shop) produce() (stop func()) {
 }
 
 // change takes one to three steps on an account.
-func (s *shop) change(ctx context.Context, tx *sql.Tx) error {
-	id, steps, last := rand.IntN(accounts), 1+rand.IntN(3), 0
+func (s *shop) change(ctx context.Context, tx *sql.Tx, dice *rand.Rand) error {
+	id, steps, last := dice.IntN(accounts), 1+dice.IntN(3), 0
 	if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE accounts SET n = n + %d WHERE id = %d", steps, id)); err != nil {
 		return err
 	}
@@ -74,7 +78,7 @@ func (s *shop) change(ctx context.Context, tx *sql.Tx) error {
 			return err
 		}
 	}
-	if rand.IntN(10) == 0 {
+	if dice.IntN(10) == 0 {
 		return errRollback
 	}
 	return nil

@@ -16,19 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/outbox-suite/outbox/internal/freeport"
-	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/test/internal/javatest"
 )
 
 // Script returns the path of the script that runs Kafka's programs, once it has their jars.
 // It skips the test without Java and Maven, and unless slow tests run.
 func Script(tb testing.TB) string {
 	tb.Helper()
-	long.Skip(tb)
-	for _, program := range []string{"java", "mvn"} {
-		if _, err := exec.LookPath(program); err != nil {
-			long.Missing(tb, "java", err)
-		}
-	}
+	javatest.Require(tb)
 	path, err := script()
 	if err != nil {
 		tb.Fatal(err)

@@ -59,11 +59,6 @@ func Partitions(ctx context.Context, k *kgo.Client, topic string) ([]kmsg.Metada
 
 // Ends returns the end offsets of a topic's partitions.
 func Ends(ctx context.Context, k *kgo.Client, topic string) (map[int32]int64, error) {
-	return Offsets(ctx, k, topic, -1)
-}
-
-// Offsets returns the offsets of a topic's partitions at a timestamp. -1 means the end, and -2 the start.
-func Offsets(ctx context.Context, k *kgo.Client, topic string, timestamp int64) (map[int32]int64, error) {
 	partitions, err := Partitions(ctx, k, topic)
 	if err != nil {
 		return nil, err
@@ -72,7 +67,7 @@ func Offsets(ctx context.Context, k *kgo.Client, topic string, timestamp int64) 
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
 	for _, p := range partitions {
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp = p.Partition, timestamp
+		rp.Partition, rp.Timestamp = p.Partition, -1 // the end
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, rp)
 	}
 	resp, err := req.RequestWith(ctx, k)

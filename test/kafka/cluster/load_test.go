@@ -93,18 +93,18 @@ func (c *cluster) startLoad(t *testing.T, s setup) *load {
 func (l *load) event() outbox.Event[int] { return outbox.Event[int]{Topic: l.topic, Type: "counted"} }
 
 // count enqueues the next number of every key, four times a second. While the effects lag
-// far behind, it does so every other second, so that a slow machine catches up.
+// far behind, it does so on every eighth tick, so that a slow machine catches up.
 func (l *load) count(ctx context.Context) error {
-	var last time.Time
-	for tick := time.Tick(250 * time.Millisecond); ctx.Err() == nil; <-tick {
+	tick := time.Tick(250 * time.Millisecond)
+	for n := 0; ctx.Err() == nil; n++ {
+		<-tick
 		var effects int
 		if err := l.service.DB().QueryRowContext(ctx, "SELECT count(*) FROM effects").Scan(&effects); err != nil {
 			return err
 		}
-		if l.sent-effects/keys > 10 && time.Since(last) < 2*time.Second {
+		if l.sent-effects/keys > 10 && n%8 != 0 {
 			continue
 		}
-		last = time.Now()
 		err := l.producer.InTx(context.WithoutCancel(ctx), nil, func(ctx context.Context, tx *sql.Tx) error {
 			for key := range keys {
 				if _, err := l.event().Enqueue(ctx, l.producer, tx, strconv.Itoa(key), l.sent+1); err != nil {

@@ -9,7 +9,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"log"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,26 +20,15 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
-	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/test/internal/dbtest"
 	"github.com/outbox-suite/outbox/test/internal/javatest"
 )
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "outbox")
-	if err == nil && long.Enabled() {
-		err = cmdtest.Build(dir)
-	}
-	if err != nil {
-		log.Fatal(err)
-	}
-	status := containers.Main(m)
-	_ = os.RemoveAll(dir) // it is temporary
-	os.Exit(status)
-}
+func TestMain(m *testing.M) { os.Exit(containers.Main(m)) }
 
 func TestExample(t *testing.T) {
 	javatest.Require(t)
+	check(t, cmdtest.Build(t.TempDir()))
 	built := shop{t: t, Command: javatest.Command{Dir: t.TempDir()}}
 	check(t, os.CopyFS(built.Dir, os.DirFS("../../../examples/java")))
 	built.ok(built.readme("mvn ")[0])
