@@ -26,6 +26,7 @@ func runRelay(ctx context.Context, p *parent, s spec) error {
 		return err
 	}
 	var publisher relay.Publisher = &mortal{sound, p}
+	patience := lease
 	switch s.Broken {
 	case acceptsAll:
 		publisher = relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
@@ -34,13 +35,15 @@ func runRelay(ctx context.Context, p *parent, s spec) error {
 			}
 			return nil
 		})
-	case settlesFirst:
-		publisher = relay.PublisherFunc(func(_ context.Context, messages []relay.Message) []error {
-			later := append([]relay.Message(nil), messages...)
-			time.AfterFunc(500*time.Millisecond, func() { sound.Publish(context.Background(), later) })
-			return nil
+	case settlesUnsent:
+		publisher = relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
+			if slices.ContainsFunc(messages, func(m relay.Message) bool { return m.Seq%10 == 5 }) {
+				return nil
+			}
+			return sound.Publish(ctx, messages)
 		})
 	case publishesTwice:
+		patience = time.Hour // a timeout would excuse the duplicates
 		publisher = relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
 			sound.Publish(ctx, messages)
 			return sound.Publish(ctx, messages)
@@ -49,8 +52,8 @@ func runRelay(ctx context.Context, p *parent, s spec) error {
 		publisher = &reverser{Publisher: sound}
 	}
 	r, err := relay.New(o, publisher, relay.Config{
-		Owner: s.Name, Workers: 2, Batch: s.Batch, Lease: lease, PollMax: 100 * time.Millisecond,
-		PublishTimeout: 2 * time.Second, MaxAttempts: 1000,
+		Owner: s.Name, Workers: 2, Batch: s.Batch, Lease: patience, PollMax: 100 * time.Millisecond,
+		PublishTimeout: patience, MaxAttempts: 1000,
 		RetryMin: 10 * time.Millisecond, RetryMax: 200 * time.Millisecond,
 		BreakerMin: 50 * time.Millisecond, BreakerMax: 200 * time.Millisecond,
 		WaitForDatabase: true, Observer: relay.ObserverFunc(p.observe),

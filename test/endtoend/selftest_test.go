@@ -23,7 +23,7 @@ func TestBreakages(t *testing.T) {
 	}{
 		{noInbox, "NoInbox", "nats", []fault{consumerDies}, "repeated"},
 		{acceptsAll, "AcceptsAll", "nats", []fault{brokerKilled}, "lost"},
-		{settlesFirst, "SettlesFirst", "nats", []fault{relayKilled}, "lost"},
+		{settlesUnsent, "SettlesUnsent", "nats", nil, "lost"},
 		{reverses, "Reverses", "nats", nil, "order"},
 		{enqueuesOut, "EnqueuesOutside", "nats", nil, "unexpected"},
 		{publishesTwice, "PublishesTwice", "kafka", nil, "twice"}, // NATS would deduplicate it

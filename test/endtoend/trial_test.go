@@ -20,7 +20,7 @@ import (
 const (
 	noInbox        = "the consumer knows no inbox"
 	acceptsAll     = "the publisher accepts whatever the broker says"
-	settlesFirst   = "the relay settles before it publishes"
+	settlesUnsent  = "the relay settles some messages without publishing them"
 	publishesTwice = "the relay publishes everything twice"
 	reverses       = "the publisher declares an order that it does not keep"
 	enqueuesOut    = "the producer enqueues outside its transaction"
