@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -37,6 +38,7 @@ func (o *Outbox) Check(ctx context.Context) error {
 
 // warn logs each distinct warning once.
 func (o *Outbox) warn(ctx context.Context, warning string) {
+	warning = shell.Address(warning, shell.Selector(o.tables))
 	if _, logged := o.warned.LoadOrStore(warning, nil); !logged {
 		cmp.Or(o.logger, slog.Default()).WarnContext(ctx, "outbox needs attention", "engine", o.dialect.Name(), "finding", warning)
 	}
@@ -62,7 +64,7 @@ func (o *Outbox) Problems(in dialect.Inspection) []string {
 	if in.Version > 0 && in.Lanes != o.tables.Lanes {
 		problems = append(problems, (&dialect.LanesError{Schema: in.Lanes, Set: o.tables.Lanes}).Error())
 	}
-	return problems
+	return shell.AddressAll(problems, shell.Selector(o.tables))
 }
 
 // Warnings returns the findings of an inspection that deserve attention but do not stop the
@@ -72,7 +74,7 @@ func (o *Outbox) Warnings(in dialect.Inspection) []string {
 	if needed, newest := o.versions(); needed <= in.Version && in.Version < newest {
 		warnings = append(warnings, fmt.Sprintf("the schema is version %d and works, but version %d is available: run `outbox migrate` or call Migrate", in.Version, newest))
 	}
-	return warnings
+	return shell.AddressAll(warnings, shell.Selector(o.tables))
 }
 
 // versions returns the oldest schema this program runs on and the newest it knows.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Errors to test for with [errors.Is].
@@ -123,5 +124,5 @@ func (o *Outbox) wrap(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Op: op, Engine: o.dialect.Name(), Class: o.dialect.Classify(err), Err: err}
+	return shell.AddressError(&Error{Op: op, Engine: o.dialect.Name(), Class: o.dialect.Classify(err), Err: err}, shell.Selector(o.tables))
 }

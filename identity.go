@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -31,7 +32,7 @@ func (o *Outbox) NewIdentity(ctx context.Context) error {
 		return fmt.Errorf("%s: %w: %s", op, ErrNotReady, in.Problems[0]) // the other side of the move relies on the id
 	}
 	if in.Identity == "" {
-		return fmt.Errorf("%s: %w: the outbox has no id yet: run `outbox migrate` or call Migrate", op, ErrNotReady)
+		return fmt.Errorf("%s: %w: the outbox has no id yet: run `outbox migrate%s` or call Migrate", op, ErrNotReady, shell.Selector(o.tables))
 	}
 	return o.wrap(op, store.SetID(ctx, o.db, uuid.New()))
 }

@@ -83,6 +83,9 @@ func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions)
 		return p.o.ReplayWith(ctx, f, opts)
 	}
 	selection := limited(f.String(), opts.Limit)
+	if opts.NewIDs {
+		selection += " --new-ids"
+	}
 	if opts.Resume != "" {
 		selection += " --resume " + shell.Quote(opts.Resume)
 	}

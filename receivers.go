@@ -25,6 +25,8 @@ type ReceiverState struct {
 	// Source describes where the messages come from. It is empty if a relay publishes straight into
 	// the outbox. Such a receiver reports only while messages arrive.
 	Source string `json:"source,omitempty"`
+	// Start is the time from which a new group or subscription reads. It is zero for the oldest message.
+	Start time.Time `json:"start,omitzero"`
 	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
 	Running bool `json:"running"`
 	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each

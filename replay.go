@@ -29,6 +29,10 @@ type ReplayOptions struct {
 	// Rate limits the messages per second, so that relays and producers keep their pace. A
 	// lower rate uses smaller steps. Zero means no limit.
 	Rate int
+	// NewIDs gives each message a new id and no revision, so that consumers handle it again. The header "replayof" holds
+	// its original id. Messages that have this header are replayed only by id. Replay a consumer's own
+	// outbox to reach only that consumer.
+	NewIDs bool
 	// DryRun counts what would be replayed, and changes nothing.
 	DryRun bool
 	// Resume continues from a position given by Progress or [ReplayError]. The filter must be
@@ -71,6 +75,13 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 	if opts.DryRun {
 		do = o.store.Replayable
 	}
+	if opts.NewIDs {
+		c, err := o.newCopier(opts.DryRun)
+		if err != nil {
+			return 0, err
+		}
+		do = c.step
+	}
 	if cursor == nil {
 		if _, cursor, err = o.store.Replayable(ctx, o.db, d, nil, 0); err != nil || cursor == nil {
 			return 0, o.wrap("replay", err)
@@ -86,7 +97,7 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 		}
 	}()
 	for {
-		place := o.encodeCursor(d, *cursor)
+		place := o.encodeCursor(d, opts.NewIDs, *cursor)
 		if opts.Progress != nil {
 			opts.Progress(r.done, place)
 		}
@@ -170,12 +181,12 @@ func (r *replay) step(ctx context.Context, do func(context.Context) (int, *diale
 }
 
 // encodeCursor returns c as text, with a checksum of the tables and the filter.
-func (o *Outbox) encodeCursor(f dialect.Filter, c dialect.Cursor) string {
+func (o *Outbox) encodeCursor(f dialect.Filter, newIDs bool, c dialect.Cursor) string {
 	b := make([]byte, 0, 44)
 	for _, n := range []int64{c.DoneAt, c.Pos, c.From, c.Until, c.Begun} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n)) //nolint:gosec // the same 64 bits
 	}
-	return base64.RawURLEncoding.EncodeToString(append(b, o.checksum(f)...))
+	return base64.RawURLEncoding.EncodeToString(append(b, o.checksum(f, newIDs)...))
 }
 
 // replayOf validates a replay. It returns the resolved filter and, when resuming, the cursor.
@@ -191,7 +202,7 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d dialect.Filter, from 
 	}
 	if err == nil && opts.Resume != "" {
 		from = new(dialect.Cursor)
-		*from, err = o.decodeCursor(d, opts.Resume)
+		*from, err = o.decodeCursor(d, opts.NewIDs, opts.Resume)
 	}
 	if err != nil {
 		return d, nil, fmt.Errorf("replay: %w", err)
@@ -200,12 +211,12 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d dialect.Filter, from 
 }
 
 // decodeCursor is the inverse of encodeCursor.
-func (o *Outbox) decodeCursor(f dialect.Filter, place string) (dialect.Cursor, error) {
+func (o *Outbox) decodeCursor(f dialect.Filter, newIDs bool, place string) (dialect.Cursor, error) {
 	b, err := base64.RawURLEncoding.DecodeString(place)
 	switch {
 	case err != nil || len(b) != 44:
 		return dialect.Cursor{}, &InvalidError{Field: "resume", Reason: "is not a replay position: give it exactly as reported"}
-	case !bytes.Equal(b[40:], o.checksum(f)):
+	case !bytes.Equal(b[40:], o.checksum(f, newIDs)):
 		return dialect.Cursor{}, &InvalidError{Field: "resume", Reason: "belongs to a replay of other messages: give the same outbox and selection again"}
 	}
 	var n [5]int64
@@ -215,10 +226,13 @@ func (o *Outbox) decodeCursor(f dialect.Filter, place string) (dialect.Cursor, e
 	return dialect.Cursor{DoneAt: n[0], Pos: n[1], From: n[2], Until: n[3], Begun: n[4]}, nil
 }
 
-// checksum hashes the tables and the filter. It omits the times, which the cursor holds.
-func (o *Outbox) checksum(f dialect.Filter) []byte {
+// checksum hashes the tables, the filter and the kind of replay. It omits the times, which the cursor holds.
+func (o *Outbox) checksum(f dialect.Filter, newIDs bool) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x %q %q %q %q",
 		o.tables.Schema, o.tables.Prefix, fmt.Sprint(f.Key), f.IDs, f.Topic, f.Type, fmt.Sprint(f.All), f.Outcome))
+	if newIDs {
+		return sum[4:8]
+	}
 	return sum[:4]
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/wronghash"
 )
 
@@ -43,7 +44,7 @@ func (o *Outbox) Relays(ctx context.Context) ([]RelayState, error) {
 	}
 	list, err := roster.Relays(ctx, o.db)
 	if err != nil && o.dialect.Classify(err) == dialect.Missing {
-		err = fmt.Errorf("the schema has no list of relays: run `outbox migrate` or call Migrate: %w", err)
+		err = fmt.Errorf("the schema has no list of relays: run `outbox migrate%s` or call Migrate: %w", shell.Selector(o.tables), err)
 	}
 	list = slices.DeleteFunc(list, wronghash.IsNote)
 	slices.SortFunc(list, func(a, b RelayState) int { return cmp.Compare(a.Owner, b.Owner) })

@@ -143,9 +143,8 @@ func (t *trial) receive(r *receive.Receiver) *feed {
 	return f
 }
 
-// newConsumer returns an instance of a consumer whose messages are in the tables of in. After its effect,
-// the handler returns the result of then.
-func (t *trial) newConsumer(in *outbox.Outbox, cfg consumer.Config, then func(context.Context, *sql.Tx, *relay.Message) error) *consumer.Consumer {
+// bareConsumer returns an instance of a consumer whose messages are in the tables of in. It has no handler.
+func (t *trial) bareConsumer(in *outbox.Outbox, cfg consumer.Config) *consumer.Consumer {
 	cfg.Name, cfg.Logger, cfg.Relay = "consumer", silent, quick(t.nextName())
 	cfg.Relay.MaxAttempts = math.MaxInt32
 	cfg.Relay.Observer = relay.ObserverFunc(func(e relay.Event) {
@@ -155,18 +154,30 @@ func (t *trial) newConsumer(in *outbox.Outbox, cfg consumer.Config, then func(co
 	})
 	c, err := consumer.New(t.boxOf(new(in.Tables()), t.open(), t.target.Dialect), cfg)
 	t.must(err, "new consumer")
+	return c
+}
+
+// newConsumer is like bareConsumer, but adds a handler. After its effect, that returns the result of then.
+func (t *trial) newConsumer(in *outbox.Outbox, cfg consumer.Config, then func(context.Context, *sql.Tx, *relay.Message) error) *consumer.Consumer {
+	c := t.bareConsumer(in, cfg)
 	consumer.Handle(c, numbered, func(ctx context.Context, tx *sql.Tx, _ int64) error {
 		m := consumer.Message(ctx)
-		_, err := t.box.Enqueue(ctx, tx, m.Message)
-		if errors.Is(err, outbox.ErrDuplicateID) {
-			t.breach("revision %d of %q was handled again after its effect had committed", m.Revision, m.Key)
-			return nil
-		} else if err != nil || then == nil {
+		if err := t.takeEffect(ctx, tx, &m); err != nil || then == nil {
 			return err
 		}
 		return then(ctx, tx, &m)
 	})
 	return c
+}
+
+// takeEffect is what a handler does with a message.
+func (t *trial) takeEffect(ctx context.Context, tx *sql.Tx, m *relay.Message) error {
+	_, err := t.box.Enqueue(ctx, tx, m.Message)
+	if errors.Is(err, outbox.ErrDuplicateID) {
+		t.breach("revision %d of %q was handled again after its effect had committed", m.Revision, m.Key)
+		return nil
+	}
+	return err
 }
 
 // consume runs an instance of a consumer, and returns it and its source; see newConsumer.

@@ -55,7 +55,7 @@ func Scenarios() []Scenario {
 		gapFree, producersTakeTurns, rollbackLeavesNoGap, callersIsChecked, lastIsTold, revisionsInTurn,
 		revisionsAtOnce,
 		handledOnceInOrder, effectsCommitTogether, failureHoldsOnlyItsKey, earlyRevisionWaits,
-		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited,
+		receiversKeepOrder, storeCut, undecodableIsDead, backlogIsLimited, batchIsSplit, earlyCommitIsDead,
 		routineBytesAreExact, routineIDs, routineDelayed, routineRollback, routineLimits, routineRefuses,
 		routineRevisions, routineRevisionsAtOnce, routineInbox, routineInboxAtOnce,
 		purgeOnlyDone, purgeOneOfMany, purgeUnderLoad, partitionsLoseNothing,

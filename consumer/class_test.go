@@ -28,14 +28,15 @@ func TestHandlersAreClasses(t *testing.T) {
 	f.must(err)
 	want := func(topic, messageType string, want relay.Class) {
 		t.Helper()
-		if got := routed.Classify(topic, messageType); got != want {
+		got := routed.Classify(topic, messageType)
+		if got.Name != want.Name || got.CountsTimeouts != want.CountsTimeouts || got.CountsTimeouts != (got.Rules != nil) {
 			t.Errorf("Classify(%q, %q) = %+v, want %+v", topic, messageType, got, want)
 		}
 	}
 	want("steps", "stepped", relay.Class{CountsTimeouts: true})
 	consumer.Handle(f.Consumer, exported, hang)
 	want("steps", "stepped", relay.Class{Name: "stepped", CountsTimeouts: true})
-	want("steps", "unknown", relay.Class{CountsTimeouts: true})
+	want("steps", "unknown", relay.Class{Name: "unknown", CountsTimeouts: true})
 	want("other", "stepped", relay.Class{})
 }
 
@@ -56,7 +57,7 @@ func TestSlowHandlerSpendsAttempts(t *testing.T) {
 	})
 	stop()
 	f.must(<-done)
-	if m := dead[0]; m.Attempts != 2 || !strings.Contains(m.Reason, "the handler took longer than PublishTimeout") {
+	if m := dead[0]; m.Attempts != 2 || !strings.Contains(m.Reason, "the handler took longer than its timeout, 100ms") {
 		t.Errorf("dead after %d attempts with the reason %q, want 2 and the timeout", m.Attempts, m.Reason)
 	}
 }

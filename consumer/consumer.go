@@ -18,21 +18,25 @@
 // # Failures
 //
 // If a handler returns an error, its transaction rolls back and the message is retried with growing
-// delays. Only newer messages of the same key wait. The message is dead after
-// relay.Config.MaxAttempts, or at once if
+// delays. Only newer messages of the same key wait. The message is dead after 20 attempts, or at once if
 //
 //   - the error is marked by [Permanent],
 //   - the handler panics for the second time,
 //   - the payload does not decode, or
-//   - no handler has its type, unless Config.SkipUnknown is set.
+//   - the handler fails after its transaction was committed.
 //
 // A dead message holds its key until an operator requeues or discards it.
 //
-// A handler's context ends after relay.Config.PublishTimeout, and that counts as an attempt. An error marked
-// by [relay.Unavailable] never does, so use it when a service that the handler needs is down. Nor does a database
-// that fails before the handler starts. Each type has its own limit of handlers, so a slow or failing one delays no other.
+// A handler's context ends after 10 seconds, and that counts as an attempt. [Settings] changes both limits. An error marked
+// by [Unavailable] or [RetryLater] costs no attempt. Nor does a database that fails before the handler starts. Each type
+// has its own limit of handlers, so a slow or failing one delays no other.
 //
-// On an engine with a single writer, or with a pool of one or two connections, handlers run one at a time. A
+// A message whose type has no handler waits an hour for a deploy, and is then dead; see Config.UnknownWait.
+//
+// # The pool
+//
+// The handlers of all consumers on a pool leave a fifth of its connections free, and at least two. On an engine with a
+// single writer, or with a pool of up to three connections, handlers run one at a time. A
 // handler that hangs then delays all keys, so keep the timeout short. With a single writer,
 // handlers also leave the lock free for a sixth of the time.
 //
@@ -67,11 +71,21 @@ import (
 
 // Config configures a [Consumer]. Name is required.
 type Config struct {
-	// Name identifies the consumer, and all its instances share it. An outbox has only one consumer.
+	// Name identifies the consumer, and all its instances share it. An outbox has only one consumer. Never
+	// change it: under a new name, [Open] makes a new consumer, which handles the broker's messages again.
 	Name string
 	// Source is where messages come from. Default: none.
 	Source receive.Source
-	// SkipUnknown skips a message if no handler has its type. Default: the message is dead.
+	// Handlers holds the settings of all handlers. [Consumer.Configure] overrides them for one type.
+	Handlers Settings
+	// Concurrency is the most handlers that run at a time, of all types together. The pool may allow fewer.
+	// Default: 16, or a handler's own Concurrency if that is higher.
+	Concurrency int
+	// UnknownWait is how long a message is retried if no handler has its type, so that a deploy can add one. That costs
+	// no attempts, and holds the message's key. Default: 1h, or [NoWait] with SkipUnknown.
+	UnknownWait time.Duration
+	// SkipUnknown skips and logs a message if no handler has its type. See also [Consumer.Ignore].
+	// Default: the message is dead.
 	SkipUnknown bool
 	// Revisions handles each key's messages by their revision, starting at 1, however they arrive. A message
 	// that comes early is retried until its predecessors are there. The producer must set
@@ -80,32 +94,38 @@ type Config struct {
 	Revisions bool
 	// TxOptions configures the handlers' transactions. Default: the database's.
 	TxOptions *sql.TxOptions
-	// Receive configures the receiver. Its Name and Logger default to those here.
+	// Receive configures the receiver. Its Name and Logger default to those here. Its Start says where a new consumer begins.
 	Receive receive.Config
-	// Relay configures the relay that calls the handlers. PublishTimeout bounds one handler. Workers times
-	// PublishConcurrency handlers run at a time, and each uses a connection. WaitForDatabase also applies to
-	// [Open] and to the receiver.
+	// Relay configures the relay that calls the handlers. Handlers and Concurrency override its timeout, its retries, and
+	// Workers times PublishConcurrency. WaitForDatabase also applies to [Open] and to the receiver.
 	//
-	// Three defaults differ from a relay's. PublishConcurrency is 4; a small pool or a single writer lowers it and Workers. Observer logs to Logger.
+	// Two more defaults differ from a relay's. Observer logs to Logger.
 	// With [Open] or a Source, InboxRetention is 30 days: a message that arrives again after that is handled again.
 	Relay relay.Config
 	// Logger receives failures, without keys and payloads. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
-const inboxRetention = 30 * 24 * time.Hour
+const (
+	inboxRetention     = 30 * 24 * time.Hour
+	defaultConcurrency = 16
+)
 
-// Consumer runs handlers for the messages of an outbox. Call [Handle], [Consumer.Use] and
-// [Consumer.Observe] before it gets its first message. All else is safe for concurrent use.
+// Consumer runs handlers for the messages of an outbox. Add handlers, settings, middleware and
+// observers before it gets its first message. All else is safe for concurrent use.
 type Consumer struct {
 	cfg        Config
 	outbox     *outbox.Outbox
 	inbox      *inbox.Inbox
 	receiver   *receive.Receiver
-	handlers   map[string]handler
+	handlers   map[string]*handler
+	others     handler // for types without a handler
+	ignored    map[string]bool
 	middleware []Middleware
 	started    atomic.Bool
-	pacer      pacer
+	budget     *budget
+	receipts   receipts
+	notes      notes
 }
 
 // Open returns a consumer with its own outbox in db. The tables have cfg.Name as their prefix. Open
@@ -154,7 +174,11 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if cfg.Revisions && cfg.Relay.OnDead == relay.PassKey {
 		return nil, fmt.Errorf("new consumer: %w: with revisions no message may pass a dead one: leave out Revisions or PassKey", outbox.ErrInvalid)
 	}
-	c := &Consumer{cfg: cfg.withDefaults(o), outbox: o, handlers: map[string]handler{}}
+	if err := cfg.check(); err != nil {
+		return nil, fmt.Errorf("new consumer: %w: %w", outbox.ErrInvalid, err)
+	}
+	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
+	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
 	var err error
 	if c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions}); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
@@ -165,31 +189,63 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if _, err := relay.New(o, c, c.cfg.Relay); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
+	c.budget, c.others.begin = joinBudget(o), untyped(c.begin)
+	c.receipts.init(c)
+	c.deriveRules()
 	return c, nil
 }
 
-func (c Config) withDefaults(o *outbox.Outbox) Config {
+func (c Config) check() error {
+	switch {
+	case len(c.Name) > inbox.MaxConsumer:
+		return fmt.Errorf("name has %d bytes: shorten it to %d", len(c.Name), inbox.MaxConsumer)
+	case c.Concurrency < 0:
+		return fmt.Errorf("concurrency is %d: give a number above 0", c.Concurrency)
+	case c.UnknownWait < 0 && c.UnknownWait != NoWait:
+		return fmt.Errorf("unknown wait is %v: give a duration above 0, or NoWait", c.UnknownWait)
+	}
+	return c.Handlers.check()
+}
+
+func (c Config) withDefaults(o *outbox.Outbox, log *slog.Logger) Config {
 	c.Receive.Name, c.Receive.Logger = cmp.Or(c.Receive.Name, c.Name), cmp.Or(c.Receive.Logger, c.Logger)
 	c.Receive.Owner = cmp.Or(c.Receive.Owner, c.Relay.Owner)
 	c.Receive.WaitForDatabase = c.Receive.WaitForDatabase || c.Relay.WaitForDatabase
+	if !c.SkipUnknown {
+		c.UnknownWait = cmp.Or(c.UnknownWait, defaultUnknownWait)
+	}
 	r := &c.Relay
-	// Leave a fifth of the pool to the relay and the receiver, or slow handlers would cost the leases.
-	handlers := 16
-	if pool := o.DB().Stats().MaxOpenConnections; pool > 0 {
-		handlers = min(handlers, max(1, pool*4/5))
-	}
-	if o.Dialect().Capabilities().SingleWriter {
-		handlers = 1 // more would only compete for the lock
-	}
-	r.Workers = cmp.Or(r.Workers, max(1, handlers/4))
-	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, handlers/r.Workers)))
 	if c.Source != nil {
 		r.InboxRetention = cmp.Or(r.InboxRetention, inboxRetention)
 	}
 	if r.Observer == nil {
-		r.Observer = relay.NewLog(o, relay.LogConfig{Logger: cmp.Or(c.Logger, slog.Default()).With("consumer", c.Name)})
+		r.Observer = relay.NewLog(o, relay.LogConfig{Logger: log})
 	}
 	return c
+}
+
+// relayConfig returns the relay's settings, with as many calls as handlers may run.
+func (c *Consumer) relayConfig(ctx context.Context) relay.Config {
+	r, wanted := c.cfg.Relay, defaultConcurrency
+	for _, h := range c.handlers {
+		wanted = max(wanted, h.rules.Calls)
+	}
+	if c.cfg.Concurrency > 0 {
+		r.Workers, r.PublishConcurrency, wanted = 0, 0, c.cfg.Concurrency
+	}
+	fit, u := c.budget.size()
+	calls := min(wanted, fit)
+	if calls < wanted && !c.outbox.Dialect().Capabilities().SingleWriter {
+		c.notes.log.InfoContext(ctx, "the pool limits how many handlers of all its consumers run at a time: enlarge it for more", "handlers", calls, "connections", u.Size)
+	}
+	if r.Workers == 0 {
+		for r.Workers = max(1, calls/4); calls%r.Workers != 0; {
+			r.Workers--
+		}
+		r.PublishConcurrency = cmp.Or(r.PublishConcurrency, calls/r.Workers)
+	}
+	r.PublishConcurrency = cmp.Or(r.PublishConcurrency, min(4, max(1, calls/r.Workers)))
+	return r
 }
 
 // running maps each outbox to the name of the consumer that runs on it in this process.
@@ -202,7 +258,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if len(c.handlers) == 0 {
 		return fmt.Errorf("consumer: %w: it has no handlers: call Handle before Run", outbox.ErrInvalid)
 	}
-	r, err := relay.New(c.outbox, c, c.cfg.Relay)
+	r, err := relay.New(c.outbox, c, c.relayConfig(ctx))
 	if err != nil {
 		return fmt.Errorf("consumer: %w", err)
 	}
@@ -210,6 +266,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		return fmt.Errorf("consumer: %w: %q runs on the same outbox, so each would get only some messages: give each its own outbox", outbox.ErrInvalid, other)
 	}
 	defer running.Delete(c.outbox)
+	defer c.receipts.flush(ctx)
 	c.started.Store(true)
 	if c.cfg.Source == nil {
 		return r.Run(ctx)

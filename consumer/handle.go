@@ -4,78 +4,113 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// handler decodes a message and applies it.
-type handler func(ctx context.Context, tx *sql.Tx, payload []byte) error
+// A handler applies the messages of one type.
+type handler struct {
+	begin func(context.Context, *sql.DB, *sql.TxOptions) (tx any, own outbox.Tx, err error)
+	// run decodes the messages and calls the user's function. It is nil for types that have none.
+	run      func(ctx context.Context, tx any, messages []relay.Message) error
+	batches  bool
+	settings Settings
+	timeout  time.Duration // from the settings, or 0
+	rules    handling.Rules
+	running  int // guarded by the budget
+}
 
 // Handle makes f the handler of the event's type, in any topic. It panics if the type is empty or has a
-// handler already.
+// handler already. To change its timeout or its retries, see [Consumer.Configure].
 //
 // What f writes in tx, the record of the message and whatever f enqueues in tx commit together. Anything else,
 // such as an HTTP call, may happen again. f must return the error of any failed statement, must
 // not commit or roll back, and must return when ctx ends. Handlers of different keys run concurrently.
 func Handle[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, value T) error) {
+	HandleWith(c, c.begin, event, f)
+}
+
+// A Begin begins a transaction of a library's own type, such as pgx's or sqlx's. Handlers get tx. The consumer records
+// messages in own, which is the same transaction, and calls own's Commit or Rollback. The transaction must use
+// db's connections, and must roll back when ctx ends.
+type Begin[Tx any] = func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (tx Tx, own outbox.Tx, err error)
+
+// HandleWith is like [Handle], for a transaction of another type.
+func HandleWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], f func(ctx context.Context, tx Tx, value T) error) {
+	if f == nil {
+		panic(missingPart)
+	}
+	register(c, begin, event, false, func(ctx context.Context, tx Tx, values []T) error { return f(ctx, tx, values[0]) })
+}
+
+// HandleBatch is like [Handle], but f gets many messages in one transaction. They are in order within each key, and none
+// was handled before. [Messages] returns their ids and keys, and [Settings] limits their number.
+//
+// If f fails, the batch is halved and each half is tried, until the bad message is alone. Only then does it spend an
+// attempt. After a timeout, each message is tried alone. So f may see a message several times, and the batch may have just one.
+func HandleBatch[T any](c *Consumer, event outbox.Event[T], f func(ctx context.Context, tx *sql.Tx, values []T) error) {
+	HandleBatchWith(c, c.begin, event, f)
+}
+
+// HandleBatchWith is like [HandleBatch], for a transaction of another type.
+func HandleBatchWith[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], f func(ctx context.Context, tx Tx, values []T) error) {
+	register(c, begin, event, true, f)
+}
+
+const missingPart = "consumer: Handle needs an event with a Type, and a function"
+
+func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], batches bool, f func(context.Context, Tx, []T) error) {
 	c.beforeStart("Handle")
-	if event.Type == "" || f == nil {
-		panic("consumer: Handle needs an event with a Type, and a function")
+	if event.Type == "" || f == nil || begin == nil {
+		panic(missingPart)
 	}
 	if c.handlers[event.Type] != nil {
 		panic(fmt.Sprintf("consumer: type %q has a handler already", event.Type))
 	}
-	c.handlers[event.Type] = func(ctx context.Context, tx *sql.Tx, payload []byte) error {
-		value, err := event.Decode(payload)
-		if err != nil {
-			return Permanent(err)
+	c.handlers[event.Type] = &handler{begin: untyped(begin), batches: batches, run: func(ctx context.Context, tx any, messages []relay.Message) error {
+		values := make([]T, len(messages))
+		for i := range messages {
+			var err error
+			if values[i], err = event.Decode(messages[i].Payload); err != nil {
+				return Permanent(err)
+			}
 		}
-		return f(ctx, tx, value)
+		typed, _ := tx.(Tx)
+		return f(ctx, typed, values)
+	}}
+	c.deriveRules()
+}
+
+func untyped[Tx any](begin Begin[Tx]) Begin[any] {
+	return func(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (any, outbox.Tx, error) {
+		return begin(ctx, db, opts)
 	}
 }
 
-// Permanent marks a handler's error as one that no retry can fix: the message is dead at once. It is
-// [relay.Permanent], and that package's other marks work too.
-func Permanent(err error) error { return relay.Permanent(err) }
+// begin is the [Begin] of package sql.
+func (c *Consumer) begin(ctx context.Context, db *sql.DB, opts *sql.TxOptions) (*sql.Tx, outbox.Tx, error) {
+	tx, end, err := dialect.Begin(ctx, c.outbox.Dialect(), db, opts)
+	return tx, sqltx.Join(tx, end), err
+}
 
-type messageKey struct{}
+type messagesKey struct{}
 
 // Message returns the message that a handler was called for, with its id, key, headers and attempt. Do not
-// change it. Outside a handler, Message returns the zero value.
+// change it. In a batch handler, it returns the first message. Outside a handler, it returns the zero value.
 func Message(ctx context.Context) relay.Message {
-	m, _ := ctx.Value(messageKey{}).(relay.Message)
-	return m
-}
-
-// Outcome is what became of a message that did not fail.
-type Outcome string
-
-// The outcomes.
-const (
-	Handled   Outcome = "handled"   // the handler ran, and its transaction committed
-	Duplicate Outcome = "duplicate" // the message was handled before
-	Skipped   Outcome = "skipped"   // no handler has its type; see Config.SkipUnknown
-)
-
-// Middleware surrounds each attempt at a message, outside its transaction. It must call next and
-// return its error. The handler gets the context that next was given.
-type Middleware func(ctx context.Context, m relay.Message, next func(context.Context) (Outcome, error)) (Outcome, error)
-
-// Use adds middleware, for example for traces. The one added first runs first.
-func (c *Consumer) Use(m Middleware) {
-	c.beforeStart("Use")
-	c.middleware = append(c.middleware, m)
-}
-
-// attempt handles m, inside the middleware.
-func (c *Consumer) attempt(ctx context.Context, m relay.Message) error {
-	next := func(ctx context.Context) (Outcome, error) { return c.apply(ctx, m) }
-	for _, outer := range slices.Backward(c.middleware) {
-		inner := next
-		next = func(ctx context.Context) (Outcome, error) { return outer(ctx, m, inner) }
+	if messages := Messages(ctx); len(messages) > 0 {
+		return messages[0]
 	}
-	_, err := next(context.WithValue(ctx, messageKey{}, m))
-	return err
+	return relay.Message{}
+}
+
+// Messages is like [Message] for a batch handler. It returns one message for each value, in the same order.
+func Messages(ctx context.Context) []relay.Message {
+	messages, _ := ctx.Value(messagesKey{}).([]relay.Message)
+	return messages
 }

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -62,10 +63,12 @@ func (c *Consumer) inTurn(ctx context.Context, m relay.Message) error {
 	return c.attemptNoted(ctx, m)
 }
 
-// attemptNoted handles m, and records a failure for passDiscarded.
+// attemptNoted handles m, and records a failure for passDiscarded. A retry records it first, in case the
+// earlier attempt could not, and this one never returns either.
 func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
+	noted := m.Attempt > 1 && c.again(ctx, failed(m.Key, m.Revision))
 	err := c.attempt(ctx, m)
-	if err != nil {
+	if err != nil && !noted {
 		c.again(ctx, failed(m.Key, m.Revision))
 	}
 	return err
@@ -73,30 +76,30 @@ func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
 
 // passDiscarded passes a revision that is not parked, if it has failed here: an operator has then discarded it.
 func (c *Consumer) passDiscarded(ctx context.Context, key string, revision int64) (passed bool, err error) {
-	if passed, err = c.inbox.Recorded(ctx, c.outbox.DB(), c.cfg.Name, failed(key, revision)); passed {
+	if passed, err = c.recorded(ctx, failed(key, revision)); passed {
 		_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, noEffect)
 	}
 	return passed, err
 }
 
-// handleNext is [inbox.Inbox.HandleNext], but it also records m's id. That tells a duplicate from
-// another message with the same revision.
-func (c *Consumer) handleNext(ctx context.Context, m *relay.Message, effect func(context.Context, *sql.Tx) error) (handled bool, err error) {
-	db, id, fresh := c.outbox.DB(), m.ID.String(), false
-	next, err := c.inbox.HandleNext(ctx, db, c.cfg.Name, m.Key, m.Revision, func(ctx context.Context, tx *sql.Tx) (err error) {
-		if fresh, err = c.inbox.Record(ctx, tx, c.cfg.Name, id); !fresh {
-			return err
+// checkPast returns nil if the only message, whose key is past its revision, is a duplicate. Its id tells
+// that from another message with the same revision.
+func (t *transaction) checkPast(ctx context.Context) error {
+	c, m := t.consumer, &t.messages[0]
+	for _, flag := range c.flags(t.ids) {
+		if unfinished, err := c.recorded(ctx, flag); unfinished || err != nil {
+			return cmp.Or(err, errUnfinished)
 		}
-		return effect(ctx, tx)
-	})
-	if err != nil || next {
-		return fresh, err
 	}
 	sent, unknown := time.Parse(time.RFC3339Nano, m.Headers["origintime"])
-	if duplicate, err := c.inbox.Recorded(ctx, db, c.cfg.Name, id); duplicate || err != nil || unknown == nil && c.purged(sent) {
-		return false, err
+	if duplicate, err := c.recorded(ctx, m.ID.String()); duplicate || err != nil {
+		return err
 	}
-	return false, Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))
+	if unknown == nil && c.purged(sent) {
+		t.ids = nil // it has no record, so its receipt must stay
+		return nil
+	}
+	return Permanent(fmt.Errorf("its key is past revision %d, but this message was not handled: check that only one producer uses the key, and discard the message", m.Revision))
 }
 
 // failed names the fact that a revision has failed.

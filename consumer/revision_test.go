@@ -76,3 +76,16 @@ func TestSecondMessageOfARevisionIsDead(t *testing.T) {
 	f.deliver("past revision 1", other)
 	f.want("k", "1")
 }
+
+// The failure must be recorded although the handler's context has ended.
+func TestDiscardedTimeoutLetsItsKeyGoOn(t *testing.T) {
+	f := newFixture(t, consumer.Config{Revisions: true})
+	consumer.Handle(f.Consumer, exported, hang)
+	f.Configure(exported.Type, consumer.Settings{Timeout: 100 * time.Millisecond, MaxAttempts: 1})
+	messages := steps("k", 1, 2, 3)
+	messages[1].Type = exported.Type
+	f.deliver("took longer than its timeout, 100ms", messages...)
+	f.discard(messages[1])
+	f.deliver("")
+	f.want("k", "1 3")
+}

@@ -14,7 +14,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/internal/step"
 )
@@ -60,7 +61,6 @@ type Config struct {
 
 const (
 	defaultPrefix      = "outbox"
-	defaultTries       = 5
 	defaultResumeGrace = time.Hour
 )
 
@@ -81,7 +81,7 @@ func New(d dialect.Dialect, cfg Config) (*Inbox, error) {
 	}
 	var errs []error
 	cfg.Prefix = cmp.Or(cfg.Prefix, defaultPrefix)
-	cfg.Tries = cmp.Or(cfg.Tries, defaultTries)
+	cfg.Tries = cmp.Or(cfg.Tries, once.Tries)
 	if cfg.Tries < 0 {
 		errs = append(errs, fmt.Errorf("tries is %d: give a number above 0", cfg.Tries))
 	}
@@ -109,8 +109,8 @@ func New(d dialect.Dialect, cfg Config) (*Inbox, error) {
 func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 	_, err := in.store.Recorded(ctx, db, "outbox", "check")
 	if err != nil && in.dialect.Classify(err) == dialect.Missing {
-		return fmt.Errorf("inbox check (%s): %w: the table %q does not exist: run `outbox migrate`, call Migrate of an Outbox, or check schema and prefix",
-			in.dialect.Name(), outbox.ErrNotReady, in.cfg.Prefix+"_inbox")
+		return fmt.Errorf("inbox check (%s): %w: the table %q does not exist: run `outbox migrate%s`, call Migrate of an Outbox, or check schema and prefix",
+			in.dialect.Name(), outbox.ErrNotReady, in.cfg.Prefix+"_inbox", in.selector())
 	}
 	return in.wrap("inbox check", err)
 }
@@ -124,8 +124,8 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // false if the first commits, and otherwise handles the message.
 //
 // If f fails or panics, Handle rolls back. It returns f's error unchanged. f must not
-// commit or roll back. It must return the error of any failed statement: some engines
-// end the transaction on an error, and later writes would persist.
+// commit or roll back, nor run a statement that commits by itself, as TRUNCATE does on some engines. It must
+// return the error of any failed statement: some engines end the transaction on an error, and later writes would persist.
 //
 // After a deadlock, lock timeout or serialization failure, in f or in the commit,
 // Handle pauses briefly and retries, up to Config.Tries runs in total. So f may run
@@ -142,129 +142,28 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 	if err := checkNames(consumer, messageID); err != nil {
 		return false, fmt.Errorf("inbox handle: %w", err)
 	}
-	return in.handle(ctx, db, mark{
-		set: func(ctx context.Context, tx *sql.Tx) (bool, error) {
+	return in.handle(ctx, db, once.Job{
+		Set: func(ctx context.Context, tx dialect.Tx) (bool, error) {
 			return in.store.Record(ctx, tx, consumer, messageID)
 		},
-		isSet: func(ctx context.Context, db *sql.DB) (bool, error) {
-			return in.store.Recorded(ctx, db, consumer, messageID)
-		},
+		IsSet: func(ctx context.Context) (bool, error) { return in.store.Recorded(ctx, db, consumer, messageID) },
 	}, f)
 }
 
-// mark is the record that a message was handled.
-type mark struct {
-	// set writes the mark in the handler's transaction and reports whether it is new.
-	set func(ctx context.Context, tx *sql.Tx) (fresh bool, err error)
-	// isSet reports whether the mark is committed.
-	isSet func(ctx context.Context, db *sql.DB) (bool, error)
-}
-
-// handle is Handle with any mark.
-func (in *Inbox) handle(ctx context.Context, db *sql.DB, m mark, f func(ctx context.Context, tx *sql.Tx) error) (handled bool, err error) {
+// handle is Handle with the mark that job sets.
+func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ctx context.Context, tx *sql.Tx) error) (handled bool, err error) {
 	if db == nil || f == nil {
 		return false, fmt.Errorf("inbox handle: %w: db and handler are required", outbox.ErrInvalid)
 	}
-	unknown := false // a commit of ours may have taken effect
-	for try := 1; ; try++ {
-		stage, fresh, err := in.attempt(ctx, db, m, f)
-		if stage > recording {
-			unknown = false // the record was not there, so no earlier commit took effect
-		}
-		if err == nil {
-			// If an earlier commit had an unknown outcome, assume that it wrote the existing record.
-			return fresh || unknown, nil
-		}
-		class := in.dialect.Classify(err)
-		if stage == committing && class == dialect.OutcomeUnknown {
-			unknown = true
-			if recorded, readErr := readBack(ctx, db, m); readErr == nil && recorded {
-				return true, nil
-			}
-			// The server may still be committing. The next try's insert waits for that commit, and so reveals
-			// its outcome.
-		} else if class != dialect.Conflict {
-			return false, in.explain(stage, unknown, err)
-		}
-		if try == in.cfg.Tries || !pause(ctx, try) {
-			return false, in.explain(stage, unknown, err)
-		}
+	var open *sql.Tx
+	job.Dialect, job.Tries = in.dialect, in.cfg.Tries
+	job.Begin = func(ctx context.Context) (dialect.Tx, error) {
+		tx, end, err := dialect.Begin(ctx, in.dialect, db, in.cfg.TxOptions)
+		open = tx
+		return sqltx.Join(tx, end), err
 	}
-}
-
-// stage is how far an attempt got.
-type stage int
-
-const (
-	beginning stage = iota
-	recording
-	handling
-	committing
-)
-
-// attempt runs the transaction once.
-func (in *Inbox) attempt(ctx context.Context, db *sql.DB, m mark, f func(context.Context, *sql.Tx) error) (at stage, fresh bool, err error) {
-	tx, end, err := dialect.Begin(ctx, in.dialect, db, in.cfg.TxOptions)
-	if err != nil {
-		return beginning, false, err
-	}
-	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	fresh, err = m.set(ctx, tx)
-	if err != nil || !fresh {
-		return recording, false, err
-	}
-	watch := sqltx.NewWatch(tx)
-	defer watch.Stop()
-	if err := f(ctx, tx); err != nil {
-		return handling, false, err
-	}
-	switch err := end.Commit(); {
-	case err == nil:
-		watch.Committed()
-		return committing, true, nil
-	case errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil:
-		// The context ended before the commit was sent, which rolled the transaction back.
-		return handling, false, context.Cause(ctx)
-	case errors.Is(err, sql.ErrTxDone):
-		return handling, false, errEnded
-	default:
-		return committing, false, err
-	}
-}
-
-var errEnded = errors.New("the handler ended the transaction: leave commit and rollback to Handle")
-
-// readBack asks a fresh connection whether the mark was set. It ignores the end of the caller's
-// context for a moment, because that may be what interrupted the commit.
-func readBack(ctx context.Context, db *sql.DB, m mark) (bool, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readBackTimeout)
-	defer cancel()
-	return m.isSet(ctx, db)
-}
-
-const readBackTimeout = 5 * time.Second
-
-// explain converts an attempt's error for the caller.
-func (in *Inbox) explain(at stage, unknown bool, err error) error {
-	if at == handling && !unknown {
-		return err // the handler's error, unchanged
-	}
-	if gap := (*GapError)(nil); errors.As(err, &gap) {
-		return fmt.Errorf("inbox handle: %w", gap)
-	}
-	op := map[stage]string{beginning: "begin", recording: "record", handling: "handle", committing: "commit"}[at]
-	e := &outbox.Error{Op: "inbox " + op, Engine: in.dialect.Name(), Class: in.dialect.Classify(err), Err: err}
-	if unknown {
-		// Whatever this error is, the earlier commit may have taken effect.
-		e.Class = dialect.OutcomeUnknown
-	}
-	return e
-}
-
-// pause waits a short random time before the next try, and reports whether the
-// context is still alive.
-func pause(ctx context.Context, try int) bool {
-	return backoff.Sleep(ctx, backoff.Shared(backoff.Ceiling(try, 10*time.Millisecond, 320*time.Millisecond)))
+	job.Effect = func(ctx context.Context, _ dialect.Tx) error { return f(ctx, open) }
+	return job.Do(ctx)
 }
 
 // Record stores the message's id in the caller's transaction. If fresh is false, the
@@ -322,7 +221,11 @@ func (in *Inbox) wrap(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &outbox.Error{Op: op, Engine: in.dialect.Name(), Class: in.dialect.Classify(err), Err: err}
+	return shell.AddressError(&outbox.Error{Op: op, Engine: in.dialect.Name(), Class: in.dialect.Classify(err), Err: err}, in.selector())
+}
+
+func (in *Inbox) selector() string {
+	return shell.Selector(dialect.Tables{Schema: in.cfg.Schema, Prefix: in.cfg.Prefix})
 }
 
 // checkNames rejects names that some engine's columns cannot hold.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -53,9 +54,15 @@ func (in *Inbox) HandleNext(ctx context.Context, db *sql.DB, consumer, key strin
 	if err != nil {
 		return false, fmt.Errorf("inbox handle: %w", err)
 	}
-	return in.handle(ctx, db, mark{
-		set: func(ctx context.Context, tx *sql.Tx) (bool, error) { return advance(ctx, reviser, tx, consumer, at) },
-		isSet: func(ctx context.Context, db *sql.DB) (bool, error) {
+	return in.handle(ctx, db, once.Job{
+		Set: func(ctx context.Context, tx dialect.Tx) (bool, error) {
+			fresh, err := advance(ctx, reviser, tx, consumer, at)
+			if errors.Is(err, ErrGap) {
+				err = once.Refuse(fmt.Errorf("inbox handle: %w", err))
+			}
+			return fresh, err
+		},
+		IsSet: func(ctx context.Context) (bool, error) {
 			last, err := reviser.Progress(ctx, db, consumer, at)
 			return last >= revision, err
 		},

@@ -11,7 +11,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Recorder = (*store)(nil)
+var (
+	_ sqlstore.Recorder       = (*store)(nil)
+	_ sqlstore.EarlyCommitter = (*store)(nil)
+)
 
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
 // leaves the transaction usable.
@@ -25,22 +28,22 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 
 // RecordAll implements [sqlstore.Recorder]. A duplicate fails the whole insert, and the server does not
 // list the others. So RecordAll then reads which ids are recorded, and inserts the rest.
-func (s *store) RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	err := s.insertIDs(ctx, tx, consumer, ids)
 	if !isDuplicate(err) {
 		return slices.Repeat([]bool{true}, len(ids)), err
 	}
-	args := []any{[]byte(consumer)}
-	for _, id := range ids {
-		args = append(args, []byte(id))
+	plain, ok := tx.(*sql.Tx)
+	if !ok {
+		return sqlstore.RecordEach(ctx, s, tx, consumer, ids)
 	}
-	old, err := sqlstore.Query(ctx, tx, sqlstore.One[string], s.sql.recordedOf+"(?"+strings.Repeat(", ?", len(ids)-1)+")", args...)
+	old, err := s.RecordedAll(ctx, plain, consumer, ids)
 	if err != nil {
 		return nil, err
 	}
 	fresh := make([]bool, len(ids))
 	var rest []string
-	for i, recorded := range sqlstore.Among(ids, old) {
+	for i, recorded := range old {
 		if fresh[i] = !recorded; fresh[i] {
 			rest = append(rest, ids[i])
 		}
@@ -51,8 +54,35 @@ func (s *store) RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids 
 	return fresh, err
 }
 
+// RecordedAll implements [sqlstore.Recorder].
+func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+	args := []any{[]byte(consumer)}
+	for _, id := range ids {
+		args = append(args, []byte(id))
+	}
+	old, err := sqlstore.Query(ctx, tx, sqlstore.One[string], s.sql.recordedOf+"(?"+strings.Repeat(", ?", len(ids)-1)+")", args...)
+	return sqlstore.Among(ids, old), err
+}
+
+// Forget implements [sqlstore.Forgetter]. Records are missing after a deadlock that the caller has ignored.
+func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (missing bool, err error) {
+	list := make([][2]string, len(ids))
+	for i, id := range ids {
+		list[i] = [2]string{sqlstore.Hex(consumer), sqlstore.Hex(id)}
+	}
+	result, err := tx.ExecContext(ctx, s.sql.purgeInbox, sqlstore.JSON(list))
+	if err != nil {
+		return false, err
+	}
+	n, err := result.RowsAffected()
+	return n < int64(len(ids)), err
+}
+
+// CommitsEarly implements [sqlstore.EarlyCommitter].
+func (*store) CommitsEarly() {}
+
 // insertIDs records all ids in one statement, or none.
-func (s *store) insertIDs(ctx context.Context, tx *sql.Tx, consumer string, ids []string) error {
+func (s *store) insertIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}

@@ -32,7 +32,8 @@ const poolSize = 20
 // that the DSN omits get values that suit a relay: timeouts for connecting, writing and
 // reading, a lock wait shorter than those, the server's max_allowed_packet, and
 // interpolateParams. A wait_timeout of 30 seconds frees the locks of a client that the
-// network has cut off. Set a longer one if your transactions pause for longer.
+// network has cut off. Set a longer one if your transactions pause for longer. For a
+// consumer's handler, these defaults grow to fit its timeout.
 //
 // If the server has reached a limit on connections, calls wait for those that are open. After
 // five seconds the pool tries to open more, and from then on may keep all its connections idle.
@@ -52,8 +53,9 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if !options.Has("timeout") {
 		config.Timeout = 10 * time.Second
 	}
-	if !options.Has("readTimeout") {
-		config.ReadTimeout = 30 * time.Second
+	ours := limits{read: !options.Has("readTimeout")}
+	if ours.read {
+		config.ReadTimeout = readTimeout
 	}
 	if !options.Has("writeTimeout") {
 		config.WriteTimeout = 30 * time.Second
@@ -64,12 +66,12 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if !options.Has("interpolateParams") {
 		config.InterpolateParams = true
 	}
-	for option, seconds := range map[string]string{"innodb_lock_wait_timeout": "10", "wait_timeout": "30"} {
-		if !options.Has(option) {
+	for _, v := range sessionLimits {
+		if !options.Has(v.name) {
 			if config.Params == nil {
 				config.Params = make(map[string]string)
 			}
-			config.Params[option] = seconds
+			config.Params[v.name], ours.session = v.seconds(0), append(ours.session, v)
 		}
 	}
 	source, err := login.Choose(password, options[login.PasswordFile], config.Passwd != "")
@@ -80,7 +82,7 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 	if err != nil {
 		return nil, err
 	}
-	db := pool.Open(connector, isFull)
+	db := pool.Open(fitting{connector, ours}, isFull)
 	db.SetMaxOpenConns(poolSize)
 	db.SetMaxIdleConns(poolSize)
 	db.SetConnMaxIdleTime(20 * time.Second) // before the server ends them
@@ -89,14 +91,19 @@ func OpenWithPassword(dsn string, password func(context.Context) (string, error)
 
 // newConnector returns a connector that takes each password from source, unless that is nil.
 func newConnector(config *mysql.Config, source login.Source) (driver.Connector, error) {
-	if source != nil {
-		_ = config.Apply(mysql.BeforeConnect(func(ctx context.Context, c *mysql.Config) (err error) { // it cannot fail
-			if c.Passwd, err = source.Within(ctx, c.Timeout); err != nil {
-				return classError{err, dialect.Transient}
-			}
+	// With this hook, the driver gives each connection its own copy of the settings.
+	_ = config.Apply(mysql.BeforeConnect(func(ctx context.Context, c *mysql.Config) (err error) { // it cannot fail
+		if own, ok := ctx.Value(configKey{}).(**mysql.Config); ok {
+			*own = c
+		}
+		if source == nil {
 			return nil
-		}))
-	}
+		}
+		if c.Passwd, err = source.Within(ctx, c.Timeout); err != nil {
+			return classError{err, dialect.Transient}
+		}
+		return nil
+	}))
 	connector, err := mysql.NewConnector(config)
 	if err != nil { // parse has checked everything else
 		return nil, errors.New("dsn option collation is not safe with interpolateParams: choose another, or add interpolateParams=false")

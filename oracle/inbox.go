@@ -25,6 +25,20 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
+var _ sqlstore.EarlyCommitter = (*store)(nil)
+
+// Forget implements [sqlstore.Forgetter].
+func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
+	messageIDs := make([][]byte, len(ids))
+	for i, id := range ids {
+		messageIDs[i] = raw(id)
+	}
+	return false, array(ctx, tx, s.sql.purgeInbox, repeat(raw(consumer), len(ids)), messageIDs)
+}
+
+// CommitsEarly implements [sqlstore.EarlyCommitter].
+func (*store) CommitsEarly() {}
+
 // PurgeInbox deletes a batch in one transaction, skipping locked rows.
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
 	type entry struct{ consumer, messageID []byte }

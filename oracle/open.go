@@ -31,7 +31,7 @@ import (
 //
 // The pool holds at most 20 connections; the caller may raise that. Unless the DSN says
 // otherwise, it waits 10 seconds to connect and 30 for an answer, and fetches 1,000 rows
-// at a time. It closes a connection whose answer is late, unless the DSN has USE_OOB. An
+// at a time. Unless the DSN has USE_OOB, it closes a connection whose answer is late, and lets a consumer's handler wait for its whole timeout. An
 // error never shows the DSN, which may hold a password.
 func Open(dsn string) (*sql.DB, error) {
 	c, err := newConnector(dsn)

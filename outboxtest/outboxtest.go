@@ -14,12 +14,13 @@
 //
 // [Deliver] runs a consumer's handlers without a broker. With [New], their SQL must run on that database.
 //
-//	c, err := consumer.New(outboxtest.New(t, outbox.Config{}), consumer.Config{Name: "billing"})
-//	// ... create tables in c.Outbox().DB(), and add the handlers ...
+//	billing := outboxtest.NewConsumer(t, o, consumer.Config{Name: "billing"})
+//	// ... create tables in o.DB(), and add the handlers, which enqueue in o ...
 //	m, err := OrderPlaced.Message("order-1", Order{Cents: 100})
-//	err = outboxtest.Deliver(ctx, c, m)
+//	err = outboxtest.Deliver(ctx, billing, m)
+//	followUps := outboxtest.Published(t, o)
 //
-// To test on another database, create the outbox yourself and use Publisher, Drain and Deliver.
+// To test on another database, create the outbox yourself. All else works on any engine.
 package outboxtest
 
 import (

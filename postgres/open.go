@@ -168,7 +168,7 @@ func native(driverConn any) (*pgx.Conn, error) {
 		case interface{ Raw() driver.Conn }: // a tracing wrapper
 			driverConn = c.Raw()
 		default:
-			return nil, fmt.Errorf("%w: connection is a %T: open the pool through pgx's stdlib to listen", errors.ErrUnsupported, driverConn)
+			return nil, fmt.Errorf("%w: connection is a %T: open the pool through pgx's stdlib", errors.ErrUnsupported, driverConn)
 		}
 	}
 }

@@ -741,6 +741,18 @@ const recordedSQL = `
 -- By the primary key.
 SELECT EXISTS (SELECT FROM {inbox} WHERE consumer = $1::text AND message_id = $2::text)`
 
+const recordedAllSQL = `
+-- By the primary key, once for each id, whatever the statistics say.
+SELECT i.message_id FROM unnest($2::text[]) AS n (id),
+    LATERAL (SELECT message_id FROM {inbox} WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i`
+
+const forgetSQL = `
+-- By the primary key, once for each id, whatever the statistics say.
+DELETE FROM {inbox}
+WHERE ctid = ANY (ARRAY(
+    SELECT i.ctid FROM unnest($2::text[]) AS n (id),
+        LATERAL (SELECT ctid FROM {inbox} WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i))`
+
 const purgeInboxSQL = `
 -- By inbox_recorded_at.
 DELETE FROM {inbox}
@@ -1135,6 +1147,7 @@ type statements struct {
 	stats, lockLane, clock, discardReady        string
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
+	recordedAll, forget                         string
 	revise, reviseGiven, take, lastRevision     string
 	unseen, doneAhead                           string
 	advance, beginProgress, progress            string
@@ -1169,6 +1182,7 @@ func render(t dialect.Tables) statements {
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recordAll: x(recordAllSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
+		recordedAll: x(recordedAllSQL), forget: x(forgetSQL),
 		revise: x(reviseSQL), reviseGiven: x(reviseGivenSQL), take: x(takeSQL), unseen: x(unseenSQL), doneAhead: x(doneAheadSQL), lastRevision: x(lastRevisionSQL),
 		advance: x(advanceSQL), beginProgress: x(beginProgressSQL), progress: x(progressSQL), setProgress: x(setProgressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),

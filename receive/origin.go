@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/caller"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -47,7 +48,7 @@ func (r *Receiver) checkOrigin(ctx context.Context) error {
 		return err
 	}
 	if _, storesID := dialect.As[sqlstore.Identifier](r.outbox.Store()); storesID && target.Identity == "" {
-		return errNoID
+		return shell.AddressError(errNoID, shell.Selector(r.outbox.Tables()))
 	}
 	own, err := origin.Inspect(ctx) // last, so that a migration in between cannot hide a match
 	switch {

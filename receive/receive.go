@@ -53,6 +53,10 @@ type Config struct {
 	Name string
 	// Owner names the instance in reports. Default: host name, process id and a random suffix.
 	Owner string
+	// Start is where a new consumer begins: pass time.Now() to skip all that the broker has, or an earlier time. The source must
+	// be a [Starter]. The receiver keeps the earliest Start that it has ever had, so a restart skips nothing, even if the broker
+	// has lost the consumer's position. Default: the oldest message.
+	Start time.Time
 	// MaxBacklog is the number of ready messages at which the receiver stops taking more. Each
 	// instance may exceed it by a tenth and a batch. Parked messages do not count, so that a blocked key
 	// never stops the others. Default: 100,000.

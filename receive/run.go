@@ -30,7 +30,16 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	if source == nil {
 		return fmt.Errorf("receive: %w: source is required", outbox.ErrInvalid)
 	}
-	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.outbox.Check, startup.Warn(ctx, r.log)); err != nil {
+	if _, starts := source.(Starter); !starts && !r.cfg.Start.IsZero() {
+		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start", outbox.ErrInvalid, source)
+	}
+	prepare := func(ctx context.Context) (err error) {
+		if err = r.outbox.Check(ctx); err == nil {
+			source, err = r.position(ctx, source)
+		}
+		return err
+	}
+	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), prepare, startup.Warn(ctx, r.log)); err != nil {
 		if ctx.Err() != nil {
 			return nil // a stop during the check is no error
 		}

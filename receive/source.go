@@ -2,6 +2,7 @@ package receive
 
 import (
 	"context"
+	"time"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
@@ -22,6 +23,13 @@ type Source interface {
 	Receive(ctx context.Context, sink Sink) error
 	// String describes the source in a few words, without secrets.
 	String() string
+}
+
+// Starter is an optional interface of a [Source] whose broker keeps old messages, and can find them by time.
+type Starter interface {
+	// StartingAt returns a source whose group or subscription, if it has to be created, skips the messages
+	// from before t. One that exists goes on where it is.
+	StartingAt(t time.Time) Source
 }
 
 // Sink stores what a [Source] takes. It is safe for concurrent use.

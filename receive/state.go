@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -135,7 +136,8 @@ func (r *Receiver) report(ctx context.Context) {
 		return
 	}
 	r.unlisted.Do(func() {
-		r.log.WarnContext(ctx, "receiver does not show in `outbox status`: run `outbox migrate`, and apply `outbox schema --grants` again", "error", err)
+		const line = "receiver does not show in `outbox status`: run `outbox migrate`, and apply `outbox schema --grants` again"
+		r.log.WarnContext(ctx, shell.Address(line, shell.Selector(r.outbox.Tables())), "error", err)
 	})
 }
 

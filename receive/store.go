@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/step"
 )
@@ -144,12 +145,9 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []outbox.Messag
 		first[batch[i].ID.String()] = i
 	}
 	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
-	var isNew []bool
-	var err error
-	if recorder, ok := r.outbox.Store().(sqlstore.Recorder); ok {
-		isNew, err = recorder.RecordAll(ctx, tx, received.Receipts, ids)
-	} else {
-		isNew, err = sqlstore.RecordEach(ctx, r.outbox.Store(), tx, received.Receipts, ids)
+	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, received.Receipts, ids)
+	if err == nil {
+		err = r.dropHandled(ctx, tx, ids, isNew)
 	}
 	if err != nil {
 		return nil, err
@@ -167,10 +165,30 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []outbox.Messag
 	return fresh, nil
 }
 
+// dropHandled clears isNew for the messages whose handler's record has replaced their receipt.
+func (r *Receiver) dropHandled(ctx context.Context, tx *sql.Tx, ids []string, isNew []bool) error {
+	recorder, ok := dialect.As[sqlstore.Recorder](r.outbox.Store())
+	if !ok || !slices.Contains(isNew, true) {
+		return nil
+	}
+	// Only a consumer that is named as the prefix drops receipts. But a move may have changed the prefix since.
+	for _, name := range slices.Compact([]string{r.outbox.Tables().Prefix, r.cfg.Name}) {
+		handled, err := recorder.RecordedAll(ctx, tx, name, ids)
+		if err != nil {
+			return err
+		}
+		for i := range isNew {
+			isNew[i] = isNew[i] && !handled[i]
+		}
+	}
+	return nil
+}
+
 func (r *Receiver) wrap(op string, err error) error {
 	if _, wrapped := errors.AsType[*outbox.Error](err); wrapped {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	d := r.outbox.Dialect()
-	return &outbox.Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: err}
+	err = &outbox.Error{Op: op, Engine: d.Name(), Class: d.Classify(err), Err: pool.Explain(r.outbox.Store(), r.outbox.DB(), err)}
+	return shell.AddressError(err, shell.Selector(r.outbox.Tables()))
 }

@@ -11,8 +11,11 @@ import (
 
 // This file moves messages out of the way of others.
 
-// inWayAfter is how long a message of a stuck flow may fill a window that others need.
-const inWayAfter = 100 * time.Millisecond
+// How long a message may fill a window that others need: if its flow is stuck, and if its class only has too few calls.
+const (
+	inWayAfter  = 100 * time.Millisecond
+	cappedAfter = time.Second
+)
 
 // errSetAside is the reason of a message that is parked without a try.
 var errSetAside = errors.New("topic is set aside")
@@ -28,6 +31,8 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 	}
 	for q.Len() > 0 {
 		switch it := q.Front(); {
+		case h.closed && it.Part != 0: // or the lane's next owner would form the same batch
+			d.park(h, q.Take(1)[0], it.Err, 0)
 		case h.closed:
 			h.window.Finish(q.Take(1)[0], window.Left)
 		case q.Kind == window.Unsent && untried(it.Err):
@@ -53,7 +58,11 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 // slow stays in place if there is no other class. It also does if calls mix classes, so that none is known to be the slow one.
 func (d *driver) inWay(h *hold, it *window.Item) bool {
 	f := it.Flow
-	return h.ready.more && (f.Failed() || f.Class.Shared() && !d.relay.ordered) && f.Stuck(d.now) && d.reached(it.Read.Add(inWayAfter))
+	if !h.ready.more || it.Part != 0 {
+		return false
+	}
+	return f.Class.Capped() && d.relay.classes.Several() && d.reached(it.Read.Add(cappedAfter)) ||
+		(f.Failed() || f.Class.Shared() && !d.relay.ordered) && f.Stuck(d.now) && d.reached(it.Read.Add(inWayAfter))
 }
 
 // skipRetry leaves a paused retry in its table, and makes the lane's reads skip its class until the next probe. If

@@ -12,14 +12,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// call runs Publish with a timeout and returns one result per message. All messages fail
+// call runs Publish with a timeout, whose cause is late. It returns one result per message. All messages fail
 // if the publisher panics, miscounts its results, or ignores the end of its context.
-func (r *Relay) call(ctx context.Context, messages []Message) []error {
+func (r *Relay) call(ctx context.Context, timeout time.Duration, late error, messages []Message) []error {
 	id := messages[0].ID
 	if err := r.abandoned.refusal(id); err != nil {
 		return all(len(messages), err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, r.cfg.PublishTimeout, errPublishTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, late)
 	defer cancel()
 	done := make(chan []error, 1)
 	go func() {

@@ -97,7 +97,7 @@ func TestErrorSaysWhatItCosts(t *testing.T) {
 		{"unavailable", always(errAway), false, dialect.Retry, 0, "connection refused"},
 		{"backpressure", always(relay.Backpressure(no)), false, dialect.Retry, 0, "no"},
 		{"a broker's timeout", hang, false, dialect.Retry, 0, "publish timeout"},
-		{"a handler's timeout", hang, true, dialect.Dead, 3, "the handler took longer than PublishTimeout, 10s"},
+		{"a handler's timeout", hang, true, dialect.Dead, 3, "the handler took longer than its timeout, 10s"},
 		{"a handler's outage", always(errAway), true, dialect.Retry, 0, "connection refused"},
 	} {
 		for _, others := range []int{0, 300} {

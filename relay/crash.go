@@ -34,7 +34,7 @@ func (d *driver) watch(h *hold, it *window.Item) {
 		}
 	case last != errCrashed.Error():
 		it.Watched = h.due.inherited || last == errUnreleased.Error()
-	case it.Row.Attempts < d.cfg.MaxAttempts:
+	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
 		it.Kind, it.Watched = window.Suspect, true
 	default:
 		it.Row.Attempts-- // its death counts the last attempt again
@@ -107,7 +107,8 @@ func (d *driver) marks(items []*window.Item) (marks []dialect.Failure) {
 		f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Blocking: it.Row.KeyHash.Valid, Reason: errCrashed.Error()}
 		if it.Kind == window.Suspect {
 			f.Attempts++
-			f.Delay = d.relay.dice.Retry(f.Attempts, d.cfg.RetryMin, d.cfg.RetryMax)
+			rules := d.cfg.rules(it.Flow.Class)
+			f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
 		}
 		marks = append(marks, f)
 	}

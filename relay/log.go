@@ -8,6 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/internal/wronghash"
@@ -20,6 +22,9 @@ type LogConfig struct {
 	// Keys adds the keys of failed messages, which may be personal data. By default only
 	// their hashes are logged.
 	Keys bool
+	// Flags choose the outbox in the commands that lines suggest, as in "--config shop.yaml --outbox orders".
+	// Default: its --schema and --prefix.
+	Flags string
 }
 
 // Log is an [Observer] that logs a relay's events. Start and stop are info, failures are
@@ -33,6 +38,7 @@ type Log struct {
 	log      *slog.Logger
 	keys     bool
 	engine   string
+	flags    string // for suggested commands
 	remedy   string // for a wrong hash
 	classify func(error) dialect.Class
 	store    dialect.Store
@@ -45,8 +51,13 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
+	flags := shell.Selector(o.Tables())
+	if cfg.Flags != "" {
+		flags = " " + cfg.Flags
+	}
 	return &Log{
-		log: cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: wronghash.Remedy(o.Store(), o.Tables().Prefix),
+		flags: flags,
+		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: wronghash.Remedy(o.Store(), o.Tables().Prefix),
 		classify: o.Dialect().Classify, store: o.Store(), repeats: repeats{log: cfg.Logger},
 	}
 }
@@ -74,7 +85,7 @@ func (l *Log) Observe(e Event) {
 		}
 	case Checked:
 		if e.Err != nil {
-			log(slog.LevelError, "database is not ready", "error", e.Err)
+			log(slog.LevelError, "database is not ready", "error", shell.AddressError(e.Err, l.flags))
 			return
 		}
 		log(slog.LevelInfo, "database is ready again")
@@ -85,7 +96,7 @@ func (l *Log) Observe(e Event) {
 		}
 		l.repeats.add(lineKind{slog.LevelError, line, ""}, append(l.message(e.Message), "published", e.Published, "error", e.Err)...)
 	case Unlisted:
-		log(slog.LevelInfo, "status will not list this relay: migrate, and grant it the relay table", "error", e.Err)
+		log(slog.LevelInfo, "status will not list this relay: migrate, and grant it the relay table", "error", shell.AddressError(e.Err, l.flags))
 	case Polled:
 		l.succeeded(false)
 		log(slog.LevelDebug, "polled", "lanes", e.Lanes, "took", e.Took)
@@ -109,14 +120,14 @@ func (l *Log) Observe(e Event) {
 		l.repeats.add(lineKind{slog.LevelWarn, "message has a wrong key_hash, its key may be published out of order", ""}, args...)
 	case Failed:
 		level := slog.LevelWarn
-		if untried(e.Err) || IsBackpressure(e.Err) {
-			level = slog.LevelDebug // the pause itself is logged, once for all its messages
+		if _, postponed := later(e.Err); postponed || untried(e.Err) || IsBackpressure(e.Err) {
+			level = slog.LevelDebug // nothing has failed, or the pause itself is logged, once for all its messages
 		}
 		l.repeats.add(lineKind{level, "message failed, will be tried again", ErrorKind(e.Err)}, append(l.message(e.Message),
-			"counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
+			"type", e.Type, "counted", e.Counted, "delay", e.Delay, "kind", ErrorKind(e.Err), "error", e.Err)...)
 	case Died:
 		l.repeats.add(lineKind{slog.LevelError, "message is dead", ErrorKind(e.Err)}, append(l.message(e.Message),
-			"kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead")...)
+			"type", e.Type, "kind", ErrorKind(e.Err), "error", e.Err, "see", "outbox parked --state dead"+l.flags)...)
 	case Suspected: // never condensed: this may be the process's last line
 		log(slog.LevelWarn, "message may have ended a process, and is tried alone", append(l.message(e.Message), "type", e.Type)...)
 	case Settled:
@@ -170,10 +181,13 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	if step.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
 		k.message, k.detail = "database operation is over the server's limit", op
 	}
+	if errors.Is(err, pool.ErrFull) {
+		k = lineKind{slog.LevelWarn, "the pool had no free connection", ""}
+	}
 	if k.detail == inOutage {
 		args = append(args, l.outage.fail(op)...)
 	}
-	l.repeats.add(k, append(args, "op", op, "error", err)...)
+	l.repeats.add(k, append(args, "op", op, "error", shell.AddressError(err, l.flags))...)
 }
 
 // succeeded logs the end of an outage, if there was one, with the number of failures during it.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -44,6 +45,7 @@ func TestLog(t *testing.T) {
 			"remedy": "fix the producer's hash as docs/producers.md says",
 		}},
 		{relay.Died{Message: m, Err: relay.Permanent(other)}, slog.LevelError, map[string]any{"msg": "message is dead", "kind": "permanent"}},
+		{relay.Erred{Op: "poll", Err: pool.ErrFull}, slog.LevelWarn, map[string]any{"msg": "the pool had no free connection", "op": "poll"}},
 		{relay.Suspected{Message: m}, slog.LevelWarn, map[string]any{"id": m.ID.String(), "topic": "orders", "type": "order.placed", "attempt": 2.0}},
 		{relay.BreakerOpened{Topic: "orders", Class: "order.placed", Err: other}, slog.LevelWarn, map[string]any{"topic": "orders", "class": "order.placed"}},
 		{relay.Settled{Lane: 3, Published: 5}, slog.LevelDebug, map[string]any{"published": 5.0}},

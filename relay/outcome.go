@@ -33,8 +33,10 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 			failed = append(failed, i)
 		}
 	}
-	for _, i := range failed {
-		d.fail(h, c, c.items[i], errs[i])
+	if !d.split(c.items, errs[0]) {
+		for _, i := range failed {
+			d.fail(h, c, c.items[i], errs[i])
+		}
 	}
 	for _, it := range c.items {
 		w.Return(it)
@@ -51,6 +53,7 @@ func (d *driver) finishCall(h *hold, c *call, errs []error) {
 // fail sets the outcome of a message that the broker has not accepted. Only the error decides what that costs.
 func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 	f, away, timeout := it.Flow, IsUnavailable(err), errors.Is(err, errPublishTimeout)
+	delay, postponed := later(err)
 	switch {
 	case IsPermanent(err):
 		f.Class.Answered(d.now)
@@ -59,6 +62,12 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		d.park(h, it, errUnreleased, d.cfg.PollMax)
 	case interrupted(err):
 		h.window.Finish(it, window.Left)
+	case isSplit(err): // the batch has timed out, so each of its messages gets a try of its own
+		f.Fail(true)
+		d.park(h, it, err, 0)
+	case postponed:
+		f.Class.Answered(d.now)
+		d.park(h, it, err, delay)
 	case away || timeout && !f.Class.CountsTimeouts:
 		f.Fail(timeout)
 		outage := class.Outage{Err: err, Began: c.Began, Local: !away || IsBackpressure(err)}
@@ -71,7 +80,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		d.park(h, it, err, f.Pause(d.now, outage))
 	case timeout:
 		f.Fail(true)
-		d.spend(h, it, fmt.Errorf("the handler took longer than PublishTimeout, %v: %w", d.cfg.PublishTimeout, err))
+		d.spend(h, it, fmt.Errorf("the handler took longer than its timeout, %v: %w", d.cfg.rules(f.Class).Timeout, err))
 	default:
 		f.Fail(false)
 		f.Class.Answered(d.now)
@@ -82,12 +91,12 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 
 // spend counts a failed attempt, and schedules a retry or makes the message dead.
 func (d *driver) spend(h *hold, it *window.Item, err error) {
-	attempt := it.Row.Attempts + 1
+	attempt, rules := it.Row.Attempts+1, d.cfg.rules(it.Flow.Class)
 	it.Counted, it.Err = true, err
 	switch {
-	case !IsPermanent(err) && attempt < d.cfg.MaxAttempts:
-		delay := d.relay.dice.Retry(attempt, d.cfg.RetryMin, d.cfg.RetryMax)
-		d.park(h, it, err, max(delay, min(AskedDelay(err), d.cfg.RetryMax)))
+	case !IsPermanent(err) && attempt < rules.MaxAttempts:
+		delay := d.relay.dice.Retry(attempt, rules.RetryMin, rules.RetryMax)
+		d.park(h, it, err, max(delay, min(AskedDelay(err), rules.RetryMax)))
 	case d.cfg.OnDead == PassKey:
 		h.window.Finish(it, window.Passed)
 	default:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/handling"
 )
 
 // Message is one attempt to publish a message. Publishers must not change it,
@@ -80,6 +81,8 @@ type Class struct {
 	Name string
 	// CountsTimeouts makes Config.PublishTimeout cost an attempt, as suits a handler. Otherwise a timeout is an outage.
 	CountsTimeouts bool
+	// Rules holds the settings of a consumer's handler. A publisher that wraps a consumer passes it on.
+	Rules *handling.Rules
 }
 
 // Destinations is an optional interface of a [Publisher] that serves several brokers. Destination

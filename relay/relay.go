@@ -206,7 +206,7 @@ func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, errTooLarge) {
 		return // a stop and a lost lease have their own events
 	}
-	r.observe(Erred{Op: op, Err: err})
+	r.observe(Erred{Op: op, Err: pool.Explain(r.store, r.db, err)})
 	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // keep the floors after a slow horizon query: that is when they help most
 		r.suspectFailover(ctx, err)
 	}

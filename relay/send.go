@@ -41,7 +41,7 @@ func (d *driver) nextQueue() (lane *hold, next *window.Queue) {
 			continue
 		}
 		for _, q := range h.window.Queues() {
-			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) {
+			if q.Kind > window.Retry || !d.admits(h, q) || !d.flowHasRoom(h, q) || d.gathers(h, q) {
 				continue
 			}
 			if q.Flow.First() {
@@ -99,6 +99,8 @@ func (d *driver) flowHasRoom(h *hold, q *window.Queue) bool {
 func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 	r, n := d.relay, d.cfg.PublishSize
 	switch {
+	case q.Flow.Class.Rules != nil:
+		return pickBatch(&h.window, q)
 	case q.Flow.Single(), r.serial != nil && r.serial.OneByOne(q.Topic):
 		return q.Take(1)
 	case !r.ordered: // spread the messages over the free calls
@@ -107,7 +109,7 @@ func (d *driver) pick(h *hold, q *window.Queue) []*window.Item {
 	}
 	fits := func(it *window.Item) bool {
 		f := it.Flow
-		return it.Kind == q.Kind && (f == q.Flow || !q.Flow.Failed() && !f.Failed() && !f.Class.Paused(d.now))
+		return it.Kind == q.Kind && f.Class.Rules == nil && (f == q.Flow || !q.Flow.Failed() && !f.Failed() && !f.Class.Paused(d.now))
 	}
 	items := q.Take(n)
 	for _, other := range h.window.Queues() {
@@ -128,7 +130,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		delete(h.lane.hidden, q.TopicType) // the next read may bring more
 		h.due.wanted = true
 	}
-	marks := d.marks(items)
+	marks, isHandler, rules := d.marks(items), q.Flow.Class.Rules != nil, d.cfg.rules(q.Flow.Class)
 	d.start(func() func() {
 		messages := make([]Message, len(items))
 		for i, it := range items {
@@ -140,7 +142,12 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 			return func() { d.finishCall(h, c, all(len(items), errStopped)) }
 		}
 		began := time.Now()
-		errs := r.call(h.publishing, messages)
+		var errs []error
+		if isHandler {
+			errs = d.handle(h.publishing, h.lease, rules, messages)
+		} else {
+			errs = r.call(h.publishing, rules.Timeout, errPublishTimeout, messages)
+		}
 		r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
 		return func() {
 			if note != "" && !d.now.Before(r.notes.next) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -110,7 +111,7 @@ func (d *driver) settled(h *hold, items []*window.Item, s *settler) {
 	r, pins := d.relay, &h.lane.pins
 	for _, it := range s.stored {
 		pins.remove(&it.Row)
-		if it.Outcome == window.Failed && !it.Counted { // the database counts its delay from the settle
+		if _, postponed := later(it.Err); it.Outcome == window.Failed && !it.Counted && !postponed { // the database counts its delay from the settle
 			r.expected.Store(max(r.expected.Load(), int64(d.now.Sub(r.created)+it.Delay+time.Millisecond)))
 		}
 		if untried(it.Err) && it.Delay == 0 { // it is still owed its first try
@@ -158,7 +159,7 @@ func (r *Relay) announceSettled(lease dialect.Lease, items []*window.Item, took 
 
 func (r *Relay) settleFailed(ctx context.Context, lane, try int, err error) {
 	if ctx.Err() == nil && !errors.Is(err, dialect.ErrConstraint) {
-		r.observe(SettleRetried{Lane: lane, Try: try, Err: err})
+		r.observe(SettleRetried{Lane: lane, Try: try, Err: pool.Explain(r.store, r.db, err)})
 		r.suspectFailover(ctx, err)
 	}
 }

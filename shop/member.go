@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -160,7 +161,11 @@ func (m *Member) live(ctx context.Context) {
 		return
 	}
 	m.cfg = b.relay.Config()
-	log := relay.NewLog(b.Outbox, relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys})
+	cfg := relay.LogConfig{Logger: m.log, Keys: m.server.shop.cfg.LogKeys}
+	if file := m.server.shop.cfg.File; file != "" {
+		cfg.Flags = "--config " + shell.Quote(file) + " --outbox " + shell.Quote(m.Name())
+	}
+	log := relay.NewLog(b.Outbox, cfg)
 	defer log.Flush() //nolint:contextcheck // it only logs
 	observers := []relay.Observer{log}
 	if o := m.source.Relay.Observer; o != nil {

@@ -39,6 +39,8 @@ type Config struct {
 	Logger *slog.Logger
 	// LogKeys adds the keys of failed messages to the log. Default: only their hashes.
 	LogKeys bool
+	// File names the shop file, for the commands that the log suggests. Default: they name schema and prefix.
+	File string
 }
 
 // Shop serves the outboxes of its entries. It is safe for concurrent use.

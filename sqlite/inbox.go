@@ -9,7 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Recorder = (*store)(nil)
+var (
+	_ sqlstore.Recorder  = (*store)(nil)
+	_ sqlstore.Forgetter = (*store)(nil)
+)
 
 // Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It
 // waits for any open transaction that has written. If tx has already read, it fails with a
@@ -23,12 +26,24 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 }
 
 // RecordAll implements [sqlstore.Recorder]. It waits as [store.Record] does.
-func (s *store) RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
+func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
+	reader, ok := tx.(sqlstore.Querier)
+	if !ok || ctx.Err() != nil {
+		return sqlstore.RecordEach(ctx, s, tx, consumer, ids)
 	}
-	fresh, err := sqlstore.Query(context.WithoutCancel(ctx), tx, sqlstore.One[string], s.sql.recordAll, consumer, sqlstore.JSON(ids))
+	fresh, err := sqlstore.Query(context.WithoutCancel(ctx), reader, sqlstore.One[string], s.sql.recordAll, consumer, sqlstore.JSON(ids))
 	return sqlstore.Among(ids, fresh), err
+}
+
+// RecordedAll implements [sqlstore.Recorder].
+func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+	old, err := sqlstore.Query(context.WithoutCancel(ctx), tx, sqlstore.One[string], s.sql.recordedAll, consumer, sqlstore.JSON(ids))
+	return sqlstore.Among(ids, old), err
+}
+
+// Forget implements [sqlstore.Forgetter].
+func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
+	return false, sqlstore.Exec(context.WithoutCancel(ctx), tx, s.sql.forget, consumer, sqlstore.JSON(ids))
 }
 
 // Recorded implements [dialect.Inbox].

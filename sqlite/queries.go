@@ -568,6 +568,12 @@ RETURNING message_id`
 const recordedSQL = `
 SELECT EXISTS (SELECT 1 FROM {inbox} WHERE consumer = ?1 AND message_id = ?2)`
 
+const recordedAllSQL = `
+SELECT message_id FROM {inbox} WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2))`
+
+const forgetSQL = `
+DELETE FROM {inbox} WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2))`
+
 const purgeInboxNeededSQL = `
 SELECT EXISTS (SELECT 1 FROM {inbox} WHERE recorded_at <= ` + now + ` - ?1)`
 
@@ -735,6 +741,7 @@ type statements struct {
 	claimPurgeNeeded, claimPurge                                                  string
 
 	record, recordAll, recorded, purgeInboxNeeded, purgeInbox string
+	recordedAll, forget                                       string
 
 	take, giveBack, lastRevision, revisedValues string
 	advance, progress, setProgress              string
@@ -838,6 +845,8 @@ func newStore(tables dialect.Tables) *store {
 			record:           render(recordSQL),
 			recordAll:        render(recordAllSQL),
 			recorded:         render(recordedSQL),
+			recordedAll:      render(recordedAllSQL),
+			forget:           render(forgetSQL),
 			purgeInboxNeeded: render(purgeInboxNeededSQL),
 			purgeInbox:       render(purgeInboxSQL),
 

@@ -160,7 +160,7 @@ func markConstraint(err error) error {
 }
 
 var errOtherKey = errors.New("a unique key other than the id's refuses the message: " +
-	"run outbox migrate if it is the table's primary key, or else drop that key")
+	"run `outbox migrate` if it is the table's primary key, or else drop that key")
 
 // markOtherKey wraps the violation of any unique key but the named index in errOtherKey.
 // Only the message names the index, in quotes that depend on the session's language.

@@ -27,12 +27,25 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
+var _ sqlstore.Forgetter = (*store)(nil)
+
+// Forget implements [sqlstore.Forgetter].
+func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
+	list := make([]inboxEntry, len(ids))
+	for i, id := range ids {
+		list[i] = inboxEntry{hex.EncodeToString(hash(consumer)), hex.EncodeToString(hash(id))}
+	}
+	return false, sqlstore.Exec(ctx, tx, s.sql.purgeInbox, asJSON(list))
+}
+
+// An inboxEntry is the key of a record, as hashes in hexadecimal.
+type inboxEntry struct {
+	Consumer string `json:"c"`
+	Message  string `json:"m"`
+}
+
 // PurgeInbox deletes a batch in one transaction, purgeRows at a time.
 func (s *store) PurgeInbox(ctx context.Context, db dialect.DB, olderThan time.Duration, limit int) (int, error) {
-	type inboxEntry struct {
-		Consumer string `json:"c"`
-		Message  string `json:"m"`
-	}
 	return purge(ctx, db, limit, func(tx *sql.Tx, n int) (int, error) {
 		old, err := sqlstore.Query(ctx, tx, func(e *inboxEntry) []any { return []any{hexColumn{&e.Consumer}, hexColumn{&e.Message}} },
 			s.sql.choosePurgeInbox, -sqlstore.Micros(olderThan), int64(n))

@@ -121,11 +121,11 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		for _, c := range lagging {
 			if c.harmless() {
 				found.Warnings = append(found.Warnings, fmt.Sprintf(
-					"the identity counter of %s is behind the numbers in use, so numbers repeat: run outbox migrate as db_owner", s.name(c.tables[0])))
+					"the identity counter of %s is behind the numbers in use, so numbers repeat: run `outbox migrate` as db_owner", s.name(c.tables[0])))
 				continue
 			}
 			found.Problems = append(found.Problems, fmt.Sprintf(
-				"the identity counter of %s is behind the numbers in use, so new rows collide with older ones or overtake them: run outbox migrate", s.name(c.tables[0])))
+				"the identity counter of %s is behind the numbers in use, so new rows collide with older ones or overtake them: run `outbox migrate`", s.name(c.tables[0])))
 		}
 		return err
 	})
@@ -177,7 +177,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 			return err
 		}
 		if !described {
-			problem("table %s is empty: run outbox migrate if the message tables are empty too, or else insert its row with the schema's version and number of lanes", s.name("{meta}"))
+			problem("table %s is empty: run `outbox migrate` if the message tables are empty too, or else insert its row with the schema's version and number of lanes", s.name("{meta}"))
 		}
 		if found.Version >= sqlstore.Identified && found.Identity == "" {
 			found.Warnings = append(found.Warnings, sqlstore.NoID(s.name("{meta}")))
@@ -210,7 +210,7 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 			return err
 		}
 		if there < found.Lanes {
-			problem("%d of %d lanes have no row, so their messages wait forever: run outbox migrate to restore them in %s",
+			problem("%d of %d lanes have no row, so their messages wait forever: run `outbox migrate` to restore them in %s",
 				found.Lanes-there, found.Lanes, s.name("{lane}"))
 		}
 		if beyond > 0 {

@@ -200,6 +200,6 @@ func (s *store) explain(ctx context.Context, db dialect.DB, err error) error {
 	}) != nil {
 		return err
 	}
-	return fmt.Errorf("user %s may not migrate schema %s: migrate as a member of db_owner, or have one run what outbox schema prints: %w",
+	return fmt.Errorf("user %s may not migrate schema %s: migrate as a member of db_owner, or have one run what `outbox schema` prints: %w",
 		quote(user), quote(schema), err)
 }

@@ -19,6 +19,9 @@ import (
 // which frees its locks even if the client has gone.
 const sessionSQL = `SET LOCK_TIMEOUT 10000; SET XACT_ABORT ON`
 
+// lockTimeout is the limit that sessionSQL sets.
+const lockTimeout = 10 * time.Second
+
 // poolSize bounds the open and the idle connections of a pool.
 const poolSize = 20
 
@@ -42,7 +45,7 @@ const poolSize = 20
 // MultipleActiveResultSets, Enlist, Language, Driver, Provider, and the tuning of statements
 // and types.
 //
-// Sessions wait 10 seconds for a lock and have XACT_ABORT ON. The pool opens at most 20
+// Sessions have XACT_ABORT ON. They wait 10 seconds for a lock, or as long as a consumer's handler may take. The pool opens at most 20
 // connections; [sql.DB.SetMaxOpenConns] raises that. Open ignores white space around the
 // DSN.
 //

@@ -5,10 +5,13 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -51,7 +54,11 @@ func newTransaction(ctx context.Context, db dialect.DB, opts *sql.TxOptions) (*t
 		return nil, callersError(ctx, err)
 	}
 	t.stopWatching = context.AfterFunc(ctx, func() { _ = t.end(t.tx.Rollback) })
-	if err := ctx.Err(); err != nil {
+	err = ctx.Err()
+	if timeout := handling.Timeout(ctx); err == nil && timeout > lockTimeout { // the pool's reset undoes it
+		err = sqlstore.Exec(ctx, t.tx, fmt.Sprint("SET LOCK_TIMEOUT ", min(timeout.Milliseconds(), math.MaxInt32)))
+	}
+	if err != nil {
 		_ = t.Rollback()
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -30,7 +31,7 @@ func WatchConsumer(c *consumer.Consumer, cfg Config) (stop func() error, err err
 		return nil, fmt.Errorf("watch consumer: %w: consumer is required", outbox.ErrInvalid)
 	}
 	cfg.Outbox = cmp.Or(cfg.Outbox, c.Name())
-	h, err := newHandling(c.Name(), cfg)
+	h, err := newConsumerMeter(c.Name(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("watch consumer: %w", err)
 	}
@@ -47,8 +48,8 @@ func WatchConsumer(c *consumer.Consumer, cfg Config) (stop func() error, err err
 	return func() error { return errors.Join(stopReceiver(), stopTables()) }, nil
 }
 
-// handling measures a consumer's relay and handlers.
-type handling struct {
+// consumerMeter measures a consumer's relay and handlers.
+type consumerMeter struct {
 	relay         *Observer
 	group         attribute.KeyValue
 	common        []attribute.KeyValue // of spans and durations
@@ -60,13 +61,13 @@ type handling struct {
 // failed is the outcome of an attempt that returned an error.
 const failed consumer.Outcome = "failed"
 
-func newHandling(name string, cfg Config) (*handling, error) {
+func newConsumerMeter(name string, cfg Config) (*consumerMeter, error) {
 	o, err := newObserver(cfg)
 	if err != nil {
 		return nil, err
 	}
 	m, group := o.cfg.meter(), semconv.MessagingConsumerGroupName(name)
-	h := &handling{
+	h := &consumerMeter{
 		relay: o, group: group, outcomes: make(map[consumer.Outcome]metric.MeasurementOption),
 		common: []attribute.KeyValue{group, semconv.MessagingSystemKey.String(o.cfg.System), semconv.MessagingOperationName("process")},
 
@@ -85,20 +86,24 @@ func newHandling(name string, cfg Config) (*handling, error) {
 }
 
 // Observe implements [relay.Observer]. It leaves out the relay's calls, because they send nothing.
-func (h *handling) Observe(e relay.Event) {
+func (h *consumerMeter) Observe(e relay.Event) {
 	if _, call := e.(relay.Attempted); !call {
 		h.relay.Observe(e)
 	}
 }
 
 // attempt is a [consumer.Middleware].
-func (h *handling) attempt(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+func (h *consumerMeter) attempt(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
 	ctx, span := h.start(ctx, &m)
 	defer span.End()
 	began := time.Now()
 	outcome, err := next(ctx)
 	attributes := append(h.relay.destinationOf(h.relay.topic(m.Topic)), h.common...)
 	result := outcome
+	if errors.As(err, new(*handling.SplitError)) { // only the attempt that follows shows whether this message is at fault
+		span.SetAttributes(attribute.String("outbox.outcome", "split"))
+		return outcome, err
+	}
 	if err != nil {
 		kind := handlerErrorKind(ctx, err)
 		result, attributes = failed, append(attributes, semconv.ErrorTypeKey.String(kind))
@@ -116,7 +121,7 @@ func (h *handling) attempt(ctx context.Context, m relay.Message, next func(conte
 }
 
 // start begins the span of an attempt. A message without a trace begins its own, and never joins that of Run's caller.
-func (h *handling) start(ctx context.Context, m *relay.Message) (context.Context, trace.Span) {
+func (h *consumerMeter) start(ctx context.Context, m *relay.Message) (context.Context, trace.Span) {
 	t := h.relay.tracing
 	ctx = t.parent(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), m)
 	var links []trace.Link

@@ -65,6 +65,29 @@ func hand(ctx context.Context, t *testing.T, c *consumer.Consumer, done func() b
 	})
 }
 
+// Each message of a batch counts once, however often the batch was split.
+func TestBatchMetrics(t *testing.T) {
+	m := newMetrics(t)
+	c, stop := watched(t, outboxtest.New(t, outbox.Config{}).DB(), telemetry.Config{MeterProvider: m.provider}, time.Hour, func(context.Context, *sql.Tx, struct{}) error { return nil })
+	defer stop() //nolint:errcheck // the test is over
+	consumer.HandleBatch(c, outbox.Event[struct{}]{Type: "batched"}, func(ctx context.Context, _ *sql.Tx, _ []struct{}) error {
+		if all := consumer.Messages(ctx); all[len(all)-1].Revision == 5 {
+			return consumer.Permanent(errors.New("no"))
+		}
+		return nil
+	})
+	var batch []relay.Message
+	for i := range 5 {
+		batch = append(batch, message("orders", "k", nil))
+		batch[i].Type, batch[i].Revision = "batched", int64(i+1)
+	}
+	hand(t.Context(), t, c, func() bool { return true }, batch...)
+	m.want(map[string]float64{
+		"outbox.consumer.messages{" + billing + ",outcome=handled}": 4,
+		"outbox.consumer.messages{" + billing + ",outcome=failed}":  1,
+	})
+}
+
 func TestConsumerMetrics(t *testing.T) {
 	m := newMetrics(t)
 	var handled atomic.Bool

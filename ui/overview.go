@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -89,7 +90,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	consumer := p.consumer(ctx)
 	data := overviewData{
 		Stats: now.stats, Oldest: now.waits.Oldest(), Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
-		Findings: findings(problems, now, consumer), Warnings: warnings, Database: found, Consumer: consumer,
+		Findings: p.findings(problems, now, consumer), Warnings: warnings, Database: found, Consumer: consumer,
 	}
 	if p.viewer != nil {
 		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())
@@ -120,13 +121,16 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// flags returns the flags that choose the outbox in a suggested command.
+func (p *Page) flags() string { return shell.Selector(p.box.Tables()) }
+
 // inspect checks the database, with a short timeout, since the check may block behind a writer.
 func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems, warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, patience/3)
 	defer cancel()
 	found, err := p.box.Inspect(ctx)
 	if err != nil {
-		return found, nil, []string{"the database could not be checked for problems, try `outbox status`: " + err.Error()}
+		return found, nil, []string{"the database could not be checked for problems, try `outbox status" + p.flags() + "`: " + err.Error()}
 	}
 	return found, p.box.Problems(found), survey.Warnings(ctx, p.box, found)
 }
@@ -140,7 +144,7 @@ func (p *Page) consumer(ctx context.Context) survey.Consumer {
 	return c
 }
 
-func findings(problems []string, now sample, c survey.Consumer) (list []finding) {
+func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list []finding) {
 	s := now.stats
 	for _, problem := range problems {
 		list = append(list, finding{Text: "Problem: " + visible(problem)})
@@ -156,7 +160,7 @@ func findings(problems []string, now sample, c survey.Consumer) (list []finding)
 		list = append(list, finding{count(s.Dead, now.limit) + what, "parked?state=dead", "Look at them"})
 	}
 	if now.waits.Oldest().Age > survey.TooOld {
-		list = append(list, late(now.waits, c))
+		list = append(list, late(now.waits, c, p.flags()))
 	}
 	if s.LanesExpired > 0 {
 		list = append(list, finding{Text: plural(s.LanesExpired, "lane") + " had an owner that let its lease expire. Another relay will take over."})
@@ -165,11 +169,11 @@ func findings(problems []string, now sample, c survey.Consumer) (list []finding)
 }
 
 // late describes messages that wait too long, and what to check.
-func late(waits survey.Waits, c survey.Consumer) (f finding) {
+func late(waits survey.Waits, c survey.Consumer, flags string) (f finding) {
 	oldest, check := waits.Oldest(), "is a relay running, and does it reach its broker?"
 	switch {
 	case oldest.State == outbox.Retry:
-		check = waits.SeeRetries()
+		check = shell.Address(waits.SeeRetries(), flags)
 		f.Where, f.Link = "parked?"+url.Values{"state": {oldest.State}, "topic": {oldest.Topic}}.Encode(), "See why"
 	case c.Exists():
 		check = survey.LateConsumer

@@ -51,7 +51,7 @@ func (r shopRow) Product() string {
 func (r shopRow) Late() bool { return r.Age() > survey.TooOld }
 
 // LateNote is the note about a late outbox.
-func (r shopRow) LateNote() string { return late(r.Waits, r.Consumer).Text }
+func (r shopRow) LateNote() string { return late(r.Waits, r.Consumer, r.flags).Text }
 
 func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()

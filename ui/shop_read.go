@@ -29,6 +29,7 @@ type reading struct {
 	// Reason is the most frequent reason of failed messages.
 	Reason string
 	at     time.Time
+	flags  string // for suggested commands
 }
 
 // round is one pass that reads all outboxes of a pool.
@@ -92,7 +93,7 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: survey.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit}
+	r := reading{Condition: survey.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit, flags: p.flags()}
 	if r.State() == survey.Moved {
 		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, survey.Consumer{}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -202,6 +203,9 @@ func TestKubernetes(t *testing.T) {
 		if c.Resources.Requests["memory"] == "" || c.Resources.Limits["memory"] == "" {
 			t.Errorf("the container's resources are %v, want a memory request and a memory limit", c.Resources)
 		}
+		if secret == "" { // the user's own program
+			return c
+		}
 		if len(c.EnvFrom) != 1 || c.EnvFrom[0].SecretRef.Name != secret || secrets["Secret/"+secret].StringData["OUTBOX_DSN"] == "" {
 			t.Errorf("the container's environment comes from %v, want only the secret %s, with OUTBOX_DSN", c.EnvFrom, secret)
 		}
@@ -251,6 +255,17 @@ func TestKubernetes(t *testing.T) {
 		}
 		if _, err := broker.Open(&cli.Process{Getenv: cmdtest.With(t, nil).Getenv}, secrets["Secret/outbox-relay"].StringData["OUTBOX_PUBLISH"], "/", &relay.Config{}); err != nil {
 			t.Error(err)
+		}
+	})
+	t.Run("consumer", func(t *testing.T) {
+		all := kubernetes(t, "consumer.yaml")
+		d, budget := all["Deployment/billing"].Spec, all["PodDisruptionBudget/billing"].Spec
+		restricted(t, "", d.Template.Spec)
+		if labels := d.Template.Metadata.Labels; !maps.Equal(labels, d.Selector.MatchLabels) || !maps.Equal(labels, budget.Selector.MatchLabels) {
+			t.Errorf("the selectors are %v and %v, want the pod's labels %v", d.Selector, budget.Selector, labels)
+		}
+		if least := 2 * defaultGrace(t); time.Duration(d.Template.Spec.TerminationGracePeriodSeconds)*time.Second < least {
+			t.Errorf("terminationGracePeriodSeconds is too short, want at least %v", least)
 		}
 	})
 	t.Run("kustomization", func(t *testing.T) {

@@ -74,7 +74,7 @@ func TestRelayWaitsForDatabase(t *testing.T) {
 		t.Errorf("want exit code 0 and no password in the log, got %v", r)
 	}
 	p := from.Go("relay", "--publish", dsnOf(to)+"#prefix=billing", "--until-empty", "--max-attempts", "1", "--breaker-min", "10ms", "--breaker-max", "50ms")
-	p.Logs("run `outbox migrate`")
+	p.Logs("run `outbox migrate")
 	if _, err := os.Stat(fileOf(to)); err == nil {
 		t.Error("the relay created the consumer's database")
 	}

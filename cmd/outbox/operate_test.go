@@ -327,7 +327,7 @@ func TestDiscardReady(t *testing.T) {
 		s.Says(cli.ExitOK, "discard --all", "0 messages discarded: without --state only dead ones")
 		s.Says(cli.ExitOK, "discard --dry-run --id "+id, "1 message would be discarded")
 		s.Says(cli.ExitOK, "discard --id "+id, "1 message discarded")
-		s.Says(cli.ExitOK, "discard --id "+id, "0 messages discarded: outbox find")
+		s.Says(cli.ExitOK, "discard --id "+id, "0 messages discarded: `outbox find")
 		s.Says(cli.ExitOK, "discard --state ready --topic orders --dry-run", "4 messages would be discarded")
 		s.Says(cli.ExitOK, "discard --state ready --key a --reason poison", "2 messages discarded")
 		s.Says(cli.ExitOK, "audit", "--key a --state ready", "poison")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"database/sql"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -33,4 +34,33 @@ func TestOtherOutboxesAreNamed(t *testing.T) {
 		migrate("mail", false)
 		s.Says(cli.ExitFailed, "status", `the outboxes "billing", "mail": give --prefix NAME`)
 	})
+}
+
+// Each suggested command leads to the dead message as it is pasted, though the database has a healthy outbox too.
+func TestSuggestionsWorkAsPasted(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK("", "migrate", "--prefix", "billing")
+	s.OK(`{"topic":"invoices","type":"t","data":{}}`, "enqueue", "--prefix", "billing")
+	execSQL(s, `UPDATE billing SET headers = '{'`)
+	file := saveShop(t, t.TempDir(), "outboxes:\n  books:\n    dsn: "+s.Env["OUTBOX_DSN"]+"\n    prefix: billing\n    publish: 'discard:'\n")
+	suggestion := regexp.MustCompile("[`\"]outbox (parked [^`\"]*)")
+	for _, flags := range [][]string{{"--prefix", "billing"}, {"--config", file}} {
+		relay := []string{"relay", "--until-empty"}
+		if flags[0] == "--prefix" {
+			relay = append(relay, "--publish", "discard:")
+		}
+		for _, args := range [][]string{relay, {"health"}, {"health", "--max-dead", "0"}} {
+			r := s.Run(nil, append(args, flags...)...)
+			found := suggestion.FindStringSubmatch(r.Out + r.Err)
+			if found == nil || !strings.Contains(found[1], flags[0]) {
+				t.Fatalf("%v %v suggests no command with %s: %v", args, flags, flags[0], r)
+			}
+			s.Says(0, found[1], "invoices")
+		}
+		s.OK("", "requeue", "--prefix", "billing", "--all")
+	}
+	s.Says(0, "health", "healthy", `other outboxes, not checked: "billing"; to see it, give --prefix billing`)
+	s.Says(0, "status", `"billing"; to see it`)
+	s.Says(0, "status --json --prefix billing", `"other_outboxes"`, `"outbox"`)
+	s.Says(1, "status --prefix absent", "run `outbox migrate --prefix absent`")
 }

@@ -131,7 +131,7 @@ func TestStatusNamesOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.JSON(&report, "status")
-	if len(report.Problems) != 1 || !strings.Contains(report.Problems[0], "run `outbox migrate`") {
+	if len(report.Problems) != 1 || !strings.Contains(report.Problems[0], "run `outbox migrate") {
 		t.Errorf("on an old schema, status says %q, want one problem that advises outbox migrate", report.Problems)
 	}
 }

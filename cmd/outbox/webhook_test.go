@@ -75,7 +75,7 @@ func TestFailingWebhookIsUnhealthy(t *testing.T) {
 				p := s.Go("relay", "--publish", endpoint.URL+"#allow=127.0.0.1", "--retry-min", "1h", "--retry-max", "1h", "--breaker-min", "1h", "--breaker-max", "1h")
 				p.Await("a retry", func() bool { return s.Status("retry") == 1 })
 				p.Stop()
-				const want = `(retry, topic "orders"): see ` + "`outbox parked --state retry --topic orders`"
+				const want = `(retry, topic "orders"): see ` + "`outbox parked --state retry --topic orders"
 				comesToSay(s, cli.ExitFinding, "health --max-age 1ms", want)
 				s.Says(cli.ExitOK, "health --max-age 1h", "healthy")
 				s.Says(cli.ExitOK, "status", want)

@@ -22,6 +22,7 @@ import (
 	"gorm.io/gorm"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/postgres"
 
 	"example.com/embedding/ent"
@@ -56,6 +57,7 @@ func verifyGORM(t *testing.T, d database, dialector gorm.Dialector, cfg *gorm.Co
 			return errors.Join(PlaceWithGORM(ctx, box, tx, 1), then(tx.Statement.ConnPool.(outbox.Tx)))
 		})
 	})
+	verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithGORM(c, box, db) })
 	return box
 }
 
@@ -68,6 +70,7 @@ func TestSQLX(t *testing.T) {
 			tx := db.MustBeginTx(ctx, nil)
 			return finish(tx, PlaceWithSQLX(ctx, box, tx, 1), then(tx))
 		})
+		verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithSQLX(c, box, db) })
 	})
 }
 
@@ -87,6 +90,7 @@ func TestBun(t *testing.T) {
 				return errors.Join(PlaceWithBun(ctx, box, tx, 1), then(&unitOfWork{tx}))
 			})
 		})
+		verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithBun(c, box, db) })
 	})
 }
 
@@ -100,6 +104,7 @@ func TestEnt(t *testing.T) {
 			check(t, err)
 			return finish(tx, PlaceWithEnt(ctx, box, tx), then(tx))
 		})
+		verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithEnt(c, box, client) })
 	})
 }
 
@@ -111,6 +116,7 @@ func TestSQLC(t *testing.T) {
 			return errors.Join(PlaceWithSQLC(ctx, box, tx, 1), then(tx))
 		})
 	})
+	verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithSQLC(c, box) })
 }
 
 func TestPgxpool(t *testing.T) {
@@ -124,4 +130,5 @@ func TestPgxpool(t *testing.T) {
 			return errors.Join(PlaceWithPgx(ctx, box, tx, 1), then(postgres.Tx(tx)))
 		})
 	})
+	verifyHandler(t, box, func(c *consumer.Consumer) { HandleWithPgx(c, box) })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
@@ -62,6 +63,31 @@ func verify(t *testing.T, box *outbox.Outbox, place func(context.Context, more) 
 				t.Errorf("got key %q and payload %q, want %q and %q", m.Key, m.Payload, awkward.Key, awkward.Payload)
 			}
 		}
+	}
+}
+
+// verifyHandler gives a handler one message three times. The first try fails, since box refuses its follow-up
+// event, and the third is a duplicate.
+func verifyHandler(t *testing.T, box *outbox.Outbox, add func(*consumer.Consumer)) {
+	c := outboxtest.NewConsumer(t, box, consumer.Config{Name: "shop"})
+	add(c)
+	request, err := Requested.Message("2", Order{ID: 2})
+	check(t, err)
+	request.ID[0] = 1
+	for try, rename := range []string{"outbox RENAME TO away", "away RENAME TO outbox", ""} {
+		if rename != "" {
+			_, err := box.DB().Exec("ALTER TABLE " + rename)
+			check(t, err)
+		}
+		err := c.Publish(t.Context(), []relay.Message{{Message: request}})[0]
+		var orders int
+		check(t, box.DB().QueryRow(`SELECT count(*) FROM orders`).Scan(&orders))
+		if want := min(try+1, 2); (err != nil) != (try == 0) || orders != want {
+			t.Fatalf("try %d: got %d orders and the error %v, want %d", try+1, orders, err, want)
+		}
+	}
+	if followUps := outboxtest.Published(t, box); len(followUps) != 1 {
+		t.Errorf("got %d follow-up events, want 1", len(followUps))
 	}
 }
 

@@ -11,3 +11,6 @@ const (
 	// Reason is the header that says why the message could not be decoded.
 	Reason = "outbox-reason"
 )
+
+// ReplayOf is the header of a message that an operator has replayed under a new id. It holds the original id.
+const ReplayOf = "replayof"

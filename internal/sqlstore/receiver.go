@@ -2,44 +2,10 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
-
-// A Recorder is a store that records many ids with fewer round trips than [dialect.Inbox.Record] needs.
-type Recorder interface {
-	// RecordAll is like calling Record for each id. The ids are sorted and distinct UTF-8 without NUL, and there are
-	// 1 to [MaxRecorded] of them. The result has one element per id.
-	RecordAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) (fresh []bool, err error)
-}
-
-// MaxRecorded is the most ids in one call of [Recorder.RecordAll].
-const MaxRecorded = 500
-
-// RecordEach records the ids one by one.
-func RecordEach(ctx context.Context, in dialect.Inbox, tx *sql.Tx, consumer string, ids []string) (fresh []bool, err error) {
-	fresh = make([]bool, len(ids))
-	for i, id := range ids {
-		if fresh[i], err = in.Record(ctx, tx, consumer, id); err != nil {
-			return nil, err
-		}
-	}
-	return fresh, nil
-}
-
-// Among reports for each of the sorted ids whether it is one of some.
-func Among(ids, some []string) []bool {
-	among := make([]bool, len(ids))
-	for _, id := range some {
-		if i, ok := slices.BinarySearch(ids, id); ok {
-			among[i] = true
-		}
-	}
-	return among
-}
 
 // A Reporter is a store that keeps the last report of each receiver. On a schema without the table
 // PREFIX_receiver, its methods return a [dialect.Missing] error.

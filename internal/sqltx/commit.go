@@ -2,35 +2,47 @@ package sqltx
 
 import (
 	"database/sql"
+	"reflect"
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// watched maps each watched *sql.Tx to its *Watch.
+// watched maps each watched transaction to its *Watch.
 var watched sync.Map
 
 // A Watch collects work that must follow the commit of a transaction. Package sql has no such hook,
 // so whoever commits must call [Watch.Committed].
 type Watch struct {
-	tx    *sql.Tx
+	tx    dialect.Tx
 	mu    sync.Mutex
 	after []func()
 }
 
 // NewWatch watches tx until [Watch.Stop].
-func NewWatch(tx *sql.Tx) *Watch {
-	w := &Watch{tx: tx}
-	watched.Store(tx, w)
+func NewWatch(tx dialect.Tx) *Watch {
+	w := new(Watch)
+	if isKey(tx) {
+		w.tx = tx
+		watched.Store(tx, w)
+	}
 	return w
 }
 
 // WatchOf returns the watch of tx, or nil if it has none.
 func WatchOf(tx dialect.Tx) *Watch {
-	plain, _ := tx.(*sql.Tx)
-	found, _ := watched.Load(plain)
+	if !isKey(tx) {
+		return nil
+	}
+	found, _ := watched.Load(tx)
 	w, _ := found.(*Watch)
 	return w
+}
+
+// isKey reports whether tx can be a map's key.
+func isKey(tx dialect.Tx) bool {
+	_, plain := tx.(*sql.Tx)
+	return plain || reflect.ValueOf(tx).Comparable()
 }
 
 // After registers f to run after the commit.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // A Consumer sums up the receivers of an outbox. The zero value describes an outbox that only sends.
@@ -69,7 +70,7 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 	case errors.Is(err, errors.ErrUnsupported):
 		return Consumer{}, nil
 	case failure != nil && failure.Class == dialect.Other && ctx.Err() == nil:
-		return Consumer{Unknown: fmt.Sprintf("%v; if a privilege is missing, apply `outbox schema --grants` again", err)}, nil
+		return Consumer{Unknown: fmt.Sprintf("%v; if a privilege is missing, apply `outbox schema --grants%s` again", err, shell.Selector(o.Tables()))}, nil
 	case err != nil || len(list) == 0:
 		return Consumer{}, err
 	}

@@ -40,7 +40,14 @@ func ReadReceipts(ctx context.Context, o *outbox.Outbox, ids []uuid.UUID) Receip
 	}
 	r := Receipts{Consumer: c.Name}
 	for _, id := range ids {
-		switch recorded, err := o.Store().Recorded(ctx, o.DB(), received.Receipts, id.String()); {
+		var recorded bool
+		var err error
+		for _, name := range []string{received.Receipts, o.Tables().Prefix, c.Name} { // a handler's record may replace the receipt
+			if !recorded && err == nil {
+				recorded, err = o.Store().Recorded(ctx, o.DB(), name, id.String())
+			}
+		}
+		switch {
 		case err != nil:
 			r.list = append(r.list, Absence{id, NotFound, "not received, or purged; the inbox cannot be read: " + err.Error()})
 		case recorded:

@@ -7,10 +7,12 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/wronghash"
 )
 
 // Warnings returns the warnings of an inspection, and those about producers in other languages.
 func Warnings(ctx context.Context, o *outbox.Outbox, found dialect.Inspection) []string {
-	return slices.Concat(o.Warnings(found), wronghash.Warnings(ctx, o.Store(), o.DB(), o.Tables().Prefix), routine.Warnings(ctx, o.Store(), o.DB()))
+	all := slices.Concat(o.Warnings(found), wronghash.Warnings(ctx, o.Store(), o.DB(), o.Tables().Prefix), routine.Warnings(ctx, o.Store(), o.DB()))
+	return shell.AddressAll(all, shell.Selector(o.Tables()))
 }

@@ -799,6 +799,16 @@ WHERE ctid = ANY (ARRAY(
     LIMIT $2::bigint
     FOR UPDATE SKIP LOCKED))
 
+-- recordedAll --
+SELECT i.message_id FROM unnest($2::text[]) AS n (id),
+    LATERAL (SELECT message_id FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i
+
+-- forget --
+DELETE FROM "Odd ""x"""."order_inbox"
+WHERE ctid = ANY (ARRAY(
+    SELECT i.ctid FROM unnest($2::text[]) AS n (id),
+        LATERAL (SELECT ctid FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i))
+
 -- revise --
 WITH k AS (
     INSERT INTO "Odd ""x"""."order_revision" AS r (key_hash, key, revision)

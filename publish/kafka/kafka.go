@@ -68,7 +68,7 @@
 //
 // A [Source] reads topics in a consumer group, and only their committed records. The user needs the
 // permission Read on the topics and on the group. No other kind of consumer may use the group. A new group
-// starts at the oldest record.
+// starts at the oldest record, or at receive.Config.Start.
 //
 // Each partition is read in order from the group's offset, and an offset is committed only after its records
 // are stored. So a partition's next owner may repeat records, but skips none. A key is in order as long as all

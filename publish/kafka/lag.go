@@ -32,8 +32,17 @@ func (m *member) report(ctx context.Context, l layout) error {
 	}
 	starts, startErr := m.list(ctx, l, oldest)
 	ends, endErr := m.list(ctx, l, newest)
+	var first offsets // where partitions without an offset begin
+	if m.start > 0 && err == nil {
+		first, err = m.list(ctx, l, m.start)
+	}
 	var lag int64
 	for p, end := range ends {
+		if at, has := committed[p]; first != nil && (!has || at < 0) {
+			if committed[p] = first[p]; first[p] < 0 { // no record is that new
+				committed[p] = end
+			}
+		}
 		if committed[p] > end { // out of range, so reading starts over
 			delete(committed, p)
 		}

@@ -32,6 +32,7 @@ var errTopicsChanged = errors.New("a topic was created or deleted")
 type member struct {
 	group  string
 	wanted []string
+	start  int64
 	sink   receive.Sink
 	kafka  *kgo.Client
 	topics map[string]topicID

@@ -27,6 +27,7 @@ type SourceConfig struct {
 type Source struct {
 	cfg     SourceConfig
 	options []kgo.Opt
+	start   int64 // where partitions without an offset begin, in Unix milliseconds
 }
 
 // NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
@@ -74,11 +75,17 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 // String implements [receive.Source].
 func (s *Source) String() string { return "Kafka " + strings.Join(s.cfg.Topics, ", ") }
 
+// StartingAt implements [receive.Starter].
+func (s *Source) StartingAt(t time.Time) receive.Source {
+	start := max(0, t.UnixMilli())
+	return &Source{cfg: s.cfg, start: start, options: append(slices.Clip(s.options), kgo.ConsumeStartOffset(kgo.NewOffset().AfterMilli(start)))}
+}
+
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
 	for {
-		m := &member{group: group, wanted: s.cfg.Topics, sink: sink}
+		m := &member{group: group, wanted: s.cfg.Topics, start: s.start, sink: sink}
 		switch err := m.run(ctx, s.options); {
 		case ctx.Err() != nil:
 			return ctx.Err()

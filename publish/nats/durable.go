@@ -45,7 +45,7 @@ func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceCon
 		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
 			return nil, nil, err
 		}
-		if err = d.create(ctx); err == nil {
+		if err = d.create(ctx, s.start); err == nil {
 			info, err = d.info(ctx)
 		}
 	}
@@ -83,20 +83,43 @@ func (d *durable) findStream(ctx context.Context) (string, error) {
 }
 
 // create creates the durable, unless another instance was faster.
-func (d *durable) create(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
+func (d *durable) create(ctx context.Context, start time.Time) (err error) {
 	cfg := jetstream.ConsumerConfig{
 		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1,
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
 	}
-	_, err := d.js.CreateConsumer(ctx, d.Stream, cfg)
+	if !start.IsZero() { // a durable with a start time would not tell where it starts
+		cfg.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+		if cfg.OptStartSeq, err = d.seqAt(ctx, start); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	_, err = d.js.CreateConsumer(ctx, d.Stream, cfg)
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerExists) {
 		return fmt.Errorf("create %v: %w", d, err)
 	}
 	return nil
+}
+
+// seqAt returns the sequence after the stream's last message from before t.
+func (d *durable) seqAt(ctx context.Context, t time.Time) (uint64, error) {
+	low, high := uint64(1), uint64(math.MaxInt64)
+	for low < high {
+		middle := low + (high-low)/2
+		switch m, err := d.get(ctx, middle, ">"); {
+		case err != nil:
+			return 0, err
+		case m != nil && m.time.Before(t):
+			low = m.seq + 1
+		default:
+			high = middle
+		}
+	}
+	return low, nil
 }
 
 func (d *durable) String() string { return fmt.Sprintf("durable %q of stream %q", d.Durable, d.Stream) }

@@ -49,7 +49,7 @@
 //
 // A [Source] pulls from a durable consumer that all its instances share. Create the stream yourself, with any
 // retention. The source creates the durable if it is missing, and starts at the oldest message. On interest
-// retention, start the source before the producer. To start elsewhere, create the durable yourself, with a start sequence.
+// retention, start the source before the producer. To start later, set receive.Config.Start.
 // The source refuses a durable that pushes, lacks explicit acknowledgements, limits deliveries, omits payloads, skips messages or expires.
 // No other program may use the durable.
 //

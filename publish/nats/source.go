@@ -39,6 +39,7 @@ type Source struct {
 	servers string
 	cfg     SourceConfig
 	options []nats.Option
+	start   time.Time
 }
 
 var _ receive.Source = (*Source)(nil)
@@ -90,6 +91,13 @@ func (s *Source) String() string {
 		words = append(words, "subjects", strings.Join(s.cfg.Subjects, ","))
 	}
 	return strings.Join(words, " ")
+}
+
+// StartingAt implements [receive.Starter].
+func (s *Source) StartingAt(t time.Time) receive.Source {
+	later := *s
+	later.start = t
+	return &later
 }
 
 // Receive implements [receive.Source].

@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ const member = "outbox"
 type group struct {
 	client       redis.UniversalClient
 	stream, name string
+	start        time.Time // where the group begins if it is new
 }
 
 // ensure creates the stream and the group if they are missing. It looks first, because a server
@@ -26,7 +28,11 @@ type group struct {
 func (g *group) ensure(ctx context.Context) error {
 	_, err := g.pending(ctx, "+", 1)
 	if code(err) == "NOGROUP" {
-		if err = g.client.XGroupCreateMkStream(ctx, g.stream, g.name, "0").Err(); code(err) == "BUSYGROUP" {
+		after := "0"
+		if ms := g.start.UnixMilli(); ms > 0 { // an entry's id begins with its time
+			after = fmt.Sprintf("%d-%d", ms-1, uint64(math.MaxUint64))
+		}
+		if err = g.client.XGroupCreateMkStream(ctx, g.stream, g.name, after).Err(); code(err) == "BUSYGROUP" {
 			return nil
 		}
 	}

@@ -28,6 +28,7 @@ type SourceConfig struct {
 type Source struct {
 	cfg   SourceConfig
 	where string
+	start time.Time
 	open  func(connections int) redis.UniversalClient
 }
 
@@ -91,6 +92,13 @@ func (s *Source) String() string {
 	return "Redis streams " + strings.Join(s.cfg.Streams, ",") + " at " + s.where
 }
 
+// StartingAt implements [receive.Starter].
+func (s *Source) StartingAt(t time.Time) receive.Source {
+	later := *s
+	later.start = t
+	return &later
+}
+
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	client := s.open(len(s.cfg.Streams) + 1)
@@ -103,7 +111,7 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 
 	groups := make([]*group, len(s.cfg.Streams))
 	for i, stream := range s.cfg.Streams {
-		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer())}
+		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), start: s.start}
 		if err := groups[i].ensure(link); err != nil {
 			return groups[i].explain(cmp.Or(link.Err(), err))
 		}

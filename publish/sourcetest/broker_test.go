@@ -136,7 +136,11 @@ func targetWith(t *testing.T, f flaw) Target {
 		}
 	}()
 	dial := func(_ context.Context, addr, topic string) (receive.Source, error) {
-		return &source{flaw: f, addr: addr, topic: topic, name: uuid.NewString()}, nil
+		s := &source{flaw: f, addr: addr, topic: topic, name: uuid.NewString()}
+		if f == "ignores its start" {
+			return lateSource{s}, nil
+		}
+		return s, nil
 	}
 	return Target{
 		New: func(ctx context.Context, topic string) (receive.Source, error) {

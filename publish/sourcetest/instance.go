@@ -53,6 +53,9 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 		in.source, err = t.target.Network.New(t.Ctx, x.Addr(), t.topic)
 	}
 	t.Must(err, "make a source")
+	if starter, ok := in.source.(receive.Starter); ok && !t.from.IsZero() {
+		in.source = starter.StartingAt(t.from)
+	}
 	ctx, cancel := context.WithCancel(t.Ctx)
 	var running sync.WaitGroup
 	running.Go(func() {

@@ -1,6 +1,11 @@
 package sourcetest
 
-import "strings"
+import (
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/receive"
+)
 
 var lifeChecks = []check{
 	{
@@ -22,6 +27,11 @@ var lifeChecks = []check{
 		name:    "Stop/WithoutTheBroker",
 		promise: "when its context ends, Receive returns even if the broker does not answer",
 		run:     stopWithoutBroker,
+	},
+	{
+		name:    "Start/AtATime",
+		promise: "a receive.Starter skips exactly the messages from before its start, and a later start does not move a consumer that exists",
+		run:     startAtATime,
 	},
 	{
 		name:    "String/HasNoSecret",
@@ -74,6 +84,35 @@ func stopWithoutBroker(t *trial) {
 	t.watch()
 	connecting.stop()
 	connected.stop()
+}
+
+func startAtATime(t *trial) {
+	source, err := t.target.New(t.Ctx, t.topic)
+	t.Must(err, "make a source")
+	if _, ok := source.(receive.Starter); !ok {
+		t.Notef("the source cannot start at a time")
+		return
+	}
+	now := func() time.Time { // with room for another clock in the broker
+		t.watch()
+		defer t.watch()
+		return time.Now()
+	}
+	const old = "from before the start"
+	t.Must(t.target.Send(t.Ctx, t.topic, nil, []byte(old)), "send")
+	t.from = now()
+	t.produce(1)
+	first := t.start(nil, nil)
+	t.awaitAll("from the start on")
+	t.await("Waiting to report that nothing waits", func() bool { return first.now().waiting <= 0 })
+	first.stop()
+	t.produce(1)
+	t.from = now()
+	t.start(nil, nil)
+	t.awaitAll("after a restart with a later start")
+	if n := len(t.withBody(old)); n > 0 {
+		t.Errorf("the source passed a message from before its start %d times", n)
+	}
 }
 
 func stringHasNoSecret(t *trial) {

@@ -29,6 +29,11 @@ type source struct {
 	calls             int // of Receive
 }
 
+// A lateSource claims that it can start at a time.
+type lateSource struct{ *source }
+
+func (s lateSource) StartingAt(time.Time) receive.Source { return s }
+
 func (s *source) String() string {
 	if s.flaw == "shows its secret" {
 		return "user:" + secret + "@" + s.addr

@@ -24,6 +24,7 @@ type trial struct {
 	ledger
 	target    *Target
 	topic     string
+	from      time.Time // if set, where new instances start
 	publisher relay.Publisher
 	instances []*instance
 }

@@ -702,6 +702,12 @@ DELETE FROM "order ""x""_inbox" WHERE (consumer, message_id) IN (
   SELECT consumer, message_id FROM "order ""x""_inbox" WHERE recorded_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - ?1
   ORDER BY recorded_at LIMIT ?2);
 
+-- recordedAll
+SELECT message_id FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));
+
+-- forget
+DELETE FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));
+
 -- take
 INSERT INTO "order ""x""_revision" (key_hash, key, revision)
 SELECT ?1, ?2, ?3

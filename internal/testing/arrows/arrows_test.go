@@ -40,6 +40,7 @@ var rules = []rule{
 	{folder: "internal/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
 	{folder: "internal/stall", own: []string{"relay"}},
 	{folder: "internal/caller", own: []string{"."}},
+	{folder: "internal/once", own: []string{".", "dialect", "internal"}},
 	{folder: "internal/scenario"},
 	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},

@@ -150,7 +150,7 @@ func (f *Fixture) checkDiscardGrants(as As) {
 		return fmt.Sprint(o.Discard(f.Context(), outbox.Filter{IDs: []uuid.UUID{m.ID}}, 0))
 	}
 	f.Is("discard of a dead message", discard(earlierOperator, messages[0]), "1 <nil>")
-	f.Says(discard(earlierOperator, messages[1]), "0 discard ready messages", "`outbox schema --grants`")
+	f.Says(discard(earlierOperator, messages[1]), "0 discard ready messages", "`outbox schema --grants")
 	f.Is("discard of a ready message", discard(conformance.Operator, messages[1]), "1 <nil>")
 	f.Is("done", f.doneTopics(), "[x y]")
 	f.Clear()

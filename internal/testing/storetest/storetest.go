@@ -88,6 +88,10 @@ var tests = []struct {
 	{"Reports", testReports},
 	{"RecordAll", testRecordAll},
 	{"RecordAllWaits", testRecordAllWaits},
+	{"Forget", testForget},
+	{"OneRecord", testOneRecord},
+	{"EarlyCommit", testEarlyCommit},
+	{"ReplayNewIDs", testReplayNewIDs},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},
 }

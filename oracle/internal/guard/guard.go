@@ -13,7 +13,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/handling"
 )
 
 // PoolSize is the most connections that a pool holds by default.
@@ -43,6 +46,7 @@ func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, errors.Join(ErrDriver, inner.Close())
 	}
 	c.watch(ctx)
+	c.allow(handling.Timeout(ctx))
 	return c, nil
 }
 
@@ -76,6 +80,13 @@ func (c *guardedConn) watch(ctx context.Context) {
 	}
 }
 
+// allow lets each answer take d, if the DSN's TIMEOUT is shorter.
+func (c *guardedConn) allow(d time.Duration) {
+	if socket, ok := c.socket.(*connection); ok {
+		socket.least.Store(int64(d))
+	}
+}
+
 // Raw returns go-ora's connection, for users of [sql.Conn.Raw].
 func (c *guardedConn) Raw() driver.Conn { return c.Conn }
 
@@ -87,6 +98,7 @@ func (c *guardedConn) ResetSession(ctx context.Context) error {
 	if !c.IsValid() {
 		return driver.ErrBadConn
 	}
+	c.allow(handling.Timeout(ctx))
 	return c.Conn.ResetSession(ctx)
 }
 
@@ -108,6 +120,7 @@ func (c *guardedConn) BeginTx(ctx context.Context, opts driver.TxOptions) (drive
 		return nil, err
 	}
 	c.inTx = true
+	c.allow(handling.Timeout(ctx))
 	return guardedTx{tx, c}, nil
 }
 
@@ -220,21 +233,32 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, err
 	}
+	if !d.Bare {
+		c = &connection{Conn: c}
+	}
 	if socket, ok := ctx.Value(socketKey{}).(*net.Conn); ok {
 		*socket = c
 	}
-	if d.Bare {
-		return c, nil
-	}
-	return connection{c}, nil
+	return c, nil
 }
 
 // A connection is a socket that closes itself when a read fails, and then reports that it has ended. Otherwise go-ora
 // would keep it in the pool after a TIMEOUT, and the next statement would read the late reply.
-type connection struct{ net.Conn }
+type connection struct {
+	net.Conn
+	least atomic.Int64 // the shortest time for an answer
+}
+
+// SetReadDeadline implements [net.Conn].
+func (c *connection) SetReadDeadline(t time.Time) error {
+	if earliest := time.Now().Add(time.Duration(c.least.Load())); !t.IsZero() && t.Before(earliest) { //nolint:forbidigo // a socket uses the local clock
+		t = earliest
+	}
+	return c.Conn.SetReadDeadline(t)
+}
 
 // Read implements [net.Conn].
-func (c connection) Read(b []byte) (int, error) {
+func (c *connection) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
 		_ = c.Close()

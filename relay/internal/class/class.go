@@ -26,8 +26,13 @@ type Class struct {
 
 func (c *Class) calls() int { return c.fresh.calls + c.retries.calls }
 
+// Capped reports whether the class has all the calls that its rules allow.
+func (c *Class) Capped() bool {
+	return c.Rules != nil && c.Rules.Calls > 0 && c.calls() >= c.Rules.Calls
+}
+
 // Shared reports whether other classes may need the relay's calls.
-func (c *Class) Shared() bool { return c.Name != "" || len(c.set.classes) > 1 }
+func (c *Class) Shared() bool { return c.Name != "" || c.set.Several() }
 
 func (c *Class) working(now time.Time) bool { return now.Sub(c.accepted) < c.set.cfg.Most }
 
@@ -41,6 +46,9 @@ func (c *Class) Paused(now time.Time) bool { return c.pauses > 0 || c.Asked(now)
 
 // Asked returns the rest of the pause that the broker asked for. Nothing is tried during it.
 func (c *Class) Asked(now time.Time) time.Duration {
+	if c.asked.IsZero() && c.destination.asked.IsZero() { // the usual case, which each step asks about for each queue
+		return 0
+	}
 	return max(0, c.asked.Sub(now), c.destination.asked.Sub(now))
 }
 

@@ -50,7 +50,7 @@ func (f *Flow) NextCall() (at time.Time, ok bool) {
 	if f.calls >= f.limit {
 		at = f.began.Add(pace)
 	}
-	return at, !f.hung || s.hanging < MostHanging(s.cfg.Calls)
+	return at, !f.Class.Capped() && (!f.hung || s.hanging < MostHanging(s.cfg.Calls))
 }
 
 // MostHanging returns how many of n calls may be likely to hang.

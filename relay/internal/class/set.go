@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/handling"
 )
 
 // memory is how long an unused class is remembered.
@@ -39,6 +40,7 @@ type Change struct {
 type Traits struct {
 	Name           string
 	CountsTimeouts bool
+	Rules          *handling.Rules
 }
 
 type key struct {
@@ -93,6 +95,9 @@ func (s *Set) Of(now time.Time, topic string, traits Traits) *Class {
 
 // Free returns the number of calls that are not in use.
 func (s *Set) Free() int { return s.cfg.Calls - s.calls }
+
+// Several reports whether the relay has lately met more than one class.
+func (s *Set) Several() bool { return len(s.classes) > 1 }
 
 // Busy reports whether three quarters of the calls are in use.
 func (s *Set) Busy() bool { return 4*s.calls >= 3*s.cfg.Calls }

@@ -35,6 +35,29 @@ func (q *Queue) Take(n int) (taken []*Item) {
 	return taken
 }
 
+// TakeWhile is like [Queue.Take], but stops at the first item that ok rejects.
+func (q *Queue) TakeWhile(most int, ok func(*Item) bool) []*Item {
+	n := 0
+	for n < min(most, len(q.items)) && ok(q.items[n]) {
+		n++
+	}
+	return q.Take(n)
+}
+
+// Has reports whether n items of a flow could be taken now, counting those that follow in their keys.
+func (w *Window) Has(n int, f *class.Flow) bool {
+	for _, q := range w.queues {
+		for i := 0; q.Flow == f && i < len(q.items); i++ {
+			for it := q.items[i]; it != nil && it.Flow == f; it = it.next {
+				if n--; n <= 0 {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
 func (w *Window) push(it *Item) {
 	n := name{it.TopicType(), it.Flow, it.Kind}
 	q := w.byName[n]

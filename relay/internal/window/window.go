@@ -49,6 +49,8 @@ type Item struct {
 	Outcome Outcome
 	// Watched reports whether the row is marked before its call, and Unwanted whether its read asked to skip it.
 	Watched, Unwanted bool
+	// Part numbers the half of a failed batch that the item is in, or is 0.
+	Part int
 	// These describe a failure. Until there is one, Due is when a retry came due.
 	Counted bool
 	Err     error
@@ -208,7 +210,7 @@ func (w *Window) Collect() []*Item {
 func (w *Window) Settled() { w.remove(func(it *Item) bool { return it.settling }) }
 
 // Trim gives waiting items the outcome Left until the remaining load is below most. It starts at the end of the keys
-// with the most items, and drops heads last, only those of the given kinds. It never drops taken items.
+// with the most items, and drops heads last, only those of the given kinds. It never drops taken items, nor the heads of a failed batch.
 func (w *Window) Trim(most Load, kinds ...Kind) {
 	var spare []*Item
 	for _, it := range w.items {
@@ -221,7 +223,7 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if it.next != nil {
 			it.next.depth = it.depth + 1
 		}
-		if !it.taken && (!it.head || slices.Contains(kinds, it.Kind)) {
+		if !it.taken && (!it.head || it.Part == 0 && slices.Contains(kinds, it.Kind)) {
 			spare = append(spare, it)
 		}
 	}

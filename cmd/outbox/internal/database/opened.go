@@ -29,6 +29,7 @@ type Opened struct {
 	Engine Engine
 	Found  dialect.Inspection
 	Name   string // in its shop, if it has one
+	File   string // the shop file
 	inShop bool
 }
 
@@ -77,6 +78,17 @@ func (o *Opened) Selector() string {
 	}
 	return "--outbox " + cli.Printable(shellword.Quote(o.Name)) + " "
 }
+
+// Flags returns the flags that choose o, for [shellword.Address].
+func (o *Opened) Flags() string {
+	if o.File == "" {
+		return shellword.Selector(o.Tables())
+	}
+	return " --config " + shellword.Quote(o.File) + " --outbox " + shellword.Quote(o.Name)
+}
+
+// Address completes the commands that text suggests, so that they work on o.
+func (o *Opened) Address(text string) string { return shellword.Address(text, o.Flags()) }
 
 // Failed describes an error of the store.
 func (o *Opened) Failed(op string, err error) error {

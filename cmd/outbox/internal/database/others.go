@@ -59,14 +59,35 @@ func (o *Opened) Others(ctx context.Context, option, except string) string {
 	case 1:
 		return fmt.Sprintf("this database has the outbox %q: give %s%s", others[0], option, cli.Printable(shellword.Quote(others[0])))
 	}
+	return fmt.Sprintf("this database has the outboxes %s: give %sNAME", listed(others), option)
+}
+
+// Neighbors returns the prefixes of the schema's other outboxes, and a line that names them. It returns
+// none in a shop, whose file lists its outboxes.
+func (o *Opened) Neighbors(ctx context.Context) (prefixes []string, line string) {
+	if o.Name != "" || o.inShop {
+		return nil, ""
+	}
+	prefixes = slices.DeleteFunc(o.prefixes(ctx), func(p string) bool { return strings.EqualFold(p, o.Tables().Prefix) })
+	switch len(prefixes) {
+	case 0:
+		return nil, ""
+	case 1:
+		return prefixes, fmt.Sprintf("%q; to see it, give --prefix %s", prefixes[0], cli.Printable(shellword.Quote(prefixes[0])))
+	}
+	return prefixes, listed(prefixes) + "; to see one, give --prefix NAME"
+}
+
+// listed quotes the first few prefixes.
+func listed(prefixes []string) string {
 	var names []string
-	for _, prefix := range others[:min(len(others), othersShown)] {
+	for _, prefix := range prefixes[:min(len(prefixes), othersShown)] {
 		names = append(names, strconv.Quote(prefix))
 	}
-	if len(others) > othersShown {
+	if len(prefixes) > othersShown {
 		names = append(names, "…")
 	}
-	return fmt.Sprintf("this database has the outboxes %s: give %sNAME", strings.Join(names, ", "), option)
+	return strings.Join(names, ", ")
 }
 
 // prefixes returns the sorted prefixes of the schema's outboxes, or nil if it cannot tell.

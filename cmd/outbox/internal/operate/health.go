@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -103,6 +104,7 @@ type healthReport struct {
 	Findings           []string     `json:"findings"`
 	NotCounted         []notCounted `json:"not_counted"`
 	ReceiversError     string       `json:"receivers_error,omitempty"`
+	Others             []string     `json:"other_outboxes,omitempty"`
 	waitsReport
 }
 
@@ -166,8 +168,10 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			findings = append(findings, fmt.Sprintf("%s %s, the limit is %d: see `outbox parked --state %s`", s.text(n), state, limit, state))
 		}
 	}
+	shell.AddressAll(findings, o.Flags())
+	prefixes, others := o.Neighbors(ctx)
 	r := scope.Reply{
-		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, waitsJSON(s.waits)},
+		JSON:      healthReport{len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, prefixes, waitsJSON(s.waits)},
 		Condition: survey.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer}, Weight: len(findings),
 	}
 	word, lines := "unhealthy: ", slices.Clone(findings)
@@ -192,9 +196,12 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		}
 	}
 	for i, line := range lines {
-		lines[i] = cli.Printable(line)
+		lines[i] = cli.Printable(o.Address(line))
 	}
 	r.Text, r.Cells = word+strings.Join(lines, "\n"+word)+"\n", []string{strings.Join(lines, "; ")}
+	if others != "" {
+		r.Text += "other outboxes, not checked: " + others + "\n"
+	}
 	return r, err
 }
 

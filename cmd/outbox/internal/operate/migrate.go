@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Migrate is the command outbox migrate.
@@ -160,7 +161,7 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	if len(routines) > 0 {
 		fmt.Fprintf(&b, "created the routines %s\n", cli.Printable(strings.Join(slices.Sorted(slices.Values(routines)), ", ")))
 		if len(applied) < len(o.Schema()) {
-			b.WriteString("if you use the roles, apply the output of `outbox schema --grants` again\n")
+			b.WriteString(shell.Address("if you use the roles, apply the output of `outbox schema --grants` again\n", shell.Selector(o.Tables())))
 		}
 	}
 	for _, problem := range repaired {

@@ -69,19 +69,19 @@ Example:
 				if *inbox {
 					return purgeInbox(ctx, operator, olderThan, *limit)
 				}
-				return purge(ctx, p, o.Store(), operator, olderThan, *limit)
+				return purge(ctx, p, o, operator, olderThan, *limit)
 			}})
 		}
 	},
 }
 
 // purge drops expired partitions, unless there is a limit, and deletes the remaining old rows.
-func purge(ctx context.Context, p *cli.Process, store dialect.Store, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
+func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.Operator, olderThan time.Duration, limit int) (scope.Reply, error) {
 	var kept dialect.Partitions
 	if limit == 0 {
 		var err error
 		switch kept, err = o.KeepPartitions(ctx, olderThan); {
-		case step.OverLimit(ctx, store, err): // deleting rows works in smaller steps
+		case step.OverLimit(ctx, box.Store(), err): // deleting rows works in smaller steps
 			p.Tell("the partitions of done are not up to date, so rows are deleted instead: %s\n", cli.Printable(err.Error()))
 		case err != nil && kept.Dropped > 0:
 			return scope.Reply{}, fmt.Errorf("%w (%d partitions dropped before)", err, kept.Dropped)
@@ -90,7 +90,7 @@ func purge(ctx context.Context, p *cli.Process, store dialect.Store, o *outbox.O
 		}
 	}
 	if kept.Denied {
-		p.Tell("the partitions of done are left alone: this user may not change the table; run outbox purge as its owner, once a day\n")
+		p.Tell("%s\n", box.Address("the partitions of done are left alone: this user may not change the table; run `outbox purge` as its owner, once a day"))
 	}
 	n, err := o.Purge(ctx, olderThan, limit)
 	if err != nil || !kept.Partitioned {

@@ -22,6 +22,10 @@ Publishes messages from done again, oldest first, with the same ids and marked a
 replay. Consumers that remove duplicates by id will skip them. Discarded messages
 are replayed only with --id or --state discarded. Give a filter, or --all.
 
+With --new-ids, consumers handle the messages again: each gets a new id, and the
+header replayof with its old one. To reach only one consumer, replay that consumer's
+own outbox, with its name as --prefix.
+
 --since and --until select by the time a message was done. Give an age, measured by
 the database's clock, or a timestamp, which the local clock converts to an age.
 
@@ -30,7 +34,8 @@ same command with --resume replays no message twice. --limit applies to each run
 
 Example:
   outbox replay --topic orders --since 2h --until 30m --dry-run
-  outbox replay --topic orders --since 2h --until 30m --rate 200` + scope.ChangeHelp,
+  outbox replay --topic orders --since 2h --until 30m --rate 200
+  outbox replay --prefix billing --type order.placed --since 2h --new-ids` + scope.ChangeHelp,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
@@ -47,6 +52,7 @@ Example:
 		fs.IntVar(&opts.Limit, "limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
 		fs.IntVar(&opts.Rate, "rate", 0, "replay at most this `number` of messages per second and outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
+		fs.BoolVar(&opts.NewIDs, "new-ids", false, "give the messages new ids, so that consumers handle them again")
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
@@ -116,6 +122,9 @@ func replay(ctx context.Context, p *cli.Process, o *outbox.Operator, f outbox.Fi
 			rest += fmt.Sprintf("--limit %d ", opts.Limit-n)
 		}
 		return scope.Reply{}, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", err, cli.Messages(n), rest, broken.Resume)
+	}
+	if n > 0 && !opts.NewIDs {
+		p.Tell("consumers skip the messages that they have handled; --new-ids makes them handle those again\n")
 	}
 	return changed(done, n, err, "")
 }

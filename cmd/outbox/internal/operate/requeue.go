@@ -85,14 +85,14 @@ func changeSetup(
 					if err != nil {
 						return scope.Reply{}, err
 					}
-					return changed("would be "+done, n, nil, whyNone(n, f.Filter, done))
+					return changed("would be "+done, n, nil, o.Address(whyNone(n, f.Filter, done)))
 				}
 				operator, err := by.as(o)
 				if err != nil {
 					return scope.Reply{}, err
 				}
 				n, err := change(operator, ctx, f.Filter, *limit)
-				return changed(done, n, err, whyNone(n, f.Filter, done))
+				return changed(done, n, err, o.Address(whyNone(n, f.Filter, done)))
 			}})
 		}
 	}
@@ -121,15 +121,15 @@ func whyNone(n int, f outbox.Filter, done string) string {
 	case n > 0:
 		return ""
 	case len(f.IDs) > 0 && done == "discarded":
-		return ": outbox find --id ID shows a message's state"
+		return ": `outbox find --id ID` shows a message's state"
 	case len(f.IDs) > 0:
-		return ": due messages are published automatically; outbox find --id ID shows a message's state"
+		return ": due messages are published automatically; `outbox find --id ID` shows a message's state"
 	case len(f.States) == 0 && done == "requeued":
 		return ": without --state only dead ones are selected, and never erased ones"
 	case len(f.States) == 0:
 		return ": without --state only dead ones are selected"
 	case !slices.ContainsFunc(f.States, func(s string) bool { return s != outbox.Held }):
-		return ": a held one follows when its key is unblocked; outbox parked --state dead --state retry lists the blockers"
+		return ": a held one follows when its key is unblocked; `outbox parked --state dead --state retry` lists the blockers"
 	}
 	return ""
 }

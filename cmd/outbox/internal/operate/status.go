@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
@@ -93,6 +94,8 @@ type statusReport struct {
 	// Consumer is nil if the outbox has no receivers, or if ReceiversError says why they cannot be read.
 	Consumer       *consumerReport `json:"consumer,omitempty"`
 	ReceiversError string          `json:"receivers_error,omitempty"`
+	// Others holds the prefixes of the schema's other outboxes.
+	Others []string `json:"other_outboxes,omitempty"`
 }
 
 // published is [outbox.Recent] as JSON.
@@ -231,11 +234,14 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if advice := survey.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
 		r.Advice = append(r.Advice, advice)
 	}
+	for _, texts := range [][]string{r.Problems, r.Warnings, r.Advice} {
+		shell.AddressAll(texts, o.Flags())
+	}
 	rows := [][]string{
 		{"server", r.Server},
 		{"schema", fmt.Sprintf("version %d, prefix %s, %d lanes, in %s", r.SchemaVersion, r.Prefix, r.Lanes, r.Schema)},
 		{"ready", s.text(r.Ready)},
-		{"oldest waits", waitsText(s.waits, survey.TooOld)},
+		{"oldest waits", o.Address(waitsText(s.waits, survey.TooOld))},
 		{"scheduled", s.text(r.Scheduled)},
 		{"retry", s.text(r.Retry)},
 		{"held", s.text(r.Held)},
@@ -249,6 +255,10 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
 	}
 	rows = slices.Concat(rows, relays, consumerRows(consumer, s))
+	var others string
+	if r.Others, others = o.Neighbors(ctx); others != "" {
+		rows = append(rows, []string{"other outboxes", others})
+	}
 	for _, problem := range r.Problems {
 		rows = append(rows, []string{"PROBLEM", problem})
 	}
@@ -259,7 +269,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		rows = append(rows, []string{"ADVICE", advice})
 	}
 	c := survey.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer}
-	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: r.cells(s, consumer), Condition: c}, nil
+	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: shell.AddressAll(r.cells(s, consumer), o.Flags()), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.

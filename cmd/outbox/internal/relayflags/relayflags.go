@@ -141,10 +141,27 @@ func (c *Flags) DefineReceive(fs *flag.FlagSet) {
 	c.Log.Flags(fs)
 }
 
+// launched is the meaning of now. It is fixed, so that reloading a shop file does not change an entry.
+var launched = time.Now()
+
 func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	r := &c.Receive
 	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks")
 	fs.StringVar(&r.Name, "name", "", "the consumer's `name`, the same for all its instances; default: the prefix")
+	fs.Func("start", "where a new consumer begins, on Kafka, NATS and Redis: oldest, now or a `time` such as 2026-01-31T15:04:05Z (default oldest)", func(s string) (err error) {
+		switch s = strings.TrimSpace(s); strings.ToLower(s) {
+		case "oldest":
+			r.Start = time.Time{}
+		case "now":
+			r.Start = launched
+		default:
+			if r.Start, err = time.Parse(time.RFC3339, s); err != nil {
+				return errors.New("give oldest, now or a time with its zone, such as 2026-01-31T15:04:05Z")
+			}
+			r.Start = r.Start.UTC()
+		}
+		return nil
+	})
 	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of ready messages at which it stops taking more (default 100000)")
 	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message is kept as dead (default 4194304)")
 	fs.BoolVar(&r.Plain, "plain", false, "also accept messages that are not CloudEvents; each header flag implies it")

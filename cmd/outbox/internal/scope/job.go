@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
+	shellword "github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -132,7 +133,7 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
 	if err := j.Needs.check(ctx, o); err != nil {
 		return err
 	}
-	r, err := j.Do(ctx, p, o)
+	r, err := j.do(ctx, p, o)
 	if err != nil && r.JSON == nil {
 		return err
 	}
@@ -157,10 +158,10 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		if err != nil {
 			return nil, err
 		}
-		if o.Name = m.Name; s.passesOver(o, j) {
+		if o.Name, o.File = m.Name, s.Config; s.passesOver(o, j) {
 			return o, nil
 		}
-		return o, cmp.Or(s.once(o), j.Needs.check(ctx, o))
+		return o, shellword.AddressError(cmp.Or(s.once(o), j.Needs.check(ctx, o)), o.Flags())
 	})
 	if err != nil {
 		return Reply{}, err
@@ -176,14 +177,20 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		return Reply{State: survey.Moved, Text: note, Condition: survey.Condition{Problems: o.Found.Problems}}, nil
 	}
 	if !j.Long {
-		return survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (Reply, error) { return j.Do(ctx, &own, o) })
+		return survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (Reply, error) { return j.do(ctx, &own, o) })
 	}
 	defer time.AfterFunc(s.Timeout, func() { own.Tell("still working; an interrupt stops it and prints all results\n") }).Stop()
-	r, err := j.Do(ctx, &own, o)
+	r, err := j.do(ctx, &own, o)
 	if err != nil {
 		r.State = "failed"
 	}
 	return r, err
+}
+
+// do calls j.Do, and completes the commands that its error suggests.
+func (j Job) do(ctx context.Context, p *cli.Process, o *database.Opened) (Reply, error) {
+	r, err := j.Do(ctx, p, o)
+	return r, shellword.AddressError(err, o.Flags())
 }
 
 // refuses runs the checks that must come before connecting, because connecting creates an embedded database.

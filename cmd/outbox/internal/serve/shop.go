@@ -45,7 +45,7 @@ func (r *shopFleet) open() (err error) {
 	if r.Relay.UntilEmpty && len(shopfile.EntriesOf(r.file.Served)) == 0 {
 		return cli.Usagef("until-empty is for relays, and no entry has a publisher: leave it out")
 	}
-	cfg := shop.Config{Connections: r.Connections, Stats: r.HTTP != "", Logger: r.logger, LogKeys: r.LogKeys}
+	cfg := shop.Config{Connections: r.Connections, Stats: r.HTTP != "", Logger: r.logger, LogKeys: r.LogKeys, File: r.ShopFile}
 	r.shop, err = shop.New(cfg, shopfile.EntriesOf(r.file.Served)...)
 	return err
 }

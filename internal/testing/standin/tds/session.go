@@ -134,10 +134,13 @@ func (s *session) begin(ctx context.Context) error {
 	return s.control(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL standin.trancount = 1")
 }
 
-// syncTimeout sets PostgreSQL's lock timeout between transactions, where no rollback undoes it.
+// syncTimeout sets PostgreSQL's lock timeout. It lasts only if it is set between transactions, where no rollback undoes it.
 func (s *session) syncTimeout(ctx context.Context) error {
-	if s.pgTimeout == s.lockTimeout || s.inTx() {
+	if s.pgTimeout == s.lockTimeout {
 		return nil
+	}
+	if s.inTx() {
+		return s.control(ctx, "SET LOCAL lock_timeout = 0"+s.lockTimeout)
 	}
 	s.pgTimeout = s.lockTimeout
 	return s.control(ctx, "SET lock_timeout = 0"+s.lockTimeout)

@@ -1,0 +1,146 @@
+package consumer
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+	"weak"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/pool"
+)
+
+// A budget admits the handlers of all consumers that share a pool. It leaves connections for the relays, the receivers,
+// the service, and the handlers' queries outside their transactions.
+type budget struct {
+	outbox *outbox.Outbox // any that uses the pool
+	pacer  pacer
+
+	mu        sync.Mutex
+	consumers int
+	running   int
+	waiting   []*waiter
+	warned    time.Time
+}
+
+type waiter struct {
+	handler  *handler
+	admitted chan struct{}
+}
+
+// budgets maps each pool's [pool.Usage] ID to its budget, for as long as a consumer has that budget.
+var budgets = struct {
+	sync.Mutex
+	of map[any]weak.Pointer[budget]
+}{of: make(map[any]weak.Pointer[budget])}
+
+// joinBudget returns the budget of o's pool, and counts a new consumer in it.
+func joinBudget(o *outbox.Outbox) *budget {
+	id := pool.Use(o.Store(), o.DB()).ID
+	budgets.Lock()
+	defer budgets.Unlock()
+	b := budgets.of[id].Value()
+	if b == nil {
+		b = &budget{outbox: o}
+		budgets.of[id] = weak.Make(b)
+		runtime.AddCleanup(b, func(id any) {
+			budgets.Lock()
+			defer budgets.Unlock()
+			if budgets.of[id].Value() == nil {
+				delete(budgets.of, id)
+			}
+		}, id)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.consumers++
+	return b
+}
+
+// size returns the most handlers that may run at a time, and the pool's state.
+func (b *budget) size() (int, pool.Usage) {
+	u := pool.Use(b.outbox.Store(), b.outbox.DB())
+	switch {
+	case b.outbox.Dialect().Capabilities().SingleWriter:
+		return 1, u // more would only compete for the lock
+	case u.Size == 0:
+		return math.MaxInt, u
+	}
+	return max(1, u.Size-max(2, u.Size/5)), u
+}
+
+const (
+	// lookEvery is how often a waiting handler looks at the pool, whose other users send no signal.
+	lookEvery = 10 * time.Millisecond
+	// warnAfter is the wait for the pool that is worth a line in the log.
+	warnAfter = 5 * time.Second
+)
+
+// enter waits until h may run. Call leave when it has ended.
+func (b *budget) enter(ctx context.Context, h *handler, log *slog.Logger) (leave func(), err error) {
+	w := &waiter{h, make(chan struct{})}
+	leave = func() { b.change(func() { b.running, h.running = b.running-1, h.running-1 }) }
+	b.change(func() { b.waiting = append(b.waiting, w) })
+	select {
+	case <-w.admitted:
+		return leave, nil
+	default:
+	}
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for began := time.Now(); ; {
+		select {
+		case <-w.admitted:
+			return leave, nil
+		case <-tick.C:
+			b.change(func() {
+				if time.Since(began) >= warnAfter {
+					b.warn(ctx, log)
+				}
+			})
+		case <-ctx.Done():
+			b.change(func() {
+				if i := slices.Index(b.waiting, w); i >= 0 {
+					b.waiting, err = slices.Delete(b.waiting, i, i+1), context.Cause(ctx)
+				}
+			})
+			return leave, err
+		}
+	}
+}
+
+// change calls f with the lock held, and then admits the handlers that fit.
+//
+// The handler with the fewest runs goes first. Where consumers share the pool, the last place is kept for a
+// handler that has no run. While the pool is nearly full, only one handler runs, so that its other users catch up.
+func (b *budget) change(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if f(); len(b.waiting) == 0 {
+		return
+	}
+	for size, u := b.size(); len(b.waiting) > 0 && b.running < size && (b.running == 0 || u.Has(2)); u.InUse++ {
+		w := slices.MinFunc(b.waiting, func(x, y *waiter) int { return x.handler.running - y.handler.running })
+		if b.consumers > 1 && b.running == size-1 && w.handler.running > 0 {
+			return
+		}
+		b.running, w.handler.running = b.running+1, w.handler.running+1
+		b.waiting = slices.DeleteFunc(b.waiting, func(other *waiter) bool { return other == w })
+		close(w.admitted)
+	}
+}
+
+// warn logs, once a minute, that handlers wait. The caller holds the lock.
+func (b *budget) warn(ctx context.Context, log *slog.Logger) {
+	if time.Since(b.warned) < time.Minute || b.outbox.Dialect().Capabilities().SingleWriter {
+		return
+	}
+	_, u := b.size()
+	b.warned = time.Now()
+	log.WarnContext(ctx, "handlers wait for the pool: enlarge it, or find what holds its connections",
+		"connections", u.Size, "in_use", u.InUse, "handlers", b.running, "waiting", len(b.waiting))
+}

@@ -1,0 +1,162 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// This file keeps a message from passing as handled when its record was committed before its handler had finished.
+//
+// Some engines commit before certain statements, and the process may die at any moment after that. There, the transaction
+// begins by writing a flag beside each record, and ends by deleting it. A flag that remains shows an unfinished handler.
+//
+// Elsewhere, only the handler's own commit can cause this, so the consumer looks after a failure. A record alone proves
+// nothing, since a stalled instance may have written it. The transaction must also have ended before our rollback.
+
+// flagPrefix begins the id of a flag. It sorts after all ids. Other releases read it, so do not change it.
+const flagPrefix = "unfinished "
+
+var errUnfinished = errors.New("the process or its connection ended")
+
+// flags returns the flags of the ids, or nil if the engine needs none.
+func (c *Consumer) flags(ids []string) (flags []string) {
+	if _, needed := dialect.As[sqlstore.EarlyCommitter](c.outbox.Store()); needed {
+		for _, id := range ids {
+			flags = append(flags, flagPrefix+id)
+		}
+	}
+	return flags
+}
+
+// lowerFlags deletes the flags after the handler has succeeded.
+func (t *transaction) lowerFlags(ctx context.Context, tx dialect.Tx) error {
+	flags := t.consumer.flags(t.ids)
+	if flags == nil {
+		return nil
+	}
+	missing, err := t.consumer.forget(ctx, tx, t.consumer.cfg.Name, flags)
+	switch {
+	case errors.Is(err, sql.ErrTxDone):
+		return cmp.Or(context.Cause(ctx), once.ErrEnded)
+	case missing:
+		return earlyError("the handler went on after its transaction was rolled back, as by a deadlock, " +
+			"so its later writes were committed one by one: return the error of every statement, and check those writes before you requeue the message")
+	}
+	return err
+}
+
+// probe writes a flag after the handler has failed. That survives the rollback only if a statement has ended the transaction.
+func (t *transaction) probe(ctx context.Context, tx dialect.Tx) {
+	if c := t.consumer; c.flags(t.ids[:1]) == nil {
+		_, _ = c.outbox.Store().Record(ctx, tx, c.cfg.Name, flagPrefix+t.witness()) // it fails in a transaction that has failed
+	}
+}
+
+// witness returns the id of a message that the handler was called for.
+func (t *transaction) witness() string { return t.messages[t.fresh[0]].ID.String() }
+
+// An ending notes whether a transaction was over before the consumer ended it.
+type ending struct {
+	dialect.Tx
+	of     *transaction
+	called bool
+}
+
+func (e *ending) Commit() error   { return e.note(e.Tx.Commit()) }
+func (e *ending) Rollback() error { return e.note(e.Tx.Rollback()) }
+
+func (e *ending) note(err error) error {
+	e.of.ended = e.of.ended || !e.called && errors.Is(err, sql.ErrTxDone)
+	e.called = true
+	return err
+}
+
+// An earlyError reports that a part of a handler's work is committed.
+type earlyError string
+
+func (e earlyError) Error() string { return string(e) }
+
+// checkEarlyCommit reports whether the records are committed although the transaction has not succeeded. If so, it
+// returns the result that replaces err.
+func (t *transaction) checkEarlyCommit(ctx context.Context, err error) (early bool, result error) {
+	c, flags, cause := t.consumer, t.consumer.flags(t.ids), cmp.Or(t.err, err)
+	byHandler := t.ended && ctx.Err() == nil
+	ctx, cancel := once.Afterwards(ctx)
+	defer cancel()
+	if errors.Is(cause, errUnfinished) {
+		if len(t.messages) > 1 {
+			return false, nil // the halves show which message it is
+		}
+	} else if committed, unread := t.committed(ctx); unread != nil && byHandler && t.err != nil {
+		return true, earlyError(fmt.Sprintf("the handler ended its transaction and failed, and the inbox cannot be read (%v): "+
+			"check which of its writes remain; the failure was: %v", unread, cause))
+	} else if !committed {
+		return false, nil
+	}
+	if errors.Is(cause, once.ErrEnded) { // the handler has succeeded, and has committed in our place
+		c.notes.add(ctx, "the handler ended its transaction: leave commit and rollback to the consumer", &t.messages[0])
+		if flags == nil {
+			return true, nil
+		}
+		return true, c.write(ctx, nil, func(tx *sql.Tx) error {
+			_, err := c.forget(ctx, tx, c.cfg.Name, flags)
+			return err
+		})
+	}
+	if flags == nil {
+		if owns := handling.CallOf(ctx).Owns; owns == nil || !owns(ctx) {
+			return false, nil // the record may be that of the lane's next owner
+		}
+		flags = []string{flagPrefix + t.witness()}
+	}
+	text := "the transaction was committed before the handler had finished, by Commit or by a statement such as TRUNCATE, so some of its writes remain"
+	if len(t.messages) > 1 {
+		text += fmt.Sprintf(" for its batch of %d messages, which includes those that this one holds", len(t.messages))
+	}
+	if undone := t.unrecord(ctx, flags); undone != nil {
+		return true, earlyError(fmt.Sprintf("%s, and so does its record (%v): discard the message; the failure was: %v", text, undone, cause))
+	}
+	return true, earlyError(fmt.Sprintf("%s: check them before you requeue the message; the failure was: %v", text, cause))
+}
+
+// committed reports whether the transaction has committed its records.
+func (t *transaction) committed(ctx context.Context) (bool, error) {
+	c := t.consumer
+	if hasFlags := c.flags(t.ids[:1]) != nil; hasFlags || !t.ended {
+		if flagged, err := c.recorded(ctx, flagPrefix+t.witness()); hasFlags || !flagged {
+			return flagged, err
+		}
+	}
+	return c.recorded(ctx, t.witness())
+}
+
+// unrecord undoes [transaction.record], so that a requeue calls the handler again.
+func (t *transaction) unrecord(ctx context.Context, flags []string) error {
+	c, ids := t.consumer, t.ids
+	if t.ran { // the others were handled earlier
+		ids = nil
+		for _, i := range t.fresh {
+			ids = append(ids, t.messages[i].ID.String())
+		}
+		slices.Sort(ids)
+	}
+	reviser, _ := dialect.As[dialect.Reviser](c.outbox.Store())
+	return c.write(ctx, nil, func(tx *sql.Tx) error {
+		_, err := c.forget(ctx, tx, c.cfg.Name, slices.Concat(ids, flags))
+		for _, m := range slices.Backward(t.messages) {
+			if err == nil && c.revised(&m) {
+				err = reviser.SetProgress(ctx, tx, c.cfg.Name, dialect.Revision{Key: m.Key, KeyHash: dialect.KeyHash(m.Key), Number: m.Revision - 1})
+			}
+		}
+		return err
+	})
+}

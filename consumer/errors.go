@@ -1,0 +1,102 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// Permanent marks a handler's error as one that no retry can fix: the message is dead at once. It is
+// [relay.Permanent], and that package's other marks work too. A nil err stays nil.
+func Permanent(err error) error { return relay.Permanent(err) }
+
+// Unavailable marks a handler's error as an outage of something that it needs. That costs no attempt, however
+// long it lasts. The retries of the type pause, and one at a time probes for the outage's end. A nil err stays nil.
+func Unavailable(err error) error { return relay.Unavailable(err) }
+
+// RetryLater marks a handler's error as a request to try this message again after a delay, or after a second if
+// the delay is not positive. That costs no attempt, so the handler decides when to give up. Newer messages of
+// the key wait, and no others. A nil err stays nil.
+func RetryLater(err error, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	if delay <= 0 {
+		delay = time.Second
+	}
+	const longest = 10 * 365 * 24 * time.Hour // a cap that keeps sums from overflowing
+	return &handling.LaterError{Err: err, Delay: min(delay, longest)}
+}
+
+// judge marks the error of a transaction for the relay.
+func (t *transaction) judge(ctx context.Context, err error) error {
+	c := t.consumer
+	err = shell.AddressError(pool.Explain(c.outbox.Store(), c.outbox.DB(), err), shell.Selector(c.outbox.Tables()))
+	failure, _ := errors.AsType[*outbox.Error](err)
+	switch {
+	case errors.As(err, new(earlyError)):
+		return Permanent(err) // every message of a batch may have had an effect
+	case t.ran, relay.IsPermanent(err):
+	case ctx.Err() != nil: // the time ran out before the handler began
+		return Unavailable(err)
+	case errors.Is(err, outbox.ErrInvalid), errors.Is(err, errors.ErrUnsupported) && handling.CallOf(ctx).Brief:
+		err = Permanent(err)
+	case failure != nil && failure.Class != dialect.Conflict:
+		// The database failed before the handler ran, which is not the message's fault. A conflict
+		// may be: another instance may be handling it.
+		return Unavailable(err)
+	}
+	if len(t.messages) > 1 && (!relay.IsUnavailable(err) || relay.IsPermanent(err)) {
+		return &handling.SplitError{Cause: err.Error()}
+	}
+	if _, panicked := errors.AsType[*panicError](err); panicked && c.again(ctx, "panic "+t.messages[0].ID.String()) {
+		return Permanent(err)
+	}
+	return err
+}
+
+// guard calls a handler, and turns its panic into an error.
+func guard(ctx context.Context, tx any, h *handler, messages []relay.Message) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = &panicError{value: v, place: panicPlace()}
+		}
+	}()
+	return h.run(context.WithValue(ctx, messagesKey{}, messages), tx, messages)
+}
+
+type panicError struct {
+	value any
+	place string
+}
+
+func (e *panicError) Error() string {
+	return fmt.Sprintf("handler panicked: %v, at %s", e.value, e.place)
+}
+
+// panicPlace returns the innermost calls of the panic that its caller has recovered.
+func panicPlace() string {
+	var pcs [32]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs[:])])
+	var calls []string
+	for more := true; more && len(calls) < 4; {
+		var f runtime.Frame
+		if f, more = frames.Next(); strings.Contains(f.Function, "outbox-suite/outbox/consumer.") {
+			break
+		}
+		if !strings.HasPrefix(f.Function, "runtime.") && !strings.HasPrefix(f.Function, "internal/runtime/") {
+			calls = append(calls, fmt.Sprintf("%s:%d", f.File, f.Line))
+		}
+	}
+	return strings.Join(calls, " from ")
+}

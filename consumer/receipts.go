@@ -1,0 +1,75 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// receipts deletes the receiver's record of each handled message, since the handler's record then does its job. One
+// that is missed only takes space until it is purged.
+type receipts struct {
+	consumer *Consumer // nil if the receipts must stay
+
+	mu       sync.Mutex
+	ids      []string
+	timer    *time.Timer
+	flushing sync.Mutex
+}
+
+const (
+	flushEvery   = time.Second
+	mostReceipts = 100_000 // bounds the memory if deleting falls behind
+)
+
+// init decides whether c may delete receipts. All receivers must find the handler's records, and so
+// must a consumer that was given another name. They know only the prefix.
+func (r *receipts) init(c *Consumer) {
+	if _, finds := dialect.As[sqlstore.Recorder](c.outbox.Store()); finds && c.cfg.Name == c.outbox.Tables().Prefix {
+		r.consumer = c
+	}
+}
+
+// drop plans to delete the receipts of messages that the handler has recorded.
+func (r *receipts) drop(ids []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.consumer == nil || len(r.ids) >= mostReceipts {
+		return
+	}
+	if r.ids = append(r.ids, ids...); r.timer == nil {
+		r.timer = time.AfterFunc(flushEvery, func() { r.flush(context.Background()) })
+	}
+}
+
+// flush deletes the receipts now, even if ctx has ended.
+func (r *receipts) flush(ctx context.Context) {
+	r.flushing.Lock()
+	defer r.flushing.Unlock()
+	r.mu.Lock()
+	ids := r.ids
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	r.ids, r.timer = nil, nil
+	r.mu.Unlock()
+	ctx, cancel := once.Afterwards(ctx)
+	defer cancel()
+	slices.Sort(ids)
+	for part := range slices.Chunk(slices.Compact(ids), sqlstore.MaxRecorded) {
+		// A stricter level would lock the gaps of missing receipts, and block the receiver.
+		if r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error {
+			_, err := r.consumer.forget(ctx, tx, received.Receipts, part)
+			return err
+		}) != nil {
+			return
+		}
+	}
+}

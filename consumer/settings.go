@@ -1,0 +1,116 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/handling"
+)
+
+// Settings are a handler's limits. A zero field takes its value from Config.Handlers, or else from the relay's
+// Config, or else has the default.
+type Settings struct {
+	// Timeout bounds one run of the handler, with its transaction. Default: 10s.
+	Timeout time.Duration
+	// MaxAttempts is the number of failures that makes a message dead. Default: 20.
+	MaxAttempts int
+	// RetryMin and RetryMax shape the delay after a failure. The delay is random, below a ceiling that
+	// doubles from one to the other. Defaults: 1s, 5m.
+	RetryMin, RetryMax time.Duration
+	// Concurrency is the most runs of this handler at a time, in each instance. Default: no limit of its own;
+	// see Config.Concurrency.
+	Concurrency int
+	// BatchSize is the most messages that a batch handler gets. A batch comes from one lane, and is no larger
+	// than what the relay reads from it; see relay.Config.Batch. Default: 100.
+	BatchSize int
+	// BatchWait is how long a message waits for others to fill its batch. Default: 25ms.
+	BatchWait time.Duration
+}
+
+const (
+	defaultTimeout   = 10 * time.Second // the relay's
+	defaultBatchSize = 100
+	defaultBatchWait = 25 * time.Millisecond
+)
+
+func (s Settings) check() error {
+	var errs []error
+	for name, d := range map[string]time.Duration{"timeout": s.Timeout, "retry min": s.RetryMin, "retry max": s.RetryMax, "batch wait": s.BatchWait} {
+		if d != 0 && d < time.Millisecond {
+			errs = append(errs, fmt.Errorf("%s is %v: give at least 1ms", name, d))
+		}
+	}
+	for name, n := range map[string]int{"max attempts": s.MaxAttempts, "concurrency": s.Concurrency, "batch size": s.BatchSize} {
+		if n < 0 {
+			errs = append(errs, fmt.Errorf("%s is %d: give a number above 0", name, n))
+		}
+	}
+	if s.RetryMax > 0 && s.RetryMax < s.RetryMin {
+		errs = append(errs, fmt.Errorf("retry max is %v: give at least retry min, %v", s.RetryMax, s.RetryMin))
+	}
+	slices.SortFunc(errs, func(a, b error) int { return cmp.Compare(a.Error(), b.Error()) })
+	return errors.Join(errs...)
+}
+
+// or fills the zero fields of s from d. Where the two bounds of the delay would cross, that of s wins.
+func (s Settings) or(d Settings) Settings {
+	if s.RetryMax > 0 {
+		d.RetryMin = min(d.RetryMin, s.RetryMax)
+	}
+	if d.RetryMax > 0 {
+		d.RetryMax = max(d.RetryMax, s.RetryMin)
+	}
+	return Settings{
+		cmp.Or(s.Timeout, d.Timeout), cmp.Or(s.MaxAttempts, d.MaxAttempts), cmp.Or(s.RetryMin, d.RetryMin), cmp.Or(s.RetryMax, d.RetryMax),
+		cmp.Or(s.Concurrency, d.Concurrency), cmp.Or(s.BatchSize, d.BatchSize), cmp.Or(s.BatchWait, d.BatchWait),
+	}
+}
+
+// Configure replaces the settings of a type's handler. It panics if the type has no handler yet, or if a setting is invalid.
+//
+//	billing.Configure(OrderPlaced.Type, consumer.Settings{Timeout: time.Minute, Concurrency: 4})
+func (c *Consumer) Configure(messageType string, s Settings) {
+	c.beforeStart("Configure")
+	h, err := c.handlers[messageType], s.check()
+	switch {
+	case h == nil:
+		err = errors.New("it has no handler: call Handle first")
+	case !h.batches && (s.BatchSize != 0 || s.BatchWait != 0):
+		err = errors.New("its handler takes one message at a time: use HandleBatch, or leave out the batch's size and wait")
+	}
+	if err != nil {
+		panic(fmt.Sprintf("consumer: configure type %q: %v", messageType, err))
+	}
+	h.settings = s
+	c.deriveRules()
+}
+
+// deriveRules turns the settings of all handlers into rules for the relay.
+func (c *Consumer) deriveRules() {
+	all := append(slices.Collect(maps.Values(c.handlers)), &c.others)
+	var longest time.Duration
+	for _, h := range all {
+		s := h.settings.or(c.cfg.Handlers)
+		h.timeout, longest = s.Timeout, max(longest, s.Timeout)
+		h.rules = handling.Rules{
+			Timeout: s.Timeout, MaxAttempts: s.MaxAttempts, RetryMin: s.RetryMin, RetryMax: s.RetryMax, Calls: s.Concurrency,
+			Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
+		}
+		if h.batches {
+			h.rules.Batch, h.rules.Wait = cmp.Or(s.BatchSize, defaultBatchSize), cmp.Or(s.BatchWait, defaultBatchWait)
+		}
+	}
+	if !c.cfg.Revisions || longest == 0 {
+		return
+	}
+	// A call may first handle earlier revisions of any type, so it gets the longest timeout.
+	for _, h := range all {
+		h.timeout = cmp.Or(h.timeout, c.cfg.Relay.PublishTimeout, defaultTimeout)
+		h.rules.Timeout = max(longest, h.timeout, cmp.Or(c.cfg.Handlers.Timeout, c.cfg.Relay.PublishTimeout, defaultTimeout))
+	}
+}

@@ -1,0 +1,178 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// A transaction records messages in the inbox, and calls their handler for those that are new.
+type transaction struct {
+	consumer *Consumer
+	handler  *handler
+	messages []relay.Message
+
+	tx    any      // what the handler gets
+	ids   []string // the messages' ids, sorted and distinct
+	fresh []int    // the indexes of the messages that were new
+	past  bool     // the only message's key is past its revision
+	ran   bool     // the handler was called
+	err   error    // what it last returned
+	ended bool     // a failed run's transaction was over before our rollback
+}
+
+// run runs the transaction, again after a conflict. Afterwards, t.fresh holds the messages that it has handled.
+func (t *transaction) run(ctx context.Context) error {
+	c := t.consumer
+	job := once.Job{
+		Dialect: c.outbox.Dialect(), Tries: once.Tries, Set: t.record, Effect: t.effect,
+		Begin: func(ctx context.Context) (own dialect.Tx, err error) {
+			if t.tx, own, err = t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions); err != nil {
+				return nil, err
+			}
+			return sqltx.Join(sqltx.Unwrap(own), &ending{Tx: own, of: t}), nil
+		},
+		IsSet: func(ctx context.Context) (bool, error) {
+			if len(t.fresh) == 0 {
+				return false, nil
+			}
+			return c.recorded(ctx, t.witness())
+		},
+	}
+	handled, err := job.Do(ctx)
+	switch {
+	case handled:
+		return nil
+	case t.past && t.err == nil:
+		err = t.checkPast(ctx)
+	}
+	if errors.Is(err, errUnfinished) || len(t.fresh) > 0 && (t.err != nil || errors.Is(err, once.ErrEnded)) {
+		if early, result := t.checkEarlyCommit(ctx, err); early {
+			return result
+		}
+	}
+	t.fresh = nil
+	return err
+}
+
+// record records the messages, and reports whether the transaction has anything to commit.
+func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
+	c, advanced, first := t.consumer, false, make(map[string]int, len(t.messages))
+	for i := range t.messages {
+		m := &t.messages[i]
+		if m.ID == [16]byte{} {
+			return false, once.Refuse(&outbox.InvalidError{Field: "message id", Reason: "is the zero UUID, so different messages would count as duplicates"})
+		}
+		if _, twin := first[m.ID.String()]; !twin {
+			first[m.ID.String()] = i
+		}
+	}
+	t.ids = slices.Sorted(maps.Keys(first)) // all instances lock in the same order
+	for i := range t.messages {
+		if m := &t.messages[i]; c.revised(m) {
+			next, err := c.inbox.RecordNext(ctx, tx, c.cfg.Name, m.Key, m.Revision)
+			switch {
+			case errors.Is(err, inbox.ErrGap), errors.Is(err, outbox.ErrInvalid):
+				return false, once.Refuse(err)
+			case err == nil && !next && len(t.messages) > 1:
+				return false, once.Refuse(errors.New("a key is past its message's revision"))
+			case !next:
+				t.past = err == nil
+				return false, err
+			}
+			advanced = true
+		}
+	}
+	isNew, err := sqlstore.RecordAll(ctx, c.outbox.Store(), tx, c.cfg.Name, slices.Concat(t.ids, c.flags(t.ids)))
+	if err != nil {
+		return false, err
+	}
+	if slices.Contains(isNew[len(t.ids):], false) {
+		return false, once.Refuse(errUnfinished)
+	}
+	var fresh []int
+	for i, id := range t.ids {
+		if isNew[i] {
+			fresh = append(fresh, first[id])
+		}
+	}
+	if len(fresh) == 0 && !advanced {
+		return false, nil // t.fresh stays, in case an earlier commit of ours wrote these records
+	}
+	slices.Sort(fresh)
+	t.fresh = fresh
+	return true, nil
+}
+
+// effect calls the handler.
+func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
+	if t.handler.run != nil && len(t.fresh) > 0 {
+		fresh := t.messages
+		if len(t.fresh) < len(fresh) {
+			fresh = make([]relay.Message, len(t.fresh))
+			for i, at := range t.fresh {
+				fresh[i] = t.messages[at]
+			}
+		}
+		if t.ran, t.err = true, guard(ctx, t.tx, t.handler, fresh); t.err != nil {
+			t.probe(ctx, tx)
+			return t.err
+		}
+	}
+	return t.lowerFlags(ctx, tx)
+}
+
+// recorded reports whether the inbox has a committed record of the consumer.
+func (c *Consumer) recorded(ctx context.Context, id string) (bool, error) {
+	return c.inbox.Recorded(ctx, c.outbox.DB(), c.cfg.Name, id)
+}
+
+// again records a fact in the inbox, where all instances see it, and reports whether it was there
+// already. It works even if ctx has ended. After an error it reports false.
+func (c *Consumer) again(ctx context.Context, fact string) bool {
+	ctx, cancel := once.Afterwards(ctx)
+	defer cancel()
+	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, noEffect)
+	return err == nil && !fresh
+}
+
+func noEffect(context.Context, *sql.Tx) error { return nil }
+
+// forget deletes records of the inbox in tx, and reports whether any was missing.
+func (c *Consumer) forget(ctx context.Context, tx dialect.Tx, name string, ids []string) (missing bool, err error) {
+	forgetter, ok := dialect.As[sqlstore.Forgetter](c.outbox.Store())
+	if !ok {
+		return false, errors.ErrUnsupported
+	}
+	for part := range slices.Chunk(ids, sqlstore.MaxRecorded) {
+		gone, err := forgetter.Forget(ctx, tx, name, part)
+		if err != nil {
+			return false, err
+		}
+		missing = missing || gone
+	}
+	return missing, nil
+}
+
+// write runs f in a transaction. Unlike [outbox.Outbox.InTx], it wakes no relay.
+func (c *Consumer) write(ctx context.Context, opts *sql.TxOptions, f func(*sql.Tx) error) error {
+	tx, own, err := c.begin(ctx, c.outbox.DB(), opts)
+	if err != nil {
+		return err
+	}
+	defer own.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
+	if err := f(tx); err != nil {
+		return err
+	}
+	return own.Commit()
+}

@@ -1,0 +1,57 @@
+package consumer
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// NoWait is a Config.UnknownWait that does not wait for a deploy.
+const NoWait time.Duration = -1
+
+const defaultUnknownWait = time.Hour
+
+// Ignore names types that the consumer gets but does not need. Their messages are skipped at once, and not logged.
+// Unlike Config.SkipUnknown, that cannot lose a new type during a deploy.
+func (c *Consumer) Ignore(types ...string) {
+	c.beforeStart("Ignore")
+	for _, name := range types {
+		c.ignored[name] = true
+	}
+}
+
+// unknown returns the error for a message without a handler, or nil if the message is skipped.
+func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
+	if c.cfg.Source != nil && m.Replay == 0 && m.Headers[received.ReplayOf] == "" && !c.purged(m.CreatedAt) {
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), received.Receipts, m.ID.String())
+		if err != nil {
+			return Unavailable(err)
+		}
+		if !arrived {
+			if handled, err := c.recorded(ctx, m.ID.String()); handled || err != nil { // a newer instance was first
+				return Unavailable(err)
+			}
+			return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
+		}
+	}
+	// Both the message and this instance wait. An old backlog that meets an old instance thus survives too.
+	switch wait := c.cfg.UnknownWait; {
+	case c.ignored[m.Type]:
+		return nil
+	case !handling.CallOf(ctx).Brief && wait > 0 && min(c.notes.since(m.Type), m.Age) < wait:
+		return Unavailable(fmt.Errorf("no handler has the type %q: it waits %v for a deploy that adds one, or that names it in Ignore", m.Type, wait))
+	case !c.cfg.SkipUnknown:
+		return Permanent(fmt.Errorf("no handler has the type %q: add one or name it in Ignore, and requeue the message", m.Type))
+	}
+	c.notes.add(ctx, "message is skipped, because no handler has its type", m)
+	return nil
+}
+
+// purged reports whether the inbox may have forgotten a message of this time.
+func (c *Consumer) purged(at time.Time) bool {
+	return c.cfg.Relay.InboxRetention > 0 && time.Since(at) >= c.cfg.Relay.InboxRetention
+}

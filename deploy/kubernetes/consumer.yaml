@@ -1,0 +1,71 @@
+# Your own service with a consumer, such as examples/handlers. Set its image, and
+# then run: kubectl apply --filename deploy/kubernetes/consumer.yaml
+#
+# Instances share the lanes, so you can scale them at any time, up to the number of
+# lanes. Each has its own pool: the database must allow that many connections for
+# every replica, and for one more during a rollout.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: billing
+  labels:
+    app.kubernetes.io/name: billing
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: billing
+  # Old and new versions may overlap. A type that an old pod does not know waits for a new one.
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: billing
+    spec:
+      # At SIGTERM, running handlers get Relay.Grace, 10s by default. Allow at least twice that.
+      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        # It needs no probe: it takes no requests, exits if its settings are wrong, and waits
+        # out an outage. Alert on its metrics, or on outbox health --prefix billing.
+        - name: billing
+          image: billing:CHANGE-ME
+          # Your own secret, with the addresses of the database and the broker.
+          envFrom:
+            - secretRef:
+                name: billing
+          resources:
+            requests:
+              cpu: 100m
+              memory: 64Mi
+            limits:
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: ["ALL"]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: billing
+  labels:
+    app.kubernetes.io/name: billing
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: billing

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/postgres"
+)
+
+// The payloads.
+type (
+	Order struct{ ID, Cents int64 }
+	Usage struct{ Account, Units int64 }
+)
+
+// The events that the service handles and sends.
+var (
+	OrderPlaced    = outbox.Event[Order]{Topic: "orders", Type: "order.placed"}
+	OrderPaid      = outbox.Event[Order]{Topic: "orders", Type: "order.paid"}
+	OrderOverdue   = outbox.Event[Order]{Topic: "orders", Type: "order.overdue"}
+	UsageMeasured  = outbox.Event[Usage]{Topic: "orders", Type: "usage.measured"}
+	InvoiceCreated = outbox.Event[Order]{Topic: "invoices", Type: "invoice.created"}
+	InvoiceSettled = outbox.Event[Order]{Topic: "invoices", Type: "invoice.settled"}
+)
+
+func handleOrders(billing *consumer.Consumer, box *outbox.Outbox) {
+	consumer.Handle(billing, OrderPlaced, func(ctx context.Context, tx *sql.Tx, o Order) error {
+		if o.Cents <= 0 {
+			return consumer.Permanent(errors.New("the order has no amount"))
+		}
+		if _, err := tx.ExecContext(ctx, "INSERT INTO invoices (id, cents) VALUES ($1, $2)", o.ID, o.Cents); err != nil {
+			return err
+		}
+		_, err := InvoiceCreated.Enqueue(ctx, box, tx, consumer.Message(ctx).Key, o)
+		return err
+	})
+}
+
+func handlePayments(billing *consumer.Consumer, box *outbox.Outbox) {
+	consumer.HandleWith(billing, postgres.Begin, OrderPaid, func(ctx context.Context, tx pgx.Tx, o Order) error {
+		if _, err := tx.Exec(ctx, "UPDATE invoices SET paid = true WHERE id = $1", o.ID); err != nil {
+			return err
+		}
+		_, err := InvoiceSettled.Enqueue(ctx, box, postgres.Tx(tx), consumer.Message(ctx).Key, o)
+		return err
+	})
+}
+
+func handleReminders(billing *consumer.Consumer) {
+	consumer.Handle(billing, OrderOverdue, func(ctx context.Context, _ *sql.Tx, o Order) error {
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprint("https://mailer.example/reminders/", o.ID), nil)
+		if err != nil {
+			return err
+		}
+		request.Header.Set("Idempotency-Key", consumer.Message(ctx).ID.String())
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return consumer.Unavailable(err)
+		}
+		if err := answer.Body.Close(); err != nil || answer.StatusCode < 300 {
+			return err
+		}
+		err = fmt.Errorf("the mailer answered %s", answer.Status)
+		if answer.StatusCode == http.StatusTooManyRequests {
+			return consumer.RetryLater(err, time.Minute)
+		}
+		return err
+	})
+	billing.Configure(OrderOverdue.Type, consumer.Settings{Timeout: 30 * time.Second, MaxAttempts: 5, Concurrency: 4})
+}
+
+func handleUsage(billing *consumer.Consumer) {
+	consumer.HandleBatchWith(billing, postgres.Begin, UsageMeasured, func(ctx context.Context, tx pgx.Tx, all []Usage) error {
+		var batch pgx.Batch
+		for _, u := range all {
+			batch.Queue("INSERT INTO usage (account, units) VALUES ($1, $2)", u.Account, u.Units)
+		}
+		return tx.SendBatch(ctx, &batch).Close()
+	})
+	billing.Configure(UsageMeasured.Type, consumer.Settings{BatchSize: 200, BatchWait: 100 * time.Millisecond})
+}

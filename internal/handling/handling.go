@@ -1,0 +1,83 @@
+// Package handling holds what a relay and a consumer tell each other about handlers.
+package handling
+
+import (
+	"context"
+	"time"
+)
+
+// Rules say how a relay calls one handler. A zero field leaves the relay's own setting in force.
+//
+// A call under rules outlives its lane's lease. The handler's transaction may be what keeps the relay from
+// renewing that lease, and the inbox makes the next owner wait for its outcome.
+type Rules struct {
+	Timeout            time.Duration
+	MaxAttempts        int
+	RetryMin, RetryMax time.Duration
+	// Calls is the most calls at a time.
+	Calls int
+	// Batch is the most messages in a call, and Wait how long a message waits for others to join it.
+	Batch int
+	Wait  time.Duration
+	// Enter, if set, waits until a call may begin. The wait does not count toward the timeout.
+	Enter func(context.Context) (leave func(), err error)
+}
+
+// Call describes a call under [Rules].
+type Call struct {
+	// Batch reports whether the messages form one batch, which may fail with a [*SplitError].
+	Batch bool
+	// Brief reports whether the relay ends once its outbox is empty, so that it cannot wait for a deploy.
+	Brief bool
+	// Owns, if set, asks the database whether the call is still the only one that its messages can be in.
+	Owns func(context.Context) bool
+}
+
+type callKey struct{}
+
+// WithCall returns a context that describes a call.
+func WithCall(ctx context.Context, c Call) context.Context {
+	return context.WithValue(ctx, callKey{}, c)
+}
+
+// CallOf returns what [WithCall] set, or the zero value.
+func CallOf(ctx context.Context) Call {
+	c, _ := ctx.Value(callKey{}).(Call)
+	return c
+}
+
+// A SplitError is the result of every message in a batch that failed. It does not wrap the cause, since
+// the marks of that error belong to one message, and nobody knows which.
+type SplitError struct{ Cause string }
+
+// SplitReason begins the text of a [SplitError]. Relays of other releases read it, so do not change it.
+const SplitReason = "its batch failed"
+
+func (e *SplitError) Error() string { return SplitReason + ": " + e.Cause }
+
+// A LaterError asks for another try after Delay. It costs no attempt.
+type LaterError struct {
+	Err   error
+	Delay time.Duration
+}
+
+func (e *LaterError) Error() string { return e.Err.Error() }
+func (e *LaterError) Unwrap() error { return e.Err }
+
+type timeoutKey struct{}
+
+// WithTimeout marks ctx as a handler's, so that an engine can lift its own limits up to ctx's deadline.
+func WithTimeout(ctx context.Context) context.Context {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return ctx
+	}
+	// Whole seconds give the same result for each run, so a session's settings seldom change.
+	return context.WithValue(ctx, timeoutKey{}, (time.Until(deadline) + time.Second - 1).Truncate(time.Second))
+}
+
+// Timeout returns how long the handler of ctx may take, in whole seconds. It returns 0 outside a handler.
+func Timeout(ctx context.Context) time.Duration {
+	d, _ := ctx.Value(timeoutKey{}).(time.Duration)
+	return d
+}

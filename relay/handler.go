@@ -1,0 +1,117 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/relay/internal/class"
+	"github.com/outbox-suite/outbox/relay/internal/window"
+)
+
+// This file applies the rules of a consumer's handlers: their own limits, and batches.
+
+// rules returns a class's rules, with the relay's settings for those that it lacks.
+func (c *Config) rules(of *class.Class) (r handling.Rules) {
+	if of.Rules != nil {
+		r = *of.Rules
+	}
+	r.Timeout, r.MaxAttempts = cmp.Or(r.Timeout, c.PublishTimeout), cmp.Or(r.MaxAttempts, c.MaxAttempts)
+	r.RetryMax = cmp.Or(r.RetryMax, max(c.RetryMax, r.RetryMin))
+	r.RetryMin = cmp.Or(r.RetryMin, min(c.RetryMin, r.RetryMax))
+	return r
+}
+
+// handlerTimeoutError is [errPublishTimeout] in a consumer's words.
+type handlerTimeoutError struct{}
+
+func (handlerTimeoutError) Error() string { return "handler timeout" }
+func (handlerTimeoutError) Unwrap() error { return errPublishTimeout }
+
+// handle is [Relay.call] for a handler. It gives up waiting for its turn when leased or d.stop ends.
+func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, messages []Message) []error {
+	r := d.relay
+	if rules.Enter != nil {
+		waiting, cancel := context.WithCancelCause(leased)
+		release := context.AfterFunc(d.stop, func() { cancel(errStopped) }) //nolint:contextcheck // either ends the wait
+		leave, err := rules.Enter(waiting)
+		release()
+		if cancel(nil); err != nil {
+			return all(len(messages), err)
+		}
+		defer leave()
+	}
+	if leased.Err() != nil {
+		return all(len(messages), context.Cause(leased))
+	}
+	var over atomic.Bool
+	defer over.Store(true)
+	ctx := handling.WithCall(d.publish, handling.Call{Batch: len(messages) > 1, Brief: r.cfg.UntilEmpty, Owns: func(ctx context.Context) bool {
+		ok, err := r.store.Extend(ctx, r.db, lease, r.cfg.Lease)
+		return ok && err == nil && !over.Load()
+	}})
+	errs := r.call(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
+	if err := errs[0]; len(errs) > 1 && err != nil && !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err) {
+		return all(len(errs), fmt.Errorf("%w: %w", &handling.SplitError{Cause: "it has no result"}, err)) // it has hung or panicked
+	}
+	return errs
+}
+
+// gathers reports whether a queue of new messages waits for more, to fill a batch.
+func (d *driver) gathers(h *hold, q *window.Queue) bool {
+	rules, it := q.Flow.Class.Rules, q.Front()
+	if rules == nil || rules.Batch <= 1 || q.Kind != window.Ready || it.Part != 0 || h.ready.more || d.cfg.UntilEmpty {
+		return false
+	}
+	return !h.window.Has(rules.Batch, q.Flow) && !d.reached(it.Read.Add(rules.Wait-max(0, it.Row.Age)))
+}
+
+// pickBatch takes the messages for a handler's next call, from all topics. A message that has failed before goes alone.
+func pickBatch(w *window.Window, q *window.Queue) []*window.Item {
+	first, most := q.Front(), q.Flow.Class.Rules.Batch
+	fits := func(it *window.Item) bool {
+		return it.Flow == first.Flow && it.Kind == first.Kind && it.Part == first.Part &&
+			it.Row.Attempts == 0 && !strings.HasPrefix(it.Row.LastReason, handling.SplitReason)
+	}
+	if most <= 1 || q.Flow.Single() || !fits(first) {
+		return q.Take(1)
+	}
+	items := q.TakeWhile(most, fits)
+	for _, other := range w.Queues() {
+		items = append(items, other.TakeWhile(most-len(items), fits)...)
+	}
+	return window.Follow(items, most, fits)
+}
+
+// split halves a batch that failed, and reports whether err asks for that. The halves stay in the window.
+func (d *driver) split(items []*window.Item, err error) bool {
+	if !isSplit(err) || interrupted(err) || errors.Is(err, errPublishTimeout) {
+		return false
+	}
+	for i, it := range items {
+		if i == 0 || i == len(items)/2 {
+			d.parts++
+		}
+		it.Part, it.Err = d.parts, err
+	}
+	return true
+}
+
+func isSplit(err error) bool {
+	_, ok := errors.AsType[*handling.SplitError](err)
+	return ok
+}
+
+// later returns the delay that a handler has asked for, and reports whether it has.
+func later(err error) (time.Duration, bool) {
+	if e, ok := errors.AsType[*handling.LaterError](err); ok {
+		return e.Delay, true
+	}
+	return 0, false
+}
