@@ -34,6 +34,8 @@ type consumerContender struct {
 
 var consumers = []consumerContender{
 	{"ours", consumeOurs},
+	{"ours-pgx", consumeOursNative},
+	{"ours-batch", consumeOursBatch},
 	{"loop", consumeLoop(1)},
 	{"watermill", consumeWatermill(1)},
 	{"loop-partitions", consumeLoop(partitions)},
@@ -49,7 +51,7 @@ type consumerMeasure struct {
 }
 
 var consumerMeasures = []consumerMeasure{
-	{"drain", (*consumerTrial).drain, []string{"messages/s"}},
+	{"drain", (*consumerTrial).drain, []string{"messages/s", "inbox, bytes"}},
 	{"latency", (*consumerTrial).latency, []string{"median, ms", "p99, ms", "sent/s"}},
 	{"memory", nil, []string{"peak, MB", "live heap, MB", "handled"}}, // see memoryCases
 }
@@ -148,7 +150,11 @@ func (t *consumerTrial) drain(ctx context.Context) ([]float64, error) {
 		defer func() { took = time.Since(b.began) }()
 		return await(ctx, b)
 	})
-	return []float64{float64(t.messages) / took.Seconds()}, err
+	if err != nil {
+		return nil, err
+	}
+	size, err := t.effects.inboxBytes(ctx)
+	return []float64{float64(t.messages) / took.Seconds(), size / float64(t.messages)}, err
 }
 
 // latency publishes at a steady rate, and times each message from the start of its publish to its commit.

@@ -47,6 +47,15 @@ func (f *effects) fault(e event) error {
 	return nil
 }
 
+// inboxBytes returns the size of the consumer's inbox with its indexes, without the space of deleted rows.
+func (f *effects) inboxBytes(ctx context.Context) (size float64, err error) {
+	if _, err := f.db.ExecContext(ctx, `VACUUM FULL handled, ours_inbox`); err != nil {
+		return 0, err
+	}
+	err = f.db.QueryRowContext(ctx, `SELECT greatest(pg_total_relation_size('handled'), pg_total_relation_size('ours_inbox'))`).Scan(&size)
+	return size, err
+}
+
 // check returns an error unless messages 0 to n-1 took effect, none twice, and each key's in order.
 func (f *effects) check(ctx context.Context, n int) error {
 	var missing, repeated, overtaken int
