@@ -1,6 +1,7 @@
 package consumer_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -77,7 +78,6 @@ func TestSecondMessageOfARevisionIsDead(t *testing.T) {
 	f.want("k", "1")
 }
 
-// The failure must be recorded although the handler's context has ended.
 func TestDiscardedTimeoutLetsItsKeyGoOn(t *testing.T) {
 	f := newFixture(t, consumer.Config{Revisions: true})
 	consumer.Handle(f.Consumer, exported, hang)
@@ -88,4 +88,24 @@ func TestDiscardedTimeoutLetsItsKeyGoOn(t *testing.T) {
 	f.discard(messages[1])
 	f.deliver("")
 	f.want("k", "1 3")
+}
+
+// A failure must be recorded although the call's context has ended.
+func TestFailureIsRecordedAfterTheCall(t *testing.T) {
+	f := newFixture(t, consumer.Config{Revisions: true})
+	ctx, end := context.WithCancel(t.Context())
+	defer end()
+	f.fault = func(m relay.Message) error {
+		if m.Revision == 1 {
+			end()
+			return ctx.Err()
+		}
+		return nil
+	}
+	// The outbox does not hold the message, as after a discard.
+	if errs := f.Publish(ctx, []relay.Message{{Message: steps("k", 1)[0]}}); errs[0] == nil {
+		t.Fatal("the handler has succeeded")
+	}
+	f.deliver("", steps("k", 2)...)
+	f.want("k", "2")
 }
