@@ -1,9 +1,14 @@
 package oracle_test
 
 import (
+	"context"
+	"errors"
+	"net"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
@@ -43,5 +48,26 @@ func TestMisreadOptionsAreDropped(t *testing.T) {
 	got, err := oracle.Complete("oracle://me:pw@host/service?use_oob=false&PREFETCH_ROWS=many")
 	if err != nil || strings.Contains(got, "oob") || !strings.Contains(got, "PREFETCH_ROWS=1000") {
 		t.Errorf("got %q, %v, want no USE_OOB and the default PREFETCH_ROWS", got, err)
+	}
+}
+
+// A login ends with its context, at any point. The race detector must have nothing to report.
+func TestLoginEndsWithItsContext(t *testing.T) {
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = silent.Close() }()
+	db, err := oracle.Open("oracle://me:secret@" + silent.Addr().String() + "/service?TIMEOUT=3600")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }()
+	for n := range 100 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(n)*20*time.Microsecond)
+		err := db.PingContext(ctx)
+		if cancel(); !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("got %v, want the context's end", err)
+		}
 	}
 }

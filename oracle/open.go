@@ -55,7 +55,7 @@ func newConnector(dsn string) (connector, error) {
 			return nil, guard.ErrDriver
 		}
 		inner.Dialer(guard.Dialer{Timeout: config.ConnectTimeout, Bare: config.EnableOOB})
-		return inner.Connect(ctx)
+		return inner.Connect(context.WithoutCancel(ctx)) // the guard ends the login
 	}}, nil
 }
 

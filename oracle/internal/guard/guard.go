@@ -36,11 +36,19 @@ type guard struct{ driver.Connector }
 
 // Connect implements [driver.Connector].
 func (g guard) Connect(ctx context.Context) (driver.Conn, error) {
-	c := new(guardedConn)
-	inner, err := g.Connector.Connect(context.WithValue(ctx, socketKey{}, &c.socket))
+	l := &login{ctx: ctx, stop: func() bool { return true }}
+	inner, err := g.Connector.Connect(context.WithValue(ctx, loginKey{}, l))
+	if !l.stop() { // ctx has closed the socket
+		if err == nil {
+			_ = inner.Close()
+			return nil, ctx.Err()
+		}
+		return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
+	}
 	if err != nil {
 		return nil, err
 	}
+	c := &guardedConn{socket: l.socket}
 	var ok bool
 	if c.Conn, ok = inner.(Conn); !ok || c.socket == nil {
 		return nil, errors.Join(ErrDriver, inner.Close())
@@ -223,12 +231,23 @@ type Dialer struct {
 	Bare    bool // returns the *net.TCPConn itself, which go-ora needs to interrupt out of band
 }
 
-// socketKey is the context key of a *net.Conn that receives the socket. After a redirect
-// it holds the last one.
-type socketKey struct{}
+// A login is a call of Connect. go-ora races with itself if its context ends while it connects, so it should get one
+// that never ends. The [Dialer] then closes the socket in its place.
+type login struct {
+	ctx    context.Context //nolint:containedctx // the caller's
+	socket net.Conn        // after a redirect, the last one
+	stop   func() bool     // reports whether it has kept ctx from closing the socket
+}
+
+// loginKey is the context key of a *login.
+type loginKey struct{}
 
 // DialContext implements go-ora's dialer.
 func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	l, guarded := ctx.Value(loginKey{}).(*login)
+	if guarded {
+		ctx = l.ctx //nolint:contextcheck // ctx comes from it
+	}
 	c, err := (&net.Dialer{Timeout: d.Timeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -236,8 +255,9 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 	if !d.Bare {
 		c = &connection{Conn: c}
 	}
-	if socket, ok := ctx.Value(socketKey{}).(*net.Conn); ok {
-		*socket = c
+	if guarded {
+		l.stop()
+		l.socket, l.stop = c, context.AfterFunc(ctx, func() { _ = c.Close() })
 	}
 	return c, nil
 }
