@@ -34,8 +34,6 @@ type consumerContender struct {
 
 var consumers = []consumerContender{
 	{"ours", consumeOurs},
-	{"ours-pgx", consumeOursNative},
-	{"ours-batch", consumeOursBatch},
 	{"loop", consumeLoop(1)},
 	{"watermill", consumeWatermill(1)},
 	{"loop-partitions", consumeLoop(partitions)},

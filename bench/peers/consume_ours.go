@@ -6,11 +6,8 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -38,32 +35,6 @@ func consumeOurs(ctx context.Context, t *consumerTrial, b *broker) error {
 		return t.effects.fault(e)
 	})
 	return runOurs(ctx, c, b)
-}
-
-// consumeOursNative is consumeOurs with pgx's own transaction, as the other consumers have.
-func consumeOursNative(ctx context.Context, t *consumerTrial, b *broker) error {
-	consumer.HandleWith(t.ours, postgres.Begin, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx pgx.Tx, e event) error {
-		if _, err := tx.Exec(ctx, insertEffect, e.K, e.N); err != nil {
-			return err
-		}
-		return t.effects.fault(e)
-	})
-	return runOurs(ctx, t.ours, b)
-}
-
-// consumeOursBatch runs the same statement for each message, and sends those of a batch together.
-func consumeOursBatch(ctx context.Context, t *consumerTrial, b *broker) error {
-	consumer.HandleBatchWith(t.ours, postgres.Begin, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx pgx.Tx, events []event) error {
-		var batch pgx.Batch
-		for _, e := range events {
-			if err := t.effects.fault(e); err != nil {
-				return err
-			}
-			batch.Queue(insertEffect, e.K, e.N)
-		}
-		return tx.SendBatch(ctx, &batch).Close()
-	})
-	return runOurs(ctx, t.ours, b)
 }
 
 func runOurs(ctx context.Context, c *consumer.Consumer, b *broker) error {
