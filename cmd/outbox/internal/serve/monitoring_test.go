@@ -209,6 +209,8 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	enqueueMessages(t, ob, messages...)
 	// Simulate events that a healthy database never causes.
 	observer.Observe(relay.Erred{Op: "poll", Err: errors.New("no")})
+	// Whether a topic pauses by itself depends on the order of the calls.
+	observer.Observe(relay.BreakerOpened{Topic: "paused", Err: errors.New("no")})
 	want := []string{
 		`outbox_relay_messages_total{outcome="published"} 100`, `outbox_messages{`,
 		`destination="away"`, `topic="_OTHER"`, `error_type="unavailable"`, `error_type="timeout"`, `outcome="dead"`, `outcome="retry"`,
