@@ -243,10 +243,10 @@ type login struct {
 type loginKey struct{}
 
 // DialContext implements go-ora's dialer.
-func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) { //nolint:contextcheck // the login has the context that ctx comes from
 	l, guarded := ctx.Value(loginKey{}).(*login)
 	if guarded {
-		ctx = l.ctx //nolint:contextcheck // ctx comes from it
+		ctx = l.ctx
 	}
 	c, err := (&net.Dialer{Timeout: d.Timeout}).DialContext(ctx, network, address)
 	if err != nil {
