@@ -13,6 +13,7 @@ import (
 //   - Leave no gaps. Pass a message only together with or after every earlier message of its key, unless that
 //     one is known to be stored. A message that another instance holds is not known to be stored.
 //   - Drop nothing, not even what looks like garbage.
+//   - Report every loss that the broker lets you see, and do not trust its position blindly; see [Memory].
 //
 // Repeating messages is harmless, even while another instance stores them. So a source needs no fence
 // against an instance that has stalled.

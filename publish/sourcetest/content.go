@@ -21,6 +21,16 @@ var contentChecks = []check{
 		run:     nothingIsDropped,
 	},
 	{
+		name:    "Content/HeadersAreExact",
+		promise: "a header that is not UTF-8 arrives byte for byte",
+		run:     headersAreExact,
+	},
+	{
+		name:    "Content/HardMessageStopsNothing",
+		promise: "a message that the client library has trouble with arrives, and so do its neighbours",
+		run:     hardMessageStopsNothing,
+	},
+	{
 		name:    "Content/IDsAreStable",
 		promise: "each message has an ID of its own, even if it equals another, and keeps it at a redelivery",
 		run:     idsAreStable,
@@ -34,6 +44,11 @@ var contentChecks = []check{
 		name:    "Order/KeysInSequence",
 		promise: "each key's messages arrive in order, from the oldest one, whether they waited or come later",
 		run:     keysInSequence,
+	},
+	{
+		name:    "Order/BrokersKey",
+		promise: "a delivery has the key by which the broker keeps order",
+		run:     brokersKey,
 	},
 	{
 		name:    "Order/Batches",
@@ -104,6 +119,39 @@ func nothingIsDropped(t *trial) {
 	t.awaitAll("around the other messages")
 }
 
+func headersAreExact(t *trial) {
+	const value = "caf\xe9%41\x80\xff"
+	t.send(map[string]string{"digest": value}, "with a digest")
+	t.start(nil, nil)
+	if got, _ := find(t.awaitBody("with a digest", 1)[0].Headers, "digest"); got != value {
+		t.Errorf("a header was sent as %q and is %q in Headers", value, got)
+	}
+}
+
+func hardMessageStopsNothing(t *trial) {
+	if t.target.SendHard == nil {
+		t.Skip("the target knows no message that troubles its client (Target.SendHard)")
+	}
+	t.produce(1)
+	t.Must(t.target.SendHard(t.Ctx, t.topic, []byte("hard")), "send a hard message")
+	t.produce(1)
+	t.start(nil, nil)
+	t.awaitAll("around a hard message")
+	t.awaitBody("hard", 1)
+}
+
+func brokersKey(t *trial) {
+	if t.target.SendKeyed == nil {
+		t.Skip("the broker has no keys (Target.SendKeyed)")
+	}
+	const key = "account-7"
+	t.Must(t.target.SendKeyed(t.Ctx, t.topic, key, []byte("keyed")), "send a message with a key")
+	t.start(nil, nil)
+	if got := t.awaitBody("keyed", 1)[0].Key; got != key {
+		t.Errorf("a message was sent with the key %q and has the Key %q", key, got)
+	}
+}
+
 // ids returns the number of different IDs. It ends the scenario if one is empty.
 func (t *trial) ids(deliveries []receive.Delivery) int {
 	ids := make(map[[2]string]bool)
@@ -134,6 +182,7 @@ func idsAreNotReused(t *trial) {
 	if t.target.Recreate == nil {
 		t.Skip("the target cannot create a topic anew (Target.Recreate)")
 	}
+	t.memory.allowLoss()
 	var firsts []receive.Delivery
 	for _, body := range []string{"old", "new"} {
 		if firsts != nil {

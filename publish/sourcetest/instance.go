@@ -24,6 +24,7 @@ type behavior func(ctx context.Context, batch []receive.Delivery, events []*even
 // instance runs a source as a receiver does.
 type instance struct {
 	t      *trial
+	memory *memory
 	name   string
 	source receive.Source
 	stop   func() // ends the context and waits for Receive
@@ -45,7 +46,7 @@ type seen struct {
 
 // start starts an instance that reaches the broker through x. Both arguments may be nil.
 func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
-	in := &instance{t: t, name: fmt.Sprintf("instance %d", len(t.instances)+1), behavior: b}
+	in := &instance{t: t, memory: t.memory, name: fmt.Sprintf("instance %d", len(t.instances)+1), behavior: b}
 	var err error
 	if x == nil {
 		in.source, err = t.target.New(t.Ctx, t.topic)
@@ -57,6 +58,7 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 		in.source = starter.StartingAt(t.from)
 	}
 	ctx, cancel := context.WithCancel(t.Ctx)
+	in.memory.with(func() { in.memory.instances++ })
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer t.Recover()
@@ -67,6 +69,7 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 	in.stop = sync.OnceFunc(func() {
 		cancel()
 		t.Returns("Receive, whose context had ended,", running.Wait)
+		in.memory.with(func() { in.memory.instances-- })
 	})
 	t.Cleanup(in.stop)
 	t.instances = append(t.instances, in)
@@ -74,7 +77,7 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 }
 
 func (in *instance) receive(ctx context.Context) {
-	s := &sink{in: in}
+	s := &sink{memory: in.memory, in: in}
 	err := in.source.Receive(ctx, s)
 	in.t.KeepsSecret(err)
 	in.note(func(seen *seen) {
@@ -138,6 +141,7 @@ func slow(ctx context.Context, _ []receive.Delivery, _ []*event) error {
 
 // sink is the sink of one call of Receive. The instance's mutex guards its fields.
 type sink struct {
+	*memory
 	in      *instance
 	refused error // as at a receiver, all calls fail after one has failed
 	ended   bool
@@ -164,6 +168,7 @@ func (s *sink) Store(ctx context.Context, batch []receive.Delivery) (err error) 
 	}
 	if err == nil {
 		in.t.store(events)
+		s.remember(batch)
 	}
 	in.note(func(seen *seen) {
 		if seen.inStore -= len(batch); err != nil {
@@ -178,6 +183,9 @@ func (*sink) Warn(error) {}
 func (s *sink) Waiting(n int64) {
 	if n < -1 {
 		s.in.t.Errorf("Waiting was called with %d", n)
+	}
+	if n == 0 {
+		s.caughtUp()
 	}
 	s.in.note(func(seen *seen) { seen.reports, seen.waiting = seen.reports+1, n })
 }

@@ -15,6 +15,7 @@
 //
 // The suite plays the receiver. It calls Receive again whenever that returns, and its sink fails and
 // blocks on purpose. Unlike a receiver, it never stores a refused batch later, since a process may die first.
+// The sink is a [receive.Memory]. Every scenario fails if the source reports a loss that has not happened.
 //
 // Each scenario has its own topic and consumer. The consumer's name is the topic, with a hyphen for each
 // character other than a letter, a digit or an underscore. Several scenarios run at a time, but those that kill the
@@ -65,6 +66,19 @@ type Target struct {
 	// Recreate deletes a topic's destination and what the broker knows of its consumer, and creates the
 	// destination anew. Optional.
 	Recreate func(ctx context.Context, topic string) error
+	// Trim makes the broker drop all but the newest message of a topic, as its retention would. The topic may be empty. Optional.
+	Trim func(ctx context.Context, topic string) error
+	// Forget deletes the group, subscription or queue of a topic's consumer. No instance runs meanwhile. Optional.
+	Forget func(ctx context.Context, topic string) error
+	// CutBack makes the broker lose all but the first keep messages of a topic and keep the consumer's position, as
+	// after a power failure. It may restart the broker. No instance runs meanwhile. Optional.
+	CutBack func(ctx context.Context, topic string, keep int) error
+	// SendKeyed is like Send without headers, and sets the key by which the broker keeps order. Optional.
+	SendKeyed func(ctx context.Context, topic, key string, body []byte) error
+	// SendHard sends a message with this body that the broker accepts and the client library has trouble with. Optional.
+	SendHard func(ctx context.Context, topic string, body []byte) error
+	// SharesPosition says that consumers with the same name would split the messages, as in a consumer group.
+	SharesPosition bool
 
 	// Secret is the credential that New uses. No error or description may contain it. Optional.
 	Secret string
@@ -113,15 +127,16 @@ func (t Target) withDefaults() (Target, error) {
 type check struct {
 	name, promise string
 	kills         bool // it kills the broker
+	alone         bool // it may disturb other scenarios
 	run           func(*trial)
 }
 
 func suite() scenario.Suite[check] {
 	return scenario.Suite[check]{
-		Scenarios: slices.Concat(contentChecks, storeChecks, instanceChecks, faultChecks, lifeChecks),
+		Scenarios: slices.Concat(contentChecks, storeChecks, instanceChecks, faultChecks, lossChecks, lifeChecks),
 		Name:      func(c check) string { return c.name },
 		Parallel:  6,
-		Alone:     func(c check) bool { return c.kills },
+		Alone:     func(c check) bool { return c.kills || c.alone },
 	}
 }
 

@@ -23,6 +23,7 @@ type trial struct {
 	*rig.Trial
 	ledger
 	target    *Target
+	memory    *memory // of new instances
 	topic     string
 	from      time.Time // if set, where new instances start
 	publisher relay.Publisher
@@ -31,6 +32,7 @@ type trial struct {
 
 func newTrial(r *rig.Trial, target *Target) *trial {
 	t := &trial{Trial: r, ledger: newLedger(r), target: target, topic: r.Topic()}
+	t.memory = newMemory(t)
 	var err error
 	t.publisher, err = target.Publisher(t.Ctx)
 	t.Must(err, "make a publisher")

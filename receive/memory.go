@@ -1,0 +1,63 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Memory is an optional interface of a [Sink]. It lets a source compare the broker's position with what the consumer has
+// stored, and report what is missing. A receiver's sink implements it. It is safe for concurrent use.
+type Memory interface {
+	// Past returns what the consumer knows about its use of this source. It does no I/O.
+	Past() Past
+	// Has reports whether any instance has stored the delivery. It may report false for one from before Past.Recent.
+	Has(ctx context.Context, d *Delivery) (bool, error)
+	// Instances counts the consumer's running instances. One that has just started may be missing.
+	Instances(ctx context.Context) (int, error)
+	// Lost records a loss until an operator acknowledges it. Call it before moving the broker's position past the
+	// loss, and end Receive if it fails. Repeating a loss changes nothing.
+	Lost(ctx context.Context, loss Loss) error
+}
+
+// Past is what a consumer knows about its use of a source. The times are by the clocks of its instances.
+type Past struct {
+	// Identity tells the consumer's outbox from all others, in 16 letters and digits. It is empty if the outbox has no id.
+	Identity string
+	// CaughtUp is when [Sink.Waiting] last reported 0. It is zero if that has never happened.
+	CaughtUp time.Time
+	// Resume is where a group or subscription that has vanished must begin again. Older messages were stored, and the
+	// inbox may have forgotten them. It is zero if CaughtUp is.
+	Resume time.Time
+	// Recent is a time since which every message is meant for this consumer, and stays in its inbox once it is stored.
+	// It is not before the consumer's first run with this source.
+	Recent time.Time
+}
+
+// A Loss describes messages that the consumer will not get, or may not get.
+type Loss struct {
+	// ID tells the loss from all others. Instances that notice the same loss should give the same ID.
+	ID string
+	// Topic names the topic, stream or queue.
+	Topic string
+	// Messages is the number of messages, or 0 if the broker does not show it.
+	Messages int64
+	// Reason says what has happened and how to prevent it, without secrets, keys or payloads.
+	Reason string
+}
+
+// MemoryOf returns the sink's memory. If the sink has none, the result has no past, claims to have every
+// delivery, cannot count instances and ignores losses.
+func MemoryOf(sink Sink) Memory {
+	if m, ok := sink.(Memory); ok {
+		return m
+	}
+	return blank{}
+}
+
+type blank struct{}
+
+func (blank) Past() Past                                   { return Past{} }
+func (blank) Has(context.Context, *Delivery) (bool, error) { return true, nil }
+func (blank) Instances(context.Context) (int, error)       { return 0, errors.ErrUnsupported }
+func (blank) Lost(context.Context, Loss) error             { return nil }
