@@ -27,6 +27,10 @@ type ReceiverState struct {
 	Source string `json:"source,omitempty"`
 	// Start is the time from which a new group or subscription reads. It is zero for the oldest message.
 	Start time.Time `json:"start,omitzero"`
+	// Since is when the consumer first ran with this source. CaughtUp is when the broker last had no message
+	// left for it. Either is zero if it is unknown.
+	Since    time.Time `json:"since,omitzero"`
+	CaughtUp time.Time `json:"caught_up,omitzero"`
 	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
 	Running bool `json:"running"`
 	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each
@@ -34,6 +38,10 @@ type ReceiverState struct {
 	Stored      int64 `json:"stored"`
 	Duplicates  int64 `json:"duplicates"`
 	Undecodable int64 `json:"undecodable"`
+	// Lost counts the messages that the instance has found to be lost, as far as the broker shows their number.
+	Lost int64 `json:"lost,omitempty"`
+	// Losses counts the consumer's losses that no operator has acknowledged, up to 20. Instances count the same ones.
+	Losses int `json:"losses,omitempty"`
 	// Waiting is the number of messages still in the broker, or -1 if that is unknown. Instances
 	// count the same messages, so do not add their numbers.
 	Waiting int64 `json:"waiting"`

@@ -68,8 +68,8 @@ func statementBytes(ctx context.Context, tx dialect.Tx, messages []dialect.Messa
 	}
 	const rest = 16 << 10 // for the SQL text and escaping
 	if packet > 0 && largest+rest > packet {
-		return 0, fmt.Errorf("a message has %d bytes and the server's max_allowed_packet is %d: raise it, "+
-			"or store the payload elsewhere and send a reference: %w", largest, packet, mysql.ErrPktTooLarge)
+		return 0, fmt.Errorf("%w: a message has %d bytes and the server's max_allowed_packet is %d: raise it, "+
+			"or store the payload elsewhere and send a reference: %w", sqlstore.ErrTooLarge, largest, packet, mysql.ErrPktTooLarge)
 	}
 	if packet > 0 {
 		return min(maxBytes, packet/4), nil

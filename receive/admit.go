@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -18,44 +19,55 @@ import (
 	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
-	"github.com/outbox-suite/outbox/relay"
 )
 
 // maxName is the most bytes in a topic, a type or a content type.
 const maxName = 255
 
+// escapedHeader lists the headers whose values are percent-encoded.
+const escapedHeader = "originescaped"
+
 var errZeroID = errors.New("its id is the zero UUID, so different messages would count as duplicates")
 
 // admit returns what to store for a decoded message. Enqueue accepts every result, so no message can
 // fail the batch that it is in.
-func (c *Config) admit(in relay.Message) []outbox.Message {
-	m := in.Message
+func (r *Receiver) admit(in event) []message {
+	c, m := &r.cfg, in.Message.Message
 	m.Topic = fit(cmp.Or(m.Topic, c.Name), maxName)
 	m.Type, m.ContentType = fit(cmp.Or(m.Type, m.Topic), maxName), fit(m.ContentType, maxName)
 	m.Key, m.EmptyKey = fit(m.Key, inbox.MaxKey), m.EmptyKey && m.Key == ""
 	m.Revision, m.Delay = max(m.Revision, 0), 0
-	m.Headers = withHeader(fitHeaders(m.Headers), "origin", fitValue(in.Source))
+	m.Headers = withHeader(maps.Clone(m.Headers), "origin", in.Source)
+	for _, field := range [][3]string{{"key", in.Key, m.Key}, {"type", in.Type, m.Type}, {"contenttype", in.ContentType, m.ContentType}} {
+		if field[1] != field[2] {
+			m.Headers = withOrigin(m.Headers, field[0], field[1])
+		}
+	}
+	m.Headers = fitHeaders(m.Headers)
 	if !in.CreatedAt.IsZero() {
 		m.Headers = withHeader(m.Headers, "origintime", in.CreatedAt.UTC().Format(time.RFC3339Nano))
 	}
 	var err error
-	switch {
+	switch again := visit(m.Headers, r.shortIdentity(), m.ID); {
 	case m.ID == uuid.Nil:
 		m.ID = uuid.NewSHA1(derive(m.Topic, fmt.Sprint(in.Seq, in.CreatedAt.UnixMicro())), m.Payload)
 		return c.keepDead(m, errZeroID)
+	case again:
+		m.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, "loop ", in.Seq))
+		return c.keepDead(m, errLoop)
 	case len(m.Payload) > c.MaxPayload:
 		err = fmt.Errorf("message %s has %d bytes, the limit is %d: raise the receiver's max payload; if you then replay the message, it follows newer ones of its key", m.ID, len(m.Payload), c.MaxPayload)
 	case !headersFit(m.Headers):
 		err = fmt.Errorf("message %s has more than %d bytes of headers", m.ID, maxHeaders)
 	default:
-		return []outbox.Message{m}
+		return []message{{m, in.former}}
 	}
 	m.ID = uuid.NewSHA1(m.ID, nil) // keep the id free for a later, successful delivery
 	return c.keepDead(m, err)
 }
 
 // keepDead returns messages that a relay makes dead, and that together hold all of m. All have m's key, so that Erase finds them.
-func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
+func (c *Config) keepDead(m outbox.Message, why error) []message {
 	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
 	headers := fitHeaders(m.Headers)
 	if headers[received.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
@@ -67,7 +79,7 @@ func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 	if len(content) > c.MaxPayload {
 		chunks = slices.Collect(slices.Chunk(content, c.MaxPayload))
 	}
-	parts := make([]outbox.Message, len(chunks))
+	parts := make([]message, len(chunks))
 	for i, chunk := range chunks {
 		part := outbox.Message{
 			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
@@ -79,7 +91,7 @@ func (c *Config) keepDead(m outbox.Message, why error) []outbox.Message {
 		if i > 0 {
 			part.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, i))
 		}
-		parts[i] = part
+		parts[i].Message = part
 	}
 	return parts
 }
@@ -99,11 +111,17 @@ func fit(s string, n int) string {
 // fitHeaders returns a copy of headers, with the names and values percent-encoded that Enqueue would refuse.
 func fitHeaders(headers map[string]string) map[string]string {
 	fitted := make(map[string]string, len(headers)+2)
+	var escaped []string
 	for name, value := range headers {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) {
 			name = cmp.Or(strings.ReplaceAll(cloudevents.Escape(name), ":", "%3A"), "%")
 		}
-		fitted[name] = fitValue(value)
+		if fitted[name] = fitValue(value); fitted[name] != value {
+			escaped = append(escaped, name)
+		}
+	}
+	if escaped != nil {
+		fitted[escapedHeader] = strings.Join(slices.Sorted(slices.Values(append(escaped, strings.Fields(fitted[escapedHeader])...))), " ")
 	}
 	return fitted
 }

@@ -6,80 +6,92 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-// decode returns what to store for a delivery: one message, or the parts of one that is undecodable.
-func (c *Config) decode(d *Delivery) []outbox.Message {
-	m, err := c.read(d)
+// A message is what a receiver stores.
+type message struct {
+	outbox.Message
+	// former is the id under which an older release would have stored the message, if that is another.
+	former uuid.UUID
+}
+
+// An event is a decoded message that may not fit in an outbox yet.
+type event struct {
+	relay.Message
+	former uuid.UUID
+}
+
+// decode returns what to store for a delivery: one message, or the parts of one that is undecodable. If spare is
+// not zero, it is the id of an undecodable message, and of one that needs a new id.
+func (r *Receiver) decode(d *Delivery, spare uuid.UUID) []message {
+	e, err := r.cfg.read(d, spare)
 	if err != nil {
-		id := uuid.New()
-		if d.ID != "" {
-			id = uuid.NewSHA1(derive(d.Topic, d.ID), d.Body)
+		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}
+		if m.Headers[received.Delivery] = keep(d); len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
+			delete(m.Headers, received.Delivery) // it is kept in parts, or without its headers
 		}
-		return c.keepDead(outbox.Message{ID: id, Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}, err)
+		return r.cfg.keepDead(m, err)
 	}
-	m.Topic = cmp.Or(m.Topic, d.Topic)
+	e.Topic = cmp.Or(e.Topic, d.Topic)
 	for _, name := range []string{"traceparent", "tracestate"} {
-		m.Headers = withHeader(m.Headers, name, find(d.Headers, name))
+		e.Headers = withHeader(e.Headers, name, find(d.Headers, name))
 	}
-	return c.admit(m)
+	return r.admit(e)
+}
+
+// undecodableID returns the id of a delivery that cannot be decoded.
+func undecodableID(d *Delivery) uuid.UUID {
+	if d.ID == "" {
+		return uuid.New()
+	}
+	return uuid.NewSHA1(derive(d.Topic, d.ID), d.Body)
 }
 
 // read decodes a delivery by the first form that it has.
-func (c *Config) read(d *Delivery) (relay.Message, error) {
-	var e envelope
-	var m relay.Message
-	var err error
+func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
+	var structured envelope
+	attributes := d.Attributes
 	switch {
-	case find(d.Attributes, "specversion") != "":
-		e = envelope{
-			Source: find(d.Attributes, "source"), PartitionKey: scalar(find(d.Attributes, cloudevents.PartitionKey)),
-			Lane: scalar(find(d.Attributes, "lane")), Epoch: scalar(find(d.Attributes, "epoch")),
-		}
-		m, err = cloudevents.FromAttributes(d.Attributes, d.Body)
-	case e.parse(d.Body, c.Plain) || cloudevents.IsStructured(find(d.Attributes, "datacontenttype")):
-		m, err = cloudevents.Parse(d.Body)
-		m.Payload = e.payload(&m)
+	case find(attributes, "specversion") != "":
+		e.Message, err = cloudevents.FromAttributes(attributes, d.Body)
+	case structured.parse(d.Body, c.Plain) || cloudevents.IsStructured(find(attributes, "datacontenttype")):
+		e.Message, err = cloudevents.Parse(d.Body)
+		e.Payload, attributes = structured.payload(&e.Message), structured.attributes()
 	case c.Plain:
-		return c.readPlain(d)
+		e.Message, err = c.readPlain(d, spare)
+		return e, err
 	default:
-		return m, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain")
+		return e, errors.New(received.NotAnEvent)
 	}
 	// An event with an id has all required attributes. The error is then about an optional one, such as a
 	// sequence that is no number, and that must not cost the message.
-	if err != nil && m.ID == uuid.Nil {
-		return m, err
+	if err != nil && e.ID == uuid.Nil {
+		return e, err
 	}
-	if m.Source = e.Source; e.Lane == "" || e.Epoch == "" { // the event is another producer's
-		m.Key = cmp.Or(find(d.Headers, c.KeyHeader), string(e.PartitionKey), m.Key, d.Key)
+	if e.Source = find(attributes, "source"); !isOurs(attributes) {
+		c.adopt(&e, d, attributes)
 	}
-	return m, nil
+	return e, nil
 }
 
-// envelope holds the attributes of an event that package cloudevents does not return.
-type envelope struct {
-	SpecVersion, Lane, Epoch, PartitionKey scalar
-	Source                                 string
-	Data                                   json.RawMessage
+// isOurs reports whether an event comes from an outbox, by a relay or by change data capture.
+func isOurs(attributes []cloudevents.Attribute) bool {
+	_, err := strconv.Atoi(find(attributes, "lane"))
+	return err == nil && find(attributes, "sequence") != ""
 }
 
-// scalar is the text of an attribute, which JSON may give as a string or a number.
-type scalar string
-
-// UnmarshalJSON implements [json.Unmarshaler].
-func (s *scalar) UnmarshalJSON(value []byte) error {
-	if json.Unmarshal(value, (*string)(s)) != nil {
-		*s = scalar(value)
-	}
-	return nil
-}
+// envelope holds the members of an event in JSON form.
+type envelope map[string]json.RawMessage
 
 // parse reads body, and reports whether it is an event in JSON form. Unless the body may be a plain
 // message, it is enough that it looks like one.
@@ -88,14 +100,31 @@ func (e *envelope) parse(body []byte, plain bool) bool {
 		return false
 	}
 	err := json.Unmarshal(body, e) // cloudevents.Parse reports what is wrong
-	return e.SpecVersion != "" || err != nil && !plain
+	return scalar((*e)["specversion"]) != "" || err != nil && !plain
+}
+
+func (e *envelope) attributes() (list []cloudevents.Attribute) {
+	for name, value := range *e {
+		if name != "data" && name != "data_base64" {
+			list = append(list, cloudevents.Attribute{Name: name, Value: scalar(value)})
+		}
+	}
+	slices.SortFunc(list, func(a, b cloudevents.Attribute) int { return strings.Compare(b.Name, a.Name) }) // so that find prefers lower case
+	return list
+}
+
+// scalar returns the text of an attribute, which JSON may give as a string or a number.
+func scalar(value json.RawMessage) (text string) {
+	if json.Unmarshal(value, &text) != nil {
+		return string(value)
+	}
+	return text
 }
 
 // payload returns m's payload. An event in JSON form carries text of another content type as a JSON string.
 func (e *envelope) payload(m *relay.Message) []byte {
-	var text string
-	if !isJSON(m.ContentType) && bytes.HasPrefix(e.Data, []byte(`"`)) && json.Unmarshal(e.Data, &text) == nil {
-		return []byte(text)
+	if data := (*e)["data"]; !isJSON(m.ContentType) && bytes.HasPrefix(data, []byte(`"`)) {
+		return []byte(scalar(data))
 	}
 	return m.Payload
 }
@@ -108,14 +137,16 @@ func isJSON(contentType string) bool {
 }
 
 // readPlain decodes a message that is not a CloudEvent.
-func (c *Config) readPlain(d *Delivery) (m relay.Message, err error) {
+func (c *Config) readPlain(d *Delivery, spare uuid.UUID) (m relay.Message, err error) {
 	id := d.ID
 	if c.IDHeader != "" {
 		if id = find(d.Headers, c.IDHeader); id == "" {
 			return m, fmt.Errorf("it lacks the header %q, which should hold its id", c.IDHeader)
 		}
+	} else if id == "" && c.NewIDs {
+		id = cmp.Or(spare, uuid.New()).String()
 	} else if id == "" {
-		return m, errors.New("it has no id: have the producer set one, or name the header that holds it")
+		return m, errors.New("it has no id: have the producer set one, name the header that holds it with --id-header, or give --new-ids")
 	}
 	if id == uuid.Nil.String() {
 		return m, errZeroID
@@ -124,6 +155,9 @@ func (c *Config) readPlain(d *Delivery) (m relay.Message, err error) {
 	m.Key, m.Type = cmp.Or(find(d.Headers, c.KeyHeader), d.Key), find(d.Headers, c.TypeHeader)
 	m.ContentType = cmp.Or(find(d.Attributes, "datacontenttype"), find(d.Headers, "content-type"))
 	m.Payload, m.Headers = d.Body, asMap(d.Headers)
+	if d.Key != m.Key {
+		m.Headers = withOrigin(m.Headers, "key", d.Key)
+	}
 	return m, nil
 }
 

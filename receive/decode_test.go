@@ -39,36 +39,51 @@ func TestDecode(t *testing.T) {
 	}{
 		"Binary": {
 			in:   delivery{Attributes: foreign("subject", "s", "time", "2026-01-02T03:04:05+01:00"), Headers: pairs("Traceparent", "00-1"), Key: "broker", Body: []byte("{}")},
-			want: foreignID + " t s paid application/json {} map[origin:/shop origintime:2026-01-02T02:04:05Z traceparent:00-1]",
+			want: foreignID + " t broker paid application/json {} map[Traceparent:00-1 origin:/shop originid:1 originsubject:s origintime:2026-01-02T02:04:05Z traceparent:00-1]",
 		},
-		"PartitionKey": {in: delivery{Attributes: foreign("subject", "s", "partitionkey", "p", "lane", "fast")}, want: foreignID + " t p paid application/json  map[origin:/shop]"},
-		"BrokersKey":   {in: delivery{Attributes: foreign(), Key: "\xff\x00"}, want: foreignID + " t %FF%00 paid application/json  map[origin:/shop]"},
+		"PartitionKey": {in: delivery{Attributes: foreign("subject", "s", "partitionkey", "p", "lane", "fast")}, want: foreignID + " t p paid application/json  map[origin:/shop originid:1 originlane:fast originpartitionkey:p originsubject:s]"},
+		"BrokersKey":   {in: delivery{Attributes: foreign(), Key: "\xff\x00"}, want: foreignID + " t %FF%00 paid application/json  map[origin:/shop originescaped:originkey originid:1 originkey:%FF%00]"},
+		"BrokersKeyOutranksTheEvents": {
+			in:   delivery{Attributes: foreign("subject", "s", "partitionkey", "p"), Key: "broker"},
+			want: foreignID + " t broker paid application/json  map[origin:/shop originid:1 originpartitionkey:p originsubject:s]",
+		},
+		"OtherHeaders": {
+			in: delivery{
+				Attributes: foreign("digest", "%\xff", "time", "noon"),
+				Headers:    pairs("ce_id", "1", "Ce-Digest", "%25%FF", "cloudEvents:type", "paid", "trace-id", "1", "sum", "%\x00"),
+			},
+			want: foreignID + " t  paid application/json  map[digest:%25%FF origin:/shop originescaped:digest sum originid:1 origintime:noon sum:%25%00 trace-id:1]",
+		},
+		"TakenNames": {
+			in:   delivery{Attributes: foreign("origin", "theirs", "originid", "also theirs")},
+			want: foreignID + " t  paid application/json  map[origin:theirs originid:also theirs originoriginid:1 originsource:/shop]",
+		},
 		"KeyHeader": {
 			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("partitionkey", "p"), Headers: pairs("Tenant", "h")},
-			want: foreignID + " t h paid application/json  map[origin:/shop]",
+			want: foreignID + " t h paid application/json  map[Tenant:h origin:/shop originid:1 originpartitionkey:p]",
 		},
 		"OurKeyStays": {
 			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("lane", "1", "epoch", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
 			want: foreignID + " t  paid application/json  map[origin:/shop]",
 		},
-		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop]"},
-		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":42,"data":{"a": 1}}`)}, want: foreignID + ` t 42 paid application/json {"a": 1} map[origin:/shop]`},
-		"JSONWithText": {in: delivery{Body: []byte(json + `"datacontenttype":"text/xml","data":"<a b=\"c\"/>"}`)}, want: foreignID + ` t  paid text/xml <a b="c"/> map[origin:/shop]`},
+		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop originid:1 originrevision:-3 originsequence:a7]"},
+		"JSON":         {in: delivery{Body: []byte(json + `"partitionkey":42,"data":{"a": 1}}`)}, want: foreignID + ` t 42 paid application/json {"a": 1} map[origin:/shop originid:1 originpartitionkey:42]`},
+		"JSONWithText": {in: delivery{Body: []byte(json + `"datacontenttype":"text/xml","data":"<a b=\"c\"/>"}`)}, want: foreignID + ` t  paid text/xml <a b="c"/> map[origin:/shop originid:1]`},
 		"JSONWithLines": {
 			in:   delivery{Body: []byte(json + `"datacontenttype":"application/x-ndjson","data":"1\n2"}`)},
-			want: foreignID + " t  paid application/x-ndjson 1\n2 map[origin:/shop]",
+			want: foreignID + " t  paid application/x-ndjson 1\n2 map[origin:/shop originid:1]",
 		},
 		"JSONWithParameter": {
 			in:   delivery{Body: []byte(json + `"datacontenttype":"text/plain; of=a+json","data":"a"}`)},
-			want: foreignID + " t  paid text/plain; of=a+json a map[origin:/shop]",
+			want: foreignID + " t  paid text/plain; of=a+json a map[origin:/shop originid:1]",
 		},
 		"JSONWithString": {
 			in:   delivery{Body: []byte(json + `"datacontenttype":"application/vnd.a+JSON ; v","data":"a"}`)},
-			want: foreignID + ` t  paid application/vnd.a+JSON ; v "a" map[origin:/shop]`,
+			want: foreignID + ` t  paid application/vnd.a+JSON ; v "a" map[origin:/shop originid:1]`,
 		},
 		"Plain": {
 			cfg: receive.Config{Plain: true}, in: delivery{ID: "1", Topic: "/shop", Key: "k", Headers: pairs("a b:", "1\n", "x", "1", "x", "2", "Content-Type", "text/csv"), Body: []byte("1,2")},
-			want: foreignID + " /shop k /shop text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A x:1, 2]",
+			want: foreignID + " /shop k /shop text/csv 1,2 map[Content-Type:text/csv a%20b%3A:1%0A originescaped:a%20b%3A x:1, 2]",
 		},
 		"PlainByHeaders": {
 			cfg: receive.Config{IDHeader: "I", KeyHeader: "K", TypeHeader: "T"}, in: delivery{ID: "7", Topic: "/shop", Headers: pairs("i", "1", "k", "key", "t", "paid")},
@@ -86,6 +101,7 @@ func TestDecode(t *testing.T) {
 				t.Fatalf("got %d messages and the dead %v, want one", len(got), f.dead())
 			}
 			m := got[0]
+			delete(m.Headers, "originvia")
 			if text := fmt.Sprintf("%s %s %s %s %s %s %v", m.ID, m.Topic, m.Key, m.Type, m.ContentType, m.Payload, m.Headers); text != c.want {
 				t.Errorf("got  %s\nwant %s", text, c.want)
 			}

@@ -16,19 +16,25 @@ var (
 )
 
 // Publish implements [relay.Publisher]: a producer's relay delivers straight into the receiver's
-// outbox, on any engine and without a broker. That relay must serve another outbox, because a message that
-// comes back counts as a duplicate and is lost. Publish finds the relay in ctx, so a wrapper must pass ctx on. It
-// refuses the relay of its own outbox as [relay.Unavailable], but cannot see a loop through a broker or another outbox.
+// outbox, on any engine and without a broker. That relay must serve another outbox. Publish finds the
+// relay in ctx, so a wrapper must pass ctx on. It refuses the relay of its own outbox as [relay.Unavailable]. A message
+// that comes back by a longer way is dead.
 //
 // A message is accepted when it is committed here. A failing database is [relay.Unavailable], and a full
 // backlog is [relay.Backpressure]. Call [Receiver.Close] after the relay has stopped.
 func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []error {
-	batch := make([]outbox.Message, 0, len(messages))
-	for i := range messages {
-		batch = append(batch, r.cfg.admit(messages[i])...)
+	var err error
+	if r.identity.Load() == nil {
+		err = r.identify(ctx)
 	}
-	err := r.checkOrigin(ctx)
 	if err == nil {
+		err = r.checkOrigin(ctx)
+	}
+	if err == nil {
+		batch := make([]message, 0, len(messages))
+		for i := range messages {
+			batch = append(batch, r.admit(event{Message: messages[i]})...)
+		}
 		err = r.store(ctx, batch)
 	}
 	r.reportSoon(ctx)

@@ -20,11 +20,17 @@
 // # Decoding
 //
 // The receiver reads CloudEvents in binary and in JSON form, and with Config.Plain any other message too.
-// It adds the headers "origin" and "origintime", which hold the event's source and time. A key or
+// Another producer's event gets a UUID of its source and id. The receiver adds headers whose names begin with "origin", such as
+// "origin" and "origintime" for the event's source and time; docs/receiving.md lists them. A key or
 // header that an outbox cannot hold is percent-encoded, and a long key ends in its hash.
 //
 // Anything else is stored as it came, without a key, under the type "outbox.undecodable". The relay
-// makes it dead, with the reason. To receive it again, fix the cause and have it sent again.
+// makes it dead, with the reason. After a requeue, a running receiver decodes it again with its own settings.
+//
+// # Losses
+//
+// If a source reports a [Loss], the receiver logs it and stores a notice: a message of the type "outbox.lost"
+// that is never due. `outbox health` fails until an operator discards it.
 //
 // # Privileges
 //
@@ -39,6 +45,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -65,13 +72,16 @@ type Config struct {
 	// size, and holds its key. The outbox's own limits do not apply. Keep it below the largest statement that the
 	// server accepts, or one message can stop the receiver. Default: 4 MiB.
 	MaxPayload int
-	// Plain accepts messages that are not CloudEvents. Setting any of the three headers below implies it.
+	// Plain accepts messages that are not CloudEvents. NewIDs and the three headers below imply it.
 	Plain bool
 	// IDHeader names the header that holds a plain message's id. Ids must be unique within a topic: the message's
 	// UUID is derived from both. Default: the broker's id or position of the message.
 	IDHeader string
+	// NewIDs gives a new id to a plain message that has none, as on a queue or in an unsigned request. If the broker
+	// or the sender repeats such a message, it is handled again. Default: the message is undecodable.
+	NewIDs bool
 	// KeyHeader names the header that holds the key of a plain message or of another producer's event.
-	// Default: the event's partitionkey, then its subject, then the broker's key.
+	// Default: the broker's key, then the event's partitionkey, then its subject.
 	KeyHeader string
 	// TypeHeader names the header that holds a plain message's type. Default: the type is the topic.
 	TypeHeader string
@@ -90,7 +100,7 @@ const (
 func (c Config) withDefaults(prefix string) (Config, error) {
 	var errs []error
 	c.Name, c.Logger = cmp.Or(c.Name, prefix), cmp.Or(c.Logger, slog.Default())
-	c.Plain = c.Plain || c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
+	c.Plain = c.Plain || c.NewIDs || c.IDHeader != "" || c.KeyHeader != "" || c.TypeHeader != ""
 	if c.Owner == "" {
 		host, _ := os.Hostname() // the owner is unique without it
 		c.Owner = fmt.Sprintf("%.24s-%d-%08x", host, os.Getpid(), rand.Uint32())
@@ -122,14 +132,17 @@ type Receiver struct {
 	news            chan struct{} // asks for a report at once
 	unlisted        sync.Once     // logs that reports fail
 	others          sync.Map      // the places of outboxes that are known to be others
+	// identity is the digest of the outbox's identity, or "" if that has none. It is nil until it has been read.
+	identity atomic.Pointer[string]
 
-	mu           sync.Mutex
-	state        outbox.ReceiverState
-	room         int         // how many messages may be stored before the backlog is counted again
-	warning      string      // the source's lasting fault; see [Sink.Warn]
-	doubtedUntil time.Time   // until then, a success does not end the failure
-	loggedAt     time.Time   // when a failure was last logged
-	pending      *time.Timer // the report that follows a Publish
+	mu            sync.Mutex
+	state         outbox.ReceiverState
+	room          int         // how many messages may be stored before the backlog is counted again
+	warning       string      // the source's lasting fault; see [Sink.Warn]
+	doubtedUntil  time.Time   // until then, a success does not end the failure
+	loggedAt      time.Time   // when a failure was last logged
+	undecodableAt time.Time   // when an undecodable message was last logged
+	pending       *time.Timer // the report that follows a Publish
 }
 
 // New returns a receiver that stores in o. It checks cfg and does no I/O.

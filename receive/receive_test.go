@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -26,6 +28,7 @@ type fixture struct {
 	t        *testing.T
 	o        *outbox.Outbox
 	r        *receive.Receiver
+	log      *cmdtest.Buffer
 	stop     func()
 	calls    chan func(context.Context, receive.Sink) error
 	sessions atomic.Int32
@@ -38,12 +41,13 @@ func start(t *testing.T, cfg receive.Config) *fixture {
 
 func startOn(t *testing.T, o *outbox.Outbox, cfg receive.Config) *fixture {
 	t.Helper()
-	cfg.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
+	log := new(cmdtest.Buffer)
+	cfg.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), log), nil))
 	r, err := receive.New(o, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, o: o, r: r, calls: make(chan func(context.Context, receive.Sink) error)}
+	f := &fixture{t: t, o: o, r: r, log: log, calls: make(chan func(context.Context, receive.Sink) error)}
 	ctx, cancel := context.WithCancel(t.Context())
 	var run sync.WaitGroup
 	run.Go(func() {
@@ -238,7 +242,7 @@ func TestFailuresAndCountsAreReported(t *testing.T) {
 	if f.must(err); len(list) != 1 || !strings.HasPrefix(list[0].Failure, "no broker") {
 		t.Fatalf("got %+v, want one receiver with its failure", list)
 	}
-	list[0].Seen, list[0].Failure = 0, ""
+	list[0].Seen, list[0].Failure, list[0].Since = 0, "", time.Time{}
 	if want := (outbox.ReceiverState{Owner: "one", Consumer: "billing", Source: "the test", Stored: 1, Duplicates: 1, Waiting: -1}); list[0] != want {
 		t.Errorf("got %+v, want %+v", list[0], want)
 	}

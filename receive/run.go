@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/startup"
@@ -24,7 +26,7 @@ const (
 // Run checks the database and stores messages from source until ctx ends. Then it returns nil.
 //
 // Run returns an error only at the start: if the database is unreachable (but see Config.WaitForDatabase)
-// or not ready, or if the receiver is running already. It logs later failures and tries again. While the
+// or not ready, if a producer uses the outbox, or if the receiver is running already. It logs later failures and tries again. While the
 // database fails, it stays away from the broker, so that other instances take over.
 func (r *Receiver) Run(ctx context.Context, source Source) error {
 	if source == nil {
@@ -34,9 +36,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		return fmt.Errorf("receive: %w: %s cannot start at a time: leave out the start", outbox.ErrInvalid, source)
 	}
 	prepare := func(ctx context.Context) (err error) {
-		if err = r.outbox.Check(ctx); err == nil {
-			source, err = r.position(ctx, source)
-		}
+		source, err = r.prepare(ctx, source)
 		return err
 	}
 	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), prepare, startup.Warn(ctx, r.log)); err != nil {
@@ -52,6 +52,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	var reports sync.WaitGroup
 	defer reports.Wait()
 	reports.Go(func() { r.keepReporting(ctx) })
+	reports.Go(func() { r.tend(ctx) })
 
 	for failures := 1; ; failures++ {
 		s, began := &session{r: r}, time.Now()
@@ -101,7 +102,7 @@ type session struct {
 }
 
 type refusal struct {
-	messages []outbox.Message
+	messages []message
 	err      error
 }
 
@@ -111,9 +112,9 @@ func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
 	if refused := s.refused.Load(); refused != nil {
 		return refused.err // these must not pass the refused batch
 	}
-	messages := make([]outbox.Message, 0, len(deliveries))
+	messages := make([]message, 0, len(deliveries))
 	for i := range deliveries {
-		messages = append(messages, s.r.cfg.decode(&deliveries[i])...)
+		messages = append(messages, s.r.decode(&deliveries[i], uuid.Nil)...)
 	}
 	err := s.r.storeWhenRoom(ctx, messages)
 	if err != nil {
@@ -127,7 +128,11 @@ func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
 
 func (s *session) Waiting(n int64) {
 	s.connected.Store(true)
-	s.r.change(func(state *outbox.ReceiverState) { state.Waiting = max(n, -1) })
+	s.r.change(func(state *outbox.ReceiverState) {
+		if state.Waiting = max(n, -1); n == 0 && s.r.warning == "" {
+			state.CaughtUp = time.Now().UTC()
+		}
+	})
 	if s.refused.Load() == nil {
 		s.r.works()
 	}

@@ -68,4 +68,6 @@ type Delivery struct {
 	// ID is the broker's own id of the message or else its position, if it has either. It must be the same
 	// at a redelivery, and never be used again in the topic, even if the topic is created anew.
 	ID string
+	// UniqueID says that the attribute id is a UUID that identifies the event on its own, whatever its source.
+	UniqueID bool
 }

@@ -9,19 +9,39 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// position returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
-// the next, and show whether the consumer is new.
-func (r *Receiver) position(ctx context.Context, source Source) (Source, error) {
-	starter, ok := source.(Starter)
-	if !ok {
-		return source, nil
-	}
-	earlier, err := r.outbox.Receivers(ctx)
-	failure, _ := errors.AsType[*outbox.Error](err)
-	if failure != nil && failure.Class != dialect.Other {
+// prepare checks the outbox, recalls the consumer's past, and returns the source at its start.
+func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
+	if err := r.outbox.Check(ctx); err != nil {
 		return source, err
 	}
-	start, isNew := r.cfg.Start, err == nil
+	if err := r.identify(ctx); err != nil {
+		return source, err
+	}
+	earlier, unread := r.outbox.Receivers(ctx)
+	if failure, _ := errors.AsType[*outbox.Error](unread); failure != nil && failure.Class != dialect.Other {
+		return source, unread
+	}
+	// A consumer that has run before keeps running. It only reports a producer.
+	if unread == nil && len(earlier) == 0 {
+		if err := r.refuseMixed(ctx); err != nil {
+			return source, err
+		}
+		if r.outbox.Tables().Prefix == outbox.DefaultPrefix {
+			r.log.WarnContext(ctx, "this consumer has the default prefix: if the service also sends messages, stop it and give it another")
+		}
+	}
+	r.recall(earlier, source.String())
+	return r.position(ctx, source, earlier, unread == nil), nil
+}
+
+// position returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
+// the next, and show whether the consumer is new, if they could be read.
+func (r *Receiver) position(ctx context.Context, source Source, earlier []outbox.ReceiverState, read bool) Source {
+	starter, ok := source.(Starter)
+	if !ok {
+		return source
+	}
+	start, isNew := r.cfg.Start, read
 	for _, s := range earlier {
 		if s.Consumer == r.cfg.Name && s.Source != "" {
 			if isNew = false; !s.Start.IsZero() && s.Start.Before(start) {
@@ -37,8 +57,8 @@ func (r *Receiver) position(ctx context.Context, source Source) (Source, error) 
 		r.log.WarnContext(ctx, "this consumer is new: if it was only renamed, stop it and restore its name, or it will repeat or miss effects", "from", from)
 	}
 	if start.IsZero() {
-		return source, nil
+		return source
 	}
 	r.change(func(s *outbox.ReceiverState) { s.Start = start.UTC() })
-	return starter.StartingAt(start), nil
+	return starter.StartingAt(start)
 }

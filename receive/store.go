@@ -2,11 +2,8 @@ package receive
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -28,7 +25,7 @@ const (
 var errFull = errors.New("the consumer's backlog is at its limit")
 
 // storeWhenRoom waits until the backlog is below its limit, and stores the messages.
-func (r *Receiver) storeWhenRoom(ctx context.Context, messages []outbox.Message) error {
+func (r *Receiver) storeWhenRoom(ctx context.Context, messages []message) error {
 	for n := 1; ; n++ {
 		err := r.store(ctx, messages)
 		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestPause, time.Second)) {
@@ -39,7 +36,7 @@ func (r *Receiver) storeWhenRoom(ctx context.Context, messages []outbox.Message)
 
 // store stores the messages that are new, in order. If the backlog is at its limit, it stores none
 // and returns errFull.
-func (r *Receiver) store(ctx context.Context, messages []outbox.Message) error {
+func (r *Receiver) store(ctx context.Context, messages []message) error {
 	if err := r.reserve(ctx, len(messages)); err != nil {
 		return err
 	}
@@ -88,18 +85,15 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 }
 
 // storeBatch stores the new messages in one transaction, counts them and wakes the relay.
-func (r *Receiver) storeBatch(ctx context.Context, batch []outbox.Message) error {
-	fresh, err := r.write(ctx, batch)
-	for try := 1; try < tries && r.conflict(ctx, err) && backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)); try++ {
-		fresh, err = r.write(ctx, batch)
-	}
+func (r *Receiver) storeBatch(ctx context.Context, batch []message) error {
+	fresh, err := r.writeAgain(ctx, batch)
 	if err != nil {
 		return err
 	}
-	keys, bad := make([]string, len(fresh)), 0
+	keys, bad, last := make([]string, len(fresh)), 0, 0
 	for i := range fresh {
 		if keys[i] = fresh[i].Key; fresh[i].Type == received.Undecodable {
-			bad++
+			bad, last = bad+1, i
 		}
 	}
 	if len(keys) > 0 {
@@ -110,7 +104,19 @@ func (r *Receiver) storeBatch(ctx context.Context, batch []outbox.Message) error
 		s.Undecodable += int64(bad)
 		s.Duplicates += int64(len(batch) - len(fresh))
 	})
+	if bad > 0 {
+		r.noteUndecodable(ctx, &fresh[last])
+	}
 	return nil
+}
+
+// writeAgain calls write until it meets no conflict.
+func (r *Receiver) writeAgain(ctx context.Context, batch []message) ([]outbox.Message, error) {
+	fresh, err := r.write(ctx, batch)
+	for try := 1; try < tries && r.conflict(ctx, err) && backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)); try++ {
+		fresh, err = r.write(ctx, batch)
+	}
+	return fresh, err
 }
 
 // conflict reports whether the same transaction may succeed at once.
@@ -119,9 +125,12 @@ func (r *Receiver) conflict(ctx context.Context, err error) bool {
 }
 
 // write runs the transaction once, and returns the messages that were new.
-func (r *Receiver) write(ctx context.Context, batch []outbox.Message) (fresh []outbox.Message, err error) {
+func (r *Receiver) write(ctx context.Context, batch []message) (fresh []outbox.Message, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if batch, err = r.dropFormer(ctx, batch); len(batch) == 0 || err != nil {
+		return nil, err
+	}
 	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
 	if err != nil {
 		return nil, err
@@ -138,53 +147,13 @@ func (r *Receiver) write(ctx context.Context, batch []outbox.Message) (fresh []o
 	return fresh, end.Commit()
 }
 
-// record records the ids in the inbox, and returns the first message of each new one.
-func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []outbox.Message) ([]outbox.Message, error) {
-	first := make(map[string]int, len(batch))
-	for i := range slices.Backward(batch) {
-		first[batch[i].ID.String()] = i
-	}
-	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
-	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, received.Receipts, ids)
+func (r *Receiver) wrap(op string, err error) error {
 	if err == nil {
-		err = r.dropHandled(ctx, tx, ids, isNew)
-	}
-	if err != nil {
-		return nil, err
-	}
-	keep := make([]bool, len(batch))
-	for i, id := range ids {
-		keep[first[id]] = isNew[i]
-	}
-	fresh := make([]outbox.Message, 0, len(ids))
-	for i := range batch {
-		if keep[i] {
-			fresh = append(fresh, batch[i])
-		}
-	}
-	return fresh, nil
-}
-
-// dropHandled clears isNew for the messages whose handler's record has replaced their receipt.
-func (r *Receiver) dropHandled(ctx context.Context, tx *sql.Tx, ids []string, isNew []bool) error {
-	recorder, ok := dialect.As[sqlstore.Recorder](r.outbox.Store())
-	if !ok || !slices.Contains(isNew, true) {
 		return nil
 	}
-	// Only a consumer that is named as the prefix drops receipts. But a move may have changed the prefix since.
-	for _, name := range slices.Compact([]string{r.outbox.Tables().Prefix, r.cfg.Name}) {
-		handled, err := recorder.RecordedAll(ctx, tx, name, ids)
-		if err != nil {
-			return err
-		}
-		for i := range isNew {
-			isNew[i] = isNew[i] && !handled[i]
-		}
+	if errors.Is(err, sqlstore.ErrTooLarge) {
+		err = fmt.Errorf("%w; or set the receiver's --max-payload below that limit, to keep such a message as dead", err)
 	}
-	return nil
-}
-
-func (r *Receiver) wrap(op string, err error) error {
 	if _, wrapped := errors.AsType[*outbox.Error](err); wrapped {
 		return fmt.Errorf("%s: %w", op, err)
 	}

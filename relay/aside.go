@@ -38,7 +38,11 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 		case q.Kind == window.Unsent && untried(it.Err):
 			d.park(h, q.Take(1)[0], it.Err, 0)
 		case q.Kind == window.Unsent:
-			d.spend(h, q.Take(1)[0], it.Err)
+			if delay, postponed := later(it.Err); postponed {
+				d.park(h, q.Take(1)[0], it.Err, delay)
+			} else {
+				d.spend(h, q.Take(1)[0], it.Err)
+			}
 		case it.Parked() && d.wait(it) > 0:
 			d.skipRetry(h, q)
 		case it.Parked():

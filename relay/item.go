@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/received"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -33,12 +35,29 @@ func appendItems(items []window.Item, rows []dialect.Row) []window.Item {
 			if err := json.Unmarshal([]byte(it.Row.Headers), &it.Headers); err != nil {
 				it.Kind, it.Headers = window.Unsent, nil
 				it.Err = Permanent(fmt.Errorf("headers are not a JSON object of strings: %w", err))
-			} else if it.Row.Type == received.Undecodable {
-				it.Kind, it.Err = window.Unsent, Permanent(errors.New("undecodable: "+it.Headers[received.Reason]))
+			} else if err := forOperator(it); err != nil {
+				it.Kind, it.Err = window.Unsent, err
 			}
 		}
 	}
 	return items
+}
+
+// requeued begins the reason of an undecodable message that an operator has requeued. Receivers look for it among the retries.
+const requeued = "undecodable, and waits an hour for a running receiver to decode it again: "
+
+// forOperator returns an error for what a receiver has stored only for an operator.
+func forOperator(it *window.Item) error {
+	switch reason := it.Headers[received.Reason]; {
+	case it.Row.Type == received.Lost && reason != "":
+		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
+	case it.Row.Type != received.Undecodable:
+		return nil
+	case it.Parked() && received.Redecodes(it.Headers) && !strings.HasPrefix(it.Row.LastReason, requeued):
+		return &handling.LaterError{Err: errors.New(requeued + reason), Delay: time.Hour}
+	default:
+		return Permanent(errors.New("undecodable: " + reason))
+	}
 }
 
 // message converts an item for the publisher.

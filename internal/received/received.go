@@ -8,9 +8,22 @@ const Receipts = "outbox.received"
 const (
 	// Undecodable is the type of what a receiver could not decode. A relay makes such a message dead.
 	Undecodable = "outbox.undecodable"
-	// Reason is the header that says why the message could not be decoded.
+	// Lost is the type of a notice about lost messages. A notice stays scheduled until an operator discards it.
+	Lost = "outbox.lost"
+	// Reason is the header that says why a message could not be decoded, or what was lost.
 	Reason = "outbox-reason"
+	// Delivery is the header that holds an undecodable message as the broker had it, except for its body.
+	Delivery = "outbox-delivery"
 )
+
+// NotAnEvent is the reason for a plain message that the receiver does not accept.
+const NotAnEvent = "it is not a CloudEvent: to accept plain messages, give --plain or set Plain"
+
+// Redecodes reports whether a receiver can decode an undecodable message again. Older releases kept no
+// [Delivery], but a plain message needs none.
+func Redecodes(headers map[string]string) bool {
+	return headers[Delivery] != "" || headers[Reason] == NotAnEvent
+}
 
 // ReplayOf is the header of a message that an operator has replayed under a new id. It holds the original id.
 const ReplayOf = "replayof"

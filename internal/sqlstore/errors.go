@@ -7,6 +7,9 @@ import (
 	"net"
 )
 
+// ErrTooLarge says that a message exceeds a limit of the server.
+var ErrTooLarge = errors.New("too large")
+
 // DialFailed reports whether err is a failure to connect. Nothing was sent then.
 func DialFailed(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)

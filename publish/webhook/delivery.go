@@ -50,7 +50,7 @@ func useSignedID(d *receive.Delivery) {
 	}
 	for i := range d.Attributes {
 		if d.Attributes[i].Name == "id" {
-			d.Attributes[i].Value = id.String()
+			d.Attributes[i].Value, d.UniqueID = id.String(), true // the source is not signed
 		}
 	}
 }

@@ -1,0 +1,140 @@
+package receive
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// record records the ids in the inbox, and returns the first message of each new one.
+func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]outbox.Message, error) {
+	first := make(map[string]int, len(batch))
+	for i := range slices.Backward(batch) {
+		first[batch[i].ID.String()] = i
+	}
+	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
+	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, received.Receipts, ids)
+	if err == nil {
+		err = r.dropRecorded(ctx, tx, r.handlers(), ids, isNew)
+	}
+	if err != nil {
+		return nil, err
+	}
+	keep := make([]bool, len(batch))
+	for i, id := range ids {
+		keep[first[id]] = isNew[i]
+	}
+	fresh := make([]outbox.Message, 0, len(ids))
+	for i := range batch {
+		if keep[i] {
+			fresh = append(fresh, batch[i].Message)
+		}
+	}
+	return fresh, nil
+}
+
+// handlers returns the names under which a handler's record may have replaced a receipt. Only a consumer that is
+// named as the prefix drops receipts. But a move may have changed the prefix since.
+func (r *Receiver) handlers() []string {
+	return slices.Compact([]string{r.outbox.Tables().Prefix, r.cfg.Name})
+}
+
+// dropRecorded clears isNew for the ids that are recorded under any of the names.
+func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []string, isNew []bool) error {
+	recorder, ok := dialect.As[sqlstore.Recorder](r.outbox.Store())
+	if !ok || !slices.Contains(isNew, true) {
+		return nil
+	}
+	for _, name := range names {
+		recorded, err := recorder.RecordedAll(ctx, tx, name, ids)
+		if err != nil {
+			return err
+		}
+		for i := range isNew {
+			isNew[i] = isNew[i] && !recorded[i]
+		}
+	}
+	return nil
+}
+
+// inInbox returns those of the ids that the inbox has. It takes up to [sqlstore.MaxRecorded], and records nothing.
+func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uuid.UUID]bool, err error) {
+	if len(some) == 0 {
+		return found, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	found = make(map[uuid.UUID]bool)
+	names := append([]string{received.Receipts}, r.handlers()...) // in this order, no replacement is missed
+	if _, ok := dialect.As[sqlstore.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
+		for _, id := range some {
+			for i := 0; i < len(names) && !found[id] && err == nil; i++ {
+				found[id], err = r.outbox.Store().Recorded(ctx, r.outbox.DB(), names[i], id.String())
+			}
+		}
+		return found, err
+	}
+	ids := slices.Compact(slices.Sorted(slices.Values(uuid.UUIDs(some).Strings())))
+	isNew := slices.Repeat([]bool{true}, len(ids))
+	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer end.Rollback() //nolint:errcheck // the transaction only reads
+	err = r.dropRecorded(ctx, tx, names, ids, isNew)
+	for i, id := range ids {
+		found[uuid.MustParse(id)] = !isNew[i]
+	}
+	return found, err
+}
+
+// dropFormer returns the batch without the events that an older release has stored under their bare UUID.
+func (r *Receiver) dropFormer(ctx context.Context, batch []message) ([]message, error) {
+	var ids []uuid.UUID
+	for i := range batch {
+		if batch[i].former != uuid.Nil {
+			ids = append(ids, batch[i].former)
+		}
+	}
+	stored, err := r.inInbox(ctx, ids)
+	if len(stored) == 0 || err != nil {
+		return batch, err
+	}
+	rest := make([]message, 0, len(batch))
+	for _, m := range batch {
+		if stored[m.former] {
+			// The inbox does not know the source, but the message does, as long as it is kept.
+			headers, err := r.headersOf(ctx, m.former)
+			if err != nil {
+				return nil, err
+			}
+			if origin := headers["origin"]; origin == "" || origin == m.Headers["origin"] {
+				continue
+			}
+		}
+		rest = append(rest, m)
+	}
+	return rest, nil
+}
+
+// headersOf returns the headers of a stored message. They are nil if it is gone or erased, or the engine cannot show them.
+func (r *Receiver) headersOf(ctx context.Context, id uuid.UUID) (headers map[string]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	content, _, err := r.outbox.Content(ctx, id, false)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return nil, err
+	}
+	_ = json.Unmarshal([]byte(content.Headers), &headers) // an erased message has no JSON
+	return headers, nil
+}

@@ -1,0 +1,48 @@
+package receive
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/text"
+)
+
+// never is the delay of a notice. No relay of any release delivers a scheduled message, and every move and backup keeps it.
+const never = 50 * 365 * 24 * time.Hour
+
+// lose stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
+func (r *Receiver) lose(ctx context.Context, loss Loss) error {
+	reason := fitValue(text.Clip(loss.Reason, 600))
+	if loss.Messages > 0 {
+		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
+	}
+	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
+	notice := outbox.Message{
+		ID: derive(received.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: received.Lost,
+		Payload: payload, Headers: map[string]string{received.Reason: reason}, Delay: never,
+	}
+	fresh, err := r.writeAgain(ctx, []message{{Message: notice}})
+	if len(fresh) == 0 || err != nil {
+		return r.wrap("record a loss", err)
+	}
+	r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "reason", reason,
+		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
+	r.change(func(s *outbox.ReceiverState) { s.Lost, s.Losses = s.Lost+max(loss.Messages, 0), s.Losses+1 })
+	return nil
+}
+
+// countLosses counts the losses that no operator has acknowledged, whichever instance has noticed them.
+func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats) error {
+	losses, err := survey.ReadLosses(ctx, r.outbox, parked)
+	if err == nil {
+		r.change(func(s *outbox.ReceiverState) { s.Losses = len(losses) })
+	}
+	return err
+}

@@ -1,0 +1,146 @@
+package receive_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// ask calls do with the receiver's memory, as a source would.
+func (f *fixture) ask(do func(context.Context, receive.Memory) error) {
+	f.t.Helper()
+	result := make(chan error)
+	f.calls <- func(ctx context.Context, sink receive.Sink) error {
+		result <- do(ctx, receive.MemoryOf(sink))
+		return nil
+	}
+	f.must(<-result)
+}
+
+func (f *fixture) past() (past receive.Past) {
+	f.ask(func(_ context.Context, m receive.Memory) error { past = m.Past(); return nil })
+	return past
+}
+
+// restart returns another instance, after this one has stopped.
+func (f *fixture) restart(cfg receive.Config) *fixture {
+	f.stop()
+	return startOn(f.t, f.o, cfg)
+}
+
+func (f *fixture) losses() []survey.Loss {
+	f.t.Helper()
+	c, err := survey.ReadConsumer(f.t.Context(), f.o)
+	f.must(err)
+	return c.Losses
+}
+
+func TestLossStaysUntilItIsDiscarded(t *testing.T) {
+	f := start(t, receive.Config{MaxBacklog: 1})
+	f.store(step(t, "k", 1)) // the backlog is full
+	trimmed := func(ctx context.Context, m receive.Memory) error {
+		return m.Lost(ctx, receive.Loss{ID: "after 7", Topic: "orders", Messages: 80, Reason: "trimmed"})
+	}
+	f.ask(trimmed)
+	f.ask(trimmed)
+	if s := f.r.State(); s.Lost != 80 || s.Stored != 1 {
+		t.Errorf("got %+v, want 80 lost and 1 stored", s)
+	}
+	f.wantSteps(1) // no relay delivers the notice
+	f = f.restart(receive.Config{})
+	await.True(t, "the new instance to count the loss", func() bool { return f.r.State().Losses == 1 })
+	losses := f.losses()
+	if len(losses) != 1 || losses[0].Messages != 80 || losses[0].Topic != "orders" || losses[0].Reason != "80 lost: trimmed" {
+		t.Fatalf("got %+v, want the loss once", losses)
+	}
+
+	// A requeue by mistake does not send the notice to the service.
+	only := outbox.Filter{Type: "outbox.lost", States: []string{outbox.Scheduled, outbox.Dead}}
+	_, err := f.o.Requeue(t.Context(), only, 0)
+	f.must(err)
+	if f.wantSteps(0); len(f.dead()) != 1 {
+		t.Errorf("got the dead messages %+v, want the notice", f.dead())
+	}
+	_, err = f.o.Discard(t.Context(), only, 0)
+	f.must(err)
+	if f.ask(trimmed); len(f.losses()) != 0 {
+		t.Errorf("an acknowledged loss came back: %+v", f.losses())
+	}
+	await.True(t, "the count to end", func() bool { return f.r.State().Losses == 0 })
+}
+
+func TestPastOutlastsRestarts(t *testing.T) {
+	f := start(t, receive.Config{})
+	first := f.past()
+	if len(first.Identity) != 16 || first.Recent.IsZero() || !first.Resume.IsZero() {
+		t.Fatalf("a new consumer has the past %+v", first)
+	}
+	waiting := func(n int64, warning error) {
+		f.calls <- func(_ context.Context, sink receive.Sink) error { sink.Warn(warning); sink.Waiting(n); return nil }
+	}
+	waiting(3, nil)
+	if waiting(0, context.Canceled); !f.past().CaughtUp.IsZero() {
+		t.Error("a source with a backlog or a missing topic counts as caught up")
+	}
+	waiting(0, nil)
+	caughtUp := f.past().CaughtUp
+	f = f.restart(receive.Config{})
+	got := f.past()
+	if back := caughtUp.Sub(got.Resume); got.Identity != first.Identity || !got.Recent.Equal(first.Recent) || !got.CaughtUp.Equal(caughtUp) || back < 23*time.Hour || back > 25*time.Hour {
+		t.Errorf("got %+v after a restart; want the first run %v, and to resume a day before %v", got, first.Recent, caughtUp)
+	}
+
+	// After a long absence, the inbox may remember nothing.
+	f.stop()
+	f.exec(`UPDATE outbox_receiver SET report = json_set(report, '$.since', '2020-01-01T00:00:00Z', '$.caught_up', '2021-01-01T00:01:00Z')`)
+	f = f.restart(receive.Config{})
+	if got, want := f.past(), time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC); !got.Resume.Equal(want) || !got.Recent.Equal(want) {
+		t.Errorf("got %+v, want to resume at %v", got, want)
+	}
+
+	// Another source starts with its oldest message.
+	f.stop()
+	f.exec(`UPDATE outbox_receiver SET report = json_set(report, '$.source', 'another')`)
+	if got := f.restart(receive.Config{}).past(); !got.Resume.IsZero() {
+		t.Errorf("a new source has the past %+v", got)
+	}
+	if other := start(t, receive.Config{}).past(); other.Identity == first.Identity {
+		t.Error("two outboxes have one identity")
+	}
+}
+
+func TestHasWhatAnyInstanceStored(t *testing.T) {
+	f := start(t, receive.Config{MaxPayload: 1024})
+	plain, large := receive.Delivery{ID: "1", Topic: "t"}, receive.Delivery{ID: "2", Topic: "t", Attributes: foreign(), Body: []byte(strings.Repeat("x", 2000))}
+	f.store(plain, large, step(t, "k", 1))
+	f.restart(receive.Config{Plain: true}).ask(func(ctx context.Context, m receive.Memory) error {
+		for i, d := range []receive.Delivery{plain, large, step(t, "k", 1), step(t, "k", 2), {ID: "3", Topic: "t"}} {
+			if has, err := m.Has(ctx, &d); has != (i < 3) || err != nil {
+				t.Errorf("Has(delivery %d) = %v, %v", i, has, err)
+			}
+		}
+		return nil
+	})
+}
+
+func TestInstancesCountsThoseThatRun(t *testing.T) {
+	f := start(t, receive.Config{})
+	other := startOn(t, f.o, receive.Config{})
+	for want := 2; want > 0; want-- {
+		await.True(t, "the count", func() (ok bool) {
+			f.ask(func(ctx context.Context, m receive.Memory) error {
+				n, err := m.Instances(ctx)
+				ok = n == want && err == nil
+				return nil
+			})
+			return ok
+		})
+		other.stop()
+	}
+}

@@ -1,0 +1,93 @@
+package receive
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+)
+
+var _ Memory = (*session)(nil)
+
+var errUnlisted = errors.New("the receiver is not on the list of receivers")
+
+const (
+	// lookBack is how much history a vanished group reads again. Every inbox remembers that, and it covers wrong clocks.
+	lookBack = 24 * time.Hour
+	// skew replaces lookBack for a consumer that has been away for longer.
+	skew = time.Minute
+)
+
+// recall takes over the past of the instances that have had the same name and source. Their reports carry it from run to run.
+func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
+	r.change(func(own *outbox.ReceiverState) {
+		if own.Since.IsZero() {
+			own.Since = time.Now().UTC()
+		}
+		for _, s := range earlier {
+			start, clipped := strings.CutSuffix(s.Source, "…")
+			if s.Consumer != r.cfg.Name || s.Since.IsZero() || s.Source != source && (!clipped || !strings.HasPrefix(source, start)) {
+				continue
+			}
+			if s.Since.Before(own.Since) {
+				own.Since = s.Since
+			}
+			if s.CaughtUp.After(own.CaughtUp) {
+				own.CaughtUp = s.CaughtUp
+			}
+		}
+	})
+}
+
+func (s *session) Past() Past {
+	state := s.r.State()
+	past := Past{Identity: s.r.shortIdentity(), CaughtUp: state.CaughtUp, Recent: state.Since}
+	if past.CaughtUp.IsZero() {
+		return past
+	}
+	if past.Resume = time.Now().Add(-lookBack).Truncate(time.Hour); past.CaughtUp.Add(-skew).Before(past.Resume) {
+		past.Resume = past.CaughtUp.Add(-skew)
+	}
+	if past.Resume.After(past.Recent) {
+		past.Recent = past.Resume
+	}
+	return past
+}
+
+func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
+	m := s.r.decode(d, uuid.Nil)[0]
+	// The instance that stored it may have had other settings.
+	plain := Config{Plain: true}
+	ids := []uuid.UUID{m.ID, undecodableID(d)}
+	if e, err := plain.read(d, uuid.Nil); err == nil {
+		ids = append(ids, e.ID, uuid.NewSHA1(e.ID, nil), e.former)
+	}
+	for _, id := range ids {
+		if found, err := s.r.inInbox(ctx, []uuid.UUID{id}); found[id] || err != nil {
+			return found[id], s.r.wrap("read the inbox", err)
+		}
+	}
+	return false, nil
+}
+
+func (s *session) Instances(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	list, err := s.r.outbox.Receivers(ctx)
+	n, listed := 0, false
+	for _, other := range list {
+		if other.Running && other.Source != "" {
+			n, listed = n+1, listed || other.Owner == s.r.cfg.Owner
+		}
+	}
+	if err == nil && !listed {
+		err = errUnlisted
+	}
+	return n, err
+}
+
+func (s *session) Lost(ctx context.Context, loss Loss) error { return s.r.lose(ctx, loss) }

@@ -1,0 +1,134 @@
+package receive
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/publish/cloudevents"
+)
+
+// page is how many parked messages are read at a time. It is small because their payloads are read too.
+const page = 20
+
+// kept is a delivery without its body. Its texts are bytes, because JSON would change those that are not UTF-8.
+type kept struct {
+	Topic, Key, ID      []byte
+	UniqueID            bool
+	Attributes, Headers [][2][]byte
+}
+
+// keep returns the value of the header [received.Delivery].
+func keep(d *Delivery) string {
+	pairs := func(list []cloudevents.Attribute) (pairs [][2][]byte) {
+		for _, a := range list {
+			pairs = append(pairs, [2][]byte{[]byte(a.Name), []byte(a.Value)})
+		}
+		return pairs
+	}
+	encoded, _ := json.Marshal(kept{[]byte(d.Topic), []byte(d.Key), []byte(d.ID), d.UniqueID, pairs(d.Attributes), pairs(d.Headers)}) //nolint:errchkjson // bytes always encode
+	return string(encoded)
+}
+
+// restore returns the delivery that an undecodable message was made of.
+func restore(m *outbox.Parked, headers map[string]string) *Delivery {
+	var k kept
+	if json.Unmarshal([]byte(headers[received.Delivery]), &k) != nil { // an older release kept only the headers
+		d := &Delivery{Topic: m.Topic, ID: uuid.UUID(m.ID).String(), Body: m.Payload}
+		for name, value := range headers {
+			if name != received.Reason {
+				d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
+			}
+		}
+		return d
+	}
+	list := func(pairs [][2][]byte) (list []cloudevents.Attribute) {
+		for _, p := range pairs {
+			list = append(list, cloudevents.Attribute{Name: string(p[0]), Value: string(p[1])})
+		}
+		return list
+	}
+	return &Delivery{
+		Attributes: list(k.Attributes), Headers: list(k.Headers), Body: m.Payload,
+		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID,
+	}
+}
+
+// noteUndecodable logs the first undecodable message, and then their number once a minute.
+func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
+	r.change(func(s *outbox.ReceiverState) {
+		if time.Since(r.undecodableAt) >= logEvery {
+			r.undecodableAt = time.Now()
+			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[received.Reason], "so_far", s.Undecodable)
+		}
+	})
+}
+
+// redecode decodes the undecodable messages again that an operator has requeued, in the order in which they came. It
+// stores the results, and then discards the old messages.
+func (r *Receiver) redecode(ctx context.Context) error {
+	ids, err := r.requeued(ctx)
+	for n := 0; len(ids) > n && err == nil; { // a requeue that is under way changes one lane after another
+		n = len(ids)
+		ids, err = r.requeued(ctx)
+	}
+	for len(ids) > 0 && err == nil {
+		n := min(len(ids), page)
+		err, ids = r.replace(ctx, ids[:n]), ids[n:]
+	}
+	return err
+}
+
+// requeued lists the messages that wait to be decoded again, in order.
+func (r *Receiver) requeued(ctx context.Context) (ids []uuid.UUID, _ error) {
+	seqs := make(map[uuid.UUID]int64)
+	for after := int64(0); ; {
+		list, err := r.parked(ctx, outbox.Filter{Type: received.Undecodable, States: []string{outbox.Retry}}, after)
+		for i := range list {
+			ids, seqs[list[i].ID], after = append(ids, list[i].ID), list[i].Seq, list[i].Pos
+		}
+		if len(list) < page || err != nil {
+			slices.SortFunc(ids, func(a, b uuid.UUID) int { return cmp.Compare(seqs[a], seqs[b]) })
+			return ids, err
+		}
+	}
+}
+
+// replace decodes up to a page of messages again. Several instances may do that at once, and get the same ids.
+func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
+	list, err := r.parked(ctx, outbox.Filter{IDs: ids, States: []string{outbox.Retry, outbox.Dead}}, 0)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(list, func(a, b outbox.Parked) int { return cmp.Compare(a.Seq, b.Seq) })
+	var messages []message
+	var old []uuid.UUID
+	for i := range list {
+		var headers map[string]string
+		if m := &list[i]; json.Unmarshal([]byte(m.Headers), &headers) == nil && received.Redecodes(headers) {
+			messages, old = append(messages, r.decode(restore(m, headers), uuid.NewSHA1(m.ID, []byte("again")))...), append(old, m.ID)
+		}
+	}
+	if len(old) == 0 {
+		return nil
+	}
+	if err := r.storeWhenRoom(ctx, messages); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err = r.outbox.Discard(ctx, outbox.Filter{IDs: old, States: []string{outbox.Retry, outbox.Dead}}, 0)
+	return err
+}
+
+func (r *Receiver) parked(ctx context.Context, f outbox.Filter, after int64) ([]outbox.Parked, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return r.outbox.Parked(ctx, f, after, page)
+}
