@@ -8,40 +8,53 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/outbox-suite/outbox/receive"
 )
 
 // blockFor is how long a read waits for a new entry.
 const blockFor = time.Second
 
-// member is the consumer name of all instances. With one name, restarts leave no consumers behind.
-const member = "outbox"
+// anonymous is the consumer name of an outbox without an identity, and of older releases.
+const anonymous = "outbox"
 
 // group is a consumer group of one stream. Its methods are the commands that a source sends.
 type group struct {
 	client       redis.UniversalClient
 	stream, name string
+	member       string    // the consumer name of all instances, so that restarts leave no consumers behind
 	start        time.Time // where the group begins if it is new
+	memory       receive.Memory
+	blind        func(error) // warns that the user may not look for losses
 }
 
 // ensure creates the stream and the group if they are missing. It looks first, because a server
 // that is out of memory refuses XGROUP CREATE.
 func (g *group) ensure(ctx context.Context) error {
 	_, err := g.pending(ctx, "+", 1)
-	if code(err) == "NOGROUP" {
-		after := "0"
-		if ms := g.start.UnixMilli(); ms > 0 { // an entry's id begins with its time
-			after = fmt.Sprintf("%d-%d", ms-1, uint64(math.MaxUint64))
+	if code(err) != "NOGROUP" {
+		return err
+	}
+	start, after := g.start, "0"
+	if resume := g.memory.Past().Resume; !resume.IsZero() {
+		if start, err = g.restart(ctx, resume); err != nil {
+			return err
 		}
-		if err = g.client.XGroupCreateMkStream(ctx, g.stream, g.name, after).Err(); code(err) == "BUSYGROUP" {
-			return nil
-		}
+	}
+	if ms := start.UnixMilli(); ms > 0 { // an entry's id begins with its time
+		after = fmt.Sprintf("%d-%d", ms-1, uint64(math.MaxUint64))
+	}
+	if err = g.client.XGroupCreateMkStream(ctx, g.stream, g.name, after).Err(); code(err) == "BUSYGROUP" {
+		return nil
 	}
 	return err
 }
 
+func (g *group) String() string { return fmt.Sprintf("group %q", g.name) }
+
 // read takes up to count entries that no instance has read.
 func (g *group) read(ctx context.Context, count int, block bool) ([]record, error) {
-	args := []any{"xreadgroup", "group", g.name, member, "count", count}
+	args := []any{"xreadgroup", "group", g.name, g.member, "count", count}
 	if block {
 		args = append(args, "block", blockFor.Milliseconds())
 	}
@@ -78,18 +91,23 @@ func (g *group) ack(ctx context.Context, ids []string) error {
 // waiting counts the entries that are unread or pending, or returns -1. Redis does not know the first number before
 // version 7, or after some deletions.
 func (g *group) waiting(ctx context.Context) (int64, error) {
-	answer, err := g.do(ctx, 2, "xinfo", "groups", g.stream)
-	for _, info := range list(answer) {
-		fields := make(map[any]any)
-		for i := 0; i < len(list(info)); i += 2 {
-			fields[element(info, i)] = element(info, i+1)
-		}
-		if lag, known := fields["lag"].(int64); known && fields["name"] == g.name {
-			pending, _ := fields["pending"].(int64)
-			return pending + lag, nil
-		}
+	info, err := g.info(ctx)
+	if lag, known := info["lag"].(int64); known {
+		pending, _ := info["pending"].(int64)
+		return pending + lag, nil
 	}
 	return -1, err
+}
+
+// info returns what XINFO GROUPS says about the group.
+func (g *group) info(ctx context.Context) (map[any]any, error) {
+	answer, err := g.do(ctx, 2, "xinfo", "groups", g.stream)
+	for _, group := range list(answer) {
+		if info := fields(group); info["name"] == g.name {
+			return info, nil
+		}
+	}
+	return nil, err
 }
 
 // do runs a command that has its key at the given index. The client's typed commands lose the order of fields, and repeated ones.

@@ -29,12 +29,21 @@ type reader struct {
 // run reads until something fails. Commands use link, which also ends when another stream fails. Store
 // uses ctx, because that is no reason to roll back.
 func (r *reader) run(ctx, link context.Context) error {
-	for link.Err() == nil {
-		held, err := r.gather(link)
+	for behind := true; link.Err() == nil; {
+		var held []record
+		var err error
+		if behind {
+			err = r.checkTrimmed(link)
+		}
+		began := time.Now()
+		if err == nil {
+			held, err = r.gather(link)
+		}
 		if err == nil {
 			err = r.settle(ctx, link, held)
 		}
-		if code(err) == "NOGROUP" || code(err) == "UNBLOCKED" { // the stream or the group was deleted
+		behind = len(held) > 0 || time.Since(began) > 2*blockFor || err != nil // an idle reader need not check
+		if code(err) == "NOGROUP" || code(err) == "UNBLOCKED" {                // the stream or the group was deleted
 			err = r.ensure(link)
 		}
 		if err != nil {
@@ -125,6 +134,11 @@ func (r *reader) store(ctx, link context.Context, ids []string, held map[string]
 			deliveries = append(deliveries, got[i].delivery(r.stream))
 		}
 		n, size = next, size+r.measure(got)
+	}
+	if gone := n - len(deliveries); gone > 0 {
+		if err := r.lose(ctx, "pending "+ids[0], int64(gone), "after an instance had read them, and before it acknowledged them"); err != nil {
+			return nil, err
+		}
 	}
 	if len(deliveries) > 0 {
 		if err := r.sink.Store(ctx, deliveries); err != nil {

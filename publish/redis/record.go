@@ -21,13 +21,13 @@ type record struct {
 func records(answer any) []record {
 	all := make([]record, len(list(answer)))
 	for i, e := range list(answer) {
-		r, fields := &all[i], element(e, 1)
+		r, values := &all[i], element(e, 1)
 		r.id, _ = element(e, 0).(string)
-		r.fields = make([]cloudevents.Attribute, len(list(fields))/2)
+		r.fields = make([]cloudevents.Attribute, len(list(values))/2)
 		for j := range r.fields {
 			f := &r.fields[j]
-			f.Name, _ = element(fields, 2*j).(string)
-			f.Value, _ = element(fields, 2*j+1).(string)
+			f.Name, _ = element(values, 2*j).(string)
+			f.Value, _ = element(values, 2*j+1).(string)
 			r.size += len(f.Name) + len(f.Value)
 		}
 	}
@@ -37,6 +37,15 @@ func records(answer any) []record {
 func list(answer any) []any {
 	elements, _ := answer.([]any)
 	return elements
+}
+
+// fields returns a list of names and values as a map.
+func fields(answer any) map[any]any {
+	values := make(map[any]any)
+	for i := 0; i < len(list(answer)); i += 2 {
+		values[element(answer, i)] = element(answer, i+1)
+	}
+	return values
 }
 
 // element returns an element of a list, or nil.

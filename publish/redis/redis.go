@@ -53,7 +53,7 @@
 // So order depends on no timeout, and survives lost replies and failovers.
 //
 // The source deletes no entries. Trim the streams yourself, but only below the group's oldest pending or unread
-// entry: the source skips an entry that is gone.
+// entry: the source skips an entry that is gone, and reports the loss.
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
 // its body is a JSON object of its fields. For each stream, an instance holds about 4 MiB of entries. If
@@ -62,6 +62,8 @@
 // The user needs these permissions, and also +select for a database other than 0, or +cluster|slots and +asking in a cluster:
 //
 //	ACL SETUSER name ~stream +xreadgroup +xpending +xrange +xack +xinfo|groups +xgroup|create
+//
+// To see all losses, it also needs +xinfo|stream +xinfo|consumers +xgroup|setid.
 package redis
 
 import (

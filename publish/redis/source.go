@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +23,8 @@ type SourceConfig struct {
 	Streams []string
 	// Group names the consumer group that all instances share. Default: the consumer's name.
 	Group string
+	// Logger gets a warning if the user lacks a permission to look for losses. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 // Source receives from Redis streams. It is a [receive.Source].
@@ -109,9 +112,20 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	// Only closing the client ends a blocked read.
 	context.AfterFunc(link, func() { time.AfterFunc(lastAck, disconnect) })
 
+	memory := receive.MemoryOf(sink)
+	past, member := memory.Past(), anonymous
+	if past.Identity != "" {
+		member += "-" + past.Identity
+	}
+	var warning sync.Once
+	blind := func(err error) {
+		warning.Do(func() {
+			cmp.Or(s.cfg.Logger, slog.Default()).WarnContext(ctx, "the source cannot see all losses: grant +xinfo|stream +xinfo|consumers +xgroup|setid with ACL SETUSER", "error", err)
+		})
+	}
 	groups := make([]*group, len(s.cfg.Streams))
 	for i, stream := range s.cfg.Streams {
-		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), start: s.start}
+		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), member: member, start: s.start, memory: memory, blind: blind}
 		if err := groups[i].ensure(link); err != nil {
 			return groups[i].explain(cmp.Or(link.Err(), err))
 		}
@@ -121,7 +135,15 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 		r := &reader{group: g, sink: sink, step: 1}
 		readers.Go(func() { fail(g.explain(r.run(ctx, link))) })
 	}
+	since := slices.MaxFunc([]time.Time{past.Recent, past.CaughtUp}, time.Time.Compare)
 	for more := true; more; more = backoff.Sleep(link, reportEvery) {
+		now := time.Now()
+		for _, g := range groups {
+			if err := g.checkShared(link, since); err != nil {
+				fail(g.explain(err))
+			}
+		}
+		since = now
 		report(link, groups, sink)
 	}
 	readers.Wait()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 	"testing"
 
@@ -23,11 +24,20 @@ import (
 func TestSource(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
-	b := newBroker(t)
+	sourcetest.Run(t, sourceTarget(newBroker(t)))
+}
+
+func TestSourceOnRedis8(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	sourcetest.Run(t, sourceTarget(launch(t, recent(t), "")))
+}
+
+func sourceTarget(b *broker) sourcetest.Target {
 	source := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		return redis.NewSource(&goredis.Options{Addr: addr, Password: password}, redis.SourceConfig{Streams: []string{topic}})
 	}
-	sourcetest.Run(t, sourcetest.Target{
+	return sourcetest.Target{
 		New: func(ctx context.Context, topic string) (receive.Source, error) {
 			return source(ctx, b.address(), topic)
 		},
@@ -48,7 +58,12 @@ func TestSource(t *testing.T) {
 		Network:  &sourcetest.Network{Address: b.address(), New: source},
 		Kill:     b.Kill, Start: b.Start,
 		Secret: password,
-	})
+		Trim:   func(ctx context.Context, topic string) error { return b.do(ctx, "xtrim", topic, "maxlen", 1) },
+		Forget: func(ctx context.Context, topic string) error {
+			return b.do(ctx, "xgroup", "destroy", topic, strings.ReplaceAll(topic, ":", "-"))
+		},
+		SharesPosition: true,
+	}
 }
 
 // orders is the stream of most tests.
@@ -226,7 +241,7 @@ func TestSourceReadsFields(t *testing.T) {
 		Headers:    []cloudevents.Attribute{{Name: "order", Value: "42"}, {Name: "tag", Value: "a"}, {Name: "tag", Value: "b"}},
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if n := <-c.reports; n != 1 {
 		t.Errorf("Waiting got %d, want 1", n)

@@ -47,7 +47,7 @@ func redisSource(b *brokerURL, s *Source) (receive.Source, error) {
 	options := redisServers(b, b.parsePath(b.known(redisNames)...))
 	s.servers = fmt.Sprint(options.Addrs, options.MasterName, options.DB)
 	s.group, s.reads = b.options["group"], b.required("streams", "orders,refunds")
-	switch cfg := (redis.SourceConfig{Streams: s.reads, Group: s.group}); {
+	switch cfg := (redis.SourceConfig{Streams: s.reads, Group: s.group, Logger: s.log}); {
 	case b.err != nil:
 		return nil, b.err
 	case options.MasterName != "":

@@ -1,0 +1,113 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/publish/internal/loss"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// restart reports that the group has vanished, and returns where it must begin.
+func (g *group) restart(ctx context.Context, resume time.Time) (time.Time, error) {
+	const year2000 = "946684800000"
+	timed, err := g.do(ctx, 1, "xrange", g.stream, year2000, "+", "count", 1)
+	if err != nil {
+		return resume, err
+	}
+	vanished := loss.Vanished(g.stream, g.String(), resume)
+	if len(list(timed)) == 0 { // the stream is empty, or its producers number the entries themselves
+		vanished.Reason = fmt.Sprintf("the %v has vanished, perhaps with its stream. The receiver goes on from the oldest entry, "+
+			"and handles again any that the inbox has forgotten", g)
+		resume = time.Time{}
+	}
+	return slices.MaxFunc([]time.Time{g.start, resume}, time.Time.Compare), g.memory.Lost(ctx, vanished)
+}
+
+// checkTrimmed reports the entries that were trimmed before any instance read them. Redis counts them since version 7.
+// The stream is asked first. The group only moves on meanwhile, so the result is never too high.
+func (g *group) checkTrimmed(ctx context.Context) error {
+	answer, err := g.do(ctx, 2, "xinfo", "stream", g.stream)
+	if err != nil {
+		return g.overlook(err)
+	}
+	group, err := g.info(ctx)
+	if group == nil {
+		return g.overlook(err)
+	}
+	stream := fields(answer)
+	added, counts := stream["entries-added"].(int64)
+	length, _ := stream["length"].(int64)
+	read, known := group["entries-read"].(int64)
+	at, removed := group["last-delivered-id"], added-length
+	switch {
+	case !counts, !known && g.start.After(time.Now()):
+		return nil
+	case !known && compareIDs(at, stream["last-generated-id"]) >= 0: // the group has not read yet, and is at the end
+		read = added
+	case length > 0 && compareIDs(at, element(stream["first-entry"], 0)) >= 0, known && read >= removed, !known && length > 0:
+		return nil
+	case known:
+		if err := g.lose(ctx, fmt.Sprint("after ", at), removed-read, "before the receiver read them"); err != nil {
+			return err
+		}
+		fallthrough
+	default: // the stream is empty, and what it had is older than the group
+		read = removed
+	}
+	// Redis does not count for a new group, and Redis 7 does not skip trimmed entries in its count. If another instance
+	// has read meanwhile, this repeats its entries.
+	_, err = g.do(ctx, 2, "xgroup", "setid", g.stream, g.name, at, "entriesread", read)
+	return g.overlook(err)
+}
+
+// lose reports n entries that are gone.
+func (g *group) lose(ctx context.Context, id string, n int64, when string) error {
+	return g.memory.Lost(ctx, receive.Loss{
+		ID: g.name + " " + id, Topic: g.stream, Messages: n,
+		Reason: "entries were trimmed or deleted " + when + ": keep enough entries for the consumer's longest outage",
+	})
+}
+
+// checkShared reports if another consumer has used the group since a time.
+func (g *group) checkShared(ctx context.Context, since time.Time) error {
+	now := time.Now()
+	answer, err := g.do(ctx, 2, "xinfo", "consumers", g.stream, g.name)
+	for _, consumer := range list(answer) {
+		info := fields(consumer)
+		idle, _ := info["idle"].(int64)
+		if name := info["name"]; name != g.member && name != anonymous && now.Add(-time.Duration(idle)*time.Millisecond).After(since) {
+			return g.memory.Lost(ctx, loss.Shared(g.stream, g.String()))
+		}
+	}
+	return g.overlook(err)
+}
+
+// overlook drops the server's refusal of a check, because reading goes on without it.
+func (g *group) overlook(err error) error {
+	if code(err) == "NOPERM" {
+		g.blind(err)
+	}
+	if code(err) != "" {
+		return nil
+	}
+	return err
+}
+
+// compareIDs orders two ids of entries.
+func compareIDs(a, b any) int {
+	split := func(id any) (ms, seq uint64) {
+		first, second, _ := strings.Cut(fmt.Sprint(id), "-")
+		ms, _ = strconv.ParseUint(first, 10, 64)
+		seq, _ = strconv.ParseUint(second, 10, 64)
+		return ms, seq
+	}
+	aMS, aSeq := split(a)
+	bMS, bSeq := split(b)
+	return cmp.Or(cmp.Compare(aMS, bMS), cmp.Compare(aSeq, bSeq))
+}

@@ -1,0 +1,78 @@
+package redis_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/numbered"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// receiveAll runs a receiver until it has stored n entries and has caught up, and returns the consumer's losses.
+func (b *broker) receiveAll(t *testing.T, box *outbox.Outbox, n int64) []survey.Loss {
+	t.Helper()
+	r, err := receive.New(box, receive.Config{Name: numbered.Consumer, Plain: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { err = r.Run(ctx, b.source(t, "", orders)) })
+	await.True(t, "all entries", func() bool { return r.State().Stored == n && r.State().Waiting == 0 })
+	stop()
+	if running.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	c, err := survey.ReadConsumer(t.Context(), box)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Losses
+}
+
+func TestTrimmedEntriesAreCounted(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	b.add(t, orders, 1, 10, 0)
+	b.must(t, "xgroup", "create", orders, numbered.Consumer, 0)
+	b.must(t, "xreadgroup", "group", numbered.Consumer, "outbox", "streams", orders, ">") // as an instance that dies
+	b.add(t, orders, 11, 100, 0)
+	b.must(t, "xtrim", orders, "maxlen", 20)
+	if got := b.receiveAll(t, box, 20); len(got) != 2 || got[0].Messages != 70 || got[1].Messages != 10 {
+		t.Errorf("got %+v, want 70 unread entries and 10 pending ones", got)
+	}
+}
+
+func TestTrimBeforeTheFirstEntryIsCounted(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	await.True(t, "the group's count", func() bool {
+		b.receiveAll(t, box, 0)
+		return strings.Contains(b.must(t, "xinfo", "groups", orders), "entries-read 0")
+	})
+	b.add(t, orders, 1, 30, 0)
+	b.must(t, "xtrim", orders, "maxlen", 5)
+	if got := b.receiveAll(t, box, 5); len(got) != 1 || got[0].Messages != 25 {
+		t.Errorf("got %+v, want 25 entries", got)
+	}
+}
+
+// These ids are no times, so the source cannot tell where the group was.
+func TestVanishedGroupSkipsNoNumberedEntry(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	b.add(t, orders, 1, 5, 0)
+	b.receiveAll(t, box, 5)
+	b.add(t, orders, 6, 8, 0)
+	b.must(t, "xgroup", "destroy", orders, numbered.Consumer)
+	if got := b.receiveAll(t, box, 3); len(got) != 1 || !strings.Contains(got[0].Reason, "from the oldest entry") {
+		t.Errorf("got %+v, want the vanished group", got)
+	}
+}
