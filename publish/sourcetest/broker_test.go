@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -34,6 +35,11 @@ type log struct {
 	acked    int    // the messages before this position are acknowledged
 	sent     int    // those before this one were fetched
 	owner    string // the holder of the lock
+	first    int    // the messages before this position were dropped
+	times    []time.Time
+	joined   bool   // the consumer has a position
+	cutBack  bool   // the newest messages were lost
+	user     string // the identity of the last reader
 }
 
 // Request is a call to the broker. It acknowledges the messages before Ack, and fetches up to Most.
@@ -44,19 +50,26 @@ type Request struct {
 	Unsent    bool   // fetch from the first unsent message instead of the first unacknowledged one
 	Owner     string // fetch only with the lock
 	Unlock    bool
+	Identity  string
+	Resume    time.Time // where a consumer without a position begins
 }
 
 // Answer has the fetched messages, and the position after them.
 type Answer struct {
-	Messages     []receive.Delivery
-	End, Waiting int
-	Log          string
+	Messages                []receive.Delivery
+	End, Waiting            int
+	Log                     string
+	Joined, CutBack, Shared bool
+	Dropped, At             int // how many unacknowledged messages were dropped, and where
 }
 
 func (b *broker) Do(r Request, a *Answer) error {
 	return b.with(r.Topic, func(l *log) {
 		if r.Log == l.id {
 			l.acked = max(l.acked, r.Ack)
+		}
+		if r.Identity != "" {
+			l.check(r, a)
 		}
 		a.Waiting, a.Log = len(l.messages)-l.acked, l.id
 		if l.owner = cmp.Or(l.owner, r.Owner); l.owner != r.Owner {
@@ -74,6 +87,21 @@ func (b *broker) Do(r Request, a *Answer) error {
 	})
 }
 
+// check mends the consumer's position, and tells what was wrong with it.
+func (l *log) check(r Request, a *Answer) {
+	a.Joined, a.CutBack, a.Shared = !l.joined, l.cutBack, l.user != "" && l.user != r.Identity
+	if !l.joined {
+		from, _ := slices.BinarySearchFunc(l.times, r.Resume, time.Time.Compare)
+		l.acked = max(l.first, from)
+	}
+	a.Dropped, a.At = max(0, l.first-l.acked), l.acked
+	l.acked, l.joined, l.cutBack, l.user = max(l.acked, l.first), true, false, r.Identity
+}
+
+func (l *log) add(d receive.Delivery) {
+	l.messages, l.times = append(l.messages, d), append(l.times, time.Now())
+}
+
 func (b *broker) with(topic string, f func(*log)) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,8 +115,8 @@ func (b *broker) with(topic string, f func(*log)) error {
 	return nil
 }
 
-func (b *broker) send(_ context.Context, topic string, headers map[string]string, body []byte) error {
-	d := receive.Delivery{Topic: topic, Body: body}
+func (b *broker) send(topic, key string, headers map[string]string, body []byte) error {
+	d := receive.Delivery{Topic: topic, Key: key, Body: body}
 	for name, value := range headers {
 		d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
 		if name, ok := strings.CutPrefix(name, "ce-"); ok {
@@ -97,7 +125,7 @@ func (b *broker) send(_ context.Context, topic string, headers map[string]string
 	}
 	return b.with(topic, func(l *log) {
 		d.ID = fmt.Sprintf("%s/%d", l.id, len(l.messages))
-		l.messages = append(l.messages, d)
+		l.add(d)
 	})
 }
 
@@ -106,7 +134,7 @@ func (b *broker) Publish(_ context.Context, ms []relay.Message) []error {
 	for i := range ms {
 		attributes, err := cloudevents.Attributes(cloudevents.DefaultSource, &ms[i])
 		errs[i] = cmp.Or(err, b.with(ms[i].Topic, func(l *log) {
-			l.messages = append(l.messages, receive.Delivery{Topic: ms[i].Topic, Attributes: attributes, Body: ms[i].Payload})
+			l.add(receive.Delivery{Topic: ms[i].Topic, Attributes: attributes, Body: ms[i].Payload})
 		}))
 	}
 	return errs
@@ -148,7 +176,23 @@ func targetWith(t *testing.T, f flaw) Target {
 		},
 		Topic:     func(context.Context) (string, error) { return uuid.NewString(), nil },
 		Publisher: func(context.Context) (relay.Publisher, error) { return b, nil },
-		Send:      b.send, Prefix: "ce-", Secret: secret,
+		Prefix:    "ce-", Secret: secret, SharesPosition: true,
+		Send: func(_ context.Context, topic string, headers map[string]string, body []byte) error {
+			return b.send(topic, "", headers, body)
+		},
+		SendKeyed: func(_ context.Context, topic, key string, body []byte) error { return b.send(topic, key, nil, body) },
+		SendHard: func(_ context.Context, topic string, body []byte) error {
+			return b.send(topic, "", map[string]string{"hard": "true"}, body)
+		},
+		Trim: func(_ context.Context, topic string) error {
+			return b.with(topic, func(l *log) { l.first = max(0, len(l.messages)-1) })
+		},
+		Forget: func(_ context.Context, topic string) error {
+			return b.with(topic, func(l *log) { l.joined = false })
+		},
+		CutBack: func(_ context.Context, topic string, keep int) error {
+			return b.with(topic, func(l *log) { l.messages, l.times, l.acked, l.cutBack = l.messages[:keep], l.times[:keep], keep, true })
+		},
 		Network: &Network{Address: l.Addr().String(), New: dial},
 		Kill:    b.setDown(true), Start: b.setDown(false),
 		Recreate: func(_ context.Context, topic string) error {

@@ -10,6 +10,7 @@ import (
 	"net/rpc"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -107,8 +108,11 @@ func (c *connection) do(ctx context.Context, r Request) (*Answer, error) {
 // step fetches, stores and acknowledges one batch.
 func (c *connection) step(ctx context.Context) error {
 	c.steps++
-	r := Request{Most: receive.Batch}
+	past := receive.MemoryOf(c.sink).Past()
+	r := Request{Most: receive.Batch, Identity: past.Identity, Resume: past.Resume}
 	switch c.flaw {
+	case "starts over":
+		r.Resume = time.Time{}
 	case "competes with other instances":
 		r.Unsent, r.Most = true, 12 // small batches make the instances share every burst
 	case "stores concurrently":
@@ -126,8 +130,14 @@ func (c *connection) step(ctx context.Context) error {
 		r.Unsent, r.Most = c.steps > 1, 1<<30
 	}
 	a, err := c.do(ctx, r)
+	if err == nil {
+		err = c.reportLosses(ctx, a, past)
+	}
 	if err != nil {
 		return err
+	}
+	if c.flaw == "chokes" && slices.ContainsFunc(a.Messages, func(d receive.Delivery) bool { return len(d.Headers) > 0 }) {
+		return errors.New("the client cannot read a message")
 	}
 	c.report(a.Waiting)
 	if len(a.Messages) == 0 || c.flaw == "waits for a full batch" && len(a.Messages) < 100 {
@@ -158,6 +168,17 @@ func (c *connection) step(ctx context.Context) error {
 	return err
 }
 
+func (c *connection) reportLosses(ctx context.Context, a *Answer, past receive.Past) error {
+	found := a.Dropped > 0 || a.CutBack || a.Shared || a.Joined && !past.Resume.IsZero()
+	if c.flaw == "hides losses" || !found && c.flaw != "invents losses" {
+		return nil
+	}
+	if c.flaw == "miscounts losses" {
+		a.Dropped++
+	}
+	return receive.MemoryOf(c.sink).Lost(ctx, receive.Loss{ID: fmt.Sprint(a.At), Topic: c.topic, Messages: int64(a.Dropped), Reason: "the position was wrong"})
+}
+
 func (c *connection) report(waiting int) {
 	switch {
 	case c.flaw == "reports once" && c.steps > 1:
@@ -177,6 +198,12 @@ func (s *source) damage(batch []receive.Delivery) []receive.Delivery {
 			d.Body = bytes.TrimSpace(d.Body)
 		case "drops headers":
 			d.Headers = nil
+		case "drops keys":
+			d.Key = ""
+		case "mends headers":
+			for j := range d.Headers {
+				d.Headers[j].Value = strings.ToValidUTF8(d.Headers[j].Value, "?")
+			}
 		case "invents IDs":
 			d.ID = uuid.NewString()
 		case "hashes IDs":
