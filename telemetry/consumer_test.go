@@ -262,12 +262,16 @@ func TestReceiverMetrics(t *testing.T) {
 
 	source <- func(ctx context.Context, sink receive.Sink) error {
 		sink.Waiting(7)
+		if err := receive.MemoryOf(sink).Lost(ctx, receive.Loss{ID: "1", Messages: 80}); err != nil {
+			return err
+		}
 		garbage := []receive.Delivery{{Topic: "orders", Body: []byte("?")}}
 		return errors.Join(sink.Store(ctx, garbage), sink.Store(ctx, garbage))
 	}
 	await.True(t, "a full backlog", func() bool { return r.State().Full })
 	gauges(1, 0, 1)
 	m.want(map[string]float64{"outbox.receiver.waiting{" + billing + "}": 7, "outbox.receiver.messages{" + billing + ",outcome=undecodable}": 1})
+	m.want(map[string]float64{"outbox.receiver.losses{" + billing + "}": 1, "outbox.receiver.messages{" + billing + ",outcome=lost}": 80})
 
 	stop()
 	if err := <-ended; err != nil {

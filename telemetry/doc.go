@@ -49,7 +49,8 @@
 //
 // Receivers and consumers add these, by messaging.consumer.group.name:
 //
-//	outbox.receiver.messages            deliveries: stored, duplicate, undecodable
+//	outbox.receiver.messages            deliveries: stored, duplicate, undecodable, lost
+//	outbox.receiver.losses              losses that no operator has acknowledged
 //	outbox.receiver.waiting             messages still in the broker, if known
 //	outbox.receiver.running             1 while a receiver with a source runs
 //	outbox.receiver.failing             1 while its source or database fails

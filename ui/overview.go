@@ -152,6 +152,9 @@ func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list 
 	if c.Stall != "" {
 		list = append(list, finding{Text: "Stalled: " + visible(c.Stall)})
 	}
+	for _, loss := range c.Losses {
+		list = append(list, finding{"Lost: " + visible(loss.Text()) + ".", "parked?state=scheduled", "Discard the notice to acknowledge this"})
+	}
 	if s.Dead > 0 {
 		what := " messages are dead and need a person."
 		if s.Dead == 1 {

@@ -223,6 +223,16 @@ groups:
           description: All its receivers fail or are gone. Messages wait at their source.
           runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxreceiverdown
 
+      - alert: OutboxMessagesLost
+        expr: max by (job, outbox, messaging_consumer_group_name) (outbox_receiver_losses) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Consumer {{ $labels.messaging_consumer_group_name }} has missed messages.
+          description: The alert ends when an operator acknowledges each loss that outbox status shows.
+          runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxmessageslost
+
       - alert: OutboxLagGrows
         # This is the lag in the broker. The alerts on ages and backlog cover what the consumer has stored.
         expr: |

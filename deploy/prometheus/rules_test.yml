@@ -356,6 +356,23 @@ tests:
           - { labels: 'ALERTS{alertname="OutboxReceiverDown",alertstate="firing",job="shop",messaging_consumer_group_name="stops",severity="critical"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxReceiverDown",alertstate="firing",job="shop",messaging_consumer_group_name="gone",severity="critical"}', value: 1 }
 
+  - name: a loss is acknowledged after ten minutes
+    interval: 15s
+    input_series:
+      - { series: 'outbox_receiver_losses{job="shop",instance="a",messaging_consumer_group_name="billing"}', values: '0x7 1x39 0x20' }
+      - { series: 'outbox_receiver_losses{job="shop",instance="b",messaging_consumer_group_name="billing"}', values: '0x8 1x38 0x20' }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: OutboxMessagesLost, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: OutboxMessagesLost
+        exp_alerts:
+          - exp_labels: { job: shop, messaging_consumer_group_name: billing, severity: critical }
+            exp_annotations:
+              summary: Consumer billing has missed messages.
+              description: The alert ends when an operator acknowledges each loss that outbox status shows.
+              runbook_url: https://github.com/outbox-suite/outbox/blob/main/docs/runbook.md#outboxmessageslost
+      - { eval_time: 13m, alertname: OutboxMessagesLost, exp_alerts: [] }
+
   - name: the lag in the broker grows
     interval: 15s
     input_series:

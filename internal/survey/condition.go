@@ -16,6 +16,7 @@ const (
 	Down     = "down"     // it cannot be read
 	Problem  = "problem"  // it is not ready; see [outbox.Outbox.Problems]
 	Stalled  = "stalled"  // it is a consumer's, and no receiver works; see [Consumer.Stall]
+	Lossy    = "lost"     // it is a consumer's, and has a loss that no operator has acknowledged
 	Late     = "late"     // a message, ready or in retry, has waited longer than TooOld
 	Stuck    = "stuck"    // it has dead messages
 	Retrying = "retrying" // it has messages that failed and will be tried again
@@ -26,7 +27,7 @@ const (
 )
 
 // States lists the states, worst first.
-var States = []string{Down, Problem, Stalled, Late, Stuck, Retrying, Warning, Pending, OK, Moved}
+var States = []string{Down, Problem, Stalled, Lossy, Late, Stuck, Retrying, Warning, Pending, OK, Moved}
 
 // TooOld is how long a message may wait for delivery before its outbox is late.
 const TooOld = time.Minute
@@ -59,6 +60,8 @@ func (c Condition) State() string {
 		return Down
 	case c.Consumer.Stall != "":
 		return Stalled
+	case len(c.Consumer.Losses) > 0:
+		return Lossy
 	case c.Age() > TooOld:
 		return Late
 	case c.Dead > 0:

@@ -27,6 +27,8 @@ type Consumer struct {
 	// Stall says why no messages arrive from the consumer's source, and what to do. It is empty if a
 	// receiver works, or if none has a source.
 	Stall string
+	// Losses holds the oldest losses that no operator has acknowledged.
+	Losses []Loss
 	// Unknown says why the receivers may not be read. All else is then zero.
 	Unknown string
 }
@@ -74,7 +76,15 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 	case err != nil || len(list) == 0:
 		return Consumer{}, err
 	}
-	return sumUp(list, o.Tables().Prefix), nil
+	c := sumUp(list, o.Tables().Prefix)
+	if !c.HasSource() {
+		return c, nil
+	}
+	some, err := o.Store().Stats(ctx, o.DB(), 1)
+	if err == nil {
+		c.Losses, err = ReadLosses(ctx, o, some)
+	}
+	return c, err
 }
 
 func sumUp(list []outbox.ReceiverState, prefix string) Consumer {

@@ -13,13 +13,14 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // checkConsumer runs a receiver and handlers with only the roles relay and consumer. Its messages include
-// a repeat, garbage, a revision and a passing error. A relay and an operator must see its report.
+// a repeat, garbage, a revision, a passing error and a loss. A relay and an operator must see its report.
 func (f *Fixture) checkConsumer(as As) {
 	open := func(roles ...conformance.Role) *outbox.Outbox {
 		box, err := outbox.New(f.Role(as, roles...).DB, f.Engine.Dialect, outbox.Config{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes})
@@ -62,21 +63,36 @@ func (f *Fixture) checkConsumer(as As) {
 			return err
 		})
 	}
+	operator := open(conformance.Operator)
+	await.NoError(f, "the loss", func(ctx context.Context) error {
+		seen, err := survey.ReadConsumer(ctx, operator)
+		if err == nil && len(seen.Losses) != 1 {
+			err = fmt.Errorf("the operator sees %+v", seen)
+		}
+		return err
+	})
+	_, err = box.Requeue(ctx, outbox.Filter{All: true}, 0)
+	f.OK(err)
+	f.Await("the garbage to be decoded again", func() bool {
+		s, err := box.Stats(ctx)
+		f.OK(err)
+		return c.Receiver().State().Undecodable == 2 && s.Dead == 1 && s.Ready+s.Retry == 0
+	})
 	stop()
 	f.result(running)
 	state := c.Receiver().State()
-	f.Is("stored, undecodable, keys with a revision", []any{state.Stored, state.Undecodable, f.Count(`SELECT COUNT(*) FROM {progress}`)}, "[2 1 1]")
-	if strings.Contains(log.String(), "--grants") {
+	f.Is("stored, undecodable, keys with a revision", []any{state.Stored, state.Undecodable, f.Count(`SELECT COUNT(*) FROM {progress}`)}, "[2 2 1]")
+	if strings.Contains(log.String(), "--grants") || strings.Contains(log.String(), "cannot look") {
 		f.Errorf("the consumer lacks a privilege:\n%s", &log)
 	}
 }
 
-// once is a source that passes its deliveries in one batch.
+// once is a source that passes its deliveries in one batch, and reports a loss.
 type once []receive.Delivery
 
 // Receive implements [receive.Source].
 func (o once) Receive(ctx context.Context, sink receive.Sink) error {
-	err := sink.Store(ctx, o)
+	err := errors.Join(sink.Store(ctx, o), receive.MemoryOf(sink).Lost(ctx, receive.Loss{ID: "1", Topic: "t", Reason: "trimmed"}))
 	if err == nil {
 		<-ctx.Done()
 	}

@@ -19,6 +19,7 @@ import (
 // Source is a [receive.Source] that fails with Err. Without one, it delivers its bodies and then stays connected.
 type Source struct {
 	Bodies  []string
+	Loss    *receive.Loss
 	Waiting int64
 	Err     error
 }
@@ -32,6 +33,11 @@ func (s Source) Receive(ctx context.Context, sink receive.Sink) error {
 	}
 	for _, body := range s.Bodies {
 		if err := sink.Store(ctx, []receive.Delivery{{Topic: "orders", Body: []byte(body)}}); err != nil {
+			return err
+		}
+	}
+	if s.Loss != nil {
+		if err := receive.MemoryOf(sink).Lost(ctx, *s.Loss); err != nil {
 			return err
 		}
 	}

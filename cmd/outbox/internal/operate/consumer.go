@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/survey"
 )
 
@@ -17,6 +18,7 @@ type consumerReport struct {
 	Duplicates  int64            `json:"duplicates"`
 	Undecodable int64            `json:"undecodable"`
 	Stalled     string           `json:"stalled,omitempty"`
+	Losses      []survey.Loss    `json:"losses,omitempty"`
 	Receivers   []receiverReport `json:"receivers"`
 }
 
@@ -37,7 +39,7 @@ func consumerJSON(c survey.Consumer) *consumerReport {
 	if !c.Exists() {
 		return nil
 	}
-	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall}
+	report := &consumerReport{Name: c.Name, Stored: c.Stored, Duplicates: c.Duplicates, Undecodable: c.Undecodable, Stalled: c.Stall, Losses: c.Losses}
 	if c.Waiting >= 0 {
 		report.InBroker = &c.Waiting
 	}
@@ -49,7 +51,7 @@ func consumerJSON(c survey.Consumer) *consumerReport {
 }
 
 // consumerRows returns a consumer's rows in the status.
-func consumerRows(c survey.Consumer, s counted) [][]string {
+func consumerRows(c survey.Consumer, s counted, flags string) [][]string {
 	if c.Unknown != "" {
 		return [][]string{{"receivers", "unknown: " + cli.Printable(c.Unknown)}}
 	}
@@ -81,6 +83,9 @@ func consumerRows(c survey.Consumer, s counted) [][]string {
 	}
 	if c.Stall != "" {
 		rows = append(rows, []string{"STALLED", cli.Printable(c.Stall)})
+	}
+	for _, loss := range c.Losses {
+		rows = append(rows, []string{"LOST", cli.Printable(shell.Address(loss.Finding(), flags))})
 	}
 	return rows
 }

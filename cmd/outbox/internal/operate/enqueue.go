@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/survey"
 )
 
 // Enqueue is the command outbox enqueue.
@@ -95,6 +96,10 @@ func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
 		return err
 	}
 	defer e.out.Close()
+	if c, _ := survey.ReadConsumer(ctx, e.out.Outbox); c.HasSource() { // a producer need not have the right to read receivers
+		return fmt.Errorf("the outbox %q holds the incoming messages of the consumer %s: give the producer another --prefix",
+			e.out.Tables().Prefix, cli.Printable(c.Name))
+	}
 
 	chunks := make(chan chunk) // parse and write concurrently
 	reading, stop := context.WithCancel(ctx)

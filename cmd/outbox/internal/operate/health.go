@@ -35,7 +35,8 @@ The numbers of dead, held and retrying messages count only with --max-dead,
 
 For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
 consumer has had a source, and no receiver runs and works now. A killed receiver
-counts as running for 30 seconds.
+counts as running for 30 seconds. A loss that a receiver has reported is a finding
+until you discard its notice.
 
 It exits with 1 if it cannot read the tables or finds a problem that status would
 report. Run it as the relay's user: row security differs between users.
@@ -152,6 +153,9 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	}
 	if consumer.Stall != "" {
 		findings = append(findings, consumer.Stall)
+	}
+	for _, loss := range consumer.Losses {
+		findings = append(findings, loss.Finding())
 	}
 	if late != "" {
 		findings = append(findings, late)

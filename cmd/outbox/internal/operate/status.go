@@ -47,7 +47,8 @@ the list of relays, which came with schema 4.
 
 For a consumer's outbox, it also shows the lag and the receivers; published means
 handled. Stored, duplicates and undecodable count the deliveries to the receivers of
-the last day, since each started. STALLED means that no receiver works.
+the last day, since each started. STALLED means that no receiver works. LOST
+shows a loss until you acknowledge it.
 
 Example:
   outbox status --json | jq .oldest_seconds
@@ -254,7 +255,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, h := range r.Owners {
 		rows = append(rows, []string{"lanes of " + cli.Printable(h.Owner), strings.Trim(fmt.Sprint(h.Lanes), "[]")})
 	}
-	rows = slices.Concat(rows, relays, consumerRows(consumer, s))
+	rows = slices.Concat(rows, relays, consumerRows(consumer, s, o.Flags()))
 	var others string
 	if r.Others, others = o.Neighbors(ctx); others != "" {
 		rows = append(rows, []string{"other outboxes", others})
@@ -287,6 +288,9 @@ func (r *statusReport) cells(s counted, c survey.Consumer) []string {
 	}
 	if c.Stall != "" {
 		notes = append(notes, cli.Printable(c.Stall))
+	}
+	if len(c.Losses) > 0 {
+		notes = append(notes, cli.Printable(c.Losses[0].Text()))
 	}
 	note := cmp.Or(strings.Join(notes, "; "), "-")
 	return []string{s.text(r.Ready), cli.Age(s.waits.Oldest().Age), s.text(r.Scheduled), s.text(r.Retry), s.text(r.Held), s.text(r.Dead), relays, note}

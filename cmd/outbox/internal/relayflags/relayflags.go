@@ -166,7 +166,8 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message is kept as dead (default 4194304)")
 	fs.BoolVar(&r.Plain, "plain", false, "also accept messages that are not CloudEvents; each header flag implies it")
 	fs.StringVar(&r.IDHeader, "id-header", "", "the `header` with a plain message's id, unique in its topic; default: the broker's id or position")
-	fs.StringVar(&r.KeyHeader, "key-header", "", "the `header` with the key of another producer's message; default: the event's or the broker's key")
+	fs.BoolVar(&r.NewIDs, "new-ids", false, "give a new id to a plain message that has none, so that a redelivery repeats its effect; implies --plain")
+	fs.StringVar(&r.KeyHeader, "key-header", "", "the `header` with the key of another producer's message; default: the broker's key, or else the event's")
 	fs.StringVar(&r.TypeHeader, "type-header", "", "the `header` with a plain message's type; default: the type is the topic")
 }
 
