@@ -12,6 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/publish/internal/loss"
+	"github.com/outbox-suite/outbox/receive"
 )
 
 // The settings of a durable that a source creates. They decide how soon another instance takes over.
@@ -29,7 +32,7 @@ type durable struct {
 }
 
 // openDurable finds or creates the durable, and checks it.
-func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durable, *jetstream.ConsumerInfo, error) {
+func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig, memory receive.Memory) (*durable, *jetstream.ConsumerInfo, error) {
 	js, err := newJetStream(conn, cfg.Domain)
 	if err != nil {
 		return nil, nil, err
@@ -40,12 +43,18 @@ func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceCon
 			return nil, nil, err
 		}
 	}
+	resume := memory.Past().Resume // ask first: another instance may be about to create the durable and catch up
 	info, err := d.info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
 			return nil, nil, err
 		}
-		if err = d.create(ctx, s.start); err == nil {
+		if resume.IsZero() {
+			err = d.create(ctx, s.start)
+		} else if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), resume)); err == nil {
+			err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, resume}, time.Time.Compare))
+		}
+		if err == nil {
 			info, err = d.info(ctx)
 		}
 	}
@@ -105,6 +114,15 @@ func (d *durable) create(ctx context.Context, start time.Time) (err error) {
 	return nil
 }
 
+// restore creates a durable that has vanished.
+func (d *durable) restore(ctx context.Context, start time.Time) error {
+	err := d.create(ctx, start)
+	if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.ErrorCode == codeWorkQueueStart {
+		return d.create(ctx, time.Time{}) // a work queue has removed the stored messages
+	}
+	return err
+}
+
 // seqAt returns the sequence after the stream's last message from before t.
 func (d *durable) seqAt(ctx context.Context, t time.Time) (uint64, error) {
 	low, high := uint64(1), uint64(math.MaxInt64)
@@ -123,6 +141,11 @@ func (d *durable) seqAt(ctx context.Context, t time.Time) (uint64, error) {
 }
 
 func (d *durable) String() string { return fmt.Sprintf("durable %q of stream %q", d.Durable, d.Stream) }
+
+// lossID names a loss of this durable. A new stream reuses sequences, but has a new durable.
+func (d *durable) lossID(kind string, at any) string {
+	return fmt.Sprint(kind, " ", at, " ", d, " ", d.created.Unix())
+}
 
 // info returns the durable's state. It fails if the durable was replaced, or has unsafe settings.
 func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
@@ -143,10 +166,14 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return nil, fmt.Errorf("%v was created anew", d)
 	}
 	if flaw := d.flaw(&answer.ConsumerInfo); flaw != "" {
-		return nil, fmt.Errorf("%v %s, or name another durable", d, flaw)
+		return nil, fmt.Errorf("%v %s, or name another durable. %s", d, flaw, newDurableCost)
 	}
 	return &answer.ConsumerInfo, nil
 }
+
+// newDurableCost goes with each advice to delete or replace a durable.
+const newDurableCost = "Beware: a new durable may start at the oldest message, and messages older than the inbox's retention are then handled again. " +
+	"On interest retention, deleting a durable drops its unread messages"
 
 // flaw returns why the durable could lose or reorder messages, and the remedy. It returns "" for a safe one.
 func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
@@ -175,8 +202,11 @@ func (d *durable) flaw(info *jetstream.ConsumerInfo) string {
 // floor returns the stream sequence up to which a durable needs no message. Until its first acknowledgement,
 // the server reports 0, wherever the durable starts.
 func floor(info *jetstream.ConsumerInfo) uint64 {
-	return max(info.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)
+	return max(info.AckFloor.Stream, beforeStart(info))
 }
+
+// beforeStart returns the stream sequence before the one at which a durable was told to start.
+func beforeStart(info *jetstream.ConsumerInfo) uint64 { return max(info.Config.OptStartSeq, 1) - 1 }
 
 // filters returns a durable's subjects, sorted.
 func filters(c *jetstream.ConsumerConfig) []string {

@@ -39,6 +39,7 @@ const (
 	codeStreamNotMatch        = 10060
 	codeStoreFailed           = 10077
 	codeHeaderTooLarge        = 10097
+	codeWorkQueueStart        = 10101
 	codeStreamSealed          = 10109
 	codeStreamOffline         = 10118
 	codeTooManyRequests       = 10167

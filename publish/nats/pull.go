@@ -62,18 +62,19 @@ func (p *puller) pull() error {
 	return p.conn.PublishRequest(p.subject("CONSUMER.MSG.NEXT."+p.Stream+"."+p.Durable), p.inbox+strconv.Itoa(p.pulls), encodeRequest(request))
 }
 
-// next waits for a delivery, and returns it with those that follow at once. It returns what it has even with an error.
+// next waits for a delivery, and returns it with those that follow at once. It returns nothing if a pull ends
+// without one. It returns what it has even with an error.
 func (p *puller) next(ctx context.Context) (batch []*message, err error) {
-	timer := time.NewTimer(0)
+	if err := p.pull(); err != nil {
+		return nil, err
+	}
+	timer := time.NewTimer(pullFor + answerTimeout)
 	defer timer.Stop()
 	for more := true; ; {
-		if len(batch) == 0 {
-			if err := p.pull(); err != nil {
-				return nil, err
-			}
-			timer.Reset(pullFor + answerTimeout)
-		} else if timer.Reset(lull); !p.open() || !more && len(p.arrived) == 0 {
+		if !p.open() || !more && len(p.arrived) == 0 {
 			return batch, nil
+		} else if len(batch) > 0 {
+			timer.Reset(lull)
 		}
 		select {
 		case <-ctx.Done():
@@ -84,6 +85,7 @@ func (p *puller) next(ctx context.Context) (batch []*message, err error) {
 			} else if len(p.arrived) == 0 {
 				return nil, fmt.Errorf("%v does not answer: check its servers", p.durable)
 			}
+			timer.Reset(pullFor + answerTimeout)
 		case msg := <-p.arrived:
 			if msg.Reply == "" {
 				if err := p.status(msg); err != nil {

@@ -19,38 +19,58 @@ const trustFor = time.Second
 // It ignores how often a message was delivered, because the server does not count a delivery that found no subscriber.
 type reader struct {
 	*puller
-	sink    receive.Sink
+	sink       receive.Sink
+	memory     receive.Memory
+	filters    []string
+	streamInfo func(context.Context) *jetstream.StreamInfo // see [Source.streamInfo]
+
 	number  uint64 // all deliveries up to this number are stored, whichever instance got them
 	seq     uint64 // all messages up to this stream sequence are stored
 	checked time.Time
+	passed  passed
+	trims   trims
 }
 
-func newReader(p *puller, info *jetstream.ConsumerInfo, sink receive.Sink) *reader {
-	r := &reader{puller: p, sink: sink, checked: time.Now()}
+// newReader returns a reader that has checked the durable's position.
+func (s *Source) newReader(ctx context.Context, p *puller, info *jetstream.ConsumerInfo, sink receive.Sink) (*reader, error) {
+	r := &reader{
+		puller: p, sink: sink, memory: receive.MemoryOf(sink), filters: filters(&info.Config), checked: time.Now(),
+		streamInfo: func(ctx context.Context) *jetstream.StreamInfo { return s.streamInfo(ctx, p.SourceConfig) },
+	}
 	if info.NumAckPending == 0 {
 		r.number = info.Delivered.Consumer
 	}
-	return r
+	if err := r.findPassed(ctx, info); err != nil {
+		return nil, err
+	}
+	return r, r.checkTrimsAtStart(ctx, info)
 }
+
+func (r *reader) filtered() bool { return r.filters[0] != ">" }
 
 // run reads until something fails. See [Source.receive] for the two contexts.
 func (r *reader) run(ctx, link context.Context) error {
-	for {
-		batch, err := r.next(link)
-		if err == nil {
+	var batch []*message
+	err := r.readPassed(ctx, link, nil)
+	for err == nil {
+		if batch, err = r.next(link); err == nil {
 			err = r.take(ctx, link, batch)
 		}
-		if err != nil {
-			r.leave(ctx, batch)
-			return err
-		}
 	}
+	r.leave(ctx, batch)
+	return err
 }
 
-// take stores and acknowledges a batch.
+// take stores and acknowledges a batch, which may be empty.
 func (r *reader) take(ctx, link context.Context, batch []*message) (err error) {
-	follows := r.advance(batch)
+	follows := len(batch) > 0 && r.advance(batch)
 	slices.SortFunc(batch, func(a, b *message) int { return cmp.Compare(a.seq, b.seq) })
+	if err := r.readPassed(ctx, link, batch); err != nil {
+		return err
+	}
+	if err := r.checkTrims(link, batch, follows); err != nil || len(batch) == 0 {
+		return err
+	}
 	if !follows {
 		err = r.catchUp(ctx, link, batch)
 	} else if err = r.pull(); err == nil { // the next batch arrives meanwhile
@@ -84,8 +104,7 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 		scan  = scanner{durable: r.durable, filters: filters(&info.Config)}
 		at    = max(r.seq, floor(info))
 		end   = max(info.Delivered.Stream, batch[len(batch)-1].seq)
-		ready []*message
-		size  int
+		ready pile
 	)
 	for len(batch) > 0 || at < end {
 		var m *message
@@ -99,23 +118,41 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 		} else if m == nil || m.seq > end {
 			break
 		}
-		if len(ready) == receive.Batch || size >= batchBytes {
-			if err := r.store(ctx, link, ready); err != nil {
-				return err
-			}
-			ready, size = nil, 0
+		if err := r.add(ctx, link, &ready, m); err != nil {
+			return err
 		}
-		at, ready, size = max(at, m.seq), append(ready, m), size+m.Size()
+		at = max(at, m.seq)
 	}
-	if err := r.store(ctx, link, ready); err != nil {
+	if err := r.store(ctx, link, ready.messages); err != nil {
 		return err
 	}
 	r.number, r.seq = info.Delivered.Consumer, max(r.seq, end)
 	return nil
 }
 
+// pile collects sorted messages for one call of Store.
+type pile struct {
+	messages []*message
+	size     int
+}
+
+// add adds m to the pile. If the pile is full, it stores and empties it first.
+func (r *reader) add(ctx, link context.Context, p *pile, m *message) error {
+	if len(p.messages) == receive.Batch || p.size >= batchBytes {
+		if err := r.store(ctx, link, p.messages); err != nil {
+			return err
+		}
+		*p = pile{}
+	}
+	p.messages, p.size = append(p.messages, m), p.size+m.Size()
+	return nil
+}
+
 // store stores sorted messages.
 func (r *reader) store(ctx, link context.Context, batch []*message) error {
+	if len(batch) == 0 {
+		return nil
+	}
 	deliveries := make([]receive.Delivery, len(batch))
 	for i, m := range batch {
 		deliveries[i] = m.delivery(r.Stream)
@@ -138,6 +175,8 @@ type scanner struct {
 	filters []string
 	heads   map[string]*message // each filter's next message; nil at its end
 }
+
+func (r *reader) scan() *scanner { return &scanner{durable: r.durable, filters: r.filters} }
 
 // after returns the first message after seq, or nil. seq must not decrease between calls.
 func (s *scanner) after(ctx context.Context, seq uint64) (first *message, err error) {

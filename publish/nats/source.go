@@ -12,9 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -30,7 +28,7 @@ type SourceConfig struct {
 	Durable string
 	// Domain is the JetStream domain, for a stream behind a leaf node. Default: the server's own.
 	Domain string
-	// Logger gets a warning if Subjects is empty and the durable has a filter. Default: [slog.Default].
+	// Logger gets warnings, for example if Subjects is empty and the durable has a filter. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -121,7 +119,7 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 // breaks. Store uses ctx, because a broken connection is no reason to roll back.
 func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFunc, sink receive.Sink) error {
 	cfg := s.cfg
-	cfg.Durable = cmp.Or(cfg.Durable, sink.Consumer())
+	cfg.Durable, cfg.Logger = cmp.Or(cfg.Durable, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
 	if err := checkName("durable", cfg.Durable); err != nil {
 		return err
 	}
@@ -130,34 +128,29 @@ func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFu
 		return fmt.Errorf("connect: %w", redact.URL(err))
 	}
 	defer conn.Close()
-	d, info, err := s.openDurable(link, conn, cfg)
+	d, info, err := s.openDurable(link, conn, cfg, receive.MemoryOf(sink))
 	if err != nil {
 		return err
 	}
 	if subjects := strings.Join(filters(&info.Config), ","); len(cfg.Subjects) == 0 && subjects != ">" {
-		cmp.Or(cfg.Logger, slog.Default()).WarnContext(ctx, "the durable receives only some subjects: name them in the source, or change its filter (nats consumer edit)",
+		cfg.Logger.WarnContext(ctx, "the durable receives only some subjects: name them in the source, or change its filter (nats consumer edit)",
 			"stream", d.Stream, "durable", d.Durable, "subjects", subjects)
 	}
 	p, err := newPuller(d, &info.Config)
 	if err != nil {
 		return err
 	}
-	sink.Waiting(waiting(info))
-	var reports sync.WaitGroup
-	defer reports.Wait()
+	r, err := s.newReader(link, p, info, sink)
+	if err != nil {
+		return err
+	}
+	r.report(info)
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer broken(nil)
-	reports.Go(func() {
-		for backoff.Sleep(link, reportEvery) {
-			if info, err := d.info(link); err == nil {
-				sink.Waiting(waiting(info))
-			}
-		}
-	})
-	return newReader(p, info, sink).run(ctx, link)
-}
-
-func waiting(info *jetstream.ConsumerInfo) int64 {
-	return int64(info.NumPending) + int64(info.NumAckPending) //nolint:gosec // no stream has that many messages
+	checked := max(r.passed.floor, r.passed.end)
+	watching.Go(func() { broken(r.watch(link, checked)) })
+	return r.run(ctx, link)
 }
 
 // connect opens a connection that does not reconnect. It calls broken when the connection closes, or

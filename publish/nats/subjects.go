@@ -32,8 +32,17 @@ func (s *Source) checkSubjects(ctx context.Context, d *durable) error {
 }
 
 // takenSubjects returns the subjects that the stream's new messages can have, or nil if that is unknown.
-// It uses a connection of its own, because the permission is optional and a denial ends a connection.
 func (s *Source) takenSubjects(ctx context.Context, cfg SourceConfig) []string {
+	info := s.streamInfo(ctx, cfg)
+	if info == nil || info.Config.Mirror != nil || len(info.Config.Sources) > 0 || info.Config.SubjectTransform != nil {
+		return nil
+	}
+	return info.Config.Subjects
+}
+
+// streamInfo returns the stream's settings and state, or nil if they are unknown.
+// It uses a connection of its own, because the permission is optional and a denial ends a connection.
+func (s *Source) streamInfo(ctx context.Context, cfg SourceConfig) *jetstream.StreamInfo {
 	ctx, broken := context.WithCancelCause(ctx)
 	defer broken(nil)
 	conn, err := s.connect(ctx, broken)
@@ -43,11 +52,10 @@ func (s *Source) takenSubjects(ctx context.Context, cfg SourceConfig) []string {
 	defer conn.Close()
 	var info jetstream.StreamInfo
 	d := durable{SourceConfig: cfg, conn: conn}
-	err = d.ask(ctx, answerTimeout, "STREAM.INFO."+d.Stream, nil, &info)
-	if c := &info.Config; err != nil || c.Mirror != nil || len(c.Sources) > 0 || c.SubjectTransform != nil {
+	if err := d.ask(ctx, answerTimeout, "STREAM.INFO."+d.Stream, nil, &info); err != nil || info.Config.Name == "" {
 		return nil
 	}
-	return info.Config.Subjects
+	return &info
 }
 
 // overlap reports whether some subject matches both patterns.

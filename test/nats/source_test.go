@@ -32,6 +32,7 @@ func TestSource(t *testing.T) {
 	open := func(_ context.Context, addr, topic string) (receive.Source, error) {
 		return nats.NewSource("nats://"+user+":"+password+"@"+addr, nats.SourceConfig{Subjects: []string{topic}})
 	}
+	durableOf := func(topic string) string { return strings.ReplaceAll(topic, ".", "-") }
 	sourcetest.Run(t, sourcetest.Target{
 		New: func(ctx context.Context, topic string) (receive.Source, error) { return open(ctx, b.Address, topic) },
 		Topic: func(ctx context.Context) (topic string, err error) {
@@ -54,8 +55,16 @@ func TestSource(t *testing.T) {
 		Recreate: func(ctx context.Context, topic string) error {
 			return errors.Join(js.DeleteStream(ctx, streamOf(topic)), unlimited(js, topic)(ctx))
 		},
-		Network: &sourcetest.Network{Address: b.Address, New: open},
-		Kill:    b.Kill, Start: b.Start,
+		Trim: func(ctx context.Context, topic string) error { return trim(ctx, js, streamOf(topic), 1) },
+		Forget: func(ctx context.Context, topic string) error {
+			return js.DeleteConsumer(ctx, streamOf(topic), durableOf(topic))
+		},
+		CutBack: func(ctx context.Context, topic string, keep int) error {
+			return cutBack(ctx, b, js, streamOf(topic), durableOf(topic), keep)
+		},
+		SharesPosition: true,
+		Network:        &sourcetest.Network{Address: b.Address, New: open},
+		Kill:           b.Kill, Start: b.Start,
 		Prefix: "ce-", Secret: password,
 	})
 }

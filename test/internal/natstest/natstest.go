@@ -79,6 +79,11 @@ func (s *Server) Start(ctx context.Context) error {
 // URL returns the server's address with its user and password.
 func (s *Server) URL() string { return "nats://" + User + ":" + Password + "@" + s.Address }
 
+// StreamFolder returns the folder in which the server keeps a stream and its consumers.
+func (s *Server) StreamFolder(stream string) string {
+	return filepath.Join(s.folder, "jetstream", "shop", "streams", stream)
+}
+
 func (s *Server) file() string { return filepath.Join(s.folder, "nats.conf") }
 
 func (s *Server) configure() error {
