@@ -29,6 +29,7 @@ type durable struct {
 	conn         *nats.Conn
 	js           jetstream.JetStream
 	created      time.Time
+	start        uint64 // the sequence at which a durable with a start time begins, or 0
 }
 
 // openDurable finds or creates the durable, and checks it.
@@ -99,7 +100,7 @@ func (d *durable) create(ctx context.Context, start time.Time) (err error) {
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
 	}
-	if !start.IsZero() { // a durable with a start time would not tell where it starts
+	if !start.IsZero() { // a start time would have to be searched at each connect
 		cfg.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
 		if cfg.OptStartSeq, err = d.seqAt(ctx, start); err != nil {
 			return err
@@ -165,10 +166,27 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	case !d.created.IsZero() && !answer.Created.Equal(d.created):
 		return nil, fmt.Errorf("%v was created anew", d)
 	}
+	if t := startTime(&answer.ConsumerInfo); !t.IsZero() && answer.AckFloor.Stream == 0 && d.created.IsZero() {
+		if d.start, err = d.seqAt(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	answer.Config.OptStartSeq = max(answer.Config.OptStartSeq, d.start)
 	if flaw := d.flaw(&answer.ConsumerInfo); flaw != "" {
 		return nil, fmt.Errorf("%v %s, or name another durable. %s", d, flaw, newDurableCost)
 	}
 	return &answer.ConsumerInfo, nil
+}
+
+// startTime returns the time of the first message that a durable may get, if a time decides where it starts.
+func startTime(info *jetstream.ConsumerInfo) time.Time {
+	switch t := info.Config.OptStartTime; {
+	case t != nil && t.Before(info.Created):
+		return *t
+	case t != nil, info.Config.DeliverPolicy == jetstream.DeliverNewPolicy:
+		return info.Created
+	}
+	return time.Time{}
 }
 
 // newDurableCost goes with each advice to delete or replace a durable.

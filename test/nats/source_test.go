@@ -211,16 +211,24 @@ func TestSourceCatchesUp(t *testing.T) {
 		s.Run(s.source(nats.SourceConfig{}))
 		s.Await(s.sent)
 	})
-	t.Run("NotBeforeTheStart", func(t *testing.T) {
-		s := newShop(t, b.Address, jetstream.StreamConfig{})
-		_, err := s.js.Publish(t.Context(), s.name+".a", []byte("too old"))
-		s.must(err)
-		c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 2})
-		s.send(4, 0)
-		s.take(c, 2)
-		s.Run(s.source(nats.SourceConfig{}))
-		s.Await(s.sent)
-	})
+	for _, policy := range []jetstream.DeliverPolicy{jetstream.DeliverByStartSequencePolicy, jetstream.DeliverByStartTimePolicy, jetstream.DeliverNewPolicy} {
+		t.Run("NotBeforeTheStart_"+policy.String(), func(t *testing.T) {
+			s := newShop(t, b.Address, jetstream.StreamConfig{})
+			s.junk("a", 1)
+			config := jetstream.ConsumerConfig{AckWait: time.Hour, DeliverPolicy: policy}
+			if policy == jetstream.DeliverByStartSequencePolicy {
+				config.OptStartSeq = 2
+			} else if policy == jetstream.DeliverByStartTimePolicy {
+				start := s.stream().CachedInfo().State.LastTime.Add(time.Nanosecond)
+				config.OptStartTime = &start
+			}
+			c := s.durable(config)
+			s.send(4, 0)
+			s.take(c, 2)
+			s.Run(s.source(nats.SourceConfig{}))
+			s.Await(s.sent)
+		})
+	}
 	t.Run("SameID", func(t *testing.T) {
 		s := newShop(t, b.Address, jetstream.StreamConfig{})
 		c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
@@ -281,7 +289,7 @@ func TestSourceRefuses(t *testing.T) {
 		"ack_policy":         {AckPolicy: jetstream.AckNonePolicy},
 		"explicit":           {AckPolicy: jetstream.AckAllPolicy},
 		"skips":              {DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: "TestSourceRefuses_skips.>"},
-		"--deliver":          {DeliverPolicy: jetstream.DeliverNewPolicy},
+		"--deliver":          {DeliverPolicy: jetstream.DeliverLastPolicy},
 		"max_deliver":        {MaxDeliver: 5},
 		"headers_only":       {HeadersOnly: true},
 		"inactive_threshold": {InactiveThreshold: time.Hour},
@@ -301,6 +309,9 @@ func TestSourceRefuses(t *testing.T) {
 			// The stream's name has the remedy too, so look for the space before it.
 			if s.AwaitError(" " + remedy); s.Seen().Stored > 0 {
 				t.Error("the source stored a message")
+			}
+			if text := s.Seen().Err.Error(); strings.Contains(text, "another durable") && !strings.Contains(text, "handled again") {
+				t.Errorf("the error does not say what a new durable costs: %s", text)
 			}
 		})
 	}
