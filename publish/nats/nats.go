@@ -53,6 +53,10 @@
 // The source refuses a durable that pushes, lacks explicit acknowledgements, limits deliveries, omits payloads, skips messages or expires.
 // No other program may use the durable.
 //
+// The source reports a [receive.Loss] if the stream drops unread messages, or if the durable vanishes, is used by another
+// consumer, or has passed messages that are not stored, as after a power failure. It reads passed messages from the
+// stream. It never deletes a durable. docs/publishers/nats.md lists what it cannot see.
+//
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all
 // deliveries of a durable, so an instance notices each one that it did not get. It then reads the unacknowledged
 // messages straight from the stream, and stores them first. So order depends on no timeout.
@@ -61,8 +65,9 @@
 // takes over about five seconds after the pinned one dies or stalls. A durable without the priority policy pinned_client
 // keeps order too, but several instances then repeat each other's work. A longer ack_wait can delay a takeover.
 //
-// A message that is read straight from the stream travels in base64. Across a leaf node, max_payload must therefore be
-// half again as large as the largest message. Otherwise the server closes the leaf connection at each attempt.
+// A message that is read straight from the stream travels in base64. The source reads some that way to check its
+// position. Across a leaf node, max_payload must therefore be half again as large as the largest message.
+// Otherwise the server closes the leaf connection at each attempt.
 //
 // An instance holds two batches of at most 4 MiB each, or larger ones if a message needs that. A plain message has no key
 // unless a header holds it. Its id is its position and time in the stream; to use Nats-Msg-Id, name that as the id header.
@@ -77,7 +82,7 @@
 //	$JS.ACK.>
 //	$JS.API.CONSUMER.CREATE.S.>  if the durable is missing
 //	$JS.API.STREAM.NAMES         if SourceConfig.Stream is empty
-//	$JS.API.STREAM.INFO.S        optional: a new durable then refuses a subject that S cannot carry
+//	$JS.API.STREAM.INFO.S        optional: to refuse a subject that S cannot carry, and to see losses behind a filter
 package nats
 
 import (

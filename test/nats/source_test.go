@@ -444,25 +444,30 @@ func TestSourceReadsHeaders(t *testing.T) {
 	}
 }
 
-// Three instances keep order while leaders step down and servers are killed.
+// Three instances keep order, and invent no loss, while leaders step down and servers are killed.
 func TestSourceInACluster(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
 	nodes, servers := cluster(t, "", "")
-	s := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour})
-	s.Before = func(context.Context, []receive.Delivery) { time.Sleep(20 * time.Millisecond) } // so that faults hit messages in flight
-	for range 3 {
-		s.Run(s.source(nats.SourceConfig{}))
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
+		t.Run(retention.String(), func(t *testing.T) {
+			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: retention}), newMemory()
+			s.Before = func(context.Context, []receive.Delivery) { time.Sleep(20 * time.Millisecond) } // so that faults hit messages in flight
+			for range 3 {
+				s.Run(remembering{s.source(nats.SourceConfig{}), m})
+			}
+			for _, n := range nodes {
+				s.send(200, 0)
+				s.Await(s.sent - 100)
+				s.must(s.js.Conn().Publish("$JS.API.CONSUMER.LEADER.STEPDOWN."+s.name+"."+numbered.Consumer, nil))
+				s.send(200, 0)
+				s.must(n.Kill(t.Context()))
+				s.send(200, 0)
+				s.Await(s.sent)
+				s.must(n.Start(t.Context()))
+			}
+			s.awaitAll()
+			s.wantNoLoss(m)
+		})
 	}
-	for _, n := range nodes {
-		s.send(200, 0)
-		s.Await(s.sent - 100)
-		s.must(s.js.Conn().Publish("$JS.API.CONSUMER.LEADER.STEPDOWN."+s.name+"."+numbered.Consumer, nil))
-		s.send(200, 0)
-		s.must(n.Kill(t.Context()))
-		s.send(200, 0)
-		s.Await(s.sent)
-		s.must(n.Start(t.Context()))
-	}
-	s.awaitAll()
 }
