@@ -17,7 +17,8 @@ const lately = 3 * reportEvery
 // trims is what a reader knows about messages that the stream has dropped. The server does not tell a durable about
 // them. It goes on with the stream's first message.
 type trims struct {
-	seq uint64 // each message up to here is stored or reported
+	seq   uint64 // each message up to here is stored or reported
+	fresh bool   // seq is unknown until the first delivery
 
 	// The rest is for a durable with a filter.
 	caughtUp time.Time // Past.CaughtUp before the last Store, during which the waiting messages may have expired
@@ -28,8 +29,10 @@ type trims struct {
 
 // position returns the sequence up to which the stream may drop messages.
 func position(info *jetstream.ConsumerInfo) uint64 {
-	if info.AckFloor.Consumer == 0 { // the floor does not tell where the durable began
-		return max(floor(info), info.Delivered.Stream)
+	acked, delivered := info.AckFloor, info.Delivered
+	// The floor does not tell where a durable began. In a cluster, it can also stay behind messages that are acknowledged.
+	if acked.Consumer == 0 || delivered.Stream+acked.Consumer <= acked.Stream+delivered.Consumer {
+		return max(floor(info), delivered.Stream)
 	}
 	return floor(info)
 }
@@ -37,7 +40,9 @@ func position(info *jetstream.ConsumerInfo) uint64 {
 // checkTrimsAtStart reports what the stream has dropped while no instance was reading.
 func (r *reader) checkTrimsAtStart(ctx context.Context, info *jetstream.ConsumerInfo) error {
 	r.trims = trims{seq: position(info), caughtUp: r.memory.Past().CaughtUp}
-	if r.filtered() && info.NumWaiting > 0 && time.Since(r.trims.caughtUp) < lately {
+	// In a cluster, a new durable needs a moment to tell where it begins.
+	r.trims.fresh = info.Delivered.Stream == 0 && info.TimeStamp.Sub(info.Created) < lately
+	if r.trims.fresh || r.filtered() && info.NumWaiting > 0 && time.Since(r.trims.caughtUp) < lately {
 		return nil
 	}
 	return r.reportTrim(ctx, nil, false)
@@ -47,6 +52,12 @@ func (r *reader) checkTrimsAtStart(ctx context.Context, info *jetstream.Consumer
 // If follows is true, no other instance has got a message in between.
 func (r *reader) checkTrims(ctx context.Context, batch []*message, follows bool) (err error) {
 	t := &r.trims
+	if t.fresh {
+		if len(batch) == 0 {
+			return nil
+		}
+		t.seq, t.fresh = batch[0].seq-1, false
+	}
 	t.seq = max(t.seq, r.seq)
 	if !r.filtered() {
 		if len(batch) > 0 && absent(batch, t.seq, batch[len(batch)-1].seq) > 0 {

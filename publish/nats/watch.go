@@ -25,7 +25,7 @@ func (r *reader) watch(ctx context.Context, at uint64) error {
 			continue
 		}
 		if at = max(at, floor(info)); taken {
-			if err := r.memory.Lost(ctx, loss.Shared(r.Stream, r.durable.String())); err != nil {
+			if err := r.memory.Lost(ctx, loss.Shared(r.Stream, r.String())); err != nil {
 				return err
 			}
 		}

@@ -160,6 +160,9 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 			s.send(30, 0)
 			s.awaitAll()
 			fail(s, 10)
+			var before int
+			m.with(func() { before = m.reports })
+			s.awaitMemory(m, "a new connection", func() bool { return m.reports > before })
 			for _, n := range []int{1, 4, 20} {
 				s.send(n, 0)
 				s.awaitAll()

@@ -216,11 +216,13 @@ func TestSourceCatchesUp(t *testing.T) {
 			s := newShop(t, b.Address, jetstream.StreamConfig{})
 			s.junk("a", 1)
 			config := jetstream.ConsumerConfig{AckWait: time.Hour, DeliverPolicy: policy}
-			if policy == jetstream.DeliverByStartSequencePolicy {
+			switch policy {
+			case jetstream.DeliverByStartSequencePolicy:
 				config.OptStartSeq = 2
-			} else if policy == jetstream.DeliverByStartTimePolicy {
+			case jetstream.DeliverByStartTimePolicy:
 				start := s.stream().CachedInfo().State.LastTime.Add(time.Nanosecond)
 				config.OptStartTime = &start
+			default:
 			}
 			c := s.durable(config)
 			s.send(4, 0)
@@ -452,6 +454,9 @@ func TestSourceInACluster(t *testing.T) {
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
 			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: retention}), newMemory()
+			s.junk("a", 5) // older than the consumer
+			s.send(1, 0)
+			s.trim(1)
 			s.Before = func(context.Context, []receive.Delivery) { time.Sleep(20 * time.Millisecond) } // so that faults hit messages in flight
 			for range 3 {
 				s.Run(remembering{s.source(nats.SourceConfig{}), m})
