@@ -27,8 +27,8 @@ type ReceiverState struct {
 	Source string `json:"source,omitempty"`
 	// Start is the time from which a new group or subscription reads. It is zero for the oldest message.
 	Start time.Time `json:"start,omitzero"`
-	// Since is when the consumer first ran with this source. CaughtUp is when the broker last had no message
-	// left for it. Either is zero if it is unknown.
+	// Since is when the consumer first ran with this source. CaughtUp is the last time up to which it has
+	// taken all of the broker's messages. Either is zero if it is unknown.
 	Since    time.Time `json:"since,omitzero"`
 	CaughtUp time.Time `json:"caught_up,omitzero"`
 	// Running is false if the receiver has stopped, or has not reported for 30 seconds.

@@ -23,18 +23,29 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
 	}
+	merged := r.State().Losses >= survey.MostLosses
+	if merged { // a consumer that is overrun again and again must not fill its outbox
+		loss.ID, reason = "more "+time.Now().UTC().Format("2006-01-02T15"), reason+"; further losses of this hour get no notice"
+	}
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
 		ID: derive(received.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: received.Lost,
 		Payload: payload, Headers: map[string]string{received.Reason: reason}, Delay: never,
 	}
 	fresh, err := r.writeAgain(ctx, []message{{Message: notice}})
-	if len(fresh) == 0 || err != nil {
+	if err != nil {
 		return r.wrap("record a loss", err)
+	}
+	r.change(func(s *outbox.ReceiverState) {
+		if len(fresh) > 0 || merged {
+			s.Lost, s.Losses = s.Lost+max(loss.Messages, 0), min(s.Losses+len(fresh), survey.MostLosses)
+		}
+	})
+	if len(fresh) == 0 {
+		return nil
 	}
 	r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "reason", reason,
 		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
-	r.change(func(s *outbox.ReceiverState) { s.Lost, s.Losses = s.Lost+max(loss.Messages, 0), s.Losses+1 })
 	return nil
 }
 

@@ -24,7 +24,7 @@ type Memory interface {
 type Past struct {
 	// Identity tells the consumer's outbox from all others, in 16 letters and digits. It is empty if the outbox has no id.
 	Identity string
-	// CaughtUp is when [Sink.Waiting] last reported 0. It is zero if that has never happened.
+	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
 	CaughtUp time.Time
 	// Resume is where a group or subscription that has vanished must begin again. Older messages were stored, and the
 	// inbox may have forgotten them. It is zero if CaughtUp is.

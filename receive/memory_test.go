@@ -2,6 +2,7 @@ package receive_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,20 @@ func TestLossStaysUntilItIsDiscarded(t *testing.T) {
 	await.True(t, "the count to end", func() bool { return f.r.State().Losses == 0 })
 }
 
+func TestManyLossesShareANotice(t *testing.T) {
+	const n = 100
+	f := start(t, receive.Config{})
+	for i := range n {
+		f.ask(func(ctx context.Context, m receive.Memory) error {
+			return m.Lost(ctx, receive.Loss{ID: fmt.Sprint(i), Topic: "orders", Messages: 2, Reason: "trimmed"})
+		})
+	}
+	s, err := f.o.Stats(t.Context())
+	if f.must(err); s.Scheduled < survey.MostLosses || s.Scheduled > n/2 || f.r.State().Lost != 2*n {
+		t.Errorf("got %d notices and %d lost messages, want about 20 and %d", s.Scheduled, f.r.State().Lost, 2*n)
+	}
+}
+
 func TestPastOutlastsRestarts(t *testing.T) {
 	f := start(t, receive.Config{})
 	first := f.past()
@@ -88,7 +103,17 @@ func TestPastOutlastsRestarts(t *testing.T) {
 	if waiting(0, context.Canceled); !f.past().CaughtUp.IsZero() {
 		t.Error("a source with a backlog or a missing topic counts as caught up")
 	}
-	waiting(0, nil)
+	waiting(2, nil)
+	f.store(step(t, "k", 1))
+	if waiting(1, nil); !f.past().CaughtUp.IsZero() {
+		t.Error("a consumer that has taken one of two messages counts as caught up")
+	}
+	f.store(step(t, "k", 2))
+	waiting(5, nil)
+	busy := f.past().CaughtUp
+	if waiting(0, nil); busy.IsZero() || !f.past().CaughtUp.After(busy) {
+		t.Errorf("the consumer caught up at %v while it was busy, and at %v when it was idle", busy, f.past().CaughtUp)
+	}
 	caughtUp := f.past().CaughtUp
 	f = f.restart(receive.Config{})
 	got := f.past()

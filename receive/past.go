@@ -3,7 +3,6 @@ package receive
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -29,8 +28,7 @@ func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
 			own.Since = time.Now().UTC()
 		}
 		for _, s := range earlier {
-			start, clipped := strings.CutSuffix(s.Source, "…")
-			if s.Consumer != r.cfg.Name || s.Since.IsZero() || s.Source != source && (!clipped || !strings.HasPrefix(source, start)) {
+			if s.Consumer != r.cfg.Name || s.Source != source || s.Since.IsZero() {
 				continue
 			}
 			if s.Since.Before(own.Since) {
@@ -41,6 +39,27 @@ func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
 			}
 		}
 	})
+}
+
+// A sample is a count of the messages that wait at the broker.
+type sample struct {
+	at    time.Time
+	taken int64 // the instance's count of deliveries once it has taken that many more
+}
+
+// noteWaiting advances CaughtUp. A busy consumer never sees an empty broker, but it sees that it has
+// taken as many messages as were waiting at the last count.
+func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
+	last, now, taken := r.sample, time.Now().UTC(), s.Stored+s.Undecodable
+	if r.sample = (sample{}); s.Waiting < 0 || r.warning != "" {
+		return
+	}
+	switch r.sample = (sample{now, taken + s.Waiting}); {
+	case s.Waiting == 0:
+		s.CaughtUp = now
+	case taken >= last.taken && last.at.After(s.CaughtUp):
+		s.CaughtUp = last.at
+	}
 }
 
 func (s *session) Past() Past {

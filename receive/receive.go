@@ -142,6 +142,7 @@ type Receiver struct {
 	doubtedUntil  time.Time   // until then, a success does not end the failure
 	loggedAt      time.Time   // when a failure was last logged
 	undecodableAt time.Time   // when an undecodable message was last logged
+	sample        sample      // the last count of waiting messages
 	pending       *time.Timer // the report that follows a Publish
 }
 

@@ -45,7 +45,7 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 		}
 		return fmt.Errorf("receive: %w", err)
 	}
-	if !r.begin(source.String()) {
+	if !r.begin(describe(source)) {
 		return fmt.Errorf("receive: %w: the receiver is running already: make another", outbox.ErrInvalid)
 	}
 	r.log.InfoContext(ctx, "receiver started", "source", source.String(), "owner", r.cfg.Owner)
@@ -129,9 +129,8 @@ func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
 func (s *session) Waiting(n int64) {
 	s.connected.Store(true)
 	s.r.change(func(state *outbox.ReceiverState) {
-		if state.Waiting = max(n, -1); n == 0 && s.r.warning == "" {
-			state.CaughtUp = time.Now().UTC()
-		}
+		state.Waiting = max(n, -1)
+		s.r.noteWaiting(state)
 	})
 	if s.refused.Load() == nil {
 		s.r.works()

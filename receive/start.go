@@ -30,7 +30,7 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 			r.log.WarnContext(ctx, "this consumer has the default prefix: if the service also sends messages, stop it and give it another")
 		}
 	}
-	r.recall(earlier, source.String())
+	r.recall(earlier, describe(source))
 	return r.position(ctx, source, earlier, unread == nil), nil
 }
 

@@ -39,6 +39,9 @@ func (r *Receiver) change(f func(*outbox.ReceiverState)) {
 	}
 }
 
+// describe returns a source's description in a form that a report keeps whole.
+func describe(source Source) string { return fit(source.String(), 300) }
+
 // begin marks the receiver as running, and reports whether it was not.
 func (r *Receiver) begin(source string) (ok bool) {
 	r.change(func(s *outbox.ReceiverState) {
@@ -76,10 +79,14 @@ func (r *Receiver) works() {
 // warn replaces the source's warning.
 func (r *Receiver) warn(err error) {
 	r.change(func(s *outbox.ReceiverState) {
-		if r.warning = ""; err != nil {
-			r.warning, s.Failure = err.Error(), err.Error()
+		if err == nil {
+			r.warning = ""
+			return
+		}
+		if r.warning != err.Error() {
 			r.log.Warn("receiver gets only some messages", "error", err)
 		}
+		r.warning, s.Failure = err.Error(), err.Error()
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/ui"
 )
@@ -32,6 +33,14 @@ func TestConsumerOverview(t *testing.T) {
 	c.awaits("/", "Stalled: no receiver works: the queue &lt;orders&gt;: &lt;b&gt;refused", `"in-broker">unknown<`, "badge stopped")
 	shop := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: producer}, ui.Member{Name: "b", Outbox: box}), ""}
 	shop.sees(shop.lists("/", "b stalled, a ok"), "Stalled: no receiver works", "consumer billing: duplicates 2, undecodable 1")
+}
+
+func TestLossIsShown(t *testing.T) {
+	box := uitest.NewBox(t, 2)
+	uitest.Receive(t, box, "east", uitest.Source{Loss: &receive.Loss{ID: "1", Topic: "orders", Messages: 80, Reason: "<b>trimmed"}})
+	client{t, uitest.NewPage(t, box, ui.Config{}), ""}.awaits("/", "80 lost: &lt;b&gt;trimmed", `href="/parked?state=scheduled"`)
+	shop := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: uitest.NewBox(t, 2)}, ui.Member{Name: "b", Outbox: box}), ""}
+	shop.sees(shop.lists("/", "b lost, a ok"), "80 lost: &lt;b&gt;trimmed")
 }
 
 var foundAt = regexp.MustCompile(`class="two" href="/outboxes/(\w+)/">.*\s*<td class="state"><span class="badge[^>]*>([\w ]+)`)

@@ -12,11 +12,14 @@ import (
 
 	driverpkg "github.com/go-sql-driver/mysql"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/mysql"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // onOwnServers runs test on the servers that were started for the tests, whose global
@@ -126,6 +129,14 @@ func TestSmallPackets(t *testing.T) {
 		f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{nearly}))
 		f.OK(tx.Commit())
 		f.Is("ready", len(f.ReadyTopics()), len(messages)+1)
+
+		r, err := receive.New(f.Box(f.DB), receive.Config{})
+		f.OK(err)
+		defer r.Close()
+		large := outbox.Message{ID: over.ID, Topic: "over", Payload: over.Payload}
+		if err := errors.Join(r.Publish(t.Context(), []relay.Message{{Message: large}})...); err == nil || !strings.Contains(err.Error(), "--max-payload") {
+			t.Errorf("a receiver got %v, want an error that names its limit", err)
+		}
 	})
 }
 

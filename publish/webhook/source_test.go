@@ -187,7 +187,7 @@ func TestSourceAsksToRetry(t *testing.T) {
 		synctest.Wait()
 		wantRetry(t, "after Receive", post(t, s, "late"))
 		if got := k.got(); len(got) != 2 || len(got[1]) != 1 || got[1][0].ID != "failed" || time.Since(began) > 0 {
-			t.Errorf("after %v the batches are %q; want only held and failed, at once", time.Since(began), got)
+			t.Errorf("after %v the batches are %+v; want only held and failed, at once", time.Since(began), got)
 		}
 
 		receiving(t, s, nil)

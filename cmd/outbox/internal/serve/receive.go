@@ -30,9 +30,10 @@ Options for TLS and logins are those of --publish; see docs/publishers.md. The g
 durable or queue is named after the consumer, and starts at the oldest message. Give
 each consumer its own --prefix or --name, or they would split the messages.
 
-What cannot be decoded is stored too, and the relay makes it dead. The inbox table
-keeps each id to tell duplicates. It grows until the relay's --inbox-retention
-purges it.
+What cannot be decoded is stored too, and the relay makes it dead. After a requeue,
+a receiver decodes it again. If the broker has lost messages, outbox status shows
+that until you acknowledge it. The inbox table keeps each id to tell duplicates. It
+grows until the relay's --inbox-retention purges it.
 
 If the database is not ready at startup, it exits with 1. With --wait-for-database
 it waits for one that is slow or away. Later it waits out failures of the database
