@@ -34,8 +34,12 @@ type member struct {
 	wanted []string
 	start  int64
 	sink   receive.Sink
+	memory receive.Memory
 	kafka  *kgo.Client
-	topics map[string]topicID
+	topics map[string]topicID // until it begins, those of the member before it
+
+	mu        sync.Mutex
+	positions positions // after the last poll
 }
 
 // run joins the group, and stores records until ctx ends or anything fails.
@@ -44,7 +48,16 @@ func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(leaveTimeout, kill) })()
-	m.kafka, err = newClient(slices.Concat(options, m.ignoreStale(), []kgo.Opt{kgo.WithContext(alive), kgo.ConsumerGroup(m.group)})...)
+	polling, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	assigned := kgo.OnOffsetsFetched(func(session context.Context, _ *kgo.Client, answer *kmsg.OffsetFetchResponse) error {
+		err := m.assigned(session, answer)
+		if err != nil && session.Err() == nil && !isMissing(err) {
+			stop(err) // after a timeout, the client would try again in silence
+		}
+		return err
+	})
+	m.kafka, err = newClient(append(slices.Clip(options), assigned, kgo.WithContext(alive), kgo.ConsumerGroup(m.group))...)
 	if err != nil {
 		return err
 	}
@@ -55,7 +68,6 @@ func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
-	polling, stop := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer stop(nil)
@@ -63,6 +75,10 @@ func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
 	m.kafka.AddConsumeTopics(slices.Collect(maps.Keys(m.topics))...)
 	for polling.Err() == nil {
 		fetches := m.poll(polling)
+		m.advance(fetches)
+		if err := m.repair(ctx, fetches); err != nil {
+			return err
+		}
 		if err := m.store(ctx, fetches); err != nil {
 			return err
 		}
@@ -110,14 +126,16 @@ func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
 }
 
 // commit commits all that was polled, except in partitions that the member has given up since.
-// It marks each offset with its topic's id.
+// It gives each offset a mark.
 func (m *member) commit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
+	identity := m.memory.Past().Identity
 	err := m.kafka.CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
 		for _, topic := range request.Topics {
-			for i := range topic.Partitions {
-				topic.Partitions[i].Metadata = new(mark(m.topics[topic.Topic]))
+			for i, p := range topic.Partitions {
+				at := m.position(partitionOf{topic.Topic, p.Partition})
+				topic.Partitions[i].Metadata = new(mark{m.topics[topic.Topic], at.newest, identity}.String())
 			}
 		}
 		return nil
@@ -128,12 +146,12 @@ func (m *member) commit(ctx context.Context) error {
 	return fmt.Errorf("commit offsets: %w", err)
 }
 
-// failure returns the first error of a poll that neither the client nor the next look deals with.
+// failure returns the first error of a poll that is not left to repair, the client or the next look.
 func failure(fetches kgo.Fetches) error {
 	for _, f := range fetches.Errors() {
 		_, rewound := errors.AsType[*kgo.ErrDataLoss](f.Err)
 		switch {
-		case rewound, isMissing(f.Err), is(f.Err, context.Canceled, context.DeadlineExceeded):
+		case rewound, isMissing(f.Err), is(f.Err, kerr.OffsetOutOfRange, context.Canceled, context.DeadlineExceeded):
 		case is(f.Err, kerr.UnknownMemberID, kerr.IllegalGeneration): // after a stall, the client joins again
 		case f.Topic == "":
 			return f.Err

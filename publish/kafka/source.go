@@ -62,7 +62,7 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), // so that the committed offset passes the end of a transaction
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // the member reports the loss, and moves on by itself
 	})}
 	creating.Lock()
 	defer creating.Unlock()
@@ -77,25 +77,27 @@ func (s *Source) String() string { return "Kafka " + strings.Join(s.cfg.Topics, 
 
 // StartingAt implements [receive.Starter].
 func (s *Source) StartingAt(t time.Time) receive.Source {
-	start := max(0, t.UnixMilli())
-	return &Source{cfg: s.cfg, start: start, options: append(slices.Clip(s.options), kgo.ConsumeStartOffset(kgo.NewOffset().AfterMilli(start)))}
+	return &Source{cfg: s.cfg, options: s.options, start: max(0, t.UnixMilli())}
 }
 
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
+	var topics map[string]topicID
 	for {
-		m := &member{group: group, wanted: s.cfg.Topics, start: s.start, sink: sink}
+		m := &member{group: group, wanted: s.cfg.Topics, start: s.start, sink: sink, memory: receive.MemoryOf(sink), topics: topics, positions: make(positions)}
 		switch err := m.run(ctx, s.options); {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(err, errTopicsChanged):
+			topics = m.topics
 		case is(err, kerr.GroupAuthorizationFailed):
 			return fmt.Errorf("kafka source: %w: the user needs the permission Read on the group %q", err, group)
 		case is(err, kerr.TopicAuthorizationFailed):
 			return fmt.Errorf("kafka source: %w: the user needs the permission Read on the topic", err)
 		case is(err, kerr.InconsistentGroupProtocol):
-			return fmt.Errorf("kafka source: %w: another kind of client uses the group %q: stop it, or choose another group", err, group)
+			return fmt.Errorf("kafka source: %w: another kind of client uses the group %q: stop it. Another group would also do, but it "+
+				"starts at the oldest record, so messages older than the inbox's retention would be handled again", err, group)
 		case is(err, kerr.InvalidSessionTimeout):
 			return fmt.Errorf("kafka source: %w: set the brokers' group.min.session.timeout.ms to 6000, or pass kgo.SessionTimeout", err)
 		default:

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/receive"
 )
 
 // topicID tells a topic from an earlier one of the same name. It is zero before Kafka 2.8.
@@ -23,13 +21,14 @@ type topicID = [16]byte
 type layout struct {
 	ids        map[string]topicID
 	partitions map[string][]int32
+	missing    map[string]bool
 	absent     error // names the topics that are missing or forbidden
 }
 
 func (m *member) describe(ctx context.Context) (layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	l := layout{ids: make(map[string]topicID), partitions: make(map[string][]int32)}
+	l := layout{ids: make(map[string]topicID), partitions: make(map[string][]int32), missing: make(map[string]bool)}
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range m.wanted {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
@@ -42,6 +41,7 @@ func (m *member) describe(ctx context.Context) (layout, error) {
 		name := *cmp.Or(topic.Topic, new(""))
 		switch err := kerr.ErrorForCode(topic.ErrorCode); {
 		case isMissing(err):
+			l.missing[name] = true
 			l.absent = errors.Join(l.absent, fmt.Errorf("topic %q does not exist: create it (kafka-topics.sh --bootstrap-server HOST:PORT --create --topic %s)", name, name))
 		case err != nil:
 			l.absent = errors.Join(l.absent, fmt.Errorf("topic %q: %w", name, err))
@@ -55,14 +55,30 @@ func (m *member) describe(ctx context.Context) (layout, error) {
 	return l, nil
 }
 
+// deletedOf returns a loss for each of the earlier topics that is gone.
+func (l layout) deletedOf(earlier map[string]topicID) (losses []receive.Loss) {
+	for name, before := range earlier {
+		if now := l.ids[name]; l.missing[name] || now != before && now != (topicID{}) && before != (topicID{}) {
+			losses = append(losses, deleted(name, before))
+		}
+	}
+	return losses
+}
+
 // begin finds the topics and reports the lag. One absent topic does not stop the others.
 func (m *member) begin(ctx context.Context) error {
 	if err := ping(ctx, m.kafka); err != nil {
 		return fmt.Errorf("%w: %w", errNoBroker, err)
 	}
 	l, err := m.describe(ctx)
-	if m.topics = l.ids; err != nil || len(l.ids) == 0 {
-		return cmp.Or(err, l.absent, errNoBroker)
+	if err != nil {
+		return err
+	}
+	if err := m.lost(ctx, l.deletedOf(m.topics)); err != nil {
+		return err
+	}
+	if m.topics = l.ids; len(l.ids) == 0 {
+		return cmp.Or(l.absent, errNoBroker)
 	}
 	m.sink.Warn(l.absent)
 	return m.report(ctx, l)
@@ -89,41 +105,4 @@ func (m *member) recheck(ctx context.Context) (layout, error) {
 		err = errTopicsChanged
 	}
 	return l, err
-}
-
-// markPrefix begins the metadata of the offsets that a source commits.
-const markPrefix = "outbox topic "
-
-func mark(id topicID) string {
-	if id == (topicID{}) {
-		return "" // the offset stays valid when an upgrade gives the topic an id
-	}
-	return fmt.Sprintf("%s%x", markPrefix, id)
-}
-
-// isStale reports whether an offset's metadata names an earlier topic of the same name. Brokers delete
-// a topic's offsets with it, but accept a late commit. Using that would skip the new topic's first records.
-func (m *member) isStale(topic string, metadata *string) bool {
-	return metadata != nil && strings.HasPrefix(*metadata, markPrefix) && *metadata != mark(m.topics[topic])
-}
-
-// ignoreStale returns the options that start a partition with a stale offset at its oldest record.
-// The client calls the two functions in turn.
-func (m *member) ignoreStale() []kgo.Opt {
-	var fetched atomic.Pointer[kmsg.OffsetFetchResponse]
-	note := func(_ context.Context, _ *kgo.Client, answer *kmsg.OffsetFetchResponse) error {
-		fetched.Store(answer)
-		return nil
-	}
-	adjust := func(_ context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-		for _, topic := range fetched.Load().Topics {
-			for _, p := range topic.Partitions {
-				if _, assigned := starts[topic.Topic][p.Partition]; assigned && m.isStale(topic.Topic, p.Metadata) {
-					starts[topic.Topic][p.Partition] = kgo.NewOffset().AtStart()
-				}
-			}
-		}
-		return starts, nil
-	}
-	return []kgo.Opt{kgo.OnOffsetsFetched(note), kgo.AdjustFetchOffsetsFn(adjust)}
 }
