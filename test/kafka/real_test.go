@@ -99,6 +99,10 @@ func runSuites(t *testing.T, address string, b process) {
 	t.Run("source", func(t *testing.T) {
 		target := sourceTarget(address)
 		target.Kill, target.Start = b.Kill, b.Start
+		if server, ok := b.(*kafkatest.Server); ok {
+			target.CutBack = server.CutBack
+		}
 		sourcetest.Run(t, target)
 	})
+	t.Run("positions", func(t *testing.T) { testPositions(t, r) })
 }

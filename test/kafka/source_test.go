@@ -20,8 +20,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
-	"github.com/outbox-suite/outbox/receive"
-	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/test/internal/kafkatest"
 )
 
@@ -32,48 +30,6 @@ func TestSource(t *testing.T) {
 	target := sourceTarget(b.Address, kafkatest.Auth())
 	target.Kill, target.Start, target.Secret = b.Kill, b.Start, password
 	sourcetest.Run(t, target)
-}
-
-// sourceTarget returns the suite's target for a single broker.
-func sourceTarget(address string, options ...kgo.Opt) sourcetest.Target {
-	through := func(addr string) []kgo.Opt { return append([]kgo.Opt{via(addr)}, options...) }
-	open := func(_ context.Context, addr, topic string) (receive.Source, error) {
-		return kafka.NewSource(addr, kafka.SourceConfig{Topics: []string{topic}}, through(addr)...)
-	}
-	r := reader{address, through(address)}
-	return sourcetest.Target{
-		New:   func(ctx context.Context, topic string) (receive.Source, error) { return open(ctx, address, topic) },
-		Topic: func(ctx context.Context) (string, error) { return r.newTopic(ctx, 3, nil) },
-		Publisher: func(context.Context) (relay.Publisher, error) {
-			return kafka.Connect(address, kafka.Config{}, r.options...)
-		},
-		Send: func(ctx context.Context, topic string, headers map[string]string, body []byte) error {
-			k, err := r.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-			if err != nil {
-				return err
-			}
-			defer k.Close()
-			record := &kgo.Record{Topic: topic, Value: body}
-			for name, value := range headers {
-				record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
-			}
-			return k.ProduceSync(ctx, record).FirstErr()
-		},
-		Prefix:  "ce_",
-		Network: &sourcetest.Network{Address: address, New: open},
-		Recreate: func(ctx context.Context, topic string) error {
-			k, err := r.client()
-			if err != nil {
-				return err
-			}
-			defer k.Close()
-			if err := kafkatest.DeleteTopic(ctx, k, topic); err != nil {
-				return err
-			}
-			return await.Poll(ctx, func(ctx context.Context) error { return kafkatest.CreateTopic(ctx, k, topic, 3, nil) })
-		},
-		Patience: await.Patience,
-	}
 }
 
 // orders starts a cluster whose topic "orders" has one partition.

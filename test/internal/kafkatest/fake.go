@@ -26,6 +26,7 @@ func Auth() kgo.Opt { return kgo.SASL(plain.Auth{User: User, Pass: Password}.AsM
 type Server struct {
 	proctest.Process
 	Address string // host:port
+	dir     string // of Apache Kafka
 }
 
 // New starts kfake, which speaks Kafka's protocol, as a child of the test binary. It is killed when the test ends.

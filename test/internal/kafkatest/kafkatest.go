@@ -59,7 +59,7 @@ func StartCluster(tb testing.TB, size int, settings ...string) []*Server {
 	script, all := Script(tb), make([]*Server, size)
 	var controllers, voters []string
 	for id := range all {
-		all[id] = &Server{Address: freeport.Address(freeport.For(tb))}
+		all[id] = &Server{Address: freeport.Address(freeport.For(tb)), dir: tb.TempDir()}
 		controllers = append(controllers, freeport.Address(freeport.For(tb)))
 		voters = append(voters, fmt.Sprintf("%d@%s", id, controllers[id]))
 	}
@@ -75,7 +75,7 @@ func StartCluster(tb testing.TB, size int, settings ...string) []*Server {
 	for id, s := range all {
 		listeners := fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.Address, controllers[id])
 		// The log goes to standard output, which only a failed start prints.
-		s.Args = slices.Concat([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", script, "serve", tb.TempDir(), fmt.Sprint("node.id=", id), listeners}, common)
+		s.Args = slices.Concat([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", script, "serve", s.dir, fmt.Sprint("node.id=", id), listeners}, common)
 		for _, setting := range settings {
 			if more, ok := strings.CutPrefix(setting, "listeners="); ok {
 				setting = listeners + "," + more
