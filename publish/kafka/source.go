@@ -97,7 +97,7 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 			return fmt.Errorf("kafka source: %w: the user needs the permission Read on the topic", err)
 		case is(err, kerr.InconsistentGroupProtocol):
 			return fmt.Errorf("kafka source: %w: another kind of client uses the group %q: stop it. Another group would also do, but it "+
-				"starts at the oldest record, so messages older than the inbox's retention would be handled again", err, group)
+				"may start at the oldest record, and then messages older than the inbox's retention are handled again", err, group)
 		case is(err, kerr.InvalidSessionTimeout):
 			return fmt.Errorf("kafka source: %w: set the brokers' group.min.session.timeout.ms to 6000, or pass kgo.SessionTimeout", err)
 		default:
