@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/received"
 )
 
 // fate is the outcome of the transaction that wrote a message.
@@ -182,8 +183,10 @@ func sumOf(m *outbox.Message) [sha256.Size]byte {
 	add(cmp.Or(m.ContentType, "application/json"))
 	add(string(m.Payload))
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
-		add(name)
-		add(m.Headers[name])
+		if name != received.Via { // a receiver adds it
+			add(name)
+			add(m.Headers[name])
+		}
 	}
 	return [sha256.Size]byte(h.Sum(nil))
 }

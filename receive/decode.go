@@ -71,7 +71,7 @@ func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
 		e.Message, err = c.readPlain(d, spare)
 		return e, err
 	default:
-		return e, errors.New(received.NotAnEvent)
+		return e, errors.New("it is not a CloudEvent: to accept plain messages, give --plain or set Plain, and then requeue it")
 	}
 	// An event with an id has all required attributes. The error is then about an optional one, such as a
 	// sequence that is no number, and that must not cost the message.

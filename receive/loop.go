@@ -10,14 +10,12 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/internal/received"
 )
 
-const (
-	// via is the header that has a mark for each outbox that has received a message.
-	via = "originvia"
-	// mostMarks bounds that header, and so the longest loop that a receiver sees.
-	mostMarks = 16
-)
+// mostMarks bounds the header [received.Via], and so the longest loop that a receiver sees.
+const mostMarks = 16
 
 var errLoop = errors.New("it has come back to an outbox that it had left: publish this outbox's messages somewhere else, and discard this copy")
 
@@ -50,7 +48,7 @@ func visit(headers map[string]string, identity string, id uuid.UUID) (again bool
 	if identity == "" {
 		return false
 	}
-	mark, marks := digest(identity+id.String()), strings.Fields(headers[via])
-	headers[via] = strings.Join(append(marks[max(0, len(marks)-mostMarks+1):], mark), " ")
+	mark, marks := digest(identity+id.String()), strings.Fields(headers[received.Via])
+	headers[received.Via] = strings.Join(append(marks[max(0, len(marks)-mostMarks+1):], mark), " ")
 	return slices.Contains(marks, mark)
 }

@@ -25,7 +25,7 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 	}
 	merged := r.State().Losses >= survey.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
-		loss.ID, reason = "more "+time.Now().UTC().Format("2006-01-02T15"), reason+"; further losses of this hour get no notice"
+		loss.ID, reason = "more "+thisHour(), reason+"; further losses of this hour get no notice"
 	}
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
@@ -48,6 +48,8 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
 	return nil
 }
+
+func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 
 // countLosses counts the losses that no operator has acknowledged, whichever instance has noticed them.
 func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats) error {

@@ -17,7 +17,7 @@ import (
 const remembered = 6 * 24 * time.Hour
 
 const mixed = "a producer enqueues into the outbox %q, so its relays cannot tell incoming messages from outgoing ones: " +
-	"give the consumer another prefix, as with --prefix billing"
+	"give the consumer and its relay another prefix, as with --prefix billing; if that relay has run here, it has taken outgoing messages, so replay them"
 
 // refuseMixed fails if a producer uses the outbox. It looks at some messages of each table.
 func (r *Receiver) refuseMixed(ctx context.Context) error {
@@ -53,7 +53,7 @@ func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error 
 	if found, err := r.anyOutgoing(ctx, ids); !found {
 		return err
 	}
-	return r.lose(ctx, Loss{ID: "mixed " + time.Now().UTC().Format(time.DateOnly), Reason: fmt.Sprintf(mixed, r.outbox.Tables().Prefix)})
+	return r.lose(ctx, Loss{ID: "mixed " + thisHour(), Reason: fmt.Sprintf(mixed, r.outbox.Tables().Prefix)})
 }
 
 // settledWithin returns the first few messages that were published within the last d.
@@ -89,7 +89,7 @@ func (r *Receiver) anyOutgoing(ctx context.Context, ids []uuid.UUID) (bool, erro
 			headers, err = r.headersOf(ctx, ids[i])
 		}
 		// The inbox may have forgotten an old or replayed message, and never had a copy.
-		if len(rows) == 1 && rows[0].Age < remembered && rows[0].Replay == 0 && headers != nil && headers[via]+headers[received.ReplayOf]+headers[received.Reason] == "" {
+		if len(rows) == 1 && rows[0].Age < remembered && rows[0].Replay == 0 && headers != nil && headers[received.Via]+headers[received.ReplayOf]+headers[received.Reason] == "" {
 			return true, nil
 		}
 	}

@@ -68,7 +68,7 @@ func (s *session) Past() Past {
 	if past.CaughtUp.IsZero() {
 		return past
 	}
-	if past.Resume = time.Now().Add(-lookBack).Truncate(time.Hour); past.CaughtUp.Add(-skew).Before(past.Resume) {
+	if past.Resume = time.Now().Add(-lookBack); past.CaughtUp.Add(-skew).Before(past.Resume) {
 		past.Resume = past.CaughtUp.Add(-skew)
 	}
 	if past.Resume.After(past.Recent) {

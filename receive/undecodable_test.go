@@ -64,7 +64,7 @@ func TestRequeueDecodesAgain(t *testing.T) {
 func TestRequeueDecodesWhatAnOlderReleaseKept(t *testing.T) {
 	f := start(t, receive.Config{})
 	f.store(receive.Delivery{ID: "1", Topic: "t", Body: []byte("1")})
-	f.exec(`UPDATE outbox SET headers = json_remove(headers, '$."outbox-delivery"')`)
+	f.exec(`UPDATE outbox SET headers = json_object('outbox-reason', 'it is not a CloudEvent: to accept plain messages, give --plain or set Plain')`)
 	f.wantSteps(0)
 	f.requeue(receive.Config{Plain: true}).wantSteps(1)
 }

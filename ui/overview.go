@@ -153,7 +153,7 @@ func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list 
 		list = append(list, finding{Text: "Stalled: " + visible(c.Stall)})
 	}
 	for _, loss := range c.Losses {
-		list = append(list, finding{"Lost: " + visible(loss.Text()) + ".", "parked?state=scheduled", "Discard the notice to acknowledge this"})
+		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?state=scheduled", "Look at the notice"})
 	}
 	if s.Dead > 0 {
 		what := " messages are dead and need a person."

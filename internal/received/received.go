@@ -16,14 +16,14 @@ const (
 	Delivery = "outbox-delivery"
 )
 
-// NotAnEvent is the reason for a plain message that the receiver does not accept.
-const NotAnEvent = "it is not a CloudEvent: to accept plain messages, give --plain or set Plain"
-
 // Redecodes reports whether a receiver can decode an undecodable message again. Older releases kept no
 // [Delivery], but a plain message needs none.
 func Redecodes(headers map[string]string) bool {
-	return headers[Delivery] != "" || headers[Reason] == NotAnEvent
+	return headers[Delivery] != "" || headers[Reason] == "it is not a CloudEvent: to accept plain messages, give --plain or set Plain"
 }
 
 // ReplayOf is the header of a message that an operator has replayed under a new id. It holds the original id.
 const ReplayOf = "replayof"
+
+// Via is the header that has a mark for each outbox that has received a message.
+const Via = "originvia"

@@ -38,7 +38,7 @@ func (m *member) shared(committed positions) []receive.Loss {
 }
 
 func (m *member) vanished(p partitionOf, past receive.Past) receive.Loss {
-	return loss.Vanished(p.topic, fmt.Sprintf("offset of the group %q", m.group), past.Resume)
+	return loss.Vanished(p.topic, fmt.Sprintf("offset of the group %q", m.group), past)
 }
 
 func (m *member) trimmed(p partitionOf, offset, start int64) receive.Loss {

@@ -44,16 +44,16 @@ func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceCon
 			return nil, nil, err
 		}
 	}
-	resume := memory.Past().Resume // ask first: another instance may be about to create the durable and catch up
+	past := memory.Past() // ask first: another instance may be about to create the durable and catch up
 	info, err := d.info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
 			return nil, nil, err
 		}
-		if resume.IsZero() {
+		if past.Resume.IsZero() {
 			err = d.create(ctx, s.start)
-		} else if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), resume)); err == nil {
-			err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, resume}, time.Time.Compare))
+		} else if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), past)); err == nil {
+			err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, past.Resume}, time.Time.Compare))
 		}
 		if err == nil {
 			info, err = d.info(ctx)

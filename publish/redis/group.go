@@ -36,8 +36,8 @@ func (g *group) ensure(ctx context.Context) error {
 		return err
 	}
 	start, after := g.start, "0"
-	if resume := g.memory.Past().Resume; !resume.IsZero() {
-		if start, err = g.restart(ctx, resume); err != nil {
+	if past := g.memory.Past(); !past.Resume.IsZero() {
+		if start, err = g.restart(ctx, past); err != nil {
 			return err
 		}
 	}

@@ -14,13 +14,14 @@ import (
 )
 
 // restart reports that the group has vanished, and returns where it must begin.
-func (g *group) restart(ctx context.Context, resume time.Time) (time.Time, error) {
+func (g *group) restart(ctx context.Context, past receive.Past) (time.Time, error) {
+	resume := past.Resume
 	const year2000 = "946684800000"
 	timed, err := g.do(ctx, 1, "xrange", g.stream, year2000, "+", "count", 1)
 	if err != nil {
 		return resume, err
 	}
-	vanished := loss.Vanished(g.stream, g.String(), resume)
+	vanished := loss.Vanished(g.stream, g.String(), past)
 	if len(list(timed)) == 0 { // the stream is empty, or its producers number the entries themselves
 		vanished.Reason = fmt.Sprintf("the %v has vanished, perhaps with its stream. The receiver goes on from the oldest entry, "+
 			"and handles again any that the inbox has forgotten", g)
@@ -53,7 +54,7 @@ func (g *group) checkTrimmed(ctx context.Context) error {
 	case length > 0 && compareIDs(at, element(stream["first-entry"], 0)) >= 0, known && read >= removed, !known && length > 0:
 		return nil
 	case known:
-		if err := g.lose(ctx, fmt.Sprint("after ", at), removed-read, "before the receiver read them"); err != nil {
+		if err := g.lose(ctx, fmt.Sprint("after ", at, " ", removed), removed-read, fmt.Sprint("before the receiver read them, after the id ", at)); err != nil {
 			return err
 		}
 		fallthrough

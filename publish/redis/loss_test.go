@@ -75,4 +75,9 @@ func TestVanishedGroupSkipsNoNumberedEntry(t *testing.T) {
 	if got := b.receiveAll(t, box, 3); len(got) != 1 || !strings.Contains(got[0].Reason, "from the oldest entry") {
 		t.Errorf("got %+v, want the vanished group", got)
 	}
+	b.must(t, "xgroup", "destroy", orders, numbered.Consumer)
+	b.add(t, orders, 9, 9, 0)
+	if got := b.receiveAll(t, box, 1); len(got) != 2 {
+		t.Errorf("got %+v, want another loss when the group vanishes again", got)
+	}
 }

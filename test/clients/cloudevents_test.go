@@ -204,6 +204,9 @@ func expectMessages(t *testing.T, stored []relay.Message) {
 			t.Fatalf("key %q: no message has the id %s", want.Key, id)
 		}
 		got := stored[at]
+		headers["originid"], headers["originsubject"] = fmt.Sprint(i), want.Key
+		// The receiver also keeps the client's own headers, such as User-Agent.
+		maps.DeleteFunc(got.Headers, func(name, _ string) bool { return headers[name] == "" })
 		if got.Key != want.Key || got.Type != "order.paid" || got.ContentType != want.ContentType || !maps.Equal(got.Headers, headers) {
 			t.Errorf("key %q: got %q of the type %q, as %q with %q", want.Key, got.Key, got.Type, got.ContentType, got.Headers)
 		}
