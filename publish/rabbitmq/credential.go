@@ -8,7 +8,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/outbox-suite/outbox/internal/redact"
 	"github.com/outbox-suite/outbox/internal/secret"
 )
 
@@ -24,13 +23,9 @@ func (p *Publisher) credential() [sha256.Size]byte {
 	return sha256.Sum256(responses)
 }
 
-// tlsOf returns the TLS settings in a server's URL, or nil for plain AMQP. It reads the certificate
+// tlsOf returns the TLS settings in a server's URL. It reads the certificate
 // and key files itself, because the client would read them without a size limit.
-func tlsOf(server string) (*tls.Config, error) {
-	uri, err := amqp.ParseURI(server)
-	if err != nil || uri.Scheme != "amqps" {
-		return nil, redact.URL(err)
-	}
+func tlsOf(uri *amqp.URI) (_ *tls.Config, err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: uri.ServerName}
 	if uri.CACertFile != "" {
 		if config.RootCAs, err = secret.ReadRoots(uri.CACertFile); err != nil {

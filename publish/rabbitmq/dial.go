@@ -1,10 +1,13 @@
 package rabbitmq
 
 import (
+	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,6 +22,8 @@ import (
 type serverList struct {
 	urls  []string
 	first atomic.Int64 // the index of the server that answered last
+	// filter, if set, wraps each connection above TLS.
+	filter func(net.Conn) net.Conn
 }
 
 // parseServers checks a comma-separated list of URLs.
@@ -40,7 +45,7 @@ func (l *serverList) dial(options amqp.Config, name string) (*connection, error)
 	failed, first := errors.New("not connected"), int(l.first.Load())
 	for i := range l.urls {
 		i = (first + i) % len(l.urls)
-		conn, err := dialOne(l.urls[i], options, name)
+		conn, err := l.dialOne(l.urls[i], options, name)
 		if err == nil {
 			l.first.Store(int64(i))
 			return conn, nil
@@ -60,36 +65,28 @@ func dialer(o amqp.Config) dialFunc {
 	return (&net.Dialer{Timeout: dialTimeout}).Dial
 }
 
-func dialOne(server string, o amqp.Config, name string) (*connection, error) {
-	c := &connection{gone: make(chan struct{})}
-	dial := dialer(o)
-	o.Dial = func(network, addr string) (net.Conn, error) {
-		conn, err := dial(network, addr)
-		if err != nil {
-			return nil, err
-		}
-		c.raw = conn
-		return conn, conn.SetDeadline(time.Now().Add(greetTimeout)) // the client clears the deadline
+func (l *serverList) dialOne(server string, o amqp.Config, name string) (*connection, error) {
+	raw, stream, err := openStream(server, o)
+	if err != nil {
+		return nil, err
 	}
+	if l.filter != nil {
+		stream = l.filter(stream)
+	}
+	o.Dial = func(string, string) (net.Conn, error) { return stream, nil }
 	if o.Heartbeat == 0 {
 		o.Heartbeat = heartbeat
 	}
 	o.Recovery = nil
-	// The client modifies the properties and the TLS configuration.
+	// The client modifies the properties.
 	properties := amqp.NewConnectionProperties()
 	properties.SetClientConnectionName(name)
 	maps.Copy(properties, o.Properties)
 	o.Properties = properties
-	var err error
-	if o.TLSClientConfig != nil {
-		o.TLSClientConfig = o.TLSClientConfig.Clone()
-	} else if o.TLSClientConfig, err = tlsOf(server); err != nil {
-		return nil, err
-	}
-	if c.amqp, err = amqp.DialConfig(server, o); err != nil {
-		if c.raw != nil {
-			_ = c.raw.Close()
-		}
+	c := &connection{raw: raw, gone: make(chan struct{})}
+	_, rest, _ := strings.Cut(server, ":")
+	if c.amqp, err = amqp.DialConfig("amqp:"+rest, o); err != nil { // with amqps, the client would add TLS again
+		_ = raw.Close()
 		if errors.Is(err, amqp.ErrCredentials) {
 			err = fmt.Errorf("%w: correct them, or renew the token", err)
 		}
@@ -97,4 +94,32 @@ func dialOne(server string, o amqp.Config, name string) (*connection, error) {
 	}
 	go c.watch(c.amqp.NotifyBlocked(make(chan amqp.Blocking, 16)), c.amqp.NotifyClose(make(chan *amqp.Error, 1)))
 	return c, nil
+}
+
+// openStream opens a socket to a server. The stream adds TLS to it if the URL asks for that.
+func openStream(server string, o amqp.Config) (raw, stream net.Conn, err error) {
+	uri, err := amqp.ParseURI(server)
+	if err != nil {
+		return nil, nil, redact.URL(err)
+	}
+	secure, config := uri.Scheme == "amqps", o.TLSClientConfig.Clone()
+	if secure && config == nil {
+		if config, err = tlsOf(&uri); err != nil {
+			return nil, nil, err
+		}
+	}
+	if raw, err = dialer(o)("tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))); err != nil {
+		return nil, nil, err
+	}
+	stream, err = raw, raw.SetDeadline(time.Now().Add(greetTimeout)) // the client clears the deadline
+	if secure && err == nil {
+		config.ServerName = cmp.Or(config.ServerName, uri.Host)
+		client := tls.Client(raw, config)
+		stream, err = client, client.Handshake() //nolint:noctx // the deadline limits it
+	}
+	if err != nil {
+		_ = raw.Close()
+		return nil, nil, err
+	}
+	return raw, stream, nil
 }

@@ -92,10 +92,14 @@
 // for hours while the backlog is full, so it lifts the consumer timeout of RabbitMQ 4.3. Older
 // servers close the channel at that timeout. Another instance then takes over, in order.
 //
-// Attributes may have the prefix cloudEvents_ or cloudEvents:. Headers of other types become text, and
-// tables and arrays become JSON. A plain message's id is its message_id, and its topic is the queue's name. Its
-// type, correlation_id, reply_to, content_encoding and, if it came through a named exchange, routing_key
-// count as headers, so receive.Config.KeyHeader and TypeHeader can name them.
+// Attributes may have the prefix cloudEvents_ or cloudEvents:. Headers may have any size, and strings and byte arrays
+// stay exact. Other values become text, and tables and arrays become JSON. In that JSON, base64 stands for
+// bytes that are not UTF-8 text, and for the AMQP encoding of what JSON cannot hold or is nested more than 100 deep.
+//
+// A plain message's id is its message_id, and its topic is the queue's name. Its properties type, correlation_id,
+// reply_to, content_encoding, message_id, app_id, user_id, expiration, timestamp and priority count as headers, so
+// receive.Config.KeyHeader and TypeHeader can name them. So does its routing_key, if it came through a named
+// exchange. If a header has the same name, the property's name gets the prefix "amqp.".
 package rabbitmq
 
 import (

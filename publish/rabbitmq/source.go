@@ -50,6 +50,7 @@ func NewSource(servers string, cfg SourceConfig, options amqp.Config) (*Source, 
 	if cfg.RoutingKeys = names[2:]; cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {
 		cfg.RoutingKeys = []string{"#"}
 	}
+	list.filter = moveHeaders
 	return &Source{cfg: cfg, servers: list, options: options}, nil
 }
 

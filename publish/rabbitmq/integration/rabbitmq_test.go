@@ -118,6 +118,7 @@ func TestServer(t *testing.T) {
 		run  func(*testing.T, *broker)
 	}{
 		{"Returns", testReturns},
+		{"ReturnOfLongHeaders", testReturnOfLongHeaders},
 		{"Refusals", testRefusals},
 		{"CreateQueues", testCreateQueues},
 		{"ServersOwnLimit", testServersOwnLimit},
@@ -175,6 +176,22 @@ func testReturns(t *testing.T, b *broker) {
 		t.Errorf("%d messages were accepted and %d arrived (%v)", len(accepted), q.Messages, err)
 	}
 	b.drain(t, there)(accepted)
+}
+
+// The server returns a message with its headers, and the client must be able to read the longest that are sent.
+func testReturnOfLongHeaders(t *testing.T, b *broker) {
+	p := connect(t, b.URL(), rabbitmq.Config{})
+	m := suite.Message("nowhere", "a")
+	m.Type, m.ContentType = strings.Repeat("t", 255), "text/"+strings.Repeat("c", 250)
+	for size := frameMax; ; size-- {
+		m.Headers = map[string]string{"a": strings.Repeat("x", size)}
+		if got := fmt.Sprint(suite.Publish(t, p, m)[0]); !strings.Contains(got, "frame_max") {
+			if !strings.Contains(got, "there is no queue") {
+				t.Errorf("Publish with a header of %d bytes = %s, want the message returned", size, got)
+			}
+			return
+		}
+	}
 }
 
 func testRefusals(t *testing.T, b *broker) {

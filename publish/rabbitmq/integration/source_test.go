@@ -78,7 +78,8 @@ func testSuite(t *testing.T, b *broker) {
 					}
 					return nil
 				},
-				Secret: password, Patience: await.Patience,
+				SendHard: func(_ context.Context, queue string, body []byte) error { return b.sendLong(queue, body) },
+				Secret:   password, Patience: await.Patience,
 			})
 		})
 	}
@@ -95,6 +96,7 @@ func TestSource(t *testing.T) {
 		"Bindings":        testBindings,
 		"QueueGoes":       testQueueGoes,
 		"ForeignHeaders":  testForeignHeaders,
+		"HardHeaders":     testHardHeaders,
 		"LargeMessages":   testLargeMessages,
 		"Permissions":     testPermissions,
 	} {
@@ -276,16 +278,21 @@ func testQueueGoes(t *testing.T, b *broker) {
 func testForeignHeaders(t *testing.T, b *broker) {
 	sink := &sinktest.Sink{Name: b.topic(t, amqp.QueueTypeClassic, nil)}
 	b.bind(t, sink.Name, "amq.direct", "placed", nil)
-	b.send(t, "amq.direct", "placed", amqp.Publishing{ContentType: "text/plain", Type: "shadowed", CorrelationId: "c1", Headers: amqp.Table{
-		"cloudEvents:id": 7, "cloudEvents:subject": nil, "cloudEvents:time": time.Unix(86400, 0), "cloudEvents_type": []byte("order.placed"),
-		"decimal": amqp.Decimal{Scale: 2, Value: -705}, "table": amqp.Table{"a": []any{true, 1.5}}, "type": "own",
-	}})
+	b.send(t, "amq.direct", "placed", amqp.Publishing{
+		ContentType: "text/plain", Type: "shadowed", CorrelationId: "c\xff", ReplyTo: "r", ContentEncoding: "gzip",
+		AppId: "shop", UserId: user, Expiration: "86400000", Timestamp: time.Unix(60, 0), Priority: 3,
+		Headers: amqp.Table{
+			"cloudEvents:id": 7, "cloudEvents:subject": nil, "cloudEvents:time": time.Unix(86400, 0), "cloudEvents_type": []byte("order.placed"),
+			"decimal": amqp.Decimal{Scale: 2, Value: -705}, "table": amqp.Table{"a": []any{true, 1.5}}, "type": "own",
+		},
+	})
 	sink.Start(t, b.source(t)).Holds(t)
 	got := sink.Await(t, 1)[0]
 	for want, list := range map[string][]cloudevents.Attribute{
 		"datacontenttype=text/plain id=7 time=1970-01-02T00:00:00Z type=order.placed ": got.Attributes,
 		`cloudEvents:id=7 cloudEvents:subject= cloudEvents:time=1970-01-02T00:00:00Z cloudEvents_type=order.placed ` +
-			`decimal=-7.05 table={"a":[true,1.5]} type=own correlation_id=c1 routing_key=placed `: got.Headers,
+			`decimal=-7.05 table={"a":[true,1.5]} type=own amqp.type=shadowed ` + "correlation_id=c\xff reply_to=r content_encoding=gzip " +
+			`message_id=` + got.ID + ` app_id=shop user_id=app expiration=86400000 timestamp=1970-01-01T00:01:00Z priority=3 routing_key=placed `: got.Headers,
 	} {
 		var text bytes.Buffer
 		for _, a := range list {
