@@ -168,7 +168,7 @@ func (c *connection) check(ctx context.Context, p *Publisher, m *publishing) err
 			return err
 		}
 		err = c.scratch(func(ch *amqp.Channel) error {
-			_, err := ch.QueueDeclare(m.key, true, false, false, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum})
+			_, err := ch.QueueDeclare(m.key, true, false, false, false, queueArgs())
 			return err
 		})
 		time.Sleep(settleFor)

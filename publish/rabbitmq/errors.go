@@ -2,6 +2,7 @@ package rabbitmq
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -38,8 +39,9 @@ func (c *call) unroutable(conn *connection, i int, r *amqp.Return) error {
 		conn.known.Delete(s.place())
 		return relay.Backpressure(fmt.Errorf("rabbitmq publisher: topic %q: queue %q was deleted: the next try declares it again", topic, s.key))
 	}
-	return c.p.missing.Missing(topic, fmt.Errorf("rabbitmq publisher: topic %q: there is no queue %q (%s): declare it (rabbitmqadmin declare queue --name %s --type quorum --durable true), then requeue any dead messages",
-		topic, s.key, strings.ToLower(r.ReplyText), s.key))
+	args, _ := json.Marshal(queueArgs()) //nolint:errchkjson // they always encode
+	return c.p.missing.Missing(topic, fmt.Errorf("rabbitmq publisher: topic %q: there is no queue %q (%s): start its receiver, or declare it (rabbitmqadmin declare queue --name %s --type quorum --durable true --arguments '%s'), then requeue any dead messages",
+		topic, s.key, strings.ToLower(r.ReplyText), s.key, args))
 }
 
 // explain classifies a server's error and adds its remedy.

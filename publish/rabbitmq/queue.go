@@ -4,46 +4,58 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
+	"strings"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/receive"
 )
 
 const (
 	deliveryLimitArg = "x-delivery-limit"
 	// noLimit is a delivery limit that no message reaches. RabbitMQ 3 would take -1 as a limit.
 	noLimit = 1_000_000_000
-	// replaceQueue is the remedy for a queue's arguments, which cannot be changed.
-	replaceQueue = "name a new queue, or delete this one once it is empty, so that the source declares it"
+	// migration is the remedy for a queue's arguments, which cannot be changed.
+	migration = "set SingleInstance (single_instance=true in a URL) to read it as it is, or to empty it before you move to a new queue"
 )
 
-// prepare declares, checks and binds the queue, and returns its arguments.
-func (r *reader) prepare(ctx context.Context) (amqp.Table, error) {
+// queueArgs returns the arguments of every queue that a source or a publisher creates.
+func queueArgs() amqp.Table {
+	return amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true, deliveryLimitArg: int64(noLimit)}
+}
+
+// prepare declares, checks and binds the queue, and returns its settings.
+func (r *reader) prepare(ctx context.Context) (settings, error) {
 	_, err := r.inspect()
-	missing := isCode(err, amqp.NotFound)
-	args, err := r.declare()
-	if err != nil {
-		return nil, err
+	missing := isMissing(err)
+	if missing {
+		err = r.reportVanished(ctx)
 	}
-	if why := flaw(args); why != "" {
-		return nil, fmt.Errorf("%s: %s", why, replaceQueue)
+	if err != nil {
+		return settings{}, err
+	}
+	queue, err := r.declare(missing)
+	if err == nil {
+		err = r.judge(ctx, queue)
+	}
+	if err != nil {
+		return queue, err
 	}
 	if missing && !backoff.Sleep(ctx, settleFor) {
-		return nil, ctx.Err()
+		return queue, ctx.Err()
 	}
 	for _, key := range r.RoutingKeys {
 		err := r.conn.scratch(func(ch *amqp.Channel) error { return ch.QueueBind(r.Queue, key, r.Exchange, false, nil) })
 		if isCode(err, amqp.NotFound) {
-			return nil, fmt.Errorf("%w: declare the exchange (rabbitmqadmin declare exchange --name %s --type topic --durable true)", err, r.Exchange)
+			return queue, fmt.Errorf("%w: declare the exchange (rabbitmqadmin declare exchange --name %s --type topic --durable true)", err, r.Exchange)
 		}
 		if err != nil {
-			return nil, err
+			return queue, err
 		}
 	}
-	return args, nil
+	return queue, nil
 }
 
 // inspect counts the queue's consumers and ready messages.
@@ -55,65 +67,67 @@ func (r *reader) inspect() (q amqp.Queue, err error) {
 	return q, err
 }
 
-// difference matches the server's refusal to declare a queue that exists with another argument.
-var difference = regexp.MustCompile(`inequivalent arg '(x-[^']+)' .* but current is (?:none|(?:the value )?'(.*?)'(?: of type '(\w+)')?)$`)
+// isMissing reports whether err says that a queue does not exist. A queue whose node is down has the same code.
+func isMissing(err error) bool {
+	refusal, ok := errors.AsType[*amqp.Error](err)
+	return ok && strings.HasPrefix(refusal.Reason, "NOT_FOUND - no queue ")
+}
 
-// declare declares the queue and returns its arguments. AMQP cannot list them. But the server names one
+// reportVanished reports the loss of a queue that is missing, if the consumer has read it before.
+func (r *reader) reportVanished(ctx context.Context) error {
+	memory := receive.MemoryOf(r.sink)
+	caughtUp := memory.Past().CaughtUp
+	if caughtUp.IsZero() {
+		return nil
+	}
+	return memory.Lost(ctx, receive.Loss{
+		ID: fmt.Sprintf("vanished queue %q %d", r.Queue, caughtUp.UnixNano()), Topic: r.Queue,
+		Reason: fmt.Sprintf("the queue %q has vanished with its messages and bindings, and the receiver declares it again. "+
+			"Messages that were sent since %s may be lost: send them again, and check that no policy lets the queue expire",
+			r.Queue, caughtUp.UTC().Format(time.RFC3339)),
+	})
+}
+
+// declare declares the queue and returns its settings. AMQP cannot list them. But the server names one
 // difference each time it refuses a declaration, so declare adopts those until none is left.
-func (r *reader) declare() (amqp.Table, error) {
-	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true, deliveryLimitArg: int64(noLimit)}
-	adopted := make(map[string]bool)
+func (r *reader) declare(missing bool) (settings, error) {
+	queue := settings{args: queueArgs(), shown: make(map[string]bool)}
 	for {
 		err := r.conn.scratch(func(ch *amqp.Channel) error {
-			_, err := ch.QueueDeclare(r.Queue, true, false, false, false, args)
+			_, err := ch.QueueDeclare(r.Queue, !queue.transient, queue.autoDelete, false, false, queue.args)
 			return err
 		})
 		refusal, ok := errors.AsType[*amqp.Error](err)
-		if !ok || refusal.Code != amqp.PreconditionFailed && refusal.Code != amqp.ResourceLocked {
-			return args, err
-		}
-		found := difference.FindStringSubmatch(refusal.Reason)
-		if found == nil || adopted[found[1]] {
-			return nil, fmt.Errorf("it is not a durable queue that the source can check (%w): %s", err, replaceQueue)
-		}
-		name, value, kind := found[1], found[2], found[3]
-		adopted[name] = true
-		number, notNumber := strconv.ParseInt(value, 10, 64)
 		switch {
-		case value == "" && kind == "":
-			delete(args, name)
-		case kind != "longstr" && notNumber == nil:
-			args[name] = number
-		case kind != "longstr" && (value == "true" || value == "false"):
-			args[name] = value == "true"
+		case ok && refusal.Code == amqp.PreconditionFailed && queue.adopt(refusal.Reason):
+		case ok && !missing && (refusal.Code == amqp.PreconditionFailed || refusal.Code == amqp.AccessRefused):
+			queue.giveUp(refusal.Reason)
+			return queue, nil
 		default:
-			args[name] = value
+			return queue, err
 		}
 	}
 }
 
-// flaw returns why a queue could reorder or drop the messages that an instance gives back, or "".
-func flaw(args amqp.Table) string {
-	limit, limited := args[deliveryLimitArg].(int64)
-	switch kind, retry := args[amqp.QueueTypeArg], args["x-delayed-retry-type"]; {
-	case args["x-max-priority"] != nil:
-		return "it has x-max-priority, so messages can overtake each other"
-	case kind == nil || kind == amqp.QueueTypeClassic:
-		return ""
-	case kind != amqp.QueueTypeQuorum:
-		return fmt.Sprintf("its type is %v, and not quorum or classic", kind)
-	case !isSingle(args): // quorum queues have no exclusive consumers
-		return "it lacks x-single-active-consumer=true, so instances would share a key's messages"
-	case !limited || limit >= 0 && limit < noLimit:
-		return "it lacks x-delivery-limit=-1, so it drops messages after some restarts of the consumer"
-	case retry != nil && retry != "disabled":
-		return "it has x-delayed-retry-type, so newer messages overtake returned ones"
+// judge refuses a queue that is known to be unsafe, and logs a warning about one that may be.
+func (r *reader) judge(ctx context.Context, queue settings) error {
+	if kind := queue.kind(); kind != "" && kind != amqp.QueueTypeQuorum && kind != amqp.QueueTypeClassic {
+		return fmt.Errorf("its type is %s: name a quorum or classic queue", kind)
 	}
-	return ""
+	flaws := queue.flaws()
+	if len(flaws) > 0 && !r.SingleInstance {
+		return fmt.Errorf("%s: %s", strings.Join(flaws, "; "), migration)
+	}
+	version, _ := r.conn.amqp.Properties["version"].(string)
+	for _, why := range append(flaws, queue.risks(version)...) {
+		r.warn(ctx, why)
+	}
+	return nil
 }
 
-// isSingle reports whether a queue has a single active consumer.
-func isSingle(args amqp.Table) bool {
-	single, _ := args[amqp.SingleActiveConsumerArg].(bool)
-	return single
+// warn logs why the queue is not safe, once for each reason.
+func (r *reader) warn(ctx context.Context, why string) {
+	if _, repeated := r.warned.LoadOrStore([2]string{r.Queue, why}, true); !repeated {
+		r.Logger.WarnContext(ctx, "the queue may lose or reorder messages", "queue", r.Queue, "reason", why)
+	}
 }

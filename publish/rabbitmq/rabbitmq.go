@@ -67,8 +67,8 @@
 //
 // # Receiving
 //
-// A [Source] reads one queue, which nothing else may read. The user needs the permissions configure and read
-// on the queue. To bind it, the user also needs write on the queue and read on the exchange.
+// A [Source] reads one queue, which nothing else may read. The user needs the permission read on the queue, and
+// configure to declare or check it. To bind it, the user also needs write on the queue and read on the exchange.
 //
 // One instance consumes, and the others stand by. The source acknowledges messages once they are stored. It
 // gives the rest back only by closing its connection, and the server then delivers them to the next instance, in order
@@ -76,19 +76,25 @@
 // if it hangs. If its node of a cluster fails, RabbitMQ 4.3 waits a minute.
 //
 // The source declares a missing queue as a quorum queue with a single active consumer and, in effect,
-// no delivery limit. So start it before a publisher with Config.CreateQueues, whose queues lack both.
-// An existing queue must be durable, and one of these:
+// no delivery limit. An existing queue must be durable, neither auto-delete nor with x-expires, and one of these:
 //
-//   - A quorum queue with x-single-active-consumer=true, x-delivery-limit=-1 and no x-delayed-retry-type.
-//     On RabbitMQ 3, the limit must be 1000000000 instead.
+//   - A quorum queue with x-single-active-consumer=true, no x-delayed-retry-type, and no x-delivery-limit from 0
+//     to 999999999.
 //   - A classic queue without x-max-priority. Unless it has a single active consumer, the source consumes exclusively.
 //
-// The source refuses other queues. It learns a queue's arguments from refused declarations, which the server
-// logs. It cannot see policies: none may give the queue a delivery limit or delayed retries. A time
-// to live or a length limit drops messages before the source sees them. In a quorum queue, messages with a higher
-// priority overtake others, so give all messages of a key the same.
+// The source refuses other queues, unless SourceConfig.SingleInstance is set. It learns a queue's arguments from
+// refused declarations, which the server logs. If it cannot learn them, it logs a warning and waits until the queue
+// has no other consumer. It also warns of a time to live, a length limit that drops messages, and a quorum queue
+// that leaves its delivery limit to the server. It cannot see policies: none may give the queue an expiry, a delivery
+// limit or delayed retries. In a quorum queue, messages with a higher priority overtake others, so give all
+// messages of a key the same.
 //
-// The source takes up to 500 messages ahead, and stops reading while their bodies fill 32 MiB. It may hold them
+// The source reports a [receive.Loss] if a queue that it has read is missing, and if the queue has more readers
+// than the consumer has instances for 90 seconds, or for three heartbeats if that is longer. A quorum queue hides
+// readers on standby, so each instance also consumes an empty auto-delete queue, whose name is the queue's with the suffix
+// ".outbox-readers". Without the permissions configure and read on that queue, the source logs a warning.
+//
+// The source takes up to 500 messages ahead, and stops reading while their headers and bodies fill 32 MiB. It may hold them
 // for hours while the backlog is full, so it lifts the consumer timeout of RabbitMQ 4.3. Older
 // servers close the channel at that timeout. Another instance then takes over, in order.
 //
@@ -122,8 +128,8 @@ type Config struct {
 	// either exceeds 255 bytes or both are empty. Default: the default exchange ("") and the
 	// topic, which selects the queue of that name.
 	Route func(topic string) (exchange, key string)
-	// CreateQueues creates missing queues of the default exchange as quorum queues. Default:
-	// off.
+	// CreateQueues creates missing queues of the default exchange as a [Source] would: as quorum queues with a
+	// single active consumer and, in effect, no delivery limit. Default: off.
 	CreateQueues bool
 	// MaxBytes limits the payload size; a larger message fails permanently. Set it to the
 	// broker's max_message_size, since exceeding that closes the channel. Default: 16 MiB, as

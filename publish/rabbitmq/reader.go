@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,18 +15,8 @@ import (
 	"github.com/outbox-suite/outbox/receive"
 )
 
-const (
-	// prefetch limits the unacknowledged messages. It must be the same in all instances, and must never shrink:
-	// a quorum queue puts returned messages behind those that were returned earlier and are still waiting.
-	prefetch = 500
-	// ackTimeout replaces the server's consumer timeout. At that timeout, a quorum queue of RabbitMQ 4.3
-	// takes back only the overdue messages, and gives them and the newest to the next consumer.
-	ackTimeout = 365 * 24 * time.Hour
-	// lookEvery is the time between two counts of the queue.
-	lookEvery = 5 * time.Second
-	// standbyEvery is how often an instance checks whether an exclusive consumer has gone.
-	standbyEvery = time.Second
-)
+// lookEvery is the time between two counts of the queue.
+const lookEvery = 5 * time.Second
 
 var errCanceled = errors.New("the server canceled the consumer, because the queue was deleted or its node is down")
 
@@ -41,6 +30,9 @@ type reader struct {
 	conn  *connection
 	valve *valve
 	held  atomic.Int64 // counts the messages that have arrived and are not stored
+
+	warned   *sync.Map   // the source's warnings so far
+	standsBy atomic.Bool // is set while the reader waits to become a consumer
 }
 
 // run stores messages until ctx ends or anything fails, and closes the connection.
@@ -57,9 +49,10 @@ func (r *reader) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	tasks.Go(func() { stop(r.watchReaders(alive)) })
 	ch, incoming, err := r.consume(alive, queue)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(alive), err)
 	}
 	tasks.Go(func() { stop(r.watch(alive)) })
 	closes, arrived := ch.NotifyClose(make(chan *amqp.Error, 1)), make(chan amqp.Delivery, prefetch)
@@ -86,38 +79,6 @@ func (r *reader) run(ctx context.Context) error {
 		}
 	}
 	return context.Cause(alive)
-}
-
-// consume starts a consumer of a queue with these arguments. Unless the server picks the active
-// consumer, consume waits until it can be the only one.
-func (r *reader) consume(ctx context.Context, queue amqp.Table) (*amqp.Channel, <-chan amqp.Delivery, error) {
-	exclusive, args := !isSingle(queue), amqp.Table{}
-	if queue[amqp.QueueTypeArg] == amqp.QueueTypeQuorum { // classic queues refuse the argument
-		args[amqp.ConsumerTimeoutArg] = ackTimeout.Milliseconds()
-	}
-	for {
-		q, err := r.inspect()
-		if err != nil {
-			return nil, nil, err
-		}
-		if !exclusive || q.Consumers == 0 {
-			ch, err := r.conn.amqp.Channel()
-			if err != nil {
-				return nil, nil, err
-			}
-			if err := ch.Qos(prefetch, 0, false); err != nil {
-				return nil, nil, err
-			}
-			incoming, err := ch.Consume(r.Queue, "", false, exclusive, false, false, args)
-			if !isCode(err, amqp.AccessRefused) || !strings.Contains(err.Error(), "in exclusive use") {
-				return ch, incoming, err
-			}
-		}
-		r.sink.Waiting(int64(q.Messages))
-		if !backoff.Sleep(ctx, standbyEvery) {
-			return nil, nil, ctx.Err()
-		}
-	}
 }
 
 // whyEnded returns the reason why a channel's deliveries have ended.

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -23,6 +25,11 @@ type SourceConfig struct {
 	// RoutingKeys are the keys of the bindings. Default: "#", which selects all messages of a topic or
 	// fanout exchange. A direct exchange needs its keys.
 	RoutingKeys []string
+	// SingleInstance reads any classic or quorum queue, and logs a warning where the source would refuse it. Run only one
+	// instance. It waits while the queue has another consumer. Default: off.
+	SingleInstance bool
+	// Logger gets a warning for each setting by which the queue may lose or reorder messages. Default: [slog.Default].
+	Logger *slog.Logger
 }
 
 // Source is a [receive.Source] that reads a RabbitMQ queue. One instance is active, and the others stand by.
@@ -30,6 +37,7 @@ type Source struct {
 	cfg     SourceConfig
 	servers *serverList
 	options amqp.Config
+	warned  sync.Map
 }
 
 // NewSource returns a source. It takes servers and options as [Connect] does, and does no I/O.
@@ -66,8 +74,8 @@ func (s *Source) String() string {
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	cfg := s.cfg
-	cfg.Queue = cmp.Or(cfg.Queue, sink.Consumer())
-	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve()}
+	cfg.Queue, cfg.Logger = cmp.Or(cfg.Queue, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
+	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), warned: &s.warned}
 	err := s.connect(ctx, r)
 	if err == nil {
 		err = r.run(ctx)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxHeld is the size of unstored bodies at which a source stops reading from its connection.
+// maxHeld is the size of unstored headers and bodies at which a source stops reading from its connection.
 const maxHeld = 32 << 20
 
 // valve bounds a source's memory. The server limits only the number of unacknowledged messages,

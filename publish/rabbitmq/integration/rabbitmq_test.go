@@ -243,11 +243,11 @@ func testCreateQueues(t *testing.T, b *broker) {
 	if err := errors.Join(suite.Publish(t, p, suite.Message(fresh, "a"), suite.Message(classic, "a"))...); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.arrived(t, fresh); len(got) != 1 {
-		t.Errorf("%d messages arrived at the new queue, want 1", len(got))
+	if q, err := b.open(t).QueueDeclarePassive(fresh, true, false, false, false, nil); err != nil || q.Messages != 1 {
+		t.Errorf("%d messages arrived at the new queue (%v), want 1", q.Messages, err)
 	}
-	if err := b.declare(fresh, amqp.QueueTypeQuorum, nil); err != nil {
-		t.Errorf("the new queue is not a durable quorum queue: %v", err)
+	if err := b.declare(fresh, amqp.QueueTypeQuorum, amqp.Table{single: true, deliveryLimit: 1_000_000_000}); err != nil {
+		t.Errorf("the new queue is not a durable quorum queue as a source declares it: %v", err)
 	}
 	ch, err := b.channel()
 	if err != nil {

@@ -94,6 +94,17 @@ func (b *broker) declare(queue, kind string, args amqp.Table) error {
 	return err
 }
 
+// remove deletes a queue.
+func (b *broker) remove(queue string) error {
+	ch, err := b.channel()
+	if err != nil {
+		return err
+	}
+	defer ch.Close()
+	_, err = ch.QueueDelete(queue, false, false, false)
+	return err
+}
+
 // newTopic returns a new queue that survives a crash. The server persists a new quorum queue's name
 // only after a delay, and forcing that is slow, so newTopic declares quorum queues in batches.
 func (b *broker) newTopic(ctx context.Context, kind string) (string, error) {

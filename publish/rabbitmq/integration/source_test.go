@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -65,12 +66,7 @@ func testSuite(t *testing.T, b *broker) {
 				},
 				Start: b.Start,
 				Recreate: func(_ context.Context, queue string) error {
-					ch, err := b.channel()
-					if err != nil {
-						return err
-					}
-					defer ch.Close()
-					if _, err := ch.QueueDelete(queue, false, false, false); err != nil {
+					if err := b.remove(queue); err != nil {
 						return err
 					}
 					if err := b.declare(queue, kind, args); !strings.Contains(fmt.Sprint(err), "inequivalent") { // a source may have been first
@@ -78,8 +74,10 @@ func testSuite(t *testing.T, b *broker) {
 					}
 					return nil
 				},
-				SendHard: func(_ context.Context, queue string, body []byte) error { return b.sendLong(queue, body) },
-				Secret:   password, Patience: await.Patience,
+				Forget:         func(_ context.Context, queue string) error { return b.remove(queue) },
+				SharesPosition: true,
+				SendHard:       func(_ context.Context, queue string, body []byte) error { return b.sendLong(queue, body) },
+				Secret:         password, Patience: await.Patience,
 			})
 		})
 	}
@@ -89,9 +87,15 @@ func testSuite(t *testing.T, b *broker) {
 func TestSource(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
+	var waits sync.WaitGroup
+	waits.Go(func() { t.Run("Readers", func(t *testing.T) { testReaders(t, b) }) })
 	for name, run := range map[string]func(*testing.T, *broker){
 		"Takeovers":       testTakeovers,
 		"ExistingQueues":  testExistingQueues,
+		"QueuesThatGo":    testQueuesThatGo,
+		"UncheckedQueues": testUncheckedQueues,
+		"SingleInstance":  testSingleInstance,
+		"CreatedQueue":    testCreatedQueue,
 		"ConsumerTimeout": testConsumerTimeout,
 		"Bindings":        testBindings,
 		"QueueGoes":       testQueueGoes,
@@ -102,6 +106,7 @@ func TestSource(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { run(t, b) })
 	}
+	waits.Wait()
 	t.Run("Suite", func(t *testing.T) { testSuite(t, b) })
 }
 
@@ -193,41 +198,6 @@ func testTakeovers(t *testing.T, b *broker) {
 	}
 }
 
-func testExistingQueues(t *testing.T, b *broker) {
-	const single, limit = amqp.SingleActiveConsumerArg, "x-delivery-limit"
-	for _, q := range []struct {
-		kind    string
-		args    amqp.Table
-		refusal string
-	}{
-		{"quorum", amqp.Table{single: true, limit: -1}, ""},
-		{"quorum", amqp.Table{
-			single: true, limit: int8(-1), "x-max-length": 100, "x-overflow": "reject-publish", "x-message-ttl": int64(1e9),
-			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "42", "x-quorum-initial-group-size": int16(1),
-		}, ""},
-		{"classic", amqp.Table{single: false, "x-dead-letter-exchange": "it's", "x-dead-letter-routing-key": "größe"}, ""},
-		{"quorum", nil, "x-single-active-consumer"},
-		{"quorum", amqp.Table{single: false, limit: -1}, "x-single-active-consumer"},
-		{"quorum", amqp.Table{single: true}, limit},
-		{"quorum", amqp.Table{single: true, limit: 100}, limit},
-		{"quorum", amqp.Table{single: true, limit: -1, "x-delayed-retry-type": "all", "x-delayed-retry-min": 1000}, "x-delayed-retry-type"},
-		{"classic", amqp.Table{"x-max-priority": 3}, "x-max-priority"},
-		{"stream", nil, "its type is stream"},
-	} {
-		sink := &sinktest.Sink{Name: b.topic(t, q.kind, q.args)}
-		b.send(t, "", sink.Name, numbers(0, 1)...)
-		if in := sink.Start(t, b.source(t)); q.refusal == "" {
-			in.Holds(t)
-		} else {
-			in.Fails(t, sink.Name, q.refusal, "name a new queue")
-		}
-	}
-	sink := &sinktest.Sink{Name: uuid.NewString()}
-	_, err := b.open(t).QueueDeclare(sink.Name, true, true, false, false, nil)
-	must(t, err)
-	sink.Start(t, b.source(t)).Fails(t, "auto_delete", "name a new queue")
-}
-
 // If the server took back the overdue messages, the instance on standby would get them, and miss the next ones.
 func testConsumerTimeout(t *testing.T, b *broker) {
 	sink := &sinktest.Sink{Name: b.topic(t, amqp.QueueTypeQuorum, amqp.Table{amqp.SingleActiveConsumerArg: true, "x-delivery-limit": -1, amqp.ConsumerTimeoutArg: 1000})}
@@ -257,22 +227,6 @@ func testBindings(t *testing.T, b *broker) {
 	b.send(t, exchange, "refunds", numbers(1, 2)...)
 	some.Counts(t, 2)
 	all.Await(t, 3)
-}
-
-func testQueueGoes(t *testing.T, b *broker) {
-	sink := &sinktest.Sink{Name: uuid.NewString()}
-	s := b.source(t)
-	in := sink.StartBlocked(t, s)
-	in.Connected(t)
-	b.send(t, "", sink.Name, numbers(0, 1)...)
-	in.Holds(t)
-	_, err := b.open(t).QueueDelete(sink.Name, false, false, false)
-	must(t, err)
-	in.Unblock()
-	in.Fails(t, sink.Name)
-	sink.Start(t, s).Connected(t)
-	b.send(t, "", sink.Name, numbers(1, 2)...)
-	sink.Counts(t, 2)
 }
 
 func testForeignHeaders(t *testing.T, b *broker) {
@@ -336,7 +290,8 @@ func testLargeMessages(t *testing.T, b *broker) {
 
 func testPermissions(t *testing.T, b *broker) {
 	sink := &sinktest.Sink{Name: "billing"}
-	s := source(t, "amqp://billing:"+password+"@"+b.Address, rabbitmq.SourceConfig{Exchange: "amq.fanout"}, amqp.Config{})
+	log := new(warnings)
+	s := source(t, "amqp://billing:"+password+"@"+b.Address, rabbitmq.SourceConfig{Exchange: "amq.fanout", Logger: log.logger()}, amqp.Config{})
 	sink.Start(t, s).Fails(t, "correct them")
 	b.control(t, "add_user", "billing", password)
 	b.control(t, "set_permissions", "billing", "^billing$", "^billing$", "^billing$")
@@ -345,4 +300,6 @@ func testPermissions(t *testing.T, b *broker) {
 	sink.Start(t, s).Connected(t)
 	b.send(t, "amq.fanout", "", numbers(0, 1)...)
 	sink.Counts(t, 1)
+	await.True(t, "a warning", func() bool { return log.count() > 0 })
+	log.are(t, "grant configure and read on the queue billing.outbox-readers")
 }

@@ -15,7 +15,7 @@ import (
 var rabbitNames = optionNames{
 	connection: "ca cert key password_file sasl token_file",
 	publisher:  "channels create exchange max_bytes missing_grace plain_headers prefix routing_key",
-	source:     "exchange queue routing_keys",
+	source:     "exchange queue routing_keys single_instance",
 }
 
 // openRabbitMQ returns a RabbitMQ publisher. docs/publishers/rabbitmq.md lists the options.
@@ -43,11 +43,15 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 
 func rabbitSource(b *brokerURL, s *Source) (receive.Source, error) {
 	options := rabbitClient(b)
+	cfg := rabbitmq.SourceConfig{
+		Queue: b.options["queue"], Exchange: b.options["exchange"], RoutingKeys: b.list("routing_keys"),
+		SingleInstance: b.boolean("single_instance", false), Logger: s.log,
+	}
 	if b.err != nil {
 		return nil, b.err
 	}
-	s.servers, s.group = b.servers+"/"+options.Vhost, b.options["queue"]
-	return rabbitmq.NewSource(b.urls(), rabbitmq.SourceConfig{Queue: s.group, Exchange: b.options["exchange"], RoutingKeys: b.list("routing_keys")}, options)
+	s.servers, s.group = b.servers+"/"+options.Vhost, cfg.Queue
+	return rabbitmq.NewSource(b.urls(), cfg, options)
 }
 
 // rabbitClient parses b, and returns the connection's options for virtual host, TLS and login.

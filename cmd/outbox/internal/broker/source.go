@@ -20,7 +20,8 @@ const SourceForms = `  nats://host:4222?stream=ORDERS
   kafka://host:9092?topics=orders,refunds
                        Kafka topics; option: group
   amqp://host:5672/vhost?queue=billing
-                       a RabbitMQ queue, also amqps://; to bind it: exchange, routing_keys
+                       a RabbitMQ queue, also amqps://; to bind it: exchange, routing_keys;
+                       single_instance=true reads a queue that would be refused
   redis://host:6379/0?streams=orders,refunds
                        Redis streams, also rediss://; option: group
   http://127.0.0.1:8081/path

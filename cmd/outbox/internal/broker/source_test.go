@@ -24,6 +24,7 @@ func TestSourcesAreRefused(t *testing.T) {
 		"kafka://h?topic=a":                `option "topic" is only for publishers: use ca, cert, group`,
 		"kafka://u:1?hunter2=1@h":          "percent-encode them",
 		"amqp://h?routing_keys=a":          "name the exchange",
+		"amqp://h?single_instance=maybe":   "option single_instance: give true or false",
 		"amqp://h?routing_key=a":           "only for publishers",
 		"redis://h":                        "?streams=orders",
 		"redis://h,g?streams=a":            "name one",

@@ -1,0 +1,134 @@
+package integration_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/sinktest"
+	"github.com/outbox-suite/outbox/publish/rabbitmq"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// remembering is a source whose sink has a [receive.Memory].
+type remembering struct {
+	receive.Source
+	past      receive.Past
+	instances int
+	refusal   error // of Lost
+
+	mu     sync.Mutex
+	losses []receive.Loss
+}
+
+func (m *remembering) Receive(ctx context.Context, sink receive.Sink) error {
+	return m.Source.Receive(ctx, struct {
+		receive.Sink
+		receive.Memory
+	}{sink, m})
+}
+
+func (m *remembering) Past() receive.Past                                 { return m.past }
+func (*remembering) Has(context.Context, *receive.Delivery) (bool, error) { return true, nil }
+func (m *remembering) Instances(context.Context) (int, error)             { return m.instances, nil }
+
+func (m *remembering) Lost(_ context.Context, loss receive.Loss) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.losses = append(m.losses, loss)
+	return m.refusal
+}
+
+func (m *remembering) lost() []receive.Loss {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.losses)
+}
+
+func testQueueGoes(t *testing.T, b *broker) {
+	sink := &sinktest.Sink{Name: uuid.NewString()}
+	first := &remembering{Source: b.source(t)}
+	in := sink.StartBlocked(t, first)
+	in.Connected(t)
+	b.send(t, "", sink.Name, numbers(0, 1)...)
+	in.Holds(t)
+	must(t, b.remove(sink.Name))
+	in.Unblock()
+	in.Fails(t, sink.Name)
+	if got := first.lost(); len(got) > 0 {
+		t.Errorf("a new consumer reported %+v", got)
+	}
+
+	// The queue stays missing until the loss is recorded.
+	past := receive.Past{CaughtUp: time.Now()}
+	failing := &remembering{Source: b.source(t), past: past, refusal: errors.New("the database is down")}
+	sink.Start(t, failing).Fails(t, "the database is down")
+	next := &remembering{Source: b.source(t), past: past}
+	sink.Start(t, next).Connected(t)
+	if got := next.lost(); len(got) != 1 || !slices.Equal(got, failing.lost()) || got[0].Topic != sink.Name || !strings.Contains(got[0].Reason, "vanished") {
+		t.Errorf("the instances reported %+v and %+v, want the same loss of the queue", failing.lost(), got)
+	}
+	b.send(t, "", sink.Name, numbers(1, 2)...)
+	sink.Counts(t, 2)
+}
+
+// Only a stranger is reported, not the consumer's own instances or their dead connections.
+func testReaders(t *testing.T, b *broker) {
+	start := func(queue, addr string, instances int) (*remembering, *sinktest.Instance) {
+		s, err := rabbitmq.NewSource("amqp://"+user+":"+password+"@"+addr, rabbitmq.SourceConfig{}, amqp.Config{})
+		must(t, err)
+		m := &remembering{Source: s, instances: instances}
+		in := (&sinktest.Sink{Name: queue}).Start(t, m)
+		in.Connected(t)
+		return m, in
+	}
+	x, err := proxy.Listen(t.Context(), b.Address)
+	must(t, err)
+	defer x.Close()
+	var own, strangers []*remembering
+	queues := func() []string { return []string{uuid.NewString(), b.topic(t, amqp.QueueTypeClassic, nil)} }
+	for _, queue := range queues() {
+		first, _ := start(queue, b.Address, 2)
+		second, _ := start(queue, b.Address, 2)
+		own = append(own, first, second)
+	}
+	for _, queue := range queues() {
+		_, killed := start(queue, x.Addr(), 1)
+		x.Orphan()
+		killed.Stop()
+		successor, _ := start(queue, b.Address, 1)
+		own = append(own, successor)
+	}
+	for _, queue := range queues() {
+		for range 3 { // two of one consumer, and one of another
+			m, _ := start(queue, b.Address, 2)
+			strangers = append(strangers, m)
+		}
+		must(t, b.remove(queue+".outbox-readers")) // as when its node fails
+	}
+	foreign := b.topic(t, amqp.QueueTypeClassic, nil)
+	_, err = b.open(t).Consume(foreign, "", false, false, false, false, nil)
+	must(t, err)
+	waiting, _ := start(foreign, b.Address, 1)
+	strangers = append(strangers, waiting)
+	for _, m := range strangers {
+		await.True(t, "the report of a shared queue", func() bool { return len(m.lost()) > 0 })
+		if got := m.lost()[0]; !strings.Contains(got.Reason, "another consumer") {
+			t.Errorf("got %+v, want the loss of a shared queue", got)
+		}
+	}
+	for i, m := range own {
+		if got := m.lost(); len(got) > 0 {
+			t.Errorf("instance %d reported %+v", i, got)
+		}
+	}
+}
