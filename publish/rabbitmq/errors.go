@@ -27,7 +27,7 @@ func (c *call) unroutable(conn *connection, i int, r *amqp.Return) error {
 	s, topic := &c.states[i], c.messages[i].Topic
 	switch {
 	case s.exchange != "":
-		err := fmt.Errorf("rabbitmq publisher: topic %q: exchange %q has no queue for routing key %q (%s): bind one (rabbitmqadmin declare binding --source %s --destination-type queue --destination QUEUE --routing-key %s), then requeue any dead messages",
+		err := fmt.Errorf("rabbitmq publisher: topic %q: exchange %q has no queue for routing key %q (%s): bind one (rabbitmqadmin declare binding --source %s --destination-type queue --destination QUEUE --routing-key %s), or set AllowUnrouted (allow_unrouted=true in a URL) to drop events without a subscriber, then requeue any dead messages",
 			topic, s.exchange, s.key, strings.ToLower(r.ReplyText), s.exchange, s.key)
 		// A headers exchange may route the topic's other messages, and each success restarts the topic's
 		// grace period. So track a separate grace period for this message.

@@ -29,7 +29,8 @@ const (
 // publishing is a message as it is sent.
 type publishing struct {
 	exchange, key string
-	headers       int // an upper bound on the size of the properties frame
+	mandatory     bool // the server must return it if it reaches no queue
+	headers       int  // an upper bound on the size of the properties frame
 	amqp.Publishing
 }
 
@@ -64,6 +65,7 @@ func (p *Publisher) encode(m *relay.Message) (*publishing, error) {
 		Type:         m.Type,
 		Body:         bytes.Clone(m.Payload),
 	}}
+	out.mandatory = exchange == "" || !p.cfg.AllowUnrouted
 	for _, a := range attributes {
 		if a.Name == contentType && !cloudevents.IsStructured(a.Value) {
 			out.ContentType = a.Value

@@ -19,6 +19,9 @@
 // exchange once per connection and sends every message as mandatory. A message without an
 // exchange or queue waits for Config.MissingGrace and then fails permanently.
 //
+// If events without a subscriber are normal, set Config.AllowUnrouted. Messages to named exchanges are then
+// not mandatory, so a forgotten binding loses them unnoticed. The exchange must still exist.
+//
 // # What RabbitMQ promises
 //
 //   - Use quorum queues. Their confirm means that a majority of replicas have the message on
@@ -131,6 +134,9 @@ type Config struct {
 	// CreateQueues creates missing queues of the default exchange as a [Source] would: as quorum queues with a
 	// single active consumer and, in effect, no delivery limit. Default: off.
 	CreateQueues bool
+	// AllowUnrouted accepts a message that a named exchange routes to no queue, as is normal for an event without
+	// a subscriber. The broker drops it. Default: off, so it waits for MissingGrace and then fails permanently.
+	AllowUnrouted bool
 	// MaxBytes limits the payload size; a larger message fails permanently. Set it to the
 	// broker's max_message_size, since exceeding that closes the channel. Default: 16 MiB, as
 	// in RabbitMQ 4.

@@ -38,7 +38,7 @@ func (c *channel) write(ctx context.Context, messages []*publishing, confirms ch
 		if ctx.Err() != nil {
 			return errNoConfirm
 		}
-		confirm, err := c.amqp.PublishWithDeferredConfirm(m.exchange, m.key, true, false, m.Publishing)
+		confirm, err := c.amqp.PublishWithDeferredConfirm(m.exchange, m.key, m.mandatory, false, m.Publishing)
 		if err != nil {
 			return fmt.Errorf("%w: %w", errLost, err)
 		}

@@ -48,6 +48,8 @@ func TestRelayToRabbitMQ(t *testing.T) {
 	if r.Code != 0 || s.Status("dead") != 1 || !strings.Contains(r.Err, "rabbitmqadmin declare queue --name nowhere") || strings.Contains(r.Err, "hunter2") {
 		t.Errorf("got %d dead messages, want 1, exit code 0, and the remedy but no password in the log: %v", s.Status("dead"), r)
 	}
+	s.EnqueueKeys("unwanted", 1, "a")
+	s.OK("", "relay", "--publish", "amqp://app:hunter2@"+addr+"?exchange=amq.topic&allow_unrouted=true&missing_grace=1ms", "--until-empty")
 	s.EnqueueKeys("made", 1, "a")
 	s.OK("", "relay", "--publish", "amqp://"+addr+"?create=true&token_file="+cmdtest.PasswordFile(t), "--until-empty")
 	for queue, want := range map[string]int{"shop.orders": 6, "all": 1, "made": 1} {

@@ -119,6 +119,7 @@ func TestServer(t *testing.T) {
 	}{
 		{"Returns", testReturns},
 		{"ReturnOfLongHeaders", testReturnOfLongHeaders},
+		{"Unrouted", testUnrouted},
 		{"Refusals", testRefusals},
 		{"CreateQueues", testCreateQueues},
 		{"ServersOwnLimit", testServersOwnLimit},
@@ -191,6 +192,24 @@ func testReturnOfLongHeaders(t *testing.T, b *broker) {
 			}
 			return
 		}
+	}
+}
+
+func testUnrouted(t *testing.T, b *broker) {
+	queue := b.topic(t, amqp.QueueTypeClassic, nil)
+	b.bind(t, queue, "amq.topic", queue, nil)
+	unrouted := suite.Message("amq.topic!nobody", "a")
+	err := suite.Publish(t, connect(t, b.URL(), rabbitmq.Config{Route: route}), unrouted)[0]
+	if !relay.IsPermanent(err) || !strings.Contains(err.Error(), "allow_unrouted=true") {
+		t.Errorf("Publish = %v, want a permanent error that names the option", err)
+	}
+	errs := suite.Publish(t, connect(t, b.URL(), rabbitmq.Config{Route: route, AllowUnrouted: true}),
+		unrouted, suite.Message("amq.topic!"+queue, "b"), suite.Message("nowhere", "c"), suite.Message("nowhere!key", "d"))
+	if errs[0] != nil || errs[1] != nil || !relay.IsPermanent(errs[2]) || !relay.IsPermanent(errs[3]) {
+		t.Errorf("Publish = %v, want only the missing queue and the missing exchange to fail", errs)
+	}
+	if got := b.arrived(t, queue); len(got) != 1 {
+		t.Errorf("%d messages arrived, want 1", len(got))
 	}
 }
 

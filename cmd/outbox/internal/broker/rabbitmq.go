@@ -14,7 +14,7 @@ import (
 
 var rabbitNames = optionNames{
 	connection: "ca cert key password_file sasl token_file",
-	publisher:  "channels create exchange max_bytes missing_grace plain_headers prefix routing_key",
+	publisher:  "allow_unrouted channels create exchange max_bytes missing_grace plain_headers prefix routing_key",
 	source:     "exchange queue routing_keys single_instance",
 }
 
@@ -25,6 +25,7 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	cfg := rabbitmq.Config{
 		Source: source, PlainHeaders: b.list("plain_headers"), MissingGrace: b.duration("missing_grace"),
 		CreateQueues: b.boolean("create", false), Channels: b.number("channels"), MaxBytes: b.number("max_bytes"),
+		AllowUnrouted: b.boolean("allow_unrouted", false),
 		Route: func(topic string) (string, string) {
 			if key == nil {
 				return exchange, topic
@@ -34,6 +35,9 @@ func openRabbitMQ(b *brokerURL, source string) (relay.Publisher, error) {
 	}
 	if cfg.CreateQueues && exchange != "" {
 		b.failf("options create and exchange exclude each other: bind queues to the exchange yourself")
+	}
+	if cfg.AllowUnrouted && exchange == "" {
+		b.failf("option allow_unrouted needs an exchange: name one")
 	}
 	if b.err != nil {
 		return nil, b.err
