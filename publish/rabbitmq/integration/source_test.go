@@ -2,9 +2,11 @@ package integration_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -119,7 +121,7 @@ func must(tb testing.TB, err error) {
 
 func source(tb testing.TB, servers string, cfg rabbitmq.SourceConfig, options amqp.Config) *rabbitmq.Source {
 	tb.Helper()
-	options.Heartbeat = time.Minute
+	options.Heartbeat, cfg.Logger = time.Minute, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s, err := rabbitmq.NewSource(servers, cfg, options)
 	must(tb, err)
 	return s
@@ -169,11 +171,14 @@ func numbers(first, end int) (messages []amqp.Publishing) {
 
 // Instances end while they hold messages, more often than a quorum queue allows by default.
 func testTakeovers(t *testing.T, b *broker) {
+	lifted := b.topic(t, amqp.QueueTypeQuorum, amqp.Table{single: true})
+	b.control(t, "set_policy", "--apply-to", "queues", "lifted", lifted, `{"delivery-limit":1000000000}`)
 	for name, queue := range map[string]struct {
 		name   string
 		rounds int
 	}{
 		"declared":  {uuid.NewString(), 25},
+		"policy":    {lifted, 25},
 		"single":    {b.topic(t, amqp.QueueTypeClassic, amqp.Table{amqp.SingleActiveConsumerArg: true}), 3},
 		"exclusive": {b.topic(t, amqp.QueueTypeClassic, nil), 3},
 	} {
