@@ -3,16 +3,17 @@ package integration_test
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/outbox-suite/outbox/internal/proxy"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/publish/rabbitmq"
@@ -81,44 +82,64 @@ func testQueueGoes(t *testing.T, b *broker) {
 	sink.Counts(t, 2)
 }
 
+// vanishing is a connection whose client can go without a word, as when its machine fails.
+type vanishing struct {
+	net.Conn
+	gone *atomic.Bool
+}
+
+func (c vanishing) Write(p []byte) (int, error) {
+	if c.gone.Load() {
+		return 0, net.ErrClosed
+	}
+	return c.Conn.Write(p)
+}
+
+func (vanishing) Close() error { return nil }
+
 // Only a stranger is reported, not the consumer's own instances or their dead connections.
 func testReaders(t *testing.T, b *broker) {
-	start := func(queue, addr string, instances int) (*remembering, *sinktest.Instance) {
-		s, err := rabbitmq.NewSource("amqp://"+user+":"+password+"@"+addr, rabbitmq.SourceConfig{}, amqp.Config{})
+	start := func(queue string, instances int, options amqp.Config) (*remembering, *sinktest.Instance) {
+		s, err := rabbitmq.NewSource(b.URL(), rabbitmq.SourceConfig{}, options)
 		must(t, err)
 		m := &remembering{Source: s, instances: instances}
 		in := (&sinktest.Sink{Name: queue}).Start(t, m)
 		in.Connected(t)
 		return m, in
 	}
-	x, err := proxy.Listen(t.Context(), b.Address)
-	must(t, err)
-	defer x.Close()
 	var own, strangers []*remembering
 	queues := func() []string { return []string{uuid.NewString(), b.topic(t, amqp.QueueTypeClassic, nil)} }
 	for _, queue := range queues() {
-		first, _ := start(queue, b.Address, 2)
-		second, _ := start(queue, b.Address, 2)
+		first, _ := start(queue, 2, amqp.Config{})
+		second, _ := start(queue, 2, amqp.Config{})
 		own = append(own, first, second)
 	}
 	for _, queue := range queues() {
-		_, killed := start(queue, x.Addr(), 1)
-		x.Orphan()
+		var gone atomic.Bool
+		_, killed := start(queue, 1, amqp.Config{Dial: func(network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(t.Context(), network, addr)
+			if err == nil {
+				t.Cleanup(func() { _ = conn.Close() })
+			}
+			return vanishing{conn, &gone}, err
+		}})
+		killed.Until(t, "a second report", func() bool { return killed.Reports.Load() > 1 })
+		gone.Store(true)
 		killed.Stop()
-		successor, _ := start(queue, b.Address, 1)
+		successor, _ := start(queue, 1, amqp.Config{})
 		own = append(own, successor)
 	}
 	for _, queue := range queues() {
 		for range 3 { // two of one consumer, and one of another
-			m, _ := start(queue, b.Address, 2)
+			m, _ := start(queue, 2, amqp.Config{})
 			strangers = append(strangers, m)
 		}
 		must(t, b.remove(queue+".outbox-readers")) // as when its node fails
 	}
 	foreign := b.topic(t, amqp.QueueTypeClassic, nil)
-	_, err = b.open(t).Consume(foreign, "", false, false, false, false, nil)
+	_, err := b.open(t).Consume(foreign, "", false, false, false, false, nil)
 	must(t, err)
-	waiting, _ := start(foreign, b.Address, 1)
+	waiting, _ := start(foreign, 1, amqp.Config{})
 	strangers = append(strangers, waiting)
 	for _, m := range strangers {
 		await.True(t, "the report of a shared queue", func() bool { return len(m.lost()) > 0 })
