@@ -114,12 +114,12 @@ func (r *reader) judge(ctx context.Context, queue settings) error {
 	if kind := queue.kind(); kind != "" && kind != amqp.QueueTypeQuorum && kind != amqp.QueueTypeClassic {
 		return fmt.Errorf("its type is %s: name a quorum or classic queue", kind)
 	}
-	flaws := queue.flaws()
+	version, _ := r.conn.amqp.Properties["version"].(string)
+	flaws := queue.flaws(version)
 	if len(flaws) > 0 && !r.SingleInstance {
 		return fmt.Errorf("%s: %s", strings.Join(flaws, "; "), migration)
 	}
-	version, _ := r.conn.amqp.Properties["version"].(string)
-	for _, why := range append(flaws, queue.risks(version)...) {
+	for _, why := range append(flaws, queue.risks()...) {
 		r.warn(ctx, why)
 	}
 	return nil

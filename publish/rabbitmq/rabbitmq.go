@@ -82,7 +82,7 @@
 // no delivery limit. An existing queue must be durable, neither auto-delete nor with x-expires, and one of these:
 //
 //   - A quorum queue with x-single-active-consumer=true, no x-delayed-retry-type, and no x-delivery-limit from 0
-//     to 999999999.
+//     to 999999999. RabbitMQ 3 also takes -1 as a limit.
 //   - A classic queue without x-max-priority. Unless it has a single active consumer, the source consumes exclusively.
 //
 // The source refuses other queues, unless SourceConfig.SingleInstance is set. It learns a queue's arguments from

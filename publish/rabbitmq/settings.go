@@ -91,7 +91,8 @@ func (s *settings) kind() string {
 func (s *settings) isSingle() bool { return s.args[amqp.SingleActiveConsumerArg] == true }
 
 // flaws returns the ways in which the queue is certain to drop or reorder messages when instances fail.
-func (s *settings) flaws() (flaws []string) {
+// Version is the server's.
+func (s *settings) flaws(version string) (flaws []string) {
 	add := func(flawed bool, why string) {
 		if flawed {
 			flaws = append(flaws, why)
@@ -106,26 +107,25 @@ func (s *settings) flaws() (flaws []string) {
 	add(s.args["x-max-priority"] != nil, "it has x-max-priority, so messages can overtake each other")
 	add(quorum && !s.isSingle(), "it lacks x-single-active-consumer=true, so several instances could share a key's messages")
 	add(quorum && limited && limit >= 0 && limit < noLimit, "it has a low x-delivery-limit, so it drops messages after some restarts of the consumer")
+	add(quorum && limit < 0 && strings.HasPrefix(version, "3."), "RabbitMQ 3 takes its negative x-delivery-limit as a limit, so it drops messages at a restart of the consumer")
 	add(quorum && retries && retry != "disabled", "it has x-delayed-retry-type, so newer messages overtake returned ones")
 	return flaws
 }
 
-// risks returns the ways in which the queue may drop messages, depending on its policy and load. Version is the server's.
-func (s *settings) risks(version string) (risks []string) {
+// risks returns the ways in which the queue may drop messages, depending on its policy and load.
+func (s *settings) risks() (risks []string) {
 	add := func(risky bool, why string) {
 		if risky {
 			risks = append(risks, why)
 		}
 	}
 	quorum := s.kind() == amqp.QueueTypeQuorum
-	limit, limited := s.args[deliveryLimitArg].(int64)
+	_, limited := s.args[deliveryLimitArg]
 	overflow := s.args[amqp.QueueOverflowArg]
 	rejects := overflow == amqp.QueueOverflowRejectPublish || overflow == amqp.QueueOverflowRejectPublishDLX && !quorum
 	add(s.unknown != "", "the source cannot check its settings, so compare them with the documentation: "+s.unknown)
 	add(quorum && !limited, "it has no x-delivery-limit, so it may drop messages after some restarts of the consumer: "+
 		"unless a policy lifts the limit, set one with delivery-limit "+strconv.Itoa(noLimit))
-	add(quorum && limit < 0 && strings.HasPrefix(version, "3."), "RabbitMQ 3 takes its negative x-delivery-limit as a limit, "+
-		"so it drops messages at a restart of the consumer: move to a new queue")
 	add(s.args[amqp.QueueMessageTTLArg] != nil, "it has x-message-ttl, so it drops messages that wait for that long")
 	add(s.unknown == "" && !rejects && (s.args[amqp.QueueMaxLenArg] != nil || s.args[amqp.QueueMaxLenBytesArg] != nil),
 		"it has a length limit, so it drops its oldest messages when it is full, unless a policy sets overflow to reject-publish")

@@ -29,7 +29,7 @@ func TestSettingsFromRefusals(t *testing.T) {
 				s.giveUp(refusal)
 			}
 		}
-		got := append(s.flaws(), s.risks(c.version)...)
+		got := append(s.flaws(c.version), s.risks()...)
 		if s.kind() != c.kind || len(got) != min(len(c.finding), 1) || !strings.Contains(strings.Join(got, ""), c.finding) {
 			t.Errorf("%q: got the type %q and %q, want %q and %q", c.refusals, s.kind(), got, c.kind, c.finding)
 		}
