@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -37,10 +38,16 @@ func (r *Receiver) decode(d *Delivery, spare uuid.UUID) []message {
 	e, err := r.cfg.read(d, spare)
 	if err != nil {
 		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}
-		if m.Headers[received.Delivery] = keep(d); len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
+		if m.Headers[received.Delivery] = keep(d); !headersFit(m.Headers) { // the message's own headers must do
+			m.Headers[received.Delivery] = keep(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
+		}
+		if len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
 			delete(m.Headers, received.Delivery) // it is kept in parts, or without its headers
 		}
 		return r.cfg.keepDead(m, err)
+	}
+	if e.former != uuid.Nil && e.CreatedAt.After(r.State().Since.Add(time.Hour)) {
+		e.former = uuid.Nil // no older release has seen an event that is this new
 	}
 	e.Topic = cmp.Or(e.Topic, d.Topic)
 	for _, name := range []string{"traceparent", "tracestate"} {
@@ -87,7 +94,7 @@ func (c *Config) read(d *Delivery, spare uuid.UUID) (e event, err error) {
 // isOurs reports whether an event comes from an outbox, by a relay or by change data capture.
 func isOurs(attributes []cloudevents.Attribute) bool {
 	_, err := strconv.Atoi(find(attributes, "lane"))
-	return err == nil && find(attributes, "sequence") != ""
+	return err == nil && find(attributes, "sequence") != "" && slices.ContainsFunc(attributes, func(a cloudevents.Attribute) bool { return a.Name == "topic" })
 }
 
 // envelope holds the members of an event in JSON form.
@@ -139,13 +146,14 @@ func isJSON(contentType string) bool {
 // readPlain decodes a message that is not a CloudEvent.
 func (c *Config) readPlain(d *Delivery, spare uuid.UUID) (m relay.Message, err error) {
 	id := d.ID
-	if c.IDHeader != "" {
+	switch {
+	case c.IDHeader != "":
 		if id = find(d.Headers, c.IDHeader); id == "" {
 			return m, fmt.Errorf("it lacks the header %q, which should hold its id", c.IDHeader)
 		}
-	} else if id == "" && c.NewIDs {
+	case id == "" && c.NewIDs:
 		id = cmp.Or(spare, uuid.New()).String()
-	} else if id == "" {
+	case id == "":
 		return m, errors.New("it has no id: have the producer set one, name the header that holds it with --id-header, or give --new-ids")
 	}
 	if id == uuid.Nil.String() {

@@ -63,7 +63,7 @@ func TestDecode(t *testing.T) {
 			want: foreignID + " t h paid application/json  map[Tenant:h origin:/shop originid:1 originpartitionkey:p]",
 		},
 		"OurKeyStays": {
-			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("lane", "1", "epoch", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
+			cfg: receive.Config{KeyHeader: "tenant"}, in: delivery{Attributes: foreign("topic", "t", "lane", "1", "epoch", "1", "sequence", "1"), Headers: pairs("Tenant", "h"), Key: "broker"},
 			want: foreignID + " t  paid application/json  map[origin:/shop]",
 		},
 		"TextSequence": {in: delivery{Attributes: foreign("sequence", "a7", "revision", "-3")}, want: foreignID + " t  paid application/json  map[origin:/shop originid:1 originrevision:-3 originsequence:a7]"},

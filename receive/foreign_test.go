@@ -2,6 +2,7 @@ package receive_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -27,7 +28,7 @@ func TestIdentityIsSourceAndID(t *testing.T) {
 func TestOurEventsKeepTheirID(t *testing.T) {
 	f, id := start(t, receive.Config{}), uuid.New()
 	first, moved := event(t, outbox.Message{ID: id, Topic: "t", Type: "t"}), from("/moved", id.String())
-	moved.Attributes = append(moved.Attributes, pairs("lane", "3", "sequence", "9")...) // as from change data capture
+	moved.Attributes = append(moved.Attributes, pairs("topic", "t", "lane", "3", "sequence", "9")...) // as from change data capture
 	signed := from("/forged", id.String())
 	signed.UniqueID = true
 	f.store(first, moved, signed)
@@ -36,6 +37,12 @@ func TestOurEventsKeepTheirID(t *testing.T) {
 	}
 	if f.store(from("/other", id.String())); len(f.drain()) != 1 {
 		t.Error("another producer's event with the same id was dropped")
+	}
+	f.exec("DELETE FROM outbox_done")
+	late := from("/late", id.String())
+	late.Attributes = append(late.Attributes, pairs("lane", "3", "sequence", "9", "time", time.Now().Add(2*time.Hour).Format(time.RFC3339))...)
+	if f.store(late); len(f.drain()) != 1 {
+		t.Error("after a purge, a newer event of another producer with the same id was dropped")
 	}
 }
 

@@ -3,6 +3,7 @@ package receive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,6 +19,11 @@ const remembered = 6 * 24 * time.Hour
 
 const mixed = "a producer enqueues into the outbox %q, so its relays cannot tell incoming messages from outgoing ones: " +
 	"give the consumer and its relay another prefix, as with --prefix billing; if that relay has run here, it has taken outgoing messages, so replay them"
+
+// hasReceived reports whether an outbox is a consumer's already. Such a consumer keeps running, even beside a producer.
+func hasReceived(reports []outbox.ReceiverState) bool {
+	return slices.ContainsFunc(reports, func(s outbox.ReceiverState) bool { return s.Source != "" || s.Stored+s.Duplicates+s.Undecodable > 0 })
+}
 
 // refuseMixed fails if a producer uses the outbox. It looks at some messages of each table.
 func (r *Receiver) refuseMixed(ctx context.Context) error {

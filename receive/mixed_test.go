@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
@@ -38,6 +39,13 @@ func TestProducersOutboxIsRefused(t *testing.T) {
 		err = r.Run(ctx, rewinding{began: func(time.Time) { stop() }})
 		if stop(); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "--prefix") {
 			t.Errorf("with a %s message, Run = %v; want a refusal", state, err)
+		}
+		relayed := caller.With(t.Context(), caller.Relay{Outbox: outboxtest.New(t, outbox.Config{})})
+		for range 2 {
+			err := errors.Join(r.Publish(relayed, []relay.Message{{Message: outbox.Message{ID: uuid.New()}}})...)
+			if f.must(r.Close()); !errors.Is(err, outbox.ErrInvalid) || !relay.IsUnavailable(err) {
+				t.Errorf("with a %s message, Publish = %v; want a refusal", state, err)
+			}
 		}
 	}
 }

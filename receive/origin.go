@@ -27,11 +27,29 @@ type place struct {
 
 func placeOf(o *outbox.Outbox) place { return place{o.DB(), o.Tables().Schema, o.Tables().Prefix} }
 
-// checkOrigin fails if the calling relay serves the receiver's outbox. The receiver would store each message
-// once more, and then drop it as a duplicate.
+// checkOrigin fails if the calling relay serves the receiver's outbox, or if a producer uses that.
 func (r *Receiver) checkOrigin(ctx context.Context) error {
 	origin := caller.From(ctx).Outbox
-	if origin == nil || origin.Dialect().Name() != r.outbox.Dialect().Name() {
+	if origin == nil {
+		return nil
+	}
+	if err := r.checkOther(ctx, origin); err != nil || r.unmixed.Load() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if reports, unread := r.outbox.Receivers(ctx); unread == nil && !hasReceived(reports) {
+		if err := r.refuseMixed(ctx); err != nil {
+			return err
+		}
+	}
+	r.unmixed.Store(true)
+	return nil
+}
+
+// checkOther fails if origin is the receiver's outbox.
+func (r *Receiver) checkOther(ctx context.Context, origin *outbox.Outbox) error {
+	if origin.Dialect().Name() != r.outbox.Dialect().Name() {
 		return nil
 	}
 	from, to := placeOf(origin), placeOf(r.outbox)

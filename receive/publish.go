@@ -37,7 +37,9 @@ func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []erro
 		}
 		err = r.store(ctx, batch)
 	}
-	r.reportSoon(ctx)
+	if !errors.Is(err, outbox.ErrInvalid) { // a report would make a producer's outbox look like a consumer's
+		r.reportSoon(ctx)
+	}
 	switch {
 	case err == nil:
 		return nil

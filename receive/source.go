@@ -22,7 +22,7 @@ type Source interface {
 	// disconnects, so that another instance can take over, and returns the error. It need not retry: the receiver
 	// calls it again when that may help. Calls do not overlap.
 	Receive(ctx context.Context, sink Sink) error
-	// String describes the source in a few words, without secrets.
+	// String describes the source in a few words, without secrets. The consumer keeps a [Past] for each description.
 	String() string
 }
 

@@ -21,8 +21,7 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 	if failure, _ := errors.AsType[*outbox.Error](unread); failure != nil && failure.Class != dialect.Other {
 		return source, unread
 	}
-	// A consumer that has run before keeps running. It only reports a producer.
-	if unread == nil && len(earlier) == 0 {
+	if unread == nil && !hasReceived(earlier) {
 		if err := r.refuseMixed(ctx); err != nil {
 			return source, err
 		}

@@ -38,26 +38,24 @@ func keep(d *Delivery) string {
 
 // restore returns the delivery that an undecodable message was made of.
 func restore(m *outbox.Parked, headers map[string]string) *Delivery {
-	var k kept
-	if json.Unmarshal([]byte(headers[received.Delivery]), &k) != nil { // an older release kept only the headers
-		d := &Delivery{Topic: m.Topic, ID: uuid.UUID(m.ID).String(), Body: m.Payload}
-		for name, value := range headers {
-			if name != received.Reason {
-				d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
-			}
-		}
-		return d
-	}
+	k := kept{Topic: []byte(m.Topic), ID: []byte(uuid.UUID(m.ID).String())}
+	_ = json.Unmarshal([]byte(headers[received.Delivery]), &k) // an older release kept only the headers
 	list := func(pairs [][2][]byte) (list []cloudevents.Attribute) {
 		for _, p := range pairs {
 			list = append(list, cloudevents.Attribute{Name: string(p[0]), Value: string(p[1])})
 		}
 		return list
 	}
-	return &Delivery{
+	d := &Delivery{
 		Attributes: list(k.Attributes), Headers: list(k.Headers), Body: m.Payload,
 		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID,
 	}
+	for name, value := range headers {
+		if k.Headers == nil && name != received.Reason && name != received.Delivery {
+			d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
+		}
+	}
+	return d
 }
 
 // noteUndecodable logs the first undecodable message, and then their number once a minute.

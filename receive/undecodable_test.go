@@ -96,3 +96,14 @@ func TestPlainMessageWithoutAnID(t *testing.T) {
 		t.Error("equal messages without an id count as duplicates")
 	}
 }
+
+func TestRequeueKeepsTheIDBesideLargeHeaders(t *testing.T) {
+	f, d := start(t, receive.Config{}), receive.Delivery{ID: "1", Topic: "t", Headers: pairs("large", strings.Repeat("x", 800_000))}
+	f.store(d)
+	f.wantSteps(0)
+	f = f.requeue(receive.Config{Plain: true})
+	f.store(d)
+	if got := f.drain(); len(got) != 1 || len(got[0].Headers["large"]) != 800_000 {
+		t.Errorf("got %d messages, want one with its header", len(got))
+	}
+}

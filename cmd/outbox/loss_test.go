@@ -49,4 +49,3 @@ func TestOutboxSendsOrReceives(t *testing.T) {
 	p.Stop()
 	consumer.Fails(cli.ExitFailed, `{"topic":"invoices","type":"sent"}`, []string{"enqueue"}, "incoming messages of the consumer billing")
 }
-

@@ -73,7 +73,13 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 }
 
 // String implements [receive.Source].
-func (s *Source) String() string { return "Kafka " + strings.Join(s.cfg.Topics, ", ") }
+func (s *Source) String() string {
+	text := "Kafka " + strings.Join(s.cfg.Topics, ", ")
+	if s.cfg.Group != "" {
+		text += " as group " + s.cfg.Group
+	}
+	return text
+}
 
 // StartingAt implements [receive.Starter].
 func (s *Source) StartingAt(t time.Time) receive.Source {

@@ -79,7 +79,7 @@ func checkName(kind, name string) error {
 	return nil
 }
 
-// String names the stream and the subjects.
+// String names the stream, the subjects and any durable.
 func (s *Source) String() string {
 	words := []string{"NATS"}
 	if s.cfg.Stream != "" {
@@ -87,6 +87,9 @@ func (s *Source) String() string {
 	}
 	if len(s.cfg.Subjects) > 0 {
 		words = append(words, "subjects", strings.Join(s.cfg.Subjects, ","))
+	}
+	if s.cfg.Durable != "" {
+		words = append(words, "durable", s.cfg.Durable)
 	}
 	return strings.Join(words, " ")
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,15 +52,17 @@ func (g *group) checkTrimmed(ctx context.Context) error {
 		return nil
 	case !known && compareIDs(at, stream["last-generated-id"]) >= 0: // the group has not read yet, and is at the end
 		read = added
-	case length > 0 && compareIDs(at, element(stream["first-entry"], 0)) >= 0, known && read >= removed, !known && length > 0:
+	case length > 0 && compareIDs(at, element(stream["first-entry"], 0)) >= 0, known && read >= removed, removed == 0:
 		return nil
 	case known:
-		if err := g.lose(ctx, fmt.Sprint("after ", at, " ", removed), removed-read, fmt.Sprint("before the receiver read them, after the id ", at)); err != nil {
-			return err
-		}
-		fallthrough
-	default: // the stream is empty, and what it had is older than the group
+		err, read = g.lose(ctx, fmt.Sprint("after ", at, " ", removed), removed-read, fmt.Sprint("before the receiver read them, after the id ", at)), removed
+	case isStart(at): // what is gone may be older than the group
 		read = removed
+	default: // Redis has lost count
+		err, read = g.lose(ctx, fmt.Sprint("after ", at, " ", removed), 0, fmt.Sprint("up to the group's position, the id ", at, ", and perhaps beyond it")), removed
+	}
+	if err != nil {
+		return err
 	}
 	// Redis does not count for a new group, and Redis 7 does not skip trimmed entries in its count. If another instance
 	// has read meanwhile, this repeats its entries.
@@ -72,6 +75,26 @@ func (g *group) lose(ctx context.Context, id string, n int64, when string) error
 	return g.memory.Lost(ctx, receive.Loss{
 		ID: g.name + " " + id, Topic: g.stream, Messages: n,
 		Reason: "entries were trimmed or deleted " + when + ": keep enough entries for the consumer's longest outage",
+	})
+}
+
+// checkAhead reports if the group's last entry is acknowledged, recent and not stored, as after a restore of the database.
+func (g *group) checkAhead(ctx context.Context, recent time.Time) error {
+	group, err := g.info(ctx)
+	at, _ := group["last-delivered-id"].(string)
+	if compareIDs(at, recent.UnixMilli()) <= 0 || group["pending"] != int64(0) {
+		return g.overlook(err)
+	}
+	last, err := g.fetch(ctx, []string{at})
+	if len(last) == 0 {
+		return g.overlook(err)
+	}
+	if has, err := g.memory.Has(ctx, new(last[0].delivery(g.stream))); has || err != nil {
+		return err
+	}
+	return g.memory.Lost(ctx, receive.Loss{
+		ID: g.name + " ahead " + at, Topic: g.stream,
+		Reason: fmt.Sprintf("the %v has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID", g),
 	})
 }
 
@@ -100,15 +123,22 @@ func (g *group) overlook(err error) error {
 	return err
 }
 
+// isStart reports whether a group is still at the id that a source has created it with.
+func isStart(id any) bool {
+	return id == "0-0" || strings.HasSuffix(fmt.Sprint(id), fmt.Sprint("-", uint64(math.MaxUint64)))
+}
+
 // compareIDs orders two ids of entries.
 func compareIDs(a, b any) int {
-	split := func(id any) (ms, seq uint64) {
-		first, second, _ := strings.Cut(fmt.Sprint(id), "-")
-		ms, _ = strconv.ParseUint(first, 10, 64)
-		seq, _ = strconv.ParseUint(second, 10, 64)
-		return ms, seq
-	}
-	aMS, aSeq := split(a)
-	bMS, bSeq := split(b)
+	aMS, aSeq := splitID(a)
+	bMS, bSeq := splitID(b)
 	return cmp.Or(cmp.Compare(aMS, bMS), cmp.Compare(aSeq, bSeq))
+}
+
+// splitID returns an id's time in Unix milliseconds, and its number within that time.
+func splitID(id any) (ms, seq uint64) {
+	first, second, _ := strings.Cut(fmt.Sprint(id), "-")
+	ms, _ = strconv.ParseUint(first, 10, 64)
+	seq, _ = strconv.ParseUint(second, 10, 64)
+	return ms, seq
 }

@@ -2,10 +2,12 @@ package redis_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/survey"
@@ -79,5 +81,34 @@ func TestVanishedGroupSkipsNoNumberedEntry(t *testing.T) {
 	b.add(t, orders, 9, 9, 0)
 	if got := b.receiveAll(t, box, 1); len(got) != 2 {
 		t.Errorf("got %+v, want another loss when the group vanishes again", got)
+	}
+}
+
+// After a deletion ahead of the group, Redis no longer counts what the group has read.
+func TestTrimIsReportedWithoutACount(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	b.add(t, orders, 1, 30, 0)
+	b.must(t, "xgroup", "create", orders, numbered.Consumer, "5-0")
+	b.must(t, "xtrim", orders, "maxlen", 5)
+	if got := b.receiveAll(t, box, 5); len(got) != 1 || !strings.Contains(got[0].Reason, "perhaps beyond") {
+		t.Errorf("got %+v, want a possible loss", got)
+	}
+}
+
+func TestGroupAheadOfTheDatabaseIsReported(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	b.receiveAll(t, box, 0)
+	b.must(t, "xadd", orders, fmt.Sprint(time.Now().Add(time.Second).UnixMilli(), "-0"), "data", 1)
+	b.receiveAll(t, box, 1)
+	if got := b.receiveAll(t, box, 0); len(got) != 0 {
+		t.Errorf("got %+v before the restore", got)
+	}
+	if _, err := box.DB().ExecContext(t.Context(), "DELETE FROM outbox_inbox"); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.receiveAll(t, box, 0); len(got) != 1 || !strings.Contains(got[0].Reason, "XGROUP SETID") {
+		t.Errorf("got %+v, want a loss with its remedy", got)
 	}
 }

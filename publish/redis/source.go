@@ -90,9 +90,13 @@ func newSource(cfg SourceConfig, where string, open func(int) redis.UniversalCli
 	return &Source{cfg: cfg, where: where, open: open}, nil
 }
 
-// String names the streams and the server.
+// String names the streams, the server and any group.
 func (s *Source) String() string {
-	return "Redis streams " + strings.Join(s.cfg.Streams, ",") + " at " + s.where
+	text := "Redis streams " + strings.Join(s.cfg.Streams, ",") + " at " + s.where
+	if s.cfg.Group != "" {
+		text += " as group " + s.cfg.Group
+	}
+	return text
 }
 
 // StartingAt implements [receive.Starter].
@@ -126,7 +130,11 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	groups := make([]*group, len(s.cfg.Streams))
 	for i, stream := range s.cfg.Streams {
 		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), member: member, start: s.start, memory: memory, blind: blind}
-		if err := groups[i].ensure(link); err != nil {
+		err := groups[i].ensure(link)
+		if err == nil && !past.Recent.IsZero() {
+			err = groups[i].checkAhead(link, past.Recent)
+		}
+		if err != nil {
 			return groups[i].explain(cmp.Or(link.Err(), err))
 		}
 	}

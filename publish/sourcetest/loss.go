@@ -11,7 +11,12 @@ var lossChecks = []check{
 	{
 		name:    "Loss/TrimIsReported",
 		promise: "when the broker drops messages that are not stored, the source reports one loss, and goes on",
-		run:     trimIsReported,
+		run:     func(t *trial) { trimIsReported(t, 3) },
+	},
+	{
+		name:    "Loss/TrimBeforeTheFirstMessage",
+		promise: "the source also reports that loss if the consumer has not had a message yet",
+		run:     func(t *trial) { trimIsReported(t, 0) },
 	},
 	{
 		name:    "Loss/NoneIsInvented",
@@ -70,10 +75,10 @@ func (t *trial) trim() {
 	t.Must(t.target.Trim(t.Ctx, t.topic), "drop old messages")
 }
 
-func trimIsReported(t *trial) {
+func trimIsReported(t *trial, stored int) {
 	const sent = 20
 	t.trim()
-	t.catchUp("stored", 3)
+	t.catchUp("stored", stored)
 	t.memory.allowLoss()
 	bodies := t.sendMany("unread", sent)
 	t.trim()

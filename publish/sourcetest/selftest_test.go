@@ -59,6 +59,7 @@ var catches = []catch{
 	{"chokes", "Content/HardMessageStopsNothing", "around a hard message"},
 	{"drops keys", "Order/BrokersKey", "has the Key"},
 	{"hides losses", "Loss/TrimIsReported", "a loss to be reported"},
+	{"hides losses", "Loss/TrimBeforeTheFirstMessage", "a loss to be reported"},
 	{"miscounts losses", "Loss/TrimIsReported", "19 unread messages"},
 	{"invents losses", "Loss/NoneIsInvented", "there was none"},
 	{"hides losses", "Position/Vanished", "a loss to be reported"},
