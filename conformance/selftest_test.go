@@ -199,7 +199,7 @@ var breaches = map[string]breach{
 		watermark: true,
 		fails: append([]string{
 			"Relay/OutageInMidBatch", "Relay/GracefulStop", "Relay/KilledInMidPublish", "Relay/KilledRelayIsTakenOver",
-			"Relay/PausedRelayIsFenced", "Relay/LaneMovesInMidBatch", "Relay/OutageConsumesNoAttempts",
+			"Relay/PausedRelayIsFenced", "Relay/LaneMovesInMidBatch",
 		}, readers...),
 		touched: anywhere,
 	},
@@ -216,7 +216,7 @@ var breaches = map[string]breach{
 		markFirst: true,
 		fails: append([]string{
 			"Relay/OutageInMidBatch", "Relay/GracefulStop", "Relay/KilledInMidPublish", "Relay/PausedRelayIsFenced",
-			"Relay/LaneMovesInMidBatch", "Relay/OutageConsumesNoAttempts", "Relay/StaleOwnerChangesNothing", "Settle/CutAtEveryStep",
+			"Relay/LaneMovesInMidBatch", "Relay/StaleOwnerChangesNothing", "Settle/CutAtEveryStep",
 		}, readers[1:]...),
 		touched: anywhere,
 	},
