@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -102,8 +103,11 @@ func TestWaitOnServers(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer network.Close()
-			for _, line := range waiters {
-				direct.OK(order, "enqueue")
+			for _, line := range slices.Backward(waiters) { // the receiver comes first, since it refuses a producer's outbox
+				if strings.HasPrefix(line, "relay") {
+					execSQL(direct, "DELETE FROM "+direct.Env["OUTBOX_PREFIX"]+"_receiver")
+					direct.OK(order, "enqueue")
+				}
 				network.Refuse(true)
 				p, base := startWaiting(t, with(dsns.WithHost(server.DSN, network.Addr())), line)
 				network.Refuse(false)

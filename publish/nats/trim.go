@@ -41,7 +41,8 @@ func position(info *jetstream.ConsumerInfo) uint64 {
 func (r *reader) checkTrimsAtStart(ctx context.Context, info *jetstream.ConsumerInfo) error {
 	r.trims = trims{seq: position(info), caughtUp: r.memory.Past().CaughtUp}
 	// In a cluster, a new durable needs a moment to tell where it begins.
-	r.trims.fresh = info.Cluster != nil && info.Delivered.Stream == 0 && info.TimeStamp.Sub(info.Created) < lately
+	unsure := info.Cluster != nil || r.conn.ConnectedClusterName() != "" || r.trims.caughtUp.IsZero()
+	r.trims.fresh = unsure && info.Delivered.Stream == 0 && info.TimeStamp.Sub(info.Created) < lately
 	if r.trims.fresh || r.filtered() && info.NumWaiting > 0 && time.Since(r.trims.caughtUp) < lately {
 		return nil
 	}

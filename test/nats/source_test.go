@@ -453,10 +453,9 @@ func TestSourceInACluster(t *testing.T) {
 	nodes, servers := cluster(t, "", "")
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
-			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: retention}), newMemory()
-			s.junk("a", 5) // older than the consumer
+			// The stream begins as if older messages were gone. Replicas would apply a real trim at different times.
+			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: retention, FirstSeq: 6}), newMemory()
 			s.send(1, 0)
-			s.trim(1)
 			s.Before = func(context.Context, []receive.Delivery) { time.Sleep(20 * time.Millisecond) } // so that faults hit messages in flight
 			for range 3 {
 				s.Run(remembering{s.source(nats.SourceConfig{}), m})

@@ -46,9 +46,9 @@ func (s Source) Receive(ctx context.Context, sink receive.Sink) error {
 	return ctx.Err()
 }
 
-// Event returns a message as a broker has it.
+// Event returns an outbox's message as a broker has it.
 func Event(id uuid.UUID) string {
-	return fmt.Sprintf(`{"specversion":"1.0","id":%q,"source":"shop","type":"order.placed","data":{}}`, id)
+	return fmt.Sprintf(`{"specversion":"1.0","id":%q,"source":"shop","type":"order.placed","topic":"orders","lane":0,"sequence":"1","data":{}}`, id)
 }
 
 // Receive runs a receiver of the consumer "billing" until stop is called or the test ends. It returns when the
