@@ -21,15 +21,13 @@ func Offsets(ctx context.Context, k *kgo.Client, group, topic string) (map[int32
 // Commit sets a partition's offset without a leader epoch, as tools do. It waits until the group is empty.
 func Commit(ctx context.Context, k *kgo.Client, group, topic string, partition int32, offset int64, metadata string) error {
 	return await.Poll(ctx, func(ctx context.Context) error {
-		describe := kmsg.NewPtrMetadataRequest()
-		describe.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-		described, err := describe.RequestWith(ctx, k)
+		id, err := idOf(ctx, k, topic)
 		if err != nil {
 			return err
 		}
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.Group, req.Topics = group, []kmsg.OffsetCommitRequestTopic{{
-			Topic: topic, TopicID: described.Topics[0].TopicID,
+			Topic: topic, TopicID: id,
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset, LeaderEpoch: -1, Metadata: &metadata}},
 		}}
 		resp, err := req.RequestWith(ctx, k)

@@ -2,6 +2,7 @@ package kafkatest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,9 +31,24 @@ func CreateTopic(ctx context.Context, k *kgo.Client, name string, partitions int
 		return err
 	}
 	return await.Poll(ctx, func(ctx context.Context) error {
-		_, err := Ends(ctx, k, name)
-		return err
+		id, err := idOf(ctx, k, name)
+		if err == nil && id != resp.Topics[0].TopicID {
+			return errors.New("the broker still lists a deleted topic of that name")
+		}
+		_, unready := Ends(ctx, k, name)
+		return errors.Join(err, unready)
 	})
+}
+
+// idOf returns the id that a broker has for a topic now.
+func idOf(ctx context.Context, k *kgo.Client, topic string) ([16]byte, error) {
+	describe := kmsg.NewPtrMetadataRequest()
+	describe.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	described, err := describe.RequestWith(ctx, k)
+	if err != nil {
+		return [16]byte{}, err
+	}
+	return described.Topics[0].TopicID, nil
 }
 
 // DeleteTopic deletes a topic. Brokers may still list it for a moment.
