@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
-// ownFields holds the attributes that package cloudevents reads into a message's fields. It makes headers of all others.
+// ownFields holds the attributes that package cloudevents reads into a message's fields. All others become headers.
 var ownFields = []string{
 	"id", "subject", cloudevents.PartitionKey, "topic", "sequence", "lane", "epoch", "attempt", "emptykey", "replay", "revision", "headers",
 }

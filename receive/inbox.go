@@ -67,7 +67,7 @@ func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []st
 	return nil
 }
 
-// inInbox returns those of the ids that the inbox has. It takes up to [sqlstore.MaxRecorded], and records nothing.
+// inInbox reports which ids the inbox has. It takes up to [sqlstore.MaxRecorded], and records nothing.
 func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uuid.UUID]bool, err error) {
 	if len(some) == 0 {
 		return found, nil

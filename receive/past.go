@@ -51,10 +51,12 @@ type sample struct {
 // taken as many messages as were waiting at the last count.
 func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 	last, now, taken := r.sample, time.Now().UTC(), s.Stored+s.Undecodable
-	if r.sample = (sample{}); s.Waiting < 0 || r.warning != "" {
+	if s.Waiting < 0 || r.warning != "" {
+		r.sample = sample{}
 		return
 	}
-	switch r.sample = (sample{now, taken + s.Waiting}); {
+	r.sample = sample{now, taken + s.Waiting}
+	switch {
 	case s.Waiting == 0:
 		s.CaughtUp = now
 	case taken >= last.taken && last.at.After(s.CaughtUp):

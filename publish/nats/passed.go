@@ -54,8 +54,8 @@ func (r *reader) findPassed(ctx context.Context, info *jetstream.ConsumerInfo) e
 	return err
 }
 
-// searchBack returns the sequence after the last one in [low, high) for which found is true, or else low.
-// It assumes that found is true for all before that one, and begins near high.
+// searchBack returns the first sequence in [low, high) where found is false, or else high.
+// Found must be true up to some sequence and false after it. The search begins near high.
 func searchBack(low, high uint64, found func(uint64) (bool, error)) (uint64, error) {
 	for step := uint64(1); low < high; {
 		seq := high - min(step, (high-low+1)/2)

@@ -28,7 +28,7 @@ type SourceConfig struct {
 	// SingleInstance reads any classic or quorum queue, and logs a warning where the source would refuse it. Run only one
 	// instance. It waits while the queue has another consumer. Default: off.
 	SingleInstance bool
-	// Logger gets a warning for each setting by which the queue may lose or reorder messages. Default: [slog.Default].
+	// Logger gets a warning for each queue setting that may lose or reorder messages. Default: [slog.Default].
 	Logger *slog.Logger
 }
 

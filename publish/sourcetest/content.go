@@ -47,7 +47,7 @@ var contentChecks = []check{
 	},
 	{
 		name:    "Order/BrokersKey",
-		promise: "a delivery has the key by which the broker keeps order",
+		promise: "a delivery has the broker's ordering key",
 		run:     brokersKey,
 	},
 	{

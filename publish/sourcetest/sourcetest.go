@@ -73,7 +73,7 @@ type Target struct {
 	// CutBack makes the broker lose all but the first keep messages of a topic and keep the consumer's position, as
 	// after a power failure. It may restart the broker. No instance runs meanwhile. Optional.
 	CutBack func(ctx context.Context, topic string, keep int) error
-	// SendKeyed is like Send without headers, and sets the key by which the broker keeps order. Optional.
+	// SendKeyed is like Send without headers, and sets the broker's ordering key. Optional.
 	SendKeyed func(ctx context.Context, topic, key string, body []byte) error
 	// SendHard sends a message with this body that the broker accepts and the client library has trouble with. Optional.
 	SendHard func(ctx context.Context, topic string, body []byte) error
