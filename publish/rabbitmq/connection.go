@@ -75,7 +75,7 @@ func (p *Publisher) connected(ctx context.Context) (*connection, error) {
 // dial makes the connection that d waits for.
 func (p *Publisher) dial(d *dialing) {
 	credential := p.credential()
-	if conn, err := p.servers.dial(p.options, "outbox relay"); err != nil {
+	if conn, err := p.servers.dial(p.options, "outbox relay", nil); err != nil {
 		d.err = relay.Unavailable(fmt.Errorf("rabbitmq publisher: %w", err))
 	} else {
 		d.conn, conn.credential = conn, credential

@@ -37,7 +37,7 @@ func (r *reader) consume(ctx context.Context, queue settings) (*amqp.Channel, <-
 	r.standsBy.Store(true)
 	defer r.standsBy.Store(false)
 	for refused := false; ; {
-		q, err := r.inspect()
+		q, err := r.conn.inspect(r.Queue)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -45,7 +45,7 @@ func (r *reader) consume(ctx context.Context, queue settings) (*amqp.Channel, <-
 			// A classic queue with a single active consumer refuses every exclusive one.
 			ch, incoming, err := r.subscribe(exclusive && (!refused || queue.unknown == ""), args)
 			if err == nil {
-				err = r.checkAlone()
+				err = r.checkAlone(ctx)
 			}
 			if refused = isInUse(err); !refused {
 				return ch, incoming, err
@@ -73,8 +73,15 @@ func (r *reader) subscribe(exclusive bool, args amqp.Table) (*amqp.Channel, <-ch
 }
 
 // checkAlone fails if the queue has a second consumer. Quorum queues have no exclusive consumers to prevent that.
-func (r *reader) checkAlone() error {
-	q, err := r.inspect()
+// It asks over another connection: on the reader's, the answer may be stuck behind messages that do not fit in memory.
+func (r *reader) checkAlone(ctx context.Context) error {
+	conn, err := r.connect(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer conn.close()
+	defer context.AfterFunc(ctx, conn.close)()
+	q, err := conn.inspect(r.Queue)
 	if err == nil && q.Consumers > 1 {
 		return errNotAlone
 	}

@@ -22,8 +22,6 @@ import (
 type serverList struct {
 	urls  []string
 	first atomic.Int64 // the index of the server that answered last
-	// filter, if set, wraps each connection above TLS.
-	filter func(net.Conn) net.Conn
 }
 
 // parseServers checks a comma-separated list of URLs.
@@ -41,11 +39,12 @@ func parseServers(servers string) (*serverList, error) {
 }
 
 // dial tries the servers in turn. The name shows in the server's list of connections.
-func (l *serverList) dial(options amqp.Config, name string) (*connection, error) {
+// A connection that receives messages needs a valve, and becomes a [headerMover]. Others pass nil.
+func (l *serverList) dial(options amqp.Config, name string, v *valve) (*connection, error) {
 	failed, first := errors.New("not connected"), int(l.first.Load())
 	for i := range l.urls {
 		i = (first + i) % len(l.urls)
-		conn, err := l.dialOne(l.urls[i], options, name)
+		conn, err := dialOne(l.urls[i], options, name, v)
 		if err == nil {
 			l.first.Store(int64(i))
 			return conn, nil
@@ -55,23 +54,13 @@ func (l *serverList) dial(options amqp.Config, name string) (*connection, error)
 	return nil, failed
 }
 
-type dialFunc = func(network, addr string) (net.Conn, error)
-
-// dialer returns the function that opens sockets.
-func dialer(o amqp.Config) dialFunc {
-	if o.Dial != nil {
-		return o.Dial
-	}
-	return (&net.Dialer{Timeout: dialTimeout}).Dial
-}
-
-func (l *serverList) dialOne(server string, o amqp.Config, name string) (*connection, error) {
+func dialOne(server string, o amqp.Config, name string, v *valve) (*connection, error) {
 	raw, stream, err := openStream(server, o)
 	if err != nil {
 		return nil, err
 	}
-	if l.filter != nil {
-		stream = l.filter(stream)
+	if v != nil {
+		stream = moveHeaders(stream, v)
 	}
 	o.Dial = func(string, string) (net.Conn, error) { return stream, nil }
 	if o.Heartbeat == 0 {
@@ -108,7 +97,10 @@ func openStream(server string, o amqp.Config) (raw, stream net.Conn, err error) 
 			return nil, nil, err
 		}
 	}
-	if raw, err = dialer(o)("tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))); err != nil {
+	if o.Dial == nil {
+		o.Dial = (&net.Dialer{Timeout: dialTimeout}).Dial
+	}
+	if raw, err = o.Dial("tcp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))); err != nil {
 		return nil, nil, err
 	}
 	stream, err = raw, raw.SetDeadline(time.Now().Add(greetTimeout)) // the client clears the deadline

@@ -26,18 +26,21 @@ const (
 var errFrame = errors.New("the server sent a malformed header frame")
 
 // headerMover is a connection that moves each incoming message's headers to the front of its body, where the client
-// does not look at them. [splitBody] takes them out again.
+// does not look at them. [splitBody] takes them out again. Each message must first pass a valve.
 //
 // The client closes the connection at headers that it cannot read, and the same message would come first for ever.
 // RabbitMQ delivers such headers: they may exceed frame_max, be nested deeply, or have thousands of entries.
 type headerMover struct {
 	net.Conn
 	in    *bufio.Reader
+	valve *valve
 	moved bytes.Buffer // the unread part of the frames that replace a header frame
 	left  int64        // the unread bytes of any other frame
 }
 
-func moveHeaders(conn net.Conn) net.Conn { return &headerMover{Conn: conn, in: bufio.NewReader(conn)} }
+func moveHeaders(conn net.Conn, v *valve) net.Conn {
+	return &headerMover{Conn: conn, in: bufio.NewReader(conn), valve: v}
+}
 
 func (c *headerMover) Read(p []byte) (int, error) {
 	if c.moved.Len() == 0 && c.left == 0 {
@@ -76,6 +79,9 @@ func (c *headerMover) nextFrame() error {
 	payload, table, ok := cutHeaders(frame[frameStart : size-1])
 	if !ok {
 		return errFrame
+	}
+	if err := c.valve.admit(c.Conn, int64(binary.BigEndian.Uint64(payload[bodySizeAt:]))); err != nil { //nolint:gosec // servers allow 512 MiB
+		return err
 	}
 	c.addFrame(frameHeader, channel, payload)
 	for part := range slices.Chunk(table, anyPayload) {

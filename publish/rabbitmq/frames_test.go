@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ func headerFrame(bodySize int, properties string) string {
 }
 
 func moved(in string) (string, error) {
-	out, err := io.ReadAll(&headerMover{in: bufio.NewReader(iotest.OneByteReader(strings.NewReader(in)))})
+	out, err := io.ReadAll(&headerMover{in: bufio.NewReader(iotest.OneByteReader(strings.NewReader(in))), valve: newValve()})
 	return string(out), err
 }
 
@@ -48,6 +49,19 @@ func TestHeadersAreMoved(t *testing.T) {
 	} {
 		if got, err := moved(in); got != "" || !errors.Is(err, want) {
 			t.Errorf("%q: got %q (%v), want %v", in, got, err, want)
+		}
+	}
+}
+
+// The limit must hold although nothing takes the messages from the client.
+func TestValveStopsAtTheLimit(t *testing.T) {
+	message := func(size int) string { return headerFrame(size, "\x00\x00") + frame("\x03", strings.Repeat("b", size)) }
+	for size, want := range map[int]int{maxHeld / 4: 4, maxHeld + 1: 1} {
+		v := newValve()
+		v.close() // so that a wait shows as an error
+		n, err := io.Copy(io.Discard, &headerMover{in: bufio.NewReader(strings.NewReader(strings.Repeat(message(size), want+1))), valve: v})
+		if whole := want * len(message(size)+frame("\x03", long(""))); n != int64(whole) || !errors.Is(err, net.ErrClosed) {
+			t.Errorf("%d bytes have passed (%v), want %d: %d whole messages of %d bytes", n, err, whole, want, size)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func queueArgs() amqp.Table {
 
 // prepare declares, checks and binds the queue, and returns its settings.
 func (r *reader) prepare(ctx context.Context) (settings, error) {
-	_, err := r.inspect()
+	_, err := r.conn.inspect(r.Queue)
 	missing := isMissing(err)
 	if missing {
 		err = r.reportVanished(ctx)
@@ -58,10 +58,10 @@ func (r *reader) prepare(ctx context.Context) (settings, error) {
 	return queue, nil
 }
 
-// inspect counts the queue's consumers and ready messages.
-func (r *reader) inspect() (q amqp.Queue, err error) {
-	err = r.conn.scratch(func(ch *amqp.Channel) error {
-		q, err = ch.QueueDeclarePassive(r.Queue, true, false, false, false, nil)
+// inspect counts a queue's consumers and ready messages.
+func (c *connection) inspect(queue string) (q amqp.Queue, err error) {
+	err = c.scratch(func(ch *amqp.Channel) error {
+		q, err = ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		return err
 	})
 	return q, err

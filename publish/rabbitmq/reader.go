@@ -31,6 +31,7 @@ type reader struct {
 	valve *valve
 	held  atomic.Int64 // counts the messages that have arrived and are not stored
 
+	connect  func(context.Context, *valve) (*connection, error)
 	warned   *sync.Map   // the source's warnings so far
 	standsBy atomic.Bool // is set while the reader waits to become a consumer
 }
@@ -43,6 +44,7 @@ func (r *reader) run(ctx context.Context) error {
 	defer stop(nil)
 	tasks.Go(func() {
 		<-alive.Done()
+		r.valve.close()
 		r.conn.close() // this also ends requests that hang
 	})
 	queue, err := r.prepare(alive)
@@ -60,7 +62,6 @@ func (r *reader) run(ctx context.Context) error {
 		defer close(arrived)
 		for d := range incoming {
 			r.held.Add(1)
-			r.valve.add(len(d.Body))
 			select {
 			case arrived <- d:
 			case <-alive.Done():
@@ -104,7 +105,7 @@ func (r *reader) store(ctx context.Context, first amqp.Delivery, more <-chan amq
 		return err
 	}
 	r.held.Add(-int64(len(batch)))
-	r.valve.add(-size)
+	r.valve.release(size)
 	if err := last.Ack(true); err != nil && !errors.Is(err, amqp.ErrClosed) { // whyEnded explains a closed channel
 		return fmt.Errorf("%w: %w", errLost, err)
 	}
@@ -116,7 +117,7 @@ func (r *reader) watch(ctx context.Context) error {
 	for {
 		answered := make(chan error, 1)
 		go func() {
-			q, err := r.inspect()
+			q, err := r.conn.inspect(r.Queue)
 			if err == nil {
 				r.sink.Waiting(int64(q.Messages) + r.held.Load())
 			}

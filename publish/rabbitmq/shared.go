@@ -56,7 +56,7 @@ func (r *reader) countReaders(ctx context.Context, list *roll) int {
 	if isCode(err, amqp.AccessRefused) {
 		r.warn(ctx, fmt.Sprintf("the source may not notice another consumer of it: grant configure and read on the queue %s", list.name))
 	}
-	q, _ := r.inspect() // a failure counts nobody
+	q, _ := r.conn.inspect(r.Queue) // a failure counts nobody
 	if r.standsBy.Load() {
 		q.Consumers++
 	}

@@ -58,7 +58,6 @@ func NewSource(servers string, cfg SourceConfig, options amqp.Config) (*Source, 
 	if cfg.RoutingKeys = names[2:]; cfg.Exchange != "" && len(cfg.RoutingKeys) == 0 {
 		cfg.RoutingKeys = []string{"#"}
 	}
-	list.filter = moveHeaders
 	return &Source{cfg: cfg, servers: list, options: options}, nil
 }
 
@@ -75,9 +74,9 @@ func (s *Source) String() string {
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	cfg := s.cfg
 	cfg.Queue, cfg.Logger = cmp.Or(cfg.Queue, sink.Consumer()), cmp.Or(cfg.Logger, slog.Default())
-	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), warned: &s.warned}
-	err := s.connect(ctx, r)
-	if err == nil {
+	r := &reader{SourceConfig: cfg, sink: sink, valve: newValve(), connect: s.connect, warned: &s.warned}
+	var err error
+	if r.conn, err = s.connect(ctx, r.valve); err == nil {
 		err = r.run(ctx)
 	}
 	switch {
@@ -89,13 +88,11 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	return fmt.Errorf("rabbitmq source: queue %q: %w", cfg.Queue, err)
 }
 
-// connect gives r a connection. The client cannot cancel a login, so connect abandons it when ctx ends.
-func (s *Source) connect(ctx context.Context, r *reader) error {
-	options := s.options
-	options.Dial = r.valve.wrap(dialer(options))
+// connect opens a connection. The client cannot cancel a login, so connect abandons it when ctx ends.
+func (s *Source) connect(ctx context.Context, v *valve) (*connection, error) {
 	result := make(chan dialing)
 	go func() {
-		conn, err := s.servers.dial(options, "outbox receiver")
+		conn, err := s.servers.dial(s.options, "outbox receiver", v)
 		select {
 		case result <- dialing{conn: conn, err: err}:
 		case <-ctx.Done():
@@ -106,9 +103,8 @@ func (s *Source) connect(ctx context.Context, r *reader) error {
 	}()
 	select {
 	case d := <-result:
-		r.conn = d.conn
-		return d.err
+		return d.conn, d.err
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 }

@@ -286,7 +286,7 @@ func testLargeMessages(t *testing.T, b *broker) {
 	}}))
 	in.Until(t, "the first messages", func() bool { return read.Load() >= 32<<20 })
 	in.Until(t, "two more reports", func() bool { return in.Reports.Load() >= 3 })
-	if got := read.Load(); got > (n-2)*size {
+	if got := read.Load(); got > 32<<20+size {
 		t.Errorf("the source has read %d bytes, and stored nothing", got)
 	}
 	in.Unblock()
