@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -17,12 +18,16 @@ import (
 // never is the delay of a notice. No relay of any release delivers a scheduled message, and every move and backup keeps it.
 const never = 50 * 365 * 24 * time.Hour
 
+// rememberedLosses is how many losses a receiver remembers, to count each once even if it has no notice of its own.
+const rememberedLosses = 1000
+
 // lose stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
 func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 	reason := fitValue(text.Clip(loss.Reason, 600))
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
 	}
+	id := derive(received.Lost+" "+loss.Topic, loss.ID)
 	merged := r.State().Losses >= survey.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
 		loss.ID, reason = "more "+thisHour(), reason+"; further losses of this hour get no notice"
@@ -37,8 +42,13 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 		return r.wrap("record a loss", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
+		s.Losses = min(s.Losses+len(fresh), survey.MostLosses)
+		if slices.Contains(r.lost, id) {
+			return
+		}
+		r.lost = append(r.lost[max(len(r.lost)+1-rememberedLosses, 0):], id)
 		if len(fresh) > 0 || merged {
-			s.Lost, s.Losses = s.Lost+max(loss.Messages, 0), min(s.Losses+len(fresh), survey.MostLosses)
+			s.Lost += max(loss.Messages, 0)
 		}
 	})
 	if len(fresh) == 0 {

@@ -79,9 +79,9 @@ func TestLossStaysUntilItIsDiscarded(t *testing.T) {
 func TestManyLossesShareANotice(t *testing.T) {
 	const n = 100
 	f := start(t, receive.Config{})
-	for i := range n {
+	for i := range 2 * n { // each loss is reported twice
 		f.ask(func(ctx context.Context, m receive.Memory) error {
-			return m.Lost(ctx, receive.Loss{ID: fmt.Sprint(i), Topic: "orders", Messages: 2, Reason: "trimmed"})
+			return m.Lost(ctx, receive.Loss{ID: fmt.Sprint(i % n), Topic: "orders", Messages: 2, Reason: "trimmed"})
 		})
 	}
 	s, err := f.o.Stats(t.Context())

@@ -48,6 +48,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/step"
@@ -144,6 +146,7 @@ type Receiver struct {
 	loggedAt      time.Time   // when a failure was last logged
 	undecodableAt time.Time   // when an undecodable message was last logged
 	sample        sample      // the last count of waiting messages
+	lost          []uuid.UUID // the last losses that were reported
 	pending       *time.Timer // the report that follows a Publish
 }
 
