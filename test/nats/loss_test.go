@@ -374,19 +374,21 @@ func TestSourceReportsTrims(t *testing.T) {
 		})
 	}
 	t.Run("IdleSubject", func(t *testing.T) {
-		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
-		s.catchUp(m, s.filtered(), 3)
-		began := time.Now()
-		stop := s.connect(m, s.filtered())
-		s.junk("other", 20)
-		s.trim(2)
-		time.Sleep(time.Second) // longer than a source trusts its last look
-		s.send(1, 0)
-		s.awaitAll()
-		s.junk("other", 20)
-		s.trim(2)
-		if stop(); time.Since(began) > 15*time.Second {
-			t.Skip("the machine stalled, so the consumer may not have been caught up")
+		var s *shop
+		var m *memory
+		// A consumer counts as caught up for 15 seconds. If the machine stalls for longer, begin again.
+		for began := (time.Time{}); time.Since(began) >= 15*time.Second; {
+			s, m, began = newShop(t, b.Address, jetstream.StreamConfig{}), newMemory(), time.Now()
+			s.catchUp(m, s.filtered(), 3)
+			stop := s.connect(m, s.filtered())
+			s.junk("other", 20)
+			s.trim(2)
+			time.Sleep(time.Second) // longer than a source trusts its last look
+			s.send(1, 0)
+			s.awaitAll()
+			s.junk("other", 20)
+			s.trim(2)
+			stop()
 		}
 		// The stream still has a message from before the consumer last caught up.
 		m.past.CaughtUp = time.Now()
