@@ -25,7 +25,7 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]o
 	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
 	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, received.Receipts, ids)
 	if err == nil {
-		err = r.dropRecorded(ctx, tx, r.handlers(), ids, isNew)
+		err = r.dropRecorded(ctx, tx, received.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:], ids, isNew) // the handlers' records
 	}
 	if err != nil {
 		return nil, err
@@ -41,12 +41,6 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]o
 		}
 	}
 	return fresh, nil
-}
-
-// handlers returns the names under which a handler's record may have replaced a receipt. Only a consumer that is
-// named as the prefix drops receipts. But a move may have changed the prefix since.
-func (r *Receiver) handlers() []string {
-	return slices.Compact([]string{r.outbox.Tables().Prefix, r.cfg.Name})
 }
 
 // dropRecorded clears isNew for the ids that are recorded under any of the names.
@@ -75,12 +69,10 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	found = make(map[uuid.UUID]bool)
-	names := append([]string{received.Receipts}, r.handlers()...) // in this order, no replacement is missed
+	names := received.Names(r.outbox.Tables().Prefix, r.cfg.Name)
 	if _, ok := dialect.As[sqlstore.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
-		for _, id := range some {
-			for i := 0; i < len(names) && !found[id] && err == nil; i++ {
-				found[id], err = r.outbox.Store().Recorded(ctx, r.outbox.DB(), names[i], id.String())
-			}
+		for i := 0; i < len(some) && err == nil; i++ {
+			found[some[i]], err = received.Has(ctx, r.outbox.Store(), r.outbox.DB(), names, some[i])
 		}
 		return found, err
 	}

@@ -3,6 +3,7 @@ package receive
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -87,7 +88,10 @@ func (s *session) Has(ctx context.Context, d *Delivery) (bool, error) {
 	if e, err := plain.read(d, uuid.Nil); err == nil {
 		ids = append(ids, e.ID, uuid.NewSHA1(e.ID, nil), e.former)
 	}
-	for _, id := range ids {
+	for i, id := range ids {
+		if id == uuid.Nil || slices.Contains(ids[:i], id) {
+			continue
+		}
 		if found, err := s.r.inInbox(ctx, []uuid.UUID{id}); found[id] || err != nil {
 			return found[id], s.r.wrap("read the inbox", err)
 		}

@@ -1,4 +1,4 @@
-// Package received names what a receiver stores besides ordinary messages. The names never change.
+// Package received names and finds what a receiver stores besides ordinary messages. The names never change.
 package received
 
 // Receipts is the consumer name of a receiver's records in the inbox. It is the same for all
