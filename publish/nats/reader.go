@@ -101,9 +101,9 @@ func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
 		return err
 	}
 	var (
-		scan  = scanner{durable: r.durable, filters: filters(&info.Config)}
 		at    = max(r.seq, floor(info))
 		end   = max(info.Delivered.Stream, batch[len(batch)-1].seq)
+		scan  = scanner{durable: r.durable, filters: filters(&info.Config), reached: end}
 		ready pile
 	)
 	for len(batch) > 0 || at < end {
@@ -167,33 +167,4 @@ func (r *reader) store(ctx, link context.Context, batch []*message) error {
 	_, err := r.info(link)
 	r.checked = time.Now()
 	return err
-}
-
-// scanner reads the messages that match any of its filters from the stream, in order.
-type scanner struct {
-	*durable
-	filters []string
-	heads   map[string]*message // each filter's next message; nil at its end
-}
-
-func (r *reader) scan() *scanner { return &scanner{durable: r.durable, filters: r.filters} }
-
-// after returns the first message after seq, or nil. seq must not decrease between calls.
-func (s *scanner) after(ctx context.Context, seq uint64) (first *message, err error) {
-	if s.heads == nil {
-		s.heads = make(map[string]*message)
-	}
-	for _, filter := range s.filters {
-		head, asked := s.heads[filter]
-		if !asked || head != nil && head.seq <= seq {
-			if head, err = s.get(ctx, seq+1, filter); err != nil {
-				return nil, err
-			}
-			s.heads[filter] = head
-		}
-		if head != nil && (first == nil || head.seq < first.seq) {
-			first = head
-		}
-	}
-	return first, nil
 }

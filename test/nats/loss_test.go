@@ -198,6 +198,17 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.awaitAll()
 		s.wantLoss(m, 0, passed)
 	})
+	// A message arrives for each subject, between the source's questions about the two.
+	t.Run("BetweenFilters", func(t *testing.T) {
+		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
+		s.catchUp(m, s.filtered(), 29)
+		fail(s, 10)
+		d := &interrupter{text: []byte(`"next_by_subj":"` + s.name + `.b"`)}
+		s.connect(m, s.filtered(natsgo.SetCustomDialer(d)))
+		d.during(func() { s.send(2, 0) }) // to a, then to b
+		s.awaitAll()
+		s.wantLoss(m, 0, passed)
+	})
 	t.Run("DownForLong", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		s.catchUp(m, s.filtered(), 30)
