@@ -9,7 +9,8 @@ import (
 // Memory is an optional interface of a [Sink]. It lets a source compare the broker's position with what the consumer has
 // stored, and report what is missing. A receiver's sink implements it. It is safe for concurrent use.
 type Memory interface {
-	// Past returns what the consumer knows about its use of this source. It does no I/O.
+	// Past returns what the consumer knows about its use of this source. It does no I/O. Call it before you ask the
+	// broker for the position: another instance may create that and catch up in between.
 	Past() Past
 	// Has reports whether any instance has stored the delivery. It may report false for one from before Past.Recent.
 	Has(ctx context.Context, d *Delivery) (bool, error)

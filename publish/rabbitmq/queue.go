@@ -28,10 +28,11 @@ func queueArgs() amqp.Table {
 
 // prepare declares, checks and binds the queue, and returns its settings.
 func (r *reader) prepare(ctx context.Context) (settings, error) {
+	past := receive.MemoryOf(r.sink).Past() // ask first: another instance may be about to declare the queue and catch up
 	_, err := r.conn.inspect(r.Queue)
 	missing := isMissing(err)
 	if missing {
-		err = r.reportVanished(ctx)
+		err = r.reportVanished(ctx, past.CaughtUp)
 	}
 	if err != nil {
 		return settings{}, err
@@ -74,13 +75,11 @@ func isMissing(err error) bool {
 }
 
 // reportVanished reports the loss of a queue that is missing, if the consumer has read it before.
-func (r *reader) reportVanished(ctx context.Context) error {
-	memory := receive.MemoryOf(r.sink)
-	caughtUp := memory.Past().CaughtUp
+func (r *reader) reportVanished(ctx context.Context, caughtUp time.Time) error {
 	if caughtUp.IsZero() {
 		return nil
 	}
-	return memory.Lost(ctx, receive.Loss{
+	return receive.MemoryOf(r.sink).Lost(ctx, receive.Loss{
 		ID: fmt.Sprintf("vanished queue %q %d", r.Queue, caughtUp.UnixNano()), Topic: r.Queue,
 		Reason: fmt.Sprintf("the queue %q has vanished with its messages and bindings, and the receiver declares it again. "+
 			"Messages that were sent since %s may be lost: send them again, and check that no policy lets the queue expire",

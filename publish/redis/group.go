@@ -31,12 +31,13 @@ type group struct {
 // ensure creates the stream and the group if they are missing. It looks first, because a server
 // that is out of memory refuses XGROUP CREATE.
 func (g *group) ensure(ctx context.Context) error {
+	past := g.memory.Past() // ask first: another instance may be about to create the group and catch up
 	_, err := g.pending(ctx, "+", 1)
 	if code(err) != "NOGROUP" {
 		return err
 	}
 	start, after := g.start, "0"
-	if past := g.memory.Past(); !past.Resume.IsZero() {
+	if !past.Resume.IsZero() {
 		if start, err = g.restart(ctx, past); err != nil {
 			return err
 		}

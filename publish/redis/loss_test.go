@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/survey"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
+	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -45,6 +47,8 @@ func TestTrimmedEntriesAreCounted(t *testing.T) {
 	b.add(t, orders, 1, 10, 0)
 	b.must(t, "xgroup", "create", orders, numbered.Consumer, 0)
 	b.must(t, "xreadgroup", "group", numbered.Consumer, "outbox", "streams", orders, ">") // as an instance that dies
+	// All ten are overdue at once.
+	b.must(t, "xclaim", orders, numbered.Consumer, "outbox", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, "idle", 60_000, "justid")
 	b.add(t, orders, 11, 100, 0)
 	b.must(t, "xtrim", orders, "maxlen", 20)
 	if got := b.receiveAll(t, box, 20); len(got) != 2 || got[0].Messages != 70 || got[1].Messages != 10 {
@@ -111,4 +115,40 @@ func TestGroupAheadOfTheDatabaseIsReported(t *testing.T) {
 	if got := b.receiveAll(t, box, 0); len(got) != 1 || !strings.Contains(got[0].Reason, "XGROUP SETID") {
 		t.Errorf("got %+v, want a loss with its remedy", got)
 	}
+}
+
+// overtaken is a new instance. After its first look at the past, another instance creates the group and catches up.
+type overtaken struct {
+	receive.Source
+	receive.Memory
+	t      *testing.T
+	b      *broker
+	looked atomic.Bool
+}
+
+func (o *overtaken) Receive(ctx context.Context, sink receive.Sink) error {
+	o.Memory = receive.MemoryOf(sink)
+	return o.Source.Receive(ctx, struct {
+		receive.Sink
+		receive.Memory
+	}{sink, o})
+}
+
+func (o *overtaken) Past() (past receive.Past) {
+	if o.looked.Swap(true) {
+		_ = o.b.do(o.t.Context(), "xgroup", "create", orders, numbered.Consumer, 0, "mkstream") // it may exist
+		past.CaughtUp, past.Resume = time.Now(), time.Now()
+	}
+	return past
+}
+
+func (o *overtaken) Lost(_ context.Context, loss receive.Loss) error {
+	o.t.Errorf("got the loss %+v", loss)
+	return nil
+}
+
+func TestNewGroupIsNoLoss(t *testing.T) {
+	t.Parallel()
+	b, sink := newBroker(t), &sinktest.Sink{Name: numbered.Consumer}
+	sink.Start(t, &overtaken{Source: b.source(t, "", orders), t: t, b: b}).Connected(t)
 }

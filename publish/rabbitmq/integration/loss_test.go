@@ -23,9 +23,10 @@ import (
 // remembering is a source whose sink has a [receive.Memory].
 type remembering struct {
 	receive.Source
-	past      receive.Past
-	instances int
-	refusal   error // of Lost
+	past       receive.Past
+	instances  int
+	refusal    error // of Lost
+	beforePast func()
 
 	mu     sync.Mutex
 	losses []receive.Loss
@@ -38,7 +39,13 @@ func (m *remembering) Receive(ctx context.Context, sink receive.Sink) error {
 	}{sink, m})
 }
 
-func (m *remembering) Past() receive.Past                                 { return m.past }
+func (m *remembering) Past() receive.Past {
+	if m.beforePast != nil {
+		m.beforePast()
+	}
+	return m.past
+}
+
 func (*remembering) Has(context.Context, *receive.Delivery) (bool, error) { return true, nil }
 func (m *remembering) Instances(context.Context) (int, error)             { return m.instances, nil }
 
@@ -80,6 +87,20 @@ func testQueueGoes(t *testing.T, b *broker) {
 	}
 	b.send(t, "", sink.Name, numbers(1, 2)...)
 	sink.Counts(t, 2)
+}
+
+// Another instance declares the queue and catches up while this one starts.
+func testOvertaken(t *testing.T, b *broker) {
+	sink := &sinktest.Sink{Name: uuid.NewString()}
+	m := &remembering{Source: b.source(t), past: receive.Past{CaughtUp: time.Now()}}
+	m.beforePast = func() {
+		if err := b.declare(sink.Name, amqp.QueueTypeClassic, nil); err != nil {
+			t.Error(err)
+		}
+	}
+	if sink.Start(t, m).Connected(t); len(m.lost()) > 0 {
+		t.Errorf("a new queue was reported: %+v", m.lost())
+	}
 }
 
 // vanishing is a connection whose client can go without a word, as when its machine fails.

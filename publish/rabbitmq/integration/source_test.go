@@ -101,6 +101,7 @@ func TestSource(t *testing.T) {
 		"ConsumerTimeout": testConsumerTimeout,
 		"Bindings":        testBindings,
 		"QueueGoes":       testQueueGoes,
+		"Overtaken":       testOvertaken,
 		"ForeignHeaders":  testForeignHeaders,
 		"HardHeaders":     testHardHeaders,
 		"LargeMessages":   testLargeMessages,
