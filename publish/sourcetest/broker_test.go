@@ -52,6 +52,7 @@ type Request struct {
 	Unlock    bool
 	Identity  string
 	Resume    time.Time // where a consumer without a position begins
+	Mend      bool      // mend a wrong position; otherwise it is only reported
 }
 
 // Answer has the fetched messages, and the position after them.
@@ -63,13 +64,18 @@ type Answer struct {
 	Dropped, At             int // how many unacknowledged messages were dropped, and where
 }
 
+// wrong reports whether the consumer's position must be mended.
+func (a *Answer) wrong() bool { return a.Joined || a.CutBack || a.Dropped > 0 }
+
 func (b *broker) Do(r Request, a *Answer) error {
 	return b.with(r.Topic, func(l *log) {
 		if r.Log == l.id {
 			l.acked = max(l.acked, r.Ack)
 		}
 		if r.Identity != "" {
-			l.check(r, a)
+			if l.check(r, a); a.wrong() && !r.Mend {
+				return
+			}
 		}
 		a.Waiting, a.Log = len(l.messages)-l.acked, l.id
 		if l.owner = cmp.Or(l.owner, r.Owner); l.owner != r.Owner {
@@ -87,15 +93,17 @@ func (b *broker) Do(r Request, a *Answer) error {
 	})
 }
 
-// check mends the consumer's position, and tells what was wrong with it.
+// check finds what is wrong with the consumer's position. It mends that only on request, because the answer
+// may go to an instance that has stopped.
 func (l *log) check(r Request, a *Answer) {
 	a.Joined, a.CutBack, a.Shared = !l.joined, l.cutBack, l.user != "" && l.user != r.Identity
-	if !l.joined {
+	if a.At = l.acked; !l.joined {
 		from, _ := slices.BinarySearchFunc(l.times, r.Resume, time.Time.Compare)
-		l.acked = max(l.first, from)
+		a.At = max(l.first, from)
 	}
-	a.Dropped, a.At = max(0, l.first-l.acked), l.acked
-	l.acked, l.joined, l.cutBack, l.user = max(l.acked, l.first), true, false, r.Identity
+	if a.Dropped, l.user = max(0, l.first-a.At), r.Identity; r.Mend {
+		l.acked, l.joined, l.cutBack = a.At+a.Dropped, true, false
+	}
 }
 
 func (l *log) add(d receive.Delivery) {

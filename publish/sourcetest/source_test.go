@@ -131,7 +131,10 @@ func (c *connection) step(ctx context.Context) error {
 	}
 	a, err := c.do(ctx, r)
 	if err == nil {
-		err = c.reportLosses(ctx, a, past)
+		err = c.reportLosses(ctx, *a, past)
+	}
+	if r.Mend = true; err == nil && a.wrong() {
+		a, err = c.do(ctx, r)
 	}
 	if err != nil {
 		return err
@@ -168,7 +171,7 @@ func (c *connection) step(ctx context.Context) error {
 	return err
 }
 
-func (c *connection) reportLosses(ctx context.Context, a *Answer, past receive.Past) error {
+func (c *connection) reportLosses(ctx context.Context, a Answer, past receive.Past) error {
 	found := a.Dropped > 0 || a.CutBack || a.Shared || a.Joined && !past.Resume.IsZero()
 	if c.flaw == "hides losses" || !found && c.flaw != "invents losses" {
 		return nil
