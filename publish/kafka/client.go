@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +20,8 @@ type client struct {
 	// known holds the topics whose partitions the client has learned by publishing.
 	known map[string]bool
 	reads *reads
+	// greeted is set once the client knows which of its seeds to ask.
+	greeted bool
 }
 
 // reads counts the brokers' responses.
@@ -71,7 +72,29 @@ func (c *client) open() error {
 	if err != nil {
 		return fmt.Errorf("kafka publisher: %w", err)
 	}
-	c.kafka, c.known, c.reads = k, make(map[string]bool), r
+	c.kafka, c.known, c.reads, c.greeted = k, make(map[string]bool), r, len(seedsOf(k)) == 1
+	return nil
+}
+
+// greet calls [greet] if the client needs it. It fails as [client.wait] does.
+func (c *client) greet(ctx context.Context, closed <-chan struct{}) error {
+	if c.greeted {
+		return nil
+	}
+	done := make(chan error, 1)
+	go func(k *kgo.Client) { done <- greet(ctx, k) }(c.kafka)
+	select {
+	case <-closed:
+		return errClosed
+	case err := <-done:
+		switch {
+		case ctx.Err() != nil:
+			return errNoResponse
+		case err != nil:
+			return fmt.Errorf("%w: %w", errNoBroker, err)
+		}
+	}
+	c.greeted = true
 	return nil
 }
 
@@ -96,12 +119,8 @@ var (
 	errNoResponse = errors.New("no acknowledgement")
 )
 
-const (
-	// lookAfter is how often a send that is still waiting pings the brokers, to check that one is reachable.
-	lookAfter = 300 * time.Millisecond
-	// pingTimeout is the timeout of that ping.
-	pingTimeout = 3 * time.Second
-)
+// lookAfter is how often a send that is still waiting pings the brokers, to check that one is reachable.
+const lookAfter = 300 * time.Millisecond
 
 // send sends records, one batch per partition, and returns their outcomes. If it returns an error,
 // some records may have no outcome and the client must not be used again.
@@ -165,21 +184,4 @@ func (c *client) wait(ctx context.Context, closed, all <-chan struct{}) error {
 			go func(k *kgo.Client) { gone <- ping(ctx, k) }(c.kafka)
 		}
 	}
-}
-
-// ping checks that a broker is reachable. It tries twice, because the first try may use a closed connection.
-func ping(ctx context.Context, k *kgo.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	err := k.Ping(ctx)
-	if err == nil {
-		return nil
-	}
-	if err = k.Ping(ctx); errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: a broker that closes the connection at once may want TLS, or another user or password", err)
-	}
-	if isLogin(err) {
-		return fmt.Errorf("%w: %s", err, loginRemedy)
-	}
-	return err
 }

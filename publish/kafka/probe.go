@@ -22,12 +22,10 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, k.Close) // closing also ends a login that hangs
-	if err := ping(ctx, k); err != nil {
+	if err := greet(ctx, k); err != nil {
 		return relay.Broker{}, fmt.Errorf("kafka publisher: %w", err)
 	}
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // a nil list would request all topics
-	cluster, err := request.RequestWith(ctx, k)
+	cluster, err := brokersRequest().RequestWith(ctx, k)
 	if err == nil && len(cluster.Brokers) == 0 {
 		err = errNoBroker
 	}

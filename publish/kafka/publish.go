@@ -85,6 +85,11 @@ func (c *call) run(ctx context.Context, k *client) {
 			c.fail(err)
 			return
 		}
+		if why := k.greet(ctx, c.p.closed); why != nil {
+			k.drop()
+			c.fail(c.stopped(ctx, why))
+			return
+		}
 		records := make([]*kgo.Record, len(wave))
 		for n, i := range wave {
 			r := *c.states[i].record // the client takes ownership of the copy

@@ -67,7 +67,7 @@ func (l layout) deletedOf(earlier map[string]topicID) (losses []receive.Loss) {
 
 // begin finds the topics and reports the lag. One absent topic does not stop the others.
 func (m *member) begin(ctx context.Context) error {
-	if err := ping(ctx, m.kafka); err != nil {
+	if err := greet(ctx, m.kafka); err != nil {
 		return fmt.Errorf("%w: %w", errNoBroker, err)
 	}
 	l, err := m.describe(ctx)

@@ -26,9 +26,9 @@ func leaderKilled(t *testing.T, c *cluster) {
 }
 
 // A frozen leader keeps its connections open, and still believes that it leads when it wakes.
+// Every broker leads some partitions. The first in the list of seeds must not hide the others.
 func leaderFrozen(t *testing.T, c *cluster) {
-	all := c.bothWays(t, false)
-	b := c.leader(t, all[0].topic)
+	all, b := c.bothWays(t, false), c.brokers[0]
 	c.during(t, b.Pause, b.Resume, func() { all.each(t, (*load).flows) })
 	all.each(t, (*load).finish)
 }
