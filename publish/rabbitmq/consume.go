@@ -43,10 +43,7 @@ func (r *reader) consume(ctx context.Context, queue settings) (*amqp.Channel, <-
 		}
 		if q.Consumers == 0 {
 			// A classic queue with a single active consumer refuses every exclusive one.
-			ch, incoming, err := r.subscribe(exclusive && (!refused || queue.unknown == ""), args)
-			if err == nil {
-				err = r.checkAlone(ctx)
-			}
+			ch, incoming, err := r.subscribeAlone(ctx, queue, exclusive && (!refused || queue.unknown == ""), args)
 			if refused = isInUse(err); !refused {
 				return ch, incoming, err
 			}
@@ -72,20 +69,29 @@ func (r *reader) subscribe(exclusive bool, args amqp.Table) (*amqp.Channel, <-ch
 	return ch, incoming, err
 }
 
-// checkAlone fails if the queue has a second consumer. Quorum queues have no exclusive consumers to prevent that.
-// It asks over another connection: on the reader's, the answer may be stuck behind messages that do not fit in memory.
-func (r *reader) checkAlone(ctx context.Context) error {
+// subscribeAlone subscribes, and fails if the queue has a second consumer. Quorum queues have no exclusive consumers to prevent that.
+//
+// It counts over another connection: on the reader's, the answer may be stuck behind messages that do not fit in memory.
+// It connects first, because a second consumer that notices this one soon leaves again.
+func (r *reader) subscribeAlone(ctx context.Context, queue settings, exclusive bool, args amqp.Table) (*amqp.Channel, <-chan amqp.Delivery, error) {
+	if exclusive && queue.unknown == "" {
+		return r.subscribe(true, args)
+	}
 	conn, err := r.connect(ctx, nil)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer conn.close()
 	defer context.AfterFunc(ctx, conn.close)()
+	ch, incoming, err := r.subscribe(exclusive, args)
+	if err != nil {
+		return nil, nil, err
+	}
 	q, err := conn.inspect(r.Queue)
 	if err == nil && q.Consumers > 1 {
-		return errNotAlone
+		err = errNotAlone
 	}
-	return err
+	return ch, incoming, err
 }
 
 // isInUse reports whether err says that a queue is in exclusive use. A long name cuts off those words.

@@ -276,12 +276,13 @@ func (m meter) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// With SingleInstance, the source counts the queue's consumers while the messages are already arriving.
 func testLargeMessages(t *testing.T, b *broker) {
 	const n, size = 20, 4 << 20
-	sink := &sinktest.Sink{Name: b.topic(t, amqp.QueueTypeClassic, nil)}
+	sink := &sinktest.Sink{Name: b.topic(t, amqp.QueueTypeClassic, amqp.Table{amqp.SingleActiveConsumerArg: true})}
 	b.send(t, "", sink.Name, slices.Repeat([]amqp.Publishing{{Body: make([]byte, size)}}, n)...)
 	var read atomic.Int64
-	in := sink.StartBlocked(t, source(t, b.URL(), rabbitmq.SourceConfig{}, amqp.Config{Dial: func(network, addr string) (net.Conn, error) {
+	in := sink.StartBlocked(t, source(t, b.URL(), rabbitmq.SourceConfig{SingleInstance: true}, amqp.Config{Dial: func(network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(t.Context(), network, addr)
 		return meter{conn, &read}, err
 	}}))
