@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// pingTimeout is the timeout of a ping.
+	// pingTimeout is how long a broker may take to answer a ping.
 	pingTimeout = 3 * time.Second
-	// pingNextAfter is how long a ping waits for one broker before it also asks the next.
+	// pingNextAfter is the longest that a ping waits for one broker before it also asks the next.
 	pingNextAfter = 250 * time.Millisecond
 )
 
@@ -48,7 +48,8 @@ func findBroker(ctx context.Context, brokers []*kgo.Broker) (int, error) {
 		from int
 		err  error
 	}
-	unasked, answers, timeout := rand.Perm(len(brokers)), make(chan answer, len(brokers)), time.After(pingTimeout)
+	unasked, answers := rand.Perm(len(brokers)), make(chan answer, len(brokers))
+	pause := min(pingNextAfter, pingTimeout/time.Duration(len(brokers)))
 	failure := context.DeadlineExceeded
 	for failed := 0; failed < len(brokers); {
 		if len(unasked) > 0 {
@@ -61,12 +62,11 @@ func findBroker(ctx context.Context, brokers []*kgo.Broker) (int, error) {
 			if a.err == nil {
 				return a.from, nil
 			}
-			if failed++; !errors.Is(a.err, context.DeadlineExceeded) {
+			// A refused login says most, and a timeout least.
+			if failed++; !isLogin(failure) && !errors.Is(failure, io.EOF) && !errors.Is(a.err, context.DeadlineExceeded) {
 				failure = a.err
 			}
-		case <-time.After(pingNextAfter):
-		case <-timeout:
-			return 0, failure
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
