@@ -43,11 +43,8 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 	}
 	r.change(func(s *outbox.ReceiverState) {
 		s.Losses = min(s.Losses+len(fresh), survey.MostLosses)
-		if slices.Contains(r.lost, id) {
-			return
-		}
-		r.lost = append(r.lost[max(len(r.lost)+1-rememberedLosses, 0):], id)
-		if len(fresh) > 0 || merged {
+		if (len(fresh) > 0 || merged) && !slices.Contains(r.lost, id) {
+			r.lost = append(r.lost[max(len(r.lost)+1-rememberedLosses, 0):], id)
 			s.Lost += max(loss.Messages, 0)
 		}
 	})

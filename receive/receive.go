@@ -146,7 +146,7 @@ type Receiver struct {
 	loggedAt      time.Time   // when a failure was last logged
 	undecodableAt time.Time   // when an undecodable message was last logged
 	sample        sample      // the last count of waiting messages
-	lost          []uuid.UUID // the last losses that were reported
+	lost          []uuid.UUID // the last losses that were counted
 	pending       *time.Timer // the report that follows a Publish
 }
 
