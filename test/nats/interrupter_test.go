@@ -5,13 +5,16 @@ import (
 	"context"
 	"net"
 	"sync/atomic"
+	"testing"
+
+	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
 // An interrupter is a dialer that can hold a request that has its text.
 type interrupter struct {
-	text          []byte
-	armed         atomic.Bool
-	held, resumed chan struct{}
+	text    []byte
+	armed   atomic.Bool
+	resumed chan struct{}
 }
 
 func (d *interrupter) Dial(network, address string) (net.Conn, error) {
@@ -20,11 +23,12 @@ func (d *interrupter) Dial(network, address string) (net.Conn, error) {
 }
 
 // during holds the next request while f runs.
-func (d *interrupter) during(f func()) {
-	d.held, d.resumed = make(chan struct{}), make(chan struct{})
+func (d *interrupter) during(tb testing.TB, f func()) {
+	tb.Helper()
+	d.resumed = make(chan struct{})
 	defer close(d.resumed)
 	d.armed.Store(true)
-	<-d.held
+	await.True(tb, "the request", func() bool { return !d.armed.Load() })
 	f()
 }
 
@@ -35,7 +39,6 @@ type interrupted struct {
 
 func (c interrupted) Write(p []byte) (int, error) {
 	if bytes.Contains(p, c.by.text) && c.by.armed.Swap(false) {
-		close(c.by.held)
 		<-c.by.resumed
 	}
 	return c.Conn.Write(p)

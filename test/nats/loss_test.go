@@ -205,7 +205,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		fail(s, 10)
 		d := &interrupter{text: []byte(`"next_by_subj":"` + s.name + `.b"`)}
 		s.connect(m, s.filtered(natsgo.SetCustomDialer(d)))
-		d.during(func() { s.send(2, 0) }) // to a, then to b
+		d.during(t, func() { s.send(2, 0) }) // to a, then to b
 		s.awaitAll()
 		s.wantLoss(m, 0, passed)
 	})
