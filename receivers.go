@@ -31,6 +31,8 @@ type ReceiverState struct {
 	// taken all of the broker's messages. Either is zero if it is unknown.
 	Since    time.Time `json:"since,omitzero"`
 	CaughtUp time.Time `json:"caught_up,omitzero"`
+	// Joined reports whether the consumer has ever connected to this source.
+	Joined bool `json:"joined,omitempty"`
 	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
 	Running bool `json:"running"`
 	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each

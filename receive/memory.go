@@ -25,6 +25,8 @@ type Memory interface {
 type Past struct {
 	// Identity tells the consumer's outbox from all others, in 16 letters and digits. It is empty if the outbox has no id.
 	Identity string
+	// Joined reports whether any instance has ever called [Sink.Waiting], and so has had a position at the broker.
+	Joined bool
 	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
 	CaughtUp time.Time
 	// Resume is where a group or subscription that has vanished must begin again. Older messages were stored, and the

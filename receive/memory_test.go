@@ -93,13 +93,17 @@ func TestManyLossesShareANotice(t *testing.T) {
 func TestPastOutlastsRestarts(t *testing.T) {
 	f := start(t, receive.Config{})
 	first := f.past()
-	if len(first.Identity) != 16 || first.Recent.IsZero() || !first.Resume.IsZero() {
+	if len(first.Identity) != 16 || first.Joined || first.Recent.IsZero() || !first.Resume.IsZero() {
 		t.Fatalf("a new consumer has the past %+v", first)
 	}
 	waiting := func(n int64, warning error) {
 		f.calls <- func(_ context.Context, sink receive.Sink) error { sink.Warn(warning); sink.Waiting(n); return nil }
 	}
 	waiting(3, nil)
+	f.past() // follows the call of Waiting
+	if f = f.restart(receive.Config{}); !f.past().Joined {
+		t.Error("a restart forgets that the consumer has joined")
+	}
 	if waiting(0, context.Canceled); !f.past().CaughtUp.IsZero() {
 		t.Error("a source with a backlog or a missing topic counts as caught up")
 	}
@@ -132,7 +136,7 @@ func TestPastOutlastsRestarts(t *testing.T) {
 	// Another source starts with its oldest message.
 	f.stop()
 	f.exec(`UPDATE outbox_receiver SET report = json_set(report, '$.source', 'another')`)
-	if got := f.restart(receive.Config{}).past(); !got.Resume.IsZero() {
+	if got := f.restart(receive.Config{}).past(); got.Joined || !got.Resume.IsZero() {
 		t.Errorf("a new source has the past %+v", got)
 	}
 	if other := start(t, receive.Config{}).past(); other.Identity == first.Identity {

@@ -32,6 +32,7 @@ func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
 			if s.Consumer != r.cfg.Name || s.Source != source || s.Since.IsZero() {
 				continue
 			}
+			own.Joined = own.Joined || s.Joined || !s.CaughtUp.IsZero()
 			if s.Since.Before(own.Since) {
 				own.Since = s.Since
 			}
@@ -67,7 +68,7 @@ func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 
 func (s *session) Past() Past {
 	state := s.r.State()
-	past := Past{Identity: s.r.shortIdentity(), CaughtUp: state.CaughtUp, Recent: state.Since}
+	past := Past{Identity: s.r.shortIdentity(), Joined: state.Joined, CaughtUp: state.CaughtUp, Recent: state.Since}
 	if past.CaughtUp.IsZero() {
 		return past
 	}

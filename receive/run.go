@@ -129,7 +129,7 @@ func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
 func (s *session) Waiting(n int64) {
 	s.connected.Store(true)
 	s.r.change(func(state *outbox.ReceiverState) {
-		state.Waiting = max(n, -1)
+		state.Waiting, state.Joined = max(n, -1), true
 		s.r.noteWaiting(state)
 	})
 	if s.refused.Load() == nil {

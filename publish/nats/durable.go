@@ -50,10 +50,17 @@ func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceCon
 		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
 			return nil, nil, err
 		}
-		if past.Resume.IsZero() {
+		switch {
+		case !past.Resume.IsZero():
+			if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), past)); err == nil {
+				err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, past.Resume}, time.Time.Compare))
+			}
+		case past.Joined:
+			if err = memory.Lost(ctx, loss.VanishedEarly(d.Stream, d.String())); err == nil {
+				err = d.create(ctx, s.start)
+			}
+		default:
 			err = d.create(ctx, s.start)
-		} else if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), past)); err == nil {
-			err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, past.Resume}, time.Time.Compare))
 		}
 		if err == nil {
 			info, err = d.info(ctx)

@@ -3,6 +3,7 @@ package rabbitmq
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -79,7 +80,7 @@ func (r *reader) subscribeAlone(ctx context.Context, queue settings, exclusive b
 	}
 	conn, err := r.connect(ctx, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("open a second connection, to count the queue's consumers: %w", err)
 	}
 	defer conn.close()
 	defer context.AfterFunc(ctx, conn.close)()

@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -32,7 +33,7 @@ func (r *reader) prepare(ctx context.Context) (settings, error) {
 	_, err := r.conn.inspect(r.Queue)
 	missing := isMissing(err)
 	if missing {
-		err = r.reportVanished(ctx, past.CaughtUp)
+		err = r.reportVanished(ctx, past)
 	}
 	if err != nil {
 		return settings{}, err
@@ -75,11 +76,15 @@ func isMissing(err error) bool {
 }
 
 // reportVanished reports the loss of a queue that is missing, if the consumer has read it before.
-func (r *reader) reportVanished(ctx context.Context, caughtUp time.Time) error {
-	if caughtUp.IsZero() {
+func (r *reader) reportVanished(ctx context.Context, past receive.Past) error {
+	memory, caughtUp := receive.MemoryOf(r.sink), past.CaughtUp
+	switch {
+	case caughtUp.IsZero() && past.Joined:
+		return memory.Lost(ctx, loss.VanishedEarly(r.Queue, fmt.Sprintf("queue %q", r.Queue)))
+	case caughtUp.IsZero():
 		return nil
 	}
-	return receive.MemoryOf(r.sink).Lost(ctx, receive.Loss{
+	return memory.Lost(ctx, receive.Loss{
 		ID: fmt.Sprintf("vanished queue %q %d", r.Queue, caughtUp.UnixNano()), Topic: r.Queue,
 		Reason: fmt.Sprintf("the queue %q has vanished with its messages and bindings, and the receiver declares it again. "+
 			"Messages that were sent since %s may be lost: send them again, and check that no policy lets the queue expire",

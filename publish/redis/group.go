@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -39,6 +40,10 @@ func (g *group) ensure(ctx context.Context) error {
 	start, after := g.start, "0"
 	if !past.Resume.IsZero() {
 		if start, err = g.restart(ctx, past); err != nil {
+			return err
+		}
+	} else if past.Joined {
+		if err := g.memory.Lost(ctx, loss.VanishedEarly(g.stream, g.String())); err != nil {
 			return err
 		}
 	}

@@ -88,6 +88,20 @@ func TestVanishedGroupSkipsNoNumberedEntry(t *testing.T) {
 	}
 }
 
+func TestStreamVanishesBeforeCatchingUp(t *testing.T) {
+	t.Parallel()
+	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
+	b.receiveAll(t, box, 0)
+	if _, err := box.DB().ExecContext(t.Context(), "UPDATE outbox_receiver SET report = json_remove(report, '$.caught_up')"); err != nil {
+		t.Fatal(err)
+	}
+	b.must(t, "del", orders)
+	b.add(t, orders, 1, 2, 0)
+	if got := b.receiveAll(t, box, 2); len(got) != 1 || !strings.Contains(got[0].Reason, "before the consumer had caught up") {
+		t.Errorf("got %+v, want the vanished group", got)
+	}
+}
+
 // After a deletion ahead of the group, Redis no longer counts what the group has read.
 func TestTrimIsReportedWithoutACount(t *testing.T) {
 	t.Parallel()

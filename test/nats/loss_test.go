@@ -232,6 +232,16 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 	})
 }
 
+func TestDurableVanishesBeforeCatchingUp(t *testing.T) {
+	t.Parallel()
+	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{}), newMemory()
+	m.past.Joined = true
+	s.send(3, 0)
+	s.connect(m, s.filtered())
+	s.awaitAll()
+	s.wantLoss(m, 0, "before the consumer had caught up")
+}
+
 func TestSourceAfterARestoredDatabase(t *testing.T) {
 	t.Parallel()
 	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{}), newMemory()

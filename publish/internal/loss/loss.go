@@ -26,3 +26,13 @@ func Vanished(topic, what string, past receive.Past) receive.Loss {
 			"It cannot see whether the broker has dropped newer ones", what, from),
 	}
 }
+
+// VanishedEarly is the loss of a consumer whose position at the broker is gone before it has ever caught up. The source
+// starts over. If that happens again in another hour, it is a new loss.
+func VanishedEarly(topic, what string) receive.Loss {
+	return receive.Loss{
+		ID: fmt.Sprint("vanished early ", what, " ", time.Now().Truncate(time.Hour).Unix()), Topic: topic,
+		Reason: fmt.Sprintf("the %s has vanished before the consumer had caught up. The receiver starts again as a new consumer does. "+
+			"If the broker has also dropped the messages that were waiting, send them again", what),
+	}
+}

@@ -87,6 +87,14 @@ func testQueueGoes(t *testing.T, b *broker) {
 	}
 	b.send(t, "", sink.Name, numbers(1, 2)...)
 	sink.Counts(t, 2)
+
+	// A consumer that has never caught up loses its backlog.
+	sink = &sinktest.Sink{Name: uuid.NewString()}
+	behind := &remembering{Source: b.source(t), past: receive.Past{Joined: true}}
+	sink.Start(t, behind).Connected(t)
+	if got := behind.lost(); len(got) != 1 || !strings.Contains(got[0].Reason, "before the consumer had caught up") {
+		t.Errorf("got %+v, want the loss of the queue", got)
+	}
 }
 
 // Another instance declares the queue and catches up while this one starts.
