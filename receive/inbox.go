@@ -71,8 +71,10 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	found = make(map[uuid.UUID]bool)
 	names := received.Names(r.outbox.Tables().Prefix, r.cfg.Name)
 	if _, ok := dialect.As[sqlstore.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
-		for i := 0; i < len(some) && err == nil; i++ {
-			found[some[i]], err = received.Has(ctx, r.outbox.Store(), r.outbox.DB(), names, some[i])
+		for _, id := range some {
+			for i := 0; i < len(names) && !found[id] && err == nil; i++ {
+				found[id], err = r.outbox.Store().Recorded(ctx, r.outbox.DB(), names[i], id.String())
+			}
 		}
 		return found, err
 	}

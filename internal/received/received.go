@@ -1,9 +1,19 @@
-// Package received names and finds what a receiver stores besides ordinary messages. The names never change.
+// Package received names what a receiver stores besides ordinary messages. The names never change.
 package received
+
+import "slices"
 
 // Receipts is the consumer name of a receiver's records in the inbox. It is the same for all
 // receivers, so that a message is stored once even if it comes by two ways.
 const Receipts = "outbox.received"
+
+// Names returns the consumer names under which the inbox may have a received message: [Receipts], and then those of
+// a handler's record, which may replace the receipt. A search in this order misses no replacement.
+//
+// Only a consumer that is named as the prefix drops receipts. But a move may have changed the prefix since.
+func Names(prefix, consumer string) []string {
+	return slices.Compact([]string{Receipts, prefix, consumer})
+}
 
 const (
 	// Undecodable is the type of what a receiver could not decode. A relay makes such a message dead.

@@ -40,7 +40,13 @@ func ReadReceipts(ctx context.Context, o *outbox.Outbox, ids []uuid.UUID) Receip
 	}
 	r := Receipts{Consumer: c.Name}
 	for _, id := range ids {
-		recorded, err := received.Has(ctx, o.Store(), o.DB(), received.Names(o.Tables().Prefix, c.Name), id)
+		var recorded bool
+		var err error
+		for _, name := range received.Names(o.Tables().Prefix, c.Name) {
+			if !recorded && err == nil {
+				recorded, err = o.Store().Recorded(ctx, o.DB(), name, id.String())
+			}
+		}
 		switch {
 		case err != nil:
 			r.list = append(r.list, Absence{id, NotFound, "not received, or purged; the inbox cannot be read: " + err.Error()})
