@@ -118,7 +118,11 @@ func (r *reader) watch(ctx context.Context) error {
 		answered := make(chan error, 1)
 		go func() {
 			q, err := r.conn.inspect(r.Queue)
-			if err == nil {
+			switch {
+			case err != nil:
+			case q.Consumers == 0: // the server gives zeros if a quorum queue is slow to answer
+				r.sink.Waiting(-1)
+			default:
 				r.sink.Waiting(int64(q.Messages) + r.held.Load())
 			}
 			answered <- err

@@ -262,9 +262,12 @@ func testCreateQueues(t *testing.T, b *broker) {
 	if err := errors.Join(suite.Publish(t, p, suite.Message(fresh, "a"), suite.Message(classic, "a"))...); err != nil {
 		t.Fatal(err)
 	}
-	if q, err := b.open(t).QueueDeclarePassive(fresh, true, false, false, false, nil); err != nil || q.Messages != 1 {
-		t.Errorf("%d messages arrived at the new queue (%v), want 1", q.Messages, err)
-	}
+	ch := b.open(t)
+	await.True(t, "one message in the new queue", func() bool { // a quorum queue that is slow to answer counts as empty
+		q, err := ch.QueueDeclarePassive(fresh, true, false, false, false, nil)
+		must(t, err)
+		return q.Messages == 1
+	})
 	if err := b.declare(fresh, amqp.QueueTypeQuorum, amqp.Table{single: true, deliveryLimit: 1_000_000_000}); err != nil {
 		t.Errorf("the new queue is not a durable quorum queue as a source declares it: %v", err)
 	}
