@@ -46,8 +46,8 @@ func tailFrom(ctx context.Context, p *cli.Process, o *database.Opened, wake func
 		release()
 	}
 	t, err := tail.New(db, o.Tables(), wake, tail.Config{Observe: func(e tail.Event) {
+		watch(e) // first, so that the metrics agree with the log
 		logTail(ctx, log, e)
-		watch(e)
 	}})
 	if err == nil {
 		_ = tail.Publish(ctx, o.DB(), o.Tables()) // if this fails, Check names the remedy
