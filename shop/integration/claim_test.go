@@ -95,7 +95,10 @@ func testEntryBeforeTenant(_ *testing.T, s *site, _ []*outbox.Outbox) {
 	defer s.drop("new")
 	defer stop()
 	await.True(s.tb, "the sleep", func() bool { list := sh.Status(); return len(list) > 0 && list[len(list)-1].Asleep })
-	arrival := s.sendTo(s.tenant("new"), "new")
+	s.wire.down.Store(true) // halfway through its migration, an outbox has no id to compare
+	o := s.tenant("new")
+	s.wire.down.Store(false)
+	arrival := s.sendTo(o, "new")
 	s.refuses(sh, "all/new", "the same outbox as own") // for this, the shop must wake the entry by itself
 	sh.Wake("own")                                     // it may have gone back to sleep before the message came
 	arrival()

@@ -102,6 +102,8 @@ func (r *trial) run() *findings {
 		complete = r.calm("after the faults", r.plan.after)
 	}
 	if complete {
+		// A message that has arrived may still wait for a retry, if its acknowledgement was late. The check reports any that stay.
+		r.await(func() bool { s, err := r.shop.Stats(r.Context()); return err == nil && left(s) == s.Dead })
 		for _, c := range append(r.relays, r.consumer) {
 			r.must(c.stop())
 		}
@@ -352,7 +354,7 @@ func (r *trial) begin(b blow) (heal func()) {
 		told := slices.Clone(r.relays)
 		for _, c := range told {
 			c.expectEnd()
-			c.tell(tellDie)
+			c.order(tellDie)
 		}
 		return func() {
 			await(func() bool { return slices.ContainsFunc(told, ended) })
@@ -375,7 +377,7 @@ func (r *trial) begin(b blow) (heal func()) {
 		}
 	case consumerDies:
 		consumer.expectEnd()
-		consumer.tell(tellDie)
+		consumer.order(tellDie)
 		return func() {
 			await(func() bool { return ended(consumer) })
 			replaceConsumer()
@@ -388,7 +390,7 @@ func (r *trial) begin(b blow) (heal func()) {
 		}
 	case handlerFails:
 		n := consumer.count("fault handler")
-		consumer.tell(tellFail)
+		consumer.order(tellFail)
 		return func() { await(func() bool { return consumer.count("fault handler") > n }) }
 	case brokerKilled:
 		felt := r.watchErrors()

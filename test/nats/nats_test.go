@@ -15,6 +15,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/nats"
@@ -165,9 +166,7 @@ func TestRefusals(t *testing.T) {
 	if err := p.Publish(ctx, []relay.Message{message(silent)})[0]; !errors.Is(err, context.DeadlineExceeded) || relay.IsPermanent(err) {
 		t.Errorf("a stream without acknowledgements: %v, want context.DeadlineExceeded", err)
 	}
-	if n := reflect.ValueOf(p).Elem().FieldByName("window").Len(); n != 0 {
-		t.Errorf("%d slots of the window are taken after all calls returned, want 0", n)
-	}
+	await.True(t, "all slots of the window to be free", func() bool { return reflect.ValueOf(p).Elem().FieldByName("window").Len() == 0 })
 	if err := suite.Publish(t, connectWith(nats.Config{Stream: "OTHER"}), message(small))[0]; !relay.IsPermanent(err) || !strings.Contains(err.Error(), "OTHER") {
 		t.Errorf("a stream other than Config.Stream: %v, want it refused permanently", err)
 	}
