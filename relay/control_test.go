@@ -188,6 +188,27 @@ func TestPauseReachesTheWindow(t *testing.T) {
 	})
 }
 
+// A slow call keeps its lane from being released during a pause. The lane's other keys must not wait for it afterwards.
+func TestResumeBesideSlowCall(t *testing.T) {
+	withControls(t, 1, func(t *testing.T, c *controlled) {
+		c.fill("slow", 2, 1)
+		b := &broker{answer: slowTopic(time.Minute)}
+		defer run(t, c.o, b, relay.Config{PublishTimeout: time.Hour})()
+		time.Sleep(aPoll)
+		c.must(c.op.Pause(t.Context(), outbox.Scope{}, 0))
+		time.Sleep(aPoll)
+		c.fill("payments", 10, 2)
+		time.Sleep(aPoll)
+		b.wantAll(t, "payments", 0)
+
+		c.resume(outbox.Scope{})
+		time.Sleep(aPoll)
+		b.wantAll(t, "payments", 10)
+		time.Sleep(2 * time.Minute)
+		b.wantAll(t, "slow", 2)
+	})
+}
+
 // Without the new rules a relay takes no new lane, since it might publish what is paused.
 func TestUnreadRulesStopClaims(t *testing.T) {
 	withControls(t, 1, func(t *testing.T, c *controlled) {

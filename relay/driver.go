@@ -66,6 +66,7 @@ func (d *driver) step() {
 	d.ending = d.ending || d.stop.Err() != nil
 	d.endPauses()
 	for _, h := range d.holds {
+		d.followHalt(h)
 		d.keepLease(h)
 	}
 	d.countTokens()

@@ -49,6 +49,7 @@ type hold struct {
 
 	doubted time.Time // if set, nothing is read before a poll that begins after this
 	closed  bool      // nothing more is read or sent
+	halted  bool      // only a pause of the whole outbox has closed it
 	missed  bool      // work remained or arrived after the hold was closed
 	active  time.Time // when it last had something to do
 
@@ -79,5 +80,5 @@ func (h *hold) prune() bool {
 // close stops reads and calls. The lane is released once the calls under way are settled.
 func (h *hold) close() {
 	h.missed = h.missed || h.window.Waiting > 0 || h.ready.more || h.due.more || h.ready.wanted || h.feed.open
-	h.closed, h.unread = true, false
+	h.closed, h.halted, h.unread = true, false, false
 }

@@ -83,9 +83,9 @@ func (d *driver) noteRenewal(h *hold, began time.Time) {
 	}
 }
 
-// keepLease renews a lane's lease when that is due. It closes the hold when the relay stops, the whole outbox is paused or the lease expires.
+// keepLease renews a lane's lease when that is due. It closes the hold when the relay stops or the lease expires.
 func (d *driver) keepLease(h *hold) {
-	if d.stop.Err() != nil || d.relay.ruling.halted.Load() {
+	if d.stop.Err() != nil {
 		h.close()
 	}
 	if !h.leased || h.lost {

@@ -117,6 +117,19 @@ func (d *driver) follow(rules []control.Rule) {
 	r.observe(e)
 }
 
+// followHalt closes a hold while the whole outbox is paused. If a call outlasts the pause, the hold opens again,
+// so that the lane's other keys do not wait for that call.
+func (d *driver) followHalt(h *hold) {
+	switch halted := d.relay.ruling.halted.Load(); {
+	case halted && !h.closed:
+		h.close()
+		h.halted = true
+	case !halted && h.halted && len(h.calls) > 0 && !h.reading: // a read from before the close would skip what has left the window
+		h.closed, h.halted = false, false
+		d.pollNow()
+	}
+}
+
 // endPauses applies the rules again when a pause ends by itself.
 func (d *driver) endPauses() {
 	r := d.relay

@@ -29,12 +29,13 @@ func TestFixedSeeds(t *testing.T) {
 	}
 	// These seeds cover cases that few random seeds reach.
 	for _, seed := range []uint64{
-		297472545575, // a killed relay that is still listed
-		524883700230, // marks whose answers are lost
-		960202969547, // a retry behind those of a topic that hangs, with one call a turn
-		441609693431, // a handler that never returns
-		716322082724, // probes that fail without a call, since earlier calls never return
-		722632511029, // a sweep that voids a lane's first read, while a round is under way
+		297472545575,  // a killed relay that is still listed
+		524883700230,  // marks whose answers are lost
+		960202969547,  // a retry behind those of a topic that hangs, with one call a turn
+		441609693431,  // a handler that never returns
+		716322082724,  // probes that fail without a call, since earlier calls never return
+		722632511029,  // a sweep that voids a lane's first read, while a round is under way
+		1298534569257, // a call that outlasts a pause of the whole outbox
 	} {
 		run(t, seed)
 	}
