@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -21,7 +22,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	}
 	// Use READ COMMITTED: a snapshot cannot read a table that a migration has altered since it began (error 1412).
 	err = readCommitted(ctx, db, func(tx *sql.Tx) error {
-		st, err := s.standing(ctx, tx)
+		st, err := s.standing(ctx, tx, false)
 		found.Server, found.Schema = serverName(st.server), st.schema
 		if text := tooOld(st.server); text != "" {
 			problem("%s", text)
@@ -36,27 +37,14 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if err := s.inspectSession(ctx, tx, st.server, problem); err != nil {
 			return err
 		}
-		if len(st.strangers) > 0 && st.version < sqlstore.Required {
-			problem("%s", sqlstore.NotOurs(st.strangers...))
+		found.Identity = s.identity(st)
+		found = diagnose.Judge(&st.Facts, found)
+		if s.Inspected(found.Version); !st.Usable() {
 			return nil
 		}
-		found.Version, found.Serves, found.Lanes, found.Identity = st.version, st.serves, st.lanes, s.identity(st)
-		s.Inspected(st.version)
-		if len(st.engines) == 0 {
-			return nil
-		}
-		if st.described && st.version == 0 {
-			problem("the schema is not complete, because its migration was interrupted: migrate again")
-			return nil
-		}
-		if found.Warnings, err = s.foreignKeys(ctx, tx, st); err != nil {
+		keys, err := s.foreignKeys(ctx, tx, st)
+		if found.Warnings = append(found.Warnings, keys...); err != nil {
 			return err
-		}
-		if len(st.strangers) > 0 { // just a warning, because only an optional step needs these names
-			found.Warnings = append(found.Warnings, sqlstore.NotOurs(st.strangers...))
-		}
-		if st.version >= sqlstore.Identified && len(st.id) == 0 {
-			found.Warnings = append(found.Warnings, sqlstore.NoID(s.name("{meta}")))
 		}
 		c, err := s.counter(ctx, tx, sampledRows)
 		if err != nil {
@@ -69,14 +57,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 			found.Warnings = append(found.Warnings, fmt.Sprintf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: "+
 				"run `outbox migrate` or call Migrate", s.name("{ready}"), c.next, c.highest))
 		}
-		if err := s.inspectTables(ctx, tx, st, problem); err != nil {
-			return err
-		}
-		absent, _, err := s.absent(ctx, tx, st)
-		for _, name := range absent {
-			problem("table %s is missing: restore it, or migrate into an empty schema", name)
-		}
-		return err
+		return s.inspectTables(ctx, tx, st, problem)
 	})
 	if hasNumber(err, 1044) { // ER_DBACCESS_DENIED_ERROR
 		err = fmt.Errorf("%w: give the user a role of `outbox schema --grants`, and activate it with SET DEFAULT ROLE", err)
@@ -166,7 +147,7 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, p
 	return nil
 }
 
-// inspectTables checks the tables, their indexes and the lanes.
+// inspectTables checks the tables' storage engines and indexes.
 func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, problem func(string, ...any)) error {
 	type index struct{ table, name string }
 	list, err := sqlstore.Query(ctx, tx, func(i *index) []any { return []any{&i.table, &i.name} }, indexesSQL, s.names()...)
@@ -178,8 +159,8 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 		has[strings.ToLower(i.name)] = true
 	}
 	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
-		engine, ok := st.engines[placeholder]
-		if !ok || slices.Contains(st.strangers, s.name(placeholder)) {
+		engine := st.engines[placeholder]
+		if st.Tables[placeholder] != diagnose.Present {
 			continue
 		}
 		if !isInnoDB(engine) {
@@ -187,25 +168,8 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 		}
 		for _, name := range indexNames[placeholder] {
 			if !has[strings.ToLower(s.bare(name))] {
-				problem("table %s has no index %s: create it as `outbox schema` shows", s.name(placeholder), s.name(name))
+				problem("%s", diagnose.NoIndex(s.name(placeholder), s.name(name)))
 			}
-		}
-	}
-	if _, ok := st.engines["{meta}"]; ok && !st.described {
-		problem("table %s is empty: "+restoreRemedy+"insert its row with the schema's version and number of lanes", s.name("{meta}"))
-	}
-	// Use the number of lanes in the schema. The caller reports it if its own number differs.
-	if _, ok := st.engines["{lane}"]; ok && st.described {
-		var there, beyond int
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&there, &beyond}, s.sql.lanes, st.lanes, st.lanes); err != nil {
-			return err
-		}
-		if there < st.lanes {
-			problem("%d of %d lanes have no row, so their messages wait forever: "+restoreRemedy+"insert those missing from 0 to %d into column lane of %s",
-				st.lanes-there, st.lanes, st.lanes-1, s.name("{lane}"))
-		}
-		if beyond > 0 {
-			problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), st.lanes))
 		}
 	}
 	return nil

@@ -2,12 +2,14 @@ package mysql
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -23,7 +25,7 @@ const (
 // interrupted step. Migrate creates a named schema that does not exist.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
 	err = s.alter(ctx, db, 1, migrateWait, func(tx *sql.Tx) error {
-		found, err := s.standing(ctx, tx)
+		found, err := s.standing(ctx, tx, true)
 		if err == nil {
 			applied, err = s.migrate(ctx, tx, found)
 		}
@@ -69,41 +71,22 @@ func lockMigration(ctx context.Context, tx *sql.Tx, wait time.Duration) (free fu
 }
 
 func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applied []int, err error) {
-	if len(found.strangers) > 0 {
-		return nil, errors.New(sqlstore.NotOurs(found.strangers...))
+	work, err := s.plan(found)
+	if err == nil && work.Meta != nil { // the columns' defaults decide which version the row has, so plan again
+		if err = s.restoreMeta(ctx, tx, work.Meta); err == nil {
+			found, err = s.standing(ctx, tx, true)
+		}
+		if err == nil {
+			work, err = s.plan(found)
+		}
 	}
-	if found.serves > sqlstore.Newest {
-		return nil, sqlstore.TooNew(found.version)
-	}
-	restored, err := s.restore(ctx, tx, found)
-	if err == nil && restored {
-		found, err = s.standing(ctx, tx)
+	if err == nil {
+		err = s.prepare(ctx, tx, found, work)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := s.check(ctx, tx, found); err != nil {
-		return nil, err
-	}
-	if found.version > 0 {
-		if err := s.raiseCounter(ctx, tx); err != nil {
-			return nil, fmt.Errorf("raise the counter of %s: %w", s.name("{ready}"), err)
-		}
-	} else if s.tables.Schema != "" {
-		var exists bool
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&exists}, schemaExistsSQL, s.tables.Schema); err != nil {
-			return nil, err
-		}
-		if !exists {
-			if err := sqlstore.Exec(ctx, tx, s.sql.createSchema); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if err := s.restoreID(ctx, tx, found); err != nil {
-		return nil, err
-	}
-	for version := found.version + 1; version <= sqlstore.Newest; version++ {
+	for _, version := range work.Steps {
 		for _, statement := range s.statementsOf(version) {
 			if err := s.apply(ctx, tx, statement, found); err != nil {
 				return applied, fmt.Errorf("schema version %d: %w", version, err)
@@ -114,27 +97,59 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 	return applied, nil
 }
 
-// check refuses a schema that this store cannot work with or complete.
-func (s *store) check(ctx context.Context, tx *sql.Tx, st standing) error {
-	if len(s.missing(st)) == len(sqlstore.TableNames[0]) && st.version == 0 {
-		return nil
+// plan is [diagnose.Plan], but refuses a schema whose version it cannot trust.
+func (s *store) plan(st standing) (diagnose.Work, error) {
+	work, err := diagnose.Plan(&st.Facts)
+	switch engine := st.engines["{meta}"]; {
+	case len(st.Taken) > 0 && err != nil:
+	case st.denied != nil && st.recorded() == 0: // the user sees too little to tell what exists
+		err = st.denied
+	case work.Meta != nil && !isInnoDB(engine):
+		err = errors.New(s.wrongEngine("{meta}", engine))
 	}
-	missing, denied, err := s.absent(ctx, tx, st)
-	engine, meta := st.engines["{meta}"]
-	switch {
-	case err != nil:
+	return work, err
+}
+
+// restoreMeta inserts and commits the row of the meta table.
+func (s *store) restoreMeta(ctx context.Context, tx *sql.Tx, m *diagnose.Meta) error {
+	err := sqlstore.Exec(ctx, tx, s.sql.restoreMeta, m.Serves)
+	if err == nil && m.Version > sqlstore.Identified { // the default of step stays 5, so that later steps need not alter meta
+		err = sqlstore.Exec(ctx, tx, s.sql.restoreStep, m.Version)
+	}
+	if err != nil {
 		return err
-	case denied != nil && st.version == 0: // the user sees too little to tell what exists
-		return denied
-	case meta && !st.described && !isInnoDB(engine):
-		return errors.New(s.wrongEngine("{meta}", engine))
-	case !meta, !st.described && len(missing) < len(sqlstore.TableNames[0])-1, st.version > 0 && len(missing) > 0:
-		if len(missing) == 0 {
-			return fmt.Errorf("%s is empty and the message tables are not: empty them too, or insert its row with the schema's version and number of lanes", s.name("{meta}"))
+	}
+	return sqlstore.Exec(ctx, tx, "COMMIT")
+}
+
+// prepare creates the named schema of a new outbox. In an existing one, it repairs the lanes, the id and the counter.
+func (s *store) prepare(ctx context.Context, tx *sql.Tx, found standing, work diagnose.Work) (err error) {
+	if !found.Usable() {
+		exists := s.tables.Schema == ""
+		if !exists {
+			_, err = sqlstore.QueryRow(ctx, tx, []any{&exists}, schemaExistsSQL, s.tables.Schema)
 		}
-		return sqlstore.Incomplete(missing)
-	case st.described && st.lanes != s.tables.Lanes:
-		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
+		if err != nil || exists {
+			return err
+		}
+		return sqlstore.Exec(ctx, tx, s.sql.createSchema)
+	}
+	if work.Lanes {
+		err = sqlstore.Exec(ctx, tx, s.sql.restoreLanes)
+	}
+	if err == nil && work.ID {
+		id := make([]byte, 16)
+		rand.Read(id)
+		err = sqlstore.Exec(ctx, tx, s.sql.setID, id)
+	}
+	if err == nil && work.Repairs() {
+		err = sqlstore.Exec(ctx, tx, "COMMIT")
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.raiseCounter(ctx, tx); err != nil {
+		return fmt.Errorf("raise the counter of %s: %w", s.name("{ready}"), err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (s *store) apply(ctx context.Context, tx *sql.Tx, statement string, found s
 	switch {
 	case strings.Contains(statement, s.name("UPDATE {parked} SET scheduled")):
 		return s.inRanges(ctx, tx, statement)
-	case strings.Contains(statement, s.name("ALTER TABLE {meta} DROP COLUMN step")) && found.version > 0:
+	case strings.Contains(statement, s.name("ALTER TABLE {meta} DROP COLUMN step")) && found.recorded() > 0:
 		// After this statement, older snapshots cannot read meta (error 1412). But programs of schema version 3 read
 		// meta from a snapshot when they start.
 		if strings.Contains(found.server, "MariaDB") {

@@ -9,10 +9,10 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// strangers returns the tables and views that have the outbox's names but not its columns. It does not check the tables
+// findStrangers finds the tables and views that have the outbox's names but not its columns. It does not check the tables
 // of the recorded schema version, or tables that the user may not read.
-func (s *store) strangers(ctx context.Context, tx *sql.Tx, st standing) (names []string, err error) {
-	for _, tables := range sqlstore.TableNames[min(max(st.version, 0), len(sqlstore.TableNames)):] {
+func (s *store) findStrangers(ctx context.Context, tx *sql.Tx, st *standing) error {
+	for _, tables := range sqlstore.TableNames[st.recorded():] {
 		for _, table := range tables {
 			engine, ok := st.engines[table]
 			if !ok {
@@ -20,13 +20,13 @@ func (s *store) strangers(ctx context.Context, tx *sql.Tx, st standing) (names [
 			}
 			columns, err := columnsOf(ctx, tx, s.name(table))
 			if engine == "" || err == nil && !sqlstore.Resembles(table, columns) {
-				names = append(names, s.name(table))
+				st.Take(table)
 			} else if err != nil && !isDenied(err) && !isMissing(err) {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return names, nil
+	return nil
 }
 
 // columnsOf returns the names of a table's columns in lower case.

@@ -1129,7 +1129,7 @@ const renumberSQL = `
 UPDATE {ready} FORCE INDEX ({name:seq}) SET seq = seq + ? WHERE seq < ?`
 
 const anyMessageSQL = `
-(SELECT 1 FROM {ready} LIMIT 1) UNION ALL (SELECT 1 FROM {parked} LIMIT 1) UNION ALL (SELECT 1 FROM {done} LIMIT 1)`
+(SELECT 1 FROM {ready} LIMIT 1) UNION ALL (SELECT 1 FROM {parked} LIMIT 1)`
 
 const restoreLanesSQL = `
 -- Joins two digits, because the servers stop a recursion after 1,000 rounds. Epochs start

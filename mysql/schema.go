@@ -7,10 +7,13 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -42,6 +45,7 @@ var indexNames = map[string][]string{
 
 // standing is the state of the schema in the database.
 type standing struct {
+	diagnose.Facts
 	server string // VERSION()
 	user   string
 	// schema holds the tables, and current is the session's database.
@@ -50,66 +54,120 @@ type standing struct {
 	folds bool
 	// engines maps the placeholder of each existing table to its storage engine. A view has none.
 	engines map[string]string
-	// strangers holds the names of the existing tables that are not the outbox's.
-	strangers []string
-	// described reports whether meta has its row. Without the row, at most the number of lanes is known.
-	described              bool
-	version, serves, lanes int
-	id                     []byte
+	id      []byte
+	// denied is the server's error for a table that the user has no grant on.
+	denied error
 }
 
-// complete returns the newest version whose tables all exist.
-func (st standing) complete() int {
-	for i, tables := range sqlstore.TableNames {
-		for _, table := range tables {
-			if _, ok := st.engines[table]; !ok {
-				return i
-			}
+// standing reads the state of the schema. It looks for messages only if it is migrating.
+func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st standing, err error) {
+	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Resumes: true, Tables: make(map[string]diagnose.Presence)}
+	for _, read := range []func(context.Context, *sql.Tx, *standing) error{s.readTables, s.readMeta, s.findStrangers, s.findUnseen} {
+		if err := read(ctx, tx, &st); err != nil {
+			return st, err
 		}
 	}
-	return len(sqlstore.TableNames)
+	q := diagnose.Queries{
+		CheckedLanes: func() (int, error) { return s.checkedLanes(ctx, tx) },
+		LaneRows: func(lanes int) (inRange, outside int, err error) {
+			_, err = sqlstore.QueryRow(ctx, tx, []any{&inRange, &outside}, s.sql.lanes, lanes, lanes)
+			return inRange, outside, err
+		},
+	}
+	if migrating {
+		q.InUse = func() (bool, error) { return sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.anyMessage) }
+	}
+	err = st.Read(q)
+	return st, err
 }
 
-// standing reads the state of the schema.
-func (s *store) standing(ctx context.Context, tx *sql.Tx) (standing, error) {
-	st := standing{engines: make(map[string]string)}
+// readTables reads the session, and the tables that its user can see.
+func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error {
 	var current sql.Null[string]
 	var folds int
 	if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.server, &st.user, &current, &folds}, sessionSQL); err != nil {
-		return st, err
+		return err
 	}
 	st.schema, st.current = cmp.Or(s.tables.Schema, current.V), current.V
-	st.folds = folds != 0
+	st.folds, st.engines = folds != 0, make(map[string]string)
 	if !current.Valid {
-		return st, errNoDatabase
+		return errNoDatabase
 	}
 	type table struct{ name, engine string }
 	tables, err := sqlstore.Query(ctx, tx, func(t *table) []any { return []any{&t.name, &t.engine} }, tablesSQL, s.names()...)
-	if err != nil {
-		return st, err
-	}
 	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		name := s.bare(placeholder)
 		for _, t := range tables {
 			// A server may keep table names in lower case.
 			if t.name == name || st.folds && strings.EqualFold(t.name, name) {
-				st.engines[placeholder] = t.engine
+				st.engines[placeholder], st.Tables[placeholder] = t.engine, diagnose.Present
 			}
 		}
 	}
-	if _, ok := st.engines["{meta}"]; ok {
-		st.described, err = sqlstore.QueryRow(ctx, tx, []any{&st.serves, &st.lanes, &st.version, &st.id}, s.sql.meta)
+	return err
+}
+
+func (s *store) readMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
+	if st.Tables["{meta}"] != diagnose.Present {
+		return nil
 	}
-	if err != nil && !isMissing(err) {
-		return st, err
+	var m diagnose.Meta
+	found, err := sqlstore.QueryRow(ctx, tx, []any{&m.Serves, &m.Lanes, &m.Version, &st.id}, s.sql.meta)
+	if m.Serves < sqlstore.Required || m.Version < m.Serves {
+		m.Version = m.Serves
 	}
-	if st.serves < sqlstore.Required || st.version < st.serves {
-		st.version = st.serves
+	if m.HasID = len(st.id) > 0; found {
+		st.Row = &m
 	}
-	if st.strangers, err = s.strangers(ctx, tx, st); err == nil && len(st.strangers) == 0 && !st.described && st.complete() > 0 {
-		st.lanes, err = s.checkedLanes(ctx, tx)
+	if isMissing(err) { // a user's table has the name
+		return nil
 	}
-	return st, err
+	return err
+}
+
+// recorded returns the version in the meta table, or 0.
+func (st *standing) recorded() int {
+	if st.Row == nil {
+		return 0
+	}
+	return min(max(st.Row.Version, 0), sqlstore.Newest)
+}
+
+// findUnseen marks the tables that the user has no grant on. The information schema hides those whether or not they
+// exist. It does not try the tables of optional steps, because older grants leave them out.
+func (s *store) findUnseen(ctx context.Context, tx *sql.Tx, st *standing) error {
+	if len(st.engines) == 0 {
+		return nil
+	}
+	required := sqlstore.UpTo(min(st.Meta().Version, sqlstore.Required), sqlstore.TableNames)
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
+		if st.Tables[table] != diagnose.Absent {
+			continue
+		}
+		if !slices.Contains(required, table) {
+			st.Tables[table] = diagnose.Unseen
+			continue
+		}
+		switch _, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+s.name(table)+" LIMIT 0"); {
+		case isDenied(err):
+			st.Tables[table], st.denied = diagnose.Unseen, err
+		case err != nil && !isMissing(err):
+			return err
+		}
+	}
+	return nil
+}
+
+var laneCheck = regexp.MustCompile(`lane\W? between 0 and \(?(\d+) - 1`)
+
+// checkedLanes returns the number of lanes in the ready table's check constraint. It is
+// 0 on MySQL before 8.0.16, which stores no checks.
+func (s *store) checkedLanes(ctx context.Context, tx *sql.Tx) (int, error) {
+	create, err := s.definition(ctx, tx)
+	if match := laneCheck.FindStringSubmatch(create); match != nil {
+		return strconv.Atoi(match[1])
+	}
+	return 0, err
 }
 
 // errNoDatabase applies even if the tables are qualified: without a default database, MySQL
@@ -126,32 +184,6 @@ func (s *store) names() []any {
 		args = append(args, s.bare(placeholder))
 	}
 	return args
-}
-
-// missing returns the quoted names of the required tables that the user cannot see.
-func (s *store) missing(st standing) (names []string) {
-	for _, placeholder := range sqlstore.UpTo(min(st.version, sqlstore.Required), sqlstore.TableNames) {
-		if _, ok := st.engines[placeholder]; !ok {
-			names = append(names, s.name(placeholder))
-		}
-	}
-	return names
-}
-
-// absent is like [store.missing], but leaves out the tables that the user has no grant on. The information
-// schema hides those whether or not they exist. denied is the server's error for one of them.
-func (s *store) absent(ctx context.Context, tx *sql.Tx, st standing) (names []string, denied, err error) {
-	for _, name := range s.missing(st) {
-		switch _, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+name+" LIMIT 0"); {
-		case isDenied(err):
-			denied = err
-		case err != nil && !isMissing(err):
-			return nil, nil, err
-		default:
-			names = append(names, name)
-		}
-	}
-	return names, denied, nil
 }
 
 var _ sqlstore.Identifier = (*store)(nil)

@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
@@ -27,54 +27,28 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	if err := inspectPool(ctx, db, warn); err != nil {
 		return found, err
 	}
-	st, err := s.standing(ctx, db)
+	st, err := s.standing(ctx, db, false)
 	if err != nil {
 		return found, err
 	}
 	if st.tables[s.bare("{control}")] {
-		s.Inspected(st.version)
+		s.Inspected(st.Meta().Version)
 	} else {
 		s.Inspected(0) // the name may lead to another outbox's table
 	}
 	found.Server = strings.TrimSpace(strings.TrimSpace(st.product) + " " + st.release)
-	found.Version, found.Serves, found.Lanes, found.Schema = st.version, st.serves, st.lanes, st.owner
+	found.Schema = st.owner
 	found.Identity = sqlstore.Identity(hex.EncodeToString(st.id), st.database, st.owner, s.bare("{ready}"))
-	if st.version >= sqlstore.Identified && found.Identity == "" {
-		warn("%s", sqlstore.NoID(s.name("{meta}")))
-	}
 	if text := tooOld(st.release); text != "" {
 		problem("%s", text)
 	}
 	if st.standby() {
 		problem("the database accepts no writes (its role is %s): connect to the primary", st.role)
 	}
-	switch taken := st.taken(); {
-	case taken == "":
-	case st.described && sqlstore.OnlyOptional(slices.Concat(st.foreign, st.synonyms), s.name):
-		warn("%s", taken)
-	default:
-		problem("%s", taken)
+	if found = diagnose.Judge(&st.Facts, found); !st.Usable() {
 		return found, nil
-	}
-	if len(st.tables) == 0 {
-		return found, nil
-	}
-	if st.described && st.version == 0 {
-		problem("the schema is not complete, because its migration was interrupted: migrate again")
-		return found, nil
-	}
-	for _, name := range s.missing(st, st.needed()) {
-		problem("table %s is missing: restore it, or migrate into an empty schema", name)
 	}
 	s.inspectIndexes(st, problem)
-	if st.tables[s.bare("{meta}")] && !st.described {
-		problem("table %s is empty: run `outbox migrate` if the tables hold no message, or else insert its row with the schema's version and number of lanes", s.name("{meta}"))
-	}
-	if st.tables[s.bare("{lane}")] && st.described {
-		if err := s.inspectLanes(ctx, db, st.lanes, problem); err != nil {
-			return found, err
-		}
-	}
 	if err := s.inspectStorage(ctx, db, st, problem, warn); err != nil {
 		return found, err
 	}
@@ -152,10 +126,11 @@ func tooOld(version string) string {
 
 // inspectIndexes checks the indexes of the existing tables.
 func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
-	for _, placeholder := range sqlstore.UpTo(st.needed(), indexNames) {
-		// Skip the indexes of a missing table, which is reported already.
+	version := min(st.Meta().Version, sqlstore.Required)
+	for _, placeholder := range sqlstore.UpTo(version, indexNames) {
+		// Skip the indexes of a table that the user cannot see.
 		table := "{ready}"
-		for _, t := range sqlstore.UpTo(st.needed(), sqlstore.TableNames) {
+		for _, t := range sqlstore.UpTo(version, sqlstore.TableNames) {
 			if prefix := "{name:" + strings.Trim(t, "{}") + "_"; strings.HasPrefix(placeholder, prefix) {
 				table = t
 			}
@@ -165,32 +140,9 @@ func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
 		}
 		switch status, ok := st.indexes[s.bare(placeholder)]; {
 		case !ok:
-			problem("table %s has no index %s: create it as `outbox schema` shows", s.name(table), s.name(placeholder))
+			problem("%s", diagnose.NoIndex(s.name(table), s.name(placeholder)))
 		case status == "UNUSABLE":
 			problem("index %s is unusable: rebuild it", s.name(placeholder))
 		}
 	}
-}
-
-// inspectLanes checks the lane rows against the number of lanes in the schema. The caller reports it if its own number
-// differs.
-func (s *store) inspectLanes(ctx context.Context, db dialect.DB, lanes int, problem func(string, ...any)) error {
-	there, beyond, err := s.countLanes(ctx, db, lanes)
-	if err != nil {
-		return err
-	}
-	if there < lanes {
-		problem("%d of %d lanes have no row, so their messages wait forever: run `outbox migrate` if the tables hold no message, or else insert those missing from 0 to %d into column lane of %s",
-			lanes-there, lanes, lanes-1, s.name("{lane}"))
-	}
-	if beyond > 0 {
-		problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), lanes))
-	}
-	return nil
-}
-
-// countLanes counts the lane rows in range and out of range.
-func (s *store) countLanes(ctx context.Context, db dialect.DB, lanes int) (there, beyond int, err error) {
-	err = sqlstore.Row(ctx, db, read, []any{&there, &beyond}, s.sql.lanes, lanes, lanes)
-	return there, beyond, err
 }

@@ -3,14 +3,13 @@ package oracle
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 )
 
 // Migrate runs the missing versions, and repairs emptied tables, the id and counters. It
@@ -23,59 +22,30 @@ import (
 //
 // It needs the rights to create tables and sequences. It creates no user.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
-	st, err := s.standing(ctx, db)
+	st, err := s.standing(ctx, db, true)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.check(st); err != nil {
-		return nil, err
-	}
-	if err := s.restore(ctx, db, st); err != nil {
 		return nil, st.explain(err)
 	}
-	for version := st.version + 1; version <= sqlstore.Newest; version++ {
+	work, err := diagnose.Plan(&st.Facts)
+	if err == nil {
+		err = s.repair(ctx, db, work)
+	}
+	if err != nil {
+		return nil, st.explain(err)
+	}
+	for _, version := range work.Steps {
 		did, err := s.apply(ctx, db, version)
 		if err != nil {
 			return applied, fmt.Errorf("schema version %d: %w", version, st.explain(err))
 		}
-		// If meta was emptied, a step whose objects already exist only records its version. Do not report it as
-		// applied.
-		there := st.hasID
-		if version != sqlstore.Identified {
-			there = st.tables[s.bare(sqlstore.TableNames[version-1][0])]
-		}
-		if did && (st.described || !there) {
+		if did {
 			applied = append(applied, version)
-		}
-	}
-	if st.hasID && st.described && len(st.id) == 0 {
-		// If this user lacks the privilege, the table's owner can restore the id later.
-		if err := s.make(ctx, db, s.sql.restoreID); err != nil && !isDenied(err) {
-			return applied, st.explain(err)
 		}
 	}
 	if err := s.allocate(ctx, db, st); err != nil {
 		return applied, st.explain(err)
 	}
 	return applied, st.explain(s.raiseCounters(ctx, db, st))
-}
-
-// check refuses a schema that this store cannot work with or complete.
-func (s *store) check(st standing) error {
-	missing := s.missing(st, st.needed())
-	switch {
-	case st.taken() != "":
-		return errors.New(st.taken())
-	case len(missing) == len(sqlstore.TableNames[0]) && st.version == 0:
-		return nil
-	case len(missing) > 0 && (st.version > 0 || !st.tables[s.bare("{meta}")] || !st.described && len(missing) < len(sqlstore.TableNames[0])-1):
-		return sqlstore.Incomplete(missing)
-	case st.serves > sqlstore.Newest:
-		return sqlstore.TooNew(st.version)
-	case st.lanes != 0 && st.lanes != s.tables.Lanes:
-		return &dialect.LanesError{Schema: st.lanes, Set: s.tables.Lanes}
-	}
-	return nil
 }
 
 // explain adds the remedy to an error of Migrate.
@@ -90,34 +60,21 @@ func (st standing) explain(err error) error {
 	return err
 }
 
-// restore inserts the missing rows of meta and lane if the tables hold no message.
-func (s *store) restore(ctx context.Context, db dialect.DB, st standing) error {
-	if !st.sees || len(s.missing(st, 1)) > 0 {
-		return nil
+// repair does the work that comes before the steps.
+func (s *store) repair(ctx context.Context, db dialect.DB, work diagnose.Work) (err error) {
+	if work.Lanes {
+		err = s.make(ctx, db, s.sql.restoreLanes)
 	}
-	there, _, err := s.countLanes(ctx, db, s.tables.Lanes)
-	if err != nil || st.described && there == s.tables.Lanes {
-		return err
+	// The steps insert the row of meta and record themselves. Their objects exist, so they do nothing else.
+	for version := 1; err == nil && work.Meta != nil && version <= work.Meta.Version; version++ {
+		_, err = s.apply(ctx, db, version)
 	}
-	var empty bool
-	err = sqlstore.Row(ctx, db, read, []any{&empty}, s.sql.empty)
-	switch {
-	case err != nil, !empty && st.described:
-		return err
-	case !empty:
-		return fmt.Errorf("%s is empty and other tables hold messages: insert its row with the schema's version and number of lanes", s.name("{meta}"))
-	}
-	if err := s.make(ctx, db, s.sql.restoreLanes); err != nil {
-		return err
-	}
-	for _, statement := range s.statementsOf(1) {
-		if strings.HasPrefix(statement, "INSERT") {
-			if err := s.make(ctx, db, statement); err != nil {
-				return err
-			}
+	if err == nil && work.ID {
+		if err = s.make(ctx, db, s.sql.restoreID); isDenied(err) {
+			return nil // the table's owner can restore the id later
 		}
 	}
-	return nil
+	return err
 }
 
 // apply runs one step, and reports whether this call recorded it in meta.
@@ -134,11 +91,11 @@ func (s *store) apply(ctx context.Context, db dialect.DB, version int) (bool, er
 			}
 		}
 	}
-	st, err := s.standing(ctx, db)
+	st, err := s.standing(ctx, db, false)
 	if err != nil {
 		return false, err
 	}
-	if missing := append(s.missing(st, version), s.missingIndexes(st, version)...); st.sees && len(missing) > 0 {
+	if missing := s.unmade(st, version); len(missing) > 0 {
 		return false, fmt.Errorf("%s could not be made, because something else has the name: remove or rename that, and migrate again",
 			strings.Join(missing, ", "))
 	}

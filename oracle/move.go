@@ -72,7 +72,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 
 // drawSeq takes the next seq.
 func (s *store) drawSeq(ctx context.Context, db dialect.DB) (int64, error) {
-	st, err := s.standing(ctx, db)
+	st, err := s.standing(ctx, db, false)
 	if err != nil {
 		return 0, err
 	}

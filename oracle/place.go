@@ -3,7 +3,6 @@ package oracle
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -55,24 +54,13 @@ func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) err
 		columns[c[0]] = append(columns[c[0]], strings.ToLower(c[1]))
 	}
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
-		if has := columns[s.bare(table)]; has != nil && (!st.tables[s.bare(table)] || !sqlstore.Resembles(table, has)) {
-			st.foreign = append(st.foreign, s.name(table))
+		has, synonym := columns[s.bare(table)], slices.Contains(synonyms, s.bare(table))
+		if synonym || has != nil && (!st.tables[s.bare(table)] || !sqlstore.Resembles(table, has)) {
+			st.Take(table)
 		}
-		if slices.Contains(synonyms, s.bare(table)) {
-			st.synonyms = append(st.synonyms, s.name(table))
+		if synonym {
+			st.Hint = "the outbox follows no synonyms, so give --schema or Config.Schema if they lead to one. Otherwise "
 		}
 	}
 	return nil
-}
-
-// taken describes the names that belong to something else, or returns "".
-func (st standing) taken() string {
-	switch {
-	case len(st.synonyms) > 0:
-		return fmt.Sprintf("the outbox follows no synonyms, so give --schema or Config.Schema if they lead to one. Otherwise %s",
-			sqlstore.NotOurs(slices.Concat(st.synonyms, st.foreign)...))
-	case len(st.foreign) > 0:
-		return sqlstore.NotOurs(st.foreign...)
-	}
-	return ""
 }

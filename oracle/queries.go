@@ -987,10 +987,10 @@ SELECT n.lane, TRUNC({micros ` + now + ` - ` + epoch + `} / 1000)
 FROM (SELECT LEVEL - 1 AS lane FROM DUAL CONNECT BY LEVEL <= {lanes}) n
 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = n.lane)`
 
-// emptySQL reports whether the tables hold no message.
+// emptySQL reports whether no message is ready or parked.
 const emptySQL = `
 SELECT COUNT(*) FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM {ready}) AND NOT EXISTS (SELECT 1 FROM {parked}) AND NOT EXISTS (SELECT 1 FROM {done})`
+WHERE NOT EXISTS (SELECT 1 FROM {ready}) AND NOT EXISTS (SELECT 1 FROM {parked})`
 
 // stepSQL fails with ORA-00904 before version 4.
 const stepSQL = `

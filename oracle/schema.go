@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -60,6 +61,7 @@ var indexNames = [][]string{{
 
 // standing is the state of the schema in the database.
 type standing struct {
+	diagnose.Facts
 	product, release string // of the server
 	role             string // of the database
 	database         string // the names of the database and its container
@@ -71,29 +73,18 @@ type standing struct {
 	// deferred marks the tables without segments, and temporary those that keep no rows.
 	deferred, temporary map[string]bool
 	indexes             map[string]string // the status of each, by name
-	// foreign lists the outbox's names, quoted, that other tables or views have taken. synonyms lists the names that
-	// synonyms have taken.
-	foreign, synonyms []string
-	// described reports whether meta has its row, the source of version and lanes.
-	described      bool
-	version, lanes int
-	serves         int // the oldest version whose programs still run
-	// hasID reports whether meta has the column of the id, which may still be empty.
-	hasID bool
-	id    []byte
+	id                  []byte
 }
 
 func (st standing) standby() bool { return isStandby(st.role) }
 
 func isStandby(role string) bool { return role != "" && role != "PRIMARY" }
 
-// needed returns the version whose tables must exist.
-func (st standing) needed() int { return min(st.version, sqlstore.Required) }
-
 // standing reads the state of the schema. Another process may be migrating, so it reads meta first and the tables
-// afterwards. If meta had no row but other tables exist, it reads meta again.
-func (s *store) standing(ctx context.Context, db dialect.DB) (st standing, err error) {
+// afterwards. If meta had no row but other tables exist, it reads meta again. It looks for messages only if it is migrating.
+func (s *store) standing(ctx context.Context, db dialect.DB, migrating bool) (st standing, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
+		st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Resumes: true, Tables: make(map[string]diagnose.Presence)}
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.product, &st.release, &st.role, &st.owner, &st.user, &st.sees, &st.database}, s.sql.session); err != nil {
 			return err
 		}
@@ -101,47 +92,85 @@ func (s *store) standing(ctx context.Context, db dialect.DB) (st standing, err e
 			st.owner = fold(s.tables.Schema)
 		}
 		st.sees = st.sees || st.owner == st.user
-		if err := s.standingNames(ctx, tx, &st); err != nil || !st.tables[s.bare("{meta}")] || slices.Contains(st.foreign, s.name("{meta}")) {
+		err := s.standingNames(ctx, tx, &st)
+		if err == nil && st.tables[s.bare("{meta}")] && st.Tables["{meta}"] == diagnose.Absent { // it is not taken
+			if err = s.standingMeta(ctx, tx, &st); err == nil {
+				err = s.standingTables(ctx, tx, &st)
+			}
+			if err == nil && st.Row == nil && len(st.tables) > 1 {
+				err = s.standingMeta(ctx, tx, &st)
+			}
+		}
+		if err != nil {
 			return err
 		}
-		if err := s.standingMeta(ctx, tx, &st); err != nil {
-			return err
-		}
-		if err := s.standingTables(ctx, tx, &st); err != nil || st.described || len(st.tables) == 1 {
-			return err
-		}
-		return s.standingMeta(ctx, tx, &st)
+		s.notePresence(&st)
+		return st.Read(s.queries(ctx, tx, st.owner, migrating))
 	})
 	return st, err
+}
+
+// notePresence marks the tables that exist, and those that the user's grants may hide. Older grants leave out the tables of optional steps.
+func (s *store) notePresence(st *standing) {
+	required := sqlstore.UpTo(sqlstore.Required, sqlstore.TableNames)
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
+		switch {
+		case st.Tables[table] != diagnose.Absent:
+		case st.tables[s.bare(table)]:
+			st.Tables[table] = diagnose.Present
+		case !slices.Contains(required, table), !st.sees && st.Row != nil:
+			st.Tables[table] = diagnose.Unseen
+		}
+	}
 }
 
 // lastLane finds the number of lanes in the check lane_fits.
 var lastLane = regexp.MustCompile(`(\d+) - 1`)
 
-// standingMeta reads meta's row. Without one, ready's check still has the number of lanes.
-func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) (err error) {
-	if st.described, err = sqlstore.QueryRow(ctx, tx, []any{&st.serves, &st.lanes}, s.sql.meta); err != nil {
+func (s *store) queries(ctx context.Context, tx *sql.Tx, owner string, migrating bool) diagnose.Queries {
+	q := diagnose.Queries{
+		CheckedLanes: func() (int, error) {
+			var check string
+			_, err := sqlstore.QueryRow(ctx, tx, []any{&check}, s.sql.condition, owner, s.bare("{name:lane_fits}"))
+			if match := lastLane.FindStringSubmatch(check); match != nil {
+				return strconv.Atoi(match[1])
+			}
+			return 0, err
+		},
+		LaneRows: func(lanes int) (inRange, outside int, err error) {
+			_, err = sqlstore.QueryRow(ctx, tx, []any{&inRange, &outside}, s.sql.lanes, lanes, lanes)
+			return inRange, outside, err
+		},
+	}
+	if migrating {
+		q.InUse = func() (bool, error) {
+			var empty bool
+			_, err := sqlstore.QueryRow(ctx, tx, []any{&empty}, s.sql.empty)
+			return !empty, err
+		}
+	}
+	return q
+}
+
+// standingMeta reads meta's row.
+func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
+	var m diagnose.Meta
+	found, err := sqlstore.QueryRow(ctx, tx, []any{&m.Serves, &m.Lanes}, s.sql.meta)
+	if err != nil {
 		return err
 	}
 	_, err = sqlstore.QueryRow(ctx, tx, []any{&st.id}, s.sql.id)
-	if st.hasID = err == nil; err != nil && !hasCode(err, 904) {
+	if st.IDColumn = err == nil; err != nil && !hasCode(err, 904) {
 		return err
 	}
-	if !st.described {
-		var check string
-		_, err := sqlstore.QueryRow(ctx, tx, []any{&check}, s.sql.condition, st.owner, s.bare("{name:lane_fits}"))
-		if match := lastLane.FindStringSubmatch(check); match != nil {
-			st.lanes, err = strconv.Atoi(match[1])
-		}
-		return err
-	}
-	var step int
-	if st.serves >= sqlstore.Required {
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&step}, s.sql.step); err != nil && !hasCode(err, 904) {
+	if m.Serves >= sqlstore.Required {
+		if _, err := sqlstore.QueryRow(ctx, tx, []any{&m.Version}, s.sql.step); err != nil && !hasCode(err, 904) {
 			return err
 		}
 	}
-	st.version = max(st.serves, step)
+	if m.Version, m.HasID = max(m.Serves, m.Version), len(st.id) > 0; found {
+		st.Row = &m
+	}
 	return nil
 }
 
@@ -187,27 +216,10 @@ func (s *store) bare(placeholder string) string {
 	return dialect.Expand(placeholder, dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}, fold)
 }
 
-// missing returns the quoted names of a version's missing tables. It does not report tables
-// that may only be hidden from this user.
-func (s *store) missing(st standing, version int) (names []string) {
-	if !st.sees && st.described && st.version > 0 {
-		return nil
-	}
-	for _, placeholder := range sqlstore.UpTo(version, sqlstore.TableNames) {
-		if !st.tables[s.bare(placeholder)] {
-			names = append(names, s.name(placeholder))
-		}
-	}
-	return names
-}
-
-// missingIndexes returns the quoted names of a version's missing indexes.
-func (s *store) missingIndexes(st standing, version int) (names []string) {
-	if !st.sees {
-		return nil
-	}
-	for _, placeholder := range sqlstore.UpTo(version, indexNames) {
-		if _, ok := st.indexes[s.bare(placeholder)]; !ok {
+// unmade returns the quoted names of a version's missing tables and indexes, if the user could see them.
+func (s *store) unmade(st standing, version int) (names []string) {
+	for _, placeholder := range append(sqlstore.UpTo(version, sqlstore.TableNames), sqlstore.UpTo(version, indexNames)...) {
+		if _, index := st.indexes[s.bare(placeholder)]; st.sees && !index && !st.tables[s.bare(placeholder)] {
 			names = append(names, s.name(placeholder))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -62,8 +63,7 @@ type inspector struct {
 	store   *store
 	db      dialect.DB
 	session session
-	found   schema
-	hidden  []string // tables with rows that this user cannot see
+	found   standing
 }
 
 func (in *inspector) problemf(format string, args ...any) {
@@ -116,35 +116,23 @@ func (in *inspector) driver(ctx context.Context) error {
 }
 
 func (in *inspector) tables(ctx context.Context) (err error) {
-	if in.found, err = in.store.schema(ctx, in.store.on(in.db)); err != nil {
+	on := in.store.on(in.db)
+	if in.found, err = in.store.standing(ctx, on, false); err != nil {
 		return err
 	}
-	in.Version, in.Serves, in.Lanes = in.found.version, in.found.serves, in.found.lanes
+	in.Version = in.found.Meta().Version
 	in.store.Inspected(in.Version)
 	in.store.direct.Store(in.found.direct())
 	in.Schema = cmp.Or(in.Schema, in.found.home())
 	in.Identity = sqlstore.Identity(in.found.id, in.session.database, in.Schema, in.store.tables.Prefix)
-	if in.found.lacksID() {
-		in.warnf("%s", sqlstore.NoID(in.store.name("{meta}")))
-	}
-	if problem := in.found.obstacle(sqlstore.Required); problem != "" {
-		in.problemf("%s", problem)
-		return nil
-	}
-	if warning := in.found.obstacle(sqlstore.Newest); warning != "" {
-		in.warnf("%s", warning)
-	}
-	for _, name := range in.found.missing {
-		in.problemf("table %s is missing: restore it, or migrate into an empty schema", name)
-	}
-	if in.Version == 0 || len(in.found.missing) > 0 {
-		return nil
-	}
-	for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.rows, in.sequence, in.counters, in.foreignKeys} {
-		if err := check(ctx, in.store.on(in.db)); err != nil {
-			return err
+	if in.found.Usable() {
+		for _, check := range []func(context.Context, querier) error{in.logged, in.rowSecurity, in.sequence, in.counters, in.foreignKeys} {
+			if err := check(ctx, on); err != nil {
+				return err
+			}
 		}
 	}
+	in.Inspection = diagnose.Judge(&in.found.Facts, in.Inspection)
 	return nil
 }
 
@@ -185,33 +173,16 @@ func (in *inspector) rowSecurity(ctx context.Context, on querier) error {
 				"make sure that the policies admit role %s to every row", t.name, quote(in.session.role))
 			continue
 		}
-		in.hidden = append(in.hidden, t.name)
+		for _, table := range []string{"{lane}", "{meta}"} {
+			if t.name == in.store.name(table) {
+				in.found.Tables[table] = diagnose.Filtered
+			}
+		}
 		in.problemf("row-level security hides rows of %s from role %s (row_security_active), so messages can wait unseen: "+
 			"run ALTER TABLE %[1]s DISABLE ROW LEVEL SECURITY, or give the role BYPASSRLS, or a policy USING (true) and no restrictive one",
 			t.name, quote(in.session.role))
 	}
 	return err
-}
-
-// rows checks the rows of the meta and lane tables against the schema's number of lanes.
-func (in *inspector) rows(ctx context.Context, on querier) error {
-	const remedy = "run `outbox migrate` or call Migrate if no message waits"
-	meta, lane := in.store.name("{meta}"), in.store.name("{lane}")
-	if in.found.emptied && !slices.Contains(in.hidden, meta) {
-		in.problemf("table %s is empty: %s, or else run %s", meta, remedy, in.store.insertMeta(in.found))
-	}
-	var without, beyond int
-	if _, err := query1(ctx, on, []any{&without, &beyond}, in.store.sql.missingLanes, in.Lanes); err != nil {
-		return err
-	}
-	if without > 0 && !slices.Contains(in.hidden, lane) {
-		in.problemf("%d of %d lanes have no row, so their messages wait forever: %s, or else insert those missing from 0 to %d into column lane of %s",
-			without, in.Lanes, remedy, in.Lanes-1, lane)
-	}
-	if beyond > 0 {
-		in.problemf("%s", sqlstore.ExtraLanes(beyond, lane, in.Lanes))
-	}
-	return nil
 }
 
 // sequence checks that seq follows the order of inserts.

@@ -5,30 +5,43 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Migrate restores emptied tables, runs each missing step in its own transaction, and
-// raises counters that are behind. It writes nothing to a sound, current schema.
+// Migrate repairs the tables, runs each missing step in its own transaction, and raises
+// counters that are behind. It writes nothing to a sound, current schema.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
 	defer func() { err = s.migrateError(ctx, db, err) }()
-	if _, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return true, s.restore(ctx, tx) }); err != nil {
-		return nil, err
-	}
-	for _, step := range s.Steps() {
-		ran, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) { return s.apply(ctx, tx, step) })
-		if err != nil {
+	for first := true; ; first = false {
+		var step int
+		wrote, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
+			st, err := s.standing(ctx, tx, true)
+			if err != nil {
+				return false, err
+			}
+			switch work, err := diagnose.Plan(&st.Facts); {
+			case err == nil && first && work.Repairs():
+				return true, s.repair(ctx, tx, work)
+			case err != nil, len(work.Steps) == 0:
+				return false, err
+			default:
+				step = work.Steps[0]
+				return true, s.apply(ctx, tx, s.Steps()[step-1])
+			}
+		})
+		switch {
+		case err != nil:
 			return applied, err
-		}
-		if ran {
-			applied = append(applied, step.Version)
+		case !wrote:
+			return applied, s.raiseCounters(ctx, db)
+		case step > 0:
+			applied = append(applied, step)
 		}
 	}
-	return applied, s.raiseCounters(ctx, db)
 }
 
 // migrating is like inTx, but holds the lock that lets only one process migrate at a time. It sets a timeout for table
@@ -45,92 +58,46 @@ func migrating(ctx context.Context, db dialect.DB, do func(tx *sql.Tx) (bool, er
 	})
 }
 
-// apply runs a step unless the schema has it, and reports whether it did.
-func (s *store) apply(ctx context.Context, tx *sql.Tx, step dialect.Step) (bool, error) {
-	found, err := s.usable(ctx, tx, step.Version)
-	if err != nil || found.version >= step.Version {
-		return false, err
-	}
+// apply runs a step.
+func (s *store) apply(ctx context.Context, tx *sql.Tx, step dialect.Step) error {
 	if err := s.confine(ctx, tx); err != nil {
-		return false, err
+		return err
 	}
 	if step.Version == 1 && s.tables.Schema != "" {
 		var exists bool
-		if _, err := query1(ctx, tx, sqlstore.One(&exists), schemaExistsSQL, s.tables.Schema); err != nil {
-			return false, err
+		_, err := query1(ctx, tx, sqlstore.One(&exists), schemaExistsSQL, s.tables.Schema)
+		if err == nil && !exists {
+			err = run(ctx, tx, s.sql.createSchema)
 		}
-		if !exists {
-			if err := run(ctx, tx, s.sql.createSchema); err != nil {
-				return false, err
-			}
+		if err != nil {
+			return err
 		}
 	}
 	// Without arguments, drivers send all statements of a text at once.
 	if err := run(ctx, tx, step.SQL); err != nil {
-		return false, fmt.Errorf("schema version %d: %w", step.Version, err)
+		return fmt.Errorf("schema version %d: %w", step.Version, err)
 	}
-	return true, nil
+	return nil
 }
 
-// usable reads the schema and refuses it if this store cannot use it or upgrade it to the
-// version.
-func (s *store) usable(ctx context.Context, on querier, version int) (schema, error) {
-	found, err := s.schema(ctx, on)
-	switch obstacle := found.obstacle(version); {
-	case err != nil:
-	case found.serves > sqlstore.Newest:
-		err = sqlstore.TooNew(found.version)
-	case obstacle != "":
-		err = errors.New(obstacle)
-	case len(found.missing) > 0:
-		err = sqlstore.Incomplete(found.missing)
-	case found.version > 0 && found.lanes != s.tables.Lanes:
-		err = &dialect.LanesError{Schema: found.lanes, Set: s.tables.Lanes}
+// repair does the work that comes before the steps.
+func (s *store) repair(ctx context.Context, tx *sql.Tx, work diagnose.Work) (err error) {
+	if work.Lanes {
+		err = run(ctx, tx, s.sql.restoreLanes, s.tables.Lanes)
 	}
-	return found, err
-}
-
-// restore gives meta a new id if it has none. If no message is waiting, it also inserts the missing rows of the lane
-// and meta tables.
-func (s *store) restore(ctx context.Context, tx *sql.Tx) error {
-	found, err := s.usable(ctx, tx, sqlstore.Required)
-	if err != nil || found.version == 0 {
-		return err
+	if m := work.Meta; err == nil && m != nil {
+		text := fmt.Sprintf("INSERT INTO {meta} (version, lanes) VALUES (%d, {lanes})", m.Serves)
+		if m.Version > m.Serves {
+			text = fmt.Sprintf("INSERT INTO {meta} (version, lanes, step) VALUES (%d, {lanes}, %d)", m.Serves, m.Version)
+		}
+		err = run(ctx, tx, s.name(text))
 	}
-	if found.lacksID() {
+	if err == nil && work.ID {
 		var id [16]byte
 		_, _ = rand.Read(id[:]) // never fails
-		if err := run(ctx, tx, s.sql.setID, uuidText(id)); err != nil {
-			return err
-		}
+		err = run(ctx, tx, s.sql.setID, uuidText(id))
 	}
-	var without, beyond int
-	if _, err := query1(ctx, tx, []any{&without, &beyond}, s.sql.missingLanes, found.lanes); err != nil || without == 0 && !found.emptied {
-		return err
-	}
-	var waiting bool
-	if _, err := query1(ctx, tx, sqlstore.One(&waiting), s.sql.waiting); err != nil {
-		return err
-	}
-	switch {
-	case waiting && found.emptied:
-		return fmt.Errorf("table %s is empty while messages wait: restore it from a backup, or run %s", s.name("{meta}"), s.insertMeta(found))
-	case waiting:
-		return nil // Inspect reports the lanes
-	case found.emptied:
-		if err := run(ctx, tx, s.insertMeta(found)); err != nil {
-			return err
-		}
-	}
-	return run(ctx, tx, s.sql.restoreLanes, found.lanes)
-}
-
-// insertMeta returns the statement that restores the row of the meta table.
-func (s *store) insertMeta(found schema) string {
-	if found.version == found.serves {
-		return s.name(fmt.Sprintf("INSERT INTO {meta} (version, lanes) VALUES (%d, %d)", found.version, found.lanes))
-	}
-	return s.name(fmt.Sprintf("INSERT INTO {meta} (version, lanes, step) VALUES (%d, %d, %d)", found.serves, found.lanes, found.version))
+	return err
 }
 
 // migrateError adds the role and the remedy to an error of Migrate.

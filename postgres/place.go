@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -36,10 +37,8 @@ type place struct {
 
 func (s *store) locate(ctx context.Context, on querier) (place, error) {
 	var names []string
-	for _, v := range versions {
-		for _, object := range slices.Concat(v.tables, v.indexes) {
-			names = append(names, s.bare(object))
-		}
+	for _, object := range append(tablesOf(sqlstore.Newest), slices.Concat(indexNames[:]...)...) {
+		names = append(names, s.bare(object))
 	}
 	found, err := query(ctx, on, func(r *relation) []any { return []any{&r.schema, &r.name, &r.columns, &r.table, &r.temporary} },
 		s.sql.locate, names, s.tables.Schema)
@@ -116,27 +115,27 @@ func (p place) shadows() (list []*relation) {
 	return list
 }
 
-// taken returns the foreign objects whose names an upgrade between the two versions needs. That includes tables later
+// taken returns the foreign objects whose names an upgrade from a version needs. That includes tables later
 // in the search path, because a new table of the same name would hide them.
-func (p place) taken(from, to int) (names []string) {
-	for _, v := range versions[min(from, to):to] {
+func (p place) taken(from int) (list []diagnose.Taken) {
+	for i := max(from, 0); i < sqlstore.Newest; i++ {
 		begun := false
-		for _, table := range v.tables {
+		for _, table := range sqlstore.TableNames[i] {
 			r := p.get(table)
 			if begun = begun || r != nil; r == nil {
 				r = p.in("", table)
 			}
 			if r != nil && !r.temporary && (!r.table || !p.ours(r, table)) {
-				names = append(names, r.String())
+				list = append(list, diagnose.Taken{Name: r.String(), Version: i + 1})
 			}
 		}
-		for _, index := range v.indexes {
+		for _, index := range indexNames[i] {
 			if r := p.in(p.home(), index); r != nil && !begun {
-				names = append(names, r.String())
+				list = append(list, diagnose.Taken{Name: r.String(), Version: i + 1})
 			}
 		}
 	}
-	return names
+	return list
 }
 
 func (r *relation) String() string { return quote(r.schema) + "." + quote(r.name) }

@@ -8,29 +8,18 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions describes the schema's steps. A step's version is its index plus one.
-var versions = [sqlstore.Newest]struct {
-	// tables and indexes list what the step creates, except objects whose names the server chooses.
-	tables, indexes []string
-	serves          int // the oldest version whose programs still run after it
-}{
-	{[]string{"{ready}", "{parked}", "{done}", "{lane}", "{inbox}", "{meta}"}, []string{
-		"{name:id}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
-		"{name:done_id}", "{name:inbox_recorded_at}",
-	}, 1},
-	{[]string{"{revision}", "{progress}"}, nil, 2},
-	{[]string{"{audit}"}, []string{"{name:audit_id}"}, 3},
-	{[]string{"{relay}"}, nil, 3},
-	{nil, nil, 3},
-	{[]string{"{receiver}"}, nil, 3},
-	{[]string{"{control}"}, nil, 3},
-}
+// indexNames lists the placeholders of the indexes that each version adds, except those that the server names.
+var indexNames = [sqlstore.Newest][]string{{
+	"{name:id}", "{name:parked_due_at}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
+	"{name:done_id}", "{name:inbox_recorded_at}",
+}, nil, {"{name:audit_id}"}}
 
 // Steps returns the DDL. A named schema is not part of it: it must exist.
 func (s *store) Steps() []dialect.Step {
@@ -66,80 +55,68 @@ func (s *store) names(texts []string) []string {
 }
 
 // tablesOf returns the tables of a schema version, as placeholders.
-func tablesOf(version int) (tables []string) {
-	for _, v := range versions[:min(version, sqlstore.Newest)] {
-		tables = append(tables, v.tables...)
-	}
-	return tables
-}
+func tablesOf(version int) []string { return sqlstore.UpTo(version, sqlstore.TableNames) }
 
-// schema is the state of the tables. Its version is 0 if there are none.
-type schema struct {
+// standing is the state of the schema in the database.
+type standing struct {
 	place
-	version, serves, lanes int
-	// id is the random id in meta, if it has one.
-	id string
-	// missing lists the tables of the version that do not exist, quoted.
-	missing []string
-	// emptied reports whether meta has no row. The version and lanes are then inferred from the catalog.
-	emptied bool
+	diagnose.Facts
+	id string // the random id in meta, if it has one
 }
 
-// lacksID reports whether the row of meta should have an id and has none.
-func (s schema) lacksID() bool { return s.version >= sqlstore.Identified && s.id == "" && !s.emptied }
-
-// obstacle says why the schema cannot be used at a version or upgraded to it, or returns "".
-func (s schema) obstacle(version int) string {
-	if shadows := s.shadows(); len(shadows) > 0 {
-		return shadows[0].hides()
+// standing reads the state of the schema. It looks for messages only if it is migrating.
+func (s *store) standing(ctx context.Context, on querier, migrating bool) (st standing, err error) {
+	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Tables: make(map[string]diagnose.Presence)}
+	if st.place, err = s.locate(ctx, on); err != nil {
+		return st, err
 	}
-	if s.version == 0 {
-		version = sqlstore.Newest // a new schema needs the names of all versions to be free
+	if err := s.readMeta(ctx, on, &st); err != nil {
+		return st, err
 	}
-	if taken := s.taken(s.version, version); len(taken) > 0 {
-		return sqlstore.NotOurs(taken...)
+	for _, table := range tablesOf(sqlstore.Newest) {
+		if r := st.get(table); st.ours(r, table) || r != nil && st.Row != nil {
+			st.Tables[table] = diagnose.Present
+		}
 	}
-	return ""
+	if shadows := st.shadows(); len(shadows) > 0 {
+		st.Barred = shadows[0].hides()
+	}
+	st.Taken = st.taken(st.Meta().Version)
+	q := diagnose.Queries{
+		CheckedLanes: func() (lanes int, err error) {
+			_, err = query1(ctx, on, sqlstore.One(&lanes), s.sql.checkedLanes, s.name("{ready}"), s.tables.Prefix+"_lane_fits")
+			return lanes, err
+		},
+		LaneRows: func(lanes int) (inRange, outside int, err error) {
+			var missing int
+			_, err = query1(ctx, on, []any{&missing, &outside}, s.sql.missingLanes, lanes)
+			return lanes - missing, outside, err
+		},
+	}
+	if migrating {
+		q.InUse = func() (waiting bool, err error) {
+			_, err = query1(ctx, on, sqlstore.One(&waiting), s.sql.waiting)
+			return waiting, err
+		}
+	}
+	err = st.Read(q)
+	return st, err
 }
 
-func (s *store) schema(ctx context.Context, on querier) (found schema, err error) {
-	if found.place, err = s.locate(ctx, on); err != nil {
-		return found, err
+func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
+	meta, text := st.get("{meta}"), s.sql.meta
+	if !st.ours(meta, "{meta}") {
+		return nil
 	}
-	if meta := found.get("{meta}"); found.ours(meta, "{meta}") {
-		text := s.sql.meta
-		if meta != found.in("", "{meta}") { // another relation hides the meta table
-			text = statement(metaSQL, dialect.Tables{Schema: meta.schema, Prefix: s.tables.Prefix, Lanes: 1})
-		}
-		ok, err := query1(ctx, on, []any{&found.version, &found.serves, &found.lanes, &found.id}, text)
-		if err == nil && !ok {
-			err = s.infer(ctx, on, &found)
-		}
-		if err != nil {
-			return found, err
-		}
+	if meta != st.in("", "{meta}") { // another relation hides the meta table
+		text = statement(metaSQL, dialect.Tables{Schema: meta.schema, Prefix: s.tables.Prefix, Lanes: 1})
 	}
-	for _, table := range tablesOf(max(found.version, 1)) {
-		if found.get(table) == nil {
-			found.missing = append(found.missing, s.name(table))
-		}
+	st.IDColumn = slices.Contains(strings.Split(meta.columns, ","), "outbox_id")
+	var m diagnose.Meta
+	found, err := query1(ctx, on, []any{&m.Version, &m.Serves, &m.Lanes, &st.id}, text)
+	if m.HasID = st.id != ""; found {
+		st.Row = &m
 	}
-	if len(found.missing) == len(versions[0].tables) && found.version == 0 {
-		found.missing = nil
-	}
-	return found, nil
-}
-
-// infer derives the version from the tables that exist, and the number of lanes from a check constraint.
-func (s *store) infer(ctx context.Context, on querier, found *schema) error {
-	found.emptied, found.lanes = true, s.tables.Lanes
-	hasID := slices.Contains(strings.Split(found.get("{meta}").columns, ","), "outbox_id")
-	for i, v := range versions {
-		if i+1 == sqlstore.Identified && hasID && found.version == i || v.tables != nil && found.ours(found.get(v.tables[0]), v.tables[0]) {
-			found.version, found.serves = i+1, v.serves
-		}
-	}
-	_, err := query1(ctx, on, sqlstore.One(&found.lanes), s.sql.checkedLanes, s.name("{ready}"), s.tables.Prefix+"_lane_fits")
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -122,31 +123,23 @@ func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *dialect.Inspe
 	if err != nil {
 		return err
 	}
-	in.Version, in.Serves, in.Lanes = st.version, st.serves, st.lanes
+	*in = diagnose.Judge(&st.Facts, *in)
 	in.Identity = sqlstore.Identity(hex.EncodeToString(st.id), realPath(in.Schema), fold(s.tables.Prefix))
-	if st.version == 0 && st.none {
+	if !st.Usable() {
 		return nil
 	}
-	if st.serves > sqlstore.Newest || st.version > 0 && st.lanes != s.tables.Lanes {
-		return nil // the caller reports the mismatch
+	for _, i := range st.unindexed {
+		in.Problems = append(in.Problems, diagnose.NoIndex(s.name(i.table), s.name(i.name)))
 	}
-	if err := s.check(st); err != nil {
-		in.Problems = append(in.Problems, err.Error())
-		return nil // reported as a problem
-	}
-	if len(st.takenLater) > 0 {
-		in.Warnings = append(in.Warnings, sqlstore.NotOurs(st.takenLater...))
-	}
-	repairs, err := s.repairs(ctx, tx, st, newestRows)
-	if err != nil {
+	switch c, err := s.counter(ctx, tx, newestRows); {
+	case err != nil:
 		return err
-	}
-	for _, r := range repairs {
-		list := &in.Problems
-		if r.harmless {
-			list = &in.Warnings
-		}
-		*list = append(*list, r.problem+": run `outbox migrate` or call Migrate to repair it")
+	case c.harmful():
+		in.Problems = append(in.Problems, fmt.Sprintf("the counter of %s is at %d, behind the number %d in use, so new messages can overtake older ones: %s",
+			s.tables.Prefix, c.last, c.highest(), diagnose.Migrate))
+	case c.behind():
+		in.Warnings = append(in.Warnings, fmt.Sprintf("the counter of %s is at %d, behind the number %d of a done message, so numbers repeat: %s",
+			s.tables.Prefix, c.last, c.done, diagnose.Migrate))
 	}
 	return query(ctx, tx, func(rows *sql.Rows) (bool, error) {
 		var from, to string

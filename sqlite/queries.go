@@ -67,7 +67,12 @@ SELECT DISTINCT t.name, f."table" FROM sqlite_schema AS t, pragma_foreign_key_li
 WHERE t.type = 'table' AND lower(f."table") IN (SELECT value FROM json_each(?1))
 ORDER BY 1, 2`
 
-const countLanesSQL = `SELECT count(*) FROM {lane} WHERE lane BETWEEN 0 AND {lanes} - 1`
+// countLanesSQL counts the lane rows in range and out of range.
+const countLanesSQL = `
+SELECT (SELECT count(*) FROM {lane} WHERE lane BETWEEN 0 AND ?1 - 1),
+  (SELECT count(*) FROM {lane} WHERE lane < 0) + (SELECT count(*) FROM {lane} WHERE lane >= ?1)`
+
+const anyMessageSQL = `SELECT coalesce((SELECT max(seq) FROM {ready}), (SELECT max(pos) FROM {parked})) IS NOT NULL`
 
 // probeWriteSQL changes nothing; it is rolled back, too.
 const probeWriteSQL = `UPDATE {meta} SET version = version`
@@ -76,7 +81,7 @@ const probeWriteSQL = `UPDATE {meta} SET version = version`
 
 const restoreMetaSQL = `INSERT INTO {meta} (id, version, lanes) VALUES (1, ?1, {lanes})`
 
-const restoreStepSQL = `UPDATE {meta} SET step = ?2`
+const restoreStepSQL = `UPDATE {meta} SET step = ?1`
 
 const restoreIDSQL = `UPDATE {meta} SET outbox_id = coalesce(nullif(outbox_id, x''), randomblob(16))`
 
@@ -783,7 +788,7 @@ type statements struct {
 	definition, foreignKeys                                             string
 
 	restoreMeta, restoreStep, restoreLanes, counter, renumber, dropCounter, setCounter string
-	columns, setID, restoreID, recordID                                                string
+	columns, setID, restoreID, recordID, anyMessage                                    string
 
 	insertReady, insertScheduled, cancel string
 
@@ -833,6 +838,7 @@ func newStore(tables dialect.Tables) *store {
 			findObjects:  render(findObjectsSQL),
 			meta:         inMain(metaSQL),
 			countLanes:   render(countLanesSQL),
+			anyMessage:   render(anyMessageSQL),
 			probeWrite:   render(probeWriteSQL),
 			definition:   render(definitionSQL),
 			foreignKeys:  render(foreignKeysSQL),

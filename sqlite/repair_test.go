@@ -14,7 +14,7 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 		stale := e.claim(0)
 		e.exec(`DELETE FROM {lane}; DELETE FROM {meta}`)
 		e.insert(e.message("after the cleaner"))
-		e.findings(e.inspect().Problems, "_meta has lost its row", "never leave: run `outbox migrate`")
+		e.findings(e.inspect().Problems, "is empty", "wait forever: run `outbox migrate`")
 
 		_, err := bind(t, dialect.Tables{Prefix: odd, Lanes: 2}).Migrate(e.ctx, e.db)
 		e.equal(err, &dialect.LanesError{Schema: 3, Set: 2}, "Migrate with other lanes")

@@ -10,100 +10,122 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 //go:embed schema/*.sql
 var files embed.FS
 
-// versions holds the placeholders of the tables and indexes that each step of the schema creates.
-var versions = [sqlstore.Newest][]string{
-	{
-		"{ready}", "{name:ready_lane}", "{name:ready_id}",
-		"{parked}", "{name:parked_due}", "{name:parked_blocked}", "{name:parked_key}", "{name:parked_id}", "{name:parked_scheduled_id}",
-		"{done}", "{name:done_at}", "{name:done_id}",
-		"{lane}",
-		"{inbox}", "{name:inbox_recorded_at}",
-		"{meta}",
-	},
-	{"{revision}", "{progress}"},
-	{"{audit}", "{name:audit_id}"},
-	{"{relay}"},
-	nil,
-	{"{receiver}"},
-	{"{control}"},
+// An index is the placeholder of an index, with that of its table and the version that adds both.
+type index struct {
+	name, table string
+	version     int
+}
+
+var indexes = []index{
+	{"{name:ready_lane}", "{ready}", 1},
+	{"{name:ready_id}", "{ready}", 1},
+	{"{name:parked_due}", "{parked}", 1},
+	{"{name:parked_blocked}", "{parked}", 1},
+	{"{name:parked_key}", "{parked}", 1},
+	{"{name:parked_id}", "{parked}", 1},
+	{"{name:parked_scheduled_id}", "{parked}", 1},
+	{"{name:done_at}", "{done}", 1},
+	{"{name:done_id}", "{done}", 1},
+	{"{name:inbox_recorded_at}", "{inbox}", 1},
+	{"{name:audit_id}", "{audit}", 3},
 }
 
 // objects returns the tables and indexes of the newest schema.
-func objects() []string { return slices.Concat(versions[:]...) }
+func objects() []string {
+	all := slices.Concat(sqlstore.TableNames...)
+	for _, i := range indexes {
+		all = append(all, i.name)
+	}
+	return all
+}
 
 // Steps implements [dialect.Schema]. Each text ends by writing its version.
 func (s *store) Steps() []dialect.Step {
-	return sqlstore.Steps(files, func(text string) string { return dialect.Expand(text, s.tables, quote) })
+	return sqlstore.Steps(files, s.name)
 }
+
+// name fills names into a text.
+func (s *store) name(text string) string { return dialect.Expand(text, s.tables, quote) }
 
 // standing is the state of the schema in the database.
 type standing struct {
-	version, serves, lanes int
-	// id is the random id in meta, and hasID reports that meta has the column for it.
-	id    []byte
-	hasID bool
-	// inferred reports whether meta is empty, so that version and lanes were inferred from the tables.
-	inferred bool
-	// missing lists the missing objects of this version. At version 0 it lists those of all versions.
-	missing []string
-	// none reports that no object exists.
-	none bool
-	// hidden lists the temporary tables that have the outbox's names.
-	hidden []string
-	// taken lists foreign objects whose names a required migration step needs. takenLater does the same for optional
-	// steps.
-	taken, takenLater []string
+	diagnose.Facts
+	id        []byte  // the random id in meta
+	unindexed []index // the missing indexes of existing tables
 }
 
-// standing reads the state of the schema. Without a meta table the version is 0.
-func (s *store) standing(ctx context.Context, q sqlstore.Querier) (standing, error) {
-	var st standing
-	// The set there holds the outbox's own objects. The set others holds foreign objects with the same names.
-	there, others := make(map[string]bool), make(map[string]bool)
-	placeholders := make(map[string]string)
-	for _, object := range objects() {
-		placeholders[fold(s.bare(object))] = object
+// standing reads the state of the schema.
+func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
+	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Tables: make(map[string]diagnose.Presence)}
+	if err := s.readObjects(ctx, tx, &st); err != nil {
+		return st, err
 	}
-	err := query(ctx, q, func(rows *sql.Rows) (bool, error) {
-		var name, kind, table, columns string
-		err := rows.Scan(&name, &kind, &table, &columns)
-		switch object := placeholders[name]; {
-		case kind == "temporary":
-			st.hidden = append(st.hidden, name)
-		case strings.HasPrefix(object, "{name:") && kind == "index" && placeholders[table] != "",
-			!strings.HasPrefix(object, "{name:") && sqlstore.Resembles(object, strings.Split(columns, ",")):
-			there[name] = true
-		default:
-			others[name] = true
+	if st.Tables["{meta}"] == diagnose.Present {
+		if err := s.readMeta(ctx, tx, &st); err != nil {
+			return st, err
+		}
+	}
+	err = st.Read(diagnose.Queries{
+		CheckedLanes: func() (int, error) {
+			ddl, err := values[string](ctx, tx, s.sql.definition, s.tables.Prefix)
+			if match := laneCheck.FindStringSubmatch(strings.Join(ddl, "")); match != nil {
+				return strconv.Atoi(match[1])
+			}
+			return 0, err
+		},
+		InUse: func() (used bool, err error) {
+			err = tx.QueryRowContext(ctx, s.sql.anyMessage).Scan(&used)
+			return used, err
+		},
+		LaneRows: func(lanes int) (inRange, outside int, err error) {
+			err = tx.QueryRowContext(ctx, s.sql.countLanes, lanes).Scan(&inRange, &outside)
+			return inRange, outside, err
+		},
+	})
+	return st, err
+}
+
+var laneCheck = regexp.MustCompile(`lane BETWEEN 0 AND (\d+) - 1`)
+
+// readObjects reads what has the outbox's names.
+func (s *store) readObjects(ctx context.Context, tx *sql.Tx, st *standing) error {
+	type object struct{ kind, table, columns string }
+	found := make(map[string]object)
+	err := query(ctx, tx, func(rows *sql.Rows) (bool, error) {
+		var name string
+		var o object
+		err := rows.Scan(&name, &o.kind, &o.table, &o.columns)
+		if o.kind == "temporary" {
+			st.Barred = "temporary table " + quote(name) + " hides the outbox's own, and loses its rows with the connection: drop it"
+		} else {
+			found[name] = o
 		}
 		return true, err
 	}, s.sql.findObjects, s.objectNames())
-	st.none = len(there)+len(others) == 0
-	if err == nil && there[fold(s.tables.Prefix+"_meta")] {
-		if err = s.readMeta(ctx, q, &st); err == nil && st.version == 0 {
-			err = s.infer(ctx, q, there, &st)
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
+		if o, ok := found[fold(s.bare(table))]; ok && sqlstore.Resembles(table, strings.Split(o.columns, ",")) {
+			st.Tables[table] = diagnose.Present
+		} else if ok {
+			st.Take(table)
 		}
 	}
-	for i, v := range versions {
-		for _, object := range v {
-			switch name := s.bare(object); {
-			case there[fold(name)]:
-			case others[fold(name)] && i >= st.version && (st.version == 0 || i < sqlstore.Required):
-				st.taken = append(st.taken, quote(name))
-			case others[fold(name)] && i >= st.version:
-				st.takenLater = append(st.takenLater, quote(name))
-			case st.version == 0 || i < st.version:
-				st.missing = append(st.missing, name)
-			}
+	for _, i := range indexes {
+		switch o, ok := found[fold(s.bare(i.name))]; {
+		case o.kind == "index" && o.table == fold(s.bare(i.table)):
+		case st.Tables[i.table] == diagnose.Present:
+			st.unindexed = append(st.unindexed, i)
+		case ok:
+			st.Taken = append(st.Taken, diagnose.Taken{Name: s.name(i.name), Version: i.version})
 		}
 	}
-	return st, err
+	return err
 }
 
 // readMeta reads columns by name, because they differ between versions.
@@ -112,37 +134,18 @@ func (s *store) readMeta(ctx context.Context, q sqlstore.Querier, st *standing) 
 	if err != nil {
 		return err
 	}
-	st.hasID = slices.Contains(columns, "outbox_id")
+	st.IDColumn = slices.Contains(columns, "outbox_id")
+	var m diagnose.Meta
 	var step sql.Null[int]
-	wanted := map[string]any{"version": &st.serves, "lanes": &st.lanes, "step": &step, "outbox_id": &st.id}
+	wanted := map[string]any{"version": &m.Serves, "lanes": &m.Lanes, "step": &step, "outbox_id": &st.id}
 	into := make([]any, len(columns))
 	for i, name := range columns {
 		if into[i] = wanted[name]; into[i] == nil {
 			into[i] = new(any)
 		}
 	}
-	err = query(ctx, q, func(rows *sql.Rows) (bool, error) { return false, rows.Scan(into...) }, s.sql.meta)
-	st.version = max(st.serves, step.V)
-	return err
-}
-
-var laneCheck = regexp.MustCompile(`lane BETWEEN 0 AND (\d+) - 1`)
-
-// infer works out what an emptied meta table held: the lanes from the ready table's
-// constraint, the version from the tables that exist. It leaves st alone if it cannot.
-func (s *store) infer(ctx context.Context, q sqlstore.Querier, there map[string]bool, st *standing) error {
-	ddl, err := values[string](ctx, q, s.sql.definition, s.tables.Prefix)
-	match := laneCheck.FindStringSubmatch(strings.Join(ddl, ""))
-	if match == nil {
-		return err
-	}
-	for i, v := range versions {
-		if i+1 == sqlstore.Identified && st.hasID && st.version == i || v != nil && there[fold(s.bare(v[0]))] {
-			st.version = i + 1
-		}
-	}
-	st.serves, st.inferred = min(st.version, sqlstore.Required), true
-	st.lanes, err = strconv.Atoi(match[1])
+	err = query(ctx, q, func(rows *sql.Rows) (bool, error) { st.Row = &m; return false, rows.Scan(into...) }, s.sql.meta)
+	m.Version, m.HasID = max(m.Serves, step.V), len(st.id) > 0
 	return err
 }
 

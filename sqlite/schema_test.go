@@ -20,10 +20,6 @@ func newFixture(tb testing.TB) *storetest.Fixture {
 }
 
 func TestSchema(t *testing.T) {
-	refused := func(statements, remedy string) storetest.Damage {
-		return storetest.Damage{SQL: statements, Message: true, Problem: remedy, Refusal: remedy}
-	}
-	const laterTables = `DROP TABLE {revision}; DROP TABLE {progress}; `
 	storetest.Schema{
 		Unmigrated: func(t *testing.T) *storetest.Fixture { return newFixture(t) },
 		Catalog: func(f *storetest.Fixture) []string {
@@ -35,22 +31,7 @@ func TestSchema(t *testing.T) {
 		},
 		Truncate: "DELETE FROM",
 		Damages: map[string]storetest.Damage{
-			"NewerVersion": {SQL: `UPDATE {meta} SET version = 8`, Refusal: "use a newer library"},
-			"NoInbox":      refused(`DROP TABLE {inbox}`, "order_inbox"),
-			"NoProgress":   refused(`DROP TABLE {progress}`, "order_progress"),
-			"NoLanes":      refused(`DROP TABLE {lane}`, "order_lane"),
-			"NoDone":       refused(`DROP TABLE {done}`, "order_done"),
-			"NoRevision":   refused(`DROP TABLE {revision}`, "version 7 and lacks Odd ... order_revision"),
-			"NoIndex":      refused(`DROP INDEX {name:parked_blocked}`, "_parked_blocked: restore"),
-			"NoMetaInUse":  refused(`DROP TABLE {meta}`, "choose another prefix"),
-			"NoMeta":       {SQL: `DROP TABLE {meta}`, Problem: "choose another prefix", Refusal: "choose another prefix"},
-			"OnlyLanes": refused(laterTables+`DROP TABLE {meta}; DROP TABLE {ready}; DROP TABLE {parked};
-				DROP TABLE {done}; DROP TABLE {inbox}; DROP TABLE {audit}`, "choose another prefix"),
-			"PartOfVersion1": refused(laterTables+`DROP TABLE {done}; UPDATE {meta} SET version = 1, step = NULL`, "version 1 and lacks Odd ... order_done"),
-			"NoMetaRow":      {SQL: `DELETE FROM {meta}`, Problem: "_meta has lost its row ... outbox migrate"},
-			"NoMetaRowInUse": {SQL: `DELETE FROM {meta}`, Message: true, Problem: "_meta has lost its row"},
-			"LaneBeyond":     {SQL: `INSERT INTO {lane} (lane) VALUES (4)`}, // Inspect counts only the schema's lanes
-			"NoLaneRow":      {SQL: `DELETE FROM {lane} WHERE lane IN (1, 3)`, Problem: "_lane has 2 of its 4 rows"},
+			"NoIndex": {SQL: `DROP INDEX {name:parked_blocked}`, Problem: "{parked} has no index"},
 		},
 		Plain: storetest.PlainSQL{
 			Text: "'%s'", Bytes: "x'%x'",

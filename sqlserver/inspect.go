@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -101,12 +102,13 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if err != nil {
 			return err
 		}
-		if usable, err := own.inspectObjects(ctx, tx, &found); err != nil || !usable {
+		st, err := own.standing(ctx, tx, false)
+		if err != nil {
 			return err
 		}
-		missing, err := own.missing(ctx, tx, 1)
-		if err != nil || len(missing) == len(tableNames[0]) {
-			return err
+		found.Identity = st.identity
+		if found = diagnose.Judge(&st.Facts, found); !st.Usable() {
+			return nil
 		}
 		if own != s {
 			hidden, err := s.hidden(ctx, tx, own)
@@ -114,7 +116,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 				return err
 			}
 		}
-		if err := own.inspectTables(ctx, tx, missing, &found); err != nil || len(found.Problems) > 0 {
+		if err := own.inspectTables(ctx, tx, st, &found); err != nil || len(found.Problems) > 0 {
 			return err
 		}
 		lagging, err := s.lagging(ctx, tx) // needs sound tables and indexes
@@ -135,93 +137,35 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	return found, err
 }
 
-// inspectObjects checks that the tables are ours and on disk. It reports whether the other
-// checks can read them.
-func (s *store) inspectObjects(ctx context.Context, tx *sql.Tx, found *dialect.Inspection) (usable bool, err error) {
-	all, err := s.objects(ctx, tx)
-	if err != nil {
-		return false, err
+// inMemory describes a table that is memory-optimized.
+func (s *store) inMemory(table string, o object) string {
+	harm := "so it lacks the row locks that the outbox needs"
+	if o.schemaOnly {
+		harm = "with DURABILITY = SCHEMA_ONLY, so a restart loses its committed rows"
 	}
-	_, migrated := all["{meta}"]
-	switch names := s.foreign(all); {
-	case migrated && len(names) > 0 && sqlstore.OnlyOptional(names, s.name):
-		found.Warnings = append(found.Warnings, sqlstore.NotOurs(names...))
-	case len(names) > 0:
-		found.Problems = append(found.Problems, sqlstore.NotOurs(names...))
-		return false, nil
-	}
-	for _, placeholder := range everyTable {
-		if o := all[placeholder]; o.inMemory {
-			harm := "so it lacks the row locks that the outbox needs"
-			if o.schemaOnly {
-				harm = "with DURABILITY = SCHEMA_ONLY, so a restart loses its committed rows"
-			}
-			found.Problems = append(found.Problems, fmt.Sprintf(
-				"table %s is memory-optimized, %s: recreate it as `outbox schema` shows, and copy its rows", s.name(placeholder), harm))
-		}
-	}
-	// A READ COMMITTED transaction may not read a memory-optimized table (error 41368).
-	return !all["{meta}"].inMemory && !all["{lane}"].inMemory, nil
+	return fmt.Sprintf("table %s is memory-optimized, %s: %s", s.name(table), harm, recreate)
 }
 
-// inspectTables checks the tables, their indexes and the lanes.
-func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string, found *dialect.Inspection) error {
+// recreate is the remedy for a table that the server cannot alter.
+const recreate = "create the table anew as `outbox schema` shows, and copy its rows"
+
+// inspectTables checks the tables' storage, indexes and identity.
+func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *dialect.Inspection) error {
 	problem := func(format string, args ...any) {
 		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
 	}
-	absent := make(map[string]bool)
-	for _, name := range missing {
-		absent[name] = true
-		problem("table %s is missing: restore it, or migrate into an empty schema", name)
+	for _, table := range everyTable {
+		if o := st.objects[table]; o.inMemory {
+			problem("%s", s.inMemory(table, o))
+		}
 	}
-	if !absent[s.name("{meta}")] {
-		described, err := s.readMeta(ctx, tx, found)
-		if err != nil {
+	for _, table := range sqlstore.UpTo(min(found.Version, sqlstore.Required), sqlstore.TableNames) {
+		if err := s.inspectAttached(ctx, tx, s.name(table), found); err != nil {
 			return err
 		}
-		if !described {
-			problem("table %s is empty: run `outbox migrate` if the message tables are empty too, or else insert its row with the schema's version and number of lanes", s.name("{meta}"))
-		}
-		if found.Version >= sqlstore.Identified && found.Identity == "" {
-			found.Warnings = append(found.Warnings, sqlstore.NoID(s.name("{meta}")))
-		}
-	}
-	all, err := s.missing(ctx, tx, found.Version)
-	if err != nil {
-		return err
-	}
-	for _, name := range all {
-		if !absent[name] {
-			absent[name] = true
-			problem("table %s is missing: restore it", name)
-		}
-	}
-	for _, placeholder := range sqlstore.UpTo(found.Version, tableNames) {
-		if name := s.name(placeholder); !absent[name] {
-			if err := s.inspectAttached(ctx, tx, name, found); err != nil {
-				return err
-			}
-			if err := s.inspectIndexes(ctx, tx, placeholder, problem); err != nil {
-				return err
-			}
-		}
-	}
-	// Use the number of lanes in the schema. The caller reports it if its own number differs.
-	if !absent[s.name("{lane}")] && found.Lanes > 0 {
-		var there, beyond int
-		if _, err := query1(ctx, tx, []any{&there, &beyond}, s.sql.lanes, number(found.Lanes)); err != nil {
+		if err := s.inspectIndexes(ctx, tx, table, problem); err != nil {
 			return err
 		}
-		if there < found.Lanes {
-			problem("%d of %d lanes have no row, so their messages wait forever: run `outbox migrate` to restore them in %s",
-				found.Lanes-there, found.Lanes, s.name("{lane}"))
-		}
-		if beyond > 0 {
-			problem("%s", sqlstore.ExtraLanes(beyond, s.name("{lane}"), found.Lanes))
-		}
-	}
-	if absent[s.name("{ready}")] {
-		return nil
 	}
 	var increment int64
 	ok, err := query1(ctx, tx, []any{&increment}, s.sql.identity, s.name("{ready}"))
@@ -229,9 +173,9 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, missing []string,
 	case err != nil:
 		return err
 	case !ok:
-		problem("column seq of %s is no identity: recreate the table as `outbox schema` shows", s.name("{ready}"))
+		problem("column seq of %s is no identity: %s", s.name("{ready}"), recreate)
 	case increment < 1:
-		problem("column seq of %s counts by %d, so newer messages come first: recreate the table with IDENTITY (1, 1)", s.name("{ready}"), increment)
+		problem("column seq of %s counts by %d, so newer messages come first: %s", s.name("{ready}"), increment, recreate)
 	}
 	return nil
 }
@@ -255,7 +199,7 @@ func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder stri
 	}
 	for _, name := range indexNames[placeholder] {
 		if !has[strings.ToLower(s.bare(name))] {
-			problem("table %s has no index %s: create it as `outbox schema` shows", s.name(placeholder), s.name(name))
+			problem("%s", diagnose.NoIndex(s.name(placeholder), s.name(name)))
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -40,15 +41,16 @@ func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas [
 	tables.Schema = ""
 	bare := &store{tables: tables, sql: render(tables)}
 	var actual, usual sql.Null[string]
-	var in dialect.Inspection
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		_, err := query1(ctx, tx, []any{new(sql.Null[string]), &actual, &usual}, s.sql.who, bare.name("{meta}"))
 		if err == nil && actual.Valid {
-			_, err = bare.readMeta(ctx, tx, &in)
+			var row *diagnose.Meta
+			row, site, err = bare.readMeta(ctx, tx)
+			site += fmt.Sprint(row)
 		}
 		return err
 	})
-	return fmt.Sprint(in.Version, in.Lanes, in.Identity), []string{usual.V, actual.V}, err
+	return site, []string{usual.V, actual.V}, err
 }
 
 // An object is a table or view that has the name of one of ours.
@@ -86,16 +88,6 @@ func (s *store) objects(ctx context.Context, tx *sql.Tx) (objects, error) {
 		return err
 	}, s.sql.objects, names...)
 	return found, err
-}
-
-// foreign returns the quoted names of the user's own tables and views that clash with the outbox's names.
-func (s *store) foreign(found objects) (names []string) {
-	for _, placeholder := range everyTable {
-		if o, ok := found[placeholder]; ok && (o.view || !sqlstore.Resembles(placeholder, o.columns)) {
-			names = append(names, s.name(placeholder))
-		}
-	}
-	return names
 }
 
 // hidden returns a problem for each table of the store own that its unqualified name does not resolve to.

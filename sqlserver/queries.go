@@ -1020,7 +1020,7 @@ DBCC CHECKIDENT (@p1, RESEED, @p2) WITH NO_INFOMSGS`
 // Migration and inspection.
 
 const anyMessageSQL = `
-SELECT CASE WHEN EXISTS (SELECT 1 FROM {ready}) OR EXISTS (SELECT 1 FROM {parked}) OR EXISTS (SELECT 1 FROM {done}) THEN 1 ELSE 0 END`
+SELECT CASE WHEN EXISTS (SELECT 1 FROM {ready}) OR EXISTS (SELECT 1 FROM {parked}) THEN 1 ELSE 0 END`
 
 const laneCheckSQL = `
 SELECT c.definition FROM sys.check_constraints AS c WHERE c.parent_object_id = OBJECT_ID(@p1, N'U') AND c.name = @p2`

@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -33,9 +32,4 @@ func Identity(id string, names ...string) string {
 		quoted[i] = strconv.Quote(name)
 	}
 	return id + " " + strings.Join(quoted, ".")
-}
-
-// NoID is the warning about a meta table that has lost its id.
-func NoID(meta string) string {
-	return fmt.Sprintf("table %s has no id, so the outbox cannot be told from others: run `outbox migrate` or call Migrate", meta)
 }

@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"embed"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -37,15 +36,6 @@ var TableNames = [][]string{
 	nil,
 	{"{receiver}"},
 	{"{control}"},
-}
-
-// OnlyOptional reports whether all names belong to tables that optional steps add.
-func OnlyOptional(names []string, expand func(string) string) bool {
-	var optional []string
-	for _, table := range slices.Concat(TableNames[Required:]...) {
-		optional = append(optional, expand(table))
-	}
-	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(optional, name) })
 }
 
 // Steps implements the method of [dialect.Schema] from an engine's files.
@@ -90,20 +80,4 @@ func UpTo(version int, names [][]string) []string {
 func Bare(placeholder string, t dialect.Tables) string {
 	t.Schema = ""
 	return dialect.Expand(placeholder, t, func(name string) string { return name })
-}
-
-// TooNew returns Migrate's error for a schema that is too new for this program.
-func TooNew(version int) error {
-	return fmt.Errorf("schema has version %d, this library knows %d: update the library", version, Newest)
-}
-
-// Incomplete returns Migrate's error for a schema with missing tables.
-func Incomplete(missing []string) error {
-	return fmt.Errorf("schema is incomplete: %s missing: restore what is missing, or move the other tables of this prefix away and migrate again",
-		strings.Join(missing, ", "))
-}
-
-// ExtraLanes describes a lane table that has more rows than the schema has lanes.
-func ExtraLanes(rows int, table string, lanes int) string {
-	return fmt.Sprintf("%d rows of %s are beyond the schema's %d lanes: delete those with lane above %d", rows, table, lanes, lanes-1)
 }

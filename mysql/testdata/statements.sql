@@ -1117,7 +1117,7 @@ INSERT INTO `Odd "x"`.`order` (lane, seq, id, topic, type) VALUES (0, ?, ?, 'cou
 UPDATE `Odd "x"`.`order` FORCE INDEX (`order_seq`) SET seq = seq + ? WHERE seq < ?
 
 -- anyMessage --
-(SELECT 1 FROM `Odd "x"`.`order` LIMIT 1) UNION ALL (SELECT 1 FROM `Odd "x"`.`order_parked` LIMIT 1) UNION ALL (SELECT 1 FROM `Odd "x"`.`order_done` LIMIT 1)
+(SELECT 1 FROM `Odd "x"`.`order` LIMIT 1) UNION ALL (SELECT 1 FROM `Odd "x"`.`order_parked` LIMIT 1)
 
 -- markScheduled --
 -- Follows a change of state. The unique key of scheduled ids depends on it.

@@ -291,7 +291,8 @@ WHERE type IN ('table', 'view') AND lower(name) IN (SELECT value FROM json_each(
 SELECT * FROM "main"."order ""x""_meta";
 
 -- countLanes
-SELECT count(*) FROM "order ""x""_lane" WHERE lane BETWEEN 0 AND 11 - 1;
+SELECT (SELECT count(*) FROM "order ""x""_lane" WHERE lane BETWEEN 0 AND ?1 - 1),
+  (SELECT count(*) FROM "order ""x""_lane" WHERE lane < 0) + (SELECT count(*) FROM "order ""x""_lane" WHERE lane >= ?1);
 
 -- probeWrite
 UPDATE "order ""x""_meta" SET version = version;
@@ -308,7 +309,7 @@ ORDER BY 1, 2;
 INSERT INTO "order ""x""_meta" (id, version, lanes) VALUES (1, ?1, 11);
 
 -- restoreStep
-UPDATE "order ""x""_meta" SET step = ?2;
+UPDATE "order ""x""_meta" SET step = ?1;
 
 -- restoreLanes
 INSERT OR IGNORE INTO "order ""x""_lane" (lane, epoch)
@@ -344,6 +345,9 @@ UPDATE "order ""x""_meta" SET outbox_id = coalesce(nullif(outbox_id, x''), rando
 
 -- recordID
 UPDATE "order ""x""_meta" SET step = 5;
+
+-- anyMessage
+SELECT coalesce((SELECT max(seq) FROM "order ""x"""), (SELECT max(pos) FROM "order ""x""_parked")) IS NOT NULL;
 
 -- insertReady
 INSERT INTO "order ""x""" (lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, payload)

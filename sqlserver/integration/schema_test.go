@@ -34,10 +34,9 @@ func TestSchema(t *testing.T) {
 			},
 			Everything: func(f *storetest.Fixture) { (&fixture{*f, d}).everything() },
 			Damages: map[string]storetest.Damage{
-				"NoMetaRowInUse": {SQL: `TRUNCATE TABLE {meta}`, Message: true, Problem: "run `outbox migrate`", Refusal: "{meta} is empty, but the message tables are not"},
-				"NoIndex":        {SQL: `DROP INDEX {name:parked_key} ON {parked}`, Problem: "has no index"},
-				"DisabledIndex":  {SQL: `ALTER INDEX {name:done_id} ON {done} DISABLE`, Problem: "has no index"},
-				"NoRowLocks":     {SQL: `ALTER INDEX {name:lane_pk} ON {lane} SET (ALLOW_ROW_LOCKS = OFF)`, Problem: "takes no row locks"},
+				"NoIndex":       {SQL: `DROP INDEX {name:parked_key} ON {parked}`, Problem: "has no index"},
+				"DisabledIndex": {SQL: `ALTER INDEX {name:done_id} ON {done} DISABLE`, Problem: "has no index"},
+				"NoRowLocks":    {SQL: `ALTER INDEX {name:lane_pk} ON {lane} SET (ALLOW_ROW_LOCKS = OFF)`, Problem: "takes no row locks"},
 			},
 			Plain: storetest.PlainSQL{
 				Text: "0x%x", Bytes: "0x%x",

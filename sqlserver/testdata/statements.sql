@@ -1244,7 +1244,7 @@ SELECT MAX(pos) FROM [a]]b[].[]]]]; -- '_audit]
 SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_audit] WITH (TABLOCKX, HOLDLOCK)
 
 -- anyMessage --
-SELECT CASE WHEN EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- ']) OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_parked]) OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_done]) THEN 1 ELSE 0 END
+SELECT CASE WHEN EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- ']) OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_parked]) THEN 1 ELSE 0 END
 
 -- laneCheck --
 SELECT c.definition FROM sys.check_constraints AS c WHERE c.parent_object_id = OBJECT_ID(@p1, N'U') AND c.name = @p2

@@ -150,22 +150,23 @@ type Damage struct {
 	Message bool     // a message is waiting
 	Problem string   // the only problem that Inspect must report, if any
 	Refusal string   // if set, Migrate must return this error and change nothing
+	Repair  bool     // Migrate must end the problem, and change no message
 }
 
 var damages = map[string]Damage{
-	"OtherLanes":   {Lanes: 5, Refusal: "has 4 lanes and lanes is set to 5: set it to 4"},
-	"NewerVersion": {SQL: `UPDATE {meta} SET version = 99`, Refusal: "version 99"},
-	"NoInbox":      {SQL: `DROP TABLE {inbox}`, Problem: "{inbox} is missing", Refusal: "{inbox} missing"},
-	"NoProgress":   {SQL: `DROP TABLE {progress}`, Problem: "{progress} is missing", Refusal: "{progress} missing"},
-	"NoLanes":      {SQL: `DROP TABLE {lane}`, Problem: "{lane} is missing", Refusal: "{lane} missing"},
-	"NoMeta":       {SQL: `DROP TABLE {meta}`, Problem: "{meta} is missing"},
-	"NoMetaInUse":  {SQL: `DROP TABLE {meta}`, Message: true, Problem: "{meta} is missing", Refusal: "{meta} missing"},
-	"NoMetaRow":    {SQL: `DELETE FROM {meta}`, Problem: "{meta} is empty ... outbox migrate"},
-	"NoMetaRowInUse": {
-		SQL: `DELETE FROM {meta}`, Message: true, Problem: "{meta} is empty", Refusal: "{meta} is empty",
-	},
-	"NoLaneRow":  {SQL: `DELETE FROM {lane} WHERE lane = 2`, Problem: "1 of 4 lanes have no row"},
-	"LaneBeyond": {SQL: `INSERT INTO {lane} (lane) VALUES (4)`, Problem: "beyond the schema's 4 lanes"},
+	"OtherLanes":          {Lanes: 5, Refusal: "has 4 lanes and lanes is set to 5: set it to 4"},
+	"NewerVersion":        {SQL: `UPDATE {meta} SET version = 99`, Refusal: "version 99"},
+	"NoInbox":             {SQL: `DROP TABLE {inbox}`, Problem: "{inbox} is missing", Refusal: "{inbox} missing"},
+	"NoProgress":          {SQL: `DROP TABLE {progress}`, Problem: "{progress} is missing", Refusal: "{progress} missing"},
+	"NoLanes":             {SQL: `DROP TABLE {lane}`, Problem: "{lane} is missing", Refusal: "{lane} missing"},
+	"NoMeta":              {SQL: `DROP TABLE {meta}`, Problem: "{meta} is missing", Refusal: "{meta} missing"},
+	"NoMetaInUse":         {SQL: `DROP TABLE {meta}`, Message: true, Problem: "{meta} is missing", Refusal: "{meta} missing"},
+	"NoMetaRow":           {SQL: `DELETE FROM {meta}`, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
+	"NoMetaRowInUse":      {SQL: `DELETE FROM {meta}`, Message: true, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
+	"NoMetaRowOtherLanes": {SQL: `DELETE FROM {meta}`, Message: true, Lanes: 5, Problem: "{meta} is empty", Refusal: "has 4 lanes"},
+	"NoLaneRow":           {SQL: `DELETE FROM {lane} WHERE lane = 2`, Problem: "1 of 4 lanes have no row ... outbox migrate", Repair: true},
+	"NoLaneRowInUse":      {SQL: `DELETE FROM {lane}`, Message: true, Problem: "4 of 4 lanes have no row ... outbox migrate", Repair: true},
+	"LaneBeyond":          {SQL: `INSERT INTO {lane} (lane) VALUES (4)`, Problem: "beyond the schema's 4 lanes"},
 }
 
 func (s Schema) testDamage(t *testing.T) {
@@ -197,6 +198,13 @@ func (s Schema) testDamage(t *testing.T) {
 			t.Fatalf("Inspect found the problems %q, want %d problems", problems, want)
 		}
 		f.Says(problems, strings.Split(d.Problem, " ... ")...)
+		if d.Repair {
+			before := f.Messages()
+			f.Is("versions applied", f.Migrate(), "[]")
+			f.checkCurrent()
+			f.Is("messages after the repair", f.Messages(), before)
+			f.Is("has an identity", f.Inspect().Identity != "", true)
+		}
 	})
 }
 

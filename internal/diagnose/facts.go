@@ -1,0 +1,186 @@
+// Package diagnose decides what is wrong with an outbox's tables, and what Migrate does about it. An
+// engine gathers [Facts]. [Judge] and [Plan] read nothing else, so all engines share one policy:
+//
+//   - Migrate restores whatever it can derive: the rows of the lane and meta tables, and the id.
+//   - It refuses, and changes nothing, if a table is missing or a name belongs to something else.
+//   - No advice deletes a message or leaves one behind.
+//
+// Each engine still checks its own settings, storage and counters, once [Facts.Usable] allows that.
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Presence says whether one of the outbox's tables exists.
+type Presence int
+
+// The states of a table.
+const (
+	Absent Presence = iota
+	Present
+	Unseen   // the user's grants may hide the table
+	Filtered // the table exists, but the user may not see all its rows
+)
+
+// Taken is one of the outbox's names that belongs to something else.
+type Taken struct {
+	Name    string // quoted
+	Version int    // the version that needs the name
+}
+
+// Meta is the row of the meta table.
+type Meta struct {
+	Version, Serves, Lanes int
+	HasID                  bool
+}
+
+// Facts is the state of an outbox's tables.
+type Facts struct {
+	// Lanes is the number of lanes that the program is set to.
+	Lanes int
+	// Name returns the quoted name for a placeholder, such as {ready}.
+	Name func(placeholder string) string
+	// Resumes reports whether Migrate can complete an interrupted first step. That step then begins
+	// with the meta table, and a row of version 0.
+	Resumes bool
+
+	// Tables holds the outbox's own tables, by placeholder.
+	Tables map[string]Presence
+	Taken  []Taken
+	// Hint, if set, comes before the finding about Taken.
+	Hint string
+	// Barred, if set, is the engine's reason why no statement may use the tables, such as another table that hides one.
+	Barred string
+
+	// Row is nil if the meta table or its row is missing.
+	Row *Meta
+	// IDColumn reports whether the meta table is known to have the column of the id.
+	IDColumn bool
+
+	// [Facts.Read] sets the rest.
+	CheckedLanes      int  // the number of lanes in the ready table's constraint, or 0
+	InUse             bool // a message is ready or parked
+	LaneRows, Outside int  // the rows of the lane table that are in range, and the others
+}
+
+// Queries read the facts that depend on other facts.
+type Queries struct {
+	// CheckedLanes returns 0 if the server does not show the constraint.
+	CheckedLanes func() (int, error)
+	// InUse is nil for an inspection, because a producer may not read messages.
+	InUse func() (bool, error)
+	// LaneRows counts the rows of the lane table that are below lanes, and the others.
+	LaneRows func(lanes int) (inRange, outside int, err error)
+}
+
+// Read completes the facts. It runs only the queries that apply.
+func (f *Facts) Read(q Queries) (err error) {
+	if f.lostRow() && f.has("{ready}") && f.obstacle() == "" {
+		if f.CheckedLanes, err = q.CheckedLanes(); err != nil {
+			return err
+		}
+	}
+	if !f.Usable() {
+		return nil
+	}
+	if f.lostRow() && q.InUse != nil {
+		if f.InUse, err = q.InUse(); err != nil {
+			return err
+		}
+	}
+	if f.has("{lane}") {
+		f.LaneRows, f.Outside, err = q.LaneRows(f.Meta().Lanes)
+	}
+	return err
+}
+
+// Usable reports whether the tables are complete and this program may use them.
+func (f *Facts) Usable() bool {
+	m := f.Meta()
+	return m.Version > 0 && m.Serves <= sqlstore.Newest && f.obstacle() == "" && len(f.missing()) == 0
+}
+
+// Meta returns the row of the meta table. If the row is lost, Meta derives it from the other tables.
+func (f *Facts) Meta() Meta {
+	switch {
+	case f.Row != nil:
+		return *f.Row
+	case !f.lostRow():
+		return Meta{}
+	}
+	version := 1
+	for i, tables := range sqlstore.TableNames {
+		if slices.ContainsFunc(tables, f.has) || i+1 == sqlstore.Identified && f.IDColumn && version == i {
+			version = i + 1
+		}
+	}
+	return Meta{Version: version, Serves: min(version, sqlstore.Required), Lanes: cmp.Or(f.CheckedLanes, f.Lanes)}
+}
+
+func (f *Facts) has(table string) bool {
+	return f.Tables[table] == Present || f.Tables[table] == Filtered
+}
+
+// present returns the placeholders of the tables that exist, up to a version.
+func (f *Facts) present(version int) []string {
+	return slices.DeleteFunc(sqlstore.UpTo(version, sqlstore.TableNames), func(table string) bool { return !f.has(table) })
+}
+
+// fresh reports whether the first step has not begun. An engine that resumes steps takes over what exists of later ones.
+func (f *Facts) fresh() bool {
+	return len(f.present(sqlstore.Newest)) == 0 || f.Resumes && len(f.present(1)) == 0
+}
+
+// interrupted reports whether the first step has begun, and can be completed.
+func (f *Facts) interrupted() bool {
+	if f.Row != nil {
+		return f.Resumes && f.Row.Version == 0
+	}
+	return f.Resumes && slices.Equal(f.present(1), []string{"{meta}"})
+}
+
+func (f *Facts) lostRow() bool { return f.Row == nil && f.has("{meta}") && !f.interrupted() }
+
+// missing returns the quoted names of the tables that the schema's version lacks.
+func (f *Facts) missing() (names []string) {
+	if f.fresh() || f.interrupted() {
+		return nil
+	}
+	for _, table := range sqlstore.UpTo(f.Meta().Version, sqlstore.TableNames) {
+		if f.Tables[table] == Absent {
+			names = append(names, f.Name(table))
+		}
+	}
+	return names
+}
+
+// obstacle describes what keeps the outbox from working, or returns "". A new outbox needs
+// all its names. An existing one works without those of optional steps.
+func (f *Facts) obstacle() string {
+	if f.Meta().Version == 0 || slices.ContainsFunc(f.Taken, func(t Taken) bool { return t.Version <= sqlstore.Required }) {
+		return cmp.Or(f.Barred, f.taken())
+	}
+	return f.Barred
+}
+
+// taken describes the names that belong to something else, or returns "".
+func (f *Facts) taken() string {
+	if len(f.Taken) == 0 {
+		return ""
+	}
+	names := make([]string, len(f.Taken))
+	for i, t := range f.Taken {
+		names[i] = t.Name
+	}
+	return f.Hint + sqlstore.NotOurs(names...)
+}
+
+// Take records that a table's name belongs to something else.
+func (f *Facts) Take(table string) {
+	version := 1 + slices.IndexFunc(sqlstore.TableNames, func(tables []string) bool { return slices.Contains(tables, table) })
+	f.Taken, f.Tables[table] = append(f.Taken, Taken{f.Name(table), version}), Unseen
+}

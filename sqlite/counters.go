@@ -1,0 +1,44 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// These limits bound the search for the highest seq in use, because no index covers it.
+const (
+	newestRows = 1000
+	allRows    = -1
+)
+
+// A counter is the last seq of the ready table, with the highest that the other tables hold. It falls
+// behind them after a test's cleanup, or a copy of only the rows.
+type counter struct{ last, parked, done int64 }
+
+func (c counter) highest() int64 { return max(c.parked, c.done) }
+func (c counter) behind() bool   { return c.last < c.highest() }
+
+// harmful reports whether new messages would overtake parked ones.
+func (c counter) harmful() bool { return c.last < c.parked }
+
+// counter reads up to parkedRows of the newest parked rows.
+func (s *store) counter(ctx context.Context, tx *sql.Tx, parkedRows int) (c counter, err error) {
+	err = tx.QueryRowContext(ctx, s.sql.counter, s.tables.Prefix, parkedRows, newestRows).Scan(&c.last, &c.parked, &c.done)
+	return c, err
+}
+
+// raise moves a counter past the numbers in use. If it was harmful, the ready messages move too.
+func (s *store) raise(ctx context.Context, tx *sql.Tx, c counter) error {
+	statements := []string{s.sql.renumber, s.sql.dropCounter, s.sql.setCounter}
+	if !c.harmful() {
+		statements = statements[1:]
+	}
+	for _, statement := range statements {
+		if err := sqlstore.Exec(ctx, tx, statement, c.highest(), s.tables.Prefix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
