@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -154,6 +155,12 @@ func TestManyOutboxesByPattern(t *testing.T) {
 	reports(s, cli.ExitOK, "discard --all --outbox tenants/"+name+"_1", "1 outbox:")
 	pageSays(s, "/outboxes/tenants:"+name+"_2/", "All 2 lanes")
 	reports(s, cli.ExitUsage, "migrate --outbox tenants/new", "shop.yaml", "create a new tenant's tables")
+
+	s = shellOver(t, "tenants: {dsn-env: PG, publish: 'discard:', schema: '"+name+"_*'}")
+	s.Env["PG"] = dsn
+	base, _, _ := serving(t, s, "--http", "127.0.0.1:0")
+	awaitStatus(t, base+"/readyz?outbox=tenants", http.StatusOK)
+	awaitStatus(t, base+"/readyz?outbox=tenant", http.StatusServiceUnavailable)
 
 	s = shellOver(t, "typo: {dsn-env: PG, schema: '"+name+"x_*'}")
 	s.Env["PG"] = dsn

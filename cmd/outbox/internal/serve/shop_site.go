@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
@@ -89,7 +90,7 @@ func (r *shopFleet) unready(ctx context.Context, name string) (problem string) {
 	}
 	for _, each := range slices.Sorted(maps.Keys(problems)) {
 		switch {
-		case name != "" && name != each:
+		case name != "" && name != each && !strings.HasPrefix(each, name+"/"): // a pattern's name covers its outboxes
 		case problems[each] == "":
 			return ""
 		default:
