@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ const (
 var routineParts = strings.NewReplacer(
 	"{not text}", "is not UTF-8 without NUL: connect with the character set utf8mb4, or pass CONVERT(value USING utf8mb4)",
 	"{uuid}", `'^[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}\\z'`,
+	"{rounded}", `^-?[0-9]([.][0-9]+[eE][+]?|[eE][+])[0-9]+$`,
 	"{headers}", strings.ReplaceAll(headersPattern, `\`, `\\`),
 	"{columns}", "lane, id, topic, {key}, key_hash, type, content_type, payload, headers, revision",
 	"{values}", `hash % {lanes}, raw_id, topic, {key}, IF({key} IS NULL, NULL, CAST(hash AS SIGNED)), type,
@@ -83,8 +85,8 @@ func (s *store) Routines() routine.Engine {
 		List: func(ctx context.Context, tx *sql.Tx) ([]routine.Found, error) {
 			return s.listRoutines(ctx, tx, routine.Names(routines))
 		},
-		Read:   readCommitted,
-		Alter:  s.alterRoutines,
+		Read:  readCommitted,
+		Alter: s.alterRoutines, Replace: s.replaceRoutine, Caller: s.findTrigger,
 		Remedy: routineRemedy, Blind: func(err error) bool { return hasNumber(err, 1044) }, // ER_DBACCESS_DENIED_ERROR
 		Enqueue: s.callEnqueue,
 		Cancel: func(ctx context.Context, tx *sql.Tx, id string) (inTime bool, err error) {
@@ -125,6 +127,8 @@ func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (l
 
 func routineRemedy(err error) string {
 	switch {
+	case errors.Is(err, errGrantsLost):
+		return "run `outbox migrate` as a user with SELECT on mysql.procs_priv and the GRANT OPTION; or drop the routines, migrate, and grant them again"
 	case hasNumber(err, 1044, 1370): // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
 		return "unless they exist and this user cannot see them, run `outbox migrate` as a user with CREATE ROUTINE, and ALTER ROUTINE to replace one, " +
 			"or let one run the output of `outbox schema --routines`"

@@ -62,7 +62,7 @@ type standing struct {
 // standing reads the state of the schema. It looks for messages only if it is migrating.
 func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st standing, err error) {
 	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Resumes: true, Tables: make(map[string]diagnose.Presence)}
-	for _, read := range []func(context.Context, *sql.Tx, *standing) error{s.readTables, s.readMeta, s.findStrangers, s.findUnseen} {
+	for _, read := range []func(context.Context, *sql.Tx, *standing) error{s.readSession, s.readTables, s.readMeta, s.findStrangers, s.findUnseen} {
 		if err := read(ctx, tx, &st); err != nil {
 			return st, err
 		}
@@ -81,18 +81,23 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st st
 	return st, err
 }
 
-// readTables reads the session, and the tables that its user can see.
-func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error {
+func (s *store) readSession(ctx context.Context, tx *sql.Tx, st *standing) error {
 	var current sql.Null[string]
 	var folds int
 	if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.server, &st.user, &current, &folds}, sessionSQL); err != nil {
 		return err
 	}
 	st.schema, st.current = cmp.Or(s.tables.Schema, current.V), current.V
-	st.folds, st.engines = folds != 0, make(map[string]string)
+	st.folds = folds != 0
 	if !current.Valid {
 		return errNoDatabase
 	}
+	return nil
+}
+
+// readTables reads the tables that the user can see.
+func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error {
+	st.engines = make(map[string]string)
 	type table struct{ name, engine string }
 	tables, err := sqlstore.Query(ctx, tx, func(t *table) []any { return []any{&t.name, &t.engine} }, tablesSQL, s.names()...)
 	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {

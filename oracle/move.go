@@ -24,8 +24,9 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		Tables: s.tables, Expand: s.name, Classify: engine{}.Classify,
 		Read: read, Write: s.write, Alter: s.write,
 
-		Create: []string{`CREATE TABLE {object:move} (one NUMBER(1) NOT NULL PRIMARY KEY, mover NUMBER(19) NOT NULL, pass NUMBER(1) NOT NULL, state BLOB) SEGMENT CREATION IMMEDIATE`},
-		Drop:   []string{`DROP TABLE {object:move}`},
+		Create: []string{`CREATE TABLE {object:move} (one NUMBER(1) NOT NULL PRIMARY KEY, mover NUMBER(19) NOT NULL, pass NUMBER(1) NOT NULL, state BLOB) SEGMENT CREATION IMMEDIATE LOGGING
+LOB (state) STORE AS (NOCACHE LOGGING)`},
+		Drop: []string{`DROP TABLE {object:move}`},
 		Trigger: func(t sqlmove.Trigger) []string {
 			return []string{
 				"CREATE OR REPLACE TRIGGER " + t.Qualified + " BEFORE " + t.Event + " ON " + t.Table +

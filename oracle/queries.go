@@ -903,25 +903,16 @@ const synonymsSQL = `
 SELECT y.synonym_name FROM all_synonyms y
 WHERE y.owner = ? AND y.synonym_name IN ` + eachTable
 
-// unloggedSQL lists the tables (1), indexes (2) and LOBs (3) that are NOLOGGING, or have such
-// a partition.
+// unloggedSQL lists the LOBs that are NOLOGGING, or have such a partition. Ordinary writes to tables and indexes
+// are logged in any case.
 const unloggedSQL = `
-SELECT DISTINCT u.kind, u.table_name, u.part FROM (
-  SELECT 1 AS kind, t.owner, t.table_name, t.table_name AS part, t.logging FROM all_tables t
+SELECT DISTINCT u.table_name, u.column_name FROM (
+  SELECT b.owner, b.table_name, b.column_name, b.logging FROM all_lobs b
   UNION ALL
-  SELECT 1, p.table_owner, p.table_name, p.table_name, p.logging FROM all_tab_partitions p
-  UNION ALL
-  SELECT 2, i.table_owner, i.table_name, i.index_name, i.logging FROM all_indexes i WHERE i.index_type <> 'LOB'
-  UNION ALL
-  SELECT 2, i.table_owner, i.table_name, i.index_name, p.logging FROM all_indexes i, all_ind_partitions p
-  WHERE i.index_type <> 'LOB' AND p.index_owner = i.owner AND p.index_name = i.index_name
-  UNION ALL
-  SELECT 3, b.owner, b.table_name, b.column_name, b.logging FROM all_lobs b
-  UNION ALL
-  SELECT 3, p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
+  SELECT p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
 ) u
 WHERE u.logging = 'NO' AND u.owner = ? AND u.table_name IN ` + eachTable + `
-ORDER BY 1, 2, 3`
+ORDER BY 1, 2`
 
 // forcedSQL reports whether the database overrides NOLOGGING. Few users may read it.
 const forcedSQL = `SELECT d.force_logging FROM v$database d`

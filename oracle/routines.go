@@ -23,6 +23,7 @@ var routineMacros = []struct {
 	text    string
 }{
 	{regexp.MustCompile(`\{UTF-8 (.+)}`), `UTL_I18N.STRING_TO_RAW($1, 'AL32UTF8')`},
+	{regexp.MustCompile(`\{is mangled (\w+)}`), `INSTR($1, '[object ') = 1 OR REGEXP_LIKE(TRANSLATE($1, '123456789', '000000000'), '^-?0([.]0+[eE][+]?|[eE][+])0+$$', 'c')`},
 	{regexp.MustCompile(`\{refuse (.+)}`), `RAISE_APPLICATION_ERROR(-20000, 'outbox: ' || $1)`},
 	{regexp.MustCompile(`\{check (\w+) (\S+) (\d+)}`), `WHEN UTL_RAW.LENGTH(raw_$1) > $3 THEN '$1 has ' || UTL_RAW.LENGTH(raw_$1) || ' bytes, the limit is $3'
         WHEN INSTR($2, CHR(0)) > 0 THEN '$1 contains a NUL character: remove it'`},
@@ -42,14 +43,20 @@ var routineParts = strings.NewReplacer(
 const (
 	createFunction = "CREATE OR REPLACE FUNCTION "
 
-	// routinesSQL lists objects of any kind in the namespace of functions, with the line of the mark and a compiler's
-	// error. The status would not do: the server compiles an invalid function again when it is called.
+	// routinesSQL lists objects of any kind in the namespace of functions, with the line of the mark and the number of the compiler's
+	// errors. The status would not do: the server compiles an invalid function again when it is called.
 	routinesSQL = `
 SELECT o.object_name,
     (SELECT MAX(s.text) FROM all_source s WHERE s.owner = o.owner AND s.name = o.object_name AND s.type = 'FUNCTION' AND s.text LIKE '%outbox routine, %'),
-    (SELECT MIN(e.text) FROM all_errors e WHERE e.owner = o.owner AND e.name = o.object_name AND e.type = 'FUNCTION' AND e.attribute = 'ERROR')
+    (SELECT COUNT(*) FROM all_errors e WHERE e.owner = o.owner AND e.name = o.object_name AND e.type = 'FUNCTION' AND e.attribute = 'ERROR')
 FROM all_objects o
 WHERE o.namespace = 1 AND o.owner = NVL(:1, SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA')) AND o.object_name IN (:2, :3, :4, :5)`
+
+	// compileErrorsSQL lists a function's errors in the compiler's order. "Statement ignored" comes before or after its cause.
+	compileErrorsSQL = `
+SELECT e.line, e.text FROM all_errors e
+WHERE e.owner = NVL(:1, SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA')) AND e.name = :2 AND e.type = 'FUNCTION' AND e.attribute = 'ERROR'
+ORDER BY e.sequence`
 )
 
 // Routines implements [routine.Host]. Each statement ends with the semicolon that belongs to its PL/SQL.
@@ -67,8 +74,7 @@ func (s *store) Routines() routine.Engine {
 		Lanes: s.tables.Lanes, Routines: routines,
 		Frame: func(statements []string) string { return strings.Join(statements, "\n/\n\n") + "\n/\n" },
 		List: func(ctx context.Context, tx *sql.Tx) ([]routine.Found, error) {
-			found, _, err := s.listRoutines(ctx, tx, names)
-			return found, err
+			return s.listRoutines(ctx, tx, names)
 		},
 		Read: read,
 		Alter: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
@@ -91,23 +97,36 @@ func (s *store) Routines() routine.Engine {
 
 var errNotCompiled = errors.New("the server could not compile it")
 
-// listRoutines also returns the compiler's error for each of our routines that is broken.
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []routine.Found, broken []error, err error) {
-	rows, err := sqlstore.Query(ctx, tx, func(r *[3]sql.Null[string]) []any { return []any{&r[0], &r[1], &r[2]} },
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []routine.Found, err error) {
+	type object struct {
+		name   string
+		mark   sql.Null[string]
+		errors int
+	}
+	objects, err := sqlstore.Query(ctx, tx, func(o *object) []any { return []any{&o.name, &o.mark, &o.errors} },
 		routinesSQL, fold(s.tables.Schema), fold(names[0]), fold(names[1]), fold(names[2]), fold(names[3]))
 	for _, name := range names {
-		for _, r := range rows {
-			object, mark, failure := r[0].V, r[1], r[2]
-			if object != fold(name) { // NLS_COMP may ignore case
-				continue
-			}
-			list = append(list, routine.Found{Name: name, Text: mark.V, Broken: failure.Valid, Drop: "DROP FUNCTION " + sqlstore.Qualifier(s.tables, quote) + quote(name)})
-			if mark.Valid && failure.Valid {
-				broken = append(broken, fmt.Errorf("%s: %w: %s", quote(name), errNotCompiled, strings.Join(strings.Fields(failure.V), " ")))
+		for _, o := range objects {
+			if o.name == fold(name) { // NLS_COMP may ignore case
+				list = append(list, routine.Found{Name: name, Text: o.mark.V, Broken: o.errors > 0, Drop: "DROP FUNCTION " + sqlstore.Qualifier(s.tables, quote) + quote(name)})
 			}
 		}
 	}
-	return list, broken, err
+	return list, err
+}
+
+// compileError returns the compiler's first errors for a routine.
+func (s *store) compileError(ctx context.Context, tx *sql.Tx, name string) error {
+	const most = 4
+	rows, err := sqlstore.Query(ctx, tx, func(r *[2]string) []any { return []any{&r[0], &r[1]} }, compileErrorsSQL, fold(s.tables.Schema), fold(name))
+	if err != nil {
+		return err
+	}
+	var lines []string
+	for _, r := range rows[:min(len(rows), most)] {
+		lines = append(lines, "line "+r[0]+": "+strings.Join(strings.Fields(r[1]), " "))
+	}
+	return fmt.Errorf("%s: %w: %s", quote(name), errNotCompiled, strings.Join(lines, "; "))
 }
 
 // alterRoutines runs do, and then checks that the routines compiled: the server creates them even if they do not. Like
@@ -123,18 +142,28 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, names []string
 		return err
 	}
 	return read(ctx, db, func(tx *sql.Tx) error {
-		_, broken, listErr := s.listRoutines(ctx, tx, names)
-		return cmp.Or(append(broken, listErr, err)...)
+		found, listErr := s.listRoutines(ctx, tx, names)
+		for _, f := range found {
+			if f.Broken && f.Text != "" {
+				return s.compileError(ctx, tx, f.Name)
+			}
+		}
+		return cmp.Or(listErr, err)
 	})
 }
+
+// unreachable matches the compiler's errors for an object that does not exist, or that the owner may not use.
+var unreachable = regexp.MustCompile(`PLS-00201|PLS-00904|ORA-00942|ORA-01031`)
 
 func routineRemedy(err error) string {
 	switch {
 	case isDenied(err):
 		return "unless they exist and this user cannot see them, run `outbox migrate` as the schema's owner with CREATE PROCEDURE, " +
 			"or let an administrator run the output of `outbox schema --routines`"
-	case errors.Is(err, errNotCompiled):
+	case errors.Is(err, errNotCompiled) && unreachable.MatchString(err.Error()):
 		return "grant the schema's owner EXECUTE on DBMS_LOB, UTL_I18N, UTL_RAW and the JSON types, directly and not through a role, and migrate again"
+	case errors.Is(err, errNotCompiled):
+		return "report this with the server's version, and use the INSERT in docs/producers.md meanwhile"
 	}
 	return ""
 }

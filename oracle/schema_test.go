@@ -1,6 +1,7 @@
 package oracle_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,6 +30,26 @@ func TestGrants(t *testing.T) {
 	} {
 		if !strings.Contains(text, want+"\n") {
 			t.Errorf("the grants lack %q:\n%s", want, text)
+		}
+	}
+}
+
+// In a NOLOGGING tablespace, Inspect would refuse a LOB that Migrate has just created.
+func TestLOBsAreLogged(t *testing.T) {
+	bound, err := oracle.New().Bind(dialect.Tables{Prefix: "outbox", Lanes: 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lob := regexp.MustCompile(`(?m)^ +(\w+) +[BC]LOB\b`)
+	for _, step := range bound.Steps() {
+		for _, statement := range strings.Split(step.SQL, ";\n") {
+			var columns []string
+			for _, match := range lob.FindAllStringSubmatch(statement, -1) {
+				columns = append(columns, match[1])
+			}
+			if want := "LOB (" + strings.Join(columns, ", ") + ") STORE AS (NOCACHE LOGGING)"; columns != nil && !strings.HasSuffix(statement, want) {
+				t.Errorf("%.40q does not end with %s", statement, want)
+			}
 		}
 	}
 }

@@ -38,14 +38,11 @@ func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, 
 			strings.Join(names, ", "))
 	}
 	for _, name := range s.marked(st.temporary) {
-		problem("table %s is temporary, so it loses its committed rows: recreate it as `outbox schema` shows", name)
+		problem("table %s is temporary, so it loses its committed rows: create it anew as `outbox schema` shows", name)
 	}
-	type segment struct {
-		kind        int
-		table, part string
-	}
+	type segment struct{ table, column string }
 	return read(ctx, db, func(tx *sql.Tx) error {
-		list, err := sqlstore.Query(ctx, tx, func(g *segment) []any { return []any{&g.kind, &g.table, &g.part} },
+		list, err := sqlstore.Query(ctx, tx, func(g *segment) []any { return []any{&g.table, &g.column} },
 			s.sql.unlogged, s.ownerAndTables(st.owner)...)
 		list = slices.DeleteFunc(list, func(g segment) bool { return !st.tables[g.table] || st.temporary[g.table] })
 		if err != nil || len(list) == 0 {
@@ -57,14 +54,8 @@ func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, 
 		}
 		for _, g := range list {
 			table := `"` + st.owner + `"."` + g.table + `"`
-			what, remedy := "table "+table, "ALTER TABLE "+table+" LOGGING"
-			switch g.kind {
-			case 2:
-				what, remedy = `index "`+g.part+`"`, `ALTER INDEX "`+st.owner+`"."`+g.part+`" LOGGING`
-			case 3:
-				what, remedy = "LOB "+g.part+" of "+table, "ALTER TABLE "+table+" MODIFY LOB ("+g.part+") (NOCACHE LOGGING)"
-			}
-			problem("%s is NOLOGGING, so a standby or a restored backup can lack committed data: run %s", what, remedy)
+			problem("LOB %s of %s is NOLOGGING, so a standby or a restored backup can lack committed data: run ALTER TABLE %[2]s MODIFY LOB (%[1]s) (NOCACHE LOGGING)",
+				g.column, table)
 		}
 		return nil
 	})

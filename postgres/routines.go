@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -20,13 +21,23 @@ var routineParts = strings.NewReplacer(
 	"{options}", `id uuid = NULL, headers jsonb = NULL, content_type text = NULL, delay interval = NULL,
     revision bigint = NULL, revisions boolean = NULL, max_payload integer = NULL`,
 	"{types}", "uuid, jsonb, text, interval, bigint, boolean, integer",
-	"{qualified}", `[.]([a-z0-9_]+|"([^"]|"")+")`,
-	"{renamed}", "this routine was made for a schema of another name, and would write there: run `outbox migrate` on its own schema",
+	"{rounded}", `'^-?[0-9]([.][0-9]+[eE][+]?|[eE][+])[0-9]+$'`,
 	"{passed}", "id, headers, content_type, delay, revision, revisions, max_payload",
 	"{columns}", "lane, id, topic, key, key_hash, type, content_type, payload, headers, revision",
 	"{values}", `(hash % {lanes} + {lanes} + CASE WHEN hash < 0 THEN {wrap} ELSE 0 END) % {lanes}, id, topic, key, CASE WHEN key IS NOT NULL THEN hash END,
             type, coalesce(nullif(content_type, ''), 'application/json'), payload, coalesce(encoded, '{}'), nullif(revision, 0)`,
 )
+
+// checkSchema is the placeholder for the refusal after a rename. Its argument is how the routine's signature begins. The
+// stack begins with the routine itself, and qualifies its name only if its search path no longer leads to it.
+var checkSchema = regexp.MustCompile(`\{check schema (.+)}`)
+
+// LIKE is much cheaper than ~.
+const checkSchemaSQL = `GET DIAGNOSTICS stack = PG_CONTEXT;
+    IF split_part(stack, '$1', 1) LIKE '%.%' AND split_part(stack, '$1', 1) ~ '[.]([a-z0-9_]+|"([^"]|"")+")$$' THEN
+        RAISE invalid_parameter_value USING MESSAGE =
+            'outbox: this routine was made for a schema of another name, and would write there: run ` + "`outbox migrate`" + ` on its own schema';
+    END IF;`
 
 const (
 	routinesSQL = `
@@ -54,8 +65,8 @@ FROM pg_catalog.pg_class WHERE oid = pg_typeof(NULL::{meta})::text::regclass`
 // Routines implements [routine.Host].
 func (s *store) Routines() routine.Engine {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
-	routines := routine.Parse(routineParts.Replace(sqlstore.Script(files, "schema/routines.sql")), bare,
-		func(text string) string { return dialect.Expand(text, bare, escape) })
+	script := checkSchema.ReplaceAllString(sqlstore.Script(files, "schema/routines.sql"), checkSchemaSQL)
+	routines := routine.Parse(routineParts.Replace(script), bare, func(text string) string { return dialect.Expand(text, bare, escape) })
 	return routine.Engine{
 		Lanes: s.tables.Lanes, Routines: routines,
 		Before: []string{dialect.Expand(scriptCheckSQL, s.tables, escape), s.name(scriptBeforeSQL)}, After: []string{scriptAfterSQL}, Atomic: true,
@@ -72,6 +83,12 @@ func (s *store) Routines() routine.Engine {
 			return err
 		},
 		Alter: s.alterRoutines, Remedy: routineRemedy,
+		Replace: func(_ context.Context, _ *sql.Tx, r routine.Routine, _ routine.Found) (statements []string, _ error) {
+			for _, create := range r.Create {
+				statements = append(statements, strings.Replace(create, "CREATE FUNCTION ", "CREATE OR REPLACE FUNCTION ", 1))
+			}
+			return statements, nil
+		},
 		Enqueue: s.callEnqueue,
 		Cancel: func(ctx context.Context, tx *sql.Tx, id string) (inTime bool, err error) {
 			_, err = query1(ctx, tx, []any{&inTime}, "SELECT "+sqlstore.Object(s.tables, quote, "cancel")+"(nullif($1::text, '')::uuid)", id)
@@ -102,11 +119,9 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 }
 
 func routineRemedy(err error) string {
-	switch serverError(err).Code {
-	case "42501": // insufficient_privilege
-		return "run `outbox migrate` as a role with CREATE on the schema and USAGE on the language plpgsql, or let one run the output of `outbox schema --routines`"
-	case "2BP01": // dependent_objects_still_exist
-		return "drop what depends on the old routines, and run `outbox migrate`"
+	if serverError(err).Code == "42501" { // insufficient_privilege
+		return "run `outbox migrate` as a role with CREATE on the schema and USAGE on the language plpgsql, or let one run the output of `outbox schema --routines`; " +
+			"only their owner may replace them"
 	}
 	return ""
 }

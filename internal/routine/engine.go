@@ -41,6 +41,12 @@ type Engine struct {
 	List func(ctx context.Context, tx *sql.Tx) ([]Found, error)
 	// Read runs a transaction that only lists. Alter runs one that also creates and drops, under the migration lock.
 	Read, Alter sqlstore.Reader
+	// Replace returns the statements that replace a routine and keep its grants. If it is nil, those that create the
+	// routine do so. No overload is dropped, because programs may call any that was released.
+	Replace func(ctx context.Context, tx *sql.Tx, r Routine, old Found) ([]string, error)
+	// Caller, if set, returns the quoted name of a trigger that calls a routine, or "". It is for engines whose
+	// dumps can keep the trigger and leave out the routine.
+	Caller func(ctx context.Context, tx *sql.Tx, name string) (string, error)
 	// Remedy returns the remedy for an error of Alter, or "".
 	Remedy func(err error) string
 	// Blind, if set, reports whether an error of Alter comes from a user that can see only the routines that it may call.
@@ -82,17 +88,30 @@ type Found struct {
 }
 
 // version rises with each change to a released routine, so that [Install] replaces older ones.
-const version = 2
+const version = 3
 
 const markStart = "outbox routine, version "
 
 // Mark returns the text that identifies a routine as ours, and says what it was made for.
 func Mark(lanes int) string { return fmt.Sprintf("%s%d, %d lanes", markStart, version, lanes) }
 
+// Fits reports whether the routine writes to this outbox's lanes, even if it is out of date.
+func (f Found) Fits(lanes int) bool {
+	return !f.Broken && strings.Contains(f.Text, fmt.Sprintf(", %d lanes", lanes))
+}
+
+// sharedParts holds the text that the routines of all engines share. A driver may turn different values into the
+// same text: an object into "[object Object]", a long number into 1.79e18, and a missing field into one of {no ids}.
+var sharedParts = strings.NewReplacer(
+	"{no ids}", "'undefined', 'null', 'None', 'NaN', 'Array', 'System.Byte[]'",
+	"{mangled id}", "message_id looks like an object, a rounded number or a missing value: pass the id itself, as text",
+	"{mangled key}", "key looks like an object or a rounded number: pass the key itself, as text",
+)
+
 // Parse splits an engine's file into routines. A line "-- routine: SUFFIX" begins each routine, and a
-// line "/" ends each statement. {mark} stands for the mark. Parse then calls expand on each statement.
+// line "/" ends each statement. Parse fills in {mark} and the text that engines share, and then calls expand on each statement.
 func Parse(script string, t dialect.Tables, expand func(string) string) (routines []Routine) {
-	script = strings.ReplaceAll(script, "{mark}", Mark(t.Lanes))
+	script = sharedParts.Replace(strings.ReplaceAll(script, "{mark}", Mark(t.Lanes)))
 	for _, section := range strings.Split(script, "\n-- routine: ")[1:] {
 		suffix, text, _ := strings.Cut(section, "\n")
 		r := Routine{Name: t.Prefix + "_" + suffix}

@@ -1,11 +1,13 @@
 package integration_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/routine"
@@ -41,6 +43,74 @@ func TestRoutinesNeedNoSuper(t *testing.T) {
 		f.OK(routinetest.Call(&owner, "k"))
 		f.OK(routine.Drop(f.Context(), f.Store, f.DB))
 		f.Exec(`DROP USER ` + user)
+	})
+}
+
+// TestRoutinesKeepUnknownGrants upgrades as a user that cannot read the grants on the routines. MySQL must keep the old ones.
+func TestRoutinesKeepUnknownGrants(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		routinetest.Outdate(&f.Fixture)
+		producer := f.Role(as(t, &containers.Server{DSN: f.DSN}, without), conformance.Producer)
+		user, dsn := f.newUser("")
+		f.Exec("GRANT ALL ON {schema}.* TO " + user)
+		created, warning := routine.Install(t.Context(), f.Store, f.Open(dsn))
+		if f.isMariaDB() {
+			f.Is("routines replaced, and the warning", []any{len(created), warning}, "[4 ]")
+		} else {
+			f.Says(warning, "the old routines stay", "mysql.procs_priv")
+		}
+		f.OK(routinetest.Call(producer, "k"))
+	})
+}
+
+// TestTriggerWithoutRoutine has the state after a dump without --routines.
+func TestTriggerWithoutRoutine(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`CREATE TABLE {schema}.orders (id INT)`)
+		for callee, warns := range map[string]bool{
+			"outbox_enqueue": true, "`outbox_enqueue` ": true, "{schema} . OUTBOX_ENQUEUE_BYTES": true,
+			"other.outbox_enqueue": false, "outbox_enqueue2": false, "my_outbox_enqueue": false,
+		} {
+			f.Exec(`CREATE TRIGGER {schema}.placed AFTER INSERT ON {schema}.orders FOR EACH ROW call ` + callee + `('t', NEW.id, 't', '', NULL, @id)`)
+			if warnings := routine.Warnings(t.Context(), f.Store, f.DB); warns {
+				f.Says(warnings, "`placed` calls the routine", "outbox migrate")
+				routinetest.Install(&f.Fixture)
+			}
+			f.Is("warnings with a call of "+callee, routine.Warnings(t.Context(), f.Store, f.DB), "[]")
+			f.OK(routine.Drop(t.Context(), f.Store, f.DB))
+			f.Exec(`DROP TRIGGER {schema}.placed`)
+		}
+	})
+}
+
+// TestInboxAfterNumber binds one id as a DOUBLE. MySQL then rounds each later numeric text on that statement, unless the
+// call casts it. Whatever the id's length, a new one must not pass as a duplicate.
+func TestInboxAfterNumber(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		routinetest.Install(&f.Fixture)
+		session := f.Single()
+		defer session.Close()
+		run := func(statement string, args ...any) error {
+			_, err := session.ExecContext(t.Context(), f.SQL(statement), args...)
+			return err
+		}
+		for _, argument := range []string{"?", "CAST(? AS CHAR)"} {
+			f.Exec(`DELETE FROM {inbox}`)
+			f.OK(run(`PREPARE record FROM 'CALL {schema}.outbox_inbox_record(''c'', ` + argument + `, @is_new)'`))
+			f.OK(run(`SET @id = 7e0`))
+			f.OK(run(`EXECUTE record USING @id`))
+			for zeros := range 40 {
+				for _, id := range []string{"1%s1", "1%s2", "179%s3", "179%s4"} {
+					id = fmt.Sprintf(id, strings.Repeat("0", zeros))
+					f.OK(run(`SET @id = '` + id + `'`))
+					if err := run(`EXECUTE record USING @id`); err != nil && argument == "?" {
+						f.Says(err, "outbox: message_id looks like")
+						continue
+					}
+					f.Is("records of "+id+" with "+argument, f.Count(`SELECT COUNT(*) FROM {inbox} WHERE message_id = ?`, id), 1)
+				}
+			}
+		}
 	})
 }
 

@@ -82,6 +82,9 @@ BEGIN
             WHEN {invalid:type} THEN 'type {not text}'
             ELSE 'payload is not UTF-8 without NUL: connect with the character set utf8mb4, or call the routine with _bytes'
         END;
+    ELSEIF LEFT({key}, 8) = '[object '
+        OR (INSTR({key}, '.') OR INSTR({key}, '+')) AND CONVERT({key} USING utf8mb4) COLLATE utf8mb4_bin REGEXP '{rounded}' THEN
+        SET problem = '{mangled key}';
     END IF;
     IF problem IS NOT NULL THEN
         SET problem = CONCAT('outbox: ', problem);

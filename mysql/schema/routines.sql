@@ -72,6 +72,10 @@ BEGIN
         WHEN {invalid:message_id} THEN 'message_id {not text}'
         WHEN CONVERT(message_id USING utf8mb4) COLLATE utf8mb4_bin REGEXP '^((urn:uuid:|[{])?0{8}(-?0{4}){3}-?0{12}[}]?|A{22}(==)?)$'
             THEN 'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
+        -- The server writes a DOUBLE of 16 or more digits with an exponent, and without a point if it can.
+        WHEN message_id IN ({no ids}) OR LEFT(message_id, 8) = '[object '
+            OR CONVERT(message_id USING utf8mb4) COLLATE utf8mb4_bin REGEXP '{rounded}|^-?[1-9]e(1[5-9]|[2-9][0-9])$'
+            THEN '{mangled id}'
     END);
     DECLARE EXIT HANDLER FOR 1062 SET is_new = FALSE; -- ER_DUP_ENTRY
     IF problem IS NOT NULL THEN

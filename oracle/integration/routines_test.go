@@ -1,9 +1,11 @@
 package integration_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -22,7 +24,11 @@ func TestRoutines(t *testing.T) {
 func TestRoutineThatDoesNotCompile(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		routinetest.Install(&f.Fixture)
-		f.Says(routinetest.Replace(&f.Fixture, "enqueue_bytes", "END IF;", "END WHAT;"), "OUTBOX_ENQUEUE_BYTES", "could not compile", "PLS-")
+		err := routinetest.Replace(&f.Fixture, "enqueue_bytes", "END IF;", "END WHAT;")
+		f.Says(err, "OUTBOX_ENQUEUE_BYTES", "could not compile", "line ", "PLS-")
+		e, _ := routine.Of(f.Store)
+		f.Says(e.Remedy(err), "report this") // no grant cures a syntax error
+		f.Says(e.Remedy(fmt.Errorf("%w; line 9: PLS-00201: identifier 'UTL_I18N' must be declared", err)), "grant")
 		f.Says(routinetest.Install(&f.Fixture), "outbox_enqueue_bytes")
 		f.OK(routinetest.Call(&f.Fixture, "k"))
 	})

@@ -119,10 +119,11 @@ func TestParallelDML(t *testing.T) {
 
 func TestNologging(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`ALTER TABLE {inbox} NOLOGGING`)
+		f.Exec(`ALTER INDEX {schema}.{name:done_id} NOLOGGING`)
+		f.Is("problems of a table and an index", f.Inspect().Problems, "[]")
 		for _, damage := range []string{
-			`ALTER TABLE {ready} NOLOGGING`,
-			`ALTER TABLE {inbox} NOLOGGING`,
-			`ALTER INDEX {schema}.{name:done_id} NOLOGGING`,
+			`ALTER TABLE {done} MODIFY LOB (headers) (NOCACHE NOLOGGING)`,
 			`ALTER TABLE {parked} MODIFY LOB (payload) (NOCACHE NOLOGGING)`,
 		} {
 			f.Exec(damage)
@@ -137,7 +138,7 @@ func TestNologging(t *testing.T) {
 			f.Exec(remedy)
 			f.Is("after the remedy", f.Inspect().Problems, "[]")
 		}
-		f.Exec(`ALTER TABLE {ready} NOLOGGING`)
+		f.Exec(`ALTER TABLE {ready} MODIFY LOB (payload) (NOCACHE NOLOGGING)`)
 		f.Says(f.role(t, conformance.Producer).Inspect().Problems, "NOLOGGING")
 	})
 }

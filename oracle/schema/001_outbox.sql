@@ -7,6 +7,9 @@
 --
 -- The project has run this on a stand-in only, never on Oracle.
 --
+-- A LOB takes NOLOGGING from its tablespace, and then even ordinary writes skip the redo
+-- log. So the tables of messages ask for LOGGING.
+--
 -- Text is kept as RAW, the bytes of its UTF-8: no character set, no NLS_COMP and no
 -- NLS_SORT changes or compares it, and no number of characters is in question.
 -- UTL_RAW.CAST_TO_VARCHAR2(topic) shows it. Times are UTC, whatever the session's time
@@ -78,7 +81,8 @@ CREATE TABLE {ready} (
     -- Refuses a producer that counts the lanes differently.
     CONSTRAINT {name:lane_fits} CHECK (lane BETWEEN 0 AND {lanes} - 1 AND (key_hash IS NULL OR
         lane = MOD(MOD(key_hash, {lanes}) + {lanes} + CASE WHEN key_hash < 0 THEN {wrap} ELSE 0 END, {lanes})))
-) SEGMENT CREATION IMMEDIATE INITRANS 8;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- parked: messages that wait for a time (scheduled, retry), for the row before them
 -- (held) or for a person (dead). Rows change and grow here, so blocks keep room.
@@ -125,7 +129,8 @@ CREATE TABLE {parked} (
         (key IS NULL AND (key_hash IS NULL OR key_hash = -2039914840885289964)) OR (key IS NOT NULL AND key_hash IS NOT NULL)),
     CONSTRAINT {name:parked_lane_fits} CHECK (lane BETWEEN 0 AND {lanes} - 1 AND (key_hash IS NULL OR
         lane = MOD(MOD(key_hash, {lanes}) + {lanes} + CASE WHEN key_hash < 0 THEN {wrap} ELSE 0 END, {lanes})))
-) SEGMENT CREATION IMMEDIATE INITRANS 8 PCTFREE 20;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 PCTFREE 20 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- What is due in a lane, by state; held and dead rows stand in it without a time, so
 -- that they can be counted by state.
@@ -170,7 +175,8 @@ CREATE TABLE {done} (
     -- Begins with the time, so that the table can be partitioned by it.
     CONSTRAINT {name:done_pk} PRIMARY KEY (done_at, pos) USING INDEX INITRANS 8,
     CONSTRAINT {name:done_outcome} CHECK (outcome IN ('published', 'discarded'))
-) SEGMENT CREATION IMMEDIATE INITRANS 8;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- Names a row.
 CREATE INDEX {index:done_pos} ON {done} (pos) INITRANS 8;

@@ -51,6 +51,8 @@ BEGIN
         WHEN "TYPE" IS NULL THEN 'type is empty: say what happened'
         {check topic topic 255}
         {check key key 512}
+        WHEN {is mangled key}
+            THEN '{mangled key}'
         {check type "TYPE" 255}
         {check content_type content_type 255}
         WHEN key IS NOT NULL AND empty_key <> 0 THEN 'key is not empty, but empty_key is set: leave one of them out'
@@ -261,6 +263,8 @@ BEGIN
         {check message_id message_id 255}
         WHEN message_id IN ({zero ids})
             THEN 'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
+        WHEN message_id IN ({no ids}) OR {is mangled message_id}
+            THEN '{mangled id}'
     END;
     IF problem IS NOT NULL THEN
         {refuse problem};

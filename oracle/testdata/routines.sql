@@ -2,7 +2,7 @@
 CREATE OR REPLACE FUNCTION "Odd 'x'"."o'clock_enqueue_bytes"(topic VARCHAR2, key VARCHAR2, "TYPE" VARCHAR2, payload BLOB,
     id VARCHAR2 DEFAULT NULL, headers CLOB DEFAULT NULL, content_type VARCHAR2 DEFAULT NULL, delay NUMBER DEFAULT NULL,
     revision NUMBER DEFAULT NULL, revisions NUMBER DEFAULT NULL, max_payload NUMBER DEFAULT NULL, empty_key NUMBER DEFAULT NULL)
-RETURN VARCHAR2 AUTHID CURRENT_USER AS /* outbox routine, version 2, 11 lanes */
+RETURN VARCHAR2 AUTHID CURRENT_USER AS /* outbox routine, version 3, 11 lanes */
     home             VARCHAR2(200) := '"' || $$PLSQL_UNIT_OWNER || '".';
     now_utc          TIMESTAMP(6) := SYS_EXTRACT_UTC(SYSTIMESTAMP);
     unix_epoch       TIMESTAMP(6) := TIMESTAMP '1970-01-01 00:00:00';
@@ -43,6 +43,8 @@ BEGIN
         WHEN INSTR(topic, CHR(0)) > 0 THEN 'topic contains a NUL character: remove it'
         WHEN UTL_RAW.LENGTH(raw_key) > 512 THEN 'key has ' || UTL_RAW.LENGTH(raw_key) || ' bytes, the limit is 512'
         WHEN INSTR(key, CHR(0)) > 0 THEN 'key contains a NUL character: remove it'
+        WHEN INSTR(key, '[object ') = 1 OR REGEXP_LIKE(TRANSLATE(key, '123456789', '000000000'), '^-?0([.]0+[eE][+]?|[eE][+])0+$', 'c')
+            THEN 'key looks like an object or a rounded number: pass the key itself, as text'
         WHEN UTL_RAW.LENGTH(raw_type) > 255 THEN 'type has ' || UTL_RAW.LENGTH(raw_type) || ' bytes, the limit is 255'
         WHEN INSTR("TYPE", CHR(0)) > 0 THEN 'type contains a NUL character: remove it'
         WHEN UTL_RAW.LENGTH(raw_content_type) > 255 THEN 'content_type has ' || UTL_RAW.LENGTH(raw_content_type) || ' bytes, the limit is 255'
@@ -198,7 +200,7 @@ END;
 CREATE OR REPLACE FUNCTION "Odd 'x'"."o'clock_enqueue"(topic VARCHAR2, key VARCHAR2, "TYPE" VARCHAR2, payload CLOB,
     id VARCHAR2 DEFAULT NULL, headers CLOB DEFAULT NULL, content_type VARCHAR2 DEFAULT NULL, delay NUMBER DEFAULT NULL,
     revision NUMBER DEFAULT NULL, revisions NUMBER DEFAULT NULL, max_payload NUMBER DEFAULT NULL, empty_key NUMBER DEFAULT NULL)
-RETURN VARCHAR2 AUTHID CURRENT_USER AS /* outbox routine, version 2, 11 lanes */
+RETURN VARCHAR2 AUTHID CURRENT_USER AS /* outbox routine, version 3, 11 lanes */
     content     BLOB;
     dest_offset INTEGER := 1;
     src_offset  INTEGER := 1;
@@ -219,7 +221,7 @@ END;
 /
 
 CREATE OR REPLACE FUNCTION "Odd 'x'"."o'clock_cancel"(id VARCHAR2)
-RETURN NUMBER AUTHID CURRENT_USER AS /* outbox routine, version 2, 11 lanes */
+RETURN NUMBER AUTHID CURRENT_USER AS /* outbox routine, version 3, 11 lanes */
     home    VARCHAR2(200) := '"' || $$PLSQL_UNIT_OWNER || '".';
     hex_id  VARCHAR2(32767) := LOWER(REPLACE(id, '-'));
     raw_id  RAW(16);
@@ -240,7 +242,7 @@ END;
 /
 
 CREATE OR REPLACE FUNCTION "Odd 'x'"."o'clock_inbox_record"(consumer VARCHAR2, message_id VARCHAR2)
-RETURN NUMBER AUTHID CURRENT_USER AS /* outbox routine, version 2, 11 lanes */
+RETURN NUMBER AUTHID CURRENT_USER AS /* outbox routine, version 3, 11 lanes */
     home           VARCHAR2(200) := '"' || $$PLSQL_UNIT_OWNER || '".';
     raw_consumer   RAW(32767) := UTL_I18N.STRING_TO_RAW(consumer, 'AL32UTF8');
     raw_message_id RAW(32767) := UTL_I18N.STRING_TO_RAW(message_id, 'AL32UTF8');
@@ -260,6 +262,8 @@ BEGIN
             'AAAAAAAAAAAAAAAAAAAAAA',
             'AAAAAAAAAAAAAAAAAAAAAA==')
             THEN 'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
+        WHEN message_id IN ('undefined', 'null', 'None', 'NaN', 'Array', 'System.Byte[]') OR INSTR(message_id, '[object ') = 1 OR REGEXP_LIKE(TRANSLATE(message_id, '123456789', '000000000'), '^-?0([.]0+[eE][+]?|[eE][+])0+$', 'c')
+            THEN 'message_id looks like an object, a rounded number or a missing value: pass the id itself, as text'
     END;
     IF problem IS NOT NULL THEN
         RAISE_APPLICATION_ERROR(-20000, 'outbox: ' || problem);

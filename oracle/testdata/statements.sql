@@ -8,6 +8,9 @@
 --
 -- The project has run this on a stand-in only, never on Oracle.
 --
+-- A LOB takes NOLOGGING from its tablespace, and then even ordinary writes skip the redo
+-- log. So the tables of messages ask for LOGGING.
+--
 -- Text is kept as RAW, the bytes of its UTF-8: no character set, no NLS_COMP and no
 -- NLS_SORT changes or compares it, and no number of characters is in question.
 -- UTL_RAW.CAST_TO_VARCHAR2(topic) shows it. Times are UTC, whatever the session's time
@@ -79,7 +82,8 @@ CREATE TABLE "Odd x"."ORDER" (
     -- Refuses a producer that counts the lanes differently.
     CONSTRAINT "ORDER_LANE_FITS" CHECK (lane BETWEEN 0 AND 11 - 1 AND (key_hash IS NULL OR
         lane = MOD(MOD(key_hash, 11) + 11 + CASE WHEN key_hash < 0 THEN 5 ELSE 0 END, 11)))
-) SEGMENT CREATION IMMEDIATE INITRANS 8;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- parked: messages that wait for a time (scheduled, retry), for the row before them
 -- (held) or for a person (dead). Rows change and grow here, so blocks keep room.
@@ -126,7 +130,8 @@ CREATE TABLE "Odd x"."ORDER_PARKED" (
         (key IS NULL AND (key_hash IS NULL OR key_hash = -2039914840885289964)) OR (key IS NOT NULL AND key_hash IS NOT NULL)),
     CONSTRAINT "ORDER_PARKED_LANE_FITS" CHECK (lane BETWEEN 0 AND 11 - 1 AND (key_hash IS NULL OR
         lane = MOD(MOD(key_hash, 11) + 11 + CASE WHEN key_hash < 0 THEN 5 ELSE 0 END, 11)))
-) SEGMENT CREATION IMMEDIATE INITRANS 8 PCTFREE 20;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 PCTFREE 20 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- What is due in a lane, by state; held and dead rows stand in it without a time, so
 -- that they can be counted by state.
@@ -171,7 +176,8 @@ CREATE TABLE "Odd x"."ORDER_DONE" (
     -- Begins with the time, so that the table can be partitioned by it.
     CONSTRAINT "ORDER_DONE_PK" PRIMARY KEY (done_at, pos) USING INDEX INITRANS 8,
     CONSTRAINT "ORDER_DONE_OUTCOME" CHECK (outcome IN ('published', 'discarded'))
-) SEGMENT CREATION IMMEDIATE INITRANS 8;
+) SEGMENT CREATION IMMEDIATE INITRANS 8 LOGGING
+LOB (headers, payload) STORE AS (NOCACHE LOGGING);
 
 -- Names a row.
 CREATE INDEX "Odd x"."ORDER_DONE_POS" ON "Odd x"."ORDER_DONE" (pos) INITRANS 8;
@@ -963,22 +969,13 @@ SELECT y.synonym_name FROM all_synonyms y
 WHERE y.owner = :1 AND y.synonym_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12, :13)
 
 -- unlogged --
-SELECT DISTINCT u.kind, u.table_name, u.part FROM (
-  SELECT 1 AS kind, t.owner, t.table_name, t.table_name AS part, t.logging FROM all_tables t
+SELECT DISTINCT u.table_name, u.column_name FROM (
+  SELECT b.owner, b.table_name, b.column_name, b.logging FROM all_lobs b
   UNION ALL
-  SELECT 1, p.table_owner, p.table_name, p.table_name, p.logging FROM all_tab_partitions p
-  UNION ALL
-  SELECT 2, i.table_owner, i.table_name, i.index_name, i.logging FROM all_indexes i WHERE i.index_type <> 'LOB'
-  UNION ALL
-  SELECT 2, i.table_owner, i.table_name, i.index_name, p.logging FROM all_indexes i, all_ind_partitions p
-  WHERE i.index_type <> 'LOB' AND p.index_owner = i.owner AND p.index_name = i.index_name
-  UNION ALL
-  SELECT 3, b.owner, b.table_name, b.column_name, b.logging FROM all_lobs b
-  UNION ALL
-  SELECT 3, p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
+  SELECT p.table_owner, p.table_name, p.column_name, p.logging FROM all_lob_partitions p
 ) u
 WHERE u.logging = 'NO' AND u.owner = :1 AND u.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11, :12, :13)
-ORDER BY 1, 2, 3
+ORDER BY 1, 2
 
 -- forced --
 SELECT d.force_logging FROM v$database d

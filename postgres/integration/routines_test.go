@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance"
@@ -59,7 +60,7 @@ func TestRoutinesKeepTheirSchema(t *testing.T) {
 		f.Bind()
 		routinetest.Install(&caller) // it still has the old name
 		fresh := f.Open(f.DSN)
-		for _, call := range []string{"enqueue('t', 'k', 't', '')", "enqueue_bytes('t', 'k', 't', ''::bytea)", "cancel(NULL)", "inbox_record('c', '1')"} {
+		for _, call := range []string{"enqueue('t', 'k', 't', '')", "enqueue_bytes('t', 'k', 't', ''::bytea)", "enqueue('t', 'k', 't', '{}'::jsonb)", "cancel(NULL)", "inbox_record('c', '1')"} {
 			_, err := fresh.ExecContext(t.Context(), f.SQL("SELECT {schema}.outbox_"+call))
 			f.Says(err, "a schema of another name", "outbox migrate")
 		}
@@ -67,6 +68,38 @@ func TestRoutinesKeepTheirSchema(t *testing.T) {
 		f.Is("routines replaced", len(routinetest.Install(&f.Fixture)), 4)
 		f.OK(routinetest.Call(&f.Fixture, "k"))
 		f.Is("messages", f.Count(`SELECT count(*) FROM {ready}`), 2)
+	})
+}
+
+// TestRoutinesBehindWrapper calls the routines from functions of another schema, with the same arguments and names.
+func TestRoutinesBehindWrapper(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		routinetest.Install(&f.Fixture)
+		api := unmigrated(t, f.DSN)
+		api.Exec(`CREATE SCHEMA {schema}`)
+		for _, name := range []string{"emit", "outbox_enqueue"} {
+			api.Exec(`CREATE FUNCTION {schema}.` + name + `(a text, b text, c text, d jsonb, e uuid = NULL, f jsonb = NULL, g text = NULL, h interval = NULL, i bigint = NULL)
+				RETURNS uuid LANGUAGE plpgsql SECURITY DEFINER SET search_path = '' AS $$
+				BEGIN RETURN ` + f.Tables.Schema + `.outbox_enqueue(a, b, c, d, e, f, g, h, i); END $$`)
+			api.Exec(`SELECT {schema}.` + name + `('t', 'k', 't', '{}')`)
+		}
+		f.Is("messages", f.Count(`SELECT count(*) FROM {ready}`), 2)
+	})
+}
+
+// TestDeferredTriggerKeepsLastval checks the advice in docs/producers.md.
+func TestDeferredTriggerKeepsLastval(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		routinetest.Install(&f.Fixture)
+		f.Exec(`CREATE TABLE {schema}.orders (id int GENERATED ALWAYS AS IDENTITY (START 42));
+			CREATE FUNCTION {schema}.placed() RETURNS trigger LANGUAGE plpgsql AS $$
+			BEGIN PERFORM {schema}.outbox_enqueue('orders', NEW.id::text, 'placed', to_jsonb(NEW)); RETURN NULL; END $$;
+			CREATE CONSTRAINT TRIGGER placed AFTER INSERT ON {schema}.orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {schema}.placed()`)
+		tx := f.Lock(`INSERT INTO {schema}.orders DEFAULT VALUES`)
+		var last int
+		f.OK(tx.QueryRowContext(f.Context(), `SELECT lastval()`).Scan(&last))
+		f.OK(tx.Commit())
+		f.Is("lastval and keys", []any{last, f.List(`SELECT key FROM {ready}`)}, "[42 [42]]")
 	})
 }
 
@@ -94,12 +127,15 @@ func TestRoutinesScript(t *testing.T) {
 	})
 }
 
-// TestRoutinesAreGranted checks the grants on a server that does not let everyone call new functions.
+// TestRoutinesAreGranted checks the grants on a server that does not let everyone call new functions. They, and
+// what depends on a routine, outlast an upgrade.
 func TestRoutinesAreGranted(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		routinetest.Install(&f.Fixture)
+		routinetest.Outdate(&f.Fixture)
 		f.Exec(`REVOKE ALL ON ALL FUNCTIONS IN SCHEMA {schema} FROM PUBLIC`)
 		f.Role(as(t, &containers.Server{DSN: f.DSN}), conformance.Producer)
+		f.Exec(`CREATE VIEW {schema}.mine AS SELECT {schema}.outbox_cancel(NULL)`)
+		f.Is("routines replaced", len(routinetest.Install(&f.Fixture)), 4)
 		f.Is("who may call", f.List(`SELECT DISTINCT p.proname, r.rolname FROM pg_proc AS p LEFT JOIN pg_roles AS r
 			ON r.rolname IN ('outbox_producer', 'outbox_relay', 'outbox_operator', 'outbox_consumer') AND has_function_privilege(r.oid, p.oid, 'EXECUTE')
 			WHERE p.pronamespace = $1::text::regnamespace ORDER BY 1`, f.Tables.Schema),
@@ -126,6 +162,9 @@ func TestRoutinePayloads(t *testing.T) {
 			{"enqueue", `'', delay => '300 years'`, "", "delay is 300 years"},
 			{"enqueue", `'{"a\"b"}'`, "", "payload is an array literal"},
 			{"enqueue", `'{"{\"a\":' || repeat('1', 200) || '}"}'`, "", "payload is an array literal"},
+			{"enqueue", `'{"' || repeat('a', 200) || '","b"}'`, "", "payload is an array literal"},
+			{"enqueue", `'{' || repeat('1', 200) || ',2}'`, "", "payload is an array literal"},
+			{"enqueue", `'{"' || repeat('a', 200) || '":1}'`, `{"` + strings.Repeat("a", 200) + `":1}`, ""},
 			{"enqueue_bytes", `'` + path + `'`, "", "payload is not of type bytea"},
 		} {
 			_, err := f.DB.ExecContext(f.Context(), f.SQL(`SELECT {schema}.outbox_`+c.name)+`('t', 'k', 't', `+c.payload+`)`)

@@ -14,11 +14,8 @@ DECLARE
     counted bigint;
     expires timestamptz;
 BEGIN
-    -- The stack qualifies a routine's name only if its search path no longer leads to it. LIKE is much cheaper than ~.
-    GET DIAGNOSTICS stack = PG_CONTEXT;
-    IF stack LIKE '%.%(text,text,text,%' AND stack ~ '{qualified}[(]text,text,text,[a-z]+,uuid,jsonb,text,interval,' THEN
-        problem := '{renamed}';
-    ELSIF coalesce(topic, '') = '' THEN
+    {check schema (text,text,text,}
+    IF coalesce(topic, '') = '' THEN
         problem := 'topic is empty: say where the message goes';
     ELSIF coalesce(type, '') = '' THEN
         problem := 'type is empty: say what happened';
@@ -26,6 +23,8 @@ BEGIN
         problem := format('topic has %s bytes, the limit is 255', octet_length(topic));
     ELSIF octet_length(key) > 512 THEN
         problem := format('key has %s bytes, the limit is 512', octet_length(key));
+    ELSIF key LIKE '[object %' OR (key LIKE '%.%' OR key LIKE '%+%') AND key ~ {rounded} THEN
+        problem := '{mangled key}';
     ELSIF octet_length(type) > 255 THEN
         problem := format('type has %s bytes, the limit is 255', octet_length(type));
     ELSIF octet_length(content_type) > 255 THEN
@@ -104,7 +103,10 @@ CREATE FUNCTION {name:enqueue_bytes}(topic text, key text, type text, payload te
     {options})
 RETURNS uuid LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
+DECLARE
+    stack text;
 BEGIN
+    {check schema (text,text,text,}
     IF payload IS NOT NULL THEN
         RAISE invalid_parameter_value USING MESSAGE =
             'outbox: payload is not of type bytea: call the routine without _bytes for text, or cast a parameter that holds bytes, as in $4::bytea';
@@ -118,10 +120,13 @@ CREATE FUNCTION {name:enqueue}(topic text, key text, type text, payload text,
     {options})
 RETURNS uuid LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
+DECLARE
+    stack text;
 BEGIN
+    {check schema (text,text,text,}
     -- A driver writes a list as {"a","b"} or {a,b}, which would be published as JSON. An object has a colon after its first name.
-    IF content_type IS NULL AND split_part(left(payload, 80), '"', 3) NOT LIKE ':%'
-        AND left(payload, 80) ~ E'^[{]("([^"\\\\]|\\\\.)*"[,}]|"[{]\\\\"|[{]["a-zA-Z0-9]|[^"{}:,[:space:]]+[,}])' THEN
+    IF content_type IS NULL AND payload LIKE '{%' AND split_part(left(payload, 80), '"', 3) NOT LIKE ':%'
+        AND payload ~ E'^[{]("([^"\\\\]|\\\\.)*"[,}]|"[{]\\\\"|[{]["a-zA-Z0-9]|[^"{}:,[:space:]]+[,}])' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'outbox: payload is an array literal, not JSON: serialize the list as JSON, or give a content_type';
     END IF;
     RETURN {name:enqueue_bytes}(topic, key, type, convert_to(payload, 'UTF8'), {passed});
@@ -131,7 +136,10 @@ CREATE FUNCTION {name:enqueue}(topic text, key text, type text, payload bytea,
     {options})
 RETURNS uuid LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
+DECLARE
+    stack text;
 BEGIN
+    {check schema (text,text,text,}
     RETURN {name:enqueue_bytes}(topic, key, type, payload, {passed});
 END $$
 /
@@ -139,7 +147,10 @@ CREATE FUNCTION {name:enqueue}(topic text, key text, type text, payload json,
     {options})
 RETURNS uuid LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
+DECLARE
+    stack text;
 BEGIN
+    {check schema (text,text,text,}
     RETURN {name:enqueue_bytes}(topic, key, type, convert_to(payload::text, 'UTF8'), {passed});
 END $$
 /
@@ -147,7 +158,10 @@ CREATE FUNCTION {name:enqueue}(topic text, key text, type text, payload jsonb,
     {options})
 RETURNS uuid LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
+DECLARE
+    stack text;
 BEGIN
+    {check schema (text,text,text,}
     RETURN {name:enqueue_bytes}(topic, key, type, convert_to(payload::text, 'UTF8'), {passed});
 END $$
 /
@@ -157,17 +171,11 @@ CREATE FUNCTION {name:cancel}(id uuid)
 RETURNS boolean LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- {mark}
 DECLARE
-    problem text;
-    stack   text;
+    stack text;
 BEGIN
-    GET DIAGNOSTICS stack = PG_CONTEXT;
-    IF split_part(stack, '(uuid)', 1) ~ '{qualified}$' THEN
-        problem := '{renamed}';
-    ELSIF id IS NULL OR id = '00000000-0000-0000-0000-000000000000' THEN
-        problem := 'id is NULL or the zero UUID: pass the id that enqueue returned';
-    END IF;
-    IF problem IS NOT NULL THEN
-        RAISE invalid_parameter_value USING MESSAGE = 'outbox: ' || problem;
+    {check schema (uuid)}
+    IF id IS NULL OR id = '00000000-0000-0000-0000-000000000000' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'outbox: id is NULL or the zero UUID: pass the id that enqueue returned';
     END IF;
     -- A statement that waited for a transaction that rescheduled the message does not see the new row.
     FOR look IN 1..2 LOOP
@@ -189,10 +197,8 @@ DECLARE
     problem text;
     stack   text;
 BEGIN
-    GET DIAGNOSTICS stack = PG_CONTEXT;
-    IF split_part(stack, '(text,text)', 1) ~ '{qualified}$' THEN
-        problem := '{renamed}';
-    ELSIF coalesce(consumer, '') = '' THEN
+    {check schema (text,text)}
+    IF coalesce(consumer, '') = '' THEN
         problem := 'consumer is empty: name the consumer';
     ELSIF octet_length(consumer) > 255 THEN
         problem := format('consumer has %s bytes, the limit is 255: shorten it', octet_length(consumer));
@@ -202,6 +208,8 @@ BEGIN
         problem := format('message_id has %s bytes, the limit is 255: use its hash', octet_length(message_id));
     ELSIF message_id ~ '^((urn:uuid:|[{])?0{8}(-?0{4}){3}-?0{12}[}]?|A{22}(==)?)$' THEN
         problem := 'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with';
+    ELSIF message_id IN ({no ids}) OR message_id LIKE '[object %' OR message_id ~ {rounded} THEN
+        problem := '{mangled id}';
     END IF;
     IF problem IS NOT NULL THEN
         RAISE invalid_parameter_value USING MESSAGE = 'outbox: ' || problem;

@@ -35,6 +35,8 @@ AS BEGIN /* {mark} */
         WHEN COALESCE(DATALENGTH(@raw_type), 0) = 0 THEN N'type is empty: say what happened'
         {check topic 255}
         {check key 512}
+        WHEN {is mangled @key}
+            THEN N'{mangled key}'
         {check type 255}
         {check content_type 255}
         WHEN @max_payload < 0 THEN CONCAT(N'max_payload is ', @max_payload, N': give a number of bytes above 0')
@@ -210,6 +212,8 @@ AS BEGIN /* {mark} */
         {check message_id 255}
         WHEN @message_id {binary} IN ({zero ids})
             THEN N'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
+        WHEN @message_id {binary} IN ({no ids}) OR {is mangled @message_id}
+            THEN N'{mangled id}'
         WHEN {denied INSERT @target} THEN CONCAT(N'this user may not insert into ', @target, N', or it is missing: grant the role outbox_consumer')
     END;
     IF @problem IS NOT NULL BEGIN

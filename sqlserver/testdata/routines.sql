@@ -6,7 +6,7 @@ GO
 CREATE OR ALTER PROCEDURE [a]]b[].[]]]]; -- '_enqueue_bytes] @topic nvarchar(max), @key nvarchar(max), @type nvarchar(max), @payload varbinary(max),
     @id nvarchar(max) = NULL, @headers nvarchar(max) = NULL, @content_type nvarchar(max) = NULL, @delay float = NULL,
     @revision bigint = NULL, @revisions bit = NULL, @max_payload bigint = NULL, @message_id varchar(36) = NULL OUTPUT
-AS BEGIN /* outbox routine, version 2, 11 lanes */
+AS BEGIN /* outbox routine, version 3, 11 lanes */
     SET NOCOUNT ON;
     DECLARE @home nvarchar(1000) = CONCAT(QUOTENAME(OBJECT_SCHEMA_NAME(@@PROCID)), N'.');
     DECLARE @now datetime2(6) = CAST(SYSUTCDATETIME() AS datetime2(6));
@@ -29,6 +29,9 @@ AS BEGIN /* outbox routine, version 2, 11 lanes */
         WHEN CHARINDEX(NCHAR(0), @topic COLLATE Latin1_General_BIN2) > 0 THEN N'topic contains a NUL character: remove it'
         WHEN DATALENGTH(@raw_key) > 512 THEN CONCAT(N'key has ', DATALENGTH(@raw_key), N' bytes, the limit is 512')
         WHEN CHARINDEX(NCHAR(0), @key COLLATE Latin1_General_BIN2) > 0 THEN N'key contains a NUL character: remove it'
+        WHEN SUBSTRING(@key, 1, 8) COLLATE Latin1_General_BIN2 = N'[object ' AND DATALENGTH(@key) > 16 OR PATINDEX(N'%[^-0-9.eE+]%', @key COLLATE Latin1_General_BIN2) = 0
+            AND PATINDEX(N'%[0-9][eE][+0-9]%', @key COLLATE Latin1_General_BIN2) > 0 AND PATINDEX(N'%[.+]%', @key COLLATE Latin1_General_BIN2) > 0
+            THEN N'key looks like an object or a rounded number: pass the key itself, as text'
         WHEN DATALENGTH(@raw_type) > 255 THEN CONCAT(N'type has ', DATALENGTH(@raw_type), N' bytes, the limit is 255')
         WHEN CHARINDEX(NCHAR(0), @type COLLATE Latin1_General_BIN2) > 0 THEN N'type contains a NUL character: remove it'
         WHEN DATALENGTH(@raw_content_type) > 255 THEN CONCAT(N'content_type has ', DATALENGTH(@raw_content_type), N' bytes, the limit is 255')
@@ -152,7 +155,7 @@ GO
 CREATE OR ALTER PROCEDURE [a]]b[].[]]]]; -- '_enqueue] @topic nvarchar(max), @key nvarchar(max), @type nvarchar(max), @payload nvarchar(max),
     @id nvarchar(max) = NULL, @headers nvarchar(max) = NULL, @content_type nvarchar(max) = NULL, @delay float = NULL,
     @revision bigint = NULL, @revisions bit = NULL, @max_payload bigint = NULL, @message_id varchar(36) = NULL OUTPUT
-AS BEGIN /* outbox routine, version 2, 11 lanes */
+AS BEGIN /* outbox routine, version 3, 11 lanes */
     SET NOCOUNT ON;
     DECLARE @raw_payload varbinary(max) = CAST(CAST(@payload COLLATE Latin1_General_100_BIN2_UTF8 AS varchar(max)) AS varbinary(max));
     EXEC []]]]; -- '_enqueue_bytes] @topic = @topic, @key = @key, @type = @type, @payload = @raw_payload, @id = @id, @headers = @headers,
@@ -162,7 +165,7 @@ END;
 GO
 
 CREATE OR ALTER PROCEDURE [a]]b[].[]]]]; -- '_cancel] @id nvarchar(max), @in_time bit OUTPUT
-AS BEGIN /* outbox routine, version 2, 11 lanes */
+AS BEGIN /* outbox routine, version 3, 11 lanes */
     SET NOCOUNT ON;
     DECLARE @target nvarchar(1000) = CONCAT(QUOTENAME(OBJECT_SCHEMA_NAME(@@PROCID)), N'.[]]]]; -- ''_parked]');
     DECLARE @hex nvarchar(max) = REPLACE(@id COLLATE Latin1_General_BIN2, N'-', N'');
@@ -198,7 +201,7 @@ END;
 GO
 
 CREATE OR ALTER PROCEDURE [a]]b[].[]]]]; -- '_inbox_record] @consumer nvarchar(max), @message_id nvarchar(max), @is_new bit OUTPUT
-AS BEGIN /* outbox routine, version 2, 11 lanes */
+AS BEGIN /* outbox routine, version 3, 11 lanes */
     SET NOCOUNT ON;
     DECLARE @target nvarchar(1000) = CONCAT(QUOTENAME(OBJECT_SCHEMA_NAME(@@PROCID)), N'.[]]]]; -- ''_inbox]');
     DECLARE @raw_consumer varbinary(max) = CAST(CAST(@consumer COLLATE Latin1_General_100_BIN2_UTF8 AS varchar(max)) AS varbinary(max));
@@ -217,6 +220,9 @@ AS BEGIN /* outbox routine, version 2, 11 lanes */
             N'AAAAAAAAAAAAAAAAAAAAAA',
             N'AAAAAAAAAAAAAAAAAAAAAA==')
             THEN N'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
+        WHEN @message_id COLLATE Latin1_General_BIN2 IN ('undefined', 'null', 'None', 'NaN', 'Array', 'System.Byte[]') OR SUBSTRING(@message_id, 1, 8) COLLATE Latin1_General_BIN2 = N'[object ' AND DATALENGTH(@message_id) > 16 OR PATINDEX(N'%[^-0-9.eE+]%', @message_id COLLATE Latin1_General_BIN2) = 0
+            AND PATINDEX(N'%[0-9][eE][+0-9]%', @message_id COLLATE Latin1_General_BIN2) > 0 AND PATINDEX(N'%[.+]%', @message_id COLLATE Latin1_General_BIN2) > 0
+            THEN N'message_id looks like an object, a rounded number or a missing value: pass the id itself, as text'
         WHEN COALESCE(HAS_PERMS_BY_NAME(@target, N'OBJECT', N'INSERT'), 0) = 0 THEN CONCAT(N'this user may not insert into ', @target, N', or it is missing: grant the role outbox_consumer')
     END;
     IF @problem IS NOT NULL BEGIN

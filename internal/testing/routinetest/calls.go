@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"database/sql"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -56,11 +57,13 @@ func cancel(f *storetest.Fixture, id string, end func(*sql.Tx) error) (bool, err
 }
 
 // record calls the inbox's routine, and rolls back.
-func record(f *storetest.Fixture) error {
+func record(f *storetest.Fixture) error { return recordID(f, "id") }
+
+func recordID(f *storetest.Fixture, id string) error {
 	e, _ := routine.Of(f.Store)
 	tx := f.Begin()
 	defer tx.Rollback() //nolint:errcheck // only the call matters
-	_, err := e.Record(f.Context(), tx, "consumer", "id")
+	_, err := e.Record(f.Context(), tx, "consumer", id)
 	return err
 }
 
@@ -76,6 +79,14 @@ func migrateWarning(f *storetest.Fixture) string {
 	f.OK(err)
 	f.OK(o.Check(f.Context()))
 	return log.String()
+}
+
+// Outdate creates the fixture's routines with the mark of an older version.
+func Outdate(f *storetest.Fixture) {
+	f.Helper()
+	for _, suffix := range []string{"enqueue_bytes", "enqueue", "cancel", "inbox_record"} {
+		f.OK(Replace(f, suffix, routine.Mark(f.Tables.Lanes), fmt.Sprintf("outbox routine, version 1, %d lanes", f.Tables.Lanes)))
+	}
 }
 
 // Replace drops the fixture's routine with that suffix, and creates it with old replaced in its text. If old is empty,

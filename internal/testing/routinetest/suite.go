@@ -45,6 +45,7 @@ func (s Suite) Run(t *testing.T) {
 	tests := map[string]func(*storetest.Fixture){
 		"AtOnce": atOnce, "Overtaken": overtaken, "Missing": missing, "OtherLanes": otherLanes, "Versions": versions,
 		"UsersOwn": s.usersOwn, "Roles": s.roles, "CallersRights": s.callersRights, "Cancel": s.cancel, "Deadline": deadline,
+		"Upgrade": s.upgrade, "Mangled": mangled,
 	}
 	if s.Trigger != nil {
 		tests["Trigger"] = s.trigger
@@ -151,6 +152,36 @@ func versions(f *storetest.Fixture) {
 	f.Is("created", Install(f), "[]")
 }
 
+// upgrade replaces older routines, which must keep their grants.
+func (s Suite) upgrade(f *storetest.Fixture) {
+	Outdate(f)
+	producer, consumer := f.Role(s.As, conformance.Producer), f.Role(s.As, conformance.Consumer)
+	f.Says(routine.Warnings(f.Context(), f.Store, f.DB), "out of date")
+	f.Is("replaced", Install(f), allRoutines)
+	f.Is("replaced again", Install(f), "[]")
+	f.OK(Call(producer, "k"))
+	f.OK(record(consumer))
+}
+
+// mangled passes what drivers make of objects, long numbers and missing values. Different messages would share such an id.
+func mangled(f *storetest.Fixture) {
+	Install(f)
+	bad := []string{"[object Object]", "[object Promise]", strings.Repeat("[object Object],", 15), "1.79e18", "1.79E18", "-1.79e+18", "1e+21", "1.23457e+006"}
+	for digits := range 17 {
+		bad = append(bad, "9."+strings.Repeat("1", digits+1)+"e18")
+	}
+	for _, text := range bad {
+		f.Says(Call(f, text), "outbox: key looks like")
+	}
+	for _, text := range append(bad, "undefined", "null", "None", "NaN") {
+		f.Says(recordID(f, text), "outbox: message_id looks like")
+	}
+	for _, text := range []string{"1790000000000000001", "1e5", "1234e56", "1.5", "v1.2e3", "1.2e", "+4930123", "3e+012x", "[object]", "nullable", "NULL"} {
+		f.OK(Call(f, text))
+		f.OK(recordID(f, text))
+	}
+}
+
 // usersOwn checks that a routine without the mark is not replaced, dropped or granted.
 func (s Suite) usersOwn(f *storetest.Fixture) {
 	mark := routine.Mark(f.Tables.Lanes)
@@ -165,7 +196,7 @@ func (s Suite) usersOwn(f *storetest.Fixture) {
 // roles applies the grants before and after the routines exist.
 func (s Suite) roles(f *storetest.Fixture) {
 	producer := f.Role(s.As, conformance.Producer)
-	f.Says(migrateWarning(producer), "were not created", s.Remedy, "outbox schema --routines")
+	f.Says(migrateWarning(producer), "were not created or updated", s.Remedy, "outbox schema --routines")
 	Install(f)
 	f.Is("the producer may call without the grant", Call(producer, "k") == nil, s.Public)
 

@@ -101,7 +101,10 @@ SELECT owner, name AS object_name, 1 AS namespace FROM functions UNION ALL SELEC
 CREATE VIEW all_source AS
 SELECT owner, name, type, line, text FROM functions, string_to_table(obj_description(oid, 'pg_proc'), E'\n') WITH ORDINALITY s (text, line);
 
+-- As on Oracle, a second row says only that the statement was ignored, and its text sorts first.
 CREATE VIEW all_errors AS
-SELECT owner, name, type, 'ERROR' AS attribute, substring(prosrc FROM 'PLS-.*') AS text FROM functions WHERE prosrc LIKE 'BEGIN RAISE %';
+SELECT owner, name, type, 'ERROR' AS attribute, 1 AS line, sequence, text
+FROM functions, LATERAL (VALUES (1, substring(prosrc FROM 'PLS-.*')), (2, 'PL/SQL: Statement ignored')) AS e (sequence, text)
+WHERE prosrc LIKE 'BEGIN RAISE %';
 
 GRANT SELECT ON all_objects, all_source, all_errors TO PUBLIC;

@@ -57,6 +57,7 @@ var rules = []rule{
 	rewrite(`(\w+) RAW\((\d+)\)`, `$1 bytea CONSTRAINT `+tooLarge+`$1 CHECK (length($1) <= $2)`),
 
 	// Tables. PostgreSQL caches numbers per session, much as RAC does per instance.
+	rewrite(` LOGGING\s+LOB \([\w, ]+\) STORE AS \(NOCACHE LOGGING\)$`, ``),
 	rewrite(`( USING INDEX)? (INITRANS|PCTFREE|PCTUSED) \d+`, ``),
 	rewrite(`\bUNIQUE \(`, `UNIQUE NULLS NOT DISTINCT (`),
 	rewrite(`^(CREATE (?:UNIQUE )?INDEX) @\d+\.`, `$1 `),

@@ -1,0 +1,91 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// This file keeps producers working when the routines are replaced or lost.
+
+const (
+	routineGrantsSQL = `
+SELECT user, host, proc_priv FROM mysql.procs_priv
+WHERE db = IF(@@lower_case_table_names = 0, ?, LOWER(?)) AND routine_name = ? AND routine_type = 'PROCEDURE' AND proc_priv <> ''`
+
+	triggersSQL = `SELECT trigger_name, action_statement FROM information_schema.triggers WHERE event_object_schema = ?`
+)
+
+var errGrantsLost = errors.New("the server drops a routine's grants when it is replaced, and this user cannot restore them, so the old routines stay")
+
+// replaceRoutine implements [routine.Engine.Replace]. MySQL can only drop a procedure and create it again, so
+// its grants are copied. If the user may not copy them, a routine that still works stays as it is.
+func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r routine.Routine, old routine.Found) ([]string, error) {
+	var st standing
+	if err := s.readSession(ctx, tx, &st); err != nil {
+		return nil, err
+	}
+	if strings.Contains(st.server, "MariaDB") {
+		return []string{strings.Replace(r.Create[0], "CREATE ", "CREATE OR REPLACE ", 1)}, nil
+	}
+	grants, err := routineGrants(ctx, tx, st.schema, r.Name)
+	for i := 0; err == nil && i < len(grants); i++ {
+		err = sqlstore.Exec(ctx, tx, grants[i]) // changes nothing, but proves that the user may
+	}
+	switch denied := isDenied(err) || hasNumber(err, 1044, 1370); { // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
+	case denied && old.Fits(s.tables.Lanes):
+		return nil, fmt.Errorf("%w (%w)", errGrantsLost, err)
+	case denied:
+		grants = nil
+	case err != nil:
+		return nil, err
+	}
+	return slices.Concat([]string{old.Drop}, r.Create, grants), nil
+}
+
+// routineGrants returns the statements that repeat the grants on a procedure.
+func routineGrants(ctx context.Context, tx *sql.Tx, schema, name string) (grants []string, err error) {
+	type grant struct{ user, host, rights string }
+	list, err := sqlstore.Query(ctx, tx, func(g *grant) []any { return []any{&g.user, &g.host, &g.rights} }, routineGrantsSQL, schema, schema, name)
+	for _, g := range list {
+		rights := strings.Replace(g.rights, "Grant", "GRANT OPTION", 1) // the server lists Execute, Alter Routine and Grant
+		grants = append(grants, fmt.Sprintf("GRANT %s ON PROCEDURE %s.%s TO %s@%s", rights, quote(schema), quote(name), quote(g.user), quote(g.host)))
+	}
+	return grants, err
+}
+
+// procedureCall matches a call, with the schema if it names one.
+var procedureCall = regexp.MustCompile(strings.ReplaceAll(`(?i)\bCALL\s*(?:NAME\s*[.]\s*)?NAME`, "NAME", "(`(?:[^`]|``)+`|[^\\s`.(]+)"))
+
+// findTrigger implements [routine.Engine.Caller]. Like [store.foreignKeys], it searches the outbox's database and the
+// session's. The server shows only the triggers of tables that the user has the TRIGGER privilege on.
+func (s *store) findTrigger(ctx context.Context, tx *sql.Tx, name string) (string, error) {
+	var st standing
+	if err := s.readSession(ctx, tx, &st); err != nil {
+		return "", err
+	}
+	is := func(written, name string) bool {
+		return strings.EqualFold(written, name) || strings.EqualFold(written, quote(name))
+	}
+	for _, schema := range slices.Compact([]string{st.schema, st.current}) {
+		triggers, err := sqlstore.Query(ctx, tx, func(t *[2]string) []any { return []any{&t[0], &t[1]} }, triggersSQL, schema)
+		if err != nil {
+			return "", err
+		}
+		for _, t := range triggers {
+			for _, call := range procedureCall.FindAllStringSubmatch(t[1], -1) {
+				if is(call[2], name) && (is(call[1], st.schema) || call[1] == "" && schema == st.schema) {
+					return quote(schema) + "." + quote(t[0]), nil
+				}
+			}
+		}
+	}
+	return "", nil
+}
