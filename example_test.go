@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/relay"
@@ -262,4 +265,234 @@ func ExampleOutbox_Replay() {
 	// published: order-2, replay 0
 	// replayed: 1
 	// published: order-1, replay 1
+}
+
+// Migrate creates the tables, and does nothing if they are current. A service that owns its
+// tables can call it at every start.
+func ExampleOutbox_Migrate() {
+	ctx := context.Background()
+	db, err := sqlite.Open(":memory:")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	o, err := outbox.New(db, sqlite.New(), outbox.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for start := 1; start <= 2; start++ {
+		applied, err := o.Migrate(ctx)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("start %d changed the schema: %t\n", start, len(applied) > 0)
+	}
+	// Output:
+	// start 1 changed the schema: true
+	// start 2 changed the schema: false
+}
+
+// A service that leaves migrations to another tool calls Check at its start. Here its
+// configuration disagrees with the tables.
+func ExampleOutbox_Check() {
+	ctx := context.Background()
+	db := shop(ctx).DB()
+	o, err := outbox.New(db, sqlite.New(), outbox.Config{Lanes: 32})
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = o.Check(ctx) // its text names each problem and the remedy
+	fmt.Println("not ready:", errors.Is(err, outbox.ErrNotReady))
+	// Output: not ready: true
+}
+
+// An Event ties a message type to the Go type of its payload.
+func ExampleEvent() {
+	type Order struct{ Cents int }
+	orderPlaced := outbox.Event[Order]{Topic: "orders", Type: "order.placed"}
+
+	ctx := context.Background()
+	o := shop(ctx)
+	err := o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := orderPlaced.Enqueue(ctx, o, tx, "order-42", Order{Cents: 1999})
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	deliver(ctx, o, func(m relay.Message) error {
+		order, err := orderPlaced.Decode(m.Payload)
+		fmt.Printf("%s decodes to %+v\n", m.Payload, order)
+		return err
+	})
+	// Output: {"Cents":1999} decodes to {Cents:1999}
+}
+
+// A message with a delay waits in the database. Until it is due, Cancel can take it back.
+func ExampleOutbox_Cancel() {
+	ctx := context.Background()
+	o := shop(ctx)
+	reminder := outbox.Message{
+		ID:    uuid.New(), // store it with the order
+		Topic: "orders", Type: "payment.overdue", Delay: 24 * time.Hour,
+	}
+	err := o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := o.Enqueue(ctx, tx, reminder)
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	// The customer pays.
+	err = o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		inTime, err := o.Cancel(ctx, tx, reminder.ID)
+		fmt.Println("canceled:", inTime)
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: canceled: true
+}
+
+// A message whose deadline has passed is recorded as expired, and is not published.
+func ExampleMessage_deadline() {
+	ctx := context.Background()
+	o := shop(ctx)
+	code := outbox.Message{ID: uuid.New(), Topic: "codes", Type: "login", Deadline: time.Now().Add(-time.Hour)}
+	err := o.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := o.Enqueue(ctx, tx, code)
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	deliver(ctx, o, func(m relay.Message) error {
+		fmt.Println("published:", m.Type)
+		return nil
+	})
+
+	states, err := o.Find(ctx, code.ID)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(states[0].State)
+	// Output: expired
+}
+
+// With revisions, the outbox numbers each key's messages without gaps, so that a consumer
+// can detect a missing one.
+func ExampleConfig_revisions() {
+	ctx := context.Background()
+	o, err := outbox.New(shop(ctx).DB(), sqlite.New(), outbox.Config{Revisions: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	place(ctx, o, "order-1", "order-2", "order-1")
+	deliver(ctx, o, func(m relay.Message) error {
+		fmt.Println(m.Key, "revision", m.Revision)
+		return nil
+	})
+	// Unordered output:
+	// order-1 revision 1
+	// order-1 revision 2
+	// order-2 revision 1
+}
+
+// Stats counts the messages by state. It needs no running relay.
+func ExampleOutbox_Stats() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "order-1", "order-2")
+	stats, err := o.Stats(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%d ready, %d in retry, %d dead\n", stats.Ready, stats.Retry, stats.Dead)
+	// Output: 2 ready, 0 in retry, 0 dead
+}
+
+// Purge deletes messages that have been done for some time. Relays do that by themselves
+// after their retention.
+func ExampleOutbox_Purge() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "order-1", "order-2")
+	deliver(ctx, o, func(relay.Message) error { return nil })
+	n, err := o.Purge(ctx, 72*time.Hour, 0)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("older than three days:", n)
+	// Output: older than three days: 0
+}
+
+// Erase removes the content of a key's messages. It leaves those that are still to be
+// delivered, so call it again if Left is above 0.
+func ExampleOutbox_Erase() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "customer-7", "customer-7")
+	deliver(ctx, o, func(relay.Message) error { return nil })
+	place(ctx, o, "customer-7")
+
+	erasure, err := o.Erase(ctx, "customer-7")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%d erased, %d left\n", erasure.Erased, erasure.Left)
+	// Output: 2 erased, 1 left
+}
+
+// A pause keeps a topic's messages in the database until an operator resumes it.
+func ExampleOperator_Pause() {
+	ctx := context.Background()
+	o := shop(ctx)
+	publish := func(m relay.Message) error {
+		fmt.Println("published:", m.Key)
+		return nil
+	}
+	operator, err := o.As("on-call", "the warehouse is closed") // who and why, for the audit
+	if err != nil {
+		log.Fatal(err)
+	}
+	orders := outbox.Scope{Topic: "orders"}
+
+	if err := operator.Pause(ctx, orders, 0); err != nil {
+		log.Fatal(err)
+	}
+	place(ctx, o, "order-1")
+	deliver(ctx, o, publish)
+
+	resumed, err := operator.Resume(ctx, orders)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("resumed:", resumed)
+	deliver(ctx, o, publish)
+	// Output:
+	// resumed: true
+	// published: order-1
+}
+
+// A pace limits how many of a topic's messages all relays together try in a second.
+func ExampleOperator_Pace() {
+	ctx := context.Background()
+	o := shop(ctx)
+	operator, err := o.As("on-call", "the partner's quota")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := operator.Pace(ctx, outbox.Scope{Topic: "partner"}, 50); err != nil {
+		log.Fatal(err)
+	}
+	controls, err := o.Controls(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, c := range controls {
+		fmt.Println(c.Topic, "is limited to", c.Rate, "a second")
+	}
+	// Output: partner is limited to 50 a second
 }
