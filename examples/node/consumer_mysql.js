@@ -11,7 +11,8 @@ async function pack(event) {
   const conn = await pool.getConnection();
   try {
     await conn.beginTransaction();
-    await conn.execute("CALL outbox_inbox_record('packing', ?, @is_new)", [event.id]);
+    // Without the cast, one numeric id would make MySQL round all later ones on this statement.
+    await conn.execute("CALL outbox_inbox_record('packing', CAST(? AS CHAR), @is_new)", [event.id]);
     const [[{ isNew }]] = await conn.query("SELECT @is_new AS isNew");
     if (isNew) {
       await conn.execute(

@@ -12,7 +12,7 @@ async function addItem(pool, orderId, item, note = "") {
       [orderId],
     );
     await conn.execute(
-      "CALL outbox_enqueue('orders', ?, 'item.added', ?, NULL, @id)",
+      "CALL outbox_enqueue('orders', CAST(? AS CHAR), 'item.added', ?, NULL, @id)",
       [orderId, JSON.stringify({ item, note })],
     );
     const [[{ id }]] = await conn.query("SELECT @id AS id");

@@ -13,7 +13,8 @@
 --
 -- To migrate takes CREATE TABLE, CREATE SEQUENCE and a quota in the user's own schema,
 -- and CREATE ANY TABLE, CREATE ANY INDEX, CREATE ANY SEQUENCE, SELECT ANY TABLE, INSERT
--- ANY TABLE, UPDATE ANY TABLE, ALTER ANY TABLE and SELECT ANY SEQUENCE in another.
+-- ANY TABLE, UPDATE ANY TABLE, ALTER ANY TABLE and SELECT ANY SEQUENCE in another. The
+-- optional routines take CREATE PROCEDURE, or CREATE ANY PROCEDURE in another schema.
 --
 -- To let relays and operators notice a counter that is behind, also grant them SELECT on
 -- the sequences that ALL_TAB_IDENTITY_COLS lists for these tables.
