@@ -128,10 +128,12 @@ func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (l
 func routineRemedy(err error) string {
 	switch {
 	case errors.Is(err, errGrantsLost):
-		return "run `outbox migrate` as a user with SELECT on mysql.procs_priv and the GRANT OPTION; or drop the routines, migrate, and grant them again"
+		return "run `outbox migrate` as a user with CREATE ROUTINE and the GRANT OPTION on the database, and SELECT on mysql.procs_priv; or drop the routines, migrate, and grant them again"
 	case hasNumber(err, 1044, 1370): // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
 		return "unless they exist and this user cannot see them, run `outbox migrate` as a user with CREATE ROUTINE, and ALTER ROUTINE to replace one, " +
 			"or let one run the output of `outbox schema --routines`"
+	case hasNumber(err, 1227): // ER_SPECIFIC_ACCESS_DENIED_ERROR
+		return "an administrator created them, so run `outbox migrate` as one"
 	case hasNumber(err, 1304): // ER_SP_ALREADY_EXISTS
 		return "this user cannot see that procedure, or its name differs only in case; if it is not the outbox's, rename it and migrate again"
 	}

@@ -1,13 +1,16 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -23,7 +26,7 @@ WHERE db = IF(@@lower_case_table_names = 0, ?, LOWER(?)) AND routine_name = ? AN
 	triggersSQL = `SELECT trigger_name, action_statement FROM information_schema.triggers WHERE event_object_schema = ?`
 )
 
-var errGrantsLost = errors.New("the server drops a routine's grants when it is replaced, and this user cannot restore them, so the old routines stay")
+var errGrantsLost = errors.New("this user cannot create the routines again with their grants, so the old routines stay")
 
 // replaceRoutine implements [routine.Engine.Replace]. MySQL can only drop a procedure and create it again, so
 // its grants are copied. If the user may not copy them, a routine that still works stays as it is.
@@ -35,9 +38,9 @@ func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r routine.Routin
 	if strings.Contains(st.server, "MariaDB") {
 		return []string{strings.Replace(r.Create[0], "CREATE ", "CREATE OR REPLACE ", 1)}, nil
 	}
-	grants, err := routineGrants(ctx, tx, st.schema, r.Name)
-	for i := 0; err == nil && i < len(grants); i++ {
-		err = sqlstore.Exec(ctx, tx, grants[i]) // changes nothing, but proves that the user may
+	grants, err := sqlstore.Query(ctx, tx, func(g *grant) []any { return []any{&g.user, &g.host, &g.rights} }, routineGrantsSQL, st.schema, st.schema, r.Name)
+	if err == nil {
+		err = s.rehearse(ctx, tx, grants)
 	}
 	switch denied := isDenied(err) || hasNumber(err, 1044, 1370); { // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
 	case denied && old.Fits(s.tables.Lanes):
@@ -47,18 +50,37 @@ func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r routine.Routin
 	case err != nil:
 		return nil, err
 	}
-	return slices.Concat([]string{old.Drop}, r.Create, grants), nil
+	return slices.Concat([]string{old.Drop}, r.Create, grantAll(grants, strings.TrimPrefix(old.Drop, "DROP PROCEDURE "))), nil
 }
 
-// routineGrants returns the statements that repeat the grants on a procedure.
-func routineGrants(ctx context.Context, tx *sql.Tx, schema, name string) (grants []string, err error) {
-	type grant struct{ user, host, rights string }
-	list, err := sqlstore.Query(ctx, tx, func(g *grant) []any { return []any{&g.user, &g.host, &g.rights} }, routineGrantsSQL, schema, schema, name)
-	for _, g := range list {
-		rights := strings.Replace(g.rights, "Grant", "GRANT OPTION", 1) // the server lists Execute, Alter Routine and Grant
-		grants = append(grants, fmt.Sprintf("GRANT %s ON PROCEDURE %s.%s TO %s@%s", rights, quote(schema), quote(name), quote(g.user), quote(g.host)))
+// rehearse proves on a procedure of its own that the user may create one and make the grants. A grant on the
+// old routine would prove nothing, because the user's rights on it end with it.
+func (s *store) rehearse(ctx context.Context, tx *sql.Tx, grants []grant) error {
+	name := s.object("try_" + rand.Text()[:8])
+	err := sqlstore.Exec(ctx, tx, "CREATE PROCEDURE "+name+"() SQL SECURITY INVOKER DO 0")
+	if err != nil {
+		return err
 	}
-	return grants, err
+	for _, statement := range grantAll(grants, name) {
+		if err = sqlstore.Exec(ctx, tx, statement); err != nil {
+			break
+		}
+	}
+	again, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	return cmp.Or(err, sqlstore.Exec(again, tx, "DROP PROCEDURE "+name))
+}
+
+// A grant is a row of mysql.procs_priv. Its rights are some of Execute, Alter Routine and Grant.
+type grant struct{ user, host, rights string }
+
+// grantAll returns the statements that make the grants on a procedure.
+func grantAll(grants []grant, procedure string) (statements []string) {
+	for _, g := range grants {
+		rights := strings.Replace(g.rights, "Grant", "GRANT OPTION", 1)
+		statements = append(statements, fmt.Sprintf("GRANT %s ON PROCEDURE %s TO %s@%s", rights, procedure, quote(g.user), quote(g.host)))
+	}
+	return statements
 }
 
 // procedureCall matches a call, with the schema if it names one.

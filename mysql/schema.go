@@ -139,12 +139,16 @@ func (st *standing) recorded() int {
 }
 
 // findUnseen marks the tables that the user has no grant on. The information schema hides those whether or not they
-// exist. It does not try the tables of optional steps, because older grants leave them out.
+// exist. It tries the tables of optional steps only if the version must be derived from them, because older grants leave them out.
 func (s *store) findUnseen(ctx context.Context, tx *sql.Tx, st *standing) error {
 	if len(st.engines) == 0 {
 		return nil
 	}
-	required := sqlstore.UpTo(min(st.Meta().Version, sqlstore.Required), sqlstore.TableNames)
+	version := st.Meta().Version
+	if st.Row != nil {
+		version = min(version, sqlstore.Required)
+	}
+	required := sqlstore.UpTo(version, sqlstore.TableNames)
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
 		if st.Tables[table] != diagnose.Absent {
 			continue

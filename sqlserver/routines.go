@@ -26,7 +26,8 @@ var routineMacros = []struct {
 	{regexp.MustCompile(`\{check (\w+) (\d+)}`), `WHEN DATALENGTH(@raw_$1) > $2 THEN CONCAT(N'$1 has ', DATALENGTH(@raw_$1), N' bytes, the limit is $2')
         WHEN CHARINDEX(NCHAR(0), @$1 {binary}) > 0 THEN N'$1 contains a NUL character: remove it'`},
 	{regexp.MustCompile(`\{is mangled (@\w+)}`), `SUBSTRING($1, 1, 8) {binary} = N'[object ' AND DATALENGTH($1) > 16 OR PATINDEX(N'%[^-0-9.eE+]%', $1 {binary}) = 0
-            AND PATINDEX(N'%[0-9][eE][+0-9]%', $1 {binary}) > 0 AND PATINDEX(N'%[.+]%', $1 {binary}) > 0`},
+            AND PATINDEX(N'%[0-9][eE][+0-9]%', $1 {binary}) > 0 AND PATINDEX(N'%[.+]%', $1 {binary}) > 0
+            AND SUBSTRING(REPLACE($1 {binary}, N'-', N''), 2, 1) IN (N'.', N'e', N'E')`},
 	{regexp.MustCompile(`\{check hex}`), `WHEN DATALENGTH(@hex) <> 64 OR PATINDEX(N'%[^0-9A-Fa-f]%', @hex {binary}) > 0 ` +
 		`THEN N'id is not a UUID: pass it as text or as a uniqueidentifier'`},
 }

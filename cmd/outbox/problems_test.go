@@ -76,6 +76,9 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 		if r := s.Run(nil, "health"); r.Code != cli.ExitFailed || !strings.Contains(r.String(), "outbox migrate") || strings.Contains(r.String(), "do not exist") {
 			t.Errorf("health ended with %v, want a failure that advises outbox migrate and does not call the tables missing", r)
 		}
+		if r := s.Run(nil, "status"); !strings.Contains(r.Out, ", 5 lanes, ") {
+			t.Errorf("status ended with %v, want the schema's number of lanes", r)
+		}
 		if out := s.Says(cli.ExitOK, "migrate", "5 lanes", "repaired: "); strings.Contains(out, "outbox migrate") {
 			t.Errorf("after a repair, migrate still advises running migrate: %s", out)
 		}

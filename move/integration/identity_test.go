@@ -205,3 +205,18 @@ func TestTableNamedMove(t *testing.T) {
 	fails(t, from, to, plain, nil, "is not ours")
 	exec(t, from, "DROP TABLE {name:move}")
 }
+
+// Restoring the source's lanes would let a relay publish the messages that have moved.
+func TestMigrateLeavesLanesOfMovedOutbox(t *testing.T) {
+	from, to := pair(t, "sqlite", "sqlite")
+	moves(t, from, to, plain)
+	for _, box := range []*outbox.Outbox{from, to} {
+		exec(t, box, "DELETE FROM {lane}")
+		if _, err := box.Migrate(t.Context()); err == nil || !strings.Contains(err.Error(), "outbox move") || box.Check(t.Context()) == nil {
+			t.Fatalf("Migrate returned %v, want a refusal that names the move, and no repair", err)
+		}
+	}
+	exec(t, to, "INSERT INTO {lane} (lane) VALUES (0)")
+	_, err := to.Migrate(t.Context())
+	must(t, errors.Join(err, to.Check(t.Context())))
+}

@@ -19,6 +19,16 @@ func TestLostID(t *testing.T) {
 	})
 }
 
+// Without its row, meta must not get a version whose tables are incomplete.
+func TestLostRowAndOptionalTable(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`DROP TABLE {relay}`)
+		f.Exec(`DELETE FROM {meta}`)
+		_, err := f.Store.Migrate(t.Context(), f.DB)
+		f.Says(err, "{relay} missing")
+	})
+}
+
 // TestNotOurs puts a user's table or view under each of the outbox's names.
 func TestNotOurs(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {

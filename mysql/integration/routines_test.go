@@ -46,20 +46,37 @@ func TestRoutinesNeedNoSuper(t *testing.T) {
 	})
 }
 
-// TestRoutinesKeepUnknownGrants upgrades as a user that cannot read the grants on the routines. MySQL must keep the old ones.
+// TestRoutinesKeepUnknownGrants upgrades as a user that lacks one right after another. MySQL must keep the old routines
+// until the user can create them again with their grants.
 func TestRoutinesKeepUnknownGrants(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		routinetest.Outdate(&f.Fixture)
-		producer := f.Role(as(t, &containers.Server{DSN: f.DSN}, without), conformance.Producer)
 		user, dsn := f.newUser("")
 		f.Exec("GRANT ALL ON {schema}.* TO " + user)
-		created, warning := routine.Install(t.Context(), f.Store, f.Open(dsn))
-		if f.isMariaDB() {
-			f.Is("routines replaced, and the warning", []any{len(created), warning}, "[4 ]")
-		} else {
-			f.Says(warning, "the old routines stay", "mysql.procs_priv")
+		owner := f.Fixture
+		owner.DB = f.Open(dsn)
+		routinetest.Outdate(&owner)
+		producer := f.Role(as(t, &containers.Server{DSN: f.DSN}, without), conformance.Producer)
+		changes := [][]string{
+			nil,
+			{"GRANT SELECT ON mysql.procs_priv TO %s", "GRANT EXECUTE, ALTER ROUTINE ON PROCEDURE {schema}.outbox_enqueue TO %s WITH GRANT OPTION"},
+			{"GRANT GRANT OPTION ON {schema}.* TO %s", "REVOKE CREATE ROUTINE ON {schema}.* FROM %s"},
+			{"GRANT CREATE ROUTINE ON {schema}.* TO %s"},
 		}
-		f.OK(routinetest.Call(producer, "k"))
+		if f.isMariaDB() {
+			changes = changes[:1]
+		}
+		for i, statements := range changes {
+			for _, statement := range statements {
+				f.Exec(fmt.Sprintf(statement, user))
+			}
+			if created, warning := routine.Install(t.Context(), f.Store, f.Open(dsn)); i == len(changes)-1 {
+				f.Is("routines replaced, and the warning", []any{len(created), warning}, "[4 ]")
+			} else {
+				f.Says(warning, "the old routines stay", "mysql.procs_priv")
+			}
+			f.OK(routinetest.Call(producer, "k"))
+			f.Is("routines", f.Count(`SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = ?`, f.Tables.Schema), 4)
+		}
 	})
 }
 

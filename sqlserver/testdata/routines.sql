@@ -31,6 +31,7 @@ AS BEGIN /* outbox routine, version 3, 11 lanes */
         WHEN CHARINDEX(NCHAR(0), @key COLLATE Latin1_General_BIN2) > 0 THEN N'key contains a NUL character: remove it'
         WHEN SUBSTRING(@key, 1, 8) COLLATE Latin1_General_BIN2 = N'[object ' AND DATALENGTH(@key) > 16 OR PATINDEX(N'%[^-0-9.eE+]%', @key COLLATE Latin1_General_BIN2) = 0
             AND PATINDEX(N'%[0-9][eE][+0-9]%', @key COLLATE Latin1_General_BIN2) > 0 AND PATINDEX(N'%[.+]%', @key COLLATE Latin1_General_BIN2) > 0
+            AND SUBSTRING(REPLACE(@key COLLATE Latin1_General_BIN2, N'-', N''), 2, 1) IN (N'.', N'e', N'E')
             THEN N'key looks like an object or a rounded number: pass the key itself, as text'
         WHEN DATALENGTH(@raw_type) > 255 THEN CONCAT(N'type has ', DATALENGTH(@raw_type), N' bytes, the limit is 255')
         WHEN CHARINDEX(NCHAR(0), @type COLLATE Latin1_General_BIN2) > 0 THEN N'type contains a NUL character: remove it'
@@ -222,6 +223,7 @@ AS BEGIN /* outbox routine, version 3, 11 lanes */
             THEN N'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with'
         WHEN @message_id COLLATE Latin1_General_BIN2 IN ('undefined', 'null', 'None', 'NaN', 'Array', 'System.Byte[]') OR SUBSTRING(@message_id, 1, 8) COLLATE Latin1_General_BIN2 = N'[object ' AND DATALENGTH(@message_id) > 16 OR PATINDEX(N'%[^-0-9.eE+]%', @message_id COLLATE Latin1_General_BIN2) = 0
             AND PATINDEX(N'%[0-9][eE][+0-9]%', @message_id COLLATE Latin1_General_BIN2) > 0 AND PATINDEX(N'%[.+]%', @message_id COLLATE Latin1_General_BIN2) > 0
+            AND SUBSTRING(REPLACE(@message_id COLLATE Latin1_General_BIN2, N'-', N''), 2, 1) IN (N'.', N'e', N'E')
             THEN N'message_id looks like an object, a rounded number or a missing value: pass the id itself, as text'
         WHEN COALESCE(HAS_PERMS_BY_NAME(@target, N'OBJECT', N'INSERT'), 0) = 0 THEN CONCAT(N'this user may not insert into ', @target, N', or it is missing: grant the role outbox_consumer')
     END;

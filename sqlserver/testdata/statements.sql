@@ -355,7 +355,7 @@ ALTER TABLE [a]]b[].[]]]]; -- '_meta] ADD step int NULL CONSTRAINT []]]]; -- '_m
 -- table is invisible to a role that has no privilege on it.
 --
 -- Migrating needs CREATE TABLE in the database and ALTER on the schema, or CREATE SCHEMA if
--- the schema is missing.
+-- the schema is missing. The optional routines also need CREATE PROCEDURE.
 
 -- producer: services that enqueue, with the library or a plain INSERT. It reads the number
 -- of lanes, and Check reads the lane rows.

@@ -176,7 +176,7 @@ func mangled(f *storetest.Fixture) {
 	for _, text := range append(bad, "undefined", "null", "None", "NaN") {
 		f.Says(recordID(f, text), "outbox: message_id looks like")
 	}
-	for _, text := range []string{"1790000000000000001", "1e5", "1234e56", "1.5", "v1.2e3", "1.2e", "+4930123", "3e+012x", "[object]", "nullable", "NULL"} {
+	for _, text := range []string{"1790000000000000001", "1e5", "1234e56", "1.5", "v1.2e3", "1.2e", "12.34e56", "2024-01-01.1e5", "+4930123", "3e+012x", "[object]", "nullable", "NULL"} {
 		f.OK(Call(f, text))
 		f.OK(recordID(f, text))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
 )
 
 // Migrate is the command outbox migrate.
@@ -29,7 +30,7 @@ It then creates the routines that producers in other languages call, if they are
 missing or out of date. If the user may not create them, it only warns.
 
 It also makes and reports two repairs: it raises counters that lag after a copy of
-the database, and restores the lane and meta rows after all tables were truncated.
+the database, and restores lost rows of the lane and meta tables.
 
 --partition-done day partitions the done table by UTC day and keeps its rows. Relays
 then drop whole days after the retention, which frees their space. See
@@ -98,7 +99,7 @@ func canPartition(e database.Engine, t database.Target) error {
 
 func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (scope.Reply, error) {
 	// Outbox.Migrate only warns if it lacks permission for an optional step. The command must fail instead.
-	applied, err := o.Store().Migrate(ctx, o.DB())
+	applied, err := sqlmove.Migrate(ctx, o.Store(), o.DB())
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)
 	}

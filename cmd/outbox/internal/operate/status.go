@@ -235,7 +235,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
 		Ready: s.Ready, Scheduled: s.Scheduled, Retry: s.Retry, Shelved: s.Shelved, Held: s.Held, Dead: s.Dead,
 		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(), waitsReport: waitsJSON(waits),
-		Lanes: s.LanesTotal, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
+		Lanes: o.Found.Lanes, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
 		Problems:  append([]string{}, o.Problems(o.Found)...),
 		Warnings:  append(controlWarnings(o, controls), survey.Warnings(ctx, o.Outbox, o.Found)...),
 		Advice:    []string{},
