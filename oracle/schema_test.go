@@ -42,7 +42,7 @@ func TestLOBsAreLogged(t *testing.T) {
 	}
 	lob := regexp.MustCompile(`(?m)^ +(\w+) +[BC]LOB\b`)
 	for _, step := range bound.Steps() {
-		for _, statement := range strings.Split(step.SQL, ";\n") {
+		for statement := range strings.SplitSeq(step.SQL, ";\n") {
 			var columns []string
 			for _, match := range lob.FindAllStringSubmatch(statement, -1) {
 				columns = append(columns, match[1])
