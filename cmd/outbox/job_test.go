@@ -158,7 +158,7 @@ func TestManyOutboxesByPattern(t *testing.T) {
 
 	s = shellOver(t, "tenants: {dsn-env: PG, publish: 'discard:', schema: '"+name+"_*'}")
 	s.Env["PG"] = dsn
-	base, _, _ := serving(t, s, "--http", "127.0.0.1:0")
+	base, _, _ := serving(t, s, "--config", s.Env["OUTBOX_CONFIG"], "--http", "127.0.0.1:0")
 	awaitStatus(t, base+"/readyz?outbox=tenants", http.StatusOK)
 	awaitStatus(t, base+"/readyz?outbox=tenant", http.StatusServiceUnavailable)
 

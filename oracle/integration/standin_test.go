@@ -143,6 +143,7 @@ func TestEveryStatementIsExecuted(t *testing.T) {
 		f.Clear()
 	}
 	f.Exec(`TRUNCATE TABLE {meta}`)
+	f.Exec(`TRUNCATE TABLE {lane}`)
 	f.Migrate()
 	unqualified := f.in(t)
 	unqualified.Tables.Schema = ""

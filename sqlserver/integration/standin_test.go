@@ -84,6 +84,11 @@ func TestEveryStatementRuns(t *testing.T) {
 		part()
 		f.Clear()
 	}
+	unqualified := f.in(t) // Inspect checks where its names lead
+	unqualified.Tables.Schema, unqualified.Tables.Prefix = "", "p"+storetest.Random()
+	unqualified.Bind()
+	unqualified.Migrate()
+	unqualified.Inspect()
 	f.Exec(`DROP TABLE {control}`) // polls now go without the stamp
 	_, err := f.Store.Poll(t.Context(), f.DB, "me", 1)
 	f.OK(err)
