@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/step"
 )
 
 // Stats holds counts of messages and lanes.
@@ -41,7 +41,7 @@ const adminBatch = 500
 // Stats counts messages and lanes. Each count stops at [DefaultCount], so the call is cheap with any backlog.
 // The counts stop at a lower number if they would exceed the server's statement timeout.
 func (o *Outbox) Stats(ctx context.Context) (Stats, error) {
-	s, _, err := new(step.Size).Stats(ctx, o.store, o.db, DefaultCount)
+	s, _, err := new(batchsize.Size).Stats(ctx, o.store, o.db, DefaultCount)
 	return s, o.wrap("stats", err)
 }
 
@@ -59,7 +59,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 		return nil, fmt.Errorf("parked: %w", err)
 	}
 	var list []Parked
-	_, err = new(step.Size).All(ctx, o.store, limit, limit, func(n int) (int, error) {
+	_, err = new(batchsize.Size).All(ctx, o.store, limit, limit, func(n int) (int, error) {
 		page, err := o.store.Parked(ctx, o.db, d, after, n)
 		if err != nil || len(page) == 0 {
 			return 0, err
@@ -113,7 +113,7 @@ func (o *Outbox) supports(f Filter) error {
 // inSteps calls do until it changes fewer messages than asked for, or until the total reaches limit (0 means
 // no limit). It sizes the steps to stay within the server's statement and lock timeouts.
 func (o *Outbox) inSteps(ctx context.Context, limit int, do func(n int) (int, error)) (int, error) {
-	return step.Run(ctx, o.dialect, o.store, adminBatch, limit, do)
+	return batchsize.Run(ctx, o.dialect, o.store, adminBatch, limit, do)
 }
 
 // Requeueable counts the messages that [Outbox.Requeue] would change, up to limit (0

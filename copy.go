@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/expiry"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -66,11 +66,11 @@ func (c *copier) copyOf(ctx context.Context, d *sqlkey.Done, id uuid.UUID, named
 	}
 	content, found, err := c.contents.ViewContent(ctx, c.o.db, d.ID, !c.dryRun)
 	headers := make(map[string]string)
-	if !found || json.Unmarshal([]byte(content.Headers), &headers) != nil || headers == nil || headers[received.ReplayOf] != "" && !named {
+	if !found || json.Unmarshal([]byte(content.Headers), &headers) != nil || headers == nil || headers[reserved.ReplayOf] != "" && !named {
 		return nil, err // it was purged or erased, or no relay could publish it
 	}
 	delete(headers, expiry.Header)
-	headers[received.ReplayOf] = uuid.UUID(d.ID).String()
+	headers[reserved.ReplayOf] = uuid.UUID(d.ID).String()
 	encoded, err := json.Marshal(headers)
 	m := &dialect.Message{
 		Lane: dialect.LaneOfID(id, c.o.tables.Lanes), ID: id, Topic: d.Topic, Key: d.Key, Type: d.Type,

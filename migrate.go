@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // Migrate creates or upgrades the tables and returns the versions it applied. On
@@ -24,7 +24,7 @@ func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
 	if err != nil {
 		return applied, o.wrap("migrate", err)
 	}
-	if _, warning := routine.Install(ctx, o.store, o.db); warning != "" {
+	if _, warning := sqlroutine.Install(ctx, o.store, o.db); warning != "" {
 		o.warn(ctx, warning)
 	}
 	return applied, nil

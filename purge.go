@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // Purge deletes up to limit done messages (0 means all) that were settled at least olderThan
@@ -28,7 +28,7 @@ func (o *Outbox) Purgeable(ctx context.Context, olderThan time.Duration) (int, e
 		return 0, fmt.Errorf("purge: %w", &InvalidError{Field: "older than", Reason: "is an age: give a duration of 0 or more"})
 	}
 	var n int
-	err := new(step.Size).Do(ctx, o.store, DefaultCount, func(limit int) (err error) {
+	err := new(batchsize.Size).Do(ctx, o.store, DefaultCount, func(limit int) (err error) {
 		n, err = o.store.Purgeable(ctx, o.db, olderThan, limit)
 		return err
 	})

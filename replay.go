@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // Replay publishes done messages again, oldest first. Each returns to ready with the same id,
@@ -108,7 +108,7 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 		err := r.wait(ctx)
 		if err == nil {
 			err = r.size.Do(ctx, o.store, n, func(n int) error {
-				return step.Insist(ctx, o.dialect, func() error {
+				return batchsize.Insist(ctx, o.dialect, func() error {
 					did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
 						return do(ctx, o.db, d, cursor, n)
 					})
@@ -132,7 +132,7 @@ func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (
 type replay struct {
 	limit, rate, done int
 	began             time.Time
-	size              step.Size
+	size              batchsize.Size
 }
 
 // next returns the size of the next step. With a rate, a step holds the messages of a tenth of a second.

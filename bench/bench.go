@@ -8,7 +8,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench"
 )
 
 // These types describe the input of a run.

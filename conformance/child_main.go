@@ -16,7 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -93,7 +93,7 @@ func childMain(stdin io.Reader, stdout io.Writer, reopen Reopen) error {
 		cancel()
 	}()
 
-	tapped := tap.Open(db, tap.Hooks{Before: w.beforeStatement, After: w.afterStatement})
+	tapped := sqlhook.Open(db, sqlhook.Hooks{Before: w.beforeStatement, After: w.afterStatement})
 	defer tapped.Close()
 	tapped.SetMaxIdleConns(5)
 	box, err := outbox.New(tapped, hooked(d, hooks{before: w.before, after: w.after}), configOf(spec.Tables))
@@ -263,14 +263,14 @@ func (w *worker) after(_ context.Context, o op, ok bool, err error) error {
 	return err
 }
 
-func (w *worker) beforeStatement(s tap.Statement) error {
+func (w *worker) beforeStatement(s sqlhook.Statement) error {
 	if s.Kind == "commit" && opOf(s.Ctx) == "settle" {
 		w.at(inSettle)
 	}
 	return nil
 }
 
-func (w *worker) afterStatement(s tap.Statement, err error) error {
+func (w *worker) afterStatement(s sqlhook.Statement, err error) error {
 	if (s.Kind == "exec" || s.Kind == "query") && !s.InTx && opOf(s.Ctx) == "settle" {
 		w.at(inSettle)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 )
 
 // A cutter breaks a pool's connection at a chosen step.
@@ -28,7 +28,7 @@ func (t *trial) cuttable() (cutter, *sql.DB, dialect.Dialect) {
 		return p, db, t.target.Dialect
 	}
 	s := &statementCutter{}
-	db := tap.Open(t.open(), tap.Hooks{Before: s.before, After: s.after})
+	db := sqlhook.Open(t.open(), sqlhook.Hooks{Before: s.before, After: s.after})
 	return s, t.adopt(db), hooked(t.target.Dialect, hooks{})
 }
 
@@ -54,7 +54,7 @@ func (s *statementCutter) Armed() bool {
 	return s.left > 0
 }
 
-func (s *statementCutter) before(tap.Statement) error {
+func (s *statementCutter) before(sqlhook.Statement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.left == 0 {
@@ -68,7 +68,7 @@ func (s *statementCutter) before(tap.Statement) error {
 	return nil
 }
 
-func (s *statementCutter) after(_ tap.Statement, err error) error {
+func (s *statementCutter) after(_ sqlhook.Statement, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.now {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/expiry"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
 // fate is the outcome of the transaction that wrote a message, unless the message was withdrawn later.
@@ -190,7 +190,7 @@ func sumOf(m *outbox.Message) [sha256.Size]byte {
 		maps.Copy(headers, m.Headers)
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		if name != received.Via { // a receiver adds it
+		if name != reserved.Via { // a receiver adds it
 			add(name)
 			add(headers[name])
 		}

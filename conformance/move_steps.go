@@ -14,8 +14,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/scenario"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/move"
 )
 
@@ -40,7 +40,7 @@ func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop fun
 	var boxes [2]*outbox.Outbox
 	for i, box := range []*outbox.Outbox{from, to} {
 		s := &stepper{attempt: a, side: []string{"source", "target"}[i], stop: stop}
-		db := tap.Open(box.DB(), tap.Hooks{Before: s.before})
+		db := sqlhook.Open(box.DB(), sqlhook.Hooks{Before: s.before})
 		defer db.Close()
 		var err error
 		if boxes[i], err = outbox.New(db, stepDialect{box.Dialect(), s}, configOf(box.Tables())); err != nil {
@@ -121,7 +121,7 @@ func (s *stepper) at(name string) error {
 	return inject(dialect.OutcomeUnknown, name)
 }
 
-func (s *stepper) before(st tap.Statement) error {
+func (s *stepper) before(st sqlhook.Statement) error {
 	if name := opOf(st.Ctx); name != "" && st.InTx && st.Kind != "rollback" {
 		if s.statements--; s.statements == 0 || st.Kind == "commit" {
 			return s.at("inside " + name)

@@ -3,7 +3,7 @@ package conformance
 import (
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/proxy"
+	"github.com/outbox-suite/outbox/internal/harness/proxy"
 )
 
 // proxied returns a TCP proxy to the server and a pool that uses it. The proxy closes after the

@@ -17,7 +17,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/scenario"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
 // message returns a message with the key's next revision and a random payload. An empty key

@@ -12,7 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -111,7 +111,7 @@ func (t *trial) produceBesideOpenPurge() (purged int) {
 	r.stop()
 
 	commit := t.gate()
-	db := t.adopt(tap.Open(t.open(), tap.Hooks{Before: func(s tap.Statement) error {
+	db := t.adopt(sqlhook.Open(t.open(), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
 		if s.Kind == "commit" {
 			commit.pass(t.ctx)
 		}

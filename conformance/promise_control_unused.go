@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -18,7 +18,7 @@ var unusedIsFree = Scenario{
 	run: func(t *trial) {
 		const n = 20
 		var apart, calls atomic.Int64
-		db := t.adopt(tap.Open(t.as(&t.tables, Relay), tap.Hooks{Before: func(s tap.Statement) error {
+		db := t.adopt(sqlhook.Open(t.as(&t.tables, Relay), sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
 			// A poll may read the controls only in a statement that reads the lanes too.
 			if text := strings.ToLower(s.SQL); opOf(s.Ctx) == "poll" && strings.Contains(text, "_control") && !strings.Contains(text, "_lane") {
 				apart.Add(1)

@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -30,7 +30,7 @@ var clockSkew = Scenario{
 		for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 			t.do("had a program's clock wrong by %v", skew)
 			leaks := &instantFinder{}
-			own := tap.Open(t.open(), tap.Hooks{Before: leaks.look})
+			own := sqlhook.Open(t.open(), sqlhook.Hooks{Before: leaks.look})
 			d := shifted{t.target.Dialect, skew}
 			box := t.newBox(own, d)
 
@@ -183,7 +183,7 @@ type instantFinder struct {
 }
 
 // look is a hook that runs before each statement.
-func (l *instantFinder) look(s tap.Statement) error {
+func (l *instantFinder) look(s sqlhook.Statement) error {
 	if read, ok := s.Ctx.Value(purgeKey{}).(*bool); ok {
 		if *read && s.Kind == "exec" {
 			return nil

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/tap"
+	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 )
 
 // fenceHoldsTheLane settles under an expired lease while another owner claims the lane
@@ -62,7 +62,7 @@ func (t *trial) claimedBefore(step int, name string, settlement func(rows []dial
 	claimed := make(chan struct{})
 	early := false // the claim returned before the settle resumed
 	steps := 0
-	db := t.adopt(tap.Open(t.open(), tap.Hooks{Before: func(tap.Statement) error {
+	db := t.adopt(sqlhook.Open(t.open(), sqlhook.Hooks{Before: func(sqlhook.Statement) error {
 		if steps++; steps != step {
 			return nil
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/race"
+	"github.com/outbox-suite/outbox/internal/harness/race"
 )
 
 // oddLanes is no power of two, so a key's lane depends on all bits of its hash, also on the sign.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/routine"
-	"github.com/outbox-suite/outbox/internal/scenario"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 var routineRevisions = Scenario{
@@ -112,7 +112,7 @@ var routineRevisionsAtOnce = Scenario{
 }
 
 // counting returns the call that enqueues m as an outbox with Config.Revisions does.
-func counting(m *outbox.Message) routine.Call {
+func counting(m *outbox.Message) sqlroutine.Call {
 	c := callOf(m)
 	c.Revisions = true
 	return c

@@ -13,7 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // This file calls the stored routines, as programs in other languages do.
@@ -21,7 +21,7 @@ import (
 // installRoutines creates the routines, if the engine has any. It skips the scenario if the server refuses them.
 func (t *trial) installRoutines() {
 	defer awaitTurn(t.box)()
-	if _, warning := routine.Install(context.WithoutCancel(t.ctx), t.store(), t.db); warning != "" {
+	if _, warning := sqlroutine.Install(context.WithoutCancel(t.ctx), t.store(), t.db); warning != "" {
 		t.cancel(skipError(warning))
 		runtime.Goexit()
 	}
@@ -34,14 +34,14 @@ type skipError string
 func (e skipError) Error() string { return string(e) }
 
 // routines returns the routines of the scenario's outbox.
-func (t *trial) routines() routine.Engine {
-	e, _ := routine.Of(t.store())
+func (t *trial) routines() sqlroutine.Engine {
+	e, _ := sqlroutine.Of(t.store())
 	return e
 }
 
 // callOf returns the call that enqueues m. It passes the payload as text if that is possible.
-func callOf(m *outbox.Message) routine.Call {
-	c := routine.Call{
+func callOf(m *outbox.Message) sqlroutine.Call {
+	c := sqlroutine.Call{
 		Topic: given(m.Topic), Key: sql.Null[string]{V: m.Key, Valid: m.HasKey()}, Type: given(m.Type),
 		Payload: m.Payload, Bytes: !isText(string(m.Payload)),
 		ID: m.ID.String(), ContentType: m.ContentType, Delay: m.Delay, Revision: m.Revision,
@@ -76,7 +76,7 @@ func (t *trial) expressible(what string, err error) bool {
 
 // call makes a call that must write m, and returns the message's id. If m has no id, any id will do.
 // If the engine cannot express the call, Enqueue writes m.
-func (w *write) call(what string, m outbox.Message, c routine.Call) uuid.UUID {
+func (w *write) call(what string, m outbox.Message, c sqlroutine.Call) uuid.UUID {
 	t := w.t
 	text, err := t.routines().Enqueue(t.ctx, w.tx, c)
 	if !t.expressible(what, err) {
@@ -103,7 +103,7 @@ func (w *write) callWith(what string, messages ...outbox.Message) {
 }
 
 // tryCall makes a call in a producer's transaction of its own.
-func (t *trial) tryCall(c routine.Call) error {
+func (t *trial) tryCall(c sqlroutine.Call) error {
 	return t.producer.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := t.routines().Enqueue(ctx, tx, c)
 		return err
@@ -114,7 +114,7 @@ func (t *trial) tryCall(c routine.Call) error {
 const private = "private"
 
 // refusesCall checks that the routine refuses c and names the argument.
-func (t *trial) refusesCall(what, argument string, c routine.Call) {
+func (t *trial) refusesCall(what, argument string, c sqlroutine.Call) {
 	t.refusesIn(t.producer.DB(), what, argument, func(tx *sql.Tx) error {
 		_, err := t.routines().Enqueue(t.ctx, tx, c)
 		return err

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/scenario"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
 // Run runs every scenario as a subtest Area/WhatHolds of t, a few at a time. Scenarios

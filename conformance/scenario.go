@@ -1,6 +1,6 @@
 package conformance
 
-import "github.com/outbox-suite/outbox/internal/scenario"
+import "github.com/outbox-suite/outbox/internal/harness/scenario"
 
 // Scenario tests one promise.
 type Scenario struct {

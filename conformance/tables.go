@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // This file creates and drops a scenario's tables.
@@ -124,7 +124,7 @@ func (t *trial) dropTable(db *sql.DB, name string, retries *int) {
 func (t *trial) dropRoutines(box *outbox.Outbox) {
 	t.keepDropping("the routines", new(dropRetries), func(ctx context.Context) error {
 		defer awaitTurn(box)()
-		return routine.Drop(ctx, box.Store(), box.DB())
+		return sqlroutine.Drop(ctx, box.Store(), box.DB())
 	})
 }
 

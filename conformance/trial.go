@@ -15,8 +15,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/race"
-	"github.com/outbox-suite/outbox/internal/scenario"
+	"github.com/outbox-suite/outbox/internal/harness/race"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
 // trial is one run of a scenario, with its tables, broker, relays and history. Only the scenario's goroutine may call

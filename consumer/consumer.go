@@ -63,7 +63,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -164,7 +164,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	if o == nil || cfg.Name == "" {
 		return nil, fmt.Errorf("new consumer: %w: outbox and name are required", outbox.ErrInvalid)
 	}
-	if cfg.Name == received.Receipts {
+	if cfg.Name == reserved.Receipts {
 		return nil, fmt.Errorf("new consumer: %w: the name %q is reserved: choose another", outbox.ErrInvalid, cfg.Name)
 	}
 	_, counts := dialect.As[dialect.Reviser](o.Store())

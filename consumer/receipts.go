@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -66,7 +66,7 @@ func (r *receipts) flush(ctx context.Context) {
 	for part := range slices.Chunk(slices.Compact(ids), sqlstore.MaxRecorded) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
 		if r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error {
-			_, err := r.consumer.forget(ctx, tx, received.Receipts, part)
+			_, err := r.consumer.forget(ctx, tx, reserved.Receipts, part)
 			return err
 		}) != nil {
 			return

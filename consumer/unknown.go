@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -26,8 +26,8 @@ func (c *Consumer) Ignore(types ...string) {
 
 // unknown returns the error for a message without a handler, or nil if the message is skipped.
 func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
-	if c.cfg.Source != nil && m.Replay == 0 && m.Headers[received.ReplayOf] == "" && !c.purged(m.CreatedAt) {
-		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), received.Receipts, m.ID.String())
+	if c.cfg.Source != nil && m.Replay == 0 && m.Headers[reserved.ReplayOf] == "" && !c.purged(m.CreatedAt) {
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
 		if err != nil {
 			return Unavailable(err)
 		}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqltx"
-	"github.com/outbox-suite/outbox/internal/step"
 )
 
 // The maximum lengths of a consumer name and a message id, in bytes.
@@ -210,7 +210,7 @@ func (in *Inbox) Purge(ctx context.Context, db *sql.DB, olderThan time.Duration,
 	if wait := in.cfg.ResumeGrace - time.Since(in.made); wait > 0 {
 		return 0, fmt.Errorf("inbox purge: %w: messages in flight when it stopped may be redelivered: purge again in %v", ErrResuming, wait.Round(time.Second))
 	}
-	n, err := step.Run(ctx, in.dialect, in.store, purgeBatch, limit, func(n int) (int, error) {
+	n, err := batchsize.Run(ctx, in.dialect, in.store, purgeBatch, limit, func(n int) (int, error) {
 		return in.store.PurgeInbox(ctx, db, olderThan, n)
 	})
 	return n, in.wrap("inbox purge", err)

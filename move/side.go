@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	limit "github.com/outbox-suite/outbox/internal/step"
+	limit "github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // phase is the progress of one side of a move.

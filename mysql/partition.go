@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/step"
 )
 
 var _ dialect.Partitioner = (*store)(nil)
@@ -79,7 +79,7 @@ func (s *store) partitionDone(ctx context.Context, tx *sql.Tx) (did bool, err er
 			}
 		}
 	}
-	var size step.Size
+	var size batchsize.Size
 	for {
 		var some bool
 		if _, err := sqlstore.QueryRow(ctx, tx, []any{&some}, "SELECT COUNT(*) FROM (SELECT 1 FROM "+before+" LIMIT 1) AS c"); err != nil {

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // headersPattern matches valid headers in the server's JSON text. MariaDB keeps the escapes that the caller wrote, even invalid ones.
@@ -68,22 +68,22 @@ const (
 const scriptCheckSQL = `-- To replace older routines, drop them first, and apply the grants again afterwards.
 SET SESSION sql_mode = IF((SELECT lanes FROM {meta}) = {lanes}, @@SESSION.sql_mode, 'the outbox does not have {lanes} lanes: pass its number to outbox schema as --lanes')`
 
-// Routines implements [routine.Host].
-func (s *store) Routines() routine.Engine {
+// Routines implements [sqlroutine.Host].
+func (s *store) Routines() sqlroutine.Engine {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
-	routines := routine.Parse(routinesScript(), bare, func(text string) string {
+	routines := sqlroutine.Parse(routinesScript(), bare, func(text string) string {
 		_, text, _ = strings.Cut(text, "{routine:")
 		suffix, text, _ := strings.Cut(text, "}")
 		return "CREATE PROCEDURE " + s.object(suffix) + expand(text, bare)
 	})
-	return routine.Engine{
+	return sqlroutine.Engine{
 		Lanes: s.tables.Lanes, Routines: routines,
 		Before: []string{s.name(scriptCheckSQL), plainSessionSQL}, After: []string{restoreSessionSQL},
 		Frame: func(statements []string) string {
 			return "DELIMITER //\n\n" + strings.Join(statements, " //\n\n") + " //\n\nDELIMITER ;\n"
 		},
-		List: func(ctx context.Context, tx *sql.Tx) ([]routine.Found, error) {
-			return s.listRoutines(ctx, tx, routine.Names(routines))
+		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+			return s.listRoutines(ctx, tx, sqlroutine.Names(routines))
 		},
 		Read:  readCommitted,
 		Alter: s.alterRoutines, Replace: s.replaceRoutine, Caller: s.findTrigger,
@@ -113,8 +113,8 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 	})
 }
 
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []routine.Found, err error) {
-	found, err := sqlstore.Query(ctx, tx, func(f *routine.Found) []any { return []any{&f.Name, &f.Text} },
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []sqlroutine.Found, err error) {
+	found, err := sqlstore.Query(ctx, tx, func(f *sqlroutine.Found) []any { return []any{&f.Name, &f.Text} },
 		routinesSQL, s.names()[0], names[0], names[1], names[2], names[3])
 	for _, f := range found {
 		if slices.Contains(names, f.Name) { // the server ignores case and accents
@@ -140,7 +140,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c routine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
 	var members []string
 	for _, o := range c.Options() {
 		if !o.IsJSON {

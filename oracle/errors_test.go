@@ -16,7 +16,7 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle"
 )
@@ -57,7 +57,7 @@ func TestOverLimit(t *testing.T) {
 	} {
 		for _, n := range numbers {
 			err := fmt.Errorf("purge: %w", network.NewOracleError(n))
-			if got, class := step.OverLimit(t.Context(), bound(t, usual), err), oracle.New().Classify(err); got != want || class == dialect.Other {
+			if got, class := batchsize.OverLimit(t.Context(), bound(t, usual), err), oracle.New().Classify(err); got != want || class == dialect.Other {
 				t.Errorf("ORA-%05d: OverLimit is %t and the class %v, want %t and a known class", n, got, class, want)
 			}
 		}

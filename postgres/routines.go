@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // The routines have their own search path, which is the outbox's schema. So they write to the tables beside them,
@@ -62,28 +62,28 @@ FROM pg_catalog.pg_class WHERE oid = pg_typeof(NULL::{meta})::text::regclass`
 	scriptAfterSQL = `SELECT set_config('search_path', current_setting('outbox.search_path'), false)`
 )
 
-// Routines implements [routine.Host].
-func (s *store) Routines() routine.Engine {
+// Routines implements [sqlroutine.Host].
+func (s *store) Routines() sqlroutine.Engine {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
 	script := checkSchema.ReplaceAllString(sqlstore.Script(files, "schema/routines.sql"), checkSchemaSQL)
-	routines := routine.Parse(routineParts.Replace(script), bare, func(text string) string { return dialect.Expand(text, bare, escape) })
-	return routine.Engine{
+	routines := sqlroutine.Parse(routineParts.Replace(script), bare, func(text string) string { return dialect.Expand(text, bare, escape) })
+	return sqlroutine.Engine{
 		Lanes: s.tables.Lanes, Routines: routines,
 		Before: []string{dialect.Expand(scriptCheckSQL, s.tables, escape), s.name(scriptBeforeSQL)}, After: []string{scriptAfterSQL}, Atomic: true,
-		List: func(ctx context.Context, tx *sql.Tx) ([]routine.Found, error) {
+		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
 			p, err := s.locate(ctx, tx)
 			if err != nil {
 				return nil, err
 			}
-			return query(ctx, tx, func(f *routine.Found) []any { return []any{&f.Name, &f.Text, &f.Broken, &f.Drop} },
-				routinesSQL, routine.Names(routines), p.home())
+			return query(ctx, tx, func(f *sqlroutine.Found) []any { return []any{&f.Name, &f.Text, &f.Broken, &f.Drop} },
+				routinesSQL, sqlroutine.Names(routines), p.home())
 		},
 		Read: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 			_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) { return false, do(tx) })
 			return err
 		},
 		Alter: s.alterRoutines, Remedy: routineRemedy,
-		Replace: func(_ context.Context, _ *sql.Tx, r routine.Routine, _ routine.Found) (statements []string, _ error) {
+		Replace: func(_ context.Context, _ *sql.Tx, r sqlroutine.Routine, _ sqlroutine.Found) (statements []string, _ error) {
 			for _, create := range r.Create {
 				statements = append(statements, strings.Replace(create, "CREATE FUNCTION ", "CREATE OR REPLACE FUNCTION ", 1))
 			}
@@ -126,7 +126,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c routine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
 	var args callArgs
 	name, list := "enqueue", ""
 	for _, text := range []sql.Null[string]{c.Topic, c.Key, c.Type} {

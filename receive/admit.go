@@ -16,7 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
@@ -70,7 +70,7 @@ func (r *Receiver) admit(in event) []message {
 func (c *Config) keepDead(m outbox.Message, why error) []message {
 	reason, content := fitValue(text.Clip(why.Error(), 400)), m.Payload
 	headers := fitHeaders(m.Headers)
-	if headers[received.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
+	if headers[reserved.Reason] = reason + strings.Repeat(" ", 100); !headersFit(headers) { // the spaces leave room for a part's number
 		encoded, _ := json.Marshal(fitHeaders(m.Headers)) //nolint:errchkjson // strings always encode
 		content, headers = slices.Concat(encoded, []byte("\n"), content), nil
 		reason += "; the payload begins with a line of headers"
@@ -83,10 +83,10 @@ func (c *Config) keepDead(m outbox.Message, why error) []message {
 	for i, chunk := range chunks {
 		part := outbox.Message{
 			ID: m.ID, Topic: fit(cmp.Or(m.Topic, c.Name), maxName), Key: m.Key, EmptyKey: m.EmptyKey,
-			Type: received.Undecodable, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
+			Type: reserved.Undecodable, ContentType: "application/octet-stream", Payload: chunk, Headers: fitHeaders(headers),
 		}
-		if part.Headers[received.Reason] = reason; len(chunks) > 1 {
-			part.Headers[received.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
+		if part.Headers[reserved.Reason] = reason; len(chunks) > 1 {
+			part.Headers[reserved.Reason] += fmt.Sprintf(" (part %d of %d)", i+1, len(chunks))
 		}
 		if i > 0 {
 			part.ID = uuid.NewSHA1(m.ID, fmt.Append(nil, i))

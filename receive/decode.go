@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -38,11 +38,11 @@ func (r *Receiver) decode(d *Delivery, spare uuid.UUID) []message {
 	e, err := r.cfg.read(d, spare)
 	if err != nil {
 		m := outbox.Message{ID: cmp.Or(spare, undecodableID(d)), Topic: d.Topic, Payload: d.Body, Headers: asMap(d.Headers)}
-		if m.Headers[received.Delivery] = keep(d); !headersFit(m.Headers) { // the message's own headers must do
-			m.Headers[received.Delivery] = keep(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
+		if m.Headers[reserved.Delivery] = keep(d); !headersFit(m.Headers) { // the message's own headers must do
+			m.Headers[reserved.Delivery] = keep(&Delivery{Attributes: d.Attributes, Topic: d.Topic, Key: d.Key, ID: d.ID, UniqueID: d.UniqueID})
 		}
 		if len(d.Body) > r.cfg.MaxPayload || !headersFit(m.Headers) {
-			delete(m.Headers, received.Delivery) // it is kept in parts, or without its headers
+			delete(m.Headers, reserved.Delivery) // it is kept in parts, or without its headers
 		}
 		return r.cfg.keepDead(m, err)
 	}

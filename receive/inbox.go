@@ -12,7 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -23,9 +23,9 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]o
 		first[batch[i].ID.String()] = i
 	}
 	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
-	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, received.Receipts, ids)
+	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, reserved.Receipts, ids)
 	if err == nil {
-		err = r.dropRecorded(ctx, tx, received.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:], ids, isNew) // the handlers' records
+		err = r.dropRecorded(ctx, tx, reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)[1:], ids, isNew) // the handlers' records
 	}
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	found = make(map[uuid.UUID]bool)
-	names := received.Names(r.outbox.Tables().Prefix, r.cfg.Name)
+	names := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)
 	if _, ok := dialect.As[sqlstore.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
 		for _, id := range some {
 			for i := 0; i < len(names) && !found[id] && err == nil; i++ {

@@ -11,10 +11,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
-// mostMarks bounds the header [received.Via], and so the longest loop that a receiver sees.
+// mostMarks bounds the header [reserved.Via], and so the longest loop that a receiver sees.
 const mostMarks = 16
 
 var errLoop = errors.New("it has come back to an outbox that it had left: publish this outbox's messages somewhere else, and discard this copy")
@@ -48,7 +48,7 @@ func visit(headers map[string]string, identity string, id uuid.UUID) (again bool
 	if identity == "" {
 		return false
 	}
-	mark, marks := digest(identity+id.String()), strings.Fields(headers[received.Via])
-	headers[received.Via] = strings.Join(append(marks[max(0, len(marks)-mostMarks+1):], mark), " ")
+	mark, marks := digest(identity+id.String()), strings.Fields(headers[reserved.Via])
+	headers[reserved.Via] = strings.Join(append(marks[max(0, len(marks)-mostMarks+1):], mark), " ")
 	return slices.Contains(marks, mark)
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -27,22 +27,22 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
 	}
-	id := derive(received.Lost+" "+loss.Topic, loss.ID)
-	merged := r.State().Losses >= survey.MostLosses
+	id := derive(reserved.Lost+" "+loss.Topic, loss.ID)
+	merged := r.State().Losses >= statusreport.MostLosses
 	if merged { // a consumer that is overrun again and again must not fill its outbox
 		loss.ID, reason = "more "+thisHour(), reason+"; further losses of this hour get no notice"
 	}
 	payload, _ := json.Marshal(map[string]int64{"messages": loss.Messages}) //nolint:errchkjson // numbers always encode
 	notice := outbox.Message{
-		ID: derive(received.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: received.Lost,
-		Payload: payload, Headers: map[string]string{received.Reason: reason}, Delay: never,
+		ID: derive(reserved.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: reserved.Lost,
+		Payload: payload, Headers: map[string]string{reserved.Reason: reason}, Delay: never,
 	}
 	fresh, err := r.writeAgain(ctx, []message{{Message: notice}})
 	if err != nil {
 		return r.wrap("record a loss", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
-		s.Losses = min(s.Losses+len(fresh), survey.MostLosses)
+		s.Losses = min(s.Losses+len(fresh), statusreport.MostLosses)
 		if (len(fresh) > 0 || merged) && !slices.Contains(r.lost, id) {
 			r.lost = append(r.lost[max(len(r.lost)+1-rememberedLosses, 0):], id)
 			s.Lost += max(loss.Messages, 0)
@@ -60,7 +60,7 @@ func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }
 
 // countLosses counts the losses that no operator has acknowledged, whichever instance has noticed them.
 func (r *Receiver) countLosses(ctx context.Context, parked outbox.Stats) error {
-	losses, err := survey.ReadLosses(ctx, r.outbox, parked)
+	losses, err := statusreport.ReadLosses(ctx, r.outbox, parked)
 	if err == nil {
 		r.change(func(s *outbox.ReceiverState) { s.Losses = len(losses) })
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -35,9 +35,9 @@ func (f *fixture) restart(cfg receive.Config) *fixture {
 	return startOn(f.t, f.o, cfg)
 }
 
-func (f *fixture) losses() []survey.Loss {
+func (f *fixture) losses() []statusreport.Loss {
 	f.t.Helper()
-	c, err := survey.ReadConsumer(f.t.Context(), f.o)
+	c, err := statusreport.ReadConsumer(f.t.Context(), f.o)
 	f.must(err)
 	return c.Losses
 }
@@ -85,7 +85,7 @@ func TestManyLossesShareANotice(t *testing.T) {
 		})
 	}
 	s, err := f.o.Stats(t.Context())
-	if f.must(err); s.Scheduled < survey.MostLosses || s.Scheduled > n/2 || f.r.State().Lost != 2*n {
+	if f.must(err); s.Scheduled < statusreport.MostLosses || s.Scheduled > n/2 || f.r.State().Lost != 2*n {
 		t.Errorf("got %d notices and %d lost messages, want about 20 and %d", s.Scheduled, f.r.State().Lost, 2*n)
 	}
 }

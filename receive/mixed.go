@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -95,7 +95,7 @@ func (r *Receiver) anyOutgoing(ctx context.Context, ids []uuid.UUID) (bool, erro
 			headers, err = r.headersOf(ctx, ids[i])
 		}
 		// The inbox may have forgotten an old or replayed message, and never had a copy.
-		if len(rows) == 1 && rows[0].Age < remembered && rows[0].Replay == 0 && headers != nil && headers[received.Via]+headers[received.ReplayOf]+headers[received.Reason] == "" {
+		if len(rows) == 1 && rows[0].Age < remembered && rows[0].Replay == 0 && headers != nil && headers[reserved.Via]+headers[reserved.ReplayOf]+headers[reserved.Reason] == "" {
 			return true, nil
 		}
 	}

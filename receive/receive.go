@@ -52,7 +52,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // Config configures a [Receiver]. The zero value works.
@@ -130,7 +130,7 @@ type Receiver struct {
 	// writer is the same outbox with the receiver's limits. It adds no headers and no revisions.
 	writer *outbox.Outbox
 	// batches and counts shrink if the server limits the time or size of a statement.
-	batches, counts step.Size
+	batches, counts batchsize.Size
 	news            chan struct{} // asks for a report at once
 	unlisted        sync.Once     // logs that reports fail
 	others          sync.Map      // the places of outboxes that are known to be others

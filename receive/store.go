@@ -9,11 +9,11 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/step"
 )
 
 const (
@@ -92,7 +92,7 @@ func (r *Receiver) storeBatch(ctx context.Context, batch []message) error {
 	}
 	keys, bad, last := make([]string, len(fresh)), 0, 0
 	for i := range fresh {
-		if keys[i] = fresh[i].Key; fresh[i].Type == received.Undecodable {
+		if keys[i] = fresh[i].Key; fresh[i].Type == reserved.Undecodable {
 			bad, last = bad+1, i
 		}
 	}
@@ -121,7 +121,7 @@ func (r *Receiver) writeAgain(ctx context.Context, batch []message) ([]outbox.Me
 
 // conflict reports whether the same transaction may succeed at once.
 func (r *Receiver) conflict(ctx context.Context, err error) bool {
-	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !step.OverLimit(ctx, r.outbox.Store(), err)
+	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.outbox.Store(), err)
 }
 
 // write runs the transaction once, and returns the messages that were new.

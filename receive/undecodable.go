@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 )
 
@@ -24,7 +24,7 @@ type kept struct {
 	Attributes, Headers [][2][]byte
 }
 
-// keep returns the value of the header [received.Delivery].
+// keep returns the value of the header [reserved.Delivery].
 func keep(d *Delivery) string {
 	pairs := func(list []cloudevents.Attribute) (pairs [][2][]byte) {
 		for _, a := range list {
@@ -39,7 +39,7 @@ func keep(d *Delivery) string {
 // restore returns the delivery that an undecodable message was made of.
 func restore(m *outbox.Parked, headers map[string]string) *Delivery {
 	k := kept{Topic: []byte(m.Topic), ID: []byte(uuid.UUID(m.ID).String())}
-	_ = json.Unmarshal([]byte(headers[received.Delivery]), &k) // an older release kept only the headers
+	_ = json.Unmarshal([]byte(headers[reserved.Delivery]), &k) // an older release kept only the headers
 	list := func(pairs [][2][]byte) (list []cloudevents.Attribute) {
 		for _, p := range pairs {
 			list = append(list, cloudevents.Attribute{Name: string(p[0]), Value: string(p[1])})
@@ -51,7 +51,7 @@ func restore(m *outbox.Parked, headers map[string]string) *Delivery {
 		Topic: string(k.Topic), Key: string(k.Key), ID: string(k.ID), UniqueID: k.UniqueID,
 	}
 	for name, value := range headers {
-		if k.Headers == nil && name != received.Reason && name != received.Delivery {
+		if k.Headers == nil && name != reserved.Reason && name != reserved.Delivery {
 			d.Headers = append(d.Headers, cloudevents.Attribute{Name: name, Value: value})
 		}
 	}
@@ -63,7 +63,7 @@ func (r *Receiver) noteUndecodable(ctx context.Context, m *outbox.Message) {
 	r.change(func(s *outbox.ReceiverState) {
 		if time.Since(r.undecodableAt) >= logEvery {
 			r.undecodableAt = time.Now()
-			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[received.Reason], "so_far", s.Undecodable)
+			r.log.WarnContext(ctx, "receiver cannot decode messages, and keeps them as dead", "topic", m.Topic, "reason", m.Headers[reserved.Reason], "so_far", s.Undecodable)
 		}
 	})
 }
@@ -87,7 +87,7 @@ func (r *Receiver) redecode(ctx context.Context) error {
 func (r *Receiver) requeued(ctx context.Context) (ids []uuid.UUID, _ error) {
 	seqs := make(map[uuid.UUID]int64)
 	for after := int64(0); ; {
-		list, err := r.parked(ctx, outbox.Filter{Type: received.Undecodable, States: []string{outbox.Retry}}, after)
+		list, err := r.parked(ctx, outbox.Filter{Type: reserved.Undecodable, States: []string{outbox.Retry}}, after)
 		for i := range list {
 			ids, seqs[list[i].ID], after = append(ids, list[i].ID), list[i].Seq, list[i].Pos
 		}
@@ -109,7 +109,7 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 	var old []uuid.UUID
 	for i := range list {
 		var headers map[string]string
-		if m := &list[i]; json.Unmarshal([]byte(m.Headers), &headers) == nil && received.Redecodes(headers) {
+		if m := &list[i]; json.Unmarshal([]byte(m.Headers), &headers) == nil && reserved.Redecodes(headers) {
 			messages, old = append(messages, r.decode(restore(m, headers), uuid.NewSHA1(m.ID, []byte("again")))...), append(old, m.ID)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/expiry"
 	"github.com/outbox-suite/outbox/internal/handling"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -51,12 +51,12 @@ const requeued = "undecodable, and waits an hour for a running receiver to decod
 
 // forOperator returns an error for what a receiver has stored only for an operator.
 func forOperator(it *window.Item) error {
-	switch reason := it.Headers[received.Reason]; {
-	case it.Row.Type == received.Lost && reason != "":
+	switch reason := it.Headers[reserved.Reason]; {
+	case it.Row.Type == reserved.Lost && reason != "":
 		return Permanent(errors.New("this is the notice of a loss: discard it: " + reason))
-	case it.Row.Type != received.Undecodable:
+	case it.Row.Type != reserved.Undecodable:
 		return nil
-	case it.Parked() && received.Redecodes(it.Headers) && !strings.HasPrefix(it.Row.LastReason, requeued):
+	case it.Parked() && reserved.Redecodes(it.Headers) && !strings.HasPrefix(it.Row.LastReason, requeued):
 		return &handling.LaterError{Err: errors.New(requeued + reason), Delay: time.Hour}
 	default:
 		return Permanent(errors.New("undecodable: " + reason))

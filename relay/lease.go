@@ -7,7 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // tenure is the state of a hold's lease.
@@ -111,7 +111,7 @@ func (d *driver) keepLease(h *hold) {
 		ok, err = r.store.Extend(ctx, r.db, h.lease, d.cfg.Lease)
 		// The renewal may time out waiting for our own settle's lock. That is no failure: the settle
 		// renews the lease too.
-		if queued = settling && (r.classify(err) == dialect.Conflict || step.OverLimit(ctx, r.store, err)); queued {
+		if queued = settling && (r.classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, r.store, err)); queued {
 			return nil
 		}
 		return err

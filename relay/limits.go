@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -21,7 +21,7 @@ func (r *Relay) fitting(load window.Load) window.Load {
 // shrink checks whether err means that an operation on this many rows exceeded the server's limit. If so,
 // it makes later reads smaller and returns errTooLarge. Otherwise it returns err.
 func (r *Relay) shrink(ctx context.Context, rows int, err error) error {
-	if rows <= 1 || !step.OverLimit(ctx, r.store, err) {
+	if rows <= 1 || !batchsize.OverLimit(ctx, r.store, err) {
 		return err
 	}
 	r.size.Shrink(rows)

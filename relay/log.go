@@ -9,9 +9,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/internal/text"
 	"github.com/outbox-suite/outbox/internal/wronghash"
 )
@@ -92,7 +92,7 @@ func (l *Log) Observe(e Event) {
 		log(slog.LevelInfo, "database is ready again")
 	case Pinned:
 		line := "a constraint keeps the message in the outbox: drop it, and refer to messages without a foreign key"
-		if step.OverLimit(context.Background(), l.store, e.Err) {
+		if batchsize.OverLimit(context.Background(), l.store, e.Err) {
 			line = "the server's limit keeps the message in the outbox: end what locks its row, or raise the limit for the relay's user"
 		}
 		l.repeats.add(lineKind{slog.LevelError, line, ""}, append(l.message(e.Message), "published", e.Published, "error", e.Err)...)
@@ -207,7 +207,7 @@ func (l *Log) failed(message, op string, err error, args ...any) {
 	}
 	// Exceeding the server's limit is no outage, since the server has answered. Exclude our own
 	// deadline, which may cause the same error code.
-	if step.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
+	if batchsize.OverLimit(context.Background(), l.store, err) && !errors.Is(err, context.DeadlineExceeded) {
 		k.message, k.detail = "database operation is over the server's limit", op
 	}
 	if errors.Is(err, pool.ErrFull) {

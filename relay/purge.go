@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // purge purges once per period until ctx ends.
@@ -33,7 +33,7 @@ func (r *Relay) purgeOnce(ctx context.Context, started time.Time) {
 	}
 	began := time.Now()
 	// Use small batches, and stop before another relay may start the next purge.
-	purge := func(op string, size *step.Size, age time.Duration, batch func(context.Context, dialect.DB, time.Duration, int) (int, error)) (total int) {
+	purge := func(op string, size *batchsize.Size, age time.Duration, batch func(context.Context, dialect.DB, time.Duration, int) (int, error)) (total int) {
 		for more := true; more; more = more && time.Since(began) < r.cfg.PurgeEvery/2 {
 			if err := size.Do(ctx, r.store, purgeBatch, func(limit int) error {
 				n, err := batch(ctx, r.db, age, limit)

@@ -13,10 +13,10 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/startup"
-	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/floors"
 	"github.com/outbox-suite/outbox/relay/internal/gate"
@@ -52,8 +52,8 @@ type Relay struct {
 	clock                         clock
 	abandoned                     abandoned
 	sessions                      chan struct{}
-	size                          step.Size // how many rows a read or settle may have within the server's limits
-	surfaces, purges, inboxPurges step.Size
+	size                          batchsize.Size // how many rows a read or settle may have within the server's limits
+	surfaces, purges, inboxPurges batchsize.Size
 	failover                      atomic.Bool  // an error suggests that the server has changed
 	expected                      atomic.Int64 // when the last message parked without a counted attempt is due, as time since created
 
@@ -228,7 +228,7 @@ func (r *Relay) erred(ctx context.Context, op string, err error) {
 // server still answers. It also closes connections that a failover has made read-only.
 func (r *Relay) suspectFailover(ctx context.Context, err error) {
 	kind := r.classify(err)
-	if kind != dialect.Conflict && kind != dialect.Duplicate && !step.OverLimit(ctx, r.store, err) {
+	if kind != dialect.Conflict && kind != dialect.Duplicate && !batchsize.OverLimit(ctx, r.store, err) {
 		r.failover.Store(true)
 	}
 	if kind == dialect.ReadOnly {

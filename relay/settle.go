@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/pool"
-	"github.com/outbox-suite/outbox/internal/step"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -67,7 +67,7 @@ func (d *driver) settleRound(holds []*hold) {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
 		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
-		if err != nil && !step.OverLimit(ctx, r.store, err) { // over the limit is no failure: each lane is settled alone next
+		if err != nil && !batchsize.OverLimit(ctx, r.store, err) { // over the limit is no failure: each lane is settled alone next
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
 		return func() {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -41,7 +41,7 @@ func (s *settler) store(ctx context.Context, items []*window.Item) error {
 		s.stored = append(s.stored, items...)
 	}
 	large := errors.Is(err, errTooLarge)
-	if !large && !errors.Is(err, dialect.ErrConstraint) && !step.OverLimit(ctx, s.relay.store, err) {
+	if !large && !errors.Is(err, dialect.ErrConstraint) && !batchsize.OverLimit(ctx, s.relay.store, err) {
 		return err
 	}
 	parts, n := units(items), max(1, s.relay.size.Of(len(items)/2))
@@ -91,7 +91,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 		r.settleFailed(ctx, s.lease.Lane, try, err)
 		// If only the write to the done table fails, settle without it. A Transient error, such as a full
 		// disk, is first retried for the length of a lease.
-		class, over := r.classify(err), step.OverLimit(ctx, r.store, err)
+		class, over := r.classify(err), batchsize.OverLimit(ctx, r.store, err)
 		late := time.Since(s.began) > r.cfg.Lease || over && (s.unkept || slices.Contains(s.pinned, items[0]))
 		if what.Archive && ctx.Err() == nil && (class == dialect.Other || class == dialect.Missing || class == dialect.Transient && late) {
 			bare, archiveErr := what, err
@@ -104,7 +104,7 @@ func (s *settler) record(ctx context.Context, items []*window.Item) error {
 				return nil
 			}
 		}
-		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) || late && step.OverLimit(ctx, r.store, err) {
+		if errors.Is(err, errLeaseLost) || errors.Is(err, dialect.ErrConstraint) || late && batchsize.OverLimit(ctx, r.store, err) {
 			return r.shrink(ctx, len(items), err)
 		}
 		backoff.Sleep(ctx, r.newDice(fmt.Sprint(s.lease, try)).Retry(try, 10*time.Millisecond, restMost))

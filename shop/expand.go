@@ -7,14 +7,14 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
 )
 
-func (e *Entry) isPattern() bool { return pattern.Is(e.Dialect, e.Schema) }
+func (e *Entry) isPattern() bool { return schemaglob.Is(e.Dialect, e.Schema) }
 
 // matches reports whether e names the schema or has a pattern for it.
 func (e *Entry) matches(schema string) bool {
-	return e.Schema == schema || e.isPattern() && pattern.Match(e.Schema, schema)
+	return e.Schema == schema || e.isPattern() && schemaglob.Match(e.Schema, schema)
 }
 
 // sharesNames reports whether both entries use the same pool and prefix.
@@ -24,7 +24,7 @@ func (e *Entry) sharesNames(other *Entry) bool {
 
 // narrower reports whether e is more specific than other, and so wins the schemas that both match.
 func (e *Entry) narrower(other *Entry) bool {
-	return other.isPattern() && (!e.isPattern() || pattern.Narrower(e.Schema, other.Schema))
+	return other.isPattern() && (!e.isPattern() || schemaglob.Narrower(e.Schema, other.Schema))
 }
 
 // winner picks one of several entries that lead to the same outbox: the first that has no narrower rival.
@@ -36,7 +36,7 @@ func winner(rivals []*Entry) *Entry {
 
 // finder validates e's pattern and returns the engine's Finder.
 func (e *Entry) finder() (dialect.Finder, error) {
-	if !pattern.Valid(e.Schema) {
+	if !schemaglob.Valid(e.Schema) {
 		return nil, errors.New("schema is not a valid pattern: use * for any text, ? for one character, and [a-z] for a range")
 	}
 	finder, ok := e.Dialect.(dialect.Finder)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
 )
 
 // server serves the outboxes of one pool.
@@ -218,7 +218,7 @@ func (s *server) explain(ctx context.Context, src *source) {
 	if time.Since(src.explained) < explainEvery*s.shop.cfg.FindEvery {
 		return
 	}
-	text, err := pattern.LeftOut(ctx, src.Dialect, s.db, src.Schema, src.prefix())
+	text, err := schemaglob.LeftOut(ctx, src.Dialect, s.db, src.Schema, src.prefix())
 	if err != nil {
 		return // the next search tries again
 	}

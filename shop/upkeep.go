@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // upkeep is the state of a member's background jobs.
@@ -18,7 +18,7 @@ type upkeep struct {
 	waits     []outbox.Wait
 	controls  []outbox.Control
 	obedience outbox.Obedience
-	countSize step.Size
+	countSize batchsize.Size
 	revisited time.Time // when the relay last ran because it had shelved messages
 	listed    bool      // the relay has an entry in the list of relays
 	refusals  int       // heartbeats in a row that the database refused

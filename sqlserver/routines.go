@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // routineMacros holds the placeholders that take arguments or contain others. COLLATE must precede the cast to varchar, which would
@@ -55,17 +55,17 @@ SELECT o.name, CASE WHEN o.type = 'P' THEN OBJECT_DEFINITION(o.object_id) ELSE N
 FROM sys.objects AS o WHERE o.schema_id = SCHEMA_ID(@p1) AND o.name IN (@p2, @p3, @p4, @p5)`
 )
 
-// Routines implements [routine.Host]. The procedures need SQL Server 2019, the first with UTF-8 collations.
-func (s *store) Routines() routine.Engine {
+// Routines implements [sqlroutine.Host]. The procedures need SQL Server 2019, the first with UTF-8 collations.
+func (s *store) Routines() sqlroutine.Engine {
 	script := sqlstore.Script(files, "schema/routines.sql")
 	for _, macro := range routineMacros {
 		script = macro.pattern.ReplaceAllString(script, macro.text)
 	}
 	bare := &store{tables: dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}}
-	routines := routine.Parse(routineParts.Replace(script), s.tables, func(text string) string {
+	routines := sqlroutine.Parse(routineParts.Replace(script), s.tables, func(text string) string {
 		return createProcedure + sqlstore.Qualifier(s.tables, quote) + sqlstore.ExpandLiterals(strings.TrimPrefix(text, createProcedure), bare.name)
 	})
-	return routine.Engine{
+	return sqlroutine.Engine{
 		Lanes: s.tables.Lanes, Routines: routines,
 		// A procedure keeps these settings. With sqlcmd's default, it could not write to a table that has a filtered index.
 		Frame: func(statements []string) string {
@@ -73,8 +73,8 @@ func (s *store) Routines() routine.Engine {
 		},
 		// A procedure must be alone in its batch.
 		Embed: func(statement string) string { return "EXEC (" + literal(statement) + ")" },
-		List: func(ctx context.Context, tx *sql.Tx) ([]routine.Found, error) {
-			return s.listRoutines(ctx, tx, routine.Names(routines))
+		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+			return s.listRoutines(ctx, tx, sqlroutine.Names(routines))
 		},
 		Read: read, Alter: s.alterRoutines, Remedy: routineRemedy,
 		Enqueue: s.callEnqueue,
@@ -93,7 +93,7 @@ func (s *store) Routines() routine.Engine {
 
 func literal(text string) string { return "N'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []routine.Found, err error) {
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []sqlroutine.Found, err error) {
 	_, schema, err := s.who(ctx, tx)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (l
 		case !text.Valid:
 			return fmt.Errorf("%s exists, but this user cannot read it: if it is the outbox's, run the output of `outbox schema --grants`", qualified)
 		}
-		list = append(list, routine.Found{Name: names[i], Text: text.V, Drop: "DROP PROCEDURE " + qualified})
+		list = append(list, sqlroutine.Found{Name: names[i], Text: text.V, Drop: "DROP PROCEDURE " + qualified})
 		return nil
 	}, routinesSQL, schema, names[0], names[1], names[2], names[3])
 	return list, err
@@ -150,7 +150,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c routine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
 	// The driver needs the type of a NULL.
 	text := func(v sql.Null[string]) any { return sql.NullString{String: v.V, Valid: v.Valid} }
 	name, payload := "enqueue", text(sql.Null[string]{V: string(c.Payload), Valid: c.Payload != nil})

@@ -5,15 +5,15 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-func oddRoutines(t *testing.T) routine.Engine {
+func oddRoutines(t *testing.T) sqlroutine.Engine {
 	t.Helper()
-	e, _ := routine.Of(storetest.Bound(t, sqlserver.New(), dialect.Tables{Schema: `a]b[`, Prefix: `]]; -- '`, Lanes: storetest.GoldenLanes}))
+	e, _ := sqlroutine.Of(storetest.Bound(t, sqlserver.New(), dialect.Tables{Schema: `a]b[`, Prefix: `]]; -- '`, Lanes: storetest.GoldenLanes}))
 	return e
 }
 

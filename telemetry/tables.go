@@ -12,7 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 )
 
 // WatchTables reports table metrics until stop is called. It queries the tables when
@@ -116,7 +116,7 @@ func longestWaits(waits []outbox.Wait, named []string) map[waitSeries]time.Durat
 type tables struct {
 	outbox *outbox.Outbox
 	cfg    Config
-	size   step.Size
+	size   batchsize.Size
 
 	mu   sync.Mutex
 	last reading

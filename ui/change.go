@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // change is a pause, a resume, a pace or a longest age that awaits its confirmation.
@@ -38,7 +38,7 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 	case all && !whole:
 		return nil, failure{http.StatusBadRequest, "Both the whole outbox and a part of it are selected", "Empty the topic, type and destination, or do not select the whole outbox."}
 	}
-	name, off := survey.Name(c.scope), q.Get("off") != ""
+	name, off := statusreport.Name(c.scope), q.Get("off") != ""
 	switch action {
 	case outbox.ActionPause:
 		c.Title = "Pause " + name + " until it is resumed"
@@ -50,7 +50,7 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 		c.Title, c.Effect = "Resume "+name, "The waiting messages go out as fast as relays and paces allow. Each key keeps its order."
 		if strings.TrimSpace(q.Get("rate")) != "" {
 			err = c.setRate(q.Get("rate"))
-			c.Title, c.Effect = c.Title+" at "+survey.Rate(c.rate), "The rate holds over all relays together. It stays as a pace until you lift it."
+			c.Title, c.Effect = c.Title+" at "+statusreport.Rate(c.rate), "The rate holds over all relays together. It stays as a pace until you lift it."
 		}
 	case outbox.ActionPace:
 		if off {
@@ -59,7 +59,7 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 			break
 		}
 		err = c.setRate(q.Get("rate"))
-		c.Title, c.Effect = "Pace "+name+" at "+survey.Rate(c.rate), "The rate holds over all relays together, until you lift it. Messages wait for their turn, and spend no attempts on that."
+		c.Title, c.Effect = "Pace "+name+" at "+statusreport.Rate(c.rate), "The rate holds over all relays together, until you lift it. Messages wait for their turn, and spend no attempts on that."
 	default:
 		if off {
 			c.span, c.flags = outbox.NoLimit, " --off"
@@ -77,10 +77,10 @@ func changeOf(action string, q url.Values) (c *change, err error) {
 }
 
 func (c *change) setRate(text string) (err error) {
-	if c.rate, err = survey.ParseRate(strings.ReplaceAll(text, " ", "")); err != nil {
+	if c.rate, err = statusreport.ParseRate(strings.ReplaceAll(text, " ", "")); err != nil {
 		return unreadable("rate", "Give a number of messages above 0, for example 50/s, 100/m or 1000/h. To send nothing, pause.")
 	}
-	c.flags = " --rate " + survey.Rate(c.rate)
+	c.flags = " --rate " + statusreport.Rate(c.rate)
 	return nil
 }
 
@@ -92,7 +92,7 @@ var errNotSet = failure{http.StatusConflict, "There is nothing to end", "Exactly
 // review returns what the operator should know before c is confirmed. It fails if c would end something that is not in force.
 func (p *Page) review(ctx context.Context, c *change) (warnings []string, _ error) {
 	if !c.lifts() {
-		return append(survey.Doubts(ctx, p.box, c.scope), p.alreadyOlder(ctx, c)...), nil
+		return append(statusreport.Doubts(ctx, p.box, c.scope), p.alreadyOlder(ctx, c)...), nil
 	}
 	list, err := p.box.Controls(ctx)
 	set := false
@@ -100,8 +100,8 @@ func (p *Page) review(ctx context.Context, c *change) (warnings []string, _ erro
 		switch {
 		case one.Scope == c.scope:
 			set = c.action == outbox.ActionResume && one.Paused || c.rate < 0 && one.Rate > 0 || c.span < 0 && one.MaxAge > 0
-		case c.action == outbox.ActionResume && one.Paused && (survey.Covers(one.Scope, c.scope) || survey.Covers(c.scope, one.Scope)):
-			warnings = append(warnings, survey.Name(one.Scope)+" stays paused")
+		case c.action == outbox.ActionResume && one.Paused && (statusreport.Covers(one.Scope, c.scope) || statusreport.Covers(c.scope, one.Scope)):
+			warnings = append(warnings, statusreport.Name(one.Scope)+" stays paused")
 		}
 	}
 	if err == nil && !set {
@@ -116,7 +116,7 @@ func (p *Page) alreadyOlder(ctx context.Context, c *change) []string {
 		return nil
 	}
 	f := outbox.Filter{Topic: c.scope.Topic, Type: c.scope.Type, OlderThan: c.span, States: []string{outbox.Ready, outbox.Retry, outbox.Shelved, outbox.Held}}
-	n, _ := survey.Within(ctx, patience/3, func(ctx context.Context) (int, error) { return p.box.Discardable(ctx, f, ConfirmLimit) })
+	n, _ := statusreport.Within(ctx, patience/3, func(ctx context.Context) (int, error) { return p.box.Discardable(ctx, f, ConfirmLimit) })
 	if n == 0 {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // controlRow is a scope in the table of controls.
@@ -31,10 +31,10 @@ func controlRows(list []outbox.Control) (rows []controlRow) {
 }
 
 // Name names the scope.
-func (c controlRow) Name() string { return survey.Name(c.Scope) }
+func (c controlRow) Name() string { return statusreport.Name(c.Scope) }
 
 // Pace formats the rate.
-func (c controlRow) Pace() string { return survey.Rate(c.Rate) }
+func (c controlRow) Pace() string { return statusreport.Rate(c.Rate) }
 
 // Fields returns the form fields that select the scope.
 func (c controlRow) Fields() url.Values {
@@ -63,10 +63,10 @@ type controlsData struct {
 }
 
 // controlsOf prepares c for a template.
-func (p *Page) controlsOf(c survey.Controls) controlsData {
+func (p *Page) controlsOf(c statusreport.Controls) controlsData {
 	d := controlsData{Rows: controlRows(c.List), Warnings: shell.AddressAll(c.Warnings(), p.flags())}
 	if len(c.Pending) > 0 {
-		d.Pending = survey.Relays(c.Pending)
+		d.Pending = statusreport.Relays(c.Pending)
 	}
 	return d
 }
@@ -76,7 +76,7 @@ func (p *Page) controls(w http.ResponseWriter, r *http.Request) error {
 	if !p.auth.on() {
 		return errReadOnly
 	}
-	c, err := survey.ReadControls(r.Context(), p.box, outbox.Stats{}, nil)
+	c, err := statusreport.ReadControls(r.Context(), p.box, outbox.Stats{}, nil)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Limits of a search by key.
@@ -47,12 +47,12 @@ type matches struct {
 	Total  int
 	// Consumer and Absent are set by a search for ids in a consumer's outbox.
 	Consumer string
-	Absent   []survey.Absence
+	Absent   []statusreport.Absence
 }
 
 // hasTrace reports whether the outbox holds a message, or has received one.
 func (m matches) hasTrace() bool {
-	return len(m.Places) > 0 || slices.ContainsFunc(m.Absent, func(a survey.Absence) bool { return a.State == survey.Received })
+	return len(m.Places) > 0 || slices.ContainsFunc(m.Absent, func(a statusreport.Absence) bool { return a.State == statusreport.Received })
 }
 
 func findOf(r *http.Request) (findData, error) {
@@ -81,7 +81,7 @@ func (d *findData) timeout() time.Duration {
 // lookUp searches the outbox. It returns at most limit messages of a key.
 func (p *Page) lookUp(ctx context.Context, s search, limit int) (matches, error) {
 	if !s.ByKey() {
-		receipts := survey.ReadReceipts(ctx, p.box, s.filter.IDs)
+		receipts := statusreport.ReadReceipts(ctx, p.box, s.filter.IDs)
 		places, err := p.elsewhere(ctx, s.filter.IDs)
 		absent := receipts.Absent(func(id uuid.UUID) bool {
 			return slices.ContainsFunc(places, func(p placed) bool { return p.ID == id })
@@ -128,7 +128,7 @@ func (p *Page) find(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if data.Narrow() {
-		found, err := survey.Within(r.Context(), data.timeout(), func(ctx context.Context) (matches, error) {
+		found, err := statusreport.Within(r.Context(), data.timeout(), func(ctx context.Context) (matches, error) {
 			return p.lookUp(ctx, data.search, keyRows)
 		})
 		if err != nil { // do not log the error, since a driver's error may quote the key

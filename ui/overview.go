@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // overviewData is the data of the overview page.
@@ -33,7 +33,7 @@ type overviewData struct {
 	// RelaysError says why the list of relays cannot be read.
 	RelaysError string
 	LaneAdvice  string
-	Consumer    survey.Consumer
+	Consumer    statusreport.Consumer
 	Controls    controlsData
 	// Paused reports whether any scope is paused, and PausedAll whether the whole outbox is.
 	Paused, PausedAll bool
@@ -91,7 +91,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	}
 	found, problems, warnings := p.inspect(ctx)
 	consumer := p.consumer(ctx)
-	controls, err := survey.ReadControls(ctx, p.box, now.stats, now.waits)
+	controls, err := statusreport.ReadControls(ctx, p.box, now.stats, now.waits)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		data.RelaysError = err.Error()
 	}
-	data.LaneAdvice = survey.LaneAdvice(len(relays), now.stats.LanesTotal, consumer)
+	data.LaneAdvice = statusreport.LaneAdvice(len(relays), now.stats.LanesTotal, consumer)
 	for _, relay := range relays {
 		row := relayRow{RelayState: relay}
 		if i := slices.IndexFunc(data.Owners, func(o owner) bool { return o.Name == relay.Owner }); i >= 0 {
@@ -142,19 +142,19 @@ func (p *Page) inspect(ctx context.Context) (found dialect.Inspection, problems,
 	if err != nil {
 		return found, nil, []string{"the database could not be checked for problems, try `outbox status" + p.flags() + "`: " + err.Error()}
 	}
-	return found, p.box.Problems(found), survey.Warnings(ctx, p.box, found)
+	return found, p.box.Problems(found), statusreport.Warnings(ctx, p.box, found)
 }
 
 // consumer reads the receivers. The rest of the page works without them.
-func (p *Page) consumer(ctx context.Context) survey.Consumer {
-	c, err := survey.ReadConsumer(ctx, p.box)
+func (p *Page) consumer(ctx context.Context) statusreport.Consumer {
+	c, err := statusreport.ReadConsumer(ctx, p.box)
 	if err != nil {
 		c.Unknown = err.Error()
 	}
 	return c
 }
 
-func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list []finding) {
+func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) (list []finding) {
 	s := now.stats
 	for _, problem := range problems {
 		list = append(list, finding{Text: "Problem: " + visible(problem)})
@@ -172,7 +172,7 @@ func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list 
 		}
 		list = append(list, finding{count(s.Dead, now.limit) + what, "parked?state=dead", "Look at them"})
 	}
-	if now.waits.Oldest().Age > survey.TooOld {
+	if now.waits.Oldest().Age > statusreport.TooOld {
 		list = append(list, late(now.waits, c, p.flags()))
 	}
 	if s.LanesExpired > 0 {
@@ -182,16 +182,16 @@ func (p *Page) findings(problems []string, now sample, c survey.Consumer) (list 
 }
 
 // late describes messages that wait too long, and what to check.
-func late(waits survey.Waits, c survey.Consumer, flags string) (f finding) {
+func late(waits statusreport.Waits, c statusreport.Consumer, flags string) (f finding) {
 	oldest, check := waits.Oldest(), "is a relay running, and does it reach its broker?"
 	switch {
 	case oldest.State == outbox.Retry:
 		check = shell.Address(waits.SeeRetries(), flags)
 		f.Where, f.Link = "parked?"+url.Values{"state": {oldest.State}, "topic": {oldest.Topic}}.Encode(), "See why"
 	case c.Exists():
-		check = survey.LateConsumer
+		check = statusreport.LateConsumer
 	}
-	f.Text = "The oldest message (" + waits.Which() + ") has waited for " + age(oldest.Age) + waits.AlsoLate(survey.TooOld) + "; " + check
+	f.Text = "The oldest message (" + waits.Which() + ") has waited for " + age(oldest.Age) + waits.AlsoLate(statusreport.TooOld) + "; " + check
 	return f
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Samples is the number of samples kept: an hour's worth at the default of 10s.
@@ -22,7 +22,7 @@ const Newest = 200
 type sample struct {
 	at    time.Time
 	stats outbox.Stats
-	waits survey.Waits
+	waits statusreport.Waits
 	limit int64 // where the counts stopped
 	// settled is the highest row number in the done table, or 0.
 	settled int64
@@ -35,7 +35,7 @@ type sample struct {
 // sampler takes samples and keeps the newest.
 type sampler struct {
 	every time.Duration
-	size  step.Size
+	size  batchsize.Size
 
 	mu      sync.Mutex
 	taking  chan struct{} // closed when the sample in progress is done; nil if there is none

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // A Member is one outbox of a [Shop].
@@ -113,7 +113,7 @@ func sameTables(a, b *outbox.Outbox) bool {
 func (s *Shop) pageOf(r *http.Request) (*Page, error) {
 	for _, m := range s.members(r.Context()) {
 		if segment.Replace(m.Name) == r.PathValue("name") {
-			return survey.Within(r.Context(), patience, func(ctx context.Context) (*Page, error) { return s.open(ctx, m) })
+			return statusreport.Within(r.Context(), patience, func(ctx context.Context) (*Page, error) { return s.open(ctx, m) })
 		}
 	}
 	return nil, failure{http.StatusNotFound, "There is no such outbox", "It may have been renamed or removed."}
@@ -150,11 +150,11 @@ func askAll[T any](ctx context.Context, s *Shop, members []*member, timeout time
 			pools[i] = m.Outbox.DB()
 		}
 	}
-	survey.Each(pools, func(i int, server *survey.Server) {
+	statusreport.Each(pools, func(i int, server *statusreport.Server) {
 		var answer T
 		err := members[i].Err
 		if err == nil {
-			answer, err = survey.Ask(ctx, server, timeout, func(ctx context.Context) (none T, _ error) {
+			answer, err = statusreport.Ask(ctx, server, timeout, func(ctx context.Context) (none T, _ error) {
 				p, err := s.open(ctx, members[i])
 				if err != nil {
 					return none, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // shopRows is the number of outboxes on one page.
@@ -49,10 +49,10 @@ func (r shopRow) Product() string {
 }
 
 // AlsoPaused reports whether the outbox has a pause that a worse state hides.
-func (r shopRow) AlsoPaused() bool { return r.Controls.Paused() && r.State() != survey.Paused }
+func (r shopRow) AlsoPaused() bool { return r.Controls.Paused() && r.State() != statusreport.Paused }
 
 // Late reports whether a message has waited too long.
-func (r shopRow) Late() bool { return r.Age() > survey.TooOld }
+func (r shopRow) Late() bool { return r.Age() > statusreport.TooOld }
 
 // LateNote is the note about a late outbox.
 func (r shopRow) LateNote() string {
@@ -67,7 +67,7 @@ const mostControls = 3
 func (r shopRow) ControlNotes() (notes []string) {
 	rows := controlRows(r.Controls.List)
 	for _, c := range rows[:min(len(rows), mostControls)] {
-		notes = append(notes, "Control of "+c.Name()+": "+survey.Effect(c.Control))
+		notes = append(notes, "Control of "+c.Name()+": "+statusreport.Effect(c.Control))
 	}
 	if more := len(rows) - len(notes); more > 0 {
 		notes = append(notes, "And "+plural(more, "more control"))
@@ -101,19 +101,19 @@ func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
 		data.add(row.reading)
 		counts[row.State()]++
 		if row.AlsoPaused() {
-			counts[survey.Paused]++
+			counts[statusreport.Paused]++
 		}
-		if data.State == "" || data.State == row.State() || data.State == survey.Paused && row.AlsoPaused() {
+		if data.State == "" || data.State == row.State() || data.State == statusreport.Paused && row.AlsoPaused() {
 			rows = append(rows, row)
 		}
 	}
-	for _, state := range survey.States {
+	for _, state := range statusreport.States {
 		if counts[state] > 0 {
 			data.Tally = append(data.Tally, stateCount{state, counts[state]})
 		}
 	}
 	slices.SortFunc(rows, func(a, b shopRow) int {
-		return cmp.Or(survey.Compare(a.Condition, b.Condition), strings.Compare(a.Name, b.Name))
+		return cmp.Or(statusreport.Compare(a.Condition, b.Condition), strings.Compare(a.Name, b.Name))
 	})
 	data.Matching, data.After = len(rows), int(min(after, int64(len(rows))))
 	if data.Rows = rows[data.After:]; len(data.Rows) > shopRows {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // reading is the condition of an outbox at one moment.
 type reading struct {
-	survey.Condition
+	statusreport.Condition
 	Server string
 	Limit  int64 // where the counts stopped
 	// Reason is the most frequent reason of failed messages.
@@ -93,10 +93,10 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		return reading{}, cmp.Or(p.box.Check(ctx), err) // the error of Check has a remedy
 	}
 	found, problems, warnings := p.inspect(ctx)
-	r := reading{Condition: survey.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit, flags: p.flags()}
-	if r.State() == survey.Moved {
-		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, survey.Consumer{}
-	} else if r.Controls, err = survey.ReadControls(ctx, p.box, now.stats, now.waits); err != nil {
+	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit, flags: p.flags()}
+	if r.State() == statusreport.Moved {
+		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, statusreport.Consumer{}
+	} else if r.Controls, err = statusreport.ReadControls(ctx, p.box, now.stats, now.waits); err != nil {
 		return reading{}, err
 	}
 	if p.viewer != nil && r.Dead+r.Retry > 0 {
@@ -119,5 +119,5 @@ func (m *member) reading() reading {
 	if r := m.last.Load(); r != nil {
 		return *r
 	}
-	return reading{Condition: survey.Condition{Err: cmp.Or(m.Err, survey.ErrPending)}, at: time.Now()}
+	return reading{Condition: statusreport.Condition{Err: cmp.Or(m.Err, statusreport.ErrPending)}, at: time.Now()}
 }

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/bench/sessions"
+	"github.com/outbox-suite/outbox/internal/harness/bench/sessions"
 )
 
 // steadyTuning holds the relay's default batch size and shortest poll interval.

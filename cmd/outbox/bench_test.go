@@ -16,7 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/prove"
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"

@@ -22,7 +22,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
@@ -87,7 +87,7 @@ func onServer(t *testing.T, server *containers.Server) *cmdtest.Shell {
 		defer db.Close()
 		store, err := d.Bind(dialect.Tables{Prefix: s.Env["OUTBOX_PREFIX"], Lanes: 1})
 		if err == nil {
-			err = routine.Drop(context.Background(), store, db)
+			err = sqlroutine.Drop(context.Background(), store, db)
 		}
 		if err != nil {
 			t.Error(err)

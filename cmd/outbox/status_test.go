@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/relay"
@@ -49,7 +49,7 @@ func TestHealthTellsStandstillFromBacklog(t *testing.T) {
 			s.Deliver()
 			s.EnqueueKeys("orders", 1, "k")
 			execSQL(s, test.sql)
-			if test.code == cli.ExitFinding && time.Since(began) > survey.TooOld/2 {
+			if test.code == cli.ExitFinding && time.Since(began) > statusreport.TooOld/2 {
 				test.want = "unhealthy" // the machine stalled, so health may name a different cause
 			}
 			s.Says(test.code, "health --max-age 1h", test.want)

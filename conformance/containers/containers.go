@@ -20,8 +20,8 @@ import (
 	"github.com/testcontainers/testcontainers-go/wait"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/docker"
-	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/harness/docker"
+	"github.com/outbox-suite/outbox/internal/harness/freeport"
 )
 
 // These labels identify the process that started a container, so that a later process on the same

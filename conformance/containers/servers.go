@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/docker"
+	"github.com/outbox-suite/outbox/internal/harness/docker"
 )
 
 // Environment variables; doc.go says what they mean.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/docker"
+	"github.com/outbox-suite/outbox/internal/harness/docker"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 

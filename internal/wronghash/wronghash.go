@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // Lasts is how long a note lasts. It is long enough to show the mistake of a nightly job.
@@ -72,7 +72,7 @@ func Warnings(ctx context.Context, store dialect.Store, db dialect.DB, prefix st
 // Remedy says how to repair a producer. It names the routine only if the engine has one.
 func Remedy(store dialect.Store, prefix string) string {
 	const fix = "fix the producer's hash as docs/producers.md says"
-	if _, ok := routine.Of(store); ok {
+	if _, ok := sqlroutine.Of(store); ok {
 		return "enqueue with the routine " + prefix + "_enqueue, or " + fix
 	}
 	return fix

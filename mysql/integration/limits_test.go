@@ -3,7 +3,7 @@ package integration_test
 import (
 	"testing"
 
-	"github.com/outbox-suite/outbox/internal/step"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 )
@@ -15,7 +15,7 @@ func TestOverLimit(t *testing.T) {
 			slow = `SET STATEMENT max_statement_time = 0.001 FOR ` + slow
 		}
 		err := f.DB.QueryRowContext(t.Context(), f.SQL(slow)).Scan(new(int))
-		if !step.OverLimit(t.Context(), f.Store, err) {
+		if !batchsize.OverLimit(t.Context(), f.Store, err) {
 			t.Errorf("OverLimit(%v) is false, want true", err)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
@@ -41,7 +41,7 @@ func TestRoutinesNeedNoSuper(t *testing.T) {
 		owner.DB = f.Open(dsns.WithDatabase(dsns.WithUser(f.DSN, user, "Pp1secret"), f.Tables.Schema))
 		f.Is("routines created", len(routinetest.Install(&owner)), 4)
 		f.OK(routinetest.Call(&owner, "k"))
-		f.OK(routine.Drop(f.Context(), f.Store, f.DB))
+		f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
 		f.Exec(`DROP USER ` + user)
 	})
 }
@@ -69,7 +69,7 @@ func TestRoutinesKeepUnknownGrants(t *testing.T) {
 			for _, statement := range statements {
 				f.Exec(fmt.Sprintf(statement, user))
 			}
-			if created, warning := routine.Install(t.Context(), f.Store, f.Open(dsn)); i == len(changes)-1 {
+			if created, warning := sqlroutine.Install(t.Context(), f.Store, f.Open(dsn)); i == len(changes)-1 {
 				f.Is("routines replaced, and the warning", []any{len(created), warning}, "[4 ]")
 			} else {
 				f.Says(warning, "the old routines stay", "mysql.procs_priv")
@@ -89,12 +89,12 @@ func TestTriggerWithoutRoutine(t *testing.T) {
 			"other.outbox_enqueue": false, "outbox_enqueue2": false, "my_outbox_enqueue": false,
 		} {
 			f.Exec(`CREATE TRIGGER {schema}.placed AFTER INSERT ON {schema}.orders FOR EACH ROW call ` + callee + `('t', NEW.id, 't', '', NULL, @id)`)
-			if warnings := routine.Warnings(t.Context(), f.Store, f.DB); warns {
+			if warnings := sqlroutine.Warnings(t.Context(), f.Store, f.DB); warns {
 				f.Says(warnings, "`placed` calls the routine", "outbox migrate")
 				routinetest.Install(&f.Fixture)
 			}
-			f.Is("warnings with a call of "+callee, routine.Warnings(t.Context(), f.Store, f.DB), "[]")
-			f.OK(routine.Drop(t.Context(), f.Store, f.DB))
+			f.Is("warnings with a call of "+callee, sqlroutine.Warnings(t.Context(), f.Store, f.DB), "[]")
+			f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
 			f.Exec(`DROP TRIGGER {schema}.placed`)
 		}
 	})
@@ -138,7 +138,7 @@ func TestRoutinesScript(t *testing.T) {
 		long.Missing(t, "dump-tools", "mariadb is not installed")
 	}
 	onEach(t, func(t *testing.T, f *fixture) {
-		e, _ := routine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Store)
 		u := dsns.Parse(f.DSN)
 		password, _ := u.User.Password()
 		for _, charset := range []string{"latin1", "utf8", "utf8mb4", "binary"} {
@@ -154,11 +154,11 @@ func TestRoutinesScript(t *testing.T) {
 			f.Exec(`CALL {schema}.outbox_enqueue('t', NULL, 't', '', '{"headers": {"expirytime": "2099-01-31t12:00:00z"}, "delay": 1}', @id)`)
 			f.Exec(`CALL {schema}.outbox_cancel('0197c3a0-5b1e-7c3d-9a52-3f4b8d0e6a01', @in_time)`)
 			f.Exec(`CALL {schema}.outbox_inbox_record('é', ?, @is_new)`, charset)
-			f.OK(routine.Drop(t.Context(), f.Store, f.DB))
+			f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
 		}
 		f.Tables.Lanes = 32
 		f.Bind()
-		e, _ = routine.Of(f.Store)
+		e, _ = sqlroutine.Of(f.Store)
 		_, err := f.DB.ExecContext(t.Context(), e.Before[0])
 		f.Says(err, "does not have 32 lanes")
 	})

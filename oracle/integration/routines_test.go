@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -26,7 +26,7 @@ func TestRoutineThatDoesNotCompile(t *testing.T) {
 		routinetest.Install(&f.Fixture)
 		err := routinetest.Replace(&f.Fixture, "enqueue_bytes", "END IF;", "END WHAT;")
 		f.Says(err, "OUTBOX_ENQUEUE_BYTES", "could not compile", "line ", "PLS-")
-		e, _ := routine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Store)
 		f.Says(e.Remedy(err), "report this") // no grant cures a syntax error
 		f.Says(e.Remedy(fmt.Errorf("%w; line 9: PLS-00201: identifier 'UTL_I18N' must be declared", err)), "grant")
 		f.Says(routinetest.Install(&f.Fixture), "outbox_enqueue_bytes")

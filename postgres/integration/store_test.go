@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -79,7 +79,7 @@ func TestCancelFindsRescheduled(t *testing.T) {
 		routinetest.Install(&f.Fixture)
 		ctx, canceler, m := t.Context(), f.Store.(dialect.Canceler), storetest.Message("m", "")
 		m.Delay = time.Hour
-		e, _ := routine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Store)
 		for name, cancel := range map[string]func(*sql.Tx) (bool, error){
 			"store":   func(tx *sql.Tx) (bool, error) { return canceler.Cancel(ctx, tx, m.ID) },
 			"routine": func(tx *sql.Tx) (bool, error) { return e.Cancel(ctx, tx, uuid.UUID(m.ID).String()) },

@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/internal/proxy"
-	"github.com/outbox-suite/outbox/internal/scenario"
-	"github.com/outbox-suite/outbox/internal/stall"
+	"github.com/outbox-suite/outbox/internal/harness/freezewatch"
+	"github.com/outbox-suite/outbox/internal/harness/proxy"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -56,7 +56,7 @@ func try(ctx context.Context, target *Target, s *Scenario) (_ scenario.Result, d
 	t := &trial{target: target}
 	broker := rig.Broker{Topic: target.Topic, Kill: target.Kill, Start: target.Start, Secret: target.Secret, Patience: target.Patience}
 	found := rig.Run(ctx, broker, 4*max(target.Patience, rig.Patience), func(r *rig.Trial) {
-		t.Trial, t.stalled = r, stall.Watch(r.Ctx)
+		t.Trial, t.stalled = r, freezewatch.Watch(r.Ctx)
 		t.need(s.Needs)
 		s.run(t)
 	})
@@ -167,7 +167,7 @@ func (t *trial) call(ctx context.Context, p relay.Publisher, ms ...relay.Message
 	select {
 	case <-done:
 	case <-ctx.Done():
-		if !stall.Await(soon, done) {
+		if !freezewatch.Await(soon, done) {
 			t.doubtful.Store(true)
 			t.Errorf("Publish had not returned %v after its context ended", soon)
 			return same(len(ms), errors.New("it did not return"))

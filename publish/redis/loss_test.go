@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
@@ -20,7 +20,7 @@ import (
 )
 
 // receiveAll runs a receiver until it has stored n entries and has caught up, and returns the consumer's losses.
-func (b *broker) receiveAll(t *testing.T, box *outbox.Outbox, n int64) []survey.Loss {
+func (b *broker) receiveAll(t *testing.T, box *outbox.Outbox, n int64) []statusreport.Loss {
 	t.Helper()
 	r, err := receive.New(box, receive.Config{Name: numbered.Consumer, Plain: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
@@ -34,7 +34,7 @@ func (b *broker) receiveAll(t *testing.T, box *outbox.Outbox, n int64) []survey.
 	if running.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	c, err := survey.ReadConsumer(t.Context(), box)
+	c, err := statusreport.ReadConsumer(t.Context(), box)
 	if err != nil {
 		t.Fatal(err)
 	}

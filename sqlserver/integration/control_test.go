@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -58,7 +58,7 @@ func TestCancelAwaitsReschedule(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.needsUTF8()
 		routinetest.Install(&f.Fixture)
-		e, _ := routine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Store)
 		ctx, store, m := t.Context(), f.Store.(dialect.Canceler), storetest.Message("later", storetest.Key(1))
 		m.Delay = time.Hour
 		for name, cancel := range map[string]func(*sql.Tx) (bool, error){

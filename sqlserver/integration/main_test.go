@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
 	"github.com/outbox-suite/outbox/internal/testing/standin/tds"
@@ -131,7 +131,7 @@ func (f *fixture) drop() error {
 	ctx := context.Background()
 	store, err := engine.Dialect.Bind(dialect.Tables{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: lanes})
 	if err == nil {
-		err = routine.Drop(ctx, store, f.DB)
+		err = sqlroutine.Drop(ctx, store, f.DB)
 	}
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/internal/expiry"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -59,7 +59,7 @@ func TestRoutinesReadZones(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.needsUTF8()
 		routinetest.Install(&f.Fixture)
-		e, _ := routine.Of(f.Store)
+		e, _ := sqlroutine.Of(f.Store)
 		text := sql.Null[string]{V: "t", Valid: true}
 		for value, want := range map[string]bool{
 			"2099-01-31 12:00:00.1234567 +02:00": true, "2099-01-31t12:00:00z": true, "2099-01-31T12:00:00-02": true, "2099-01-31T12:00:00+0230": true,
@@ -67,7 +67,7 @@ func TestRoutinesReadZones(t *testing.T) {
 			"2099-01-31T12:00:00+01:61": false, "2099-01-31T12:00:60Z": false, " ": false,
 		} {
 			tx := f.Begin()
-			_, err := e.Enqueue(t.Context(), tx, routine.Call{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
+			_, err := e.Enqueue(t.Context(), tx, sqlroutine.Call{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
 			_ = tx.Rollback() // a refusal may have ended it
 			f.Is("accepted and readable: "+value, []bool{err == nil, !expiry.Parse(value).IsZero()}, []bool{want, want})
 			if err != nil {
@@ -83,7 +83,7 @@ func TestRoutinesStayWithTables(t *testing.T) {
 		_, dbo, f := twoSchemas(t, d)
 		dbo.needsUTF8()
 		dbo.Migrate()
-		_, warning := routine.Install(t.Context(), f.Store, f.DB)
+		_, warning := sqlroutine.Install(t.Context(), f.Store, f.DB)
 		f.Says(warning, "the user's default schema is", "--schema")
 		f.Is("routines created", len(routinetest.Install(&dbo.Fixture)), 4)
 		f.Is("created once they exist", routinetest.Install(&f.Fixture), "[]")

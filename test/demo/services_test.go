@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/internal/demo"
+	"github.com/outbox-suite/outbox/internal/harness/demo"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/step"
 )
 
 // StepRows is the most rows that a step of a walk examines.
@@ -28,7 +28,7 @@ type Search struct {
 	key           string
 	hash          int64
 	anyHash       bool // the walk also finds rows whose producer stored a wrong hash
-	reads, writes step.Size
+	reads, writes batchsize.Size
 }
 
 // New returns a search for key, and reports whether the store supports one.

@@ -34,15 +34,15 @@ const room = "cmd/outbox/internal/"
 // fails the test, so each new folder needs a place in the architecture.
 var rules = []rule{
 	{folder: "dialect"},
-	{folder: "internal/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/harness/demo", own: []string{".", "dialect", "relay", "inbox", "receive", "consumer", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/testing", own: []string{"*"}, others: []string{"*"}},
-	{folder: "internal/survey", own: []string{".", "dialect", "internal/control", "internal/routine", "internal/received", "internal/shell", "internal/wronghash"}, others: []string{"github.com/google/uuid"}},
-	{folder: "internal/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
-	{folder: "internal/stall", own: []string{"relay"}},
+	{folder: "internal/statusreport", own: []string{".", "dialect", "internal/control", "internal/sqlstore/sqlroutine", "internal/reserved", "internal/shell", "internal/wronghash"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/harness/docker", others: []string{"github.com/moby/moby/client", "github.com/testcontainers/testcontainers-go"}},
+	{folder: "internal/harness/freezewatch", own: []string{"relay"}},
 	{folder: "internal/caller", own: []string{"."}},
 	{folder: "internal/once", own: []string{".", "dialect", "internal"}},
-	{folder: "internal/scenario"},
-	{folder: "internal/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/harness/scenario"},
+	{folder: "internal/harness/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 
 	{folder: "postgres/tail", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5", "github.com/jackc/pglogrepl"}},
@@ -115,7 +115,7 @@ var rules = []rule{
 
 	{folder: "docs"}, // only tests
 	{folder: "examples", own: []string{"*"}, others: []string{"*"}},
-	{folder: "bench", own: []string{"internal/bench"}},
+	{folder: "bench", own: []string{"internal/harness/bench"}},
 }
 
 // A linkBan names modules that the packages of some folders must not link, not even indirectly.
@@ -129,12 +129,12 @@ var linkBans = []linkBan{
 	{
 		"testcontainers",
 		[]string{"github.com/testcontainers", "github.com/moby", "github.com/docker"},
-		[]string{"conformance/containers", "internal/docker", "internal/testing"},
+		[]string{"conformance/containers", "internal/harness/docker", "internal/testing"},
 	},
 	{
 		"a telemetry SDK",
 		[]string{"go.opentelemetry.io", "github.com/prometheus"},
-		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/docker", "internal/testing", "publish"},
+		[]string{"telemetry", "cmd", "examples", "conformance/containers", "internal/harness/docker", "internal/testing", "publish"},
 	},
 	{"the AWS SDK", []string{"github.com/aws"}, []string{"cmd", "publish/sqs", "publish/sns", "publish/internal/amazon"}},
 	{

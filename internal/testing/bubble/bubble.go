@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/outbox-suite/outbox/internal/race"
+	"github.com/outbox-suite/outbox/internal/harness/race"
 )
 
 // Test is [synctest.Test], but uses one processor under the race detector.

@@ -10,14 +10,14 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // Install creates the fixture's routines without a warning, and returns the names of those that it created.
 func Install(f *storetest.Fixture) []string {
 	f.Helper()
-	created, warning := routine.Install(f.Context(), f.Store, f.DB)
+	created, warning := sqlroutine.Install(f.Context(), f.Store, f.DB)
 	f.Is("warning", warning, "")
 	return slices.Sorted(slices.Values(created))
 }
@@ -25,14 +25,14 @@ func Install(f *storetest.Fixture) []string {
 // Call enqueues a message with the routine, and commits.
 func Call(f *storetest.Fixture, key string) error {
 	f.Helper()
-	_, err := enqueue(f, routine.Call{Key: sql.Null[string]{V: key, Valid: true}})
+	_, err := enqueue(f, sqlroutine.Call{Key: sql.Null[string]{V: key, Valid: true}})
 	return err
 }
 
 // enqueue is like [Call], for any arguments but topic and type. It returns the message's id.
-func enqueue(f *storetest.Fixture, c routine.Call) (id string, err error) {
+func enqueue(f *storetest.Fixture, c sqlroutine.Call) (id string, err error) {
 	f.Helper()
-	e, _ := routine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Store)
 	c.Topic = sql.Null[string]{V: cmp.Or(c.Key.V, "t"), Valid: true}
 	c.Type = c.Topic
 	tx, err := f.DB.BeginTx(f.Context(), nil)
@@ -46,7 +46,7 @@ func enqueue(f *storetest.Fixture, c routine.Call) (id string, err error) {
 
 // cancel calls the routine that cancels, and ends its transaction with end.
 func cancel(f *storetest.Fixture, id string, end func(*sql.Tx) error) (bool, error) {
-	e, _ := routine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Store)
 	tx := f.Begin()
 	defer tx.Rollback() //nolint:errcheck // it does nothing after the end
 	inTime, err := e.Cancel(f.Context(), tx, id)
@@ -60,7 +60,7 @@ func cancel(f *storetest.Fixture, id string, end func(*sql.Tx) error) (bool, err
 func record(f *storetest.Fixture) error { return recordID(f, "id") }
 
 func recordID(f *storetest.Fixture, id string) error {
-	e, _ := routine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Store)
 	tx := f.Begin()
 	defer tx.Rollback() //nolint:errcheck // only the call matters
 	_, err := e.Record(f.Context(), tx, "consumer", id)
@@ -85,14 +85,14 @@ func migrateWarning(f *storetest.Fixture) string {
 func Outdate(f *storetest.Fixture) {
 	f.Helper()
 	for _, suffix := range []string{"enqueue_bytes", "enqueue", "cancel", "inbox_record"} {
-		f.OK(Replace(f, suffix, routine.Mark(f.Tables.Lanes), fmt.Sprintf("outbox routine, version 1, %d lanes", f.Tables.Lanes)))
+		f.OK(Replace(f, suffix, sqlroutine.Mark(f.Tables.Lanes), fmt.Sprintf("outbox routine, version 1, %d lanes", f.Tables.Lanes)))
 	}
 }
 
 // Replace drops the fixture's routine with that suffix, and creates it with old replaced in its text. If old is empty,
 // the routine stays dropped.
 func Replace(f *storetest.Fixture, suffix, old, instead string) error {
-	e, _ := routine.Of(f.Store)
+	e, _ := sqlroutine.Of(f.Store)
 	name := f.Tables.Prefix + "_" + suffix
 	return e.Alter(f.Context(), f.DB, func(tx *sql.Tx) error {
 		found, err := e.List(f.Context(), tx)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // SuiteLeavesNone checks that the suite drops the routines that its scenarios create.
@@ -58,8 +58,8 @@ func LeavesNone(t *testing.T, d dialect.Dialect, open func(context.Context) (*sq
 }
 
 // List returns the store's routines that exist on the server.
-func List(ctx context.Context, store dialect.Store, db *sql.DB) (found []routine.Found, err error) {
-	if e, ok := routine.Of(store); ok {
+func List(ctx context.Context, store dialect.Store, db *sql.DB) (found []sqlroutine.Found, err error) {
+	if e, ok := sqlroutine.Of(store); ok {
 		err = e.Read(ctx, db, func(tx *sql.Tx) (err error) {
 			found, err = e.List(ctx, tx)
 			return err

@@ -13,8 +13,8 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -82,9 +82,9 @@ type paused struct {
 	pause func()
 }
 
-// Routines implements [routine.Host].
-func (p paused) Routines() routine.Engine {
-	e, _ := routine.Of(p.Store)
+// Routines implements [sqlroutine.Host].
+func (p paused) Routines() sqlroutine.Engine {
+	e, _ := sqlroutine.Of(p.Store)
 	read := e.Read
 	e.Read = func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 		defer p.pause()
@@ -100,7 +100,7 @@ func atOnce(f *storetest.Fixture) {
 	looked.Add(len(warnings))
 	store := paused{f.Store, func() { looked.Done(); looked.Wait() }}
 	for i := range warnings {
-		all.Go(func() { _, warnings[i] = routine.Install(f.Context(), store, f.DB) })
+		all.Go(func() { _, warnings[i] = sqlroutine.Install(f.Context(), store, f.DB) })
 	}
 	all.Wait()
 	f.Is("warnings", strings.Join(warnings, ""), "")
@@ -110,17 +110,17 @@ func atOnce(f *storetest.Fixture) {
 // overtaken checks that a program leaves the routines alone if another has created them since it looked.
 func overtaken(f *storetest.Fixture) {
 	store := paused{f.Store, func() { f.Is("created by the faster", Install(f), allRoutines) }}
-	created, warning := routine.Install(f.Context(), store, f.DB)
+	created, warning := sqlroutine.Install(f.Context(), store, f.DB)
 	f.Is("created and warning", fmt.Sprint(created, warning), "[]")
 }
 
 func missing(f *storetest.Fixture) {
 	Install(f)
 	f.OK(Replace(f, "enqueue", "", ""))
-	f.Is("warnings", routine.Warnings(f.Context(), f.Store, f.DB), "[]")
+	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Store, f.DB), "[]")
 	f.Is("created", Install(f), "[outbox_enqueue]")
 	f.OK(Call(f, "k"))
-	f.OK(routine.Drop(f.Context(), f.Store, f.DB))
+	f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
 	f.Is("created after Drop", Install(f), allRoutines)
 }
 
@@ -138,9 +138,9 @@ func otherLanes(f *storetest.Fixture) {
 	f.Tables.Lanes = 12
 	f.Bind()
 	f.Migrate()
-	f.Says(routine.Warnings(f.Context(), f.Store, f.DB), "number of lanes", "outbox migrate")
+	f.Says(sqlroutine.Warnings(f.Context(), f.Store, f.DB), "number of lanes", "outbox migrate")
 	f.Is("log", migrateWarning(f), "")
-	f.Is("warnings", routine.Warnings(f.Context(), f.Store, f.DB), "[]")
+	f.Is("warnings", sqlroutine.Warnings(f.Context(), f.Store, f.DB), "[]")
 	f.OK(Call(f, "42"))
 	f.Is("lane", f.Count(`SELECT lane FROM {ready}`), dialect.LaneOfKey(dialect.KeyHash("42"), 12))
 }
@@ -148,7 +148,7 @@ func otherLanes(f *storetest.Fixture) {
 // versions checks that an older program leaves the routines of a newer one alone.
 func versions(f *storetest.Fixture) {
 	Install(f)
-	f.OK(Replace(f, "enqueue", routine.Mark(f.Tables.Lanes), "outbox routine, version 99"))
+	f.OK(Replace(f, "enqueue", sqlroutine.Mark(f.Tables.Lanes), "outbox routine, version 99"))
 	f.Is("created", Install(f), "[]")
 }
 
@@ -156,7 +156,7 @@ func versions(f *storetest.Fixture) {
 func (s Suite) upgrade(f *storetest.Fixture) {
 	Outdate(f)
 	producer, consumer := f.Role(s.As, conformance.Producer), f.Role(s.As, conformance.Consumer)
-	f.Says(routine.Warnings(f.Context(), f.Store, f.DB), "out of date")
+	f.Says(sqlroutine.Warnings(f.Context(), f.Store, f.DB), "out of date")
 	f.Is("replaced", Install(f), allRoutines)
 	f.Is("replaced again", Install(f), "[]")
 	f.OK(Call(producer, "k"))
@@ -184,10 +184,10 @@ func mangled(f *storetest.Fixture) {
 
 // usersOwn checks that a routine without the mark is not replaced, dropped or granted.
 func (s Suite) usersOwn(f *storetest.Fixture) {
-	mark := routine.Mark(f.Tables.Lanes)
+	mark := sqlroutine.Mark(f.Tables.Lanes)
 	f.OK(Replace(f, "inbox_record", mark, "mine"))
 	f.Says(migrateWarning(f), "outbox_inbox_record", "a routine of yours")
-	f.OK(routine.Drop(f.Context(), f.Store, f.DB))
+	f.OK(sqlroutine.Drop(f.Context(), f.Store, f.DB))
 	f.OK(record(f))
 	f.Is("the consumer may call it", record(f.Role(s.As, conformance.Consumer)) == nil, s.Public)
 	f.OK(Replace(f, "inbox_record", "", "")) // the fixture would not drop it

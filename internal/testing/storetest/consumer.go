@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/consumer"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -65,7 +65,7 @@ func (f *Fixture) checkConsumer(as As) {
 	}
 	operator := open(conformance.Operator)
 	await.NoError(f, "the loss", func(ctx context.Context) error {
-		seen, err := survey.ReadConsumer(ctx, operator)
+		seen, err := statusreport.ReadConsumer(ctx, operator)
 		if err == nil && len(seen.Losses) != 1 {
 			err = fmt.Errorf("the operator sees %+v", seen)
 		}

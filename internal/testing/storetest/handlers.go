@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/received"
+	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -151,7 +151,7 @@ func testReplayNewIDs(f *Fixture) {
 	var got []string
 	consumer.Handle(c, Counted, func(ctx context.Context, _ *sql.Tx, n int) error {
 		if m := consumer.Message(ctx); m.Key == "k" {
-			got = append(got, fmt.Sprint(n, " ", m.Headers[received.ReplayOf]))
+			got = append(got, fmt.Sprint(n, " ", m.Headers[reserved.ReplayOf]))
 		}
 		return nil
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/stall"
+	"github.com/outbox-suite/outbox/internal/harness/freezewatch"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -24,7 +24,7 @@ func Message(topic, key string) relay.Message {
 // Publish calls p with a timeout so long that only a hang reaches it.
 func Publish(tb testing.TB, p relay.Publisher, ms ...relay.Message) []error {
 	tb.Helper()
-	return stall.Publish(tb.Context(), p, ms)
+	return freezewatch.Publish(tb.Context(), p, ms)
 }
 
 // Benchmark publishes calls of 500 messages that share the given number of keys.

@@ -19,8 +19,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/move"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -258,11 +258,11 @@ func (s *site) works(ready int) {
 // hasRoutines checks whether a restore has brought the routines, so that Migrate has none to replace.
 func (s *site) hasRoutines(want bool) {
 	s.t.Helper()
-	e, ok := routine.Of(s.Store())
+	e, ok := sqlroutine.Of(s.Store())
 	if !ok {
 		return
 	}
-	var found []routine.Found
+	var found []sqlroutine.Found
 	s.ok(e.Read(s.t.Context(), s.DB(), func(tx *sql.Tx) (err error) {
 		found, err = e.List(s.t.Context(), tx)
 		return err
@@ -271,7 +271,7 @@ func (s *site) hasRoutines(want bool) {
 		s.t.Fatalf("the copy has routines: %t, want %t", got, want)
 	}
 	if want {
-		if created, warning := routine.Install(s.t.Context(), s.Store(), s.DB()); len(created) > 0 || warning != "" {
+		if created, warning := sqlroutine.Install(s.t.Context(), s.Store(), s.DB()); len(created) > 0 || warning != "" {
 			s.t.Errorf("Install created %q with the warning %q, want nothing to do", created, warning)
 		}
 	}

@@ -9,12 +9,12 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
-func call(key, payload string) routine.Call {
+func call(key, payload string) sqlroutine.Call {
 	text := func(s string) sql.Null[string] { return sql.Null[string]{V: s, Valid: true} }
-	return routine.Call{Topic: text("t"), Key: text(key), Type: text("y"), Payload: []byte(payload)}
+	return sqlroutine.Call{Topic: text("t"), Key: text(key), Type: text("y"), Payload: []byte(payload)}
 }
 
 // callRoutines checks that each routine writes to the tables of o. It does nothing on SQLite.
@@ -23,7 +23,7 @@ func callRoutines(t *testing.T, o *outbox.Outbox) {
 	if o.Dialect().Name() == "sqlite" {
 		return
 	}
-	routines, _ := routine.Of(o.Store())
+	routines, _ := sqlroutine.Of(o.Store())
 	const key, payload = "ß😀 ", `{"path":"C:\\new"}`
 	for _, asBytes := range []bool{false, true} {
 		c := call(key, payload)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/proxy"
-	"github.com/outbox-suite/outbox/internal/scenario"
-	"github.com/outbox-suite/outbox/internal/stall"
+	"github.com/outbox-suite/outbox/internal/harness/freezewatch"
+	"github.com/outbox-suite/outbox/internal/harness/proxy"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
 const (
@@ -95,7 +95,7 @@ func (t *Trial) HangLimit() time.Duration { return max(CallTimeout, t.broker.Pat
 func (t *Trial) Returns(what string, f func()) bool {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
-	if !stall.Await(t.HangLimit(), done) {
+	if !freezewatch.Await(t.HangLimit(), done) {
 		t.Errorf("%s did not return within %v", what, t.HangLimit())
 		return false
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/freeport"
+	"github.com/outbox-suite/outbox/internal/harness/freeport"
 )
 
 // Strict is a proxy to the emulator. It refuses what Pub/Sub refuses and the emulator takes. It also plays the

@@ -15,7 +15,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -205,8 +205,8 @@ func (d *direct) receiverOf(o *outbox.Outbox, log *slog.Logger) (*receive.Receiv
 // suspect returns the origin's tables that could be the target's, judging by engine and names.
 func (r *route) suspect(schema string) (own database.Target, ok bool) {
 	own = r.origin.Tables
-	if pattern.Is(r.origin.Server.Engine.Dialect(), own.Schema) {
-		if !pattern.Match(own.Schema, schema) {
+	if schemaglob.Is(r.origin.Server.Engine.Dialect(), own.Schema) {
+		if !schemaglob.Match(own.Schema, schema) {
 			return own, false
 		}
 		own.Schema = schema

@@ -6,20 +6,20 @@ import (
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
-// consumerReport is [survey.Consumer] as JSON.
+// consumerReport is [statusreport.Consumer] as JSON.
 type consumerReport struct {
 	Name string `json:"name"`
 	// InBroker is nil if no receiver knows it.
-	InBroker    *int64           `json:"in_broker"`
-	Stored      int64            `json:"stored"`
-	Duplicates  int64            `json:"duplicates"`
-	Undecodable int64            `json:"undecodable"`
-	Stalled     string           `json:"stalled,omitempty"`
-	Losses      []survey.Loss    `json:"losses,omitempty"`
-	Receivers   []receiverReport `json:"receivers"`
+	InBroker    *int64              `json:"in_broker"`
+	Stored      int64               `json:"stored"`
+	Duplicates  int64               `json:"duplicates"`
+	Undecodable int64               `json:"undecodable"`
+	Stalled     string              `json:"stalled,omitempty"`
+	Losses      []statusreport.Loss `json:"losses,omitempty"`
+	Receivers   []receiverReport    `json:"receivers"`
 }
 
 type receiverReport struct {
@@ -35,7 +35,7 @@ type receiverReport struct {
 }
 
 // consumerJSON returns nil for an outbox without receivers.
-func consumerJSON(c survey.Consumer) *consumerReport {
+func consumerJSON(c statusreport.Consumer) *consumerReport {
 	if !c.Exists() {
 		return nil
 	}
@@ -51,7 +51,7 @@ func consumerJSON(c survey.Consumer) *consumerReport {
 }
 
 // consumerRows returns a consumer's rows in the status.
-func consumerRows(c survey.Consumer, s counted, flags string) [][]string {
+func consumerRows(c statusreport.Consumer, s counted, flags string) [][]string {
 	if c.Unknown != "" {
 		return [][]string{{"receivers", "unknown: " + cli.Printable(c.Unknown)}}
 	}

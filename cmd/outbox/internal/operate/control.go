@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // controlHelp ends the help of the commands that set controls.
@@ -118,7 +118,7 @@ func (c *controlFlags) run(ctx context.Context, p *cli.Process, adjust func(cont
 
 // report describes the outbox after a change that was made at the given time.
 func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.Opened, a adjusted, at time.Time) (r scope.Reply, err error) {
-	var now survey.Controls
+	var now statusreport.Controls
 	if now.List, err = o.Controls(ctx); err != nil {
 		return r, err
 	}
@@ -127,22 +127,22 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 	case c.wait:
 		if now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait); err == nil {
 			line := "all running relays obey"
-			if !survey.HasRelay(ctx, o.Outbox) {
+			if !statusreport.HasRelay(ctx, o.Outbox) {
 				line = "no relay is running; one of this release obeys from its start"
 			}
 			lines = append(lines, line)
 		}
 	case len(now.List) > 0:
 		if now.Obedience, err = obedience(ctx, o, at); len(now.Unaware) > 0 {
-			warnings = append(warnings, survey.WillNotObey(now.Unaware))
+			warnings = append(warnings, statusreport.WillNotObey(now.Unaware))
 		}
 	}
 	if !a.lifted {
-		warnings = append(warnings, survey.Doubts(ctx, o.Outbox, c.Scope)...)
+		warnings = append(warnings, statusreport.Doubts(ctx, o.Outbox, c.Scope)...)
 	}
 	for i, warning := range warnings {
 		if warnings[i] = address(o, warning); c.outboxes.IsShop() {
-			r.State, lines = survey.Warning, append(lines, warnings[i])
+			r.State, lines = statusreport.Warning, append(lines, warnings[i])
 		} else {
 			p.Tell("warning: %s\n", warnings[i])
 		}
@@ -166,16 +166,16 @@ func (c *controlFlags) describe(a adjusted, list []outbox.Control) []string {
 		effects = append(effects, a.note)
 	}
 	for _, one := range list {
-		covers := survey.Covers(one.Scope, c.Scope)
+		covers := statusreport.Covers(one.Scope, c.Scope)
 		switch {
 		case one.Scope == c.Scope:
-			if effects = append(effects, survey.Effect(one)); a.resumed != nil && one.Rate > 0 {
-				more = append(more, "the pace stays: to lift it, "+survey.Advise("pace --off", one.Scope))
+			if effects = append(effects, statusreport.Effect(one)); a.resumed != nil && one.Rate > 0 {
+				more = append(more, "the pace stays: to lift it, "+statusreport.Advise("pace --off", one.Scope))
 			}
 		case a.resumed != nil && one.Paused && covers:
-			more = append(more, "nothing is delivered yet, because "+survey.Name(one.Scope)+" is still paused: "+survey.Advise("resume", one.Scope))
+			more = append(more, "nothing is delivered yet, because "+statusreport.Name(one.Scope)+" is still paused: "+statusreport.Advise("resume", one.Scope))
 		case a.resumed != nil && one.Paused:
-			more = append(more, survey.Name(one.Scope)+" is still paused: "+survey.Advise("resume", one.Scope))
+			more = append(more, statusreport.Name(one.Scope)+" is still paused: "+statusreport.Advise("resume", one.Scope))
 		case covers, !a.lifted && a.note != "": // the user may have meant this one
 			more = append(more, "also in force for "+controlText(one))
 		}
@@ -183,5 +183,5 @@ func (c *controlFlags) describe(a adjusted, list []outbox.Control) []string {
 	if effects == nil {
 		effects = []string{"the change has already ended"}
 	}
-	return append([]string{survey.Name(c.Scope) + ": " + strings.Join(effects, ", ")}, more...)
+	return append([]string{statusreport.Name(c.Scope) + ": " + strings.Join(effects, ", ")}, more...)
 }

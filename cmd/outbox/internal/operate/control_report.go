@@ -5,10 +5,10 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
-// controlsReport is [survey.Controls] as JSON.
+// controlsReport is [statusreport.Controls] as JSON.
 type controlsReport struct {
 	Controls []controlReport `json:"controls"`
 	Unaware  []string        `json:"unaware_relays"`
@@ -29,7 +29,7 @@ type controlReport struct {
 	MaxAgeSeconds float64 `json:"max_age_seconds,omitempty"`
 }
 
-func controlsJSON(c survey.Controls) controlsReport {
+func controlsJSON(c statusreport.Controls) controlsReport {
 	r := controlsReport{[]controlReport{}, append([]string{}, c.Unaware...), append([]string{}, c.Pending...)}
 	for _, one := range c.List {
 		r.Controls = append(r.Controls, controlReport{
@@ -40,10 +40,12 @@ func controlsJSON(c survey.Controls) controlsReport {
 }
 
 // controlText describes a control in one line.
-func controlText(c outbox.Control) string { return survey.Name(c.Scope) + ": " + survey.Effect(c) }
+func controlText(c outbox.Control) string {
+	return statusreport.Name(c.Scope) + ": " + statusreport.Effect(c)
+}
 
 // controlNotes describes the controls, the shelved messages and the warnings, each in one line.
-func controlNotes(s counted, c survey.Controls, warnings []string) (notes []string) {
+func controlNotes(s counted, c statusreport.Controls, warnings []string) (notes []string) {
 	for _, one := range c.List {
 		notes = append(notes, cli.Printable(controlText(one)))
 	}
@@ -57,7 +59,7 @@ func controlNotes(s counted, c survey.Controls, warnings []string) (notes []stri
 }
 
 // controlWarnings returns the warnings of c, with commands that work on o.
-func controlWarnings(o *database.Opened, c survey.Controls) []string {
+func controlWarnings(o *database.Opened, c statusreport.Controls) []string {
 	list := []string{}
 	for _, warning := range c.Warnings() {
 		list = append(list, address(o, warning))

@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/input"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Enqueue is the command outbox enqueue.
@@ -98,7 +98,7 @@ func (e *enqueuer) run(ctx context.Context, p *cli.Process) error {
 		return err
 	}
 	defer e.out.Close()
-	if c, _ := survey.ReadConsumer(ctx, e.out.Outbox); c.HasSource() { // a producer need not have the right to read receivers
+	if c, _ := statusreport.ReadConsumer(ctx, e.out.Outbox); c.HasSource() { // a producer need not have the right to read receivers
 		return fmt.Errorf("the outbox %q holds the incoming messages of the consumer %s: give the producer another --prefix",
 			e.out.Tables().Prefix, cli.Printable(c.Name))
 	}

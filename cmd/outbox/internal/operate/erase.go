@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Erase is the command outbox erase.
@@ -106,7 +106,7 @@ func eraseAdvice(all []scope.Outcome) (text string, _ error) {
 	if text != "" {
 		text += "`outbox find --key` lists the ids for `outbox discard --id`.\n"
 	}
-	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == survey.Moved }) {
+	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == statusreport.Moved }) {
 		text += "A moved outbox is not erased: erase where it went, and drop its old tables.\n"
 	}
 	return text, nil

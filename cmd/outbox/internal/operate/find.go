@@ -14,7 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Find is the command outbox find.
@@ -121,7 +121,7 @@ func nowhere(all []scope.Outcome) string {
 	if slices.ContainsFunc(all, scope.Outcome.Failed) {
 		return "is in none of the outboxes that answered"
 	}
-	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == survey.Moved }) {
+	if slices.ContainsFunc(all, func(o scope.Outcome) bool { return o.State == statusreport.Moved }) {
 		return "is in none of the outboxes searched: look where the moved ones went"
 	}
 	return "is nowhere: never committed here, or published or discarded and then purged"
@@ -213,7 +213,7 @@ func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
 		found := make(map[string]bool)
 		for _, o := range all {
 			for _, row := range o.Rows {
-				if row[1] != survey.NotReceived && row[1] != survey.NotFound {
+				if row[1] != statusreport.NotReceived && row[1] != statusreport.NotFound {
 					found[row[0]] = true
 				}
 			}
@@ -230,7 +230,7 @@ func findJob(ids []uuid.UUID, payload, asJSON bool) scope.Job {
 }
 
 func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids []uuid.UUID, payload bool) (scope.Reply, error) {
-	found, receipts := []foundMessage{}, survey.ReadReceipts(ctx, o.Outbox, ids)
+	found, receipts := []foundMessage{}, statusreport.ReadReceipts(ctx, o.Outbox, ids)
 	for _, id := range ids {
 		list, err := lookUp(ctx, o, id, payload)
 		if err != nil {
@@ -255,7 +255,7 @@ func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids [
 }
 
 // absentRow returns the row of a [listJob] for a message that a consumer does not hold.
-func absentRow(a survey.Absence, payload bool) []string {
+func absentRow(a statusreport.Absence, payload bool) []string {
 	columns := listJob(payload, false).List
 	row := slices.Repeat([]string{"-"}, len(columns))
 	row[0], row[1], row[slices.Index(columns, "REASON")] = a.ID.String(), a.State, cli.Printable(a.Reason)

@@ -16,7 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Health is the command outbox health.
@@ -93,7 +93,7 @@ type healthLimits struct {
 }
 
 // of returns the limit of a state. By default, a consumer must have no dead message.
-func (l healthLimits) of(state string, c survey.Consumer) int64 {
+func (l healthLimits) of(state string, c statusreport.Consumer) int64 {
 	if state == outbox.Dead && c.Exists() && !l.deadGiven {
 		return 0
 	}
@@ -152,8 +152,8 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	}
 	problems := o.Problems(o.Found)
 	findings := append([]string{}, problems...)
-	consumer, unread := survey.ReadConsumer(ctx, o.Outbox)
-	controls, err := survey.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
+	consumer, unread := statusreport.ReadConsumer(ctx, o.Outbox)
+	controls, err := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	s.Stats, s.waits = controls.Unexplained(s.Stats, s.waits)
 	var late string
 	if err == nil && !controls.PausedAll() {
@@ -172,7 +172,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		findings = append(findings, late)
 	}
 	if controls.Stranded {
-		findings, controls.Stranded = append(findings, survey.StrandedText), false // so that no warning repeats it
+		findings, controls.Stranded = append(findings, statusreport.StrandedText), false // so that no warning repeats it
 	}
 	left, warnings := []notCounted{}, controlWarnings(o, controls)
 	for _, state := range troubled {
@@ -193,7 +193,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 			len(findings) == 0, s.OldestReady.Seconds(), s.Dead, s.limit, findings, left, consumer.Unknown, prefixes,
 			s.Shelved, warnings, waitsJSON(s.waits), controlsJSON(controls),
 		},
-		Condition: survey.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer, Controls: controls}, Weight: len(findings),
+		Condition: statusreport.Condition{Stats: s.Stats, Waits: s.waits, Consumer: consumer, Controls: controls}, Weight: len(findings),
 	}
 	word, lines := "unhealthy: ", slices.Clone(findings)
 	switch {
@@ -204,9 +204,9 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 	default:
 		word, lines = "healthy: ", []string{fmt.Sprintf("the oldest waits %s, dead %s", cli.Age(s.waits.Oldest().Age), s.text(s.Dead))}
 		if len(warnings) > 0 {
-			r.State = survey.Warning
+			r.State = statusreport.Warning
 		} else if controls.Paused() {
-			r.State = survey.Paused
+			r.State = statusreport.Paused
 		}
 		if s.Dead > 0 {
 			lines[0] += ", which need a person: see `outbox parked --state dead`; --max-dead 0 makes them a finding"
@@ -234,7 +234,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 }
 
 // lateness describes messages that have waited longer than maxAge, or returns "".
-func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Duration, c survey.Consumer) (string, error) {
+func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Duration, c statusreport.Consumer) (string, error) {
 	viewer, sees := dialect.As[dialect.Viewer](o.Store())
 	late := fmt.Sprintf("a message has waited longer than %v; the oldest waits %s", maxAge, waitsText(s.waits, maxAge))
 	switch oldest := s.waits.Oldest(); {
@@ -243,7 +243,7 @@ func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Dura
 	case oldest.Age > maxAge:
 		cause, err := "is a relay running, and does it reach the broker?", error(nil)
 		if c.Exists() {
-			cause = survey.LateConsumer
+			cause = statusreport.LateConsumer
 		} else if sees {
 			cause, err = movement(ctx, o, viewer)
 		}
@@ -264,7 +264,7 @@ func lateness(ctx context.Context, o *outbox.Outbox, s counted, maxAge time.Dura
 
 // movement reports whether a backlog is draining, and advises what to do.
 func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (string, error) {
-	idle, err := idleLanes(ctx, o, viewer, survey.TooOld)
+	idle, err := idleLanes(ctx, o, viewer, statusreport.TooOld)
 	if err != nil {
 		return "", err
 	}
@@ -275,7 +275,7 @@ func movement(ctx context.Context, o *outbox.Outbox, viewer dialect.Viewer) (str
 		return "the backlog stands still, and no relay works on it: start a relay, or see its log", nil
 	case len(done) == 0: // relays may be set to keep no published messages
 		return "no publish is on record: see the relay's log, and check that it reaches the broker", nil
-	case within(done[0].Ago, survey.TooOld):
+	case within(done[0].Ago, statusreport.TooOld):
 		return "a message was published in the last minute: if this age keeps rising, see `outbox parked --state retry` and the relays' logs, or add relays", nil
 	}
 	return "the backlog stands still, though a relay takes lanes: see its log, and check that it reaches the broker", nil

@@ -12,9 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // Migrate is the command outbox migrate.
@@ -103,7 +103,7 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)
 	}
-	routines, refusal := routine.Install(ctx, o.Store(), o.DB())
+	routines, refusal := sqlroutine.Install(ctx, o.Store(), o.DB())
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {
 			return scope.Reply{}, err

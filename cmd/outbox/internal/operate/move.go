@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/move"
 )
 
@@ -141,12 +141,12 @@ func (r *moveRun) run(ctx context.Context, p *cli.Process) error {
 
 // tellAboutRoutines says so if producers in other languages will find no routines on the target.
 func tellAboutRoutines(ctx context.Context, p *cli.Process, from, to *outbox.Outbox) {
-	_, had := routine.Of(from.Store())
-	if _, has := routine.Of(to.Store()); had && !has {
+	_, had := sqlroutine.Of(from.Store())
+	if _, has := sqlroutine.Of(to.Store()); had && !has {
 		p.Tell("note: %s has no routines: producers that call them need the function in docs/producers.md\n", to.Dialect().Name())
 	}
 	// The move has tried this already, and went on if it failed.
-	if _, warning := routine.Install(ctx, to.Store(), to.DB()); warning != "" {
+	if _, warning := sqlroutine.Install(ctx, to.Store(), to.DB()); warning != "" {
 		p.Tell("warning: on the target, %s\n", cli.Printable(warning))
 	}
 }

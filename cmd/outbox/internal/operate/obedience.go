@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 const (
@@ -42,7 +42,7 @@ func awaitRelays(ctx context.Context, p *cli.Process, o *database.Opened, change
 		return ob, err
 	}
 	if len(ob.Pending) > 0 {
-		p.Tell("the change is stored; waiting for %s\n", survey.Relays(ob.Pending))
+		p.Tell("the change is stored; waiting for %s\n", statusreport.Relays(ob.Pending))
 	}
 	most = cmp.Or(most, defaultMaxWait)
 	bounded, cancel := context.WithTimeout(ctx, max(most-time.Since(changed), min(most, moment)))
@@ -55,9 +55,9 @@ func awaitRelays(ctx context.Context, p *cli.Process, o *database.Opened, change
 	case err != nil && (ctx.Err() != nil || bounded.Err() == nil):
 		return ob, fmt.Errorf("the wait for the relays has ended: %w", err)
 	case len(ob.Unaware) > 0:
-		return ob, errors.New(address(o, survey.WillNotObey(ob.Unaware)))
+		return ob, errors.New(address(o, statusreport.WillNotObey(ob.Unaware)))
 	case len(ob.Pending) > 0:
-		return ob, fmt.Errorf("%s did not confirm it within %v: see the log, or run this again with a longer --max-wait", survey.Relays(ob.Pending), most)
+		return ob, fmt.Errorf("%s did not confirm it within %v: see the log, or run this again with a longer --max-wait", statusreport.Relays(ob.Pending), most)
 	case err != nil:
 		return ob, fmt.Errorf("the relays could not be checked within %v: run this again with a longer --max-wait", most)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Pace is the command outbox pace.
@@ -49,7 +49,7 @@ Example:
 // rateFlag defines --rate, which sets perSecond to a number above 0.
 func rateFlag(fs *flag.FlagSet, perSecond *float64) {
 	fs.Func("rate", "at most this `number` of messages per second, or per unit: 50, 0.5, 50/s, 100/m or 1000/h", func(s string) (err error) {
-		*perSecond, err = survey.ParseRate(s)
+		*perSecond, err = statusreport.ParseRate(s)
 		return err
 	})
 }

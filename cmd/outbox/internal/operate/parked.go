@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Parked is the command outbox parked.
@@ -118,7 +118,7 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 // tellReady prints a hint if ready messages match f. It ignores errors, and gives up after a moment.
 func tellReady(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter) {
 	f.States = []string{outbox.Ready}
-	if n, _ := survey.Within(ctx, 2*time.Second, func(ctx context.Context) (int, error) { return o.Discardable(ctx, f, 1) }); n > 0 {
+	if n, _ := statusreport.Within(ctx, 2*time.Second, func(ctx context.Context) (int, error) { return o.Discardable(ctx, f, 1) }); n > 0 {
 		p.Tell("%s", o.Address("ready messages match, which are not parked: `outbox status` shows how long they wait\n"))
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/routine"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
 // Schema is the command outbox schema.
@@ -47,7 +47,7 @@ Example:
 		name := fs.String("engine", "", "the `engine`: "+strings.Join(database.EngineNames(), ", ")+"; default: that of the DSN")
 		grants := fs.Bool("grants", false, "print the GRANT statements instead")
 		routines := fs.Bool("routines", false, "print the routines for other languages instead")
-		tool := fs.String("tool", "", "the migration `tool` to write for: "+strings.Join(routine.Tools, ", "))
+		tool := fs.String("tool", "", "the migration `tool` to write for: "+strings.Join(sqlroutine.Tools, ", "))
 		from := fs.Int("from", 0, "only the steps after this `version` of the schema")
 		partition := partitionFlag(fs)
 		asJSON := fs.Bool("json", false, "print a JSON array of steps: version, name, sql")
@@ -55,8 +55,8 @@ Example:
 			switch {
 			case *routines && (*grants || *from != 0 || *partition):
 				return cli.Usagef("routines are a step of their own: leave out --grants, --from and --partition-done")
-			case *tool != "" && !slices.Contains(routine.Tools, *tool):
-				return cli.Usagef("tool is %q: use %s, or leave it out for the engine's own client and for tools that read its scripts", *tool, strings.Join(routine.Tools, ", "))
+			case *tool != "" && !slices.Contains(sqlroutine.Tools, *tool):
+				return cli.Usagef("tool is %q: use %s, or leave it out for the engine's own client and for tools that read its scripts", *tool, strings.Join(sqlroutine.Tools, ", "))
 			case *tool != "" && (*grants || *asJSON && !*routines):
 				return cli.Usagef("tool writes a migration of the tables or routines: leave out --grants and --json")
 			}
@@ -126,7 +126,7 @@ func printSteps(p *cli.Process, e database.Engine, store dialect.Store, tool str
 // stepsScript joins steps into a script for a tool, or else for the engine's client.
 func stepsScript(steps []dialect.Step, tool string) string {
 	var script strings.Builder
-	script.WriteString(routine.Header(tool))
+	script.WriteString(sqlroutine.Header(tool))
 	for i, s := range steps {
 		title := fmt.Sprintf("version %d", s.Version)
 		if i > 0 && s.Version == steps[i-1].Version {
@@ -153,7 +153,7 @@ func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON 
 }
 
 func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool string, asJSON bool) error {
-	routines, ok := routine.Of(store)
+	routines, ok := sqlroutine.Of(store)
 	if !ok {
 		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Status is the command outbox status.
@@ -187,13 +187,13 @@ func owners(ctx context.Context, o *database.Opened) ([]laneOwner, error) {
 // counted holds counts that stop at limit, and the waits.
 type counted struct {
 	outbox.Stats
-	waits survey.Waits
+	waits statusreport.Waits
 	limit int64
 }
 
 // count counts messages. If that fails, it prefers the error of Check, which names a remedy.
 func count(ctx context.Context, o *database.Opened) (counted, error) {
-	s, limit, err := new(step.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
+	s, limit, err := new(batchsize.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
 	if err != nil {
 		return counted{}, cmp.Or(o.Check(ctx), o.Failed("stats", err))
 	}
@@ -225,11 +225,11 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	if err != nil {
 		return scope.Reply{}, err
 	}
-	consumer, err := survey.ReadConsumer(ctx, o.Outbox)
+	consumer, err := statusreport.ReadConsumer(ctx, o.Outbox)
 	if err != nil {
 		consumer.Unknown = err.Error()
 	}
-	controls, unread := survey.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
+	controls, unread := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	_, waits := controls.Unexplained(s.Stats, s.waits)
 	r := statusReport{
 		Engine: o.Dialect().Name(), Server: o.Found.Server, Schema: o.Found.Schema, Prefix: o.Tables().Prefix, SchemaVersion: o.Found.Version,
@@ -237,20 +237,20 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		BlockedKeys: s.BlockedKeys, CountedUpTo: s.limit, OldestReadySeconds: s.OldestReady.Seconds(), waitsReport: waitsJSON(waits),
 		Lanes: o.Found.Lanes, LanesHeld: s.LanesHeld, LanesExpired: s.LanesExpired, Owners: holders,
 		Problems:  append([]string{}, o.Problems(o.Found)...),
-		Warnings:  append(controlWarnings(o, controls), survey.Warnings(ctx, o.Outbox, o.Found)...),
+		Warnings:  append(controlWarnings(o, controls), statusreport.Warnings(ctx, o.Outbox, o.Found)...),
 		Advice:    []string{},
 		Published: published{recent.Published, recent.Within.Seconds(), secondsJSON(recent.Last)},
 		Consumer:  consumerJSON(consumer), ReceiversError: consumer.Unknown,
 		controlsReport: controlsJSON(controls),
 	}
 	relays := r.addRelays(ctx, o)
-	if advice := survey.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
+	if advice := statusreport.LaneAdvice(len(r.Relays), r.Lanes, consumer); advice != "" {
 		r.Advice = append(r.Advice, advice)
 	}
 	for _, texts := range [][]string{r.Problems, r.Warnings, r.Advice} {
 		shell.AddressAll(texts, o.Flags())
 	}
-	oldest := o.Address(waitsText(waits, survey.TooOld))
+	oldest := o.Address(waitsText(waits, statusreport.TooOld))
 	if age := s.waits.Oldest().Age; age > waits.Oldest().Age {
 		oldest += "; because of a pause or a pace, " + cli.Age(age)
 	}
@@ -297,20 +297,20 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	for _, advice := range r.Advice {
 		rows = append(rows, []string{"ADVICE", advice})
 	}
-	c := survey.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls}
+	c := statusreport.Condition{Stats: s.Stats, Waits: s.waits, Problems: r.Problems, Warnings: r.Warnings, Consumer: consumer, Controls: controls}
 	s.waits = waits
 	return scope.Reply{JSON: r, Rows: rows, State: c.State(), Cells: shell.AddressAll(r.cells(s, consumer, controls), o.Flags()), Condition: c}, nil
 }
 
 // cells returns the outbox's line in the table of a shop.
-func (r *statusReport) cells(s counted, c survey.Consumer, controls survey.Controls) []string {
+func (r *statusReport) cells(s counted, c statusreport.Consumer, controls statusreport.Controls) []string {
 	relays := "?"
 	if r.Relays != nil {
 		relays = fmt.Sprint(len(r.Relays))
 	}
 	notes := slices.Concat(r.Problems, r.Warnings, r.Advice)
-	if s.waits.Oldest().Age > survey.TooOld {
-		notes = append(notes, "the oldest waits "+waitsText(s.waits, survey.TooOld))
+	if s.waits.Oldest().Age > statusreport.TooOld {
+		notes = append(notes, "the oldest waits "+waitsText(s.waits, statusreport.TooOld))
 	}
 	notes = append(notes, controlNotes(s, controls, nil)...)
 	if c.Exists() {

@@ -5,10 +5,10 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
-// waitsReport is [survey.Waits] as JSON.
+// waitsReport is [statusreport.Waits] as JSON.
 type waitsReport struct {
 	OldestSeconds float64      `json:"oldest_seconds"`
 	Waits         []waitReport `json:"waits"`
@@ -20,7 +20,7 @@ type waitReport struct {
 	Seconds float64 `json:"seconds"`
 }
 
-func waitsJSON(waits survey.Waits) waitsReport {
+func waitsJSON(waits statusreport.Waits) waitsReport {
 	r := waitsReport{waits.Oldest().Age.Seconds(), []waitReport{}}
 	for _, w := range waits {
 		r.Waits = append(r.Waits, waitReport{w.Topic, w.State, w.Age.Seconds()})
@@ -29,7 +29,7 @@ func waitsJSON(waits survey.Waits) waitsReport {
 }
 
 // waitsText describes the oldest message, and names the other topics that have waited longer than limit.
-func waitsText(waits survey.Waits, limit time.Duration) string {
+func waitsText(waits statusreport.Waits, limit time.Duration) string {
 	if len(waits) == 0 {
 		return cli.Age(0)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench"
 	"github.com/outbox-suite/outbox/postgres"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench"
 )
 
 // relayProcess starts this program as a relay that discards messages. It passes the DSN in the

@@ -13,7 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
 	shellword "github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Job is what a command does with an outbox. [Scope.Run] applies it to one outbox or to a shop.
@@ -60,7 +60,7 @@ type Reply struct {
 	State     string   // default: ok
 	Cells     []string // the values for Job.Columns; default: Text
 	Weight    int      // outboxes are sorted by falling weight, then by condition
-	Condition survey.Condition
+	Condition statusreport.Condition
 }
 
 // Outcome is a reply together with the outbox that it came from.
@@ -81,7 +81,7 @@ func (o *Outcome) finish() {
 	if o.Reply, o.err = o.Then(); o.err != nil {
 		o.State = "failed"
 	}
-	o.State = cmp.Or(o.State, survey.OK)
+	o.State = cmp.Or(o.State, statusreport.OK)
 }
 
 // Run does the job and prints the result.
@@ -108,7 +108,7 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 	}
 	var mu sync.Mutex
 	done := 0
-	survey.Each(poolsOf(members), func(i int, server *survey.Server) {
+	statusreport.Each(poolsOf(members), func(i int, server *statusreport.Server) {
 		m := members[i]
 		r, err := s.visit(ctx, p, j, m, server)
 		switch {
@@ -116,7 +116,7 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 		case err != nil && ctx.Err() != nil:
 			r.State = "skipped"
 		default:
-			r.State = survey.Condition{Err: err}.State()
+			r.State = statusreport.Condition{Err: err}.State()
 		}
 		all[i] = Outcome{r, m.Name, m.Server.Engine.Name, err}
 		mu.Lock()
@@ -125,7 +125,7 @@ func (s *Scope) Run(ctx context.Context, p *cli.Process, j Job) error {
 		line.Show("%d of %s …", done, cli.Outboxes(len(all)))
 	})
 	line.Clear()
-	survey.Each(poolsOf(members), func(i int, _ *survey.Server) { all[i].finish() })
+	statusreport.Each(poolsOf(members), func(i int, _ *statusreport.Server) { all[i].finish() })
 	if !j.Changes {
 		s.markTwins(all)
 	}
@@ -159,9 +159,9 @@ func (s *Scope) runOne(ctx context.Context, p *cli.Process, j Job) error {
 }
 
 // visit does the job for one outbox of a shop.
-func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, server *survey.Server) (Reply, error) {
+func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, server *statusreport.Server) (Reply, error) {
 	if errors.Is(m.Err, errNoSchema) && j.Changes && len(s.Names) == 0 { // a new shop has no tenants yet
-		return Reply{State: survey.Warning, Text: m.Err.Error()}, nil
+		return Reply{State: statusreport.Warning, Text: m.Err.Error()}, nil
 	}
 	if err := cmp.Or(m.Err, context.Cause(ctx)); err != nil {
 		return Reply{}, err
@@ -171,7 +171,7 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 	} else if err != nil {
 		return Reply{}, err
 	}
-	o, err := survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (*database.Opened, error) {
+	o, err := statusreport.Ask(ctx, server, s.Timeout, func(ctx context.Context) (*database.Opened, error) {
 		o, err := m.Tables.Bind(ctx, m.Server.DB, m.Server.Engine)
 		if err != nil {
 			return nil, err
@@ -190,12 +190,12 @@ func (s *Scope) visit(ctx context.Context, p *cli.Process, j Job, m Member, serv
 		note := cli.Printable(o.Found.Problems[0])
 		if j.List != nil {
 			own.Tell("%s\n", note)
-			return Reply{State: survey.Moved}, nil
+			return Reply{State: statusreport.Moved}, nil
 		}
-		return Reply{State: survey.Moved, Text: note, Condition: survey.Condition{Problems: o.Found.Problems}}, nil
+		return Reply{State: statusreport.Moved, Text: note, Condition: statusreport.Condition{Problems: o.Found.Problems}}, nil
 	}
 	if !j.Long {
-		return survey.Ask(ctx, server, s.Timeout, func(ctx context.Context) (Reply, error) { return j.do(ctx, &own, o) })
+		return statusreport.Ask(ctx, server, s.Timeout, func(ctx context.Context) (Reply, error) { return j.do(ctx, &own, o) })
 	}
 	defer time.AfterFunc(s.Timeout, func() { own.Tell("still working; an interrupt stops it and prints all results\n") }).Stop()
 	r, err := j.do(ctx, &own, o)

@@ -11,8 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/internal/pattern"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/shop"
 )
 
@@ -44,12 +44,12 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 		if m.Server, m.Err = pools.Open(p, e); m.Err == nil {
 			entries[i] = e.On(m.Server)
 		}
-		if pattern.Is(entries[i].Dialect, m.Tables.Schema) {
+		if schemaglob.Is(entries[i].Dialect, m.Tables.Schema) {
 			m.expand = func(ctx context.Context) (selected []Member, _ error) {
 				found, err := shop.Expand(ctx, entries, i)
 				if err == nil && s.explains && len(s.Names) == 0 {
 					prefix := cmp.Or(m.Tables.Prefix, outbox.DefaultPrefix)
-					if text, _ := pattern.LeftOut(ctx, entries[i].Dialect, m.Server.DB, m.Tables.Schema, prefix); text != "" {
+					if text, _ := schemaglob.LeftOut(ctx, entries[i].Dialect, m.Server.DB, m.Tables.Schema, prefix); text != "" {
 						p.Tell("%s: %s\n", m.Name, text)
 					}
 				}
@@ -78,11 +78,11 @@ func (s *Scope) Entries(p *cli.Process, pools shopfile.Pools) ([]Member, error) 
 // Expand calls got with the outboxes of each entry, concurrently. If a pattern cannot be expanded,
 // got receives it as one member with the error.
 func (s *Scope) Expand(ctx context.Context, entries []Member, got func(i int, list []Member)) {
-	survey.Each(poolsOf(entries), func(i int, server *survey.Server) {
+	statusreport.Each(poolsOf(entries), func(i int, server *statusreport.Server) {
 		m := entries[i]
 		if m.Err == nil && m.expand != nil {
 			var list []Member
-			if list, m.Err = survey.Ask(ctx, server, s.Timeout, m.expand); m.Err == nil {
+			if list, m.Err = statusreport.Ask(ctx, server, s.Timeout, m.expand); m.Err == nil {
 				got(i, list)
 				return
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // print writes r, which summarizes the outcomes in all.
@@ -75,7 +75,7 @@ func worstFirst(a, b Outcome) int {
 	case b.Failed():
 		return 1
 	}
-	return cmp.Or(cmp.Compare(b.Weight, a.Weight), survey.Compare(a.Condition, b.Condition))
+	return cmp.Or(cmp.Compare(b.Weight, a.Weight), statusreport.Compare(a.Condition, b.Condition))
 }
 
 // merged returns the rows and texts of all outboxes.
@@ -105,7 +105,7 @@ func (j Job) summary(all []Outcome, terminal bool) (rows [][]string, text string
 		if counts[o.State]++; counts[o.State] == 1 {
 			states = append(states, o.State)
 		}
-		if terminal && i >= screenRows && o.State == survey.OK && o.Weight == 0 {
+		if terminal && i >= screenRows && o.State == statusreport.OK && o.Weight == 0 {
 			hidden++
 			continue
 		}

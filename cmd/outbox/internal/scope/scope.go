@@ -19,7 +19,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
 	shellword "github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Scope holds the flags that choose one outbox, or outboxes of a shop file.
@@ -108,7 +108,7 @@ const IgnoredConfig = "OUTBOX_DSN is set, so OUTBOX_CONFIG is ignored: give --co
 // passesOver reports whether j skips o because o has moved. A change to an outbox that is named
 // explicitly is not skipped, so that it fails.
 func (s *Scope) passesOver(o *database.Opened, j Job) bool {
-	return survey.HasMoved(o.Found.Problems) && (!j.Changes || !slices.Contains(s.Names, o.Name))
+	return statusreport.HasMoved(o.Found.Problems) && (!j.Changes || !slices.Contains(s.Names, o.Name))
 }
 
 // once fails if the command has already opened the same outbox under another name.
@@ -124,7 +124,7 @@ func (s *Scope) once(o *database.Opened) error {
 func (s *Scope) markTwins(all []Outcome) {
 	for i := range all {
 		if twin, ok := s.twins.Load(all[i].name); ok && all[i].err == nil {
-			all[i].Reply, all[i].err = Reply{State: survey.Problem, Rows: all[i].Rows}, sameOutbox(twin)
+			all[i].Reply, all[i].err = Reply{State: statusreport.Problem, Rows: all[i].Rows}, sameOutbox(twin)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // lookEvery is the time between two checks of a backlog.
@@ -54,6 +54,6 @@ func (c *counts) look(s *outbox.Stats) backlog {
 	moved := s.Ready < c.ready
 	c.ready = s.Ready
 	// An age of 0 or less means that the database's clock was set back.
-	young := s.OldestReady > 0 && s.OldestReady < survey.TooOld
+	young := s.OldestReady > 0 && s.OldestReady < statusreport.TooOld
 	return backlog{waits: s.Ready > 0 || s.OldestReady > 0, stands: s.Ready > 0 && !moved && !young}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/relayflags"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/step"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -57,7 +57,7 @@ func patienceOf(c *relayflags.Flags) patience {
 	return patience{
 		quiet:   5*time.Minute + 3*c.Relay.Lease + 2*c.Relay.PollMax,
 		between: failsEvery + c.Relay.Lease + 2*c.Relay.PollMax,
-		still:   survey.TooOld + c.Relay.Lease + c.Relay.PublishTimeout + c.Relay.PollMax,
+		still:   statusreport.TooOld + c.Relay.Lease + c.Relay.PublishTimeout + c.Relay.PollMax,
 	}
 }
 
@@ -106,7 +106,7 @@ func (p *pulse) Observe(e relay.Event) {
 			p.away, p.since = false, time.Time{}
 		}
 	case relay.Controlled:
-		c := survey.Controls{List: e.Controls}
+		c := statusreport.Controls{List: e.Controls}
 		if p.paused = c.PausedAll(); p.paused {
 			p.since = time.Time{}
 		}
@@ -198,7 +198,7 @@ const (
 func withinLimits(o *outbox.Outbox) func(context.Context) error {
 	return func(ctx context.Context) error {
 		err := o.Check(ctx)
-		if o.Dialect().Classify(err) == dialect.Conflict || step.OverLimit(ctx, o.Store(), err) {
+		if o.Dialect().Classify(err) == dialect.Conflict || batchsize.OverLimit(ctx, o.Store(), err) {
 			return nil
 		}
 		return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -91,7 +91,7 @@ func (r *probedReceiver) isPaused(ctx context.Context) bool {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 		defer cancel()
 		controls, _ := r.outbox.Controls(ctx) // without an answer, the full backlog counts
-		r.paused, r.next = survey.Controls{List: controls}.PausedAll(), time.Now().Add(checkEvery)
+		r.paused, r.next = statusreport.Controls{List: controls}.PausedAll(), time.Now().Add(checkEvery)
 	}
 	return r.paused
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/shopfile"
-	"github.com/outbox-suite/outbox/internal/survey"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/ui"
 )
 
@@ -81,7 +81,7 @@ func (l *pageList) members(ctx context.Context) (all []ui.Member) {
 	for _, e := range l.entries {
 		list, ok := l.lists[e.Name]
 		if !ok {
-			list = []ui.Member{{Name: e.Name, Engine: e.Server.Engine.Name, Err: survey.ErrPending}}
+			list = []ui.Member{{Name: e.Name, Engine: e.Server.Engine.Name, Err: statusreport.ErrPending}}
 		}
 		all = append(all, list...)
 	}

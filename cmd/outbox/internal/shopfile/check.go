@@ -8,10 +8,10 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
-	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
 )
 
-func (s *Served) isPattern() bool { return pattern.Is(s.Dialect, s.Schema) }
+func (s *Served) isPattern() bool { return schemaglob.Is(s.Dialect, s.Schema) }
 
 func (s *Served) samePrefix(other *Served) bool {
 	return cmp.Or(s.Prefix, outbox.DefaultPrefix) == cmp.Or(other.Prefix, outbox.DefaultPrefix)
@@ -50,17 +50,17 @@ func (s *Served) finds(other *Served) bool {
 	case s.DB == other.DB || s.site.Server == "" || s.site.Server != other.site.Server || !s.samePrefix(other) || !s.isPattern():
 		return false
 	case !other.isPattern():
-		return pattern.Match(s.Schema, cmp.Or(other.Schema, other.site.Schema))
+		return schemaglob.Match(s.Schema, cmp.Or(other.Schema, other.site.Schema))
 	}
 	// Some poolers choose the database by the user, so equal patterns may be shards.
-	schema, _ := pattern.Example([]string{s.Schema, other.Schema}, nil)
+	schema, _ := schemaglob.Example([]string{s.Schema, other.Schema}, nil)
 	return schema != "" && s.Schema != other.Schema
 }
 
 // nameSchema sets the schema of s to the one that its DSN implies, if a pattern in the file matches
 // that schema. The pattern then skips the schema, even while s cannot log in.
 func (s *Served) nameSchema(entries []*Entry) {
-	if s.Schema == "" && s.site.Only && slices.ContainsFunc(entries, func(e *Entry) bool { return pattern.Match(e.Flags.Target.Schema, s.site.Schema) }) {
+	if s.Schema == "" && s.site.Only && slices.ContainsFunc(entries, func(e *Entry) bool { return schemaglob.Match(e.Flags.Target.Schema, s.site.Schema) }) {
 		s.Schema = s.site.Schema
 	}
 }
@@ -89,16 +89,16 @@ func checkOverlaps(list []*Served) error {
 // undecided returns a schema that both patterns match and that no narrower entry takes, or "".
 func undecided(a, b *Served, list []*Served) (string, error) {
 	both := []string{a.Schema, b.Schema}
-	if schema, err := pattern.Example(both, nil); schema == "" || pattern.Narrower(a.Schema, b.Schema) || pattern.Narrower(b.Schema, a.Schema) {
+	if schema, err := schemaglob.Example(both, nil); schema == "" || schemaglob.Narrower(a.Schema, b.Schema) || schemaglob.Narrower(b.Schema, a.Schema) {
 		return "", err
 	}
 	var taken []string
 	for _, e := range list {
-		if e.DB == a.DB && e.samePrefix(a) && e.isPattern() && pattern.Narrower(e.Schema, a.Schema) && pattern.Narrower(e.Schema, b.Schema) {
+		if e.DB == a.DB && e.samePrefix(a) && e.isPattern() && schemaglob.Narrower(e.Schema, a.Schema) && schemaglob.Narrower(e.Schema, b.Schema) {
 			taken = append(taken, e.Schema)
 		}
 	}
-	return pattern.Example(both, taken)
+	return schemaglob.Example(both, taken)
 }
 
 // blame returns the line of the setting that err is about, or else the entry's.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/broker"
-	"github.com/outbox-suite/outbox/internal/pattern"
+	"github.com/outbox-suite/outbox/internal/schemaglob"
 )
 
 // none is the value of publish or from that turns the relay or the receiver off.
@@ -90,10 +90,10 @@ func (s *Served) checkLeftAlone(other *Served) error {
 	switch {
 	case covers || other.Publisher == nil || !other.isPattern():
 	case s.isPattern():
-		example, _ := pattern.Example([]string{mine, theirs}, nil)
-		covers = example != "" && !pattern.Narrower(theirs, mine)
+		example, _ := schemaglob.Example([]string{mine, theirs}, nil)
+		covers = example != "" && !schemaglob.Narrower(theirs, mine)
 	default:
-		covers = pattern.Match(theirs, mine)
+		covers = schemaglob.Match(theirs, mine)
 	}
 	if covers {
 		return s.file.errorf("%s has no publisher, but %s covers its tables with prefix %q: give it another prefix or schema, or make them one entry",

@@ -1,0 +1,46 @@
+package schemaglob
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// A Lister is a [dialect.Finder] that also lists the schemas without an outbox.
+type Lister interface {
+	dialect.Finder
+	// AllSchemas returns the schemas that the session can see, except the server's own.
+	AllSchemas(ctx context.Context, db dialect.DB) ([]string, error)
+}
+
+// LeftOut names the schemas that match the pattern and have no outbox, with the remedy. It
+// returns "" if there are none.
+func LeftOut(ctx context.Context, d dialect.Dialect, db dialect.DB, pattern, prefix string) (string, error) {
+	lister, ok := d.(Lister)
+	if !ok {
+		return "", nil
+	}
+	all, err := lister.AllSchemas(ctx, db)
+	if err != nil {
+		return "", err
+	}
+	with, err := lister.Schemas(ctx, db, prefix)
+	slices.Sort(with)
+	all = slices.DeleteFunc(all, func(schema string) bool {
+		_, has := slices.BinarySearch(with, schema)
+		return has || !Match(pattern, schema)
+	})
+	if err != nil || len(all) == 0 {
+		return "", err
+	}
+	const most = 20
+	slices.Sort(all)
+	list := fmt.Sprintf("%q", all[:min(len(all), most)])
+	if len(all) > most {
+		list += fmt.Sprintf(" and %d more", len(all)-most)
+	}
+	return fmt.Sprintf("the pattern leaves out %s, where the user sees no table %q: "+
+		"run `outbox migrate --dsn DSN --schema NAME`, apply the grants, or narrow the pattern", list, prefix+"_meta"), nil
+}

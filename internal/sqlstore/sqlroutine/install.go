@@ -1,0 +1,166 @@
+package sqlroutine
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Install creates the store's routines that are missing or out of date, and returns their names. It writes nothing
+// if all are current. The outbox works without them, so a failure is only a warning, which ends with its remedy.
+func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created []string, warning string) {
+	e, ok := Of(store)
+	if !ok {
+		return nil, ""
+	}
+	var found []Found
+	var outdated []Routine
+	plan := func(tx *sql.Tx) (err error) {
+		if found, err = e.List(ctx, tx); err == nil {
+			outdated, err = e.outdated(found)
+		}
+		return err
+	}
+	err := e.Read(ctx, db, plan)
+	if err == nil && len(outdated) > 0 {
+		err = e.Alter(ctx, db, func(tx *sql.Tx) error {
+			if err := plan(tx); err != nil { // another process may have been faster
+				return err
+			}
+			return e.create(ctx, tx, outdated, found)
+		})
+	}
+	created = Names(outdated)
+	switch {
+	case err == nil:
+		return created, ""
+	case e.Blind != nil && e.Blind(err) && len(found) > 0 && !slices.Contains(created, found[0].Name):
+		return nil, "" // a service's role sees only its own routines, and they are current
+	}
+	warning = "the routines for producers in other languages were not created or updated; programs in Go do not need them: " + err.Error()
+	if remedy := e.Remedy(err); remedy != "" {
+		warning += ": " + remedy
+	}
+	return nil, warning
+}
+
+// create creates or replaces routines. It begins only when it has all statements.
+func (e Engine) create(ctx context.Context, tx *sql.Tx, routines []Routine, found []Found) error {
+	var statements []string
+	for _, r := range routines {
+		if i := find(found, r.Name); i >= 0 && e.Replace != nil {
+			var err error
+			if r.Create, err = e.Replace(ctx, tx, r, found[i]); err != nil {
+				return err
+			}
+		}
+		statements = append(statements, r.Create...)
+	}
+	return execAll(ctx, tx, statements)
+}
+
+func find(found []Found, name string) int {
+	return slices.IndexFunc(found, func(f Found) bool { return f.Name == name })
+}
+
+// Warnings returns a warning if a routine does not fit the outbox, or is missing although a trigger calls it. Other
+// missing routines get none, because they are optional and the user may be unable to see them.
+func Warnings(ctx context.Context, store dialect.Store, db dialect.DB) (warnings []string) {
+	e, ok := Of(store)
+	if !ok {
+		return nil
+	}
+	const remedy = ": run `outbox migrate` or call Migrate"
+	_ = e.Read(ctx, db, func(tx *sql.Tx) error { // only Install reports errors
+		found, err := e.List(ctx, tx)
+		if err != nil {
+			return err
+		}
+		outdated, _ := e.outdated(found)
+		warnings = nil
+		if i := slices.IndexFunc(outdated, func(r Routine) bool { return find(found, r.Name) >= 0 }); i >= 0 {
+			warnings = []string{fmt.Sprintf("the routine %q is out of date, or was made for another schema or number of lanes", outdated[i].Name) + remedy}
+		}
+		for _, r := range outdated {
+			if e.Caller == nil || find(found, r.Name) >= 0 {
+				continue
+			}
+			trigger, err := e.Caller(ctx, tx, r.Name)
+			if err != nil {
+				return err
+			}
+			if trigger != "" {
+				warnings = append(warnings, fmt.Sprintf("trigger %s calls the routine %q, which this user cannot find; "+
+					"if it is missing, every write that fires the trigger fails", trigger, r.Name)+remedy)
+			}
+		}
+		return nil
+	})
+	return warnings
+}
+
+// outdated returns the routines to create or replace.
+func (e Engine) outdated(found []Found) (routines []Routine, err error) {
+	mark := Mark(e.Lanes)
+	for _, r := range e.Routines {
+		current := 0
+		for _, f := range found {
+			switch v := f.version(); {
+			case f.Name != r.Name:
+			case v == 0:
+				return nil, fmt.Errorf("the name %q belongs to a routine of yours: rename it and migrate again, or keep using it", f.Name)
+			case v > version:
+				return nil, nil // a newer program maintains them
+			case strings.Contains(f.Text, mark) && !f.Broken:
+				current++
+			}
+		}
+		if current != strings.Count(strings.Join(r.Create, ""), mark) {
+			routines = append(routines, r)
+		}
+	}
+	return routines, nil
+}
+
+// version returns the version in the routine's mark, or 0 if it has no mark.
+func (f Found) version() (v int) {
+	_, rest, _ := strings.Cut(f.Text, markStart)
+	_, _ = fmt.Sscanf(rest, "%d", &v) // v stays 0 on an error
+	return v
+}
+
+// Drop drops the store's routines, if it has any. It leaves a user's routines alone.
+func Drop(ctx context.Context, store dialect.Store, db dialect.DB) error {
+	e, ok := Of(store)
+	if !ok {
+		return nil
+	}
+	var statements []string
+	err := e.Read(ctx, db, func(tx *sql.Tx) error {
+		found, err := e.List(ctx, tx)
+		for _, f := range found {
+			if f.version() > 0 {
+				statements = append(statements, f.Drop)
+			}
+		}
+		return err
+	})
+	if err != nil || len(statements) == 0 {
+		return err
+	}
+	return e.Alter(ctx, db, func(tx *sql.Tx) error { return execAll(ctx, tx, statements) })
+}
+
+func execAll(ctx context.Context, tx *sql.Tx, statements []string) error {
+	for _, statement := range statements {
+		if err := sqlstore.Exec(ctx, tx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}

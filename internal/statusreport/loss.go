@@ -1,0 +1,51 @@
+package statusreport
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/reserved"
+)
+
+// A Loss is a receiver's notice about lost messages. It stays until an operator discards it.
+type Loss struct {
+	ID    uuid.UUID `json:"id"`
+	Topic string    `json:"topic"`
+	At    time.Time `json:"at"`
+	// Messages is 0 if their number is unknown.
+	Messages int64  `json:"messages"`
+	Reason   string `json:"reason"`
+}
+
+// MostLosses is the most losses that are listed.
+const MostLosses = 20
+
+// ReadLosses returns the oldest losses of an outbox that has a source. It reads nothing if the counts show no scheduled message.
+func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]Loss, error) {
+	if counts.Scheduled == 0 {
+		return nil, nil
+	}
+	notices, err := o.Parked(ctx, outbox.Filter{Type: reserved.Lost, States: []string{outbox.Scheduled}}, 0, MostLosses)
+	losses := make([]Loss, len(notices))
+	for i, n := range notices {
+		var headers map[string]string
+		_, _ = json.Unmarshal(n.Payload, &losses[i]), json.Unmarshal([]byte(n.Headers), &headers) // a damaged notice still shows
+		losses[i] = Loss{n.ID, n.Topic, n.CreatedAt, losses[i].Messages, headers[reserved.Reason]}
+	}
+	return losses, err
+}
+
+// Text describes the loss.
+func (l Loss) Text() string {
+	return fmt.Sprintf("messages of %q are missing, or may be, as of %s: %s", l.Topic, l.At.UTC().Format(time.RFC3339), l.Reason)
+}
+
+// Finding describes the loss and how to acknowledge it.
+func (l Loss) Finding() string {
+	return fmt.Sprintf("%s; to acknowledge this, run `outbox discard --id %s`", l.Text(), l.ID)
+}

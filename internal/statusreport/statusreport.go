@@ -1,0 +1,89 @@
+// Package statusreport visits many outboxes at once and ranks them, for the command and the page.
+package statusreport
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// width is the number of concurrent visits to one pool, which a relay may share.
+const width = 4
+
+// A Server is the state of one pool during a call of [Each].
+type Server struct {
+	db      *sql.DB
+	suspect atomic.Bool // a read has failed since the last ping
+
+	turn chan struct{} // a lock that guards the field down
+	down error
+}
+
+// Each calls visit for each index of pools and waits for all calls. Pools do not wait for
+// each other.
+func Each(pools []*sql.DB, visit func(i int, s *Server)) {
+	indexes := make(map[*sql.DB][]int)
+	for i, db := range pools {
+		indexes[db] = append(indexes[db], i)
+	}
+	var wg sync.WaitGroup
+	for db, list := range indexes {
+		s := &Server{db: db, turn: make(chan struct{}, 1)}
+		var taken atomic.Int64
+		for range min(width, len(list)) {
+			wg.Go(func() {
+				for n := int(taken.Add(1)); n <= len(list); n = int(taken.Add(1)) {
+					visit(list[n-1], s)
+				}
+			})
+		}
+	}
+	wg.Wait()
+}
+
+// Ask is like [Within], but fails at once if s is known to be down. A server that does not answer
+// thus costs two timeouts, however many outboxes it has.
+func Ask[T any](ctx context.Context, s *Server, timeout time.Duration, read func(context.Context) (T, error)) (answer T, err error) {
+	if err := s.check(ctx, timeout); err != nil {
+		return answer, err
+	}
+	if answer, err = Within(ctx, timeout, read); err != nil {
+		s.suspect.Store(true)
+	}
+	return answer, err
+}
+
+// check pings the server after a failure, to find out whether more than one outbox is affected.
+func (s *Server) check(ctx context.Context, timeout time.Duration) error {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	if s.down == nil && s.suspect.Swap(false) {
+		_, s.down = Within(ctx, timeout, func(ctx context.Context) (any, error) { return nil, s.db.PingContext(ctx) })
+	}
+	return s.down
+}
+
+// Within returns the result of read, or an error after timeout. Some drivers ignore the
+// context, so read may still be running then.
+func Within[T any](ctx context.Context, timeout time.Duration, read func(context.Context) (T, error)) (none T, _ error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer from the database within %v: check the server, and locks on the tables", timeout))
+	defer cancel()
+	var answer T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		answer, err = read(ctx)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err == nil || ctx.Err() == nil {
+			return answer, err
+		}
+	case <-ctx.Done():
+	}
+	return none, context.Cause(ctx)
+}

@@ -1,0 +1,63 @@
+package statusreport
+
+import (
+	"context"
+	"slices"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+)
+
+// HasRelay reports whether a relay is listed, or has confirmed the controls and not left. It reports true if it cannot tell.
+func HasRelay(ctx context.Context, o *outbox.Outbox) bool {
+	relays, err := o.Relays(ctx)
+	controller, ok := dialect.As[dialect.Controller](o.Store())
+	if err != nil || !ok || len(relays) > 0 {
+		return true
+	}
+	followers, err := control.Followers(ctx, controller, o.DB()) // a relay need not send heartbeats
+	return err != nil || len(followers) > 0
+}
+
+// leavesShelved reports whether the pauses leave out a shelved message. Call it only if some are shelved.
+// It reports false if there is a pause and the shelves cannot be read in a moment.
+func (c Controls) leavesShelved(ctx context.Context, o *outbox.Outbox) bool {
+	controller, ok := dialect.As[dialect.Controller](o.Store())
+	if !ok || !c.Paused() {
+		return !c.Paused()
+	}
+	left, _ := Within(ctx, glance, func(ctx context.Context) (bool, error) {
+		rules, err := control.Rules(ctx, controller, o.DB())
+		if err != nil {
+			return false, err
+		}
+		shelves, err := control.Shelves(ctx, controller, o.DB(), "survey")
+		if err != nil {
+			return false, err
+		}
+		for _, s := range slices.CompactFunc(shelves, func(a, b dialect.LaneShelf) bool { return a.Shelf == b.Shelf }) {
+			var scope outbox.Scope // a shelf without a rule may hold any message
+			if i := slices.IndexFunc(rules, func(r control.Rule) bool { return r.Shelf == s.Shelf }); i >= 0 {
+				scope = outbox.Scope(rules[i].Scope)
+			}
+			if !c.pausesShelved(ctx, o, scope) {
+				return true, nil
+			}
+		}
+		return false, nil
+	})
+	return left
+}
+
+// pausesShelved reports whether the pauses are sure to cover the shelved messages of a scope: one covers
+// the scope, or the messages are few and each is covered.
+func (c Controls) pausesShelved(ctx context.Context, o *outbox.Outbox, s outbox.Scope) bool {
+	if slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused && Covers(one.Scope, s) }) {
+		return true
+	}
+	some, err := Within(ctx, glance/2, func(ctx context.Context) ([]outbox.Parked, error) {
+		return o.Parked(ctx, outbox.Filter{Topic: s.Topic, Type: s.Type, States: []string{outbox.Shelved}}, 0, sampled)
+	})
+	return err == nil && len(some) < sampled && !slices.ContainsFunc(some, func(m outbox.Parked) bool { return !c.pauses(m.Topic, m.Type) })
+}
