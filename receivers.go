@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // ReceiverState is what a receiver last reported. A receiver stores incoming messages in an outbox;
@@ -61,7 +61,7 @@ const receiverSilence = 30 * time.Second
 // empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
 // the error matches [errors.ErrUnsupported].
 func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
-	reporter, ok := dialect.As[sqlstore.Reporter](o.store)
+	reporter, ok := dialect.As[optional.Reporter](o.store)
 	if !ok {
 		return nil, fmt.Errorf("receivers (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
 	}

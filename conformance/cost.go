@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 const (
@@ -42,7 +42,7 @@ type gauge struct {
 	t     *trial
 	box   *outbox.Outbox
 	conn  *sql.Conn
-	meter cost.Meter // nil if the engine cannot count reads
+	meter optional.Meter // nil if the engine cannot count reads
 	table string
 	// floor is where polls and reads start, if floored is set.
 	floor   int64
@@ -65,7 +65,7 @@ func (t *trial) compareCosts(plain *outbox.Outbox, b extraRows) {
 	with.floor = b.floor
 	for round := 0; round < samples || !with.enough() || !without.enough(); round++ {
 		if round == 20*samples {
-			t.inconclusive("%v too often to count the reads", cost.ErrLost)
+			t.inconclusive("%v too often to count the reads", optional.ErrCounterReset)
 		}
 		for _, g := range []*gauge{without, with} {
 			g.turn()
@@ -104,11 +104,11 @@ func (t *trial) newGauge(box *outbox.Outbox, conn *sql.Conn, b extraRows) (*gaug
 		t: t, box: box, conn: conn, table: b.table, floored: b.floor > 0,
 		reads: make(map[string][]int64), took: make(map[string][]time.Duration),
 	}
-	meter, ok := dialect.As[cost.Meter](box.Store())
+	meter, ok := dialect.As[optional.Meter](box.Store())
 	if !ok {
 		return g, errors.New("the engine does not count reads")
 	}
-	if _, err := meter.Reads(t.ctx, conn, b.table, func() {}); err != nil && !errors.Is(err, cost.ErrLost) {
+	if _, err := meter.Reads(t.ctx, conn, b.table, func() {}); err != nil && !errors.Is(err, optional.ErrCounterReset) {
 		return g, err
 	}
 	g.meter = meter
@@ -136,7 +136,7 @@ func (g *gauge) count(call string, do func() error) {
 	}
 	ran := false
 	n, err := g.meter.Reads(g.t.ctx, g.conn, g.table, func() { ran = true; timed() })
-	if errors.Is(err, cost.ErrLost) && ran {
+	if errors.Is(err, optional.ErrCounterReset) && ran {
 		return
 	}
 	g.t.must(err, "count the reads of %s", call)

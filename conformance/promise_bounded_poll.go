@@ -6,7 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -72,7 +72,7 @@ var oldSnapshotOpen = Scenario{
 		end()
 		t.finishWithoutDuplicates()
 
-		if meter, ok := dialect.As[cost.Meter](t.store()); !ok || !meter.Unit().LiveOnly {
+		if meter, ok := dialect.As[optional.Meter](t.store()); !ok || !meter.Unit().LiveOnly {
 			return
 		}
 		if !floors {

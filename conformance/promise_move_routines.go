@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/move"
 )
 
@@ -64,7 +64,7 @@ var moveCarriesRoutines = Scenario{
 		t.refused("record on the source", err, nil, moved)
 		if t.hasRoutines() {
 			keyed, delayed := t.numbered("a"), t.delayed("", time.Hour)
-			for _, c := range []sqlroutine.Call{callOf(&keyed), counting(&keyed), callOf(&delayed)} {
+			for _, c := range []optional.RoutineCall{callOf(&keyed), counting(&keyed), callOf(&delayed)} {
 				t.refused("call the routine on the source", t.tryCall(c), nil, moved)
 			}
 		}
@@ -81,4 +81,4 @@ var moveCarriesRoutines = Scenario{
 	},
 }
 
-func (t *trial) hasRoutines() bool { return implements[sqlroutine.Host](t.store()) }
+func (t *trial) hasRoutines() bool { return implements[optional.RoutineHost](t.store()) }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 var routineLimits = Scenario{
@@ -42,7 +42,7 @@ var routineLimits = Scenario{
 			cfg.Limits.Payload = limit.maxPayload
 			box, err := outbox.New(t.producer.DB(), t.target.Dialect, cfg)
 			t.must(err, "new outbox")
-			sized := func(n int) (string, outbox.Message, sqlroutine.Call) {
+			sized := func(n int) (string, outbox.Message, optional.RoutineCall) {
 				m := t.text("limits")
 				limit.set(&m, n)
 				call := callOf(&m)
@@ -100,37 +100,37 @@ var routineRefuses = Scenario{
 // badCall is a change that spoils a call. The refusal must name the argument, unless that is empty.
 type badCall struct {
 	what, argument string
-	spoil          func(c *sqlroutine.Call)
+	spoil          func(c *optional.RoutineCall)
 }
 
 func badCalls() []badCall {
 	all := []badCall{
-		{"an empty topic", "topic", func(c *sqlroutine.Call) { c.Topic = given("") }},
-		{"a NULL topic", "topic", func(c *sqlroutine.Call) { c.Topic = sql.Null[string]{} }},
-		{"an empty type", "type", func(c *sqlroutine.Call) { c.Type = given("") }},
-		{"a NULL type", "type", func(c *sqlroutine.Call) { c.Type = sql.Null[string]{} }},
-		{"a key of 70,000 bytes", "key", func(c *sqlroutine.Call) { c.Key = given(ofBytes(70_000)) }},
-		{"a negative revision", "revision", func(c *sqlroutine.Call) { c.Revision = -1 }},
-		{"a negative delay", "delay", func(c *sqlroutine.Call) { c.Delay = -time.Millisecond }},
-		{"a negative max_payload", "max_payload", func(c *sqlroutine.Call) { c.MaxPayload = -1 }},
-		{"a malformed id", "", func(c *sqlroutine.Call) { c.ID = "order-1" }},
-		{"a short id", "", func(c *sqlroutine.Call) { c.ID = c.ID[:34] }},
-		{"a long id", "", func(c *sqlroutine.Call) { c.ID += "00" }},
+		{"an empty topic", "topic", func(c *optional.RoutineCall) { c.Topic = given("") }},
+		{"a NULL topic", "topic", func(c *optional.RoutineCall) { c.Topic = sql.Null[string]{} }},
+		{"an empty type", "type", func(c *optional.RoutineCall) { c.Type = given("") }},
+		{"a NULL type", "type", func(c *optional.RoutineCall) { c.Type = sql.Null[string]{} }},
+		{"a key of 70,000 bytes", "key", func(c *optional.RoutineCall) { c.Key = given(ofBytes(70_000)) }},
+		{"a negative revision", "revision", func(c *optional.RoutineCall) { c.Revision = -1 }},
+		{"a negative delay", "delay", func(c *optional.RoutineCall) { c.Delay = -time.Millisecond }},
+		{"a negative max_payload", "max_payload", func(c *optional.RoutineCall) { c.MaxPayload = -1 }},
+		{"a malformed id", "", func(c *optional.RoutineCall) { c.ID = "order-1" }},
+		{"a short id", "", func(c *optional.RoutineCall) { c.ID = c.ID[:34] }},
+		{"a long id", "", func(c *optional.RoutineCall) { c.ID += "00" }},
 	}
 	for _, malformed := range [][2]string{{"NUL", "a\x00b"}, {"invalid UTF-8", "a\xc3\x28"}} {
 		what, s := malformed[0], malformed[1]
 		all = append(all,
-			badCall{what + " in the topic", "", func(c *sqlroutine.Call) { c.Topic = given(s) }},
-			badCall{what + " in the key", "", func(c *sqlroutine.Call) { c.Key = given(s) }},
-			badCall{what + " in the type", "", func(c *sqlroutine.Call) { c.Type = given(s) }})
+			badCall{what + " in the topic", "", func(c *optional.RoutineCall) { c.Topic = given(s) }},
+			badCall{what + " in the key", "", func(c *optional.RoutineCall) { c.Key = given(s) }},
+			badCall{what + " in the type", "", func(c *optional.RoutineCall) { c.Type = given(s) }})
 	}
 	all = append(all,
-		badCall{"NUL in the content type", "", func(c *sqlroutine.Call) { c.ContentType = "a\x00b" }},
-		badCall{"invalid UTF-8 in a text payload", "", func(c *sqlroutine.Call) { c.Payload, c.Bytes = []byte("a\xc3\x28"), false }})
+		badCall{"NUL in the content type", "", func(c *optional.RoutineCall) { c.ContentType = "a\x00b" }},
+		badCall{"invalid UTF-8 in a text payload", "", func(c *optional.RoutineCall) { c.Payload, c.Bytes = []byte("a\xc3\x28"), false }})
 	headers := func(argument string, texts ...string) {
 		for _, text := range texts {
 			text = strings.ReplaceAll(text, "…", private)
-			all = append(all, badCall{fmt.Sprintf("the headers %+q", text), argument, func(c *sqlroutine.Call) { c.Headers = text }})
+			all = append(all, badCall{fmt.Sprintf("the headers %+q", text), argument, func(c *optional.RoutineCall) { c.Headers = text }})
 		}
 	}
 	headers("headers", `{"":"…"}`, `{"a b":"…"}`, `{"a ":"…"}`, `{"a:":"…"}`, `{"a\u003a":"…"}`, `{"ä":"…"}`, `{"\u00e4":"…"}`, `{"a\n":"…"}`, `{"a\u007f":"…"}`)

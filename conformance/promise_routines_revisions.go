@@ -10,7 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 var routineRevisions = Scenario{
@@ -112,7 +112,7 @@ var routineRevisionsAtOnce = Scenario{
 }
 
 // counting returns the call that enqueues m as an outbox with Config.Revisions does.
-func counting(m *outbox.Message) sqlroutine.Call {
+func counting(m *outbox.Message) optional.RoutineCall {
 	c := callOf(m)
 	c.Revisions = true
 	return c

@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -34,14 +35,14 @@ type skipError string
 func (e skipError) Error() string { return string(e) }
 
 // routines returns the routines of the scenario's outbox.
-func (t *trial) routines() sqlroutine.Engine {
+func (t *trial) routines() optional.Routines {
 	e, _ := sqlroutine.Of(t.store())
 	return e
 }
 
 // callOf returns the call that enqueues m. It passes the payload as text if that is possible.
-func callOf(m *outbox.Message) sqlroutine.Call {
-	c := sqlroutine.Call{
+func callOf(m *outbox.Message) optional.RoutineCall {
+	c := optional.RoutineCall{
 		Topic: given(m.Topic), Key: sql.Null[string]{V: m.Key, Valid: m.HasKey()}, Type: given(m.Type),
 		Payload: m.Payload, Bytes: !isText(string(m.Payload)),
 		ID: m.ID.String(), ContentType: m.ContentType, Delay: m.Delay, Revision: m.Revision,
@@ -76,7 +77,7 @@ func (t *trial) expressible(what string, err error) bool {
 
 // call makes a call that must write m, and returns the message's id. If m has no id, any id will do.
 // If the engine cannot express the call, Enqueue writes m.
-func (w *write) call(what string, m outbox.Message, c sqlroutine.Call) uuid.UUID {
+func (w *write) call(what string, m outbox.Message, c optional.RoutineCall) uuid.UUID {
 	t := w.t
 	text, err := t.routines().Enqueue(t.ctx, w.tx, c)
 	if !t.expressible(what, err) {
@@ -103,7 +104,7 @@ func (w *write) callWith(what string, messages ...outbox.Message) {
 }
 
 // tryCall makes a call in a producer's transaction of its own.
-func (t *trial) tryCall(c sqlroutine.Call) error {
+func (t *trial) tryCall(c optional.RoutineCall) error {
 	return t.producer.InTx(t.ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := t.routines().Enqueue(ctx, tx, c)
 		return err
@@ -114,7 +115,7 @@ func (t *trial) tryCall(c sqlroutine.Call) error {
 const private = "private"
 
 // refusesCall checks that the routine refuses c and names the argument.
-func (t *trial) refusesCall(what, argument string, c sqlroutine.Call) {
+func (t *trial) refusesCall(what, argument string, c optional.RoutineCall) {
 	t.refusesIn(t.producer.DB(), what, argument, func(tx *sql.Tx) error {
 		_, err := t.routines().Enqueue(t.ctx, tx, c)
 		return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // Target describes the engine and server under test, and the faults they allow. Dialect
@@ -219,7 +219,7 @@ func (t *Target) offer(need Need) offer {
 	case Cancels:
 		return offer{implements[dialect.Canceler](store), "the engine cannot cancel a delayed message", "dialect.Canceler"}
 	case Routines:
-		return offer{implements[sqlroutine.Host](store), "the engine has no stored routines", "only engines of this module can have them"}
+		return offer{implements[optional.RoutineHost](store), "the engine has no stored routines", "only engines of this module can have them"}
 	case Moves:
 		if !implements[dialect.Mover](store) {
 			return offer{false, "the engine cannot move an outbox", "dialect.Mover"}

@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
 )
 
@@ -32,7 +33,7 @@ type waiter struct {
 	admitted chan struct{}
 }
 
-// budgets maps each pool's [pool.Usage] ID to its budget, for as long as a consumer has that budget.
+// budgets maps each pool's [optional.Usage] ID to its budget, for as long as a consumer has that budget.
 var budgets = struct {
 	sync.Mutex
 	of map[any]weak.Pointer[budget]
@@ -62,7 +63,7 @@ func joinBudget(o *outbox.Outbox) *budget {
 }
 
 // size returns the most handlers that may run at a time, and the pool's state.
-func (b *budget) size() (int, pool.Usage) {
+func (b *budget) size() (int, optional.Usage) {
 	u := pool.Use(b.outbox.Store(), b.outbox.DB())
 	switch {
 	case b.outbox.Dialect().Capabilities().SingleWriter:

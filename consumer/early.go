@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // This file keeps a message from passing as handled when its record was committed before its handler had finished.
@@ -29,7 +29,7 @@ var errUnfinished = errors.New("the process or its connection ended")
 
 // flags returns the flags of the ids, or nil if the engine needs none.
 func (c *Consumer) flags(ids []string) (flags []string) {
-	if _, needed := dialect.As[sqlstore.EarlyCommitter](c.outbox.Store()); needed {
+	if _, needed := dialect.As[optional.EarlyCommitter](c.outbox.Store()); needed {
 		for _, id := range ids {
 			flags = append(flags, flagPrefix+id)
 		}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // receipts deletes the receiver's record of each handled message, since the handler's record then does its job. One
@@ -32,7 +32,7 @@ const (
 // init decides whether c may delete receipts. All receivers must find the handler's records, and so
 // must a consumer that was given another name. They know only the prefix.
 func (r *receipts) init(c *Consumer) {
-	if _, finds := dialect.As[sqlstore.Recorder](c.outbox.Store()); finds && c.cfg.Name == c.outbox.Tables().Prefix {
+	if _, finds := dialect.As[optional.Recorder](c.outbox.Store()); finds && c.cfg.Name == c.outbox.Tables().Prefix {
 		r.consumer = c
 	}
 }
@@ -63,7 +63,7 @@ func (r *receipts) flush(ctx context.Context) {
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
 	slices.Sort(ids)
-	for part := range slices.Chunk(slices.Compact(ids), sqlstore.MaxRecorded) {
+	for part := range slices.Chunk(slices.Compact(ids), optional.MaxRecorded) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
 		if r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error {
 			_, err := r.consumer.forget(ctx, tx, reserved.Receipts, part)

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/once"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 	"github.com/outbox-suite/outbox/relay"
@@ -150,11 +151,11 @@ func noEffect(context.Context, *sql.Tx) error { return nil }
 
 // forget deletes records of the inbox in tx, and reports whether any was missing.
 func (c *Consumer) forget(ctx context.Context, tx dialect.Tx, name string, ids []string) (missing bool, err error) {
-	forgetter, ok := dialect.As[sqlstore.Forgetter](c.outbox.Store())
+	forgetter, ok := dialect.As[optional.Forgetter](c.outbox.Store())
 	if !ok {
 		return false, errors.ErrUnsupported
 	}
-	for part := range slices.Chunk(ids, sqlstore.MaxRecorded) {
+	for part := range slices.Chunk(ids, optional.MaxRecorded) {
 		gone, err := forgetter.Forget(ctx, tx, name, part)
 		if err != nil {
 			return false, err

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // A copy of a database includes the move's state, so the state cannot tell a copy from its original. If both
@@ -25,8 +25,8 @@ func (m *mover) apart(context.Context) error {
 // unhidden refuses a target whose schema comes before the source's on the search path, since it would hide the source.
 func (m *mover) unhidden(ctx context.Context) error {
 	from, to := m.from.box, m.to.box
-	source, searches := dialect.As[sqlstore.Searcher](from.Store())
-	target, alike := dialect.As[sqlstore.Searcher](to.Store())
+	source, searches := dialect.As[optional.Searcher](from.Store())
+	target, alike := dialect.As[optional.Searcher](to.Store())
 	if !searches || !alike || from.Tables().Schema != "" || from.Tables().Prefix != to.Tables().Prefix {
 		return nil
 	}

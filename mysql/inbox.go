@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 var (
-	_ sqlstore.Recorder       = (*store)(nil)
-	_ sqlstore.EarlyCommitter = (*store)(nil)
+	_ optional.Recorder       = (*store)(nil)
+	_ optional.EarlyCommitter = (*store)(nil)
 )
 
 // Record inserts the message id for the consumer. A duplicate fails only the statement and
@@ -26,7 +27,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return err == nil, err
 }
 
-// RecordAll implements [sqlstore.Recorder]. A duplicate fails the whole insert, and the server does not
+// RecordAll implements [optional.Recorder]. A duplicate fails the whole insert, and the server does not
 // list the others. So RecordAll then reads which ids are recorded, and inserts the rest.
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	err := s.insertIDs(ctx, tx, consumer, ids)
@@ -54,7 +55,7 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return fresh, err
 }
 
-// RecordedAll implements [sqlstore.Recorder].
+// RecordedAll implements [optional.Recorder].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	args := []any{[]byte(consumer)}
 	for _, id := range ids {
@@ -64,7 +65,7 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 	return sqlstore.Among(ids, old), err
 }
 
-// Forget implements [sqlstore.Forgetter]. Records are missing after a deadlock that the caller has ignored.
+// Forget implements [optional.Forgetter]. Records are missing after a deadlock that the caller has ignored.
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (missing bool, err error) {
 	list := make([][2]string, len(ids))
 	for i, id := range ids {
@@ -78,7 +79,7 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 	return n < int64(len(ids)), err
 }
 
-// CommitsEarly implements [sqlstore.EarlyCommitter].
+// CommitsEarly implements [optional.EarlyCommitter].
 func (*store) CommitsEarly() {}
 
 // insertIDs records all ids in one statement, or none.

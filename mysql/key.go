@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -11,10 +12,10 @@ const (
 	notErased = `headers <> ` + erased
 )
 
-// Keys implements [sqlkey.Store].
-func (s *store) Keys() sqlkey.Engine {
+// Keys implements [optional.KeySearcher].
+func (s *store) Keys() optional.Keys {
 	const primary = " FORCE INDEX (PRIMARY)"
-	return sqlkey.Engine{
+	return optional.Keys{
 		Expand: s.name, Classify: engine{}.Classify, Read: read, Write: write, LockLane: s.lockLane,
 		ID: "t.id", Key: "t.{key}", State: "t.state",
 		Now:    "UTC_TIMESTAMP(6)",

@@ -4,22 +4,22 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ cost.Meter = (*store)(nil)
+var _ optional.Meter = (*store)(nil)
 
 // readsSQL returns the session's counts of rows read. It needs no privilege.
 const readsSQL = `SHOW SESSION STATUS LIKE 'Handler_read%'`
 
-// Unit implements [cost.Meter]. InnoDB skips deleted rows before the server counts them, and
+// Unit implements [optional.Meter]. InnoDB skips deleted rows before the server counts them, and
 // it counts pages only for all sessions together.
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "rows", LiveOnly: true} }
+func (*store) Unit() optional.Unit { return optional.Unit{Name: "rows", LiveOnly: true} }
 
-// Reads implements [cost.Meter].
+// Reads implements [optional.Meter].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
-	return cost.Across(do, func() (sum int64, err error) {
+	return sqlstore.Across(do, func() (sum int64, err error) {
 		err = sqlstore.Each(ctx, conn, func(rows *sql.Rows) error {
 			var n int64
 			err := rows.Scan(new(string), &n)

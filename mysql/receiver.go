@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Reporter = (*store)(nil)
+var _ optional.Reporter = (*store)(nil)
 
-// Report implements [sqlstore.Reporter]. It waits only for the owner's row, so receivers cannot deadlock.
+// Report implements [optional.Reporter]. It waits only for the owner's row, so receivers cannot deadlock.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return deniedAsMissing(write(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.report, []byte(owner), []byte(text), []byte(text)); err != nil {
@@ -21,8 +22,8 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	}))
 }
 
-// Reports implements [sqlstore.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) ([]sqlstore.Report, error) {
+// Reports implements [optional.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	list, err := sqlstore.List(ctx, db, read, sqlstore.ReportColumns, s.sql.reports)
 	return list, deniedAsMissing(err)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -68,21 +69,21 @@ const (
 const scriptCheckSQL = `-- To replace older routines, drop them first, and apply the grants again afterwards.
 SET SESSION sql_mode = IF((SELECT lanes FROM {meta}) = {lanes}, @@SESSION.sql_mode, 'the outbox does not have {lanes} lanes: pass its number to outbox schema as --lanes')`
 
-// Routines implements [sqlroutine.Host].
-func (s *store) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost].
+func (s *store) Routines() optional.Routines {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
 	routines := sqlroutine.Parse(routinesScript(), bare, func(text string) string {
 		_, text, _ = strings.Cut(text, "{routine:")
 		suffix, text, _ := strings.Cut(text, "}")
 		return "CREATE PROCEDURE " + s.object(suffix) + expand(text, bare)
 	})
-	return sqlroutine.Engine{
-		Lanes: s.tables.Lanes, Routines: routines,
+	return optional.Routines{
+		Lanes: s.tables.Lanes, All: routines,
 		Before: []string{s.name(scriptCheckSQL), plainSessionSQL}, After: []string{restoreSessionSQL},
 		Frame: func(statements []string) string {
 			return "DELIMITER //\n\n" + strings.Join(statements, " //\n\n") + " //\n\nDELIMITER ;\n"
 		},
-		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+		List: func(ctx context.Context, tx *sql.Tx) ([]optional.FoundRoutine, error) {
 			return s.listRoutines(ctx, tx, sqlroutine.Names(routines))
 		},
 		Read:  readCommitted,
@@ -113,8 +114,8 @@ func (s *store) alterRoutines(ctx context.Context, db dialect.DB, do func(*sql.T
 	})
 }
 
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []sqlroutine.Found, err error) {
-	found, err := sqlstore.Query(ctx, tx, func(f *sqlroutine.Found) []any { return []any{&f.Name, &f.Text} },
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []optional.FoundRoutine, err error) {
+	found, err := sqlstore.Query(ctx, tx, func(f *optional.FoundRoutine) []any { return []any{&f.Name, &f.Text} },
 		routinesSQL, s.names()[0], names[0], names[1], names[2], names[3])
 	for _, f := range found {
 		if slices.Contains(names, f.Name) { // the server ignores case and accents
@@ -140,7 +141,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (id string, err error) {
 	var members []string
 	for _, o := range c.Options() {
 		if !o.IsJSON {

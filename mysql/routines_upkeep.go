@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -28,9 +29,9 @@ WHERE db = IF(@@lower_case_table_names = 0, ?, LOWER(?)) AND routine_name = ? AN
 
 var errGrantsLost = errors.New("this user cannot create the routines again with their grants, so the old routines stay")
 
-// replaceRoutine implements [sqlroutine.Engine.Replace]. MySQL can only drop a procedure and create it again, so
+// replaceRoutine implements [optional.Routines.Replace]. MySQL can only drop a procedure and create it again, so
 // its grants are copied. If the user may not copy them, a routine that still works stays as it is.
-func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r sqlroutine.Routine, old sqlroutine.Found) ([]string, error) {
+func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r optional.Routine, old optional.FoundRoutine) ([]string, error) {
 	var st standing
 	if err := s.readSession(ctx, tx, &st); err != nil {
 		return nil, err
@@ -43,7 +44,7 @@ func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r sqlroutine.Rou
 		err = s.rehearse(ctx, tx, grants)
 	}
 	switch denied := isDenied(err) || hasNumber(err, 1044, 1370); { // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
-	case denied && old.Fits(s.tables.Lanes):
+	case denied && sqlroutine.Fits(old, s.tables.Lanes):
 		return nil, fmt.Errorf("%w (%w)", errGrantsLost, err)
 	case denied:
 		grants = nil
@@ -86,7 +87,7 @@ func grantAll(grants []grant, procedure string) (statements []string) {
 // procedureCall matches a call, with the schema if it names one.
 var procedureCall = regexp.MustCompile(strings.ReplaceAll(`(?i)\bCALL\s*(?:NAME\s*[.]\s*)?NAME`, "NAME", "(`(?:[^`]|``)+`|[^\\s`.(]+)"))
 
-// findTrigger implements [sqlroutine.Engine.Caller]. Like [store.foreignKeys], it searches the outbox's database and the
+// findTrigger implements [optional.Routines.Caller]. Like [store.foreignKeys], it searches the outbox's database and the
 // session's. The server shows only the triggers of tables that the user has the TRIGGER privilege on.
 func (s *store) findTrigger(ctx context.Context, tx *sql.Tx, name string) (string, error) {
 	var st standing

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -195,7 +196,7 @@ func (s *store) names() []any {
 	return args
 }
 
-var _ sqlstore.Identifier = (*store)(nil)
+var _ optional.Identifier = (*store)(nil)
 
 // identity returns the value of [dialect.Inspection.Identity].
 func (s *store) identity(st standing) string {
@@ -206,7 +207,7 @@ func (s *store) identity(st standing) string {
 	return sqlstore.Identity(hex.EncodeToString(st.id), schema, prefix)
 }
 
-// SetID implements [sqlstore.Identifier].
+// SetID implements [optional.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
 	_, err := sqlstore.InTx(ctx, db, sqlstore.ContextError, func(tx *sql.Tx) (bool, error) {
 		return true, sqlstore.Exec(ctx, tx, s.sql.setID, id[:])

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -25,9 +26,9 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
-var _ sqlstore.EarlyCommitter = (*store)(nil)
+var _ optional.EarlyCommitter = (*store)(nil)
 
-// Forget implements [sqlstore.Forgetter].
+// Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	messageIDs := make([][]byte, len(ids))
 	for i, id := range ids {
@@ -36,7 +37,7 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 	return false, array(ctx, tx, s.sql.purgeInbox, repeat(raw(consumer), len(ids)), messageIDs)
 }
 
-// CommitsEarly implements [sqlstore.EarlyCommitter].
+// CommitsEarly implements [optional.EarlyCommitter].
 func (*store) CommitsEarly() {}
 
 // PurgeInbox deletes a batch in one transaction, skipping locked rows.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -13,9 +14,9 @@ const (
 	notErased = `(headers IS NULL OR DBMS_LOB.GETLENGTH(headers) <> 6 OR DBMS_LOB.SUBSTR(headers, 6, 1) <> ` + erased + `)`
 )
 
-// Keys implements [sqlkey.Store].
-func (s *store) Keys() sqlkey.Engine {
-	return sqlkey.Engine{
+// Keys implements [optional.KeySearcher].
+func (s *store) Keys() optional.Keys {
+	return optional.Keys{
 		Expand: s.name, Classify: engine{}.Classify, Read: read, Write: s.write, LockLane: s.lockLane,
 		Mark: ":", ID: "t.id", Key: "t.key",
 		State:  "CASE t.state WHEN 1 THEN 'scheduled' WHEN 2 THEN 'retry' WHEN 3 THEN 'held' ELSE 'dead' END",

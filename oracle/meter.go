@@ -5,21 +5,22 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ cost.Meter = (*store)(nil)
+var _ optional.Meter = (*store)(nil)
 
 // readsSQL follows Oracle's documentation and has never run on Oracle.
 const readsSQL = `SELECT s.value FROM v$mystat s JOIN v$statname n ON n.statistic# = s.statistic#
 WHERE n.name = 'session logical reads'`
 
-// Unit implements [cost.Meter].
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "blocks"} }
+// Unit implements [optional.Meter].
+func (*store) Unit() optional.Unit { return optional.Unit{Name: "blocks"} }
 
-// Reads implements [cost.Meter].
+// Reads implements [optional.Meter].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
-	return cost.Across(do, func() (blocks int64, err error) {
+	return sqlstore.Across(do, func() (blocks int64, err error) {
 		if err := conn.QueryRowContext(ctx, readsSQL).Scan(&blocks); err != nil {
 			return 0, fmt.Errorf("the count needs SELECT on V_$MYSTAT and V_$STATNAME: %w", err)
 		}

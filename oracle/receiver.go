@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Reporter = (*store)(nil)
+var _ optional.Reporter = (*store)(nil)
 
-// Report implements [sqlstore.Reporter]. It skips old reports that are locked.
+// Report implements [optional.Reporter]. It skips old reports that are locked.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		own, err := s.placed(ctx, tx)
@@ -28,9 +29,9 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [sqlstore.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) (list []sqlstore.Report, err error) {
-	columns := func(r *sqlstore.Report) []any {
+// Reports implements [optional.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) (list []optional.Report, err error) {
+	columns := func(r *optional.Report) []any {
 		return []any{textColumn{&r.Owner}, textColumn{&r.Text}, sqlstore.Duration(&r.Seen)}
 	}
 	err = read(ctx, db, func(tx *sql.Tx) error {

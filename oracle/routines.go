@@ -13,6 +13,7 @@ import (
 	driver "github.com/sijms/go-ora/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -59,8 +60,8 @@ WHERE e.owner = NVL(:1, SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA')) AND e.name = :
 ORDER BY e.sequence`
 )
 
-// Routines implements [sqlroutine.Host]. Each statement ends with the semicolon that belongs to its PL/SQL.
-func (s *store) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost]. Each statement ends with the semicolon that belongs to its PL/SQL.
+func (s *store) Routines() optional.Routines {
 	script := sqlstore.Script(files, "schema/routines.sql")
 	for _, macro := range routineMacros {
 		script = macro.pattern.ReplaceAllString(script, macro.text)
@@ -70,10 +71,10 @@ func (s *store) Routines() sqlroutine.Engine {
 		return createFunction + sqlstore.Qualifier(s.tables, quote) + sqlstore.ExpandLiterals(strings.TrimPrefix(text, createFunction), bare.name)
 	})
 	names := sqlroutine.Names(routines)
-	return sqlroutine.Engine{
-		Lanes: s.tables.Lanes, Routines: routines,
+	return optional.Routines{
+		Lanes: s.tables.Lanes, All: routines,
 		Frame: func(statements []string) string { return strings.Join(statements, "\n/\n\n") + "\n/\n" },
-		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+		List: func(ctx context.Context, tx *sql.Tx) ([]optional.FoundRoutine, error) {
 			return s.listRoutines(ctx, tx, names)
 		},
 		Read: read,
@@ -97,7 +98,7 @@ func (s *store) Routines() sqlroutine.Engine {
 
 var errNotCompiled = errors.New("the server could not compile it")
 
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []sqlroutine.Found, err error) {
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []optional.FoundRoutine, err error) {
 	type object struct {
 		name   string
 		mark   sql.Null[string]
@@ -108,7 +109,7 @@ func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (l
 	for _, name := range names {
 		for _, o := range objects {
 			if o.name == fold(name) { // NLS_COMP may ignore case
-				list = append(list, sqlroutine.Found{Name: name, Text: o.mark.V, Broken: o.errors > 0, Drop: "DROP FUNCTION " + sqlstore.Qualifier(s.tables, quote) + quote(name)})
+				list = append(list, optional.FoundRoutine{Name: name, Text: o.mark.V, Broken: o.errors > 0, Drop: "DROP FUNCTION " + sqlstore.Qualifier(s.tables, quote) + quote(name)})
 			}
 		}
 	}
@@ -168,7 +169,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (id string, err error) {
 	name, empty, payload := "enqueue", "EMPTY_CLOB()", any(driver.Clob{String: string(c.Payload), Valid: true})
 	if c.Bytes {
 		name, empty, payload = "enqueue_bytes", "EMPTY_BLOB()", driver.Blob{Data: c.Payload, Valid: true}

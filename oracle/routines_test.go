@@ -18,14 +18,14 @@ func TestRoutinesScript(t *testing.T) {
 	e, _ := sqlroutine.Of(store)
 	_, grants, _ := strings.Cut(store.(dialect.Granter).Grants(), "\n-- The routines")
 	var l peek.Listing
-	l.Add("routines", e.Script("")+"\n-- The routines"+grants)
+	l.Add("routines", sqlroutine.Script(e, "")+"\n-- The routines"+grants)
 	storetest.Golden(t, "routines.sql", l.String())
 }
 
 // TestRoutinesPassTheClients checks that neither go-ora nor SQL*Plus misreads the routines' text.
 func TestRoutinesPassTheClients(t *testing.T) {
 	e, _ := sqlroutine.Of(bound(t, usual))
-	for _, r := range e.Routines {
+	for _, r := range e.All {
 		if *peek.Field[bool](driver.NewStmt(r.Create[0], nil), "_hasReturnClause") {
 			t.Errorf("go-ora takes a RETURN and an INTO of %s for a clause that returns values", r.Name)
 		}

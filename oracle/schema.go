@@ -174,7 +174,7 @@ func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) erro
 	return nil
 }
 
-// SetID implements [sqlstore.Identifier].
+// SetID implements [optional.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
 	return s.exec(ctx, db, s.sql.setID, id[:])
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 var (
-	_ sqlstore.Recorder  = (*store)(nil)
-	_ sqlstore.Forgetter = (*store)(nil)
+	_ optional.Recorder  = (*store)(nil)
+	_ optional.Forgetter = (*store)(nil)
 )
 
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
@@ -21,7 +22,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return n == 1, err
 }
 
-// RecordAll implements [sqlstore.Recorder].
+// RecordAll implements [optional.Recorder].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	var fresh []string
 	var err error
@@ -38,13 +39,13 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.Among(ids, fresh), err
 }
 
-// RecordedAll implements [sqlstore.Recorder].
+// RecordedAll implements [optional.Recorder].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := query(ctx, tx, sqlstore.One[string], s.sql.recordedAll, consumer, ids)
 	return sqlstore.Among(ids, old), err
 }
 
-// Forget implements [sqlstore.Forgetter].
+// Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	return false, run(ctx, tx, s.sql.forget, consumer, ids)
 }

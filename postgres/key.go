@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -14,9 +15,9 @@ const erased = `'` + sqlkey.Erased + `'`
 const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
     set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('idle_in_transaction_session_timeout', '30s', true)`
 
-// Keys implements [sqlkey.Store].
-func (s *store) Keys() sqlkey.Engine {
-	return sqlkey.Engine{
+// Keys implements [optional.KeySearcher].
+func (s *store) Keys() optional.Keys {
+	return optional.Keys{
 		Expand:   func(text string) string { return toPrimary(s.name(text)) },
 		Classify: engine{}.Classify, Read: keyTx, Write: keyTx,
 		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error { return run(ctx, tx, s.sql.lockLane, lane) },

@@ -6,23 +6,23 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-var _ pool.Borrower = (*store)(nil)
+var _ optional.Borrower = (*store)(nil)
 
-// Lender implements [pool.Borrower] for a result of stdlib.OpenDBFromPool, which reports no limit
+// Lender implements [optional.Borrower] for a result of stdlib.OpenDBFromPool, which reports no limit
 // of its own. Neither package sql nor pgx reveals the pool behind it, so Lender reads two private fields that never change.
-func (*store) Lender(db *sql.DB) (pool.Usage, bool) {
+func (*store) Lender(db *sql.DB) (optional.Usage, bool) {
 	connector := reflect.ValueOf(db).Elem().FieldByName("connector")
 	if connector.Kind() != reflect.Interface || connector.Elem().Kind() != reflect.Struct {
-		return pool.Usage{}, false
+		return optional.Usage{}, false
 	}
 	field := connector.Elem().FieldByName("pool")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[*pgxpool.Pool]() || field.IsNil() {
-		return pool.Usage{}, false
+		return optional.Usage{}, false
 	}
 	lender := (*pgxpool.Pool)(field.UnsafePointer())
 	stat := lender.Stat()
-	return pool.Usage{ID: lender, InUse: int(stat.AcquiredConns() + stat.ConstructingConns()), Size: int(stat.MaxConns())}, true
+	return optional.Usage{ID: lender, InUse: int(stat.AcquiredConns() + stat.ConstructingConns()), Size: int(stat.MaxConns())}, true
 }

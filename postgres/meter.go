@@ -5,10 +5,10 @@ import (
 	"database/sql"
 	"errors"
 
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-var _ cost.Meter = (*store)(nil)
+var _ optional.Meter = (*store)(nil)
 
 const markSQL = `
 -- Scans a catalog that nothing else reads. Its count of scans shows whether the session has
@@ -30,10 +30,10 @@ FROM (
     UNION ALL SELECT indexrelid FROM pg_catalog.pg_index WHERE indrelid IN (SELECT id FROM heaps)
 ) AS relations`
 
-// Unit implements [cost.Meter]. Dead index entries are counted too, at least through the pages that hold them.
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages and rows of that table"} }
+// Unit implements [optional.Meter]. Dead index entries are counted too, at least through the pages that hold them.
+func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages and rows of that table"} }
 
-// Reads implements [cost.Meter].
+// Reads implements [optional.Meter].
 func (s *store) Reads(ctx context.Context, conn *sql.Conn, table string, do func()) (int64, error) {
 	type reading struct{ reads, marks, session int64 }
 	take := func(r *reading) error {
@@ -56,7 +56,7 @@ func (s *store) Reads(ctx context.Context, conn *sql.Conn, table string, do func
 		return 0, err
 	}
 	if before.marks == 0 || after.marks != before.marks || after.session != before.session {
-		return 0, cost.ErrLost
+		return 0, optional.ErrCounterReset
 	}
 	return after.reads - before.reads, nil
 }

@@ -180,7 +180,7 @@ func (p place) direct() bool {
 
 var pathEntry = regexp.MustCompile(`(?:"[^"]*")+|[^",\s]+`)
 
-// Path implements [sqlstore.Searcher].
+// Path implements [optional.Searcher].
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {
 	var role, path string
 	_, err = query1(ctx, db, []any{&site, &role, &path}, pathSQL)

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Reporter = (*store)(nil)
+var _ optional.Reporter = (*store)(nil)
 
-// Report implements [sqlstore.Reporter]. It takes two statements for the same reason as [store.Announce].
+// Report implements [optional.Reporter]. It takes two statements for the same reason as [store.Announce].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	if err := run(ctx, s.confined(db), s.sql.report, owner, text); err != nil {
 		return err
@@ -18,7 +19,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	return run(ctx, s.confined(db), s.sql.purgeReports, sqlstore.Micros(keep))
 }
 
-// Reports implements [sqlstore.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) ([]sqlstore.Report, error) {
+// Reports implements [optional.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	return query(ctx, s.confined(db), sqlstore.ReportColumns, s.sql.reports)
 }

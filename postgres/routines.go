@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -62,20 +63,20 @@ FROM pg_catalog.pg_class WHERE oid = pg_typeof(NULL::{meta})::text::regclass`
 	scriptAfterSQL = `SELECT set_config('search_path', current_setting('outbox.search_path'), false)`
 )
 
-// Routines implements [sqlroutine.Host].
-func (s *store) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost].
+func (s *store) Routines() optional.Routines {
 	bare := dialect.Tables{Prefix: s.tables.Prefix, Lanes: s.tables.Lanes}
 	script := checkSchema.ReplaceAllString(sqlstore.Script(files, "schema/routines.sql"), checkSchemaSQL)
 	routines := sqlroutine.Parse(routineParts.Replace(script), bare, func(text string) string { return dialect.Expand(text, bare, escape) })
-	return sqlroutine.Engine{
-		Lanes: s.tables.Lanes, Routines: routines,
+	return optional.Routines{
+		Lanes: s.tables.Lanes, All: routines,
 		Before: []string{dialect.Expand(scriptCheckSQL, s.tables, escape), s.name(scriptBeforeSQL)}, After: []string{scriptAfterSQL}, Atomic: true,
-		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+		List: func(ctx context.Context, tx *sql.Tx) ([]optional.FoundRoutine, error) {
 			p, err := s.locate(ctx, tx)
 			if err != nil {
 				return nil, err
 			}
-			return query(ctx, tx, func(f *sqlroutine.Found) []any { return []any{&f.Name, &f.Text, &f.Broken, &f.Drop} },
+			return query(ctx, tx, func(f *optional.FoundRoutine) []any { return []any{&f.Name, &f.Text, &f.Broken, &f.Drop} },
 				routinesSQL, sqlroutine.Names(routines), p.home())
 		},
 		Read: func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
@@ -83,7 +84,7 @@ func (s *store) Routines() sqlroutine.Engine {
 			return err
 		},
 		Alter: s.alterRoutines, Remedy: routineRemedy,
-		Replace: func(_ context.Context, _ *sql.Tx, r sqlroutine.Routine, _ sqlroutine.Found) (statements []string, _ error) {
+		Replace: func(_ context.Context, _ *sql.Tx, r optional.Routine, _ optional.FoundRoutine) (statements []string, _ error) {
 			for _, create := range r.Create {
 				statements = append(statements, strings.Replace(create, "CREATE FUNCTION ", "CREATE OR REPLACE FUNCTION ", 1))
 			}
@@ -126,7 +127,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (id string, err error) {
 	var args callArgs
 	name, list := "enqueue", ""
 	for _, text := range []sql.Null[string]{c.Topic, c.Key, c.Type} {

@@ -120,7 +120,7 @@ func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
 	return err
 }
 
-// SetID implements [sqlstore.Identifier].
+// SetID implements [optional.Identifier].
 func (s *store) SetID(ctx context.Context, db dialect.DB, id [16]byte) error {
 	return s.migrateError(ctx, db, run(ctx, s.on(db), s.sql.setID, uuidText(id)))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -45,7 +46,7 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]o
 
 // dropRecorded clears isNew for the ids that are recorded under any of the names.
 func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []string, isNew []bool) error {
-	recorder, ok := dialect.As[sqlstore.Recorder](r.outbox.Store())
+	recorder, ok := dialect.As[optional.Recorder](r.outbox.Store())
 	if !ok || !slices.Contains(isNew, true) {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (r *Receiver) dropRecorded(ctx context.Context, tx *sql.Tx, names, ids []st
 	return nil
 }
 
-// inInbox reports which ids the inbox has. It takes up to [sqlstore.MaxRecorded], and records nothing.
+// inInbox reports which ids the inbox has. It takes up to [optional.MaxRecorded], and records nothing.
 func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uuid.UUID]bool, err error) {
 	if len(some) == 0 {
 		return found, nil
@@ -70,7 +71,7 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	defer cancel()
 	found = make(map[uuid.UUID]bool)
 	names := reserved.Names(r.outbox.Tables().Prefix, r.cfg.Name)
-	if _, ok := dialect.As[sqlstore.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
+	if _, ok := dialect.As[optional.Recorder](r.outbox.Store()); !ok || len(some) == 1 {
 		for _, id := range some {
 			for i := 0; i < len(names) && !found[id] && err == nil; i++ {
 				found[id], err = r.outbox.Store().Recorded(ctx, r.outbox.DB(), names[i], id.String())

@@ -8,8 +8,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -132,7 +132,7 @@ func (r *Receiver) Close() error {
 
 // report writes the state to the database. Receiving does not depend on it, so a failure is only logged, once.
 func (r *Receiver) report(ctx context.Context) {
-	reporter, ok := dialect.As[sqlstore.Reporter](r.outbox.Store())
+	reporter, ok := dialect.As[optional.Reporter](r.outbox.Store())
 	if !ok {
 		return
 	}
@@ -154,7 +154,7 @@ func reportText(s outbox.ReceiverState) string {
 		for _, field := range []*string{&s.Consumer, &s.Source, &s.Failure} {
 			*field = text.Clip(strings.ToValidUTF8(*field, "�"), most)
 		}
-		if encoded, _ := json.Marshal(s); len(encoded) <= sqlstore.MaxReport { //nolint:errchkjson // strings and numbers always encode
+		if encoded, _ := json.Marshal(s); len(encoded) <= optional.MaxReport { //nolint:errchkjson // strings and numbers always encode
 			return string(encoded)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -42,7 +43,7 @@ func (r *Receiver) store(ctx context.Context, messages []message) error {
 	}
 	for len(messages) > 0 {
 		n := 0
-		if err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, sqlstore.MaxRecorded), func(most int) error {
+		if err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, optional.MaxRecorded), func(most int) error {
 			n = 0
 			for size := 0; n < min(len(messages), most) && size < batchBytes; n++ {
 				size += len(messages[n].Payload) + headerBytes(messages[n].Headers)

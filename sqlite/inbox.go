@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 var (
-	_ sqlstore.Recorder  = (*store)(nil)
-	_ sqlstore.Forgetter = (*store)(nil)
+	_ optional.Recorder  = (*store)(nil)
+	_ optional.Forgetter = (*store)(nil)
 )
 
 // Record implements [dialect.Inbox]. Like [store.Insert], it cannot be interrupted. It
@@ -25,7 +26,7 @@ func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID s
 	return n == 1, err
 }
 
-// RecordAll implements [sqlstore.Recorder]. It waits as [store.Record] does.
+// RecordAll implements [optional.Recorder]. It waits as [store.Record] does.
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
 	reader, ok := tx.(sqlstore.Querier)
 	if !ok || ctx.Err() != nil {
@@ -35,13 +36,13 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 	return sqlstore.Among(ids, fresh), err
 }
 
-// RecordedAll implements [sqlstore.Recorder].
+// RecordedAll implements [optional.Recorder].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
 	old, err := sqlstore.Query(context.WithoutCancel(ctx), tx, sqlstore.One[string], s.sql.recordedAll, consumer, sqlstore.JSON(ids))
 	return sqlstore.Among(ids, old), err
 }
 
-// Forget implements [sqlstore.Forgetter].
+// Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	return false, sqlstore.Exec(context.WithoutCancel(ctx), tx, s.sql.forget, consumer, sqlstore.JSON(ids))
 }

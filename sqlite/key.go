@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
@@ -15,10 +16,10 @@ const (
 	notErased = `headers <> ` + erased
 )
 
-// Keys implements [sqlkey.Store].
-func (s *store) Keys() sqlkey.Engine {
+// Keys implements [optional.KeySearcher].
+func (s *store) Keys() optional.Keys {
 	same := func(time string) string { return time }
-	return sqlkey.Engine{
+	return optional.Keys{
 		Expand:   func(text string) string { return dialect.Expand(text, s.tables, quote) },
 		Classify: Dialect{}.Classify, Read: s.read, Write: s.write,
 		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error {

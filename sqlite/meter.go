@@ -7,17 +7,18 @@ import (
 
 	"modernc.org/sqlite"
 
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ cost.Meter = (*store)(nil)
+var _ optional.Meter = (*store)(nil)
 
-// Unit implements [cost.Meter].
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages"} }
+// Unit implements [optional.Meter].
+func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages"} }
 
-// Reads implements [cost.Meter]. It counts the requests to the connection's page cache.
+// Reads implements [optional.Meter]. It counts the requests to the connection's page cache.
 func (*store) Reads(_ context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
-	return cost.Across(do, func() (pages int64, err error) {
+	return sqlstore.Across(do, func() (pages int64, err error) {
 		err = conn.Raw(func(raw any) error {
 			counters, ok := raw.(sqlite.DBStatus)
 			if !ok {

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Reporter = (*store)(nil)
+var _ optional.Reporter = (*store)(nil)
 
-// Report implements [sqlstore.Reporter].
+// Report implements [optional.Reporter].
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return s.write(ctx, db, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.report, owner, text); err != nil {
@@ -21,7 +22,7 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [sqlstore.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) ([]sqlstore.Report, error) {
+// Reports implements [optional.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	return sqlstore.Query(ctx, db, sqlstore.ReportColumns, s.sql.reports)
 }

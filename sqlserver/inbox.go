@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -27,9 +28,9 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
-var _ sqlstore.Forgetter = (*store)(nil)
+var _ optional.Forgetter = (*store)(nil)
 
-// Forget implements [sqlstore.Forgetter].
+// Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
 	list := make([]inboxEntry, len(ids))
 	for i, id := range ids {

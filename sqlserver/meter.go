@@ -4,21 +4,22 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ cost.Meter = (*store)(nil)
+var _ optional.Meter = (*store)(nil)
 
 // readsSQL follows Microsoft's documentation and has never run on SQL Server. A session sees
 // its own row without a permission. The row is updated when a request ends.
 const readsSQL = `SELECT logical_reads FROM sys.dm_exec_sessions WHERE session_id = @@SPID`
 
-// Unit implements [cost.Meter].
-func (*store) Unit() cost.Unit { return cost.Unit{Name: "pages"} }
+// Unit implements [optional.Meter].
+func (*store) Unit() optional.Unit { return optional.Unit{Name: "pages"} }
 
-// Reads implements [cost.Meter].
+// Reads implements [optional.Meter].
 func (*store) Reads(ctx context.Context, conn *sql.Conn, _ string, do func()) (int64, error) {
-	return cost.Across(do, func() (pages int64, err error) {
+	return sqlstore.Across(do, func() (pages int64, err error) {
 		err = readRow(ctx, conn, []any{&pages}, readsSQL)
 		return pages, err
 	})

@@ -34,7 +34,7 @@ func (s *store) placed(ctx context.Context, tx *sql.Tx) (*store, error) {
 	return own, nil
 }
 
-// Path implements [sqlstore.Searcher]. The site is identified by the outbox that the session finds with unqualified
+// Path implements [optional.Searcher]. The site is identified by the outbox that the session finds with unqualified
 // names. The returned path has that outbox's schema in place of dbo.
 func (s *store) Path(ctx context.Context, db dialect.DB) (site string, schemas []string, err error) {
 	tables := s.tables

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ sqlstore.Reporter = (*store)(nil)
+var _ optional.Reporter = (*store)(nil)
 
-// Report implements [sqlstore.Reporter]. It locks rows as [store.Announce] does.
+// Report implements [optional.Reporter]. It locks rows as [store.Announce] does.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
 	return write(ctx, db, func(tx *sql.Tx) error {
 		own, err := s.placed(ctx, tx)
@@ -28,8 +29,8 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 	})
 }
 
-// Reports implements [sqlstore.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) (list []sqlstore.Report, err error) {
+// Reports implements [optional.Reporter].
+func (s *store) Reports(ctx context.Context, db dialect.DB) (list []optional.Report, err error) {
 	err = read(ctx, db, func(tx *sql.Tx) error {
 		own, err := s.placed(ctx, tx)
 		if err == nil {

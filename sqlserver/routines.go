@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
@@ -55,8 +56,8 @@ SELECT o.name, CASE WHEN o.type = 'P' THEN OBJECT_DEFINITION(o.object_id) ELSE N
 FROM sys.objects AS o WHERE o.schema_id = SCHEMA_ID(@p1) AND o.name IN (@p2, @p3, @p4, @p5)`
 )
 
-// Routines implements [sqlroutine.Host]. The procedures need SQL Server 2019, the first with UTF-8 collations.
-func (s *store) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost]. The procedures need SQL Server 2019, the first with UTF-8 collations.
+func (s *store) Routines() optional.Routines {
 	script := sqlstore.Script(files, "schema/routines.sql")
 	for _, macro := range routineMacros {
 		script = macro.pattern.ReplaceAllString(script, macro.text)
@@ -65,15 +66,15 @@ func (s *store) Routines() sqlroutine.Engine {
 	routines := sqlroutine.Parse(routineParts.Replace(script), s.tables, func(text string) string {
 		return createProcedure + sqlstore.Qualifier(s.tables, quote) + sqlstore.ExpandLiterals(strings.TrimPrefix(text, createProcedure), bare.name)
 	})
-	return sqlroutine.Engine{
-		Lanes: s.tables.Lanes, Routines: routines,
+	return optional.Routines{
+		Lanes: s.tables.Lanes, All: routines,
 		// A procedure keeps these settings. With sqlcmd's default, it could not write to a table that has a filtered index.
 		Frame: func(statements []string) string {
 			return "SET QUOTED_IDENTIFIER ON;\nSET ANSI_NULLS ON;\nGO\n\n" + strings.Join(statements, ";\nGO\n\n") + ";\nGO\n"
 		},
 		// A procedure must be alone in its batch.
 		Embed: func(statement string) string { return "EXEC (" + literal(statement) + ")" },
-		List: func(ctx context.Context, tx *sql.Tx) ([]sqlroutine.Found, error) {
+		List: func(ctx context.Context, tx *sql.Tx) ([]optional.FoundRoutine, error) {
 			return s.listRoutines(ctx, tx, sqlroutine.Names(routines))
 		},
 		Read: read, Alter: s.alterRoutines, Remedy: routineRemedy,
@@ -93,7 +94,7 @@ func (s *store) Routines() sqlroutine.Engine {
 
 func literal(text string) string { return "N'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
-func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []sqlroutine.Found, err error) {
+func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (list []optional.FoundRoutine, err error) {
 	_, schema, err := s.who(ctx, tx)
 	if err != nil {
 		return nil, err
@@ -113,7 +114,7 @@ func (s *store) listRoutines(ctx context.Context, tx *sql.Tx, names []string) (l
 		case !text.Valid:
 			return fmt.Errorf("%s exists, but this user cannot read it: if it is the outbox's, run the output of `outbox schema --grants`", qualified)
 		}
-		list = append(list, sqlroutine.Found{Name: names[i], Text: text.V, Drop: "DROP PROCEDURE " + qualified})
+		list = append(list, optional.FoundRoutine{Name: names[i], Text: text.V, Drop: "DROP PROCEDURE " + qualified})
 		return nil
 	}, routinesSQL, schema, names[0], names[1], names[2], names[3])
 	return list, err
@@ -150,7 +151,7 @@ func routineRemedy(err error) string {
 	return ""
 }
 
-func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (id string, err error) {
+func (s *store) callEnqueue(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (id string, err error) {
 	// The driver needs the type of a NULL.
 	text := func(v sql.Null[string]) any { return sql.NullString{String: v.V, Valid: v.Valid} }
 	name, payload := "enqueue", text(sql.Null[string]{V: string(c.Payload), Valid: c.Payload != nil})

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
 )
 
-func oddRoutines(t *testing.T) sqlroutine.Engine {
+func oddRoutines(t *testing.T) optional.Routines {
 	t.Helper()
 	e, _ := sqlroutine.Of(storetest.Bound(t, sqlserver.New(), dialect.Tables{Schema: `a]b[`, Prefix: `]]; -- '`, Lanes: storetest.GoldenLanes}))
 	return e
@@ -20,7 +21,7 @@ func oddRoutines(t *testing.T) sqlroutine.Engine {
 // TestRoutinesScript compares the script for sqlcmd with the golden file, using names that need quoting.
 func TestRoutinesScript(t *testing.T) {
 	var l peek.Listing
-	l.Add("routines", oddRoutines(t).Script(""))
+	l.Add("routines", sqlroutine.Script(oddRoutines(t), ""))
 	storetest.Golden(t, "routines.sql", l.String())
 }
 
@@ -28,10 +29,10 @@ func TestRoutinesScript(t *testing.T) {
 func TestRoutinesInOneBatch(t *testing.T) {
 	e := oddRoutines(t)
 	var want []string
-	for _, r := range e.Routines {
+	for _, r := range e.All {
 		want = append(want, "EXEC (N'"+strings.ReplaceAll(r.Create[0], "'", "''")+"');\n")
 	}
-	if got := e.Script("golang-migrate"); got != strings.Join(want, "\n") {
+	if got := sqlroutine.Script(e, "golang-migrate"); got != strings.Join(want, "\n") {
 		t.Errorf("want each procedure inside EXEC, got:\n%s", got)
 	}
 }

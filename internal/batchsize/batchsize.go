@@ -8,15 +8,8 @@ import (
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
-
-// Limited is an optional interface of a store whose server can limit statements.
-type Limited interface {
-	// OverLimit reports whether the server undid a statement or transaction because it took
-	// too long or did too much, so that a smaller one may succeed. A wait for a lock does not
-	// count, and neither does an unknown outcome.
-	OverLimit(err error) bool
-}
 
 // OverLimit reports whether err, from a call with ctx, says that the call was too large for
 // the store's server.
@@ -24,7 +17,7 @@ func OverLimit(ctx context.Context, store dialect.Store, err error) bool {
 	if err == nil || ctx.Err() != nil { // a canceled statement may have the same code
 		return false
 	}
-	limited, ok := dialect.As[Limited](store)
+	limited, ok := dialect.As[optional.Limited](store)
 	return ok && limited.OverLimit(err)
 }
 

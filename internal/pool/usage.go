@@ -7,27 +7,14 @@ import (
 	"fmt"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-// Usage describes a pool at one moment.
-type Usage struct {
-	// ID is comparable, and the same for all values of sql.DB that share the connections.
-	ID any
-	// Size is the most connections, or 0 for no limit.
-	InUse, Size int
-}
-
-// Borrower is an optional interface of a store whose driver can borrow a sql.DB's connections from another pool.
-type Borrower interface {
-	// Lender describes the pool that db borrows from, and reports whether there is one.
-	Lender(db *sql.DB) (Usage, bool)
-}
-
 // Use describes the pool that limits db.
-func Use(s dialect.Store, db *sql.DB) Usage {
+func Use(s dialect.Store, db *sql.DB) optional.Usage {
 	stats := db.Stats()
-	own := Usage{ID: db, InUse: stats.InUse, Size: stats.MaxOpenConnections}
-	if b, ok := dialect.As[Borrower](s); ok {
+	own := optional.Usage{ID: db, InUse: stats.InUse, Size: stats.MaxOpenConnections}
+	if b, ok := dialect.As[optional.Borrower](s); ok {
 		if lender, ok := b.Lender(db); ok && (own.Size == 0 || lender.Size <= own.Size) {
 			return lender
 		} else if ok {
@@ -36,9 +23,6 @@ func Use(s dialect.Store, db *sql.DB) Usage {
 	}
 	return own
 }
-
-// Has reports whether n connections are free.
-func (u Usage) Has(n int) bool { return u.Size == 0 || u.InUse+n <= u.Size }
 
 // ErrFull marks a timeout in a pool that has no free connection.
 var ErrFull = errors.New("waited for a connection of the pool")

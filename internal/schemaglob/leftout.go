@@ -6,19 +6,13 @@ import (
 	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
-
-// A Lister is a [dialect.Finder] that also lists the schemas without an outbox.
-type Lister interface {
-	dialect.Finder
-	// AllSchemas returns the schemas that the session can see, except the server's own.
-	AllSchemas(ctx context.Context, db dialect.DB) ([]string, error)
-}
 
 // LeftOut names the schemas that match the pattern and have no outbox, with the remedy. It
 // returns "" if there are none.
 func LeftOut(ctx context.Context, d dialect.Dialect, db dialect.DB, pattern, prefix string) (string, error) {
-	lister, ok := d.(Lister)
+	lister, ok := d.(optional.Lister)
 	if !ok {
 		return "", nil
 	}

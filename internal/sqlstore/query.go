@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 // A Querier is a pool, a connection or a transaction.
@@ -77,7 +78,7 @@ func ExecEach(ctx context.Context, tx *sql.Tx, statement, choose string, args ..
 }
 
 // A Reader runs do in one of an engine's transactions, usually one that only reads.
-type Reader func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error
+type Reader = optional.Reader
 
 // List runs [Query] in a read transaction of its own.
 func List[T any](ctx context.Context, db dialect.DB, read Reader, into func(*T) []any, statement string, args ...any) (list []T, err error) {

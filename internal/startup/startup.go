@@ -10,14 +10,8 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
-
-// Judge is an optional interface of a dialect that classifies some wrong settings as transient
-// errors. A running relay must outlast those, but at the start nothing has shown that the settings ever worked.
-type Judge interface {
-	// Misconfigured reports whether err says that a setting of the connection is wrong.
-	Misconfigured(err error) bool
-}
 
 const (
 	shortestPause = 100 * time.Millisecond
@@ -57,7 +51,7 @@ func Try(ctx context.Context, wait bool, d dialect.Dialect, try func(context.Con
 // away reports whether err may pass without a change of settings. An unknown host name may: a
 // container's name resolves only once it runs.
 func away(d dialect.Dialect, err error) bool {
-	if judge, ok := d.(Judge); ok && judge.Misconfigured(err) || errors.As(err, new(*net.AddrError)) {
+	if judge, ok := d.(optional.Judge); ok && judge.Misconfigured(err) || errors.As(err, new(*net.AddrError)) {
 		return false
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // the server refuses our side of TLS

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
 func TestNoteFitsAnyTopic(t *testing.T) {
@@ -19,7 +19,7 @@ func TestNoteFitsAnyTopic(t *testing.T) {
 
 type host struct{ dialect.Store }
 
-func (host) Routines() sqlroutine.Engine { return sqlroutine.Engine{} }
+func (host) Routines() optional.Routines { return optional.Routines{} }
 
 func TestRemedyNamesTheRoutineIfThereIsOne(t *testing.T) {
 	if with, without := Remedy(host{}, "shop"), Remedy(struct{ dialect.Store }{}, "shop"); !strings.Contains(with, "shop_enqueue") || strings.Contains(without, "enqueue") {

@@ -144,7 +144,7 @@ func TestRoutinesScript(t *testing.T) {
 		for _, charset := range []string{"latin1", "utf8", "utf8mb4", "binary"} {
 			cmd := exec.CommandContext(t.Context(), "mariadb", "--no-defaults", "--protocol=tcp", "--host="+u.Hostname(), "--port="+u.Port(),
 				"--user="+u.User.Username(), "--default-character-set="+charset, "--init-command=SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'")
-			cmd.Env, cmd.Stdin = append(os.Environ(), "MYSQL_PWD="+password), strings.NewReader(e.Script("")+"SELECT @@sql_mode;")
+			cmd.Env, cmd.Stdin = append(os.Environ(), "MYSQL_PWD="+password), strings.NewReader(sqlroutine.Script(e, "")+"SELECT @@sql_mode;")
 			out, err := cmd.CombinedOutput()
 			f.Says(string(out), "\nANSI_QUOTES,NO_BACKSLASH_ESCAPES\n")
 			f.OK(err)

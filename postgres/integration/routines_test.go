@@ -111,7 +111,7 @@ func TestRoutinesScript(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		e, _ := sqlroutine.Of(storetest.Bound(t, engine.Dialect, dialect.Tables{Prefix: f.Tables.Prefix, Lanes: f.Tables.Lanes}))
 		path := "public, " + f.Tables.Schema
-		out, err := client(t.Context(), f.DSN, []byte("SET search_path = "+path+";\n"+e.Script("")+`\echo end`+"\nSHOW search_path;"),
+		out, err := client(t.Context(), f.DSN, []byte("SET search_path = "+path+";\n"+sqlroutine.Script(e, "")+`\echo end`+"\nSHOW search_path;"),
 			"psql", "--no-psqlrc", "--quiet", "--tuples-only", "--no-align", "--set=ON_ERROR_STOP=1")
 		f.OK(err)
 		f.Says(string(out), "end\n"+path+"\n")
@@ -121,7 +121,7 @@ func TestRoutinesScript(t *testing.T) {
 		// By default, psql goes on after an error.
 		f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))
 		e, _ = sqlroutine.Of(storetest.Bound(t, engine.Dialect, dialect.Tables{Schema: f.Tables.Schema, Prefix: f.Tables.Prefix, Lanes: 32}))
-		_, err = client(t.Context(), f.DSN, []byte(e.Script("")+"\\set ON_ERROR_STOP 1\nSELECT 1 / 0;"), "psql", "--no-psqlrc")
+		_, err = client(t.Context(), f.DSN, []byte(sqlroutine.Script(e, "")+"\\set ON_ERROR_STOP 1\nSELECT 1 / 0;"), "psql", "--no-psqlrc")
 		f.Says(err, "does not have 32 lanes")
 		f.Is("functions", f.Count(`SELECT count(*) FROM pg_proc WHERE pronamespace = $1::text::regnamespace`, f.Tables.Schema), 0)
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -67,7 +68,7 @@ func TestRoutinesReadZones(t *testing.T) {
 			"2099-01-31T12:00:00+01:61": false, "2099-01-31T12:00:60Z": false, " ": false,
 		} {
 			tx := f.Begin()
-			_, err := e.Enqueue(t.Context(), tx, sqlroutine.Call{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
+			_, err := e.Enqueue(t.Context(), tx, optional.RoutineCall{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
 			_ = tx.Rollback() // a refusal may have ended it
 			f.Is("accepted and readable: "+value, []bool{err == nil, !expiry.Parse(value).IsZero()}, []bool{want, want})
 			if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -22,7 +23,7 @@ type Search struct {
 	// Step is the most rows that a step examines. New sets it to [StepRows].
 	Step int
 
-	e             Engine
+	e             engine
 	store         dialect.Store
 	db            dialect.DB
 	key           string
@@ -33,11 +34,11 @@ type Search struct {
 
 // New returns a search for key, and reports whether the store supports one.
 func New(store dialect.Store, db dialect.DB, key string) (*Search, bool) {
-	keys, ok := dialect.As[Store](store)
+	keys, ok := dialect.As[optional.KeySearcher](store)
 	if !ok {
 		return nil, false
 	}
-	return &Search{Step: StepRows, e: keys.Keys(), store: store, db: db, key: key, hash: dialect.KeyHash(key)}, true
+	return &Search{Step: StepRows, e: engine{keys.Keys()}, store: store, db: db, key: key, hash: dialect.KeyHash(key)}, true
 }
 
 // Row is one row of a message.

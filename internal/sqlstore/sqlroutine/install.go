@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -18,11 +19,11 @@ func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created [
 	if !ok {
 		return nil, ""
 	}
-	var found []Found
-	var outdated []Routine
+	var found []optional.FoundRoutine
+	var outdated []optional.Routine
 	plan := func(tx *sql.Tx) (err error) {
 		if found, err = e.List(ctx, tx); err == nil {
-			outdated, err = e.outdated(found)
+			outdated, err = outdatedOf(e, found)
 		}
 		return err
 	}
@@ -32,7 +33,7 @@ func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created [
 			if err := plan(tx); err != nil { // another process may have been faster
 				return err
 			}
-			return e.create(ctx, tx, outdated, found)
+			return create(ctx, tx, e, outdated, found)
 		})
 	}
 	created = Names(outdated)
@@ -50,7 +51,7 @@ func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created [
 }
 
 // create creates or replaces routines. It begins only when it has all statements.
-func (e Engine) create(ctx context.Context, tx *sql.Tx, routines []Routine, found []Found) error {
+func create(ctx context.Context, tx *sql.Tx, e optional.Routines, routines []optional.Routine, found []optional.FoundRoutine) error {
 	var statements []string
 	for _, r := range routines {
 		if i := find(found, r.Name); i >= 0 && e.Replace != nil {
@@ -64,8 +65,8 @@ func (e Engine) create(ctx context.Context, tx *sql.Tx, routines []Routine, foun
 	return execAll(ctx, tx, statements)
 }
 
-func find(found []Found, name string) int {
-	return slices.IndexFunc(found, func(f Found) bool { return f.Name == name })
+func find(found []optional.FoundRoutine, name string) int {
+	return slices.IndexFunc(found, func(f optional.FoundRoutine) bool { return f.Name == name })
 }
 
 // Warnings returns a warning if a routine does not fit the outbox, or is missing although a trigger calls it. Other
@@ -81,9 +82,9 @@ func Warnings(ctx context.Context, store dialect.Store, db dialect.DB) (warnings
 		if err != nil {
 			return err
 		}
-		outdated, _ := e.outdated(found)
+		outdated, _ := outdatedOf(e, found)
 		warnings = nil
-		if i := slices.IndexFunc(outdated, func(r Routine) bool { return find(found, r.Name) >= 0 }); i >= 0 {
+		if i := slices.IndexFunc(outdated, func(r optional.Routine) bool { return find(found, r.Name) >= 0 }); i >= 0 {
 			warnings = []string{fmt.Sprintf("the routine %q is out of date, or was made for another schema or number of lanes", outdated[i].Name) + remedy}
 		}
 		for _, r := range outdated {
@@ -104,13 +105,13 @@ func Warnings(ctx context.Context, store dialect.Store, db dialect.DB) (warnings
 	return warnings
 }
 
-// outdated returns the routines to create or replace.
-func (e Engine) outdated(found []Found) (routines []Routine, err error) {
+// outdatedOf returns the routines to create or replace.
+func outdatedOf(e optional.Routines, found []optional.FoundRoutine) (routines []optional.Routine, err error) {
 	mark := Mark(e.Lanes)
-	for _, r := range e.Routines {
+	for _, r := range e.All {
 		current := 0
 		for _, f := range found {
-			switch v := f.version(); {
+			switch v := versionOf(f); {
 			case f.Name != r.Name:
 			case v == 0:
 				return nil, fmt.Errorf("the name %q belongs to a routine of yours: rename it and migrate again, or keep using it", f.Name)
@@ -127,8 +128,8 @@ func (e Engine) outdated(found []Found) (routines []Routine, err error) {
 	return routines, nil
 }
 
-// version returns the version in the routine's mark, or 0 if it has no mark.
-func (f Found) version() (v int) {
+// versionOf returns the version in the routine's mark, or 0 if it has no mark.
+func versionOf(f optional.FoundRoutine) (v int) {
 	_, rest, _ := strings.Cut(f.Text, markStart)
 	_, _ = fmt.Sscanf(rest, "%d", &v) // v stays 0 on an error
 	return v
@@ -144,7 +145,7 @@ func Drop(ctx context.Context, store dialect.Store, db dialect.DB) error {
 	err := e.Read(ctx, db, func(tx *sql.Tx) error {
 		found, err := e.List(ctx, tx)
 		for _, f := range found {
-			if f.version() > 0 {
+			if versionOf(f) > 0 {
 				statements = append(statements, f.Drop)
 			}
 		}

@@ -3,9 +3,11 @@ package sqlroutine
 import (
 	"slices"
 	"strings"
+
+	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-// Tools lists the migration tools that [Engine.Script] writes for.
+// Tools lists the migration tools that [Script] writes for.
 var Tools = []string{"goose", "golang-migrate", "atlas", "flyway", "liquibase"}
 
 // Header returns the lines that a tool needs at the top of each migration.
@@ -21,9 +23,9 @@ func Header(tool string) string {
 
 // Script returns a script that creates all routines, for one of [Tools] or else for the engine's command-line client.
 // They disagree on how to end a statement that contains semicolons.
-func (e Engine) Script(tool string) string {
+func Script(e optional.Routines, tool string) string {
 	statements := slices.Clone(e.Before)
-	for _, r := range e.Routines {
+	for _, r := range e.All {
 		statements = append(statements, r.Create...)
 	}
 	statements = append(statements, e.After...)

@@ -39,7 +39,8 @@ func TestReleasedNamesStay(t *testing.T) {
 	for _, release := range releases.All() {
 		t.Run(release.Commit[:7], func(t *testing.T) {
 			old := &tree{released(t, release.Commit), others, map[string]*types.Package{}}
-			want, got, aliases := map[string]string{}, map[string]string{}, map[string]string{}
+			want, got := map[string]string{}, map[string]string{}
+			oldAliases, aliases := map[string]string{}, map[string]string{}
 			err := fs.WalkDir(old.files, ".", func(dir string, entry fs.DirEntry, err error) error {
 				if err != nil || !entry.IsDir() {
 					return err
@@ -47,12 +48,18 @@ func TestReleasedNamesStay(t *testing.T) {
 				if private.MatchString(dir) {
 					return fs.SkipDir
 				}
-				old.describe(t, dir, want, map[string]string{})
+				old.describe(t, dir, want, oldAliases)
 				now.describe(t, dir, got, aliases)
 				return nil
 			})
 			if err != nil || len(want) == 0 {
 				t.Fatalf("found %d exported names in the release (error %v), want at least one", len(want), err)
+			}
+			// Users can name an internal type only by its alias, so the type may move.
+			for name, target := range oldAliases {
+				if strings.HasPrefix(target, module+"/internal/") {
+					aliases[target] = aliases[name]
+				}
 			}
 			resolve := func(text string) string {
 				return qualified.ReplaceAllStringFunc(text, func(name string) string {

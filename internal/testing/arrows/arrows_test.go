@@ -43,6 +43,7 @@ var rules = []rule{
 	{folder: "internal/once", own: []string{".", "dialect", "internal"}},
 	{folder: "internal/harness/scenario"},
 	{folder: "internal/harness/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/optional", own: []string{"dialect"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 
 	{folder: "postgres/tail", own: []string{"dialect", "internal"}, others: []string{"github.com/jackc/pgx/v5", "github.com/jackc/pglogrepl"}},

@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +20,7 @@ const root = "../../.."
 func TestEnginesHaveTheSameFiles(t *testing.T) {
 	t.Parallel()
 	var methods []string
-	for _, folder := range []string{"dialect", "internal/sqlstore", "internal/sqlstore/sqlkey", "internal/cost"} {
+	for _, folder := range []string{"dialect", "internal/optional"} {
 		for _, i := range interfaces(t, folder) {
 			for _, method := range i.methods.List {
 				if len(method.Names) > 0 {
@@ -56,15 +57,15 @@ func TestEnginesHaveTheSameFiles(t *testing.T) {
 	}
 }
 
-// TestGuideListsOptionalInterfaces checks the guide's table against package dialect.
+// TestGuideListsOptionalInterfaces checks the guide's tables against the packages dialect and optional.
 func TestGuideListsOptionalInterfaces(t *testing.T) {
 	t.Parallel()
 	guide := engineGuide(t)
 	// Every engine implements these, or an optional interface returns them.
 	others := []string{"Dialect", "Store", "Schema", "Producer", "Lanes", "Turn", "Operator", "Inbox", "DB", "Tx", "Move", "Watch"}
-	for _, i := range interfaces(t, "dialect") {
-		if !slices.Contains(others, i.name) && !strings.Contains(guide, "\n| `"+i.name+"`") {
-			t.Errorf("the engine guide has no row for dialect.%s: a new optional interface starts in an internal package, and gets a row when it moves to dialect", i.name)
+	for _, i := range slices.Concat(interfaces(t, "dialect"), interfaces(t, "internal/optional")) {
+		if !slices.Contains(others, i.name) && !regexp.MustCompile(`\n\|[^|]* .`+i.name+`.,`).MatchString(guide) {
+			t.Errorf("the engine guide has no row for the optional interface %s", i.name)
 		}
 	}
 }

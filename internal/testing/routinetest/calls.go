@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -25,12 +26,12 @@ func Install(f *storetest.Fixture) []string {
 // Call enqueues a message with the routine, and commits.
 func Call(f *storetest.Fixture, key string) error {
 	f.Helper()
-	_, err := enqueue(f, sqlroutine.Call{Key: sql.Null[string]{V: key, Valid: true}})
+	_, err := enqueue(f, optional.RoutineCall{Key: sql.Null[string]{V: key, Valid: true}})
 	return err
 }
 
 // enqueue is like [Call], for any arguments but topic and type. It returns the message's id.
-func enqueue(f *storetest.Fixture, c sqlroutine.Call) (id string, err error) {
+func enqueue(f *storetest.Fixture, c optional.RoutineCall) (id string, err error) {
 	f.Helper()
 	e, _ := sqlroutine.Of(f.Store)
 	c.Topic = sql.Null[string]{V: cmp.Or(c.Key.V, "t"), Valid: true}
@@ -102,7 +103,7 @@ func Replace(f *storetest.Fixture, suffix, old, instead string) error {
 				statements = append(statements, present.Drop)
 			}
 		}
-		for _, r := range e.Routines {
+		for _, r := range e.All {
 			for _, statement := range r.Create {
 				if r.Name == name && old != "" {
 					statements = append(statements, strings.ReplaceAll(statement, old, instead))

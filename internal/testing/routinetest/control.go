@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -20,7 +21,7 @@ func (s Suite) cancel(owner *storetest.Fixture) {
 	Install(owner)
 	f := owner.Role(s.As, conformance.Producer)
 	add := func(key string, delay time.Duration) string {
-		id, err := enqueue(f, sqlroutine.Call{Key: sql.Null[string]{V: key, Valid: true}, Delay: delay})
+		id, err := enqueue(f, optional.RoutineCall{Key: sql.Null[string]{V: key, Valid: true}, Delay: delay})
 		f.OK(err)
 		return id
 	}
@@ -43,7 +44,7 @@ func (s Suite) cancel(owner *storetest.Fixture) {
 	e, _ := sqlroutine.Of(f.Store)
 	again := sql.Null[string]{V: "again", Valid: true}
 	f.Is("result before an enqueue with the same id", fmt.Sprint(cancel(f, id, func(tx *sql.Tx) error {
-		if _, err := e.Enqueue(f.Context(), tx, sqlroutine.Call{Topic: again, Type: again, ID: id, Delay: time.Hour}); err != nil {
+		if _, err := e.Enqueue(f.Context(), tx, optional.RoutineCall{Topic: again, Type: again, ID: id, Delay: time.Hour}); err != nil {
 			return err
 		}
 		return tx.Commit()
@@ -67,28 +68,28 @@ func deadline(f *storetest.Fixture) {
 	written := 0
 	for _, c := range []struct {
 		value   string
-		call    sqlroutine.Call
+		call    optional.RoutineCall
 		refusal string
 	}{
-		{far, sqlroutine.Call{Key: key}, ""},
-		{"2099-01-31T12:00:00.123456789Z", sqlroutine.Call{}, ""},
-		{"2096-02-29T23:59:59.5-03:30", sqlroutine.Call{}, ""},
-		{"2001-01-31T12:00:00+00:00", sqlroutine.Call{}, ""},
-		{"", sqlroutine.Call{}, "RFC 3339"},
-		{"tomorrow", sqlroutine.Call{}, "RFC 3339"},
-		{"4073544000", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-01-31", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-01-31T12:00:00", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-01-31T12:00:00Z and more", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-02-30T12:00:00Z", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-13-01T12:00:00Z", sqlroutine.Call{}, "RFC 3339"},
-		{"2099-01-31T24:00:00Z", sqlroutine.Call{}, "RFC 3339"},
-		{in(4*time.Hour, -9), sqlroutine.Call{Delay: 2 * time.Hour}, ""},
-		{in(time.Hour, 9), sqlroutine.Call{Delay: 2 * time.Hour}, "delay"},
-		{far, sqlroutine.Call{Revision: 1}, ""},
-		{far, sqlroutine.Call{Revisions: true}, ""},
-		{far, sqlroutine.Call{Key: key, Revision: 1}, "revision"},
-		{far, sqlroutine.Call{Key: key, Revisions: true}, "revision"},
+		{far, optional.RoutineCall{Key: key}, ""},
+		{"2099-01-31T12:00:00.123456789Z", optional.RoutineCall{}, ""},
+		{"2096-02-29T23:59:59.5-03:30", optional.RoutineCall{}, ""},
+		{"2001-01-31T12:00:00+00:00", optional.RoutineCall{}, ""},
+		{"", optional.RoutineCall{}, "RFC 3339"},
+		{"tomorrow", optional.RoutineCall{}, "RFC 3339"},
+		{"4073544000", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-01-31", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-01-31T12:00:00", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-01-31T12:00:00Z and more", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-02-30T12:00:00Z", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-13-01T12:00:00Z", optional.RoutineCall{}, "RFC 3339"},
+		{"2099-01-31T24:00:00Z", optional.RoutineCall{}, "RFC 3339"},
+		{in(4*time.Hour, -9), optional.RoutineCall{Delay: 2 * time.Hour}, ""},
+		{in(time.Hour, 9), optional.RoutineCall{Delay: 2 * time.Hour}, "delay"},
+		{far, optional.RoutineCall{Revision: 1}, ""},
+		{far, optional.RoutineCall{Revisions: true}, ""},
+		{far, optional.RoutineCall{Key: key, Revision: 1}, "revision"},
+		{far, optional.RoutineCall{Key: key, Revisions: true}, "revision"},
 	} {
 		c.call.Headers = fmt.Sprintf(`{"a": "b", %q: %q}`, expiry.Header, c.value)
 		_, err := enqueue(f, c.call)
@@ -104,6 +105,6 @@ func deadline(f *storetest.Fixture) {
 	f.Is("messages", f.Count(`SELECT COUNT(*) FROM {ready}`)+f.Count(`SELECT COUNT(*) FROM {parked}`), written)
 	f.Is("keys with a revision", f.Count(`SELECT COUNT(*) FROM {revision}`), 0)
 
-	_, err = enqueue(f, sqlroutine.Call{Key: key, Revision: 1, Headers: `{"` + expiry.Header + `": null}`})
+	_, err = enqueue(f, optional.RoutineCall{Key: key, Revision: 1, Headers: `{"` + expiry.Header + `": null}`})
 	f.OK(err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/harness/race"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -21,7 +22,7 @@ import (
 type flaw struct {
 	name, scenario, want string
 	// call changes the arguments of the routines that enqueue.
-	call func(c *sqlroutine.Call)
+	call func(c *optional.RoutineCall)
 	// hidesError replaces their errors.
 	hidesError bool
 	// id changes the id that the inbox's routine gets.
@@ -31,27 +32,27 @@ type flaw struct {
 }
 
 var flaws = []flaw{
-	{name: "Unescapes", scenario: "BytesAreExact", want: "altered", call: func(c *sqlroutine.Call) {
+	{name: "Unescapes", scenario: "BytesAreExact", want: "altered", call: func(c *optional.RoutineCall) {
 		if !c.Bytes && len(c.Payload) > 0 {
 			c.Payload = bytes.ReplaceAll(c.Payload, []byte(`\\`), []byte(`\`))
 		}
 	}},
-	{name: "EmptyIsNull", scenario: "BytesAreExact", want: "payload: empty", call: func(c *sqlroutine.Call) { c.Payload = append([]byte(nil), c.Payload...) }},
-	{name: "TrimsKey", scenario: "BytesAreExact", want: "altered", call: func(c *sqlroutine.Call) { c.Key.V = strings.TrimRight(c.Key.V, " ") }},
-	{name: "RandomID", scenario: "IDs", want: "want version 7", call: func(c *sqlroutine.Call) {
+	{name: "EmptyIsNull", scenario: "BytesAreExact", want: "payload: empty", call: func(c *optional.RoutineCall) { c.Payload = append([]byte(nil), c.Payload...) }},
+	{name: "TrimsKey", scenario: "BytesAreExact", want: "altered", call: func(c *optional.RoutineCall) { c.Key.V = strings.TrimRight(c.Key.V, " ") }},
+	{name: "RandomID", scenario: "IDs", want: "want version 7", call: func(c *optional.RoutineCall) {
 		if c.ID == "" {
 			c.ID = uuid.NewString()
 		}
 	}},
 	{name: "HidesDuplicate", scenario: "IDs", want: "want a duplicate's error", hidesError: true},
-	{name: "WholeSeconds", scenario: "Delayed", want: "is due in", call: func(c *sqlroutine.Call) { c.Delay = c.Delay.Round(time.Second) }},
+	{name: "WholeSeconds", scenario: "Delayed", want: "is due in", call: func(c *optional.RoutineCall) { c.Delay = c.Delay.Round(time.Second) }},
 	{name: "Commits", scenario: "RollbackLeavesNothing", want: "after a rollback", commits: true},
-	{name: "CutsTopic", scenario: "Limits", want: "accepted topic of 256 bytes", call: func(c *sqlroutine.Call) { c.Topic.V = c.Topic.V[:min(len(c.Topic.V), 255)] }},
-	{name: "IgnoresMaxPayload", scenario: "Limits", want: "accepted payload of 101 bytes", call: func(c *sqlroutine.Call) { c.MaxPayload = 0 }},
-	{name: "IgnoresHeaders", scenario: "RefusedIsNotWritten", want: "accepted the headers", call: func(c *sqlroutine.Call) { c.Headers = "" }},
+	{name: "CutsTopic", scenario: "Limits", want: "accepted topic of 256 bytes", call: func(c *optional.RoutineCall) { c.Topic.V = c.Topic.V[:min(len(c.Topic.V), 255)] }},
+	{name: "IgnoresMaxPayload", scenario: "Limits", want: "accepted payload of 101 bytes", call: func(c *optional.RoutineCall) { c.MaxPayload = 0 }},
+	{name: "IgnoresHeaders", scenario: "RefusedIsNotWritten", want: "accepted the headers", call: func(c *optional.RoutineCall) { c.Headers = "" }},
 	{name: "NamesNothing", scenario: "RefusedIsNotWritten", want: "want a refusal that names", hidesError: true},
-	{name: "BelievesRevision", scenario: "Revisions", want: "accepted the key", call: func(c *sqlroutine.Call) { c.Revisions = false }},
-	{name: "CountsNothing", scenario: "RevisionsAtOnce", want: "want no gap", call: func(c *sqlroutine.Call) { c.Revisions = false }},
+	{name: "BelievesRevision", scenario: "Revisions", want: "accepted the key", call: func(c *optional.RoutineCall) { c.Revisions = false }},
+	{name: "CountsNothing", scenario: "RevisionsAtOnce", want: "want no gap", call: func(c *optional.RoutineCall) { c.Revisions = false }},
 	{name: "IgnoresCase", scenario: "Inbox", want: "the routine reports new", id: strings.ToLower},
 	{name: "ForgetsIDs", scenario: "InboxAtOnce", want: "as new", id: func(string) string { return uuid.NewString() }},
 }
@@ -93,11 +94,11 @@ type flawedStore struct {
 // Unwrap keeps the optional interfaces; see [dialect.As].
 func (s flawedStore) Unwrap() dialect.Store { return s.Store }
 
-// Routines implements [sqlroutine.Host].
-func (s flawedStore) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost].
+func (s flawedStore) Routines() optional.Routines {
 	sound, _ := sqlroutine.Of(s.Store)
 	e, f := sound, s.flaw
-	e.Enqueue = func(ctx context.Context, tx *sql.Tx, c sqlroutine.Call) (string, error) {
+	e.Enqueue = func(ctx context.Context, tx *sql.Tx, c optional.RoutineCall) (string, error) {
 		if f.call != nil {
 			f.call(&c)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -58,7 +59,7 @@ func LeavesNone(t *testing.T, d dialect.Dialect, open func(context.Context) (*sq
 }
 
 // List returns the store's routines that exist on the server.
-func List(ctx context.Context, store dialect.Store, db *sql.DB) (found []sqlroutine.Found, err error) {
+func List(ctx context.Context, store dialect.Store, db *sql.DB) (found []optional.FoundRoutine, err error) {
 	if e, ok := sqlroutine.Of(store); ok {
 		err = e.Read(ctx, db, func(tx *sql.Tx) (err error) {
 			found, err = e.List(ctx, tx)

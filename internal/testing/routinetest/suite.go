@@ -13,6 +13,7 @@ import (
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
@@ -82,8 +83,8 @@ type paused struct {
 	pause func()
 }
 
-// Routines implements [sqlroutine.Host].
-func (p paused) Routines() sqlroutine.Engine {
+// Routines implements [optional.RoutineHost].
+func (p paused) Routines() optional.Routines {
 	e, _ := sqlroutine.Of(p.Store)
 	read := e.Read
 	e.Read = func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {

@@ -13,8 +13,8 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -97,7 +97,7 @@ func testEarlyCommit(f *Fixture) {
 	f.OK(c.Run(f.Context()))
 	f.Is("calls and parked messages", []any{calls, f.Count(`SELECT COUNT(*) FROM {parked}`)}, "[1 0]")
 
-	if _, flags := dialect.As[sqlstore.EarlyCommitter](f.Store); !flags {
+	if _, flags := dialect.As[optional.EarlyCommitter](f.Store); !flags {
 		return
 	}
 	// This is what a process leaves if it dies after an implicit commit.
@@ -119,7 +119,7 @@ func testOneRecord(f *Fixture) {
 	})
 	f.Receive(c, "k", 1, 2, 3)
 	f.OK(c.Run(f.Context()))
-	if _, drops := f.Store.(sqlstore.Recorder); drops {
+	if _, drops := f.Store.(optional.Recorder); drops {
 		f.Is("records of two handled messages and a dead one", f.Count(`SELECT COUNT(*) FROM {inbox}`), 3)
 	}
 	f.Receive(c, "k", 1, 2, 3)
@@ -133,10 +133,10 @@ func testForget(f *Fixture) {
 		_, err := f.recordAll(tx, name, `"`, "a", "b", "c")
 		f.OK(err)
 	}
-	missing, err := f.Store.(sqlstore.Forgetter).Forget(f.Context(), tx, "me", []string{`"`, "b"})
+	missing, err := f.Store.(optional.Forgetter).Forget(f.Context(), tx, "me", []string{`"`, "b"})
 	f.OK(err)
 	f.Is("missing", missing, false)
-	if recorder, ok := f.Store.(sqlstore.Recorder); ok {
+	if recorder, ok := f.Store.(optional.Recorder); ok {
 		recorded, err := recorder.RecordedAll(f.Context(), tx, "me", []string{`"`, "A", "a", "b", "c"})
 		f.OK(err)
 		f.Is("recorded", recorded, "[false false true false true]")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
 )
 
@@ -30,8 +31,8 @@ var (
 
 func (watchedKeys) OverLimit(err error) bool { return errors.Is(err, errTooLong) }
 
-func (w watchedKeys) Keys() sqlkey.Engine {
-	keys, _ := dialect.As[sqlkey.Store](w.Store)
+func (w watchedKeys) Keys() optional.Keys {
+	keys, _ := dialect.As[optional.KeySearcher](w.Store)
 	e := keys.Keys()
 	watch := func(write bool, run func(context.Context, dialect.DB, func(*sql.Tx) error) error) func(context.Context, dialect.DB, func(*sql.Tx) error) error {
 		return func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {

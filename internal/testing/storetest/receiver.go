@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -16,10 +17,10 @@ import (
 func (f *Fixture) CheckReports() {
 	report := func(owner, text string, keep time.Duration) {
 		f.Helper()
-		f.OK(f.Store.(sqlstore.Reporter).Report(f.Context(), f.DB, owner, text, keep))
+		f.OK(f.Store.(optional.Reporter).Report(f.Context(), f.DB, owner, text, keep))
 	}
 	const ages = 60 * 365 * 24 * time.Hour
-	me, long := "ä'"+strings.Repeat("x", 125), strings.Repeat(`"\é😀`, sqlstore.MaxReport/8)
+	me, long := "ä'"+strings.Repeat("x", 125), strings.Repeat(`"\é😀`, optional.MaxReport/8)
 	f.Exec(`DELETE FROM {receiver}`)
 	report("Other", "1", ages)
 	report("other", "2", ages)
@@ -39,17 +40,17 @@ func (f *Fixture) CheckReports() {
 }
 
 // reports returns the reports, sorted by owner.
-func (f *Fixture) reports() []sqlstore.Report {
+func (f *Fixture) reports() []optional.Report {
 	f.Helper()
-	list, err := f.Store.(sqlstore.Reporter).Reports(f.Context(), f.DB)
+	list, err := f.Store.(optional.Reporter).Reports(f.Context(), f.DB)
 	f.OK(err)
-	slices.SortFunc(list, func(a, b sqlstore.Report) int { return strings.Compare(a.Owner, b.Owner) })
+	slices.SortFunc(list, func(a, b optional.Report) int { return strings.Compare(a.Owner, b.Owner) })
 	return list
 }
 
 // testReports lets several receivers report at once. Each deletes the others' reports.
 func testReports(f *Fixture) {
-	reporter := f.Store.(sqlstore.Reporter)
+	reporter := f.Store.(optional.Reporter)
 	var wg sync.WaitGroup
 	for i := range 4 {
 		wg.Go(func() {
@@ -72,7 +73,7 @@ func testReports(f *Fixture) {
 // recordAll records the ids as a receiver does, and returns those that were new.
 func (f *Fixture) recordAll(tx *sql.Tx, consumer string, ids ...string) (fresh []string, err error) {
 	var isNew []bool
-	if recorder, ok := f.Store.(sqlstore.Recorder); ok {
+	if recorder, ok := f.Store.(optional.Recorder); ok {
 		isNew, err = recorder.RecordAll(f.Context(), tx, consumer, ids)
 	} else {
 		isNew, err = sqlstore.RecordEach(f.Context(), f.Store, tx, consumer, ids)
@@ -89,7 +90,7 @@ func (f *Fixture) recordAll(tx *sql.Tx, consumer string, ids ...string) (fresh [
 func testRecordAll(f *Fixture) {
 	odd := []string{" ", `"`, "'", ",", "1", "1.0", "?", "A", "NULL", `\`, "a", "a ", "{}", "ä", "😀"}
 	var many []string
-	for i := range sqlstore.MaxRecorded {
+	for i := range optional.MaxRecorded {
 		many = append(many, fmt.Sprintf("%036d", i))
 	}
 	for _, c := range []struct {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
-	"github.com/outbox-suite/outbox/internal/cost"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -195,11 +195,11 @@ func testShelvedAreNoRetries(f *Fixture) {
 
 // testShelfCostFlat triples the rows on a shelf. No call may read much more for that.
 func testShelfCostFlat(f *Fixture) {
-	ctx, c, meter := f.Context(), f.controller(), f.Store.(cost.Meter)
+	ctx, c, meter := f.Context(), f.controller(), f.Store.(optional.Meter)
 	conn, err := f.DB.Conn(ctx)
 	f.OK(err)
 	defer conn.Close()
-	if _, err := meter.Reads(ctx, conn, "{parked}", func() {}); err != nil && !errors.Is(err, cost.ErrLost) {
+	if _, err := meter.Reads(ctx, conn, "{parked}", func() {}); err != nil && !errors.Is(err, optional.ErrCounterReset) {
 		f.Skip("the server does not count reads: ", err)
 	}
 	const full = 4
@@ -238,7 +238,7 @@ func testShelfCostFlat(f *Fixture) {
 			var counts []int64
 			f.Await("three counts of "+call.name, func() bool { //nolint:contextcheck // the fixture has the same context
 				n, err := meter.Reads(ctx, conn, "{parked}", func() { f.OK(call.do()) })
-				if !errors.Is(err, cost.ErrLost) {
+				if !errors.Is(err, optional.ErrCounterReset) {
 					f.OK(err)
 					counts = append(counts, n)
 				}

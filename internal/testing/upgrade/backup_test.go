@@ -19,6 +19,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
@@ -217,7 +218,7 @@ func (s *site) fill() {
 	s.must(operator.Purge(ctx, 24*time.Hour, 1))
 	roster, _ := dialect.As[dialect.Roster](s.Store())
 	s.ok(roster.Announce(ctx, s.DB(), "relay", time.Hour))
-	reporter, _ := dialect.As[sqlstore.Reporter](s.Store())
+	reporter, _ := dialect.As[optional.Reporter](s.Store())
 	if found, err := s.Inspect(ctx); err != nil || found.Version >= sqlstore.Controlled { // older schemas lack these tables
 		s.ok(errors.Join(err, reporter.Report(ctx, s.DB(), "receiver", awkward, time.Hour)))
 		s.ok(operator.Pause(ctx, outbox.Scope{Topic: "paused"}, 0))
@@ -262,7 +263,7 @@ func (s *site) hasRoutines(want bool) {
 	if !ok {
 		return
 	}
-	var found []sqlroutine.Found
+	var found []optional.FoundRoutine
 	s.ok(e.Read(s.t.Context(), s.DB(), func(tx *sql.Tx) (err error) {
 		found, err = e.List(s.t.Context(), tx)
 		return err

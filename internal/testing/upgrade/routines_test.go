@@ -9,12 +9,13 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
-func call(key, payload string) sqlroutine.Call {
+func call(key, payload string) optional.RoutineCall {
 	text := func(s string) sql.Null[string] { return sql.Null[string]{V: s, Valid: true} }
-	return sqlroutine.Call{Topic: text("t"), Key: text(key), Type: text("y"), Payload: []byte(payload)}
+	return optional.RoutineCall{Topic: text("t"), Key: text(key), Type: text("y"), Payload: []byte(payload)}
 }
 
 // callRoutines checks that each routine writes to the tables of o. It does nothing on SQLite.

@@ -157,7 +157,7 @@ func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool 
 	if !ok {
 		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
 	}
-	script := routines.Script(tool)
+	script := sqlroutine.Script(routines, tool)
 	if asJSON {
 		return cli.WriteJSON(p.Stdout, map[string]string{"sql": script})
 	}

@@ -1,4 +1,4 @@
-package sqlroutine
+package optional
 
 import (
 	"database/sql"
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Call holds the arguments of the routines that enqueue. A zero value leaves out an optional argument.
-type Call struct {
+// RoutineCall holds the arguments of the routines that enqueue. A zero value leaves out an optional argument.
+type RoutineCall struct {
 	Topic, Key, Type sql.Null[string]
 	// Payload is NULL if it is nil. It is bound as text unless Bytes is set.
 	Payload []byte
@@ -25,7 +25,7 @@ type Call struct {
 }
 
 // Argument returns the payload as a string, as bytes or as nil.
-func (c Call) Argument() any {
+func (c RoutineCall) Argument() any {
 	switch {
 	case c.Payload == nil:
 		return nil
@@ -35,16 +35,16 @@ func (c Call) Argument() any {
 	return string(c.Payload)
 }
 
-// Option is an optional argument.
-type Option struct {
+// RoutineOption is an optional argument.
+type RoutineOption struct {
 	Name, Text string
 	// IsJSON reports whether Text is a JSON value, and not a plain string.
 	IsJSON bool
 }
 
 // Options returns the optional arguments that are set. The delay is in seconds.
-func (c Call) Options() []Option {
-	return slices.DeleteFunc([]Option{
+func (c RoutineCall) Options() []RoutineOption {
+	return slices.DeleteFunc([]RoutineOption{
 		{"id", c.ID, false},
 		{"headers", c.Headers, true},
 		{"content_type", c.ContentType, false},
@@ -52,5 +52,5 @@ func (c Call) Options() []Option {
 		{"revision", strconv.FormatInt(c.Revision, 10), true},
 		{"revisions", strconv.FormatBool(c.Revisions), true},
 		{"max_payload", strconv.Itoa(c.MaxPayload), true},
-	}, func(o Option) bool { return o.Text == "" || o.IsJSON && (o.Text == "0" || o.Text == "false") })
+	}, func(o RoutineOption) bool { return o.Text == "" || o.IsJSON && (o.Text == "0" || o.Text == "false") })
 }

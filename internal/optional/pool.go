@@ -1,0 +1,20 @@
+package optional
+
+import "database/sql"
+
+// Usage describes a pool at one moment.
+type Usage struct {
+	// ID is comparable, and the same for all values of sql.DB that share the connections.
+	ID any
+	// Size is the most connections, or 0 for no limit.
+	InUse, Size int
+}
+
+// Has reports whether n connections are free.
+func (u Usage) Has(n int) bool { return u.Size == 0 || u.InUse+n <= u.Size }
+
+// Borrower is an optional interface of a store whose driver can borrow a sql.DB's connections from another pool.
+type Borrower interface {
+	// Lender describes the pool that db borrows from, and reports whether there is one.
+	Lender(db *sql.DB) (Usage, bool)
+}
