@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/wronghash"
 )
 
 // Content is what a message carries.
@@ -47,7 +46,7 @@ func (o *Outbox) Relays(ctx context.Context) ([]RelayState, error) {
 	if err != nil && o.dialect.Classify(err) == dialect.Missing {
 		err = fmt.Errorf("the schema has no list of relays: run `outbox migrate%s` or call Migrate: %w", shell.Selector(o.tables), err)
 	}
-	list = slices.DeleteFunc(list, wronghash.IsNote)
+	list = slices.DeleteFunc(list, control.IsOldReport)
 	slices.SortFunc(list, func(a, b RelayState) int { return cmp.Compare(a.Owner, b.Owner) })
 	return list, o.wrap("relays", err)
 }

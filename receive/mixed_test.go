@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
@@ -40,7 +39,9 @@ func TestProducersOutboxIsRefused(t *testing.T) {
 		if stop(); !errors.Is(err, outbox.ErrInvalid) || !strings.Contains(err.Error(), "--prefix") {
 			t.Errorf("with a %s message, Run = %v; want a refusal", state, err)
 		}
-		relayed := caller.With(t.Context(), caller.Relay{Outbox: outboxtest.New(t, outbox.Config{})})
+		caller, err := relay.New(outboxtest.New(t, outbox.Config{}), r, relay.Config{})
+		f.must(err)
+		relayed := relay.NewContext(t.Context(), caller)
 		for range 2 {
 			err := errors.Join(r.Publish(relayed, []relay.Message{{Message: outbox.Message{ID: uuid.New()}}})...)
 			if f.must(r.Close()); !errors.Is(err, outbox.ErrInvalid) || !relay.IsUnavailable(err) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 var (
@@ -29,11 +29,11 @@ func placeOf(o *outbox.Outbox) place { return place{o.DB(), o.Tables().Schema, o
 
 // checkOrigin fails if the calling relay serves the receiver's outbox, or if a producer uses that.
 func (r *Receiver) checkOrigin(ctx context.Context) error {
-	origin := caller.From(ctx).Outbox
-	if origin == nil {
+	caller := relay.FromContext(ctx)
+	if caller == nil {
 		return nil
 	}
-	if err := r.checkOther(ctx, origin); err != nil || r.unmixed.Load() {
+	if err := r.checkOther(ctx, caller.Outbox()); err != nil || r.unmixed.Load() {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/publish/router"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -84,7 +83,7 @@ func TestRelayCannotPublishIntoItsOwnOutbox(t *testing.T) {
 			if !errors.Is(err, test.refusal) || err != nil && !relay.IsUnavailable(err) {
 				t.Errorf("Publish = %v, want %v, and any error as unavailable", err, test.refusal)
 			}
-			if _, err := receiver.Probe(caller.With(t.Context(), caller.Relay{Outbox: own})); !errors.Is(err, test.refusal) {
+			if _, err := receiver.Probe(relay.NewContext(t.Context(), r)); !errors.Is(err, test.refusal) {
 				t.Errorf("Probe = %v, want %v", err, test.refusal)
 			}
 			f.wantSteps(1)

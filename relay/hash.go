@@ -5,24 +5,20 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/wronghash"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
 // checkHashes reports each message of a call whose stored hash is not that of its key. It returns a note about the
-// last one, or "". Nothing else depends on the result: the relay orders and holds messages by their stored hash.
-func (r *Relay) checkHashes(items []*window.Item, messages []Message) (note string) {
-	var last *Message
+// last one, or nil. Nothing else depends on the result: the relay orders and holds messages by their stored hash.
+func (r *Relay) checkHashes(items []*window.Item, messages []Message) (note *control.WrongHash) {
 	for i, it := range items {
 		if row := &it.Row; row.Key.Valid && row.KeyHash.V != dialect.KeyHash(row.Key.V) {
-			last = &messages[i]
-			r.observe(WrongHash{Message: *last, Stored: row.KeyHash.V})
+			note = &control.WrongHash{ID: messages[i].ID.String(), Topic: messages[i].Topic}
+			r.observe(WrongHash{Message: messages[i], Stored: row.KeyHash.V})
 		}
 	}
-	if last == nil {
-		return ""
-	}
-	return wronghash.Note(last.ID.String(), last.Topic)
+	return note
 }
 
 // noteEvery is the shortest time between two notes of a relay. Wrong hashes in between get no note.
@@ -30,29 +26,29 @@ const noteEvery = time.Minute
 
 // notes is the state of a relay's notes about wrong hashes.
 type notes struct {
-	waiting string    // the note to write next, or ""
-	next    time.Time // the earliest time to write it
+	waiting *control.WrongHash // the note to write next, or nil
+	next    time.Time          // the earliest time to write it
 }
 
 // writeNote starts to write the waiting note, so that status shows the wrong hash. A run ends only after the write. Delivery does
 // not depend on it, so its failures are not [Erred] events.
 func (d *driver) writeNote() {
 	r, n := d.relay, &d.relay.notes
-	if n.waiting == "" || !d.reached(n.next) {
+	if n.waiting == nil || !d.reached(n.next) {
 		return
 	}
 	note := n.waiting
-	n.waiting, n.next = "", d.now.Add(noteEvery)
-	if r.roster == nil {
+	n.waiting, n.next = nil, d.now.Add(noteEvery)
+	if r.controller == nil {
 		return
 	}
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.Lease/3)
 		defer cancel()
-		err := r.connected(ctx, func(ctx context.Context) error { return wronghash.Leave(ctx, r.roster, r.db, note) })
+		err := r.connected(ctx, func(ctx context.Context) error { return note.Report(ctx, r.controller, r.db) })
 		return func() {
-			// Try again, unless the schema or the grants are too old for the list of relays.
-			if class := r.classify(err); err != nil && class != dialect.Missing && class != dialect.Other && n.waiting == "" {
+			// Try again, unless the schema or the grants are too old for the control table.
+			if class := r.classify(err); err != nil && class != dialect.Missing && class != dialect.Other && n.waiting == nil {
 				n.waiting = note
 			}
 		}

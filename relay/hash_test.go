@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,8 +15,8 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
-	"github.com/outbox-suite/outbox/internal/wronghash"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -32,24 +33,28 @@ func enqueueWrong(t *testing.T, o *outbox.Outbox, message outbox.Message) uuid.U
 	return id
 }
 
-// withRoster runs f in virtual time, on an outbox with one lane and a list of relays.
-func withRoster(t *testing.T, f func(t *testing.T, m *memory, o *outbox.Outbox)) {
+// withOneLane runs f in virtual time, on an outbox with one lane and a control table.
+func withOneLane(t *testing.T, f func(t *testing.T, m *memory, o *outbox.Outbox)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(1)
-		m.Full = true
+		m.Controlled = true
 		f(t, m, m.open(t))
 	})
 }
 
+// hashWarning returns the id of the message that status would warn of, or "".
 func hashWarning(t *testing.T, o *outbox.Outbox) string {
 	t.Helper()
-	return strings.Join(wronghash.Warnings(t.Context(), o.Store(), o.DB(), "outbox"), "\n")
+	if wrong, _, ok := control.LastWrongHash(t.Context(), o.Store(), o.DB()); ok {
+		return wrong.ID
+	}
+	return ""
 }
 
 // The relay checks a message however it was read: alone, in a round, after a delay, as a retry, or after being held.
 func TestWrongHashOnEveryPath(t *testing.T) {
-	withRoster(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
+	withOneLane(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		m.enqueue(t, o, outbox.Message{}, outbox.Message{Key: "right"}, outbox.Message{EmptyKey: true})
 		retried, held := enqueueWrong(t, o, outbox.Message{Key: "k"}), enqueueWrong(t, o, outbox.Message{Key: "k"})
 		delayed := enqueueWrong(t, o, outbox.Message{EmptyKey: true, Delay: time.Hour})
@@ -77,16 +82,18 @@ func TestWrongHashOnEveryPath(t *testing.T) {
 
 // A stream of wrong hashes costs one line and one note a minute. The warning ends a day after the stream.
 func TestWrongHashesDoNotFlood(t *testing.T) {
-	withRoster(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
-		writes := 0
+	withOneLane(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		log, lines := jsonLog(t, slog.LevelWarn)
+		var writes atomic.Int32
 		m.Fail = func(op string) error {
-			if op == "announce" {
-				writes++
+			if op == "swap" {
+				writes.Add(1)
 			}
 			return nil
 		}
-		log, lines := jsonLog(t, slog.LevelWarn)
 		stop := run(t, o, &broker{}, relay.Config{Observer: log, Heartbeat: relay.NoHeartbeat})
+		time.Sleep(time.Second)
+		writes.Store(0) // the relay has confirmed its controls
 		for range 150 {
 			for range 10 {
 				enqueueWrong(t, o, outbox.Message{Key: "k"})
@@ -94,17 +101,17 @@ func TestWrongHashesDoNotFlood(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		time.Sleep(2 * time.Minute)
+		notes := writes.Load()
 		stop()
 		logged, counted := lines(), 0
 		for _, line := range logged {
 			counted += max(line.Repeats, 1)
 		}
-		if len(logged) != 4 || counted != 1500 || writes != 3 {
-			t.Errorf("got %d lines about %d messages and %d notes, want 4, 1500 and 3", len(logged), counted, writes)
+		if len(logged) != 4 || counted != 1500 || notes != 3 {
+			t.Errorf("got %d lines about %d messages and %d notes, want 4, 1500 and 3", len(logged), counted, notes)
 		}
-		roster, _ := dialect.As[dialect.Roster](o.Store())
-		if entries, err := roster.Relays(t.Context(), o.DB()); err != nil || len(entries) != 1 {
-			t.Errorf("the list of relays is %v (error %v), want only the last note", entries, err)
+		if len(m.EntryRows) != 1 {
+			t.Errorf("the control table has %v, want only the last note", m.EntryRows)
 		}
 		if time.Sleep(23 * time.Hour); hashWarning(t, o) == "" {
 			t.Error("the warning has ended within 23 hours")
@@ -118,11 +125,11 @@ func TestWrongHashesDoNotFlood(t *testing.T) {
 // Delivery goes on while the note cannot be written. The relay writes it after a failure that passes.
 func TestNoteFails(t *testing.T) {
 	for _, failure := range []error{nil, classError(dialect.Transient), classError(dialect.Missing)} {
-		withRoster(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
+		withOneLane(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			until := time.Now().Add(5 * time.Minute)
 			m.Around = func(ctx context.Context, op string, _ int, do func() error) error {
 				switch {
-				case op != "announce" || time.Now().After(until):
+				case op != "swap" || time.Now().After(until):
 					return do()
 				case failure == nil: // the table is locked
 					<-ctx.Done()
@@ -148,13 +155,17 @@ func TestNoteFails(t *testing.T) {
 	}
 }
 
-// A note is no other relay, so a relay that runs alone keeps a lane whose messages fail.
+// The note of a released relay is no other relay, so a relay that runs alone keeps a lane whose messages fail.
 func TestNoteIsNoRelay(t *testing.T) {
-	withRoster(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
+	withOneLane(t, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		e := &events{}
 		stop := run(t, o, &broker{answer: failingTopic("away", errAway)}, relay.Config{Observer: e})
 		defer stop()
 		time.Sleep(time.Second) // let the relay list itself first
+		roster, _ := dialect.As[dialect.Roster](o.Store())
+		if err := roster.Announce(t.Context(), o.DB(), "(no relay) wrong key_hash in 1 of orders", time.Hour); err != nil {
+			t.Fatal(err)
+		}
 		for range 600 {
 			enqueueWrong(t, o, outbox.Message{Key: "k"})
 			m.enqueue(t, o, outbox.Message{Topic: "away"})

@@ -12,8 +12,8 @@ import (
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/text"
-	"github.com/outbox-suite/outbox/internal/wronghash"
 )
 
 // LogConfig configures a [Log]. The zero value works.
@@ -58,7 +58,7 @@ func NewLog(o *outbox.Outbox, cfg LogConfig) *Log {
 	}
 	return &Log{
 		flags: flags,
-		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: wronghash.Remedy(o.Store(), o.Tables().Prefix),
+		log:   cfg.Logger, keys: cfg.Keys, engine: o.Dialect().Name(), remedy: sqlroutine.HashRemedy(o.Store(), o.Tables().Prefix),
 		classify: o.Dialect().Classify, store: o.Store(), repeats: repeats{log: cfg.Logger},
 	}
 }

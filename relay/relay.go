@@ -14,7 +14,6 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/relay/internal/class"
@@ -166,7 +165,7 @@ func (r *Relay) Run(ctx context.Context) error {
 
 // serve runs a driver and, concurrently, upkeep. It stops gracefully when ctx ends.
 func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) {
-	ctx = caller.With(ctx, caller.Relay{ID: r, Outbox: r.outbox})
+	ctx = NewContext(ctx, r)
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	// publish ends after the grace period.

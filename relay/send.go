@@ -167,7 +167,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 			r.observe(Attempted{Lane: h.lease.Lane, Messages: messages, Errors: errs, Waited: began.Sub(items[0].Read), Took: time.Since(began)})
 		}
 		return func() {
-			if note != "" && !d.now.Before(r.notes.next) {
+			if note != nil && !d.now.Before(r.notes.next) {
 				r.notes.waiting = note
 			}
 			d.finishCall(h, c, errs)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/wronghash"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 )
 
@@ -139,7 +139,7 @@ func (d *driver) alone() bool {
 			ctx, cancel := context.WithTimeout(d.stop, d.cfg.Lease)
 			defer cancel()
 			list, err := r.roster.Relays(ctx, r.db)
-			others := slices.ContainsFunc(list, func(e dialect.RelayState) bool { return e.Owner != d.cfg.Owner && !wronghash.IsNote(e) })
+			others := slices.ContainsFunc(list, func(e dialect.RelayState) bool { return e.Owner != d.cfg.Owner && !control.IsOldReport(e) })
 			return func() {
 				r.single = err == nil && !others && (d.cfg.Heartbeat != NoHeartbeat || d.cfg.UntilEmpty || d.enough != nil)
 			}

@@ -54,7 +54,7 @@ func TestWrongHashIsReported(t *testing.T) {
 			}
 			s.Says(cli.ExitOK, "erase --key "+customer, "25 messages erased")
 
-			execSQL(s, "UPDATE outbox_relay SET expires_at = expires_at - 24 * 3600 * 1000000") // a day passes
+			execSQL(s, "UPDATE outbox_control SET number = number - 24 * 3600 * 1000000 WHERE kind = 'warning'") // a day passes
 			s.Says(cli.ExitOK, "status --json", `"warnings": []`)
 		})
 	}
@@ -75,7 +75,7 @@ func TestWrongHashInAShop(t *testing.T) {
 	s.Says(cli.ExitOK, "health --config "+path)
 }
 
-// Without the list of relays, the log still reports a wrong hash.
+// Without the control table, the log still reports a wrong hash.
 func TestWrongHashOnSchema3(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	execSQL(s, "DROP TABLE outbox_relay", "DROP TABLE outbox_receiver", "DROP TABLE outbox_control", "ALTER TABLE outbox_meta DROP COLUMN step")

@@ -1,5 +1,5 @@
 // Package control defines what the table PREFIX_control holds. Operators write rules. Relays book their
-// share of a pace, and confirm the rules that they follow. See docs/decisions.md, 48 to 51.
+// share of a pace, confirm the rules that they follow, and report wrong hashes. See docs/decisions.md, 39 and 48 to 51.
 package control
 
 import (

@@ -2,17 +2,24 @@ package statusreport
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
-	"github.com/outbox-suite/outbox/internal/wronghash"
 )
 
 // Warnings returns the warnings of an inspection, and those about producers in other languages.
 func Warnings(ctx context.Context, o *outbox.Outbox, found dialect.Inspection) []string {
-	all := slices.Concat(o.Warnings(found), wronghash.Warnings(ctx, o.Store(), o.DB(), o.Tables().Prefix), sqlroutine.Warnings(ctx, o.Store(), o.DB()))
+	all := slices.Clip(o.Warnings(found))
+	if wrong, age, ok := control.LastWrongHash(ctx, o.Store(), o.DB()); ok {
+		all = append(all, fmt.Sprintf("a relay found a wrong key_hash %v ago, in message %.36s of topic %q, so its key may be published out of order: %s; "+
+			"this warning ends a day after the last such message", age.Round(time.Second), wrong.ID, wrong.Topic, sqlroutine.HashRemedy(o.Store(), o.Tables().Prefix)))
+	}
+	all = append(all, sqlroutine.Warnings(ctx, o.Store(), o.DB())...)
 	return shell.AddressAll(all, shell.Selector(o.Tables()))
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -70,7 +69,7 @@ func (g *gate) idle() bool {
 func (g *gate) pass(ctx context.Context, topic string, request func() error) (waited bool, err error) {
 	var t *ticket
 	g.with(func() {
-		t = g.queue.join(caller.From(ctx).ID, topic)
+		t = g.queue.join(relay.FromContext(ctx), topic)
 		waited = !t.admitted
 	})
 	defer g.with(func() { g.queue.leave(t) })

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/caller"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/publish/webhook"
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // tenant is one relay's topic, and how long the host takes to answer its requests.
@@ -24,6 +24,7 @@ type tookKey struct{}
 
 // sharedHost is a publisher to a simulated host whose latency depends on the tenant.
 type sharedHost struct {
+	relays sync.Map // by name
 	*webhook.Publisher
 	mu           sync.Mutex
 	active, peak int
@@ -54,8 +55,13 @@ func (h *sharedHost) with(f func()) {
 	f()
 }
 
+func (h *sharedHost) relayNamed(name string) *relay.Relay {
+	r, _ := h.relays.LoadOrStore(name, new(relay.Relay))
+	return r.(*relay.Relay)
+}
+
 func (h *sharedHost) send(ctx context.Context, from tenant) error {
-	ctx, cancel := context.WithTimeout(context.WithValue(caller.With(ctx, caller.Relay{ID: from.relay}), tookKey{}, from.took), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithValue(relay.NewContext(ctx, h.relayNamed(from.relay)), tookKey{}, from.took), 10*time.Second)
 	defer cancel()
 	m := messages(1)
 	m[0].Topic = from.topic

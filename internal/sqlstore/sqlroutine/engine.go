@@ -61,3 +61,12 @@ func Parse(script string, t dialect.Tables, expand func(string) string) (routine
 	}
 	return routines
 }
+
+// HashRemedy says how to repair a producer that stores wrong hashes. It names the routine only if the engine has one.
+func HashRemedy(store dialect.Store, prefix string) string {
+	const fix = "fix the producer's hash as docs/producers.md says"
+	if _, ok := Of(store); ok {
+		return "enqueue with the routine " + prefix + "_enqueue, or " + fix
+	}
+	return fix
+}

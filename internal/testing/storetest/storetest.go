@@ -80,7 +80,7 @@ var tests = []struct {
 	{"FindKeyWhileMoving", testFindKeyWhileMoving},
 	{"Erase", testErase},
 	{"EraseWrongHash", testEraseWrongHash},
-	{"WrongHashNote", testWrongHashNote},
+	{"WrongHashReport", testWrongHashReport},
 	{"EraseBesideOperators", testEraseBesideOperators},
 	{"EraseDuringMove", testEraseDuringMove},
 	{"History", testHistory},

@@ -2,20 +2,27 @@ package storetest
 
 import (
 	"strings"
+	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/wronghash"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
-// testWrongHashNote leaves two notes in the list of relays. The second replaces the first, and no relay.
-func testWrongHashNote(f *Fixture) {
+// testWrongHashReport reports wrong hashes, first as a relay of schema 6 does. Each report replaces the one before.
+func testWrongHashReport(f *Fixture) {
 	const id = "01890a5d-ac96-774b-bcce-b302099a8051"
-	roster, ctx := f.Store.(dialect.Roster), f.Context()
-	f.OK(roster.Announce(ctx, f.DB, "me", wronghash.Lasts))
-	for _, topic := range []string{strings.Repeat("😀", 63), "é of x"} {
-		f.OK(wronghash.Leave(ctx, roster, f.DB, wronghash.Note(id, topic)))
+	ctx := f.Context()
+	isLast := func(topic string) {
+		last, _, ok := control.LastWrongHash(ctx, f.Store, f.DB)
+		f.Is("the last report", []any{last, ok}, []any{control.WrongHash{ID: id, Topic: topic}, true})
 	}
-	f.Is("rows", f.Count(`SELECT COUNT(*) FROM {relay}`), 2)
-	warning := strings.Join(wronghash.Warnings(ctx, f.Store, f.DB, f.Tables.Prefix), "")
-	f.Is("id and topic are in the warning "+warning, strings.Contains(warning, id+` of topic "é of x"`), true)
+	old, roster := "(no relay) wrong key_hash in "+id+" of é of x", f.Store.(dialect.Roster)
+	f.OK(roster.Announce(ctx, f.DB, old, time.Hour))
+	isLast("é of x")
+	f.OK(roster.Withdraw(ctx, f.DB, old))
+	for _, topic := range []string{strings.Repeat("<", 255), strings.Repeat("😀", 63)} { // JSON needs six bytes for "<"
+		f.OK(control.WrongHash{ID: id, Topic: topic}.Report(ctx, f.controller(), f.DB))
+		isLast(topic)
+	}
+	f.Is("rows", f.Count(`SELECT COUNT(*) FROM {control}`), 1)
 }

@@ -48,7 +48,7 @@ lanes. A lane is expired if its relay did not release it; any relay can take it
 over. If more relays run than there are lanes, ADVICE says how to get more lanes.
 
 If a relay meets a message with a wrong key_hash, status warns for a day. That needs
-the list of relays, which came with schema 4.
+the control table, which came with schema 7.
 
 For a consumer's outbox, it also shows the lag and the receivers; published means
 handled. Stored, duplicates and undecodable count the deliveries to the receivers of

@@ -1,0 +1,68 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// The table has one entry about wrong hashes, however many messages have one. Its number is the
+// time of the last report, in Unix microseconds.
+const warningKind, wrongHashName = "warning", "key_hash"
+
+// wrongHashLasts is long enough to show the mistake of a nightly job.
+const wrongHashLasts = 24 * time.Hour
+
+// WrongHash names a message whose producer stored a wrong hash of its key.
+type WrongHash struct {
+	ID    string `json:"id"`
+	Topic string `json:"topic"`
+}
+
+// Report stores w in place of the last report. If two relays report at once, one of them wins.
+func (w WrongHash) Report(ctx context.Context, c dialect.Controller, db dialect.DB) error {
+	entries, err := c.Entries(ctx, db, warningKind)
+	if err != nil {
+		return err
+	}
+	now, err := c.Clock(ctx, db)
+	if old := number(entries, wrongHashName); err == nil {
+		value, _ := json.Marshal(w) // it cannot fail
+		_, err = c.Swap(ctx, db, old, dialect.Entry{Kind: warningKind, Name: wrongHashName, Value: string(value), Number: max(now.UnixMicro(), old+1)})
+	}
+	return err
+}
+
+// LastWrongHash returns the newest report of the last day and its age, and reports whether there is one.
+// It treats a table that it cannot read as empty.
+func LastWrongHash(ctx context.Context, store dialect.Store, db dialect.DB) (last WrongHash, age time.Duration, ok bool) {
+	age = wrongHashLasts
+	if c, ok := dialect.As[dialect.Controller](store); ok {
+		entries, _ := c.Entries(ctx, db, warningKind)
+		for _, e := range entries {
+			if now, err := c.Clock(ctx, db); err == nil && e.Name == wrongHashName && json.Unmarshal([]byte(e.Value), &last) == nil {
+				age = min(age, max(0, now.Sub(time.UnixMicro(e.Number))))
+			}
+		}
+	}
+	if roster, ok := dialect.As[dialect.Roster](store); ok {
+		listed, _ := roster.Relays(ctx, db)
+		for _, entry := range listed {
+			if text, ok := strings.CutPrefix(entry.Owner, oldReport); ok && entry.Seen < age {
+				last.ID, last.Topic, _ = strings.Cut(text, " of ")
+				age = entry.Seen
+			}
+		}
+	}
+	return last, age, age < wrongHashLasts
+}
+
+// Relays of schema 6 have no control table. They report a wrong hash as an entry in the list of relays,
+// whose name is oldReport, the message's id, " of " and its topic.
+const oldReport = "(no relay) wrong key_hash in "
+
+// IsOldReport reports whether an entry in the list of relays is such a report, and not a relay.
+func IsOldReport(entry dialect.RelayState) bool { return strings.HasPrefix(entry.Owner, oldReport) }
