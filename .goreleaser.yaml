@@ -8,7 +8,6 @@ project_name: outbox
 
 before:
   hooks:
-    - sh deploy/release/modules.sh build
     # The page and the completions are printed by the program, so that they fit it.
     - sh deploy/release/texts.sh build/texts
 
@@ -19,7 +18,7 @@ builds:
     goarch: [amd64, arm64]
     # The names of time zones, for systems that have none: the image, Windows.
     tags: [timetzdata]
-    flags: [-trimpath, -modfile=build/release.mod]
+    flags: [-trimpath]
     ldflags: [-s -w]
     # The same commit makes the same bytes. The version is the one that Go writes into
     # the program from the tag.

@@ -54,10 +54,8 @@ lint: ## all linters, go vet among them
 	$(LINT) run --allow-serial-runners
 	cd test && $(LINT) run --allow-serial-runners
 
-vuln: ## check the dependencies of a release for known vulnerabilities
-	sh deploy/release/modules.sh build
-	go build -modfile=build/release.mod -o build/outbox ./cmd/outbox
-	$(TOOL) govulncheck -mode=binary build/outbox
+vuln: ## check for known vulnerabilities; VULNDB may name a copy of the database
+	$(TOOL) govulncheck $(if $(VULNDB),-db=$(VULNDB)) -scan=package ./...
 
 FUZZTIME ?= 20s
 fuzz: ## each fuzz target for FUZZTIME (20s)

@@ -274,8 +274,9 @@ func TestKubernetes(t *testing.T) {
 			Kind       string
 			Resources  []string
 			Images     []struct {
-				Name   string
-				NewTag string `yaml:"newTag"`
+				Name    string
+				NewName string `yaml:"newName"`
+				NewTag  string `yaml:"newTag"`
 			}
 		}](t, deployed(t, "kubernetes", "kustomization.yaml"))[0]
 		for _, file := range k.Resources {

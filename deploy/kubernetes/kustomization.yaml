@@ -1,5 +1,5 @@
 # Create the secrets, then run: kubectl apply --kustomize deploy/kubernetes
-# Pin a version, not a moving tag.
+# Set newName to the image that you built, and newTag to a version, not a moving tag.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -7,4 +7,5 @@ resources:
   - relay.yaml
 images:
   - name: ghcr.io/outbox-suite/outbox
+    newName: ghcr.io/outbox-suite/outbox
     newTag: latest
