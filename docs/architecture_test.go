@@ -3,6 +3,7 @@ package docs_test
 import (
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -39,6 +40,21 @@ func TestArchitectureTables(t *testing.T) {
 					t.Errorf("%s does not declare %s", file, name)
 				}
 			}
+		}
+	}
+}
+
+// The list of packages names every folder of Go code at the top level.
+func TestArchitectureListsPackages(t *testing.T) {
+	page, err := os.ReadFile("architecture.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, _, _ := strings.Cut(string(page), "## Tables and states")
+	files, _ := filepath.Glob("../*/*.go") // the pattern is valid
+	for _, file := range files {
+		if folder := filepath.ToSlash(filepath.Dir(file)); folder != "../docs" && !strings.Contains(list, "]("+folder+")") {
+			t.Fatalf("the list of packages lacks %s", folder)
 		}
 	}
 }

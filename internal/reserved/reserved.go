@@ -1,4 +1,4 @@
-// Package reserved names what a receiver stores besides ordinary messages. The names never change.
+// Package reserved holds the types, headers and consumer names that receivers reserve for themselves. They never change.
 package reserved
 
 import "slices"

@@ -1,4 +1,4 @@
-// Package statusreport visits many outboxes at once and ranks them, for the command and the page.
+// Package statusreport gathers what `status`, `health` and the page show. It can visit many outboxes at once, and rank them.
 package statusreport
 
 import (

@@ -261,6 +261,20 @@ func public(p pkg) bool {
 	return ours && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(at, "/"), "internal") && !within(at, []string{"examples", "bench"})
 }
 
+// The harness starts processes and injects faults, so only the suites and the command may link it.
+func TestServicesLinkNoHarness(t *testing.T) {
+	suites := []string{"cmd", "conformance", "publish/publishtest", "publish/sourcetest"}
+	for _, p := range list(t) {
+		if at, _ := folder(p.ImportPath); public(p) && !within(at, suites) {
+			for _, dep := range p.Deps {
+				if within(dep, []string{module + "/internal/harness", module + "/internal/testing"}) {
+					t.Errorf("%s links %s", at, dep)
+				}
+			}
+		}
+	}
+}
+
 func TestArrowsPointDown(t *testing.T) {
 	for _, v := range violations(list(t)) {
 		t.Error(v)
