@@ -8,6 +8,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/outbox-suite/outbox/publish/internal/event"
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -94,7 +95,7 @@ func (c *call) explain(l *link, i int, err error) error {
 		p.missing.Found(l.address)
 		return nil
 	case p.life.Err() != nil:
-		return c.Closed()
+		return waves.Closed(name)
 	}
 	failed := &failure{m.Topic, l.address, err}
 	advise := func(remedy string) error { return fmt.Errorf("%w: %s", failed, remedy) }

@@ -87,7 +87,7 @@ func (c *client) greet(ctx context.Context, closed <-chan struct{}) error {
 	go func(k *kgo.Client) { done <- greet(ctx, k) }(c.kafka)
 	select {
 	case <-closed:
-		return errClosed
+		return waves.ErrClosed
 	case err := <-done:
 		switch {
 		case ctx.Err() != nil:
@@ -115,7 +115,6 @@ type result struct {
 }
 
 var (
-	errClosed     = waves.ErrClosed
 	errEarly      = errors.New("sent before the flush")
 	errNoBroker   = errors.New("no broker answers")
 	errNoResponse = errors.New("no acknowledgement")
@@ -176,7 +175,7 @@ func (c *client) wait(ctx context.Context, closed, all <-chan struct{}) error {
 		case <-ctx.Done():
 			return errNoResponse
 		case <-closed:
-			return errClosed
+			return waves.ErrClosed
 		case err := <-gone:
 			if err != nil {
 				return fmt.Errorf("%w: %w", errNoBroker, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -60,7 +61,7 @@ func (p *Publisher) acquire(ctx context.Context, messages []relay.Message) (*cli
 	case <-ctx.Done():
 		return nil, nil, relay.Backpressure(fmt.Errorf("kafka publisher: no client is free: %w", context.Cause(ctx)))
 	case <-p.closed:
-		return nil, nil, relay.Unavailable(fmt.Errorf("kafka publisher: %w", errClosed))
+		return nil, nil, waves.Closed("kafka publisher")
 	}
 }
 
@@ -87,7 +88,7 @@ func (p *Publisher) acquireLane(ctx context.Context, messages []relay.Message) (
 		return nil, nil, relay.Backpressure(fmt.Errorf("kafka publisher: another call uses the lane's producer: %w", context.Cause(ctx)))
 	case <-p.closed:
 		l.release(c)
-		return nil, nil, relay.Unavailable(fmt.Errorf("kafka publisher: %w", errClosed))
+		return nil, nil, waves.Closed("kafka publisher")
 	}
 	// Consecutive epochs mean that no other relay held the lane in between.
 	if epoch != c.epoch && epoch != c.epoch+1 {

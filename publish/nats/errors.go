@@ -11,18 +11,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
-var (
-	errClosed       = errors.New("publisher is closed")
-	errDisconnected = errors.New("not connected")
-)
+var errDisconnected = errors.New("not connected")
 
 // ended returns the error for a message that was not acknowledged in time.
 func (p *Publisher) ended(ctx context.Context, topic string) error {
 	if ctx.Err() == nil {
-		return relay.Unavailable(fmt.Errorf("nats publisher: %w", errClosed))
+		return waves.Closed("nats publisher")
 	}
 	return fmt.Errorf("nats publisher: topic %q: no acknowledgement: %w", topic, context.Cause(ctx))
 }
@@ -57,7 +55,7 @@ func (p *Publisher) explain(err error, topic string, msg *nats.Msg) error {
 		return relay.Permanent(fmt.Errorf("%w: payload and headers have %d bytes, the server takes %d: raise its max_payload, or store the payload elsewhere", failed, msg.Size()-len(msg.Subject), p.conn.MaxPayload()))
 	case errors.Is(err, nats.ErrBadSubject), errors.Is(err, jetstream.ErrInvalidSubject):
 		return relay.Permanent(failed)
-	case errors.Is(err, errClosed), errors.Is(err, nats.ErrDisconnected), errors.Is(err, nats.ErrConnectionClosed),
+	case errors.Is(err, waves.ErrClosed), errors.Is(err, nats.ErrDisconnected), errors.Is(err, nats.ErrConnectionClosed),
 		errors.Is(err, nats.ErrConnectionReconnecting), errors.Is(err, nats.ErrConnectionDraining),
 		errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, nats.ErrStaleConnection),
 		errors.Is(err, jetstream.ErrJetStreamPublisherClosed), errors.Is(err, jetstream.ErrConnectionClosed):

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -70,7 +71,7 @@ func (p *Publisher) hand(ctx context.Context, msg *nats.Msg) (ack jetstream.PubA
 	case <-ctx.Done():
 		return nil, false, context.Cause(ctx)
 	case <-p.closed:
-		return nil, false, errClosed
+		return nil, false, waves.ErrClosed
 	}
 	if ctx.Err() != nil { // the context ended just as a slot became free
 		return nil, true, context.Cause(ctx)

@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -68,7 +69,7 @@ func (p *Publisher) connected(ctx context.Context) (*connection, error) {
 	case <-ctx.Done():
 		return nil, fmt.Errorf("rabbitmq publisher: not connected: %w", context.Cause(ctx))
 	case <-p.closed:
-		return nil, relay.Unavailable(fmt.Errorf("rabbitmq publisher: %w", errClosed))
+		return nil, waves.Closed("rabbitmq publisher")
 	}
 }
 
@@ -140,7 +141,7 @@ func (c *connection) ask(ctx context.Context, closed <-chan struct{}, question f
 	case <-ctx.Done():
 		return errNoAnswer
 	case <-closed:
-		return errClosed
+		return waves.ErrClosed
 	case <-c.gone:
 		return fmt.Errorf("%w: %w", errLost, c.err)
 	}

@@ -14,7 +14,6 @@ import (
 )
 
 var (
-	errClosed    = waves.ErrClosed
 	errNoConfirm = errors.New("no confirm")
 	// errException means that the server closed a channel because of one of its messages.
 	errException = errors.New("channel closed")
@@ -66,7 +65,7 @@ func (c *call) explain(err error, i int) error {
 
 // isUnanswered reports whether the server gave no answer.
 func isUnanswered(err error) bool {
-	return errors.Is(err, errNoAnswer) || errors.Is(err, errClosed) || errors.Is(err, errLost)
+	return errors.Is(err, errNoAnswer) || errors.Is(err, waves.ErrClosed) || errors.Is(err, errLost)
 }
 
 // stopped returns the error for messages that a wave left unconfirmed.
@@ -75,7 +74,7 @@ func stopped(ctx context.Context, conn *connection, why error) error {
 	if reason := conn.blocked.Load(); reason != nil {
 		return relay.Unavailable(fmt.Errorf("%w: %w: %s", failed, errBlocked, *reason))
 	}
-	if ctx.Err() != nil && !errors.Is(why, errLost) && !errors.Is(why, errClosed) {
+	if ctx.Err() != nil && !errors.Is(why, errLost) && !errors.Is(why, waves.ErrClosed) {
 		return fmt.Errorf("%w: %w", failed, context.Cause(ctx))
 	}
 	// If a message made the server close the connection, that must not count as an outage, or

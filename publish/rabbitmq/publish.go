@@ -27,7 +27,7 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 	case <-ctx.Done():
 		return c.Fail(fmt.Errorf("rabbitmq publisher: no channel is free: %w", context.Cause(ctx)))
 	case <-p.closed:
-		return c.Fail(c.Closed())
+		return c.Fail(waves.Closed("rabbitmq publisher"))
 	}
 	s := p.take()
 	defer p.give(s)

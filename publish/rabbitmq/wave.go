@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 )
 
 // waveSize limits the unconfirmed messages of a call.
@@ -65,7 +67,7 @@ func (c *channel) wait(ctx context.Context, closed <-chan struct{}, done <-chan 
 		case <-ctx.Done():
 			return errNoConfirm
 		case <-closed:
-			return errClosed
+			return waves.ErrClosed
 		case <-c.conn.gone:
 			return fmt.Errorf("%w: %w", errLost, c.conn.err)
 		case reason := <-c.closes:

@@ -11,10 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-var (
-	errClosed   = errors.New("publisher is closed")
-	errNoAnswer = errors.New("no answer")
-)
+var errNoAnswer = errors.New("no answer")
 
 const clusterRemedy = "the server is part of a Redis Cluster: add cluster=true to the URL, or use ConnectCluster"
 

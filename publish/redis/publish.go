@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -35,7 +36,7 @@ func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []err
 		}
 		return errs
 	}
-	closed := relay.Unavailable(fmt.Errorf("redis publisher: %w", errClosed))
+	closed := waves.Closed("redis publisher")
 	select {
 	case <-p.closed:
 		return fail(closed)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/publish/internal/waves"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -65,13 +66,11 @@ func (c *call) publish(ctx context.Context, u *url.URL, m *relay.Message) error 
 	return err
 }
 
-var errClosed = errors.New("publisher is closed")
-
 // post sends one message. Its errors omit the URL, whose path and query may be secret, and the
 // response body, which may echo the message.
 func (p *Publisher) post(ctx context.Context, u *url.URL, m *relay.Message) error {
 	if p.closed.Load() {
-		return relay.Unavailable(errClosed)
+		return relay.Unavailable(waves.ErrClosed)
 	}
 	if err := p.gone.check(u); err != nil {
 		return err // the URL answered 410 while this message waited for a slot

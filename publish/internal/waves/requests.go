@@ -87,7 +87,7 @@ func (c *Call) pack(open []int, r *Requests, limits []int) (requests [][]int) {
 func (c *Call) send(ctx context.Context, r *Requests, request, limits []int) {
 	err := r.Send(ctx, request)
 	if err != nil && errors.Is(context.Cause(ctx), ErrClosed) {
-		err = c.Closed()
+		err = Closed(c.name)
 	}
 	for _, i := range request {
 		switch {

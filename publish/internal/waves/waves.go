@@ -13,6 +13,9 @@ import (
 // ErrClosed is the error of a publisher that is closed.
 var ErrClosed = errors.New("publisher is closed")
 
+// Closed returns the outcome of a message whose publisher is closed. Its text begins with name.
+func Closed(name string) error { return relay.Unavailable(fmt.Errorf("%s: %w", name, ErrClosed)) }
+
 // A Call is one call of Publish. Its methods name a message by its index.
 type Call struct {
 	Messages []relay.Message
@@ -44,16 +47,13 @@ func (c *Call) Fail(err error) []error {
 	return c.errs
 }
 
-// Closed returns the outcome of a message whose publisher is closed.
-func (c *Call) Closed() error { return relay.Unavailable(fmt.Errorf("%s: %w", c.name, ErrClosed)) }
-
 // Run calls send until every message has an outcome, and returns the results of Publish. Send gets the messages
 // without an outcome, in order, and settles those that it can. If it returns an error, all others fail with that.
 func (c *Call) Run(ctx context.Context, send func(open []int) error) []error {
 	for open := c.open(); len(open) > 0; open = c.open() {
 		select {
 		case <-c.closed:
-			return c.Fail(c.Closed())
+			return c.Fail(Closed(c.name))
 		default:
 		}
 		if ctx.Err() != nil {
