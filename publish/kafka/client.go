@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -70,7 +71,7 @@ func (c *client) open() error {
 		return nil
 	}
 	r := new(reads)
-	k, err := newClient(append(append([]kgo.Opt(nil), c.options...), kgo.WithHooks(r))...)
+	k, err := newClient(append(slices.Clip(c.options), kgo.WithHooks(r))...)
 	if err != nil {
 		return fmt.Errorf("kafka publisher: %w", err)
 	}
@@ -113,6 +114,8 @@ type result struct {
 	done bool
 	err  error
 }
+
+func (r result) failed() bool { return r.err != nil }
 
 var (
 	errEarly      = errors.New("sent before the flush")
@@ -161,7 +164,7 @@ func (c *client) send(ctx context.Context, closed <-chan struct{}, records []*kg
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	return append([]result(nil), results...), err
+	return slices.Clone(results), err
 }
 
 func (c *client) wait(ctx context.Context, closed, all <-chan struct{}) error {

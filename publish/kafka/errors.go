@@ -19,7 +19,7 @@ func (c *call) explain(ctx context.Context, err error, m *relay.Message, topic s
 	if topic != m.Topic {
 		failed = fmt.Errorf("kafka publisher: topic %q (Kafka's %q): %w", m.Topic, topic, err)
 	}
-	var broker *kerr.Error
+	broker, answered := errors.AsType[*kerr.Error](err)
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("kafka publisher: topic %q: %w: %w", m.Topic, errNoResponse, context.Cause(ctx))
@@ -45,7 +45,7 @@ func (c *call) explain(ctx context.Context, err error, m *relay.Message, topic s
 		return relay.Unavailable(fmt.Errorf("%w: the user needs the permissions Write and Describe on the transactional id %q", failed, c.p.transactionalID(m.Lane)))
 	case isFenced(err):
 		return relay.Unavailable(fmt.Errorf("%w: another relay has the lane's transactional id %q, or it took too long; if it happens all the time, another outbox uses the id", failed, c.p.transactionalID(m.Lane)))
-	case errors.As(err, &broker) && !broker.Retriable && !isAborted(err):
+	case answered && !broker.Retriable && !isAborted(err):
 		return failed
 	}
 	return relay.Unavailable(failed)

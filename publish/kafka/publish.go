@@ -151,17 +151,13 @@ func (c *call) next(k *client, open []int) []int {
 
 // settle records the outcomes of a wave.
 func (c *call) settle(ctx context.Context, k *client, wave []int, records []*kgo.Record, results []result) {
-	type partition struct {
-		topic  string
-		number int32
-	}
-	inBatch := make(map[partition]int)
+	inBatch := make(map[partitionOf]int)
 	inWave := make(map[string]int)
 	refused, accepted := make(map[string]bool), make(map[string]bool)
 	for n := range wave {
 		inWave[records[n].Topic]++
 		if results[n].done {
-			inBatch[partition{records[n].Topic, records[n].Partition}]++
+			inBatch[partitionOf{records[n].Topic, records[n].Partition}]++
 		}
 	}
 	for n, i := range wave {
@@ -172,7 +168,7 @@ func (c *call) settle(ctx context.Context, k *client, wave []int, records []*kgo
 			c.Settle(i, nil)
 			accepted[r.Topic] = true
 			k.known[r.Topic] = true // until the client is dropped
-		case isRefusal(err) && inBatch[partition{r.Topic, r.Partition}] > 1:
+		case isRefusal(err) && inBatch[partitionOf{r.Topic, r.Partition}] > 1:
 			refused[r.Topic] = true // another record may be at fault
 		default:
 			outcome := c.explain(ctx, err, &c.Messages[i], r.Topic)

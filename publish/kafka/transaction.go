@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -125,10 +126,7 @@ func (l *lanes) release(c *laneClient) {
 // close waits for active calls and drops all clients.
 func (l *lanes) close() {
 	l.mu.Lock()
-	var all []*laneClient
-	for _, c := range l.clients {
-		all = append(all, c)
-	}
+	all := slices.Collect(maps.Values(l.clients))
 	l.mu.Unlock()
 	for _, c := range all {
 		c.turn <- struct{}{}
@@ -141,22 +139,15 @@ func (l *lanes) close() {
 // stay unfinished. The client is then dropped, and the lane's next client aborts the transaction when it starts.
 func (c *client) transact(ctx context.Context, closed <-chan struct{}, records []*kgo.Record) (results []result, why error) {
 	defer func() {
-		for i := range results {
-			if why != nil || results[i].err != nil {
-				c.drop()
-				return
-			}
+		if why != nil || slices.ContainsFunc(results, result.failed) {
+			c.drop()
 		}
 	}()
 	undone := func(err error) []result {
-		results := make([]result, len(records))
 		if err != nil {
 			err = fmt.Errorf("%w: %w", errTransaction, err)
 		}
-		for i := range results {
-			results[i] = result{err != nil, err}
-		}
-		return results
+		return slices.Repeat([]result{{err != nil, err}}, len(records))
 	}
 	err, why := c.do(ctx, closed, func(ctx context.Context, k *kgo.Client) error {
 		if _, _, err := k.ProducerID(ctx); err != nil { // load the id here, where the wait can be canceled
@@ -171,13 +162,9 @@ func (c *client) transact(ctx context.Context, closed <-chan struct{}, records [
 		return undone(err), why
 	}
 	results, why = c.send(ctx, closed, records)
-	failed := why != nil
-	for i := range results {
-		failed = failed || results[i].err != nil
-	}
-	if failed {
+	if why != nil || slices.ContainsFunc(results, result.failed) {
 		for i := range results {
-			results[i].done = results[i].err != nil
+			results[i].done = results[i].failed()
 		}
 		return results, why
 	}
