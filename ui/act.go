@@ -193,13 +193,7 @@ func (p *Page) command(name, flags string, limit int) string {
 	if p.shop != "" {
 		text += " --outbox " + shell.Quote(p.name)
 	} else {
-		tables := p.box.Tables()
-		if tables.Schema != "" {
-			text += " --schema " + shell.Quote(tables.Schema)
-		}
-		if tables.Prefix != outbox.DefaultPrefix {
-			text += " --prefix " + shell.Quote(tables.Prefix)
-		}
+		text += p.flags()
 	}
 	text += " " + flags
 	if limit > 0 {

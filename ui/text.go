@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -143,7 +144,7 @@ func payloadOf(b []byte, show bool) payload {
 	if !p.Shown {
 		return p
 	}
-	if len(b) <= maxShown && json.Valid(b) && nesting(b) <= maxNested {
+	if len(b) <= maxShown && json.Valid(b) && statusreport.Nesting(b) <= maxNested {
 		var indented bytes.Buffer
 		if json.Indent(&indented, b, "", "  ") == nil && indented.Len() <= 4*maxShown {
 			p.Kind, p.Text = "JSON, indented for reading", lines(indented.String())
@@ -171,26 +172,6 @@ func payloadOf(b []byte, show bool) payload {
 // maxNested limits the depth of JSON that gets indented. Indentation grows with lines times
 // depth, and 64 KiB can nest ten thousand levels.
 const maxNested = 100
-
-// nesting returns the depth of valid JSON.
-func nesting(b []byte) (most int) {
-	depth, quoted := 0, false
-	for i := 0; i < len(b); i++ {
-		switch c := b[i]; {
-		case c == '"':
-			quoted = !quoted
-		case quoted && c == '\\':
-			i++
-		case quoted:
-		case c == '[', c == '{':
-			depth++
-			most = max(most, depth)
-		case c == ']', c == '}':
-			depth--
-		}
-	}
-	return most
-}
 
 // lines is like visible but keeps line breaks and tabs.
 func lines(s string) string {

@@ -88,7 +88,7 @@ func (c Controls) paces(topic string) bool {
 
 // Covers reports whether the scope outer is sure to include all messages of inner.
 func Covers(outer, inner outbox.Scope) bool {
-	return inner == outbox.Scope{Topic: cmp.Or(outer.Topic, inner.Topic), Type: cmp.Or(outer.Type, inner.Type), Destination: cmp.Or(outer.Destination, inner.Destination)}
+	return control.Scope(outer).Covers(inner.Topic, inner.Type, inner.Destination)
 }
 
 // isServed reports whether a relay runs that is not unaware. It reports true if it cannot tell.

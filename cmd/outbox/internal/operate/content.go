@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
@@ -12,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // content is a message's content in the JSON output of find, parked and show.
@@ -43,22 +43,7 @@ func contentOf(c outbox.Content) content {
 // readableJSON reports whether b is JSON that can go into an indented document.
 // Indentation grows with the square of the depth, and parsers refuse deep documents.
 func readableJSON(b []byte) bool {
-	if !utf8.Valid(b) || !json.Valid(b) {
-		return false
-	}
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
-	for depth := 0; depth <= 50; {
-		switch t, err := d.Token(); {
-		case err != nil: // the end
-			return true
-		case t == json.Delim('['), t == json.Delim('{'):
-			depth++
-		case t == json.Delim(']'), t == json.Delim('}'):
-			depth--
-		}
-	}
-	return false
+	return utf8.Valid(b) && json.Valid(b) && statusreport.Nesting(b) <= 50
 }
 
 // erasedText is printed instead of the content of an erased message.
