@@ -73,12 +73,8 @@ const (
 
 func (c Config) withDefaults() (Config, error) {
 	var errs []error
-	if c.TracerProvider == nil {
-		c.TracerProvider = otel.GetTracerProvider()
-	}
-	if c.MeterProvider == nil {
-		c.MeterProvider = otel.GetMeterProvider()
-	}
+	c.TracerProvider = cmp.Or(c.TracerProvider, otel.GetTracerProvider())
+	c.MeterProvider = cmp.Or(c.MeterProvider, otel.GetMeterProvider())
 	if c.Propagator == nil {
 		c.Propagator = propagation.TraceContext{}
 	}

@@ -13,15 +13,16 @@ import (
 func Telemetry(publish string) telemetry.Config {
 	publish = secret.Trim(publish)
 	cfg := telemetry.Config{System: System(publish)}
-	if u, err := url.Parse(publish); err == nil && cfg.System != "file" && !IsDatabase(publish) && !strings.Contains(u.Host, ",") {
-		cfg.ServerAddress = u.Hostname()
-		cfg.ServerPort, _ = strconv.Atoi(u.Port())
+	options := OptionsOf(publish)
+	if u, err := url.Parse(publish); err == nil {
+		options.Set("path", u.Path)
+		if cfg.System != "file" && !IsDatabase(publish) && !strings.Contains(u.Host, ",") {
+			cfg.ServerAddress = u.Hostname()
+			cfg.ServerPort, _ = strconv.Atoi(u.Port())
+		}
 	}
 	cfg.Destination = func(topic string) string { return topic }
-	if options, name := OptionsOf(publish), kindOf(publish).destination; name != nil {
-		if u, err := url.Parse(publish); err == nil {
-			options.Set("path", u.Path)
-		}
+	if name := kindOf(publish).destination; name != nil {
 		cfg.Destination = func(topic string) string { return name(options, topic) }
 	}
 	return cfg

@@ -146,10 +146,8 @@ func EngineOf(dsn string) (Engine, error) {
 		return Engine{}, cli.Usagef("dsn has no scheme: write a file as sqlite:path/to/file.db, a server as one of\n%s", DSNForms())
 	}
 	for _, e := range engines {
-		for _, s := range e.schemes {
-			if strings.EqualFold(scheme, s) {
-				return e, nil
-			}
+		if slices.ContainsFunc(e.schemes, func(s string) bool { return strings.EqualFold(scheme, s) }) {
+			return e, nil
 		}
 	}
 	return Engine{}, cli.Usagef("dsn does not begin with a scheme this program knows: write it as one of\n%s", DSNForms())

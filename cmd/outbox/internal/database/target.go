@@ -53,15 +53,8 @@ func ParseLanes(s string) (int, error) {
 
 // FromEnv fills in unset flags from the environment.
 func (t *Target) FromEnv(getenv func(string) string) error {
-	for _, v := range []struct {
-		name  string
-		value *string
-	}{{"OUTBOX_DSN", &t.DSN}, {"OUTBOX_SCHEMA", &t.Schema}, {"OUTBOX_PREFIX", &t.Prefix}} {
-		if *v.value == "" {
-			*v.value = getenv(v.name)
-		}
-	}
-	t.DSN = TrimDSN(t.DSN)
+	t.DSN = TrimDSN(cmp.Or(t.DSN, getenv("OUTBOX_DSN")))
+	t.Schema, t.Prefix = cmp.Or(t.Schema, getenv("OUTBOX_SCHEMA")), cmp.Or(t.Prefix, getenv("OUTBOX_PREFIX"))
 	if s := getenv("OUTBOX_LANES"); t.Lanes == 0 && s != "" {
 		n, err := ParseLanes(s)
 		if err != nil {

@@ -136,10 +136,7 @@ func (e *enqueuer) kept() string {
 // read parses the input into chunks of up to most messages, until the input or ctx ends.
 func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan<- chunk) {
 	defer close(chunks)
-	payload := e.target.Limits.Payload
-	if payload == 0 {
-		payload = 1 << 20
-	}
+	payload := cmp.Or(e.target.Limits.Payload, 1<<20)
 	var c chunk
 	size, inTx := 0, 0
 	send := func(end bool) bool {

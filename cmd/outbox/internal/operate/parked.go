@@ -87,11 +87,10 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 	if err != nil {
 		return scope.Reply{}, err
 	}
-	more := len(list) > limit
-	list = list[:min(limit, len(list))]
 	var next *int64
-	if more {
-		next = &list[len(list)-1].Pos
+	if len(list) > limit {
+		list = list[:limit]
+		next = &list[limit-1].Pos
 	}
 	r := scope.Reply{JSON: map[string]any{"messages": forJSON(list, payload), "next_after": next}}
 	if o.Name != "" && len(list) > 0 { // the counts rank the outbox within its shop
@@ -157,8 +156,7 @@ func secondsJSON(in sql.Null[time.Duration]) *float64 {
 	if !in.Valid {
 		return nil
 	}
-	seconds := in.V.Seconds()
-	return &seconds
+	return new(in.V.Seconds())
 }
 
 func forJSON(list []outbox.Parked, payload bool) []parkedMessage {

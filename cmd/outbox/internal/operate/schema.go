@@ -145,11 +145,7 @@ func printGrants(p *cli.Process, e database.Engine, store dialect.Store, asJSON 
 	if !ok {
 		return cli.Usagef("%s has no users to grant anything to: use file permissions instead", e.Name)
 	}
-	if asJSON {
-		return cli.WriteJSON(p.Stdout, map[string]string{"sql": granter.Grants()})
-	}
-	_, err := fmt.Fprint(p.Stdout, granter.Grants())
-	return err
+	return printScript(p, granter.Grants(), asJSON)
 }
 
 func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool string, asJSON bool) error {
@@ -157,7 +153,10 @@ func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool 
 	if !ok {
 		return cli.Usagef("%s has no routines: use the snippet in docs/producers.md", e.Name)
 	}
-	script := sqlroutine.Script(routines, tool)
+	return printScript(p, sqlroutine.Script(routines, tool), asJSON)
+}
+
+func printScript(p *cli.Process, script string, asJSON bool) error {
 	if asJSON {
 		return cli.WriteJSON(p.Stdout, map[string]string{"sql": script})
 	}
@@ -167,12 +166,8 @@ func printRoutines(p *cli.Process, e database.Engine, store dialect.Store, tool 
 
 // bound returns a store for the tables without connecting to a database.
 func bound(e database.Engine, tables dialect.Tables) (dialect.Store, error) {
-	if tables.Prefix == "" {
-		tables.Prefix = "outbox"
-	}
-	if tables.Lanes == 0 {
-		tables.Lanes = cmp.Or(e.Dialect().Capabilities().Lanes, dialect.DefaultLanes)
-	}
+	tables.Prefix = cmp.Or(tables.Prefix, outbox.DefaultPrefix)
+	tables.Lanes = cmp.Or(tables.Lanes, e.Dialect().Capabilities().Lanes, dialect.DefaultLanes)
 	store, err := e.Dialect().Bind(tables)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", outbox.ErrInvalid, err)
