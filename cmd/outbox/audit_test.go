@@ -13,9 +13,7 @@ import (
 // nothing.
 func TestAudit(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	if out := s.OK("", "audit"); out != "nothing is in the audit\n" {
-		t.Errorf("audit printed %q, want it to say that the audit is empty", out)
-	}
+	prints(s, "audit", "nothing is in the audit")
 	s.EnqueueKeys("orders", 2, "a", "b")
 	s.Refuse()
 	s.OK("", "requeue", "--all", "--dry-run")

@@ -36,14 +36,9 @@ func TestConformanceReports(t *testing.T) {
 		t.Errorf("the JSON report is %+v, want a short run with seed 7, its program, its start and 2 results", report)
 	}
 	text := cmdtest.ReadFile(t, markdown)
-	for _, want := range []string{
+	shows(t, text,
 		"# Conformance of SQLite", "**Every promise that was tried held**: 1 passed, 0 failed, 0 known to fail, 1 skipped.",
-		"- Seed: 7\n", "- Loads: short\n", "| Enqueue/RollbackLeavesNothing | passed |", "no flag enables that",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the Markdown report lacks %q:\n%s", want, text)
-		}
-	}
+		"- Seed: 7\n", "- Loads: short\n", "| Enqueue/RollbackLeavesNothing | passed |", "no flag enables that")
 	if strings.Contains(text, dir) || strings.Contains(text, "sqlite:") {
 		t.Errorf("the report shows the DSN:\n%s", text)
 	}
@@ -71,9 +66,7 @@ func TestConformanceInterrupted(t *testing.T) {
 	if report.Chosen != 3 || len(report.Results) != 1 || report.Results[0].Status != conformance.Passed {
 		t.Errorf("the JSON report is %+v, want 3 chosen scenarios and 1 passed result", report)
 	}
-	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**Ended early, with 1 of 3 scenarios done: every promise that was tried held**: 1 passed") {
-		t.Errorf("the Markdown report does not say that the run ended after 1 of 3 scenarios:\n%s", text)
-	}
+	shows(t, cmdtest.ReadFile(t, markdown), "**Ended early, with 1 of 3 scenarios done: every promise that was tried held**: 1 passed")
 	noTables(t, s)
 }
 
@@ -85,17 +78,10 @@ func TestConformanceInconclusive(t *testing.T) {
 	if r.Code != 4 || !strings.Contains(r.Err, "no verdict") {
 		t.Errorf("got %v, want exit code 4 and its reason", r)
 	}
-	for _, want := range []string{
+	shows(t, r.Out,
 		"inconclusive  Enqueue/RollbackLeavesNothing", "1 of 2\n", "raise --timeout", "rerun: ",
-		"2 of 2  it needs a second database: name one with --move-to\n", "0 passed, 0 failed, 1 skipped, 1 inconclusive",
-	} {
-		if !strings.Contains(r.Out, want) {
-			t.Errorf("the output lacks %q:\n%s", want, r.Out)
-		}
-	}
-	if text := cmdtest.ReadFile(t, markdown); !strings.Contains(text, "**No promise was broken, but 1 of 2 scenarios were inconclusive**") {
-		t.Errorf("the Markdown report does not say that 1 of 2 scenarios was inconclusive:\n%s", text)
-	}
+		"2 of 2  it needs a second database: name one with --move-to\n", "0 passed, 0 failed, 1 skipped, 1 inconclusive")
+	shows(t, cmdtest.ReadFile(t, markdown), "**No promise was broken, but 1 of 2 scenarios were inconclusive**")
 	noTables(t, s)
 }
 

@@ -65,9 +65,7 @@ func TestErase(t *testing.T) {
 	out += s.Says(cli.ExitOK, "erase --json --key "+customer, `"erased": 0`, `"erased_earlier": 2`, `"left": 1`)
 	out += s.Says(cli.ExitOK, "erase --key jo", "none has exactly this key")
 	out += s.Says(cli.ExitOK, "audit --json", `"action": "erase"`, `"changed": 2`, "asked by (key).")
-	if strings.Contains(out, customer) {
-		t.Errorf("the output shows the erased key:\n%s", out)
-	}
+	hides(t, out, customer)
 
 	for _, id := range []string{sentID, refusedID} {
 		out := s.Says(cli.ExitOK, "show --payload --id "+id, "payload (erased)") + s.Says(cli.ExitOK, "find --json --payload --id "+id, `"erased": true`)

@@ -28,11 +28,7 @@ func TestFind(t *testing.T) {
 		t.Fatalf("find printed\n%s\nwant a heading, three rows and a line about the unknown id", out)
 	}
 	for i, want := range [][]string{{done, "ready", `""`, "orders"}, {done, "published", `""`, "orders"}, {dead, "dead", "a", "orders", "422"}} {
-		for _, word := range want {
-			if !strings.Contains(lines[i+1], word) {
-				t.Errorf("line %d lacks %q: %s", i+1, word, lines[i+1])
-			}
-		}
+		shows(t, lines[i+1], want...)
 	}
 	var found struct {
 		Messages []struct {
@@ -47,9 +43,7 @@ func TestFind(t *testing.T) {
 		m[1].Key == nil || *m[1].Key != "" || m[1].SinceSeconds == nil {
 		t.Errorf("find --json printed %+v, want a ready replay, then the published message with an empty key and an age", m)
 	}
-	if out := s.OK("", "find", "--json", "--id", nowhere); !strings.Contains(out, `"messages": []`) {
-		t.Errorf("with nothing found, the JSON is %s, want an empty list of messages", out)
-	}
+	shows(t, s.OK("", "find", "--json", "--id", nowhere), `"messages": []`)
 	s.Fails(cli.ExitUsage, "", []string{"find"}, "--id")
 	s.Fails(cli.ExitUsage, "", []string{"find", "--id", "7"}, "id")
 }

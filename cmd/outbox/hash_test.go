@@ -44,9 +44,7 @@ func TestWrongHashIsReported(t *testing.T) {
 			s.Says(cli.ExitOK, relay)
 			out += s.Says(cli.ExitOK, "status", "relays 0", "WARNING a relay found a wrong key_hash", wrongID+` of topic "invoices"`, "docs/producers.md")
 			out += s.Says(cli.ExitOK, "status --json", `"warnings": [ "a relay found a wrong key_hash`, `"problems": []`, `"relays": []`)
-			if strings.Contains(out, customer) {
-				t.Errorf("the output shows the key:\n%s", out)
-			}
+			hides(t, out, customer)
 			s.Says(cli.ExitOK, "health", "healthy")
 
 			if out := s.Says(cli.ExitOK, "find --limit 0 --key "+customer); strings.Contains(out, wrongID) {

@@ -203,6 +203,42 @@ func execSQL(s *cmdtest.Shell, statements ...string) {
 // fileOf returns the path of the shell's SQLite database.
 func fileOf(s *cmdtest.Shell) string { return strings.TrimPrefix(s.Env["OUTBOX_DSN"], "sqlite:") }
 
+// shows checks that text contains all of want.
+func shows(t *testing.T, text string, want ...string) {
+	t.Helper()
+	for _, w := range want {
+		if !strings.Contains(text, w) {
+			t.Errorf("%q is missing from:\n%s", w, text)
+		}
+	}
+}
+
+// hides checks that text contains none of unwanted.
+func hides(t *testing.T, text string, unwanted ...string) {
+	t.Helper()
+	for _, u := range unwanted {
+		if strings.Contains(text, u) {
+			t.Errorf("%q must not be in:\n%s", u, text)
+		}
+	}
+}
+
+// prints runs a command that must succeed, and whose standard output must be exactly the line want.
+func prints(s *cmdtest.Shell, command, want string) {
+	s.T.Helper()
+	if out := s.OK("", strings.Fields(command)...); out != want+"\n" {
+		s.T.Errorf("outbox %s printed %q, want the line %q", command, out, want)
+	}
+}
+
+// printsJSON is like prints, but adds --json and compares the values.
+func printsJSON(s *cmdtest.Shell, command, want string) {
+	s.T.Helper()
+	if out := s.OK("", strings.Fields(command+" --json")...); !sameJSON(s.T, out, want) {
+		s.T.Errorf("outbox %s printed %s, want %s", command, out, want)
+	}
+}
+
 func sameJSON(t *testing.T, a, b string) bool {
 	t.Helper()
 	var x, y any

@@ -19,19 +19,10 @@ func TestRelayHTTP(t *testing.T) {
 	awaitStatus(t, base+"/healthz", http.StatusOK)
 	awaitText(t, `outbox_relay_messages_total{outcome="published"} 3`, metricsOf(t, base))
 	_, metrics := get(t, base+"/metrics")
-	for _, want := range []string{
+	shows(t, metrics,
 		`messaging_client_sent_messages_total{messaging_destination_name="orders",messaging_operation_name="send",messaging_system="discard"} 3`,
-		`outbox_messages{state="dead"} 0`, "go_goroutines ", "go_gc_gogc_percent 400", `go_sql_open_connections{db_name="outbox"}`, `service_name="outbox"`,
-	} {
-		if !strings.Contains(metrics, want) {
-			t.Errorf("/metrics lacks %q:\n%s", want, metrics)
-		}
-	}
-	for _, secret := range []string{"key-of-ann", "hunter2"} {
-		if strings.Contains(metrics, secret) {
-			t.Errorf("/metrics shows %q", secret)
-		}
-	}
+		`outbox_messages{state="dead"} 0`, "go_goroutines ", "go_gc_gogc_percent 400", `go_sql_open_connections{db_name="outbox"}`, `service_name="outbox"`)
+	hides(t, metrics, "key-of-ann", "hunter2")
 	if status, page := get(t, base+"/"); status != http.StatusOK || !strings.Contains(page, "<html") {
 		t.Errorf("/ answers %d, want 200 and the page: %s", status, page)
 	}

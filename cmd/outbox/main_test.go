@@ -24,26 +24,12 @@ func TestHelp(t *testing.T) {
 	if r := s.Run(nil); r.Code != cli.ExitUsage || r.Err != overview || r.Out != "" {
 		t.Errorf("without a command, outbox ended with %v, want a usage error and the help on standard error", r)
 	}
-	for _, want := range []string{"OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://"} {
-		if !strings.Contains(overview, want) {
-			t.Errorf("help lacks %q", want)
-		}
-	}
-	for _, name := range regexp.MustCompile(`OUTBOX_[A-Z_]+`).FindAllString(cmdtest.ReadFile(t, "../../docs/cli.md"), -1) {
-		if !strings.Contains(overview, name) {
-			t.Errorf("help lacks %s, which docs/cli.md has", name)
-		}
-	}
+	shows(t, overview, "OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://")
+	shows(t, overview, regexp.MustCompile(`OUTBOX_[A-Z_]+`).FindAllString(cmdtest.ReadFile(t, "../../docs/cli.md"), -1)...)
 	for _, c := range program.All() {
-		if !strings.Contains(overview, "\n  "+c.Name+" ") {
-			t.Errorf("help does not list %s", c.Name)
-		}
+		shows(t, overview, "\n  "+c.Name+" ")
 		text := s.OK("", c.Name, "--help")
-		for _, want := range []string{"outbox " + c.Name + ": ", "Usage:\n  outbox " + c.Name, "Example:\n  ", "outbox " + c.Name + " "} {
-			if !strings.Contains(text, want) {
-				t.Errorf("help of %s lacks %q:\n%s", c.Name, want, text)
-			}
-		}
+		shows(t, text, "outbox "+c.Name+": ", "Usage:\n  outbox "+c.Name, "Example:\n  ", "outbox "+c.Name+" ")
 		for line := range strings.Lines(text) {
 			if len(line) > 100 {
 				t.Errorf("help of %s has a line of %d bytes: %s", c.Name, len(line), line)
@@ -81,9 +67,7 @@ func TestMistakes(t *testing.T) {
 		{[]string{"status", "--dsn", ""}, "for flag --dsn: it is empty"},
 	} {
 		text := s.Fails(cli.ExitUsage, "", test.args, test.want)
-		if strings.Contains(text, "secret") {
-			t.Errorf("%v: the error shows a password: %s", test.args, text)
-		}
+		hides(t, text, "secret")
 	}
 }
 
@@ -209,11 +193,7 @@ func TestNoDatabaseFile(t *testing.T) {
 func TestSchema(t *testing.T) {
 	s := cmdtest.With(t, map[string]string{})
 	text := s.OK("", "schema", "--engine", "postgres", "--schema", `Odd "x"`, "--prefix", "order", "--lanes", "7")
-	for _, want := range []string{`"Odd ""x"""."order_parked"`, "CREATE TABLE", "7"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the schema lacks %q", want)
-		}
-	}
+	shows(t, text, `"Odd ""x"""."order_parked"`, "CREATE TABLE", "7")
 	var steps []struct {
 		Version   int
 		Name, SQL string
@@ -233,9 +213,7 @@ func TestSchema(t *testing.T) {
 	s.Fails(cli.ExitUsage, "", []string{"schema"}, "give --engine postgres, ")
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "db2"}, `engine "db2" is unknown`)
 	for _, engine := range []string{"mysql", "sqlserver", "oracle"} {
-		if text := s.OK("", "schema", "--engine", engine); !strings.Contains(text, "CREATE TABLE") {
-			t.Errorf("%s: the schema has no CREATE TABLE: %s", engine, text)
-		}
+		shows(t, s.OK("", "schema", "--engine", engine), "CREATE TABLE")
 	}
 	s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", "postgres", "--prefix", strings.Repeat("x", 60)}, "prefix has 60 bytes")
 }
@@ -244,11 +222,7 @@ func TestSchemaGrants(t *testing.T) {
 	s := cmdtest.New(t)
 	for _, engine := range []string{"postgres", "mysql"} {
 		out := s.OK("", "schema", "--engine", engine, "--prefix", "mail", "--grants")
-		for _, want := range []string{"mail", "TO outbox_producer;\n", "TO outbox_relay;\n", "TO outbox_operator;\n", "TO outbox_consumer;\n"} {
-			if !strings.Contains(out, want) {
-				t.Errorf("%s: the grants lack %q:\n%s", engine, want, out)
-			}
-		}
+		shows(t, out, "mail", "TO outbox_producer;\n", "TO outbox_relay;\n", "TO outbox_operator;\n", "TO outbox_consumer;\n")
 		if strings.ContainsAny(out, "{}") {
 			t.Errorf("%s: a placeholder was left:\n%s", engine, out)
 		}

@@ -39,9 +39,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 		}
 		break
 	}
-	if out := s.OK("", "status", "--json"); !strings.Contains(out, `"lanes_held": 0`) {
-		t.Errorf("a lane is still held: %s", out)
-	}
+	shows(t, s.OK("", "status", "--json"), `"lanes_held": 0`)
 	if r := s.Deliver(); r == nil {
 		t.Error("a later relay delivered nothing, want the waiting messages")
 	}
@@ -154,42 +152,29 @@ func TestParkedAndWhatToDo(t *testing.T) {
 	if out := s.OK("", "parked"); strings.Contains(out, "\x1b") || !strings.Contains(out, `"c\x1b[31m"`) {
 		t.Errorf("a control character in a key is not escaped:\n%q", out)
 	}
-	if out := s.OK("", "parked", "--type", "nothing"); !strings.Contains(out, "nothing is parked") {
-		t.Errorf("parked prints %q, want that nothing is parked", out)
-	}
+	shows(t, s.OK("", "parked", "--type", "nothing"), "nothing is parked")
 
 	// The default state is dead.
-	if out := s.OK("", "discard", "--key", "b", "--dry-run"); out != "1 message would be discarded\n" {
-		t.Errorf("discard --dry-run says %q, want 1 message would be discarded", out)
-	}
+	prints(s, "discard --key b --dry-run", "1 message would be discarded")
 	// A dry run changes nothing and predicts the real result.
 	for _, test := range []struct {
-		command string
-		args    []string
-		want    int
+		command, done string
+		want          int
 	}{
-		{"requeue", []string{"--key", "a"}, 1},
-		{"requeue", []string{"--all", "--state", "held"}, 0},
-		{"discard", []string{"--key", "b", "--state", "held"}, 2},
-		{"discard", []string{"--topic", "bills", "--limit", "1"}, 1},
+		{"requeue --key a", "requeued", 1},
+		{"requeue --all --state held", "requeued", 0},
+		{"discard --key b --state held", "discarded", 2},
+		{"discard --topic bills --limit 1", "discarded", 1},
 	} {
-		done := map[string]string{"requeue": "requeued", "discard": "discarded"}[test.command]
-		args := append([]string{test.command, "--json"}, test.args...)
 		before := len(listParked(s).Messages)
-		if out := s.OK("", append(args, "--dry-run")...); !sameJSON(t, out, fmt.Sprintf(`{"would_be_%s":%d}`, done, test.want)) {
-			t.Errorf("%v --dry-run says %s, want a count of %d", args, out, test.want)
-		}
+		printsJSON(s, test.command+" --dry-run", fmt.Sprintf(`{"would_be_%s":%d}`, test.done, test.want))
 		if n := len(listParked(s).Messages); n != before {
-			t.Errorf("%v --dry-run left %d parked messages, want all %d", args, n, before)
+			t.Errorf("%v --dry-run left %d parked messages, want all %d", test.command, n, before)
 		}
-		if out := s.OK("", args...); !sameJSON(t, out, fmt.Sprintf(`{%q:%d}`, done, test.want)) {
-			t.Errorf("%v says %s, want a count of %d", args, out, test.want)
-		}
+		printsJSON(s, test.command, fmt.Sprintf(`{%q:%d}`, test.done, test.want))
 	}
 	// Key a is requeued, key b still has its dead message, and one bill is left.
-	if out := s.OK("", "discard", "--key", "b"); out != "1 message discarded\n" {
-		t.Errorf("discard says %q, want 1 message discarded", out)
-	}
+	prints(s, "discard --key b", "1 message discarded")
 	got := s.Deliver()
 	if len(got) != 3 || got[0].Subject != "a" || got[0].Revision != "1" || got[2].Revision != "3" {
 		t.Errorf("delivered %+v, want the three messages of key a in order", got)
@@ -197,9 +182,7 @@ func TestParkedAndWhatToDo(t *testing.T) {
 	if dead, held := s.Status("dead"), s.Status("held"); dead != 1 || held != 0 {
 		t.Errorf("%d dead and %d held messages are left, want 1 and 0", dead, held)
 	}
-	if out := s.OK("", "requeue", "--all"); out != "1 message requeued\n" {
-		t.Errorf("requeue says %q, want 1 message requeued", out)
-	}
+	prints(s, "requeue --all", "1 message requeued")
 	if n := len(s.Deliver()); n != 1 {
 		t.Errorf("%d messages were delivered, want only the requeued bill", n)
 	}
@@ -222,12 +205,8 @@ func TestRequeueRetries(t *testing.T) {
 		if r := s.Run(nil, "requeue", "--key", "nobody"); r.Err != "" {
 			t.Errorf("no retry matches: %v", r)
 		}
-		if out := s.OK("", "requeue", "--all", "--state", "retry", "--dry-run"); out != want+" would be requeued\n" {
-			t.Errorf("requeue --dry-run says %q, want %s", out, want)
-		}
-		if out := s.OK("", "requeue", "--all", "--state", "retry"); out != want+" requeued\n" {
-			t.Errorf("requeue says %q, want %s", out, want)
-		}
+		prints(s, "requeue --all --state retry --dry-run", want+" would be requeued")
+		prints(s, "requeue --all --state retry", want+" requeued")
 	}
 	if n := len(s.Deliver()); n != 2 {
 		t.Errorf("%d delivered, want 2", n)
@@ -239,9 +218,7 @@ func TestReplayAndPurge(t *testing.T) {
 	s.EnqueueKeys("orders", 2, "a", "b")
 	s.EnqueueKeys("bills", 1, "c")
 	first := s.Deliver()
-	if out := s.OK("", "replay", "--topic", "orders", "--since", "1h", "--json"); !sameJSON(t, out, `{"replayed":4}`) {
-		t.Errorf("replay says %s, want 4 replayed", out)
-	}
+	printsJSON(s, "replay --topic orders --since 1h", `{"replayed":4}`)
 	ids := make(map[string]bool)
 	for _, e := range first {
 		ids[e.ID] = true
@@ -255,32 +232,22 @@ func TestReplayAndPurge(t *testing.T) {
 	if len(again) != 4 {
 		t.Errorf("%d delivered, want 4", len(again))
 	}
-	for _, test := range []struct {
-		args []string
-		want string
-	}{
-		{[]string{"--since", time.Now().Add(-time.Hour).Format(time.RFC3339), "--topic", "bills"}, "1 message replayed\n"},
-		{[]string{"--until", "1h", "--all"}, "0 messages replayed\n"},
-		{[]string{"--all", "--until", time.Now().Add(-time.Hour).Format(time.RFC3339)}, "0 messages replayed\n"},
-		{[]string{"--id", first[0].ID, "--limit", "5"}, "1 message replayed\n"},
+	hourAgo := time.Now().Add(-time.Hour).Format(time.RFC3339)
+	for _, test := range []struct{ args, want string }{
+		{"--since " + hourAgo + " --topic bills", "1 message replayed"},
+		{"--until 1h --all", "0 messages replayed"},
+		{"--all --until " + hourAgo, "0 messages replayed"},
+		{"--id " + first[0].ID + " --limit 5", "1 message replayed"},
 	} {
-		if out := s.OK("", append([]string{"replay"}, test.args...)...); out != test.want {
-			t.Errorf("replay %v says %q, want %q", test.args, out, test.want)
-		}
+		prints(s, "replay "+test.args, test.want)
 		s.Deliver()
 	}
 
-	if out := s.OK("", "purge", "--older-than", "1h"); out != "0 messages purged\n" {
-		t.Errorf("purge says %q, want 0 messages purged", out)
-	}
+	prints(s, "purge --older-than 1h", "0 messages purged")
 	s.EnqueueKeys("orders", 1, "d")
-	if out := s.OK("", "purge", "--older-than", "0", "--limit", "2", "--json"); !sameJSON(t, out, `{"purged":2}`) {
-		t.Errorf("purge says %s, want 2 purged", out)
-	}
+	printsJSON(s, "purge --older-than 0 --limit 2", `{"purged":2}`)
 	s.OK("", "purge", "--older-than", "0s")
-	if out := s.OK("", "replay", "--all"); out != "0 messages replayed\n" {
-		t.Errorf("replay after the purge says %q, want 0 messages replayed", out)
-	}
+	prints(s, "replay --all", "0 messages replayed")
 	if n := s.Status("ready"); n != 1 {
 		t.Errorf("%d messages are ready after the purge, want only the new message", n)
 	}
@@ -398,9 +365,7 @@ func TestRelayPublishers(t *testing.T) {
 	s.EnqueueKeys("orders", 1, "a")
 	s.OK("", "purge", "--older-than", "0")
 	s.OK("", "relay", "--publish", "discard:", "--until-empty", "--retention", "0")
-	if out := s.OK("", "replay", "--all"); out != "0 messages replayed\n" {
-		t.Errorf("retention 0 kept messages: %s", out)
-	}
+	prints(s, "replay --all", "0 messages replayed")
 	if n := s.Status("ready"); n != 0 {
 		t.Errorf("%d ready, want 0", n)
 	}
@@ -467,9 +432,7 @@ func TestRelayMistakes(t *testing.T) {
 			args = args[:2]
 		}
 		text := s.Fails(cli.ExitUsage, "", args, test.want)
-		if strings.Contains(text, "secret") {
-			t.Errorf("%q shows a secret: %s", test.args, text)
-		}
+		hides(t, text, "secret")
 	}
 }
 
@@ -491,11 +454,7 @@ func TestRelayLog(t *testing.T) {
 			t.Errorf("the log lacks %q: %v", want, messages)
 		}
 	}
-	for _, secret := range []string{"hunter2", "key-of-ann"} {
-		if strings.Contains(r.Err, secret) {
-			t.Errorf("the log shows %q:\n%s", secret, r.Err)
-		}
-	}
+	hides(t, r.Err, "hunter2", "key-of-ann")
 	// A log line about a single message identifies that message.
 	s.OK(`{"topic":"orders","key":"key-of-bob","type":"order.changed","headers":{"traceparent":"00-trace","Correlation-ID":"c1","cookie":"c00kie"}}`, "enqueue")
 	r = s.Refuse("--log-format", "json")
@@ -520,11 +479,7 @@ func TestRelayLog(t *testing.T) {
 			t.Errorf("the log line lacks the field %s: %v", name, dead)
 		}
 	}
-	for _, secret := range []string{"key-of-bob", "c00kie"} {
-		if strings.Contains(r.Err, secret) {
-			t.Errorf("the log shows %q:\n%s", secret, r.Err)
-		}
-	}
+	hides(t, r.Err, "key-of-bob", "c00kie")
 	s.OK("", "requeue", "--all")
 	r = s.Refuse("--log-keys")
 	if !strings.Contains(r.Err, "key=key-of-ann") || strings.Contains(r.Err, "hunter2") {

@@ -75,9 +75,7 @@ func TestSignalStopsRelayInOrder(t *testing.T) {
 			if ready, held := s.Status("ready"), s.Status("lanes_held"); ready != 0 || held != 0 {
 				t.Errorf("after a graceful stop, %d messages are ready and %d lanes are held, want 0 and 0", ready, held)
 			}
-			if !strings.Contains(p.Err.String(), "published=1") {
-				t.Errorf("the log lacks the count of published messages:\n%s", p.Err.String())
-			}
+			shows(t, p.Err.String(), "published=1")
 		})
 	}
 }

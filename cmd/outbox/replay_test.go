@@ -23,14 +23,9 @@ func TestReplayInterrupted(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	s.EnqueueKeys("orders", 15, "a", "b", "c", "d")
 	s.Deliver()
-	for _, args := range []string{"replay --all --dry-run --json", "replay --all --rate 1 --dry-run --json"} {
-		if out := s.OK("", strings.Fields(args)...); !sameJSON(t, out, `{"would_be_replayed":60}`) {
-			t.Errorf("%s says %s, want 60 that would be replayed", args, out)
-		}
-	}
-	if out := s.OK("", "replay", "--type", "order.changed", "--limit", "7", "--dry-run"); out != "7 messages would be replayed\n" {
-		t.Errorf("replay says %q, want 7 messages would be replayed", out)
-	}
+	printsJSON(s, "replay --all --dry-run", `{"would_be_replayed":60}`)
+	printsJSON(s, "replay --all --rate 1 --dry-run", `{"would_be_replayed":60}`)
+	prints(s, "replay --type order.changed --limit 7 --dry-run", "7 messages would be replayed")
 	if n := s.Status("ready"); n != 0 {
 		t.Fatalf("%d messages are ready after a dry run, want 0", n)
 	}
@@ -54,12 +49,8 @@ func TestReplayInterrupted(t *testing.T) {
 		t.Errorf("the audit has %s, want only the interrupted replay", out)
 	}
 	// Resume from both the first and the last position.
-	if out := s.OK("", "replay", "--all", "--resume", places[0][1]); out != fmt.Sprintf("%d messages replayed\n", 60-ready) {
-		t.Errorf("resumed after %d messages, the replay says %q, want %d replayed", ready, out, 60-ready)
-	}
-	if out := s.OK("", "replay", "--all", "--resume", places[1][1]); out != "0 messages replayed\n" {
-		t.Errorf("resuming a complete replay says %q, want 0 messages replayed", out)
-	}
+	prints(s, "replay --all --resume "+places[0][1], fmt.Sprintf("%d messages replayed", 60-ready))
+	prints(s, "replay --all --resume "+places[1][1], "0 messages replayed")
 	for _, e := range s.Deliver() {
 		if e.Replay != 1 {
 			t.Errorf("message %s has the replay count %d, want 1", e.ID, e.Replay)
@@ -71,21 +62,11 @@ func TestPurgeDryRun(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	s.EnqueueKeys("orders", 3, "a")
 	s.Deliver()
-	for _, test := range []struct{ args, want string }{
-		{"--older-than 0", "3 messages would be purged\n"},
-		{"--older-than 0 --limit 2", "2 messages would be purged\n"},
-		{"--older-than 1h", "0 messages would be purged\n"},
-	} {
-		if out := s.OK("", append([]string{"purge", "--dry-run"}, strings.Fields(test.args)...)...); out != test.want {
-			t.Errorf("purge --dry-run %s says %q, want %q", test.args, out, test.want)
-		}
-	}
-	if out := s.OK("", "purge", "--older-than", "0", "--dry-run", "--json"); !sameJSON(t, out, `{"would_be_purged":3}`) {
-		t.Errorf("purge --dry-run --json says %s, want 3 that would be purged", out)
-	}
-	if out := s.OK("", "purge", "--older-than", "0"); out != "3 messages purged\n" {
-		t.Errorf("purge says %q, want 3 messages purged", out)
-	}
+	prints(s, "purge --dry-run --older-than 0", "3 messages would be purged")
+	prints(s, "purge --dry-run --older-than 0 --limit 2", "2 messages would be purged")
+	prints(s, "purge --dry-run --older-than 1h", "0 messages would be purged")
+	printsJSON(s, "purge --older-than 0 --dry-run", `{"would_be_purged":3}`)
+	prints(s, "purge --older-than 0", "3 messages purged")
 }
 
 func TestPartitionsRefused(t *testing.T) {
@@ -99,12 +80,8 @@ func TestPartitionsRefused(t *testing.T) {
 		s.Fails(cli.ExitUsage, "", []string{"schema", "--engine", e, "--partition-done", "day"}, "done is one table on "+e)
 	}
 	for _, e := range []string{"postgres", "mysql"} {
-		if out := s.OK("", "schema", "--engine", e, "--partition-done", "day"); !strings.Contains(out, ": done in partitions\n") || !strings.Contains(out, "PARTITION BY RANGE") {
-			t.Errorf("the schema of %s lacks partitions despite --partition-done:\n%s", e, out)
-		}
-		if out := s.OK("", "schema", "--engine", e); strings.Contains(out, "PARTITION BY") {
-			t.Errorf("the schema of %s has partitions without --partition-done:\n%s", e, out)
-		}
+		shows(t, s.OK("", "schema", "--engine", e, "--partition-done", "day"), ": done in partitions\n", "PARTITION BY RANGE")
+		hides(t, s.OK("", "schema", "--engine", e), "PARTITION BY")
 	}
 }
 
@@ -116,20 +93,12 @@ func TestPartitions(t *testing.T) {
 			s := onServer(t, containers.Servers(t, e)[0])
 			s.EnqueueKeys("orders", 2, "a")
 			s.Deliver()
-			if out := s.OK("", "migrate", "--partition-done", "day"); !strings.Contains(out, "up to date already; done is in partitions now, one a day") {
-				t.Errorf("migrate says %q, want that done now has daily partitions", out)
-			}
-			if out := s.OK("", "migrate", "--partition-done", "day"); !strings.Contains(out, "; done was in partitions") {
-				t.Errorf("a second migrate says %q, want that done already had partitions", out)
-			}
+			shows(t, s.OK("", "migrate", "--partition-done", "day"), "up to date already; done is in partitions now, one a day")
+			shows(t, s.OK("", "migrate", "--partition-done", "day"), "; done was in partitions")
 			s.EnqueueKeys("orders", 1, "b")
 			s.Deliver()
-			if out := s.OK("", "replay", "--all", "--dry-run"); out != "3 messages would be replayed\n" {
-				t.Errorf("replay says %q, want 3 messages would be replayed", out)
-			}
-			if out := s.OK("", "purge", "--older-than", "1h", "--json"); !sameJSON(t, out, `{"purged":0,"partitions_dropped":0,"partitions_made":0,"partitions_denied":false}`) {
-				t.Errorf("purge says %s, want nothing purged and no change to the partitions", out)
-			}
+			prints(s, "replay --all --dry-run", "3 messages would be replayed")
+			printsJSON(s, "purge --older-than 1h", `{"purged":0,"partitions_dropped":0,"partitions_made":0,"partitions_denied":false}`)
 			if out := s.OK("", "purge", "--older-than", "0"); !strings.HasPrefix(out, "3 messages purged, ") {
 				t.Errorf("purge says %q, want 3 messages purged", out)
 			}

@@ -181,9 +181,7 @@ func TestProcessListShowsNoSecret(t *testing.T) {
 	if code := p.Wait().Code; code != cli.ExitOK || len(children) < 2 {
 		t.Errorf("the command ended with code %d after %d child processes, want 0 and at least 2:\n%s%s", code, len(children), p.Out.String(), p.Err.String())
 	}
-	if strings.Contains(p.Out.String()+p.Err.String(), marker) {
-		t.Errorf("the output shows the secret:\n%s%s", p.Out.String(), p.Err.String())
-	}
+	hides(t, p.Out.String()+p.Err.String(), marker)
 }
 
 // An unescaped character can end a password early, so that the rest is parsed as a host, path or

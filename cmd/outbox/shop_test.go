@@ -69,14 +69,10 @@ func TestConfigCheck(t *testing.T) {
 		"    #" + strings.Repeat("x", 4<<20):          "larger than 4096 KiB",
 	} {
 		got := s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", saveShop(t, dir, head+text+"\n")}, want)
-		if strings.Contains(got, "hunter2") {
-			t.Errorf("the error shows a password: %s", got)
-		}
+		hides(t, got, "hunter2")
 	}
 	for _, dsn := range []string{"postgres://u:hunter2@db.invalid/x", "password=hunter2"} {
-		if got := s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"); strings.Contains(got, "hunter2") {
-			t.Errorf("the error shows a password: %s", got)
-		}
+		hides(t, s.Fails(cli.ExitUsage, "", []string{"config", "check", "--config", dsn}, "not shown"), "hunter2")
 	}
 	if files, _ := os.ReadDir(dir); len(files) != 1 {
 		t.Errorf("the checks left files: %v", files)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -40,11 +39,7 @@ func TestRelayTail(t *testing.T) {
 		slot := regexp.MustCompile(`outbox_tail_[0-9a-f]+`).FindString(p.Err.String())
 		awaitArrival(t, s, arrived)
 		_, metrics := get(t, "http://"+regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(p.Err.String())+"/metrics")
-		for _, want := range []string{"\noutbox_tail_streaming 1\n", "\noutbox_tail_behind_bytes ", "\noutbox_tail_retained_bytes "} {
-			if !strings.Contains(metrics, want) {
-				t.Errorf("the metrics lack %q:\n%s", want, metrics)
-			}
-		}
+		shows(t, metrics, "\noutbox_tail_streaming 1\n", "\noutbox_tail_behind_bytes ", "\noutbox_tail_retained_bytes ")
 		end(p)
 		await.True(t, "the slot to go", func() bool {
 			return linesOf(t, db, "SELECT slot_name FROM pg_replication_slots WHERE slot_name = '"+slot+"'") == nil
@@ -93,7 +88,5 @@ func TestRelayTailMistakes(t *testing.T) {
 	s = onServer(t, server)
 	s.Env["OUTBOX_TAIL_DSN"] = "postgres://app:secret@localhost:nowhere/"
 	text := s.Fails(cli.ExitUsage, "", []string{"relay", "--tail", "--publish", "discard:", "--until-empty"}, "OUTBOX_TAIL_DSN: dsn cannot be parsed")
-	if strings.Contains(text, "secret") {
-		t.Errorf("the password is shown: %s", text)
-	}
+	hides(t, text, "secret")
 }

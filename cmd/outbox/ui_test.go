@@ -54,7 +54,5 @@ func TestUIRefuses(t *testing.T) {
 	s.Fails(cli.ExitFailed, "", []string{"ui", "--token-file", filepath.Join(t.TempDir(), "none")}, "token-file")
 	s.Fails(cli.ExitUsage, "", []string{"ui", "--path", "x"}, "slash")
 	s.Env["OUTBOX_UI_TOKEN"] = "hunter2"
-	if text := s.Fails(cli.ExitUsage, "", []string{"ui"}, "at least 16"); strings.Contains(text, "hunter2") {
-		t.Errorf("the error shows the token: %s", text)
-	}
+	hides(t, s.Fails(cli.ExitUsage, "", []string{"ui"}, "at least 16"), "hunter2")
 }
