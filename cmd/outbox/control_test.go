@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -12,13 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
-	"github.com/outbox-suite/outbox/sqlite"
 )
 
 // ageAll makes the ready and parked messages a day older.
@@ -220,9 +217,7 @@ func TestShelvedMessagesNeedRelay(t *testing.T) {
 		return r.Code == cli.ExitFinding && strings.Contains(r.Out, "shelved messages stand still")
 	})
 	var list struct{ Messages []struct{ ID, Type string } }
-	if err := json.Unmarshal([]byte(s.OK("", "parked", "--json")), &list); err != nil {
-		t.Fatal(err)
-	}
+	s.JSON(&list, "parked")
 	s.Says(cli.ExitOK, "requeue --dry-run --id "+list.Messages[0].ID, "stay paused or paced")
 	s.OK("", "pause", "--type", list.Messages[0].Type)
 	await.True(t, "health, once a pause covers the message", func() bool { return s.Run(nil, "health").Code == cli.ExitOK })
@@ -231,10 +226,7 @@ func TestShelvedMessagesNeedRelay(t *testing.T) {
 // The test plays a relay of an older release, and then one that hangs.
 func TestRelayThatDoesNotObey(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	o, err := outbox.New(openDB(t, s.Env["OUTBOX_DSN"]), sqlite.New(), outbox.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	o := boxOf(s)
 	roster, _ := dialect.As[dialect.Roster](o.Store())
 	if err := roster.Announce(t.Context(), o.DB(), "old", time.Hour); err != nil {
 		t.Fatal(err)
@@ -388,9 +380,7 @@ func TestFindExpired(t *testing.T) {
 				Messages []struct{ Key string }
 				Total    int
 			}
-			if err := json.Unmarshal([]byte(s.OK("", strings.Fields("find --state expired --json "+flags)...)), &found); err != nil {
-				t.Fatal(err)
-			}
+			s.JSON(&found, strings.Fields("find --state expired "+flags)...)
 			var got []string
 			for _, m := range found.Messages {
 				got = append(got, m.Key)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/operate"
@@ -318,20 +319,9 @@ func TestEnqueueInterrupted(t *testing.T) {
 	}
 }
 
-// failing is an input that ends with an error.
-type failing struct{ io.Reader }
-
-func (f failing) Read(p []byte) (int, error) {
-	n, err := f.Reader.Read(p)
-	if errors.Is(err, io.EOF) {
-		err = errors.New("disk on fire")
-	}
-	return n, err
-}
-
 func TestEnqueueInputBreaks(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	r := s.Run(failing{strings.NewReader(strings.Repeat(order, 10))}, "enqueue")
+	r := s.Run(io.MultiReader(strings.NewReader(strings.Repeat(order, 10)), iotest.ErrReader(errors.New("disk on fire"))), "enqueue")
 	if r.Code != cli.ExitFailed || !strings.Contains(r.Err, "disk on fire") || !strings.Contains(r.Err, "nothing was enqueued") {
 		t.Errorf("after a read error, enqueue ended with %v, want a failure that names the error and enqueues nothing", r)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
 // everyDatabase runs a test on a new database of each available server.
@@ -252,19 +253,11 @@ func sameJSON(t *testing.T, a, b string) bool {
 }
 
 // hangsUp returns the address of a listener that closes every connection.
-func hangsUp(t *testing.T) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			_ = conn.Close()
-		}
-	}()
-	return l.Addr().String()
+func hangsUp(t *testing.T) string { return storetest.Listen(t, func(net.Conn) {}) }
+
+// silentDSN returns the DSN of a PostgreSQL server that accepts connections but never answers.
+func silentDSN(t *testing.T) string {
+	return "postgres://app:hunter2@" + storetest.Listen(t, func(net.Conn) { <-t.Context().Done() }) + "/shop?sslmode=disable"
 }
 
 // saveShop replaces dir/shop.yaml atomically.

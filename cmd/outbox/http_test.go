@@ -50,11 +50,6 @@ func TestRelayHTTPOnAllAddresses(t *testing.T) {
 
 func TestHTTPAddressCannotBeServed(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--http", l.Addr().String()}, "http: ", "choose another address")
+	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--http", hangsUp(t)}, "http: ", "choose another address")
 	s.Fails(cli.ExitUsage, "", []string{"relay", "--publish", "discard:", "--http", "9464"}, "write host:port")
 }

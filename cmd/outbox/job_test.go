@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -123,13 +122,8 @@ func pageSays(s *cmdtest.Shell, path string, want ...string) {
 
 func TestManyOutboxesOnSilentServer(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
 	s := shellOver(t, "one: {dsn-env: SILENT}", "tenants: {dsn-env: SILENT, schema: 't_*'}", "a: {dsn: 'sqlite:a.db'}")
-	s.Env["SILENT"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
+	s.Env["SILENT"] = silentDSN(t)
 	reports(s, cli.ExitOK, "migrate --outbox a")
 	if text := s.Says(cli.ExitFailed, "health --timeout 100ms", "one postgres down", "tenants postgres down", "a sqlite"); strings.Contains(text, "hunter2") {
 		t.Errorf("health shows the password: %s", text)

@@ -17,12 +17,7 @@ func TestLossShowsUntilItIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	s := cmdtest.New(t)
 	s.OK("", "migrate", "--prefix", "billing")
-	db, err := sqlite.Open(strings.TrimPrefix(s.Env["OUTBOX_DSN"], "sqlite:"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = db.Close() })
-	box, err := outbox.New(db, sqlite.New(), outbox.Config{Prefix: "billing"})
+	box, err := outbox.New(openDB(t, s.Env["OUTBOX_DSN"]), sqlite.New(), outbox.Config{Prefix: "billing"})
 	if err != nil {
 		t.Fatal(err)
 	}

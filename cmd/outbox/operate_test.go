@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -45,12 +44,7 @@ func TestUntilEmptyTimeout(t *testing.T) {
 	}
 	s.OK("", append(run, "1m")...) // nothing is left
 	// --timeout also limits the wait for a database that accepts connections but never answers.
-	silent, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a listener
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	s.Env["OUTBOX_DSN"] = "postgres://app:hunter2@" + silent.Addr().String() + "/shop?sslmode=disable"
+	s.Env["OUTBOX_DSN"] = silentDSN(t)
 	s.Fails(cli.ExitFailed, "", []string{"relay", "--publish", "discard:", "--until-empty", "--timeout", "300ms"}, "no answer from the database within 300ms")
 	s.Fails(cli.ExitUsage, "", []string{"relay", "--publish", "discard:", "--timeout", "1s"}, "--until-empty")
 }

@@ -19,11 +19,6 @@ func TestRoutinesAreReported(t *testing.T) {
 			}
 			return
 		}
-		run := func(statement string) {
-			if _, err := db.ExecContext(t.Context(), statement); err != nil {
-				t.Fatal(err)
-			}
-		}
 		s.Says(cli.ExitOK, "migrate", "created the routines outbox_cancel, outbox_enqueue, outbox_enqueue_bytes, outbox_inbox_record")
 		s.Says(cli.ExitOK, "migrate", "up to date already")
 
@@ -32,11 +27,11 @@ func TestRoutinesAreReported(t *testing.T) {
 		drop := "DROP PROCEDURE outbox_inbox_record"
 		if engine == "PostgreSQL" {
 			drop = "DROP FUNCTION outbox_inbox_record"
-			run("CREATE PROCEDURE next_enqueue() LANGUAGE sql AS ''")
+			execSQL(s, "CREATE PROCEDURE next_enqueue() LANGUAGE sql AS ''")
 		} else {
-			run("CREATE PROCEDURE next_enqueue() DO 1")
+			execSQL(s, "CREATE PROCEDURE next_enqueue() DO 1")
 		}
-		run(drop)
+		execSQL(s, drop)
 		s.Says(cli.ExitOK, "migrate --json", `"routines"`, "outbox_inbox_record")
 		s.Says(cli.ExitOK, "move --to-prefix next", "warning: on the target, the routines", "a routine of yours")
 		s.Says(cli.ExitOK, "migrate --prefix next", "warning: the routines", "next_enqueue")
