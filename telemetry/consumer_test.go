@@ -134,10 +134,7 @@ func TestConsumerMetrics(t *testing.T) {
 // absent checks that no metric begins with one of the prefixes.
 func absent(t *testing.T, m *metrics, prefixes ...string) {
 	t.Helper()
-	all, err := m.read()
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := m.all()
 	for name := range all {
 		for _, prefix := range prefixes {
 			if strings.HasPrefix(name, prefix) {

@@ -80,13 +80,20 @@ func (m *metrics) read() (map[string]float64, error) {
 	return values, err
 }
 
-// want compares some of the values.
-func (m *metrics) want(want map[string]float64) {
+// all is like read, but an error ends the test.
+func (m *metrics) all() map[string]float64 {
 	m.t.Helper()
-	got, err := m.read()
+	all, err := m.read()
 	if err != nil {
 		m.t.Fatal(err)
 	}
+	return all
+}
+
+// want compares some of the values.
+func (m *metrics) want(want map[string]float64) {
+	m.t.Helper()
+	got := m.all()
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if v, ok := got[name]; !ok || v != want[name] {
 			m.t.Errorf("metric %s = %v (present: %v), want %v; all metrics: %v", name, v, ok, want[name], got)
@@ -130,10 +137,7 @@ func TestAttempts(t *testing.T) {
 		"outbox.publish.latency{messaging.destination.name=orders," + common + " count":                     1,
 		"outbox.publish.latency{messaging.destination.name=orders," + common + " sum":                       3.5,
 	})
-	all, err := m.read()
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := m.all()
 	for name := range all {
 		if strings.Contains(name, "customer-ann") {
 			t.Errorf("a topic that is not in Config.Topics is an attribute: %s", name)
@@ -156,10 +160,7 @@ func TestTopicsAreNotCounted(t *testing.T) {
 		"outbox.relay.breakers.open{destination=destination-0}":                                 1,
 		"outbox.relay.breakers.open{destination=_OTHER}":                                        1000 - 64,
 	})
-	all, err := m.read()
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := m.all()
 	if len(all) > 120 {
 		t.Errorf("%d series, want at most 120", len(all))
 	}
@@ -277,10 +278,7 @@ func TestTables(t *testing.T) {
 	enqueue(t, ob, 3)
 	// The first count stays cached for a while, and an age is 0 until the database's clock ticks.
 	await.True(t, "a new count with an age", func() bool {
-		all, err := m.read()
-		if err != nil {
-			t.Fatal(err)
-		}
+		all := m.all()
 		return all["outbox.messages{state=ready}"] == 4 && all["outbox.oldest.age{}"] > 0 // the count of 6 stops at its limit
 	})
 	if err := stop(); err != nil {

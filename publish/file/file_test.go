@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/publish/file"
 	"github.com/outbox-suite/outbox/relay"
@@ -66,18 +67,9 @@ func stream(t *testing.T, w io.Writer) *file.Stream {
 // holds fails unless the file has exactly this text.
 func holds(t *testing.T, path, want string) {
 	t.Helper()
-	if got := read(t, path); got != want {
+	if got := cmdtest.ReadFile(t, path); got != want {
 		t.Fatalf("%s holds\n%q\nwant\n%q", filepath.Base(path), got, want)
 	}
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 func write(t *testing.T, path, text string) {
@@ -283,7 +275,7 @@ func TestConcurrentCallsDoNotMix(t *testing.T) {
 	for range callers {
 		accepted(t, <-done)
 	}
-	text := read(t, path)
+	text := cmdtest.ReadFile(t, path)
 	last := ordered(t, text)
 	for c := range callers {
 		if got := last[fmt.Sprint(c)]; got != calls*size {

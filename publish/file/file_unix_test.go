@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/publish/file"
 )
 
@@ -113,7 +114,7 @@ func TestKilledWritersLoseNothing(t *testing.T) {
 			t.Fatal(errs)
 		}
 	}
-	last := ordered(t, read(t, path))
+	last := ordered(t, cmdtest.ReadFile(t, path))
 	for w := range writers {
 		if got := last[fmt.Sprint(w)]; got < accepted[w]+1 {
 			t.Errorf("writer %d has %d messages in the file, want the %d that were accepted", w, got, accepted[w]+1)

@@ -17,6 +17,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/publish/webhook"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -199,27 +200,9 @@ func TestHalfOpenHTTP2(t *testing.T) {
 	})
 }
 
-// listen returns the address of a server that passes each connection to handle, and then
-// closes it.
-func listen(t *testing.T, handle func(net.Conn)) string {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			handle(c)
-			_ = c.Close()
-		}
-	}()
-	return l.Addr().String()
-}
-
 // A failure before the connection is established is the endpoint's fault.
 func TestHandshakeIsCut(t *testing.T) {
-	address := listen(t, func(net.Conn) {})
+	address := storetest.Listen(t, func(net.Conn) {})
 	if err := publishOne(t, open(t, "https://"+address, webhook.Config{})); !relay.IsUnavailable(err) {
 		t.Errorf("got %v, want it unavailable", err)
 	}
@@ -229,7 +212,7 @@ func TestHandshakeIsCut(t *testing.T) {
 func TestContextEndsInHandshake(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	address := listen(t, func(c net.Conn) {
+	address := storetest.Listen(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1)) // the handshake has begun
 		cancel()
 		<-t.Context().Done()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -44,7 +45,7 @@ func TestReadyNoticesStandstill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				ob := outboxtest.New(t, outbox.Config{})
-				enqueueMessages(t, ob, slices.Repeat([]outbox.Message{{Topic: "t", Type: "x"}}, 20)...)
+				uitest.Put(t, ob, slices.Repeat([]outbox.Message{{Topic: "t", Type: "x"}}, 20)...)
 				s, observer := testSite(t.Context(), t, ob)
 				observer.Observe(relay.Polled{})
 				want := func(text string) {
@@ -110,7 +111,7 @@ func timedOut(t *testing.T) (event relay.Event) {
 			stop()
 		}
 	})})
-	enqueueMessages(t, ob, outbox.Message{Topic: "t", Type: "x"})
+	uitest.Put(t, ob, outbox.Message{Topic: "t", Type: "x"})
 	if err == nil {
 		err = r.Run(ctx)
 	}

@@ -211,7 +211,7 @@ func exportUnderLoad(t *testing.T) map[string]map[string][]string {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
-	enqueueMessages(t, ob, messages...)
+	uitest.Put(t, ob, messages...)
 	// Simulate events that a healthy database never causes.
 	observer.Observe(relay.Erred{Op: "poll", Err: errors.New("no")})
 	// Whether a topic pauses by itself depends on the order of the calls.
@@ -290,17 +290,6 @@ func consume(t *testing.T, ob *outbox.Outbox, s *site) {
 		_, err := in.Record(ctx, tx, "billing", "m1")
 		_, again := in.Record(ctx, tx, "billing", "m1")
 		return errors.Join(err, again)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func enqueueMessages(t *testing.T, ob *outbox.Outbox, messages ...outbox.Message) {
-	t.Helper()
-	err := ob.InTx(t.Context(), nil, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := ob.Enqueue(ctx, tx, messages...)
-		return err
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func TestProbesPassUnderAPause(t *testing.T) {
 				go func() { ended <- r.Run(t.Context()) }()
 				t.Cleanup(func() { <-ended })
 				for range 7 {
-					enqueueMessages(t, ob, outbox.Message{Topic: "t", Type: "x"})
+					uitest.Put(t, ob, outbox.Message{Topic: "t", Type: "x"})
 					time.Sleep(time.Minute)
 					for _, path := range []string{"/readyz", "/healthz"} {
 						if code, body := ask(t, s, path); code != 200 {
