@@ -21,9 +21,7 @@ import (
 func TestConsumerOverview(t *testing.T) {
 	box, producer, event := uitest.NewBox(t, 2), uitest.NewBox(t, 2), uitest.Event(uuid.New())
 	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
-	if text := c.get("/"); strings.Contains(text, "eceiver") {
-		t.Errorf("an outbox without receivers shows a consumer:\n%s", text)
-	}
+	c.misses(c.get("/"), "eceiver")
 	stop := uitest.Receive(t, box, "east", uitest.Source{Bodies: []string{event, event, event, "?"}, Waiting: 1200})
 	uitest.Receive(t, box, "west", uitest.Source{Err: errors.New("<b>refused")})
 	c.awaits("/", "Consumer billing", `"in-broker">1,200<`, `"duplicates">2<`, `"undecodable">1<`, "will be handled next", "Nothing needs a person",

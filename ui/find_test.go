@@ -133,9 +133,7 @@ func TestErasedMessage(t *testing.T) {
 	for _, path := range []string{"/find?key=k", "/parked", "/parked/1"} {
 		text := c.get(path)
 		c.sees(text, "erased", "act/discard?id=")
-		if strings.Contains(text, "act/requeue?id=") || strings.Contains(text, "not a JSON object") {
-			t.Errorf("%s offers to requeue the erased message, or calls its headers invalid:\n%s", path, text)
-		}
+		c.misses(text, "act/requeue?id=", "not a JSON object")
 	}
 }
 
@@ -145,9 +143,8 @@ func TestDiscardReady(t *testing.T) {
 	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	for _, path := range []string{"/find?key=k", "/parked?id=" + id} {
 		text := c.get(path)
-		if c.sees(text, "/act/discard?id="+id+"&amp;state=ready"); strings.Contains(text, "act/requeue") {
-			t.Errorf("%s offers to requeue a ready message", path)
-		}
+		c.sees(text, "/act/discard?id="+id+"&amp;state=ready")
+		c.misses(text, "act/requeue")
 	}
 	if status, _, _ := c.ask(http.MethodGet, "/act/requeue?state=ready", ""); status != http.StatusBadRequest {
 		t.Errorf("a requeue of ready messages has status %d, want 400", status)

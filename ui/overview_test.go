@@ -22,11 +22,7 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 	shows := func(want ...string) string {
 		t.Helper()
 		text := c.get("/")
-		for _, w := range want {
-			if !strings.Contains(text, w) {
-				t.Fatalf("the page lacks %q:\n%s", w, text)
-			}
-		}
+		c.sees(text, want...)
 		return text
 	}
 	shows("No relay sends", "No published message", "schema version 7 in", "o.db", "Nothing needs a person")
@@ -56,9 +52,7 @@ func TestOverviewShowsRelaysAndSchema(t *testing.T) {
 		{"DROP TABLE outbox_relay", "no list of relays"},
 		{"DELETE FROM outbox_lane", "Problem: "},
 	} {
-		if _, err := box.DB().ExecContext(t.Context(), step[0]); err != nil {
-			t.Fatal(err)
-		}
+		execute(t, box, step[0])
 		if strings.Contains(shows(step[1]), "Nothing needs a person") {
 			t.Errorf("the page reports no problem after %s", step[0])
 		}
@@ -69,9 +63,7 @@ func TestPagesNameALateTopic(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Put(t, box, outbox.Message{Topic: "<a>&b", Type: "x"})
 	uitest.Drain(t, box, func(relay.Message) error { return errors.New("refused") })
-	if _, err := box.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET created_at = created_at - 86400000000, parked_at = parked_at - 86400000000"); err != nil {
-		t.Fatal(err)
-	}
+	execute(t, box, "UPDATE outbox_parked SET created_at = created_at - 86400000000, parked_at = parked_at - 86400000000")
 	const want = "The oldest message (retry, topic &#34;&lt;a&gt;&amp;b&#34;) has waited for 1 d; see `outbox parked --state retry`"
 	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 	c.sees(c.get("/"), want, "<dd>1 d</dd>", "in topic &lt;a&gt;&amp;b", `href="/parked?state=retry&amp;topic=%3Ca%3E%26b"`)
@@ -82,9 +74,7 @@ func TestPagesNameALateTopic(t *testing.T) {
 func TestPagesWarnOfAWrongHash(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	id := uitest.Put(t, box, outbox.Message{Topic: "<orders>", Key: "k", Type: "x"})[0]
-	if _, err := box.DB().ExecContext(t.Context(), "UPDATE outbox SET lane = 0, key_hash = 0"); err != nil {
-		t.Fatal(err)
-	}
+	execute(t, box, "UPDATE outbox SET lane = 0, key_hash = 0")
 	uitest.Drain(t, box, func(relay.Message) error { return nil })
 	want := []string{"Warning: a relay found a wrong key_hash", id.String(), "&lt;orders&gt;", "docs/producers.md"}
 	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
@@ -101,9 +91,8 @@ func TestOverviewBesideALongWriter(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback() }()
-	if text := (client{T: t, page: uitest.NewPage(t, box, ui.Config{})}).get("/"); !strings.Contains(text, "<h1>Overview</h1>") {
-		t.Errorf("the page lacks the heading Overview:\n%s", text)
-	}
+	c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
+	c.sees(c.get("/"), "<h1>Overview</h1>")
 }
 
 // hurried is an engine whose counts time out if their limit is above ten.

@@ -323,11 +323,7 @@ func TestConfirm(t *testing.T) {
 	c := client{t, page, "jo"}
 
 	order, text := c.order("requeue", "topic=orders")
-	for _, want := range []string{"Requeue 3 messages?", "outbox requeue --topic orders --state dead --limit 3"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the confirmation lacks %q:\n%s", want, text)
-		}
-	}
+	c.sees(text, "Requeue 3 messages?", "outbox requeue --topic orders --state dead --limit 3")
 	refused := func(what string, want int, status int, text string) {
 		t.Helper()
 		if status != want || dead(t, box) < 3 {
@@ -336,9 +332,7 @@ func TestConfirm(t *testing.T) {
 	}
 	status, _, text := c.confirm("requeue", order, " \r\n ")
 	refused("no reason", 422, status, text)
-	if !strings.Contains(text, "Say why") || !strings.Contains(text, order) || !strings.Contains(text, "Requeue 3 messages?") {
-		t.Errorf("without a reason, the page does not ask again to confirm the same order:\n%s", text)
-	}
+	c.sees(text, "Say why", order, "Requeue 3 messages?") // it asks again, for the same order
 	status, _, text = c.confirm("requeue", order, strings.Repeat("ü", 501))
 	refused("a long reason", 422, status, text)
 	status, _, text = c.confirm("discard", order, "why")
@@ -355,9 +349,7 @@ func TestConfirm(t *testing.T) {
 	if status != http.StatusSeeOther || h.Get("Location") != "/audit?done" || dead(t, box) != 1 {
 		t.Errorf("the confirmation returned status %d and Location %q, and %d messages are dead; want 303, /audit?done and 1", status, h.Get("Location"), dead(t, box))
 	}
-	if text := c.get("/audit?done"); !strings.Contains(text, "the queue is there &lt;now&gt;") || !strings.Contains(text, `role="status"`) {
-		t.Errorf("the audit page lacks the escaped reason or the status message:\n%s", text)
-	}
+	c.sees(c.get("/audit?done"), "the queue is there &lt;now&gt;", `role="status"`)
 	if status, _, _ := c.confirm("requeue", order, "again"); status != http.StatusConflict {
 		t.Errorf("a second confirmation returned status %d, want 409", status)
 	}
@@ -457,9 +449,7 @@ func TestHostileText(t *testing.T) {
 			t.Errorf("%s has %d scripts, want at most one on the overview and none elsewhere", path, scripts)
 		}
 	}
-	if text := c.get(one); !strings.Contains(text, `\u{202e}gnp.exe\u{1b}[31m`) {
-		t.Errorf("the text direction character is not made visible:\n%s", text)
-	}
+	c.sees(c.get(one), `\u{202e}gnp.exe\u{1b}[31m`)
 }
 
 // A payload is hidden until requested, and then shown in a suitable format and truncated.
@@ -471,12 +461,8 @@ func TestPayload(t *testing.T) {
 	if text := c.get("/parked/1"); strings.Contains(text, "visa") || !strings.Contains(text, "15 bytes, hidden") {
 		t.Errorf("the payload is shown without a request:\n%s", text)
 	}
-	if text := c.get("/parked"); strings.Contains(text, "visa") {
-		t.Error("the list shows payloads")
-	}
-	if text := c.get("/parked/1?payload=1"); !strings.Contains(text, "&#34;card&#34;: &#34;visa&#34;") {
-		t.Errorf("the payload is not shown when asked for:\n%s", text)
-	}
+	c.misses(c.get("/parked"), "visa")
+	c.sees(c.get("/parked/1?payload=1"), "&#34;card&#34;: &#34;visa&#34;")
 	large := strings.Repeat("ä", 40<<10)
 	for name, p := range map[string]struct {
 		payload    string
@@ -571,9 +557,7 @@ func TestPages(t *testing.T) {
 	if status, _, _ := c.ask(http.MethodGet, "/parked", ""); status != http.StatusNotFound {
 		t.Errorf("a request outside the page's path got status %d, want 404", status)
 	}
-	if text := c.get("/deep/down/parked"); !strings.Contains(text, ">60</a>") {
-		t.Errorf("the reasons are not grouped:\n%s", text)
-	}
+	c.sees(c.get("/deep/down/parked"), ">60</a>")
 }
 
 // A search for an id that is not parked shows its state.
@@ -584,18 +568,11 @@ func TestElsewhere(t *testing.T) {
 	ready := uitest.Put(t, box, message("b"))[0].String()
 	c := client{t, uitest.NewPage(t, box, ui.Config{}), ""}
 	text := c.get("/parked?id=" + done + "+" + ready)
-	for _, want := range []string{
+	c.sees(text,
 		"Nothing is parked that matches",
-		done + `</span> is <span class="badge published">published</span> for`,
-		ready + `</span> is <span class="badge ready">ready</span> for`,
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the page lacks %q:\n%s", want, text)
-		}
-	}
-	if text := c.get("/parked?id=" + uuid.NewString()); strings.Contains(text, "elsewhere") {
-		t.Errorf("the search found an unused id:\n%s", text)
-	}
+		done+`</span> is <span class="badge published">published</span> for`,
+		ready+`</span> is <span class="badge ready">ready</span> for`)
+	c.misses(c.get("/parked?id="+uuid.NewString()), "elsewhere")
 }
 
 // The overview shows the counts and findings.
@@ -603,9 +580,7 @@ func TestOverview(t *testing.T) {
 	box := uitest.NewBox(t, 3)
 	page := uitest.NewPage(t, box, ui.Config{})
 	c := client{t, page, ""}
-	if text := c.get("/"); !strings.Contains(text, "Nothing needs a person") {
-		t.Errorf("the overview of an empty outbox does not say that nothing needs a person:\n%s", text)
-	}
+	c.sees(c.get("/"), "Nothing needs a person")
 	uitest.Put(t, box, message("a"), message("a"))
 	uitest.Drain(t, box, uitest.Refuse("no"))
 	if _, ok, err := box.Store().Claim(t.Context(), box.DB(), 1, "relay <1>", 100*time.Hour+30*time.Minute); !ok || err != nil {
@@ -614,11 +589,7 @@ func TestOverview(t *testing.T) {
 	page = uitest.NewPage(t, box, ui.Config{})
 	c.page = page
 	text := c.get("/")
-	for _, want := range []string{"1 message is dead and needs a person", "relay &lt;1&gt;", "4 d 4 h", "behind 1 blocked keys", "All 3 lanes"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the overview lacks %q:\n%s", want, text)
-		}
-	}
+	c.sees(text, "1 message is dead and needs a person", "relay &lt;1&gt;", "4 d 4 h", "behind 1 blocked keys", "All 3 lanes")
 }
 
 // The page explains an unreachable database without showing secrets.
