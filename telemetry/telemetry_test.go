@@ -50,7 +50,7 @@ func (m *metrics) read() (map[string]float64, error) {
 			name := func(set attribute.Set) string {
 				var list []string
 				for _, kv := range set.ToSlice() {
-					list = append(list, string(kv.Key)+"="+kv.Value.Emit())
+					list = append(list, string(kv.Key)+"="+kv.Value.String())
 				}
 				return one.Name + "{" + strings.Join(list, ",") + "}"
 			}

@@ -156,5 +156,5 @@ func (l *googleLogin) find(ctx context.Context) (*google.Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	return google.CredentialsFromJSON(ctx, []byte(text), googleScopes...)
+	return google.CredentialsFromJSON(ctx, []byte(text), googleScopes...) //nolint:staticcheck // deprecated for untrusted files; this is the operator's own, of any type
 }
