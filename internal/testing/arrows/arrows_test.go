@@ -41,6 +41,7 @@ var rules = []rule{
 	{folder: "internal/harness/freezewatch", own: []string{"relay"}},
 	{folder: "internal/once", own: []string{".", "dialect", "internal"}},
 	{folder: "internal/harness/scenario"},
+	{folder: "internal/harness/child"},
 	{folder: "internal/harness/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/optional", own: []string{"dialect"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},

@@ -1,0 +1,113 @@
+//go:build unix
+
+package child
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// talk runs a script, and returns the numbers that it prints.
+func talk(t *testing.T, script string) (*Process, chan int) {
+	t.Helper()
+	heard := make(chan int, 10)
+	p, err := Talk("it", exec.CommandContext(t.Context(), "sh", "-c", script), func(n int) { heard <- n })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Kill)
+	return p, heard
+}
+
+func TestEnds(t *testing.T) {
+	// The script exits with the code that it reads.
+	const script = `echo oops >&2; echo 1; read code; exit $code`
+	for _, c := range []struct {
+		name             string
+		end              func(p *Process)
+		code             int
+		wait, unexpected string
+	}{
+		{"succeeds", func(p *Process) { p.Send(0) }, 0, "<nil>", "it ended by itself: exit status 0: oops"},
+		{"fails", func(p *Process) { p.Send(3) }, 3, "it failed: exit status 3: oops", "it ended by itself: exit status 3: oops"},
+		{"expected", func(p *Process) { p.Expect(); p.Send(3) }, 3, "it failed: exit status 3: oops", "<nil>"},
+		{"killed too late", func(p *Process) { p.Send(3); <-p.Done(); p.Kill() }, 3, "<nil>", "it ended by itself: exit status 3: oops"},
+		{"killed", (*Process).Kill, -1, "<nil>", "<nil>"},
+		{"stopped", func(p *Process) { p.Stop(syscall.SIGTERM) }, -1, "it failed: signal: terminated: oops", "<nil>"},
+		{"stopped in a pause", func(p *Process) { _, _ = p.Pause(), p.Pause(); p.Stop(syscall.SIGTERM) }, -1, "it failed: signal: terminated: oops", "<nil>"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, heard := talk(t, script)
+			during, cancel := p.During(t.Context())
+			defer cancel(nil)
+			if <-heard; p.Ended() || p.Unexpected() != nil || during.Err() != nil {
+				t.Fatal("a running process counts as ended")
+			}
+			c.end(p)
+			wait := fmt.Sprint(p.WaitFor(time.Minute))
+			if unexpected := fmt.Sprint(p.Unexpected()); wait != c.wait || unexpected != c.unexpected || p.ExitCode() != c.code {
+				t.Errorf("got %q, %q and code %d, want %q, %q and code %d", wait, unexpected, p.ExitCode(), c.wait, c.unexpected, c.code)
+			}
+			if <-during.Done(); !strings.HasSuffix(context.Cause(during).Error(), ": oops") {
+				t.Errorf("the context ended with %q, want the log", context.Cause(during))
+			}
+		})
+	}
+}
+
+func TestWaitForKills(t *testing.T) {
+	p, _ := talk(t, "read never")
+	if err := p.WaitFor(time.Millisecond); !p.Ended() || !strings.Contains(fmt.Sprint(err), "did not stop within 1ms") {
+		t.Errorf("WaitFor = %v, want a timeout and an ended process", err)
+	}
+}
+
+func TestHearsAllWholeLines(t *testing.T) {
+	p, heard := talk(t, `echo 1; echo 2; printf '"torn'`)
+	if err := p.Wait(); err != nil || len(heard) != 2 {
+		t.Errorf("got %d lines and %v, want 2 and no error", len(heard), err)
+	}
+}
+
+// A paused process does not read the line, so SIGKILL comes first.
+func TestPause(t *testing.T) {
+	p, heard := talk(t, `while read n; do echo $n; done`)
+	for _, err := range []error{p.Pause(), p.Resume()} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.Send(1)
+	<-heard
+	if err := p.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	p.Send(2)
+	time.Sleep(20 * time.Millisecond) // lets a process that is not paused answer
+	if p.Kill(); len(heard) > 0 {
+		t.Error("a paused process has answered")
+	}
+}
+
+func TestLogKeepsBothEnds(t *testing.T) {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", `printf 'first%100000s' last; printf . >&2`)
+	cmd.Stderr = &stderr
+	p, err := Start("it", cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = p.Wait()
+	log := p.Log()
+	if got := strings.Fields(strings.ReplaceAll(log, ".", "")); err != nil || fmt.Sprint(got) != "[first … last]" || len(log) > 3*kept {
+		t.Errorf("got %q in %d bytes and %v, want both ends", got, len(log), err)
+	}
+	if stderr.String() != "." {
+		t.Errorf("the caller's standard error got %q, want a dot", &stderr)
+	}
+}
