@@ -63,9 +63,10 @@ func (t *trial) spawnProducer(commit bool, messages ...outbox.Message) {
 	case <-t.ctx.Done():
 		t.fail("the producer did not end")
 	}
-	if !c.killedItself() {
-		t.fail("the producer did not finish: %v: %s", c.status, c.errors())
+	if c.ExitCode() >= 0 { // a signal leaves no exit code
+		t.fail("the producer did not finish: %s", c.failure())
 	}
+	c.kill() // marks its death as intended
 	if commit {
 		t.record(committed, messages...)
 	} else {

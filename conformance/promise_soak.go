@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/relay"
@@ -121,7 +122,7 @@ type soak struct {
 	faults map[string]int
 	// inProcess holds the relays in this process. children holds the relays in child processes.
 	inProcess []*process
-	children  []*child
+	children  []*childProcess
 	replayed  map[uuid.UUID]bool
 }
 
@@ -155,7 +156,7 @@ func (s *soak) newRelay() *process {
 }
 
 // newChild is newRelay in a process of its own.
-func (s *soak) newChild() *child {
+func (s *soak) newChild() *childProcess {
 	with := childWith{config: tightLimits}
 	if s.proxy != nil && s.target.Network.Source != nil {
 		with.source = s.target.Network.Source(s.proxy.Addr())
@@ -194,7 +195,7 @@ func (s *soak) events() []event {
 	}
 	if len(s.children) > 0 {
 		all = append(all, event{"process killed", s.killChild}, event{"process killed", s.killChild})
-		if canPause {
+		if child.CanPause {
 			all = append(all, event{"process paused", s.pauseChild}, event{"process paused", s.pauseChild})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
@@ -184,7 +185,7 @@ func (t *Target) offer(need Need) offer {
 	case Children:
 		return offer{t.Source != "", "it needs child processes", "Target.Source"}
 	case Pausing:
-		return offer{canPause, "this system cannot pause a process", "Unix"}
+		return offer{child.CanPause, "this system cannot pause a process", "Unix"}
 	case Networked:
 		return offer{t.Network != nil, "it puts a proxy before the server", "Target.Network"}
 	case Restart:

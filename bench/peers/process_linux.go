@@ -1,9 +1,6 @@
 package main
 
-import (
-	"os"
-	"syscall"
-)
+import "syscall"
 
 // detached keeps Ctrl-C from a process, since the clean-up still needs it. The process ends with this one.
 func detached() *syscall.SysProcAttr {
@@ -11,4 +8,4 @@ func detached() *syscall.SysProcAttr {
 }
 
 // killGroup kills a detached process and its children.
-func killGroup(p *os.Process) error { return syscall.Kill(-p.Pid, syscall.SIGKILL) }
+func killGroup(pid int) { _ = syscall.Kill(-pid, syscall.SIGKILL) } // it may just have ended

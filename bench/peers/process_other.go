@@ -2,11 +2,8 @@
 
 package main
 
-import (
-	"os"
-	"syscall"
-)
+import "syscall"
 
 func detached() *syscall.SysProcAttr { return nil }
 
-func killGroup(p *os.Process) error { return p.Kill() }
+func killGroup(int) {}

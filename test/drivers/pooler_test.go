@@ -19,11 +19,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
-	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/pgtest"
+	"github.com/outbox-suite/outbox/internal/testing/proctest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/postgres"
 )
@@ -67,35 +68,24 @@ ignore_startup_parameters = extra_float_digits
 	}
 
 	cmd := exec.CommandContext(t.Context(), binary, "-q", config)
-	var log strings.Builder
-	cmd.Stderr = &log
 	if os.Getuid() == 0 { // pgbouncer refuses to run as root
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: nobody(t, dir, config)}
 	}
-	if err := cmd.Start(); err != nil {
+	p, err := child.Start("PgBouncer", cmd)
+	if err != nil {
 		t.Fatal(err)
 	}
-	exited := make(chan struct{})
-	go func() {
-		_ = cmd.Wait()
-		close(exited)
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-exited
-	})
-	await.NoError(t, "PgBouncer to listen", func(ctx context.Context) error {
-		select {
-		case <-exited:
-			t.Fatalf("PgBouncer has ended: %s", log.String())
-		default:
-		}
+	t.Cleanup(p.Kill)
+	err = proctest.Await(t.Context(), p, func(ctx context.Context) error {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", freeport.Address(listen))
 		if err != nil {
 			return err
 		}
 		return c.Close()
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	u.Host = freeport.Address(listen)
 	return dsns.With(u.String(), "sslmode", "disable")
 }

@@ -1,7 +1,6 @@
 package endtoend
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,10 +8,10 @@ import (
 	"os"
 	"os/exec"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/child"
 )
 
 // Producers, relays and consumers run as child processes so they can be killed.
@@ -54,8 +53,15 @@ type report struct {
 	Text string
 }
 
-// These are the commands that a parent may send to its child, in addition to stop and a job.
+// command is a line from a parent to its child. It has a word or a job.
+type command struct {
+	Word string
+	Job  *job
+}
+
+// These are the words of commands.
 const (
+	tellStop        = "stop"         // end gracefully
 	tellDie         = "die"          // kill yourself at the next critical point
 	tellDieStoring  = "die storing"  // the same, after a receiver's commit
 	tellDieHandling = "die handling" // the same, before a handler's commit
@@ -91,24 +97,24 @@ func (p *parent) take(word string) bool {
 
 // listen returns when the parent says stop. If the parent is gone, the process exits.
 func (p *parent) listen(in io.Reader) {
-	words := bufio.NewScanner(in)
-	for words.Scan() {
-		if words.Text() == "stop" {
+	for lines := json.NewDecoder(in); ; {
+		var c command
+		switch err := lines.Decode(&c); {
+		case err != nil:
+			os.Exit(1)
+		case c.Word == tellStop:
 			return
-		}
-		var j job
-		if json.Unmarshal(words.Bytes(), &j) == nil {
-			p.jobs <- j
+		case c.Job != nil:
+			p.jobs <- *c.Job
 			continue
 		}
 		p.mu.Lock()
-		if p.told[words.Text()] = true; words.Text() == tellLive {
+		if p.told[c.Word] = true; c.Word == tellLive {
 			clear(p.told)
 		}
 		p.mu.Unlock()
 		p.say("told", "", "")
 	}
-	os.Exit(1)
 }
 
 // dieIfTold kills the process if the parent has sent the command word.
@@ -154,123 +160,61 @@ func childMain(text string) error {
 	return fmt.Errorf("there is no role %q", s.Role)
 }
 
-// child is the parent's handle on a child process.
-type child struct {
-	spec
-	cmd  *exec.Cmd
-	in   io.WriteCloser
-	gone chan struct{} // closed when the process has exited and all its reports are read
-	err  error         // the exit error; valid once gone is closed
+// part is the parent's handle on a child process.
+type part struct {
+	*child.Process
 
 	mu   sync.Mutex
 	said map[string]int // counts of its reports, by kind
-	why  chan struct{}  // closed when its exit is expected
 }
 
 // spawn starts a child process and returns when it is ready. heard is called for each report from the child.
-func spawn(tb testing.TB, s spec, heard func(c *child, r report)) (*child, error) {
-	tb.Helper()
+func spawn(s spec, heard func(from spec, r report)) (*part, error) {
 	text, err := json.Marshal(s)
 	if err != nil {
 		return nil, err
 	}
-	c := &child{spec: s, gone: make(chan struct{}), said: make(map[string]int), why: make(chan struct{})}
-	c.cmd = exec.CommandContext(context.Background(), os.Args[0]) // it is ended by kill or stop
-	c.cmd.Env = append(os.Environ(), envChild+"="+string(text))
-	c.cmd.Stderr = os.Stderr
-	if c.in, err = c.cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	out, err := c.cmd.StdoutPipe()
+	cmd := exec.CommandContext(context.Background(), os.Args[0]) // it is ended by Kill or stop
+	cmd.Env, cmd.Stderr = append(os.Environ(), envChild+"="+string(text)), os.Stderr
+	c, ready := &part{said: make(map[string]int)}, make(chan struct{})
+	c.Process, err = child.Talk(s.Name, cmd, func(r report) {
+		c.mu.Lock()
+		c.said[r.Kind]++
+		c.mu.Unlock()
+		if r.Kind == "ready" {
+			close(ready)
+		} else if r.Kind != "told" {
+			heard(s, r)
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
-	if err := c.cmd.Start(); err != nil {
-		return nil, err
-	}
-	ready := make(chan struct{})
-	go func() {
-		lines := json.NewDecoder(bufio.NewReader(out))
-		for {
-			var r report
-			if err := lines.Decode(&r); err != nil {
-				break // the child exited, perhaps in the middle of a line
-			}
-			c.mu.Lock()
-			c.said[r.Kind]++
-			c.mu.Unlock()
-			if r.Kind == "ready" {
-				close(ready)
-			} else if r.Kind != "told" {
-				heard(c, r)
-			}
-		}
-		c.err = c.cmd.Wait()
-		close(c.gone)
-	}()
 	select {
 	case <-ready:
 		return c, nil
-	case <-c.gone:
-		return nil, fmt.Errorf("%s %s ended at its start: %w", s.Role, s.Name, c.err)
+	case <-c.Done():
+		return nil, fmt.Errorf("at its start, %w", c.Unexpected())
 	}
 }
 
-func (c *child) count(kind string) int {
+func (c *part) count(kind string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.said[kind]
 }
 
-func (c *child) tell(word string) { _, _ = fmt.Fprintln(c.in, word) }
-
 // order tells the child a word, and waits until it has read it or has ended.
-func (c *child) order(word string) {
+func (c *part) order(word string) {
 	n := c.count("told")
-	for c.tell(word); c.count("told") == n && !ended(c); {
+	for c.Send(command{Word: word}); c.count("told") == n && !c.Ended(); {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// killed reports whether a signal ended the child, which must be gone.
-func (c *child) killed() bool { return !c.cmd.ProcessState.Exited() }
-
-// alive reports whether the child is running. It returns an error if the child has exited unexpectedly.
-func (c *child) alive() (bool, error) {
-	select {
-	case <-c.gone:
-	default:
-		return true, nil
-	}
-	select {
-	case <-c.why:
-		return false, nil
-	default:
-		return false, fmt.Errorf("%s %s ended by itself: %w", c.Role, c.Name, c.err)
-	}
-}
-
-// expectEnd marks the child's exit as expected.
-func (c *child) expectEnd() {
-	select {
-	case <-c.why:
-	default:
-		close(c.why)
-	}
-}
-
-// kill sends SIGKILL and waits for the process to exit.
-func (c *child) kill() {
-	c.expectEnd()
-	_ = c.cmd.Process.Kill() // it may have ended
-	<-c.gone
-	_ = c.in.Close()
-}
-
 // stop ends the child gracefully.
-func (c *child) stop() error {
-	c.expectEnd()
-	c.tell("stop")
-	<-c.gone
-	return c.err
+func (c *part) stop() error {
+	c.Expect()
+	c.Send(command{Word: tellStop})
+	return c.Wait()
 }

@@ -22,7 +22,7 @@ const instances = 2
 type flow struct {
 	*trial
 	incoming *outbox.Outbox // the consumer's
-	parts    map[string]*[instances]*child
+	parts    map[string]*[instances]*part
 	poisons  map[uuid.UUID]poison
 	// waiting holds the poisoned messages and the committed ones behind them.
 	waiting map[string]bool
@@ -41,7 +41,7 @@ func newFlow(t *testing.T, from, to engine, b broker, s scale) *flow {
 	_, consumer, _ := to.databases(t)
 	f := &flow{
 		trial:   newTrial(t, from, b, shop, consumer, newPlan(seedOf(t), s)),
-		parts:   map[string]*[instances]*child{"producer": {}, "relay": {}, "service": {}},
+		parts:   map[string]*[instances]*part{"producer": {}, "relay": {}, "service": {}},
 		poisons: make(map[uuid.UUID]poison), waiting: make(map[string]bool), blocked: make(map[int]bool),
 		jobs: [instances]map[string]job{{}, {}},
 	}
@@ -59,7 +59,7 @@ func (f *flow) run() *findings {
 	if f.broker.launch == nil {
 		f.url = f.billingEngine.name + " " + f.billingDSN
 	}
-	defer f.eachChild((*child).kill)
+	defer f.eachChild((*part).Kill)
 	f.keep(instances)
 
 	complete := f.phase("before the faults", f.plan.before) && f.poison()
@@ -78,7 +78,7 @@ func (f *flow) run() *findings {
 	if !f.cure() {
 		f.logState()
 	}
-	f.eachChild(func(c *child) { f.must(c.stop()) })
+	f.eachChild(func(c *part) { f.must(c.stop()) })
 	return check(f.evidence(true))
 }
 
@@ -106,7 +106,7 @@ func (f *flow) logState() {
 	f.Logf("producer: %+v\nconsumer: %+v\nreceivers: %+v, %v\n%d messages should wait", f.stats(f.shop), f.stats(f.incoming), receivers, err, len(f.waiting))
 }
 
-func (f *flow) eachChild(do func(*child)) {
+func (f *flow) eachChild(do func(*part)) {
 	for _, slots := range f.parts {
 		for _, c := range slots {
 			if c != nil {
@@ -125,12 +125,11 @@ func (f *flow) keep(n int) {
 		for i, c := range slots {
 			switch {
 			case c == nil:
-			case !ended(c):
+			case !c.Ended():
 				running++
-			case !c.killed():
-				f.Fatalf("%s ended by itself: %v", c.Name, c.err)
+			case c.ExitCode() >= 0: // a signal leaves no exit code
+				f.Fatalf("%s ended with exit code %d: %s", c.Name, c.ExitCode(), c.Log())
 			default:
-				c.kill()
 				slots[i] = nil
 				f.kills++
 			}
@@ -154,7 +153,7 @@ func (f *flow) start(role string, slot int) {
 	if role == "service" {
 		s.Engine, s.DSN = f.billingEngine.name, f.billingDSN
 	}
-	c, err := spawn(f.T, s, f.heard)
+	c, err := spawn(s, f.heard)
 	f.must(err)
 	f.parts[role][slot] = c
 	if role == "producer" {
@@ -162,13 +161,13 @@ func (f *flow) start(role string, slot int) {
 		left := slices.Collect(maps.Values(f.jobs[slot]))
 		f.mu.Unlock()
 		for _, j := range left {
-			c.sendJob(j)
+			c.Send(command{Job: &j})
 		}
 	}
 }
 
 // heard records a report from a child.
-func (f *flow) heard(c *child, line report) {
+func (f *flow) heard(c spec, line report) {
 	switch line.Kind {
 	case "wrote":
 		f.mu.Lock()
@@ -208,7 +207,7 @@ func (f *flow) send(items []planned) (free []planned) {
 		f.mu.Lock()
 		f.jobs[i%instances][j.IDs[0].String()] = j
 		f.mu.Unlock()
-		f.parts["producer"][i%instances].sendJob(j)
+		f.parts["producer"][i%instances].Send(command{Job: &j})
 	}
 	return free
 }
@@ -342,7 +341,7 @@ func (f *flow) aim(what fault) (struck func() bool) {
 	}
 	f.keep(instances)
 	d := deaths[what]
-	targets, before := *f.parts[d.role], make(map[*child]int)
+	targets, before := *f.parts[d.role], make(map[*part]int)
 	for _, c := range targets {
 		if before[c] = c.count(d.after); d.word != "" {
 			c.order(d.word)
@@ -352,9 +351,9 @@ func (f *flow) aim(what fault) (struck func() bool) {
 		return f.await(func() bool {
 			for _, c := range targets {
 				if c.count(d.after) > before[c] {
-					c.kill()
+					c.Kill()
 				}
-				if ended(c) {
+				if c.Ended() {
 					for _, other := range targets {
 						other.order(tellLive)
 					}

@@ -3,7 +3,6 @@ package endtoend
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -69,12 +68,6 @@ func runProducer(ctx context.Context, p *parent, s spec) error {
 	}
 	writing.Wait()
 	return nil
-}
-
-// sendJob gives a job to a producer process.
-func (c *child) sendJob(j job) {
-	text, _ := json.Marshal(j) // a job always encodes
-	c.tell(string(text))
 }
 
 var (

@@ -49,8 +49,8 @@ type trial struct {
 	billing             *sql.DB
 	server              server
 	url                 string // the broker's URL
-	relays              []*child
-	consumer            *child
+	relays              []*part
+	consumer            *part
 	begun               int // the number of relays started, used to name them
 	began               time.Time
 
@@ -72,8 +72,7 @@ func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *t
 	}
 	r.tend = func() {
 		for _, c := range append(slices.Clone(r.relays), r.consumer) {
-			_, err := c.alive()
-			r.must(err)
+			r.must(c.Unexpected())
 		}
 	}
 	return r
@@ -89,7 +88,7 @@ func (r *trial) run() *findings {
 	r.startConsumer()
 	defer func() {
 		for _, c := range append(r.relays, r.consumer) {
-			c.kill()
+			c.Kill()
 		}
 	}()
 	complete := r.calm("before the faults", r.plan.before)
@@ -167,7 +166,7 @@ func (r *trial) must(err error) {
 func (r *trial) startRelay() {
 	r.Helper()
 	r.begun++
-	c, err := spawn(r.T, spec{
+	c, err := spawn(spec{
 		Role: "relay", Name: fmt.Sprintf("relay-%d", r.begun), Engine: r.engine.name, Broker: r.broker.name,
 		DSN: r.shopDSN, URL: r.url, Topic: r.topic, Batch: 20, Broken: r.broken,
 	}, r.heard)
@@ -177,7 +176,7 @@ func (r *trial) startRelay() {
 
 func (r *trial) startConsumer() {
 	r.Helper()
-	c, err := spawn(r.T, spec{
+	c, err := spawn(spec{
 		Role: "consumer", Name: "billing", Engine: r.engine.name, Broker: r.broker.name,
 		DSN: r.billingDSN, URL: r.url, Topic: r.topic, Broken: r.broken,
 	}, r.heard)
@@ -186,7 +185,7 @@ func (r *trial) startConsumer() {
 }
 
 // heard records a report from a relay or the consumer.
-func (r *trial) heard(c *child, line report) {
+func (r *trial) heard(c spec, line report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch line.Kind {
@@ -345,7 +344,7 @@ func (r *trial) begin(b blow) (heal func()) {
 		}
 	}
 	replaceConsumer := func() {
-		consumer.kill()
+		consumer.Kill()
 		r.startConsumer()
 	}
 	switch b.fault {
@@ -353,33 +352,33 @@ func (r *trial) begin(b blow) (heal func()) {
 		// The first relay to publish kills itself. The test then kills the other.
 		told := slices.Clone(r.relays)
 		for _, c := range told {
-			c.expectEnd()
+			c.Expect()
 			c.order(tellDie)
 		}
 		return func() {
-			await(func() bool { return slices.ContainsFunc(told, ended) })
+			await(func() bool { return slices.ContainsFunc(told, (*part).Ended) })
 			for _, c := range told {
 				r.replaceRelay(c)
 			}
 		}
 	case relayKilled:
-		before := make(map[*child]int)
+		before := make(map[*part]int)
 		for _, c := range r.relays {
 			before[c] = c.count("settled")
 		}
 		return func() {
 			victim := -1
 			await(func() bool {
-				victim = slices.IndexFunc(r.relays, func(c *child) bool { return c.count("settled") > before[c] })
+				victim = slices.IndexFunc(r.relays, func(c *part) bool { return c.count("settled") > before[c] })
 				return victim >= 0
 			})
 			r.replaceRelay(r.relays[max(victim, 0)])
 		}
 	case consumerDies:
-		consumer.expectEnd()
+		consumer.Expect()
 		consumer.order(tellDie)
 		return func() {
-			await(func() bool { return ended(consumer) })
+			await(func() bool { return consumer.Ended() })
 			replaceConsumer()
 		}
 	case consumerKilled:
@@ -415,16 +414,11 @@ func (r *trial) begin(b blow) (heal func()) {
 	}
 }
 
-func ended(c *child) bool {
-	alive, _ := c.alive()
-	return !alive
-}
-
 // replaceRelay kills a relay that may have ended, and starts another.
-func (r *trial) replaceRelay(c *child) {
+func (r *trial) replaceRelay(c *part) {
 	r.Helper()
-	c.kill()
-	r.relays = slices.DeleteFunc(r.relays, func(other *child) bool { return other == c })
+	c.Kill()
+	r.relays = slices.DeleteFunc(r.relays, func(other *part) bool { return other == c })
 	r.startRelay()
 }
 

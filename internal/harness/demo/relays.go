@@ -1,18 +1,20 @@
 package demo
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/harness/child"
 )
 
 // lease is short, so that another relay soon takes over the killed relay's lanes. The publish timeout
@@ -22,20 +24,11 @@ const lease = 2 * time.Second
 // relays are the running relay processes.
 type relays struct {
 	*demo
-	running []*process
+	running []*child.Process
 	begun   int
 	killed  int
-}
-
-// process is one relay.
-type process struct {
-	name string
-	cmd  *exec.Cmd
-	log  string        // path of its standard error
-	done chan struct{} // closed when it has ended
-	err  error         // how it ended, valid after done
-
-	expected chan struct{} // closed before the demo stops or kills the process
+	// watching has a goroutine for each process, which closes its log.
+	watching sync.WaitGroup
 }
 
 // start starts another relay; fail is called if it ends by itself.
@@ -52,32 +45,24 @@ func (r *relays) start(ctx context.Context, fail context.CancelCauseFunc) error 
 func (r *relays) launch(ctx context.Context, fail context.CancelCauseFunc, environ []string, args ...string) error {
 	r.begun++
 	name := fmt.Sprintf("relay-%d", r.begun)
-	p := &process{
-		name: name, log: filepath.Join(r.folder, name+".log"),
-		done: make(chan struct{}), expected: make(chan struct{}),
-	}
-	log, err := os.Create(p.log)
+	log, err := os.Create(filepath.Join(r.folder, name+".log"))
 	if err != nil {
 		return err
 	}
-	defer log.Close() //nolint:errcheck // the child has its own
 	//nolint:gosec // the program is this one
-	p.cmd = exec.CommandContext(ctx, r.Program, append([]string{"relay", "--owner", name, "--log-level", "warn"}, args...)...)
-	p.cmd.Stderr = log
-	p.cmd.Stdout = log
-	p.cmd.Env = slices.Concat(withoutOutboxVars(os.Environ()), r.Environ, environ)
-	if err := p.cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w", name, err)
+	cmd := exec.CommandContext(ctx, r.Program, append([]string{"relay", "--owner", name, "--log-level", "warn"}, args...)...)
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Env = slices.Concat(withoutOutboxVars(os.Environ()), r.Environ, environ)
+	p, err := child.Start(name, cmd)
+	if err != nil {
+		return errors.Join(err, log.Close())
 	}
-	go func() {
-		p.err = p.cmd.Wait()
-		close(p.done)
-		select {
-		case <-p.expected:
-		default:
-			fail(fmt.Errorf("%s ended by itself: %w", name, p.failure()))
+	r.watching.Go(func() {
+		<-p.Done()
+		if err := errors.Join(p.Unexpected(), log.Close()); err != nil {
+			fail(err)
 		}
-	}()
+	})
 	r.running = append(r.running, p)
 	return nil
 }
@@ -93,31 +78,21 @@ func withoutOutboxVars(environ []string) []string {
 	return rest
 }
 
-// failure returns the process's exit status and last output as an error.
-func (p *process) failure() error {
-	err := p.err
-	if err == nil {
-		err = errors.New("exit status 0")
+// interrupted reports whether err says that the interrupt signal ended a relay while it was still
+// starting. The relay that replaces the killed one may not be up before the work is done.
+func interrupted(err error) bool {
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) {
+		return false
 	}
-	text, readErr := os.ReadFile(p.log)
-	if readErr != nil || len(text) == 0 {
-		return err
-	}
-	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	return fmt.Errorf("%w: %s", err, bytes.Join(lines[max(0, len(lines)-3):], []byte(" | ")))
-}
-
-// interrupted reports whether the interrupt signal ended the process while it was still starting. The
-// relay that replaces the killed one may not be up before the work is done.
-func (p *process) interrupted() bool {
-	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	status, ok := exit.Sys().(syscall.WaitStatus)
 	return ok && (status.Signal() == syscall.SIGINT || status.ExitStatus() == 128+int(syscall.SIGINT))
 }
 
 func (r *relays) names() []string {
 	var names []string
 	for _, p := range r.running {
-		names = append(names, p.name)
+		names = append(names, p.Name)
 	}
 	return names
 }
@@ -125,63 +100,38 @@ func (r *relays) names() []string {
 // killOne kills a relay without a warning and returns how many lanes it left
 // behind.
 func (r *relays) killOne(ctx context.Context, name string) (lanes int, err error) {
-	for i, p := range r.running {
-		if p.name != name {
-			continue
-		}
-		r.running = append(r.running[:i:i], r.running[i+1:]...)
-		close(p.expected)
-		if err := p.cmd.Process.Kill(); err != nil {
-			return 0, fmt.Errorf("kill %s: %w", name, err)
-		}
-		<-p.done
-		if p.err == nil {
-			return 0, fmt.Errorf("kill %s: it exited normally instead", name)
-		}
-		r.killed++
-		return r.lanesOf(ctx, name)
+	i := slices.Index(r.names(), name)
+	if i < 0 || r.running[i].Ended() {
+		return 0, fmt.Errorf("kill %s: it does not run", name)
 	}
-	return 0, fmt.Errorf("kill %s: it does not run", name)
+	p := r.running[i]
+	r.running = slices.Delete(r.running, i, i+1)
+	if p.Kill(); p.ExitCode() == 0 {
+		return 0, fmt.Errorf("kill %s: it exited normally instead", name)
+	}
+	r.killed++
+	return r.lanesOf(ctx, name)
 }
 
 // stop stops the relays gracefully.
 func (r *relays) stop() error {
+	for _, p := range r.running {
+		p.Stop(os.Interrupt)
+	}
 	var errs []error
 	for _, p := range r.running {
-		close(p.expected)
-		signal := os.Interrupt
-		if runtime.GOOS == "windows" {
-			signal = os.Kill // the only signal available
-		}
-		if err := p.cmd.Process.Signal(signal); err != nil {
-			errs = append(errs, fmt.Errorf("stop %s: %w", p.name, err))
+		if err := p.WaitFor(patience); !interrupted(err) {
+			errs = append(errs, cmp.Or(p.Unexpected(), err))
 		}
 	}
-	for _, p := range r.running {
-		select {
-		case <-p.done:
-			if p.err != nil && !p.interrupted() && runtime.GOOS != "windows" {
-				errs = append(errs, fmt.Errorf("%s did not stop cleanly: %w", p.name, p.failure()))
-			}
-		case <-time.After(patience):
-			errs = append(errs, fmt.Errorf("%s did not stop within %v", p.name, patience))
-		}
-	}
-	if len(errs) == 0 {
-		r.running = nil
-	}
+	r.running = nil
 	return errors.Join(errs...)
 }
 
 // kill ends the remaining processes.
 func (r *relays) kill() {
 	for _, p := range r.running {
-		select {
-		case <-p.expected:
-		default:
-			close(p.expected)
-		}
-		_ = p.cmd.Process.Kill() // it may have ended
-		<-p.done
+		p.Kill()
 	}
+	r.watching.Wait()
 }

@@ -135,8 +135,8 @@ func Start(tb testing.TB) *Server {
 	port := freeport.For(tb)
 	direct := NewClient(freeport.Address(port))
 	moto := proctest.Process{
-		// The log goes to standard output, which only a failed start prints.
-		Args: []string{"sh", "-c", `exec "$@" 2>&1`, "sh", path, "serve", strconv.Itoa(port)},
+		Args:  []string{path, "serve", strconv.Itoa(port)},
+		Quiet: true,
 		Ready: func(ctx context.Context) error {
 			_, err := direct.SQS.ListQueues(ctx, nil)
 			return err

@@ -74,8 +74,8 @@ func StartCluster(tb testing.TB, size int, settings ...string) []*Server {
 	errs := make([]error, size)
 	for id, s := range all {
 		listeners := fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.Address, controllers[id])
-		// The log goes to standard output, which only a failed start prints.
-		s.Args = slices.Concat([]string{"sh", "-c", `exec "$@" 2>&1`, "sh", script, "serve", s.dir, fmt.Sprint("node.id=", id), listeners}, common)
+		s.Quiet = true
+		s.Args = slices.Concat([]string{script, "serve", s.dir, fmt.Sprint("node.id=", id), listeners}, common)
 		for _, setting := range settings {
 			if more, ok := strings.CutPrefix(setting, "listeners="); ok {
 				setting = listeners + "," + more

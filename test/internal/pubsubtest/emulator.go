@@ -49,9 +49,10 @@ func Emulator(tb testing.TB) Endpoint {
 	port := freeport.For(tb)
 	e := Endpoint("http://" + freeport.Address(port))
 	process := &proctest.Process{
-		// Only a failed start prints the output. The options make Java start fast, and stop it from logging each request.
+		Quiet: true,
+		// The options make Java start fast, and stop it from logging each request.
 		Args: []string{
-			"sh", "-c", `exec "$@" 2>&1`, "sh", "java", "-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+			"java", "-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
 			"-Djava.util.logging.config.file=" + os.DevNull, "-jar", jar, "--host=127.0.0.1", fmt.Sprint("--port=", port),
 		},
 		Ready: func(ctx context.Context) error { return e.Do(ctx, http.MethodGet, "topics", nil, nil) },

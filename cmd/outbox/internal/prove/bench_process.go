@@ -3,13 +3,13 @@ package prove
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench"
+	"github.com/outbox-suite/outbox/internal/harness/child"
 )
 
 // relayProcess starts this program as a relay that discards messages. It passes the DSN in the
@@ -25,46 +25,38 @@ func relayProcess(dsn string) func(ctx context.Context, prefix string, lanes int
 			"--batch", "1000", "--retention", "0", "--poll-max", bench.PollMax.String(), "--log-level", "debug")
 		c.Env = append(os.Environ(), "OUTBOX_DSN="+dsn)
 		polled := make(chan struct{})
-		said := relayLog{polled: polled}
-		c.Stderr = &said
+		c.Stderr = &relayLog{polled: polled}
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 		c.WaitDelay = 10 * time.Second
-		if err := c.Start(); err != nil {
+		p, err := child.Start("a relay's process", c)
+		if err != nil {
 			cancel()
 			return bench.Process{}, err
 		}
 		ended := make(chan error, 1)
 		go func() {
-			_ = c.Wait()
-			if ctx.Err() == nil { // we did not stop it
-				ended <- fmt.Errorf("a relay's process ended by itself (%v): %s", c.ProcessState, said.last)
+			defer close(ended)
+			if <-p.Done(); ctx.Err() == nil { // we did not stop it
+				ended <- p.Unexpected()
 			}
-			close(ended)
 		}()
-		return bench.Process{Polled: polled, Ended: ended, Stop: func() {
-			cancel()
-			for range ended { //nolint:revive // waits for the process
-			}
-		}}, nil
+		return bench.Process{Polled: polled, Ended: ended, Stop: func() { cancel(); <-p.Done() }}, nil
 	}
 }
 
-// relayLog watches a relay's debug log, which has a few lines per batch.
+// relayLog watches a relay's debug log for the first poll.
 type relayLog struct {
 	polled chan<- struct{} // closed and set to nil at the first poll
-	last   []byte          // the tail of the log
+	before []byte          // the log until then
 }
 
 // Write implements [io.Writer].
 func (l *relayLog) Write(p []byte) (int, error) {
-	const enough = 4 << 10
-	l.last = append(l.last, p...)
-	if l.polled != nil && bytes.Contains(l.last, []byte("msg=polled")) {
-		close(l.polled)
-		l.polled = nil
-	}
-	if over := len(l.last) - enough; over > 0 {
-		l.last = append(l.last[:0], l.last[over:]...)
+	if l.polled != nil {
+		if l.before = append(l.before, p...); bytes.Contains(l.before, []byte("msg=polled")) {
+			close(l.polled)
+			*l = relayLog{}
+		}
 	}
 	return len(p), nil
 }

@@ -1,7 +1,6 @@
 package prove
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -26,8 +25,7 @@ func TestBenchRelayLog(t *testing.T) {
 	for range 1000 {
 		say("time=3 level=DEBUG msg=polled lanes=0\n")
 	}
-	say("the end")
-	if n := len(l.last); n > 4<<10 || !strings.HasSuffix(string(l.last), "the end") {
-		t.Errorf("the log's tail has %d bytes and ends in %s, want at most 4 KiB and the last text written", n, l.last[max(0, n-20):])
+	if len(l.before) > 0 {
+		t.Errorf("%d bytes of the log are kept after the first poll, want none", len(l.before))
 	}
 }
