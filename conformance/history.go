@@ -7,34 +7,27 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/expiry"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 	"github.com/outbox-suite/outbox/internal/reserved"
 )
 
 // fate is the outcome of the transaction that wrote a message, unless the message was withdrawn later.
-type fate int
+type fate = delivery.Fate
 
 const (
-	committed  fate = iota
-	rolledBack      // also for a message refused before anything was written
-	inDoubt         // the commit's outcome is not known: the message may exist or not
-	withdrawn       // it was committed, and then canceled, discarded or left to expire
+	committed  = delivery.Committed
+	rolledBack = delivery.RolledBack
+	inDoubt    = delivery.InDoubt
+	withdrawn  = delivery.Withdrawn // canceled, discarded or left to expire
 )
 
-// written is a message as its producer knows it.
-type written struct {
-	id       uuid.UUID
-	key      string
-	keyed    bool
-	revision int64 // its position among its key's messages, from 1
-	sum      [sha256.Size]byte
-	fate     fate
-}
+// written is a message as its producer knows it. Its content is its [sumOf].
+type written = delivery.Message[uuid.UUID]
 
 // accepted is a publish that the broker accepted.
 type accepted struct {
@@ -50,122 +43,30 @@ type accepted struct {
 	attempt  int
 }
 
-// findings lists the messages that break a promise, in one sentence each.
-type findings struct {
-	// lost lists messages that were committed but never accepted.
-	lost []string
-	// unexpected lists messages that were accepted but never committed, or withdrawn.
-	unexpected []string
-	// duplicated lists messages that were accepted more often than the faults explain.
-	duplicated []string
-	// disordered lists messages that were first published before an earlier revision of their key.
-	disordered []string
-	// altered lists messages whose accepted content differs from what was written.
-	altered []string
-	// recovered counts messages that were delivered after a commit with an unknown outcome. explained
-	// counts duplicates that a fault explains. Both are allowed.
-	recovered, explained int
+// String locates the publish in a failure text.
+func (a *accepted) String() string {
+	return fmt.Sprintf("relay %s, lane %d, epoch %d", a.relay, a.lane, a.epoch)
 }
 
-// broken lists what breaks a promise.
-func (f findings) broken() []string {
-	var all []string
-	for _, g := range []struct {
-		name string
-		list []string
-	}{
-		{"lost", f.lost},
-		{"unexpected", f.unexpected},
-		{"duplicated", f.duplicated},
-		{"out of order", f.disordered},
-		{"altered", f.altered},
-	} {
-		if len(g.list) > 0 {
-			const most = 3
-			text := strings.Join(g.list[:min(most, len(g.list))], "; ")
-			if len(g.list) > most {
-				text += "; …"
-			}
-			all = append(all, fmt.Sprintf("%d %s: %s", len(g.list), g.name, text))
-		}
-	}
-	return all
-}
-
-// judge compares the written messages with the accepted publishes, which must be in order.
-// mayRepeat is how many duplicates of each message the faults explain.
-func judge(wrote []written, took []accepted, mayRepeat map[uuid.UUID]int) findings {
-	var f findings
-	byID := make(map[uuid.UUID]*written, len(wrote))
-	for i := range wrote {
-		byID[wrote[i].id] = &wrote[i]
-	}
-	type publish struct {
-		id     uuid.UUID
-		replay int
-	}
-	times := make(map[publish]int, len(took))
-	seen := make(map[uuid.UUID]bool, len(took))
-	latest := make(map[string]*written) // each key's newest message published so far
+// history returns the messages written so far and the accepted publishes. A replay is no repeat.
+func (t *trial) history() delivery.History[uuid.UUID] {
+	took, mayRepeat := t.broker.history()
+	arrived := make([]delivery.Arrival[uuid.UUID], len(took))
 	for i := range took {
 		a := &took[i]
-		w := byID[a.id]
-		if w == nil || w.fate == rolledBack || w.fate == withdrawn {
-			why := "was never enqueued"
-			if w != nil {
-				why = map[fate]string{rolledBack: "was rolled back", withdrawn: "was canceled, discarded or expired"}[w.fate]
-			}
-			f.unexpected = append(f.unexpected, fmt.Sprintf("%v %s and was published by %s", a.id, why, a.relay))
-			continue
-		}
-		if a.sum != w.sum {
-			f.altered = append(f.altered, fmt.Sprintf("%s is not what was enqueued", w))
-		}
-		times[publish{a.id, a.replay}]++
-		if seen[a.id] {
-			continue
-		}
-		seen[a.id] = true
-		if w.fate == inDoubt {
-			f.recovered++
-		}
-		if !w.keyed {
-			continue
-		}
-		if before := latest[w.key]; before != nil && before.revision > w.revision {
-			f.disordered = append(f.disordered, fmt.Sprintf("%s came after revision %d (relay %s, lane %d, epoch %d)", w, before.revision, a.relay, a.lane, a.epoch))
-			continue
-		}
-		latest[w.key] = w
+		arrived[i] = delivery.Arrival[uuid.UUID]{ID: a.id, Content: a.sum, Round: int64(a.replay), Where: a}
 	}
-	repeated := make(map[uuid.UUID]int) // duplicates of the original and of its replays
-	for p, n := range times {
-		if n > 1 {
-			repeated[p.id] += n - 1
-		}
-	}
-	for id, n := range repeated {
-		if extra := n - mayRepeat[id]; extra > 0 {
-			f.duplicated = append(f.duplicated, fmt.Sprintf("%s was repeated %d times, %d more than faults explain", byID[id], n, extra))
-		} else {
-			f.explained += n
-		}
-	}
-	slices.Sort(f.duplicated)
-	for i := range wrote {
-		if w := &wrote[i]; w.fate == committed && !seen[w.id] {
-			f.lost = append(f.lost, w.String()+" was committed and never published")
-		}
-	}
-	return f
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// A scenario need not give the messages of a key distinct revisions.
+	return delivery.History[uuid.UUID]{Written: slices.Clone(t.wrote), Arrived: arrived, MayRepeat: mayRepeat, MayTie: true}
 }
 
-// String describes the message in a failure text.
-func (w *written) String() string {
-	if !w.keyed {
-		return w.id.String()
-	}
-	return fmt.Sprintf("%v (key %.40q, revision %d)", w.id, w.key, w.revision)
+// judge compares the messages written so far with the accepted publishes.
+func (t *trial) judge() delivery.Verdict {
+	v := t.history().Check()
+	v.Merge(delivery.Forbidden, delivery.Unexpected)
+	return v
 }
 
 // sumOf is a digest of everything that must be the same at every attempt.

@@ -2,78 +2,44 @@ package conformance
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/relay"
 )
 
+// Package delivery tests the rules. This test checks that they get what the producers and the broker saw.
 func TestJudge(t *testing.T) {
-	id := func(n byte) uuid.UUID { return uuid.UUID{15: n} }
-	wrote := func(n byte, key string, revision int64, f fate) written {
-		return written{id: id(n), key: key, keyed: key != "", revision: revision, fate: f}
+	tr := &trial{broker: newBroker()}
+	message := func(f fate, key string, revision int64) relay.Message {
+		m := outbox.Message{ID: uuid.New(), Key: key, Revision: revision}
+		tr.record(f, m)
+		return relay.Message{Message: m}
 	}
-	took := func(n byte) accepted { return accepted{id: id(n), relay: "r"} }
-	history := []written{
-		wrote(1, "a", 1, committed), wrote(2, "a", 2, committed), wrote(3, "b", 1, committed),
-		wrote(4, "", 0, committed), wrote(5, "b", 2, rolledBack), wrote(6, "c", 1, inDoubt), wrote(7, "", 0, withdrawn),
-	}
-	all := []accepted{took(1), took(2), took(3), took(4)}
-	altered := took(3)
-	altered.sum[0]++
-	replayed := took(1)
-	replayed.replay = 1
-	for _, c := range []struct {
-		name      string
-		took      []accepted
-		mayRepeat map[uuid.UUID]int
-		want      findings // only the lengths of its lists are compared
-	}{
-		{name: "everything once", took: all},
-		{name: "keys in any order", took: []accepted{took(4), took(3), took(1), took(2)}},
-		{name: "lost", took: all[1:], want: findings{lost: one}},
-		{name: "nothing published", want: findings{lost: make([]string, 4)}},
-		{name: "rolled back", took: append(slices.Clone(all), took(5)), want: findings{unexpected: one}},
-		{name: "withdrawn", took: append(slices.Clone(all), took(7)), want: findings{unexpected: one}},
-		{name: "never enqueued", took: append(slices.Clone(all), took(9)), want: findings{unexpected: one}},
-		{name: "in doubt and delivered", took: append(slices.Clone(all), took(6)), want: findings{recovered: 1}},
-		{name: "duplicated", took: append(slices.Clone(all), took(4)), want: findings{duplicated: one}},
-		{name: "duplicated by a fault", took: append(slices.Clone(all), took(4)), mayRepeat: map[uuid.UUID]int{id(4): 1}, want: findings{explained: 1}},
-		{name: "duplicated once more than by a fault", took: append(slices.Clone(all), took(4), took(4)), mayRepeat: map[uuid.UUID]int{id(4): 1}, want: findings{duplicated: one}},
-		{name: "replayed", took: append(slices.Clone(all), replayed)},
-		{name: "replayed twice", took: append(slices.Clone(all), replayed, replayed), want: findings{duplicated: one}},
-		{name: "out of order", took: []accepted{took(2), took(1), took(3), took(4)}, want: findings{disordered: one}},
-		{name: "an old duplicate is not out of order", took: append(slices.Clone(all), took(1)), mayRepeat: map[uuid.UUID]int{id(1): 1}, want: findings{explained: 1}},
-		{name: "altered", took: []accepted{took(1), took(2), altered, took(4)}, want: findings{altered: one}},
+	first, second, twice := message(committed, "a", 1), message(committed, "a", 2), message(committed, "", 0)
+	altered, replayed := message(committed, "b", 1), first
+	altered.Topic, replayed.Replay = "another", 1
+	message(committed, "lost", 1)
+	tr.broker.mayRepeat[second.ID]++
+	for _, m := range []relay.Message{
+		second, first, second, replayed, twice, twice, altered,
+		message(rolledBack, "", 0), message(withdrawn, "", 0), message(inDoubt, "", 0),
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			got := judge(history, c.took, c.mayRepeat)
-			for _, g := range []struct {
-				what      string
-				got, want []string
-			}{
-				{"lost", got.lost, c.want.lost},
-				{"unexpected", got.unexpected, c.want.unexpected},
-				{"duplicated", got.duplicated, c.want.duplicated},
-				{"disordered", got.disordered, c.want.disordered},
-				{"altered", got.altered, c.want.altered},
-			} {
-				if len(g.got) != len(g.want) {
-					t.Errorf("%s: got %d %q, want %d", g.what, len(g.got), g.got, len(g.want))
-				}
-			}
-			if got.recovered != c.want.recovered || got.explained != c.want.explained {
-				t.Errorf("got %d recovered and %d explained, want %d and %d", got.recovered, got.explained, c.want.recovered, c.want.explained)
-			}
-			if broken, want := len(got.broken()) > 0, len(c.want.broken()) > 0; broken != want {
-				t.Errorf("broken: got %v, want %v", broken, want)
-			}
-		})
+		tr.broker.accept("r", &m)
+	}
+	v := tr.judge()
+	var got []string
+	for _, line := range v.Summary() {
+		got = append(got, line[:strings.Index(line, ":")])
+	}
+	want := []string{"1 altered", "1 duplicated", "1 lost", "1 out of order", "2 unexpected"}
+	if !slices.Equal(got, want) || v.Recovered != 1 || v.Explained != 1 {
+		t.Errorf("got %q, %d recovered and %d explained, want %q, 1 and 1", v.Summary(), v.Recovered, v.Explained, want)
 	}
 }
-
-var one = make([]string, 1)
 
 func TestSumTellsApart(t *testing.T) {
 	base := outbox.Message{ID: uuid.UUID{1}, Topic: "t", Key: "k", Type: "y", ContentType: "c", Payload: []byte("p"), Headers: map[string]string{"a": "b"}, Revision: 1}

@@ -189,15 +189,15 @@ func (t *trial) describe(side *trial) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%v", what))
 	}
 	for _, w := range t.wrote {
-		c, found, err := side.box.Content(t.ctx, w.id, true)
-		add(err, "content", w.id, found, c.ContentType, c.Headers, c.Payload == nil, sha256.Sum256(c.Payload))
-		places, err := side.box.Find(t.ctx, w.id)
-		add(err, "places", w.id, len(places))
+		c, found, err := side.box.Content(t.ctx, w.ID, true)
+		add(err, "content", w.ID, found, c.ContentType, c.Headers, c.Payload == nil, sha256.Sum256(c.Payload))
+		places, err := side.box.Find(t.ctx, w.ID)
+		add(err, "places", w.ID, len(places))
 		for _, p := range places {
 			if p.State == dialect.Dead && p.Attempts == 0 {
 				p.Seq = 0 // the message died without ever being ready
 			}
-			add(nil, "place", w.id, p.State, p.Seq, p.Topic, p.Key, p.Type, p.Attempts, p.Replay, p.Reason, p.Age-p.Since, p.DueIn.V.Round(time.Hour))
+			add(nil, "place", w.ID, p.State, p.Seq, p.Topic, p.Key, p.Type, p.Attempts, p.Replay, p.Reason, p.Age-p.Since, p.DueIn.V.Round(time.Hour))
 		}
 	}
 	parked, err := side.store().Parked(t.ctx, side.db, dialect.Filter{All: true}, 0, 100)

@@ -157,7 +157,7 @@ func (t *trial) record(f fate, messages ...outbox.Message) {
 	for i := range messages {
 		m := &messages[i]
 		t.wrote = append(t.wrote, written{
-			id: m.ID, key: m.Key, keyed: m.HasKey(), revision: m.Revision, sum: sumOf(m), fate: f,
+			ID: m.ID, Key: m.Key, Keyed: m.HasKey(), Revision: m.Revision, Content: sumOf(m), Fate: f,
 		})
 	}
 }

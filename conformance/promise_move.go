@@ -44,7 +44,7 @@ var moveCarriesEverything = Scenario{
 		t.must(to.producer.Check(t.ctx), "check the target")
 		t.refused("check the source", t.producer.Check(t.ctx), outbox.ErrMoved, dialect.MovedTo+newHome)
 
-		last := outbox.Message{ID: t.wrote[len(t.wrote)-1].id}
+		last := outbox.Message{ID: t.wrote[len(t.wrote)-1].ID}
 		next := t.message("counted")
 		t.must(t.tryEnqueue(t.revising(to.box), next), "enqueue the next revision on the target")
 		if was, is := t.seqOf(last), to.seqOf(next); is <= was {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -163,8 +164,8 @@ var invariantUnderRaces = Scenario{
 		t.awaitDelivered()
 		t.stopRelays()
 		f := t.judge()
-		for _, list := range [][]string{f.lost, f.unexpected, f.altered} {
-			for _, text := range list[:min(3, len(list))] {
+		for _, kind := range []delivery.Kind{delivery.Lost, delivery.Unexpected, delivery.Altered} {
+			for _, text := range f.Examples(kind) {
 				t.error("%s", text)
 			}
 		}
@@ -249,34 +250,22 @@ func (t *trial) checkHeldAreBlocked() {
 // may be missing, only replays and lost answers may cause repeats, and all messages
 // that were neither discarded nor replayed must be in order.
 func (t *trial) checkRaceHistory(discarded map[uuid.UUID]bool, replayed map[uuid.UUID]int) {
-	took, mayRepeat := t.broker.history()
-	times := make(map[uuid.UUID]int)
-	newest := make(map[string]int64)
-	for i := range took {
-		a := &took[i]
-		times[a.id]++
-		if times[a.id] > 1 || a.replay > 0 || !a.keyed {
-			continue
-		}
-		if a.revision < newest[a.key] {
-			t.error("revision %d of key %q was published for the first time after revision %d", a.revision, a.key, newest[a.key])
-		}
-		newest[a.key] = max(newest[a.key], a.revision)
+	h := t.history()
+	firstAsReplay := make(map[uuid.UUID]bool)
+	for i, a := range slices.Backward(h.Arrived) {
+		firstAsReplay[a.ID] = a.Round > 0
+		h.Arrived[i].Round = 0 // the operators' count explains replays, not the relay's
 	}
-	t.mu.Lock()
-	wrote := slices.Clone(t.wrote)
-	t.mu.Unlock()
-	for i := range wrote {
-		w := &wrote[i]
-		if w.fate != committed {
-			continue
+	for i := range h.Written {
+		w := &h.Written[i]
+		if discarded[w.ID] && w.Fate == committed {
+			w.Fate = inDoubt
 		}
-		switch n := times[w.id]; {
-		case n == 0 && !discarded[w.id]:
-			t.error("%s is lost: it was neither published nor discarded", w)
-		case n > 1+replayed[w.id]+mayRepeat[w.id]:
-			t.error("%s was published %d times, though it was replayed %d times and %d answers were lost", w, n, replayed[w.id], mayRepeat[w.id])
-		}
+		w.Keyed = w.Keyed && !firstAsReplay[w.ID]
+		h.MayRepeat[w.ID] += replayed[w.ID]
+	}
+	for _, line := range h.Check().Summary() {
+		t.error("%s", line)
 	}
 }
 

@@ -23,7 +23,7 @@ var unknownOutcome = Scenario{
 		t.produce(load{messages: t.size(2000, 300), keys: 30, unkeyed: 10})
 		t.finish()
 		t.checkStrictOrder()
-		if t.judge().explained == 0 {
+		if t.judge().Explained == 0 {
 			t.error("none of %d messages was published again, though answers were lost", lost.seen())
 		}
 	},

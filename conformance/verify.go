@@ -21,7 +21,7 @@ func (t *trial) allPublished() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for ; t.firstMissing < len(t.wrote); t.firstMissing++ {
-		if w := &t.wrote[t.firstMissing]; w.fate == committed && t.broker.times[w.id] == 0 {
+		if w := &t.wrote[t.firstMissing]; w.Fate == committed && t.broker.times[w.ID] == 0 {
 			return false
 		}
 	}
@@ -81,14 +81,14 @@ func (t *trial) finishWithoutDuplicates() {
 func (t *trial) verify() {
 	t.stopRelays()
 	f := t.judge()
-	for _, b := range f.broken() {
+	for _, b := range f.Summary() {
 		t.breach("%s", b)
 	}
 	if overlaps := t.broker.overlapping(); len(overlaps) > 0 {
 		t.breach("%d times: %s", len(overlaps), overlaps[0])
 	}
-	if f.explained+f.recovered > 0 {
-		t.note("%d duplicates explained by faults, %d messages recovered", f.explained, f.recovered)
+	if f.Explained+f.Recovered > 0 {
+		t.note("%d duplicates explained by faults, %d messages recovered", f.Explained, f.Recovered)
 	}
 	if t.run.Result().Got != "" || t.ctx.Err() != nil {
 		runtime.Goexit()
@@ -100,25 +100,17 @@ func (t *trial) committedIDs() (ids []uuid.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.wrote {
-		if t.wrote[i].fate == committed {
-			ids = append(ids, t.wrote[i].id)
+		if t.wrote[i].Fate == committed {
+			ids = append(ids, t.wrote[i].ID)
 		}
 	}
 	return ids
 }
 
-// judge compares the messages written so far with the accepted publishes.
-func (t *trial) judge() findings {
-	took, mayRepeat := t.broker.history()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return judge(t.wrote, took, mayRepeat)
-}
-
 // noDuplicates checks that no message was published twice, whatever happened.
 func (t *trial) noDuplicates() {
-	if f := t.judge(); f.explained > 0 {
-		t.fail("%d messages were published twice, though no relay died and no answer was lost", f.explained)
+	if f := t.judge(); f.Explained > 0 {
+		t.fail("%d messages were published twice, though no relay died and no answer was lost", f.Explained)
 	}
 }
 

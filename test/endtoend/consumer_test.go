@@ -19,12 +19,12 @@ import (
 // before any later one of its key.
 type subscription interface {
 	// next waits for a message. After an error the consumer subscribes anew.
-	next(ctx context.Context) (delivery, error)
+	next(ctx context.Context) (received, error)
 	close()
 }
 
-// delivery is a received, unacknowledged message.
-type delivery struct {
+// received is a message that is not yet acknowledged.
+type received struct {
 	relay.Message
 	ack func() error
 	// again returns the message to the broker for redelivery. If it fails, the consumer subscribes again.

@@ -87,7 +87,7 @@ func TestPairs(t *testing.T) {
 					}
 					r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), sizeOf(server != nil)))
 					r.database = server
-					for _, f := range r.run().all {
+					for _, f := range r.run().Summary() {
 						t.Errorf("%v", f)
 					}
 					if t.Failed() {

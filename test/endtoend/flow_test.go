@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 )
 
@@ -51,7 +52,7 @@ func newFlow(t *testing.T, from, to engine, b broker, s scale) *flow {
 }
 
 // run runs the flow and returns the broken promises.
-func (f *flow) run() *findings {
+func (f *flow) run() delivery.Findings {
 	f.Helper()
 	f.prepare()
 	f.incoming = f.migrated(spec{Engine: f.billingEngine.name, DSN: f.billingDSN}, billing)
@@ -68,10 +69,10 @@ func (f *flow) run() *findings {
 	}
 	complete = complete && f.phase("after the faults", f.plan.after) && f.awaitParked()
 	// The poison is still there. Everything else must have taken effect, and nothing behind the poison.
-	if found := check(f.evidence(false)); !complete || len(found.all) > 0 {
+	if found := check(f.evidence(false)); !complete || len(found) > 0 {
 		f.logState()
 		if !complete {
-			found.add("stuck", "the last trouble: %s", f.lastTrouble())
+			found.Add(stuck, "the last trouble: %s", f.lastTrouble())
 		}
 		return found
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
@@ -26,7 +27,7 @@ func runFlow(t *testing.T, from, to engine, b broker, s scale) int {
 		}
 	}
 	f := newFlow(t, from, to, b, s)
-	for _, found := range f.run().all {
+	for _, found := range f.run().Summary() {
 		t.Errorf("%v", found)
 	}
 	t.Logf("%d messages took effect, with %d kills, %d passing errors and %d repeats at the handlers, in %.1fs",
@@ -84,12 +85,13 @@ func TestManyMessages(t *testing.T) {
 func TestBrokenServices(t *testing.T) {
 	long.Skip(t)
 	for _, c := range []struct {
-		name, broken, want string
+		name, broken string
+		want         delivery.Kind
 	}{
-		{"Forgets", forgets, "lost"},
-		{"CommitsEarly", commitsEarly, "repeated"},
-		{"PassesDead", passesDead, "passed"},
-		{"Reverses", reverses, "order"},
+		{"Forgets", forgets, delivery.Lost},
+		{"CommitsEarly", commitsEarly, delivery.Repeated},
+		{"PassesDead", passesDead, delivery.Forbidden},
+		{"Reverses", reverses, delivery.OutOfOrder},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -99,14 +101,14 @@ func TestBrokenServices(t *testing.T) {
 				f := newFlow(t, e, e, brokerNamed("redis"), scale{orders: 8, calm: 150, storm: 100, burst: 3})
 				f.broken, f.patience = c.broken, time.Duration(try)*5*time.Second // do not wait long for what never comes
 				found := f.run()
-				t.Logf("%s: %v", c.broken, found.all)
+				t.Logf("%s: %v", c.broken, found.Summary())
 				// In a flow that was cut short, messages only look lost.
 				ran := left(f.stats(f.shop))+f.stats(f.incoming).Ready == 0
-				if slices.Contains(found.kinds(), c.want) && (ran || c.want != "lost") {
+				if slices.Contains(found.Kinds(), c.want) && (ran || c.want != delivery.Lost) {
 					return
 				}
 				if try == 3 {
-					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.kinds(), c.want)
+					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.Kinds(), c.want)
 				}
 			}
 		})

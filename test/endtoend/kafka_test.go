@@ -44,20 +44,20 @@ func subscribeKafka(_ context.Context, address, topic string) (subscription, err
 	return &subscriptionKafka{k}, err
 }
 
-func (s *subscriptionKafka) next(ctx context.Context) (delivery, error) {
+func (s *subscriptionKafka) next(ctx context.Context) (received, error) {
 	for {
 		f := s.client.PollRecords(ctx, 1)
 		switch {
 		case ctx.Err() != nil:
-			return delivery{}, ctx.Err()
+			return received{}, ctx.Err()
 		case f.Err() != nil:
-			return delivery{}, f.Err()
+			return received{}, f.Err()
 		case f.NumRecords() == 0:
 			continue
 		}
 		r := f.Records()[0]
 		m, err := kafka.Decode(r)
-		return delivery{m, func() error {
+		return received{m, func() error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			return s.client.CommitRecords(ctx, r)

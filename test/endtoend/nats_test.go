@@ -68,23 +68,23 @@ func subscribeNATS(ctx context.Context, address, topic string) (subscription, er
 	return &subscriptionNATS{conn, c}, nil
 }
 
-func (s *subscriptionNATS) next(ctx context.Context) (delivery, error) {
+func (s *subscriptionNATS) next(ctx context.Context) (received, error) {
 	for {
 		m, err := s.consumer.Next(jetstream.FetchMaxWait(500 * time.Millisecond))
 		switch {
 		case ctx.Err() != nil:
-			return delivery{}, ctx.Err()
+			return received{}, ctx.Err()
 		case errors.Is(err, natsgo.ErrTimeout), errors.Is(err, jetstream.ErrNoMessages):
 			continue
 		case err != nil:
-			return delivery{}, err
+			return received{}, err
 		}
 		about, err := m.Metadata()
 		if err != nil {
-			return delivery{}, err
+			return received{}, err
 		}
 		decoded, err := nats.Decode(m.Headers(), m.Data())
-		return delivery{decoded, m.Ack, m.Nak, about.NumDelivered > 1}, err
+		return received{decoded, m.Ack, m.Nak, about.NumDelivered > 1}, err
 	}
 }
 

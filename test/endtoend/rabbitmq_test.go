@@ -97,17 +97,17 @@ func subscribeRabbitMQ(ctx context.Context, url, topic string) (_ subscription, 
 	return s, err
 }
 
-func (s *subscriptionRabbitMQ) next(ctx context.Context) (delivery, error) {
+func (s *subscriptionRabbitMQ) next(ctx context.Context) (received, error) {
 	select {
 	case <-ctx.Done():
-		return delivery{}, ctx.Err()
+		return received{}, ctx.Err()
 	case d, open := <-s.deliveries:
 		if !open {
-			return delivery{}, errors.New("the channel is closed")
+			return received{}, errors.New("the channel is closed")
 		}
 		m, err := rabbitmq.Decode(&d)
 		// Returning just one of several unacknowledged messages would reorder them.
-		return delivery{m, func() error { return d.Ack(false) }, func() error { return errAgain }, false}, err
+		return received{m, func() error { return d.Ack(false) }, func() error { return errAgain }, false}, err
 	}
 }
 

@@ -82,7 +82,7 @@ func subscribeRedis(_ context.Context, address, topic string) (subscription, err
 	return &subscriptionRedis{clientRedis(address), topic, true}, nil
 }
 
-func (s *subscriptionRedis) next(ctx context.Context) (delivery, error) {
+func (s *subscriptionRedis) next(ctx context.Context) (received, error) {
 	for {
 		from := ">"
 		if s.pending {
@@ -95,14 +95,14 @@ func (s *subscriptionRedis) next(ctx context.Context) (delivery, error) {
 		case errors.Is(err, goredis.Nil):
 			continue
 		case err != nil:
-			return delivery{}, err
+			return received{}, err
 		case len(got[0].Messages) == 0:
 			s.pending = false
 			continue
 		}
 		entry := got[0].Messages[0]
 		m, err := redis.Decode(entry.Values)
-		return delivery{m, func() error { return s.client.XAck(ctx, s.topic, "billing", entry.ID).Err() }, func() error { return errAgain }, false}, err
+		return received{m, func() error { return s.client.XAck(ctx, s.topic, "billing", entry.ID).Err() }, func() error { return errAgain }, false}, err
 	}
 }
 

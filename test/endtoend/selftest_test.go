@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 )
 
 // TestBreakages breaks each stage on purpose. The suite must detect and name the bug.
@@ -19,14 +20,14 @@ func TestBreakages(t *testing.T) {
 		broken, name string
 		broker       string
 		faults       []fault
-		want         string
+		want         delivery.Kind
 	}{
-		{noInbox, "NoInbox", "nats", []fault{consumerDies}, "repeated"},
-		{acceptsAll, "AcceptsAll", "nats", []fault{brokerKilled}, "lost"},
-		{settlesUnsent, "SettlesUnsent", "nats", nil, "lost"},
-		{reverses, "Reverses", "nats", nil, "order"},
-		{enqueuesOut, "EnqueuesOutside", "nats", nil, "unexpected"},
-		{publishesTwice, "PublishesTwice", "kafka", nil, "twice"}, // NATS would deduplicate it
+		{noInbox, "NoInbox", "nats", []fault{consumerDies}, delivery.Repeated},
+		{acceptsAll, "AcceptsAll", "nats", []fault{brokerKilled}, delivery.Lost},
+		{settlesUnsent, "SettlesUnsent", "nats", nil, delivery.Lost},
+		{reverses, "Reverses", "nats", nil, delivery.OutOfOrder},
+		{enqueuesOut, "EnqueuesOutside", "nats", nil, delivery.Unexpected},
+		{publishesTwice, "PublishesTwice", "kafka", nil, cameTwice}, // NATS would deduplicate it
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			e, b := engineNamed("sqlite"), brokerNamed(c.broker)
@@ -36,16 +37,16 @@ func TestBreakages(t *testing.T) {
 				shop, billing, _ := e.databases(t)
 				r := newTrial(t, e, b, shop, billing, newPlan(seedOf(t), scale{orders: 4, calm: 60, storm: 90, faults: c.faults}))
 				r.broken = c.broken
-				if c.want == "lost" {
+				if c.want == delivery.Lost {
 					r.patience = 4 * time.Second // do not wait long for messages that are lost on purpose
 				}
 				found := r.run()
-				t.Logf("%s: %v", c.broken, found.all)
-				if slices.Contains(found.kinds(), c.want) {
+				t.Logf("%s: %v", c.broken, found.Summary())
+				if slices.Contains(found.Kinds(), c.want) {
 					return
 				}
 				if try == 3 {
-					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.kinds(), c.want)
+					t.Fatalf("%s: three runs missed the defect: the last found %q, want %q", c.broken, found.Kinds(), c.want)
 				}
 			}
 		})
@@ -66,26 +67,26 @@ func TestCheck(t *testing.T) {
 	for _, k := range []struct {
 		name  string
 		spoil func(e *evidence)
-		want  []string
+		want  []delivery.Kind
 	}{
 		{"good", func(*evidence) {}, nil},
-		{"not committed", func(e *evidence) { e.journal, e.effects = e.journal[:1], e.effects[:1] }, []string{"business"}},
-		{"committed all the same", func(e *evidence) { e.plan[1].fate = rollsBack }, []string{"business"}},
-		{"nobody's", func(e *evidence) { e.plan = e.plan[1:] }, []string{"business"}},
-		{"lost", func(e *evidence) { e.effects = e.effects[:1] }, []string{"lost"}},
-		{"repeated", func(e *evidence) { e.effects = append(e.effects, effect{e.effects[0].change, 3}) }, []string{"repeated"}},
-		{"of a rollback", func(e *evidence) { e.effects = append(e.effects, effect{change{c.String(), 1, 3}, 3}) }, []string{"unexpected"}},
-		{"another revision", func(e *evidence) { e.effects[1].revision = 7 }, []string{"altered"}},
-		{"out of order", func(e *evidence) { e.effects[0].place, e.effects[1].place = 2, 1 }, []string{"order"}},
+		{"not committed", func(e *evidence) { e.journal, e.effects = e.journal[:1], e.effects[:1] }, []delivery.Kind{wrongBusiness}},
+		{"committed all the same", func(e *evidence) { e.plan[1].fate = rollsBack }, []delivery.Kind{wrongBusiness}},
+		{"nobody's", func(e *evidence) { e.plan = e.plan[1:] }, []delivery.Kind{wrongBusiness}},
+		{"lost", func(e *evidence) { e.effects = e.effects[:1] }, []delivery.Kind{delivery.Lost}},
+		{"repeated", func(e *evidence) { e.effects = append(e.effects, effect{e.effects[0].change, 3}) }, []delivery.Kind{delivery.Repeated}},
+		{"of a rollback", func(e *evidence) { e.effects = append(e.effects, effect{change{c.String(), 1, 3}, 3}) }, []delivery.Kind{delivery.Unexpected}},
+		{"another revision", func(e *evidence) { e.effects[1].revision = 7 }, []delivery.Kind{delivery.Altered}},
+		{"out of order", func(e *evidence) { e.effects[0].place, e.effects[1].place = 2, 1 }, []delivery.Kind{delivery.OutOfOrder}},
 		{"waits", func(e *evidence) { e.effects, e.waiting = e.effects[:1], map[string]bool{b.String(): true} }, nil},
-		{"does not wait", func(e *evidence) { e.waiting = map[string]bool{b.String(): true} }, []string{"passed"}},
-		{"unhandled", func(e *evidence) { e.unhandled = outbox.Stats{Dead: 1} }, []string{"left"}},
-		{"left", func(e *evidence) { e.left = outbox.Stats{Held: 1} }, []string{"left"}},
+		{"does not wait", func(e *evidence) { e.waiting = map[string]bool{b.String(): true} }, []delivery.Kind{delivery.Forbidden}},
+		{"unhandled", func(e *evidence) { e.unhandled = outbox.Stats{Dead: 1} }, []delivery.Kind{leftOver}},
+		{"left", func(e *evidence) { e.left = outbox.Stats{Held: 1} }, []delivery.Kind{leftOver}},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			e := good()
 			k.spoil(&e)
-			if got := check(e).kinds(); !slices.Equal(got, k.want) {
+			if got := check(e).Kinds(); !slices.Equal(got, k.want) {
 				t.Errorf("found %q, want %q", got, k.want)
 			}
 		})

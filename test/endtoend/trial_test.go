@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 )
 
 // These are the defects that the self-tests inject.
@@ -60,7 +62,7 @@ type trial struct {
 	troubles   map[string]int // counts of the errors that children reported, by kind
 	last       string         // the most recent of those errors
 	written    []planned
-	found      findings // the findings made during the run
+	found      delivery.Findings // the findings made during the run
 }
 
 func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *trial {
@@ -68,7 +70,7 @@ func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *t
 	r := &trial{
 		T: t, engine: e, billingEngine: e, broker: b, plan: p, patience: 60 * time.Second,
 		topic: "orders-" + rand.Text()[:8], shopDSN: shop, billingDSN: billing,
-		began: time.Now(), seen: make(map[string]int), troubles: make(map[string]int),
+		began: time.Now(), seen: make(map[string]int), troubles: make(map[string]int), found: delivery.Findings{},
 	}
 	r.tend = func() {
 		for _, c := range append(slices.Clone(r.relays), r.consumer) {
@@ -79,7 +81,7 @@ func newTrial(t *testing.T, e engine, b broker, shop, billing string, p plan) *t
 }
 
 // run runs the trial and returns the broken promises.
-func (r *trial) run() *findings {
+func (r *trial) run() delivery.Findings {
 	r.Helper()
 	r.prepare()
 	for range 2 {
@@ -110,7 +112,7 @@ func (r *trial) run() *findings {
 		r.logMissing()
 	}
 	found := check(r.collect(complete))
-	found.all = append(found.all, r.found.all...)
+	maps.Copy(found, r.found)
 	return found
 }
 
@@ -291,7 +293,7 @@ func (r *trial) calm(when string, items []planned) bool {
 	case trouble():
 		r.Logf("%s there was trouble all the same, and %d messages came twice: %s", when, twice, r.lastTrouble())
 	case twice > 0:
-		r.found.add("twice", "%d messages %s", twice, when)
+		r.found.Add(cameTwice, "%d messages %s", twice, when)
 	}
 	return true
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/delivery"
 )
 
 // evidence is the final content of the databases and the file. The check uses nothing
@@ -72,7 +73,7 @@ type Report struct {
 
 	// These counts must be 0. Lost messages were committed but not published. Unexpected messages were published but
 	// not committed. OrderViolations were first published after a later message of their key. Altered lines differ from
-	// what was committed or do not parse. Unexplained duplicates were repeated under the same lease.
+	// what was committed or do not parse. Unexplained messages were repeated under the same lease.
 	Lost            int `json:"lost"`
 	Unexpected      int `json:"unexpected"`
 	OrderViolations int `json:"order_violations"`
@@ -105,25 +106,12 @@ func (r *Report) broken(format string, args ...any) {
 	r.Broken = append(r.Broken, fmt.Sprintf(format, args...))
 }
 
-// finding collects the cases of one kind.
-type finding struct {
-	promise  string
-	examples []string
-	count    int
-}
-
-func (f *finding) add(format string, args ...any) {
-	if f.count++; len(f.examples) < 3 {
-		f.examples = append(f.examples, fmt.Sprintf(format, args...))
+// count records the cases of a kind as a broken promise, and returns their number.
+func (r *Report) count(f delivery.Findings, kind delivery.Kind, promise string) int {
+	if len(f[kind]) > 0 {
+		r.broken("%s: %d, such as %q", promise, len(f[kind]), f.Examples(kind))
 	}
-}
-
-// into records the finding and returns the number of its cases.
-func (f *finding) into(r *Report) int {
-	if f.count > 0 {
-		r.broken("%s: %d, such as %q", f.promise, f.count, f.examples)
-	}
-	return f.count
+	return len(f[kind])
 }
 
 // check compares the committed changes, published messages and applied effects.
@@ -141,7 +129,8 @@ func check(e evidence) Report {
 // checkBusiness compares the plan with the business tables and returns the committed
 // changes by message.
 func checkBusiness(e evidence, r *Report) map[string]change {
-	business := finding{promise: "a transaction commits or rolls back as a whole"}
+	const business delivery.Kind = "business"
+	found := delivery.Findings{}
 	committed := make(map[string]change, len(e.journal))
 	revisions := make(map[int][]int)
 	for _, c := range e.journal {
@@ -152,21 +141,21 @@ func checkBusiness(e evidence, r *Report) map[string]change {
 	planned := make(map[string]bool, len(e.plan))
 	for _, p := range e.plan {
 		planned[p.id] = true
-		c, found := committed[p.id]
+		c, ok := committed[p.id]
 		switch {
-		case p.fate == rollsBack && !found:
+		case p.fate == rollsBack && !ok:
 			r.RolledBack++
 		case p.fate == rollsBack:
-			business.add("%s should have rolled back but is in the journal", p.id)
-		case !found:
-			business.add("%s should have committed but is not in the journal", p.id)
+			found.Add(business, "%s should have rolled back but is in the journal", p.id)
+		case !ok:
+			found.Add(business, "%s should have committed but is not in the journal", p.id)
 		case c.order != p.order:
-			business.add("%s changed order %d instead of %d", p.id, c.order, p.order)
+			found.Add(business, "%s changed order %d instead of %d", p.id, c.order, p.order)
 		}
 	}
 	for id := range committed {
 		if !planned[id] {
-			business.add("%s is in the journal but not in the plan", id)
+			found.Add(business, "%s is in the journal but not in the plan", id)
 		}
 	}
 	for _, order := range slices.Sorted(maps.Keys(e.orders)) {
@@ -174,108 +163,72 @@ func checkBusiness(e evidence, r *Report) map[string]change {
 		slices.Sort(list)
 		for i, revision := range list {
 			if revision != i+1 {
-				business.add("order %d has revision %d where %d belongs", order, revision, i+1)
+				found.Add(business, "order %d has revision %d where %d belongs", order, revision, i+1)
 				break
 			}
 		}
 		if len(list) != e.orders[order] {
-			business.add("order %d is at revision %d and has %d changes", order, e.orders[order], len(list))
+			found.Add(business, "order %d is at revision %d and has %d changes", order, e.orders[order], len(list))
 		}
 		delete(revisions, order)
 	}
 	for order := range revisions {
-		business.add("order %d has changes and does not exist", order)
+		found.Add(business, "order %d has changes and does not exist", order)
 	}
-	r.Business = business.into(r)
+	r.Business = r.count(found, business, "a transaction commits or rolls back as a whole")
 	if r.Committed == 0 || r.RolledBack == 0 {
 		r.broken("there was something to see: %d transactions committed and %d rolled back", r.Committed, r.RolledBack)
 	}
 	return committed
 }
 
-// first holds a message's first line and the leases under which it was published. The leases may
-// appear in any order, since a stalled relay may finish its publish after the lane's next owner.
-type first struct {
-	line   string
-	epochs []int64
+// written returns the change as a message of its order.
+func (c change) written(content any, fate delivery.Fate) delivery.Message[string] {
+	return delivery.Message[string]{ID: c.id, Key: key(c.order), Keyed: true, Revision: int64(c.revision), Content: content, Fate: fate}
 }
 
 // checkFile compares the published lines with what was committed, and returns the
 // messages that were published.
-func checkFile(file []byte, moved bool, committed map[string]change, r *Report) map[string]bool {
-	lost := finding{promise: "every committed message is published"}
-	unexpected := finding{promise: "no message is published whose transaction rolled back"}
-	order := finding{promise: "messages of one key are first published in order"}
-	altered := finding{promise: "every line is the event that was committed"}
-	unexplained := finding{promise: "nothing is published again under the same lease"}
-
-	published := make(map[string]*first)
-	newest := make(map[int]struct {
-		revision int
-		sequence int64
-	})
+func checkFile(file []byte, moved bool, committed map[string]change, r *Report) (published map[string]event) {
+	var h delivery.History[string]
+	for _, c := range committed {
+		e := event{Subject: key(c.order), Type: "order.changed", Topic: "orders", Data: orderChange{Order: c.order, Revision: c.revision}}
+		h.Written = append(h.Written, c.written(e.content(), delivery.Committed))
+	}
+	published = make(map[string]event) // each message's first line
+	var altered []string
 	number := 0
 	for line := range bytes.Lines(file) {
 		number++
+		where := fmt.Sprint("line ", number)
 		e, epoch, sequence, err := parse(line)
 		if err != nil {
-			altered.add("line %d: %v", number, err)
+			altered = append(altered, fmt.Sprintf("%s: %v", where, err))
 			continue
 		}
-		if moved { // a move may give a message another lane and a higher sequence
-			e.Lane, e.Sequence = 0, ""
-		}
-		c, found := committed[e.ID]
-		if !found {
-			if published[e.ID] == nil {
-				unexpected.add("line %d: %s", number, e.ID)
-			}
-		} else if e.Data.Order != c.order || e.Data.Revision != c.revision ||
-			e.Subject != key(c.order) || e.Type != "order.changed" || e.Topic != "orders" {
-			altered.add("line %d: %s names order %d, revision %d", number, e.ID, e.Data.Order, e.Data.Revision)
-		}
-		if before := published[e.ID]; before != nil {
-			r.Duplicates++
-			if slices.Contains(before.epochs, epoch) {
-				unexplained.add("line %d: %s again under epoch %d", number, e.ID, epoch)
-			}
-			if stable := content(e); stable != before.line {
-				altered.add("line %d: %s differs from its first line", number, e.ID)
-			}
-			before.epochs = append(before.epochs, epoch)
-			continue
-		}
-		published[e.ID] = &first{content(e), []int64{epoch}}
-		if !found {
-			continue
-		}
-		last := newest[c.order]
-		if c.revision <= last.revision || sequence <= last.sequence {
-			order.add("line %d: revision %d of order %d after revision %d", number, c.revision, c.order, last.revision)
-		}
-		last.revision, last.sequence = max(last.revision, c.revision), max(last.sequence, sequence)
-		newest[c.order] = last
-	}
-	r.Published = len(published)
-	all := make(map[string]bool, len(published))
-	for id := range published {
-		all[id] = true
-	}
-	for id, c := range committed {
-		if !all[id] {
-			lost.add("%s, revision %d of order %d", id, c.revision, c.order)
+		// Each lease may publish a message once. The leases may appear in any order, since a stalled
+		// relay may finish its publish after the lane's next owner.
+		h.Arrived = append(h.Arrived, delivery.Arrival[string]{ID: e.ID, Content: e.content(), Round: epoch, Seq: sequence, Where: where})
+		first, again := published[e.ID]
+		if !again {
+			published[e.ID] = e
+		} else if !moved && (e.Lane != first.Lane || e.Sequence != first.Sequence) { // a move may change both
+			altered = append(altered, fmt.Sprintf("%s: %s differs from its first line", where, e.ID))
 		}
 	}
-	r.Lost, r.Unexpected = lost.into(r), unexpected.into(r)
-	r.OrderViolations = order.into(r)
-	r.Altered, r.Unexplained = altered.into(r), unexplained.into(r)
-	return all
+	found := h.Check().Findings
+	found[delivery.Altered] = append(altered, found[delivery.Altered]...)
+	r.Published, r.Duplicates = len(published), len(h.Arrived)-len(published)
+	r.Lost = r.count(found, delivery.Lost, "every committed message is published")
+	r.Unexpected = r.count(found, delivery.Unexpected, "no message is published whose transaction rolled back")
+	r.OrderViolations = r.count(found, delivery.OutOfOrder, "messages of one key are first published in order")
+	r.Altered = r.count(found, delivery.Altered, "every line is the event that was committed")
+	r.Unexplained = r.count(found, delivery.Repeated, "nothing is published again under the same lease")
+	return published
 }
 
-// content returns the fields that must be the same at every attempt.
-func content(e event) string {
-	return fmt.Sprint(e.Subject, e.Type, e.Topic, e.Sequence, e.Lane, e.Data)
-}
+// content returns the fields that the producer has set.
+func (e event) content() any { return [...]any{e.Subject, e.Type, e.Topic, e.Data} }
 
 // parse reads a published line.
 func parse(line []byte) (e event, epoch, sequence int64, err error) {
@@ -294,39 +247,35 @@ func parse(line []byte) (e event, epoch, sequence int64, err error) {
 	if sequence, err = strconv.ParseInt(e.Sequence, 10, 64); err != nil {
 		return e, 0, 0, fmt.Errorf("sequence: %w", err)
 	}
+	if sequence < 1 {
+		return e, 0, 0, fmt.Errorf("has the sequence %d", sequence)
+	}
 	return e, epoch, sequence, nil
 }
 
 // checkEffects compares the consumer's effects with the published messages.
-func checkEffects(effects []change, committed map[string]change, published map[string]bool, r *Report) {
-	lost := finding{promise: "the consumer applies every published message"}
-	repeated := finding{promise: "the consumer applies no message twice"}
-	unexpected := finding{promise: "the consumer applies only what was committed"}
-	order := finding{promise: "the consumer applies the messages of an order in order"}
-	applied := make(map[string]bool, len(effects))
-	newest := make(map[int]int)
-	for _, effect := range effects {
-		if applied[effect.id] {
-			repeated.add("%s", effect.id)
-			continue
+func checkEffects(effects []change, committed map[string]change, published map[string]event, r *Report) {
+	var h delivery.History[string]
+	for id, c := range committed {
+		fate := delivery.Committed
+		if _, ok := published[id]; !ok {
+			fate = delivery.InDoubt // the consumer is not to blame
 		}
-		applied[effect.id] = true
-		c, found := committed[effect.id]
-		if !found || c != effect {
-			unexpected.add("%s, revision %d of order %d", effect.id, effect.revision, effect.order)
-			continue
-		}
-		if c.revision <= newest[c.order] {
-			order.add("revision %d of order %d after revision %d", c.revision, c.order, newest[c.order])
-		}
-		newest[c.order] = max(newest[c.order], c.revision)
+		h.Written = append(h.Written, c.written(c, fate))
 	}
 	for id := range published {
-		if !applied[id] {
-			lost.add("%s", id)
+		if _, ok := committed[id]; !ok { // the consumer owes an effect, but no content is right
+			h.Written = append(h.Written, delivery.Message[string]{ID: id})
 		}
 	}
+	for i, effect := range effects {
+		h.Arrived = append(h.Arrived, delivery.Arrival[string]{ID: effect.id, Content: effect, Where: fmt.Sprint("effect ", i+1)})
+	}
+	found := h.Check().Findings
+	found.Merge(delivery.Altered, delivery.Unexpected)
 	r.Effects = len(effects)
-	r.EffectsLost, r.EffectsRepeated = lost.into(r), repeated.into(r)
-	r.EffectsUnexpected, r.EffectsOutOfOrder = unexpected.into(r), order.into(r)
+	r.EffectsLost = r.count(found, delivery.Lost, "the consumer applies every published message")
+	r.EffectsRepeated = r.count(found, delivery.Repeated, "the consumer applies no message twice")
+	r.EffectsUnexpected = r.count(found, delivery.Unexpected, "the consumer applies only what was committed")
+	r.EffectsOutOfOrder = r.count(found, delivery.OutOfOrder, "the consumer applies the messages of an order in order")
 }

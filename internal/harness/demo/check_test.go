@@ -105,6 +105,13 @@ func TestSabotageIsFound(t *testing.T) {
 			map[string]int{"OrderViolations": 1},
 		},
 		{
+			"a sequence is 0", func(e *evidence) {
+				e.file = bytes.ReplaceAll(e.file, []byte(`"sequence":"31"`), []byte(`"sequence":"0"`))
+			},
+			"has the sequence 0",
+			map[string]int{"Altered": 1, "Lost": 1},
+		},
+		{
 			"a message is published whose transaction rolled back", func(e *evidence) {
 				e.file = append(e.file, strings.ReplaceAll(line(1, 3, 7), id(1, 3), id(9, 9))...)
 				e.file = append(e.file, strings.ReplaceAll(line(1, 3, 8), id(1, 3), id(9, 9))...)

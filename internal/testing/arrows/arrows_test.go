@@ -42,6 +42,7 @@ var rules = []rule{
 	{folder: "internal/once", own: []string{".", "dialect", "internal"}},
 	{folder: "internal/harness/scenario"},
 	{folder: "internal/harness/child"},
+	{folder: "internal/harness/delivery"},
 	{folder: "internal/harness/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/optional", own: []string{"dialect"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
