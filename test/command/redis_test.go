@@ -10,6 +10,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/outbox-suite/outbox/internal/harness/child"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
@@ -23,13 +24,11 @@ func redisServer(t *testing.T, config string, args ...string) string {
 	port := strconv.Itoa(freeport.For(t))
 	cmd := exec.CommandContext(t.Context(), binary, cmdtest.File(t, config), "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--requirepass", "hunter2", "--save", "")
 	cmd.Args = append(cmd.Args, args...)
-	if err := cmd.Start(); err != nil {
+	server, err := child.Start("Redis", cmd)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
+	t.Cleanup(server.Kill)
 	return net.JoinHostPort("127.0.0.1", port)
 }
 

@@ -1,12 +1,8 @@
 package endtoend
 
 import (
-	"context"
-	"crypto/rand"
 	"database/sql"
-	"net/url"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
@@ -14,6 +10,7 @@ import (
 	"github.com/outbox-suite/outbox/mysql"
 	"github.com/outbox-suite/outbox/postgres"
 	"github.com/outbox-suite/outbox/sqlite"
+	"github.com/outbox-suite/outbox/test/internal/dbtest"
 )
 
 // engine is a database engine under test.
@@ -21,15 +18,13 @@ type engine struct {
 	name    string
 	dialect func() dialect.Dialect
 	open    func(dsn string) (*sql.DB, error)
-	// drop is the statement that removes a database. It is empty for an engine whose databases are files.
-	drop string
 }
 
 var engines = []engine{
-	{"postgres", postgres.New, postgres.Open, "DROP DATABASE %s"},
-	{"mysql", mysql.New, mysql.Open, "DROP DATABASE %s"},
-	{"mariadb", mysql.New, mysql.Open, "DROP DATABASE %s"},
-	{"sqlite", func() dialect.Dialect { return sqlite.New() }, sqlite.Open, ""},
+	{"postgres", postgres.New, postgres.Open},
+	{"mysql", mysql.New, mysql.Open},
+	{"mariadb", mysql.New, mysql.Open},
+	{"sqlite", func() dialect.Dialect { return sqlite.New() }, sqlite.Open},
 }
 
 func engineNamed(name string) engine {
@@ -45,7 +40,7 @@ func engineNamed(name string) engine {
 // also returns their server, or nil if the server cannot be restarted.
 func (e engine) databases(t *testing.T) (shop, billing string, server *containers.Server) {
 	t.Helper()
-	if e.drop == "" {
+	if e.name == "sqlite" {
 		folder := t.TempDir()
 		return filepath.Join(folder, "shop.db"), filepath.Join(folder, "billing.db"), nil
 	}
@@ -58,29 +53,7 @@ func (e engine) databases(t *testing.T) (shop, billing string, server *container
 		}
 	}
 	t.Logf("on %v", chosen)
-	db, err := e.open(chosen.DSN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
-	create := func(what string) string {
-		name := "e2e_" + what + "_" + strings.ToLower(rand.Text()[:8])
-		if _, err := db.ExecContext(t.Context(), "CREATE DATABASE "+name); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if _, err := db.ExecContext(context.Background(), strings.Replace(e.drop, "%s", name, 1)); err != nil {
-				t.Error(err)
-			}
-		})
-		u, err := url.Parse(chosen.DSN)
-		if err != nil {
-			t.Fatal("the server's DSN is not a URL") // the error may show the password
-		}
-		u.Path = "/" + name
-		return u.String()
-	}
-	shop, billing = create("shop"), create("billing")
+	shop, billing = dbtest.New(t, e.name, chosen.DSN).DSN, dbtest.New(t, e.name, chosen.DSN).DSN
 	if !chosen.CanRestart() {
 		return shop, billing, nil
 	}

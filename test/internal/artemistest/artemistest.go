@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
+	"github.com/outbox-suite/outbox/test/internal/ciscript"
 )
 
 // These are the credentials of the user with all rights.
@@ -42,17 +43,7 @@ type Server struct {
 	resets int    // counts the changes of the password
 }
 
-var script = sync.OnceValues(func() (string, error) {
-	module, err := exec.CommandContext(context.Background(), "go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(filepath.Dir(string(module)), "..", ".ci", "artemis", "artemis")
-	if out, err := exec.CommandContext(context.Background(), path, "jars").CombinedOutput(); err != nil { //nolint:gosec // our script
-		return "", fmt.Errorf("get Artemis: %w\n%s", err, out)
-	}
-	return path, nil
-})
+var script = ciscript.New("artemis", "jars")
 
 // Start starts a server, which is killed when the test ends. Each broker property has the form name=value.
 // Start skips the test without a JDK and Maven, and unless slow tests run.
@@ -64,10 +55,7 @@ func Start(tb testing.TB, properties ...string) *Server {
 			long.Missing(tb, "artemis", err)
 		}
 	}
-	path, err := script()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	path := script(tb)
 	port := freeport.For(tb)
 	s := &Server{Address: freeport.Address(port), dir: tb.TempDir()}
 	roles := os.WriteFile(filepath.Join(s.dir, "roles"), []byte("all="+User+"\nsenders="+Guest+"\n"), 0o600)

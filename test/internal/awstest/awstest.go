@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,6 +27,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/proctest"
+	"github.com/outbox-suite/outbox/test/internal/ciscript"
 )
 
 // These describe the only account.
@@ -128,10 +128,7 @@ func Start(tb testing.TB) *Server {
 	if err := exec.CommandContext(tb.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)").Run(); err != nil {
 		long.Missing(tb, "moto", fmt.Errorf("it needs Python 3.11 with pip: %w", err))
 	}
-	path, err := script()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	path := script(tb)
 	port := freeport.For(tb)
 	direct := NewClient(freeport.Address(port))
 	moto := proctest.Process{
@@ -154,17 +151,7 @@ func Start(tb testing.TB) *Server {
 	return s
 }
 
-var script = sync.OnceValues(func() (string, error) {
-	module, err := exec.CommandContext(context.Background(), "go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(filepath.Dir(string(module)), "..", ".ci", "moto", "moto")
-	if out, err := exec.CommandContext(context.Background(), path, "packages").CombinedOutput(); err != nil { //nolint:gosec // our script
-		return "", fmt.Errorf("get moto: %w\n%s", err, out)
-	}
-	return path, nil
-})
+var script = ciscript.New("moto", "packages")
 
 // Start listens on the address again.
 func (s *Server) Start(ctx context.Context) error {

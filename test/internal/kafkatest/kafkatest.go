@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
+	"github.com/outbox-suite/outbox/test/internal/ciscript"
 	"github.com/outbox-suite/outbox/test/internal/javatest"
 )
 
@@ -24,24 +23,10 @@ import (
 func Script(tb testing.TB) string {
 	tb.Helper()
 	javatest.Require(tb)
-	path, err := script()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return path
+	return script(tb)
 }
 
-var script = sync.OnceValues(func() (string, error) {
-	module, err := exec.CommandContext(context.Background(), "go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(filepath.Dir(string(module)), "..", ".ci", "kafka", "kafka")
-	if out, err := exec.CommandContext(context.Background(), path, "jars").CombinedOutput(); err != nil { //nolint:gosec // our script
-		return "", fmt.Errorf("get Kafka: %w\n%s", err, out)
-	}
-	return path, nil
-})
+var script = ciscript.New("kafka", "jars")
 
 // Start starts Apache Kafka with one broker, which needs no login. It is killed when the test ends.
 // Each setting has the form name=value.
