@@ -43,7 +43,8 @@ func (a *moveAttempt) run(ctx context.Context, from, to *outbox.Outbox, stop fun
 		db := sqlhook.Open(box.DB(), sqlhook.Hooks{Before: s.before})
 		defer db.Close()
 		var err error
-		if boxes[i], err = outbox.New(db, stepDialect{box.Dialect(), s}, configOf(box.Tables())); err != nil {
+		d := wrapped(box.Dialect(), func(store dialect.Store) dialect.Store { return stepStore{store, s} })
+		if boxes[i], err = outbox.New(db, d, configOf(box.Tables())); err != nil {
 			return err
 		}
 	}
@@ -77,17 +78,6 @@ func moveAndWait(stdin io.Reader, out *json.Encoder, d dialect.Dialect, db *sql.
 	}
 	stop(atMoved)
 	return nil
-}
-
-type stepDialect struct {
-	dialect.Dialect
-	stepper *stepper
-}
-
-// Bind implements [dialect.Dialect].
-func (d stepDialect) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	return stepStore{s, d.stepper}, err
 }
 
 type stepStore struct {

@@ -193,7 +193,7 @@ var lostWakeUps = Scenario{
 		d := t.target.Dialect
 		_, listens := dialect.As[dialect.Waker](t.store())
 		if listens {
-			d = dropWakeUps{d}
+			d = dropWakeUps(d)
 		}
 		r := t.startWith(relayWith{dialect: d, config: func(c *relay.Config) {
 			c.PollMin, c.PollMax, c.Listen = interval, interval, listens
@@ -225,13 +225,9 @@ var lostWakeUps = Scenario{
 	},
 }
 
-// dropWakeUps is a dialect that loses every wake-up.
-type dropWakeUps struct{ dialect.Dialect }
-
-// Bind implements [dialect.Dialect].
-func (d dropWakeUps) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	return dropWakeUpsStore{s}, err
+// dropWakeUps returns a dialect that loses every wake-up.
+func dropWakeUps(d dialect.Dialect) dialect.Dialect {
+	return wrapped(d, func(s dialect.Store) dialect.Store { return dropWakeUpsStore{s} })
 }
 
 type dropWakeUpsStore struct{ dialect.Store }

@@ -264,7 +264,7 @@ var olderRelayIsNamed = Scenario{
 		aware := t.start()
 		t.enqueueAll(t.backlog(paused.Topic, n, n/2)...)
 		t.awaitShelved(n)
-		older := t.startWith(relayWith{dialect: unaware{t.target.Dialect}})
+		older := t.startWith(relayWith{dialect: unaware(t.target.Dialect)})
 		t.awaitListed(aware, older)
 		t.await("only the older relay to be named as unaware", func() bool {
 			ob := t.obedience()
@@ -283,17 +283,15 @@ var olderRelayIsNamed = Scenario{
 	},
 }
 
-// unaware is a dialect whose relays send heartbeats and know no controls, like those of an older release.
-type unaware struct{ dialect.Dialect }
-
-// Bind implements [dialect.Dialect].
-func (d unaware) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	roster, _ := dialect.As[dialect.Roster](s)
-	return struct {
-		dialect.Store
-		dialect.Roster
-	}{s, roster}, err
+// unaware returns a dialect whose relays send heartbeats and know no controls, like those of an older release.
+func unaware(d dialect.Dialect) dialect.Dialect {
+	return wrapped(d, func(s dialect.Store) dialect.Store {
+		roster, _ := dialect.As[dialect.Roster](s)
+		return struct {
+			dialect.Store
+			dialect.Roster
+		}{s, roster}
+	})
 }
 
 var pausedBacklogIsCheap = Scenario{

@@ -25,7 +25,7 @@ var unusedIsFree = Scenario{
 			}
 			return nil
 		}}))
-		d, polls := counted(controlCounter{t.target.Dialect, &calls}, "poll")
+		d, polls := counted(controlCounter(t.target.Dialect, &calls), "poll")
 		r := t.startWith(relayWith{dialect: d, db: db, config: func(c *relay.Config) { c.PollMax = 5 * c.PollMin }})
 		for range n {
 			before := r.idlePolls.Load()
@@ -44,17 +44,12 @@ var unusedIsFree = Scenario{
 	},
 }
 
-// controlCounter is a dialect that counts the calls of a [dialect.Controller] that reach the database.
-type controlCounter struct {
-	dialect.Dialect
-	calls *atomic.Int64
-}
-
-// Bind implements [dialect.Dialect].
-func (d controlCounter) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	c, _ := dialect.As[dialect.Controller](s)
-	return countedControls{s, c, d.calls}, err
+// controlCounter returns a dialect that counts the calls of a [dialect.Controller] that reach the database.
+func controlCounter(d dialect.Dialect, calls *atomic.Int64) dialect.Dialect {
+	return wrapped(d, func(s dialect.Store) dialect.Store {
+		c, _ := dialect.As[dialect.Controller](s)
+		return countedControls{s, c, calls}
+	})
 }
 
 type countedControls struct {

@@ -31,7 +31,7 @@ var clockSkew = Scenario{
 			t.do("had a program's clock wrong by %v", skew)
 			leaks := &instantFinder{}
 			own := sqlhook.Open(t.open(), sqlhook.Hooks{Before: leaks.look})
-			d := shifted{t.target.Dialect, skew}
+			d := shifted(t.target.Dialect, skew)
 			box := t.newBox(own, d)
 
 			// Another owner's lease must be respected until it expires, and no longer.
@@ -123,16 +123,9 @@ var clockSkew = Scenario{
 	},
 }
 
-// shifted is a dialect that shifts every instant it reads from the database.
-type shifted struct {
-	dialect.Dialect
-	by time.Duration
-}
-
-// Bind implements [dialect.Dialect].
-func (d shifted) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	return shiftedStore{s, d.by}, err
+// shifted returns a dialect that shifts every instant it reads from the database.
+func shifted(d dialect.Dialect, by time.Duration) dialect.Dialect {
+	return wrapped(d, func(s dialect.Store) dialect.Store { return shiftedStore{s, by} })
 }
 
 type shiftedStore struct {

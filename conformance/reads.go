@@ -9,21 +9,7 @@ import (
 // reading wraps d so that its stores pass the rows they read to f, concurrently. op is
 // "ready" or "due".
 func reading(d dialect.Dialect, f func(op string, rows []dialect.Row)) dialect.Dialect {
-	return &readingDialect{d, f}
-}
-
-type readingDialect struct {
-	dialect.Dialect
-	f func(op string, rows []dialect.Row)
-}
-
-// Bind implements [dialect.Dialect].
-func (d *readingDialect) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	if err != nil {
-		return nil, err
-	}
-	return &readingStore{s, d.f}, nil
+	return wrapped(d, func(s dialect.Store) dialect.Store { return &readingStore{s, f} })
 }
 
 type readingStore struct {
