@@ -33,7 +33,8 @@ func TestJudge(t *testing.T) {
 	v := tr.judge()
 	var got []string
 	for _, line := range v.Summary() {
-		got = append(got, line[:strings.Index(line, ":")])
+		count, _, _ := strings.Cut(line, ":")
+		got = append(got, count)
 	}
 	want := []string{"1 altered", "1 duplicated", "1 lost", "1 out of order", "2 unexpected"}
 	if !slices.Equal(got, want) || v.Recovered != 1 || v.Explained != 1 {

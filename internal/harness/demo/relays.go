@@ -45,7 +45,7 @@ func (r *relays) start(ctx context.Context, fail context.CancelCauseFunc) error 
 func (r *relays) launch(ctx context.Context, fail context.CancelCauseFunc, environ []string, args ...string) error {
 	r.begun++
 	name := fmt.Sprintf("relay-%d", r.begun)
-	log, err := os.Create(filepath.Join(r.folder, name+".log"))
+	log, err := os.Create(filepath.Join(r.folder, name+".log")) //nolint:gosec // the demo's own folder
 	if err != nil {
 		return err
 	}
