@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
 )
 
 // These types describe the input of a run.
@@ -17,13 +18,13 @@ import (
 //
 //nolint:revive // one comment covers all aliases
 type (
-	Baseline = bench.Baseline
-	Goal     = bench.Goal
+	Baseline = baseline.Baseline
+	Goal     = baseline.Goal
 	Measure  = bench.Measure
 	Options  = bench.Options
 	Process  = bench.Process
 	Scale    = bench.Scale
-	Setting  = bench.Setting
+	Setting  = baseline.Setting
 	Target   = bench.Target
 )
 

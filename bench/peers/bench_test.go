@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // BenchmarkRelay measures a relay with default settings: its rate on a backlog, and its latency and
@@ -45,21 +47,23 @@ func report(b *testing.B, dsn, name string, o ours, w workload, units ...string)
 	if err != nil {
 		b.Fatal(err)
 	}
-	chosen, err := choose(measures, name, func(m measure) string { return m.name })
+	chosen, err := choose(measures, name)
 	if err != nil {
 		b.Fatal(err)
 	}
-	var r result
+	s, samples := &session{engine: e, dsn: dsn}, make([][]float64, len(units))
 	for b.Loop() {
-		figures, err := try(b.Context(), e, dsn, w, chosen[0], contender{open: o.open})
+		figures, err := s.inDatabase(b.Context(), func(db *database) ([]float64, error) { return tryRelay(b.Context(), db, w, chosen[0], o.open) })
 		if err != nil {
 			b.Fatal(err)
 		}
-		r.rounds = append(r.rounds, figures)
+		for i := range units {
+			samples[i] = append(samples[i], figures[i])
+		}
 	}
 	b.ReportMetric(0, "ns/op") // hides it
 	for i, unit := range units {
-		if median := quantile(r.column(i), 0.5); !math.IsNaN(median) {
+		if median := trial.Percentile(samples[i], 50); !math.IsNaN(median) {
 			b.ReportMetric(median*max(1, nanoseconds[unit]), unit)
 		}
 	}

@@ -5,13 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"runtime/pprof"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // A consumerTrial is one round of one consumer, with its own schema and stream.
@@ -25,93 +26,67 @@ type consumerTrial struct {
 }
 
 // A consumeFunc applies the stream's messages until ctx ends. It tells b about each commit.
-type consumeFunc func(ctx context.Context, t *consumerTrial, b *broker) error
+type consumeFunc func(ctx context.Context, t *consumerTrial, b *trial.Broker) error
 
-type consumerContender struct {
-	name    string
-	consume consumeFunc
+var consumers = []contender[consumeFunc]{
+	{name: "ours", open: consumeOurs},
+	{name: "loop", open: consumeLoop(1)},
+	{name: "watermill", open: consumeWatermill(1)},
+	{name: "loop-partitions", open: consumeLoop(partitions)},
+	{name: "watermill-partitions", open: consumeWatermill(partitions)},
+	{name: "loop-workers", open: consumeWorkers},
 }
 
-var consumers = []consumerContender{
-	{"ours", consumeOurs},
-	{"loop", consumeLoop(1)},
-	{"watermill", consumeWatermill(1)},
-	{"loop-partitions", consumeLoop(partitions)},
-	{"watermill-partitions", consumeWatermill(partitions)},
-	{"loop-workers", consumeWorkers},
+var consumerMeasures = []measure[*consumerTrial]{
+	{name: "drain", run: (*consumerTrial).drain, columns: []string{"messages/s", "inbox, bytes"}},
+	{name: "latency", run: (*consumerTrial).latency, columns: []string{"median, ms", "p99, ms", "sent/s"}},
+	{name: "memory", run: (*consumerTrial).memory, columns: []string{"peak, MB", "live heap, MB", "handled"}},
 }
 
-// A consumerMeasure returns one figure per column.
-type consumerMeasure struct {
-	name    string
-	run     func(*consumerTrial, context.Context) ([]float64, error)
-	columns []string
-}
-
-var consumerMeasures = []consumerMeasure{
-	{"drain", (*consumerTrial).drain, []string{"messages/s", "inbox, bytes"}},
-	{"latency", (*consumerTrial).latency, []string{"median, ms", "p99, ms", "sent/s"}},
-	{"memory", nil, []string{"peak, MB", "live heap, MB", "handled"}}, // see memoryCases
-}
-
-// An entry is a row of a table.
-type entry struct {
-	consumerContender
-	run func(*consumerTrial, context.Context) ([]float64, error)
-}
-
-// runConsumers prints a table for each of the consumers' measures that which names.
-func runConsumers(ctx context.Context, dsn, natsURL string, w workload, only, which string, rounds int, out io.Writer) error {
-	field, err := choose(consumers, only, func(c consumerContender) string { return c.name })
+// runConsumers prints a table for each of the consumers' measures that the session names.
+func runConsumers(ctx context.Context, s *session, natsURL string) error {
+	field, err := choose(consumers, s.only)
 	if err != nil {
 		return fmt.Errorf("consumers: %w", err)
 	}
-	chosen, err := choose(consumerMeasures, cmp.Or(which, "drain,latency"), func(m consumerMeasure) string { return m.name })
+	chosen, err := choose(consumerMeasures, cmp.Or(s.which, "drain,latency"))
 	if err != nil {
 		return err
 	}
+	server := natsServer(natsURL)
 	for _, m := range chosen {
-		var entries []entry
-		for _, c := range field {
-			entries = append(entries, entry{c, m.run})
-		}
 		if m.name == "memory" {
-			entries = memoryCases(w.messages)
+			err = compete(ctx, s, m, backlogs(s.messages), server.tryBacklog)
+		} else {
+			err = compete(ctx, s, m, field, server.try)
 		}
-		results, err := compete(entries, rounds, func(e entry) string { return e.name }, func(e entry) ([]float64, error) {
-			return tryConsumer(ctx, dsn, natsURL, w, e)
-		})
 		if err != nil {
-			return fmt.Errorf("%s of %w", m.name, err)
-		}
-		if _, err := fmt.Fprintln(out, table(measure{name: m.name, columns: m.columns}, results)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func tryConsumer(ctx context.Context, dsn, natsURL string, w workload, e entry) (_ []float64, err error) {
-	t := &consumerTrial{workload: w, db: &database{engine: postgresEngine}, consume: e.consume}
-	defer func() { err = errors.Join(err, t.db.close()) }()
-	if err := t.db.create(ctx, dsn); err != nil {
-		return nil, err
-	}
+// natsServer is a server's URL.
+type natsServer string
+
+func (url natsServer) try(ctx context.Context, db *database, w workload, m measure[*consumerTrial], consume consumeFunc) (_ []float64, err error) {
+	t := &consumerTrial{workload: w, db: db, consume: consume}
 	if t.effects, err = createEffects(ctx, t.db, w.fail); err != nil {
 		return nil, err
 	}
-	if t.stream, err = createStream(ctx, natsURL); err != nil {
+	if t.stream, err = createStream(ctx, string(url)); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.stream.remove(context.WithoutCancel(ctx))) }()
 	if t.ours, err = openOurs(ctx, t); err != nil { // so that no measure includes the migration
 		return nil, err
 	}
-	return e.run(t, ctx)
+	return m.run(t, ctx)
 }
 
 // during runs the consumer until f returns. Then it checks the effects: those that b expects must all be there.
-func (t *consumerTrial) during(ctx context.Context, b *broker, f func(context.Context) error) error {
+func (t *consumerTrial) during(ctx context.Context, b *trial.Broker, f func(context.Context) error) error {
 	group, both := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(both)
 	pprof.Do(running, pprof.Labels("side", "consumer"), func(running context.Context) {
@@ -129,59 +104,50 @@ func (t *consumerTrial) during(ctx context.Context, b *broker, f func(context.Co
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return t.effects.check(ctx, len(b.arrived))
-}
-
-// fillStream publishes a backlog.
-func (t *consumerTrial) fillStream(ctx context.Context, n int) error {
-	return inBatches(n, func(events ...event) error { return t.stream.publish(ctx, events...) })
+	return t.effects.check(ctx, b.Len())
 }
 
 // drain times a backlog from the start of the consumer to its last commit.
 func (t *consumerTrial) drain(ctx context.Context) ([]float64, error) {
-	if err := t.fillStream(ctx, t.messages); err != nil {
+	if err := source.Fill(ctx, t.messages, 1, t.stream.publish); err != nil {
 		return nil, err
 	}
 	var took time.Duration
-	b := newBroker(t.messages)
+	b, began := trial.NewBroker(t.messages), time.Now()
 	err := t.during(ctx, b, func(ctx context.Context) error {
-		defer func() { took = time.Since(b.began) }()
-		return await(ctx, b)
+		defer func() { took = time.Since(began) }()
+		return b.Await(ctx, b.Len())
 	})
 	if err != nil {
 		return nil, err
 	}
 	size, err := t.effects.inboxBytes(ctx)
-	return []float64{float64(t.messages) / took.Seconds(), size / float64(t.messages)}, err
+	return []float64{trial.PerSecond(t.messages, took), size / float64(t.messages)}, err
 }
 
 // latency publishes at a steady rate, and times each message from the start of its publish to its commit.
 func (t *consumerTrial) latency(ctx context.Context) ([]float64, error) {
-	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
-	n := 1 + counted/4 + counted // the first messages only warm the consumer up
-	b, sent := newBroker(n), make([]time.Duration, n)
-	if err := t.during(ctx, b, func(ctx context.Context) error {
-		if err := t.stream.publish(ctx, eventAt(0)); err != nil {
+	p := &trial.Pace{Source: source, Rate: t.rate, Senders: 1}
+	counted := p.Count(t.duration)
+	lead := 1 + counted/4 // these messages only warm the consumer up
+	b := trial.NewBroker(lead + counted)
+	p.Send = func(ctx context.Context, n int, m outbox.Message) error {
+		b.Sent(n)
+		return t.stream.publish(ctx, m)
+	}
+	var rate float64
+	err := t.during(ctx, b, func(ctx context.Context) (err error) {
+		if _, _, err := p.Run(ctx, 1); err != nil {
 			return err
 		}
-		started, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		markedBeyond(started, b, 0)
-		for i, began := 1, time.Now(); i < n; i++ {
-			time.Sleep(time.Duration(i)*time.Second/time.Duration(t.rate) - time.Since(began))
-			e := eventAt(i)
-			sent[i] = time.Since(b.began)
-			if err := t.stream.publish(ctx, e); err != nil {
-				return err
-			}
+		if err := b.Await(ctx, 1); err != nil { // the consumer has started
+			return err
 		}
-		return await(ctx, b)
-	}); err != nil {
-		return nil, err
-	}
-	var waits []float64
-	for i := n - counted; i < n; i++ {
-		waits = append(waits, (b.arrived[i]-sent[i]).Seconds()*1e3)
-	}
-	return []float64{quantile(waits, 0.5), quantile(waits, 0.99), float64(n-2) / (sent[n-1] - sent[1]).Seconds()}, nil
+		if _, rate, err = p.Run(ctx, b.Len()-1); err != nil {
+			return err
+		}
+		return b.Await(ctx, b.Len())
+	})
+	median, p99 := b.Latency(lead)
+	return []float64{median, p99, rate}, err
 }

@@ -11,13 +11,15 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // The headers that hold a message's id and key.
 const idHeader, keyHeader = "ce-id", "ce-subject"
 
 // applyOnce is the peers' handler. It records the id and writes the effect in one transaction.
-func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *broker, id string, payload []byte) error {
+func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *trial.Broker, id string, payload []byte) error {
 	var e event
 	if err := json.Unmarshal(payload, &e); err != nil {
 		return err
@@ -34,8 +36,8 @@ func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *br
 		return t.effects.fault(e)
 	})
 	if err == nil && fresh {
-		b.record(e.K, e.N)
-		b.marked.Add(1)
+		b.Record(e.K, e.N)
+		b.Mark(1)
 	}
 	return err
 }
@@ -43,7 +45,7 @@ func (t *consumerTrial) applyOnce(ctx context.Context, pool *pgxpool.Pool, b *br
 // consumeLoop returns a hand-written consumer with n durables. Each has at most one unacknowledged message,
 // or a newer one could pass a redelivery.
 func consumeLoop(n int) consumeFunc {
-	return func(ctx context.Context, t *consumerTrial, b *broker) error {
+	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
 		pool, err := t.db.pgxPool(ctx)
 		if err != nil {
 			return err
@@ -90,7 +92,7 @@ func eachMessage(ctx context.Context, c jetstream.Consumer, f func(jetstream.Msg
 // consumeWorkers is a hand-written consumer for one instance. It reads the stream in order from a
 // checkpoint, without acknowledgements, and has a worker for each group of keys. A worker retries a failing
 // message until it succeeds.
-func consumeWorkers(ctx context.Context, t *consumerTrial, b *broker) error {
+func consumeWorkers(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
 	pool, err := t.db.pgxPool(ctx)
 	if err != nil {
 		return err

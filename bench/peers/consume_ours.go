@@ -8,6 +8,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -26,7 +27,7 @@ func openOurs(ctx context.Context, t *consumerTrial) (*consumer.Consumer, error)
 	return consumer.Open(ctx, db, t.db.dialect, consumer.Config{Name: "ours", Source: source, Logger: logger})
 }
 
-func consumeOurs(ctx context.Context, t *consumerTrial, b *broker) error {
+func consumeOurs(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
 	c := t.ours
 	consumer.Handle(c, outbox.Event[event]{Type: "x"}, func(ctx context.Context, tx *sql.Tx, e event) error {
 		if _, err := tx.ExecContext(ctx, insertEffect, e.K, e.N); err != nil {
@@ -37,12 +38,12 @@ func consumeOurs(ctx context.Context, t *consumerTrial, b *broker) error {
 	return runOurs(ctx, c, b)
 }
 
-func runOurs(ctx context.Context, c *consumer.Consumer, b *broker) error {
+func runOurs(ctx context.Context, c *consumer.Consumer, b *trial.Broker) error {
 	c.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
 		outcome, err := next(ctx)
 		if outcome == consumer.Handled {
-			b.publish(m.Payload)
-			b.marked.Add(1)
+			b.Publish(m.Payload)
+			b.Mark(1)
 		}
 		return outcome, err
 	})

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/google/uuid"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/publish/nats"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -65,17 +65,21 @@ func (s *stream) subjects(n int) (all []string) {
 	return all
 }
 
-func (s *stream) message(e event) outbox.Message {
-	return outbox.Message{ID: uuid.Must(uuid.NewV7()), Topic: s.name + "." + strconv.Itoa(e.K%partitions), Key: e.key(), Type: "x", Payload: e.payload()}
+// address gives a message the subject of its key.
+func (s *stream) address(m outbox.Message) outbox.Message {
+	k, _ := trial.Numbers(m.Payload)
+	m.Topic = s.name + "." + strconv.Itoa(k%partitions)
+	return m
 }
 
-// publish sends events as a relay would.
-func (s *stream) publish(ctx context.Context, events ...event) error {
-	messages := make([]relay.Message, len(events))
-	for i, e := range events {
-		messages[i] = relay.Message{Message: s.message(e), Seq: int64(e.N + 1), Attempt: 1, CreatedAt: time.Now()}
+// publish sends messages as a relay would.
+func (s *stream) publish(ctx context.Context, all ...outbox.Message) error {
+	messages := make([]relay.Message, len(all))
+	for i, m := range all {
+		_, n := trial.Numbers(m.Payload)
+		messages[i] = relay.Message{Message: s.address(m), Seq: int64(n + 1), Attempt: 1, CreatedAt: time.Now()}
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, trial.Patience)
 	defer cancel()
 	for _, err := range s.publisher.Publish(ctx, messages) {
 		if err != nil {

@@ -8,11 +8,13 @@ import (
 	wnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
 	"github.com/ThreeDotsLabs/watermill/message"
 	natsgo "github.com/nats-io/nats.go"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // consumeWatermill returns Watermill's router with n durables, which are set up like those of [consumeLoop].
 func consumeWatermill(n int) consumeFunc {
-	return func(ctx context.Context, t *consumerTrial, b *broker) error {
+	return func(ctx context.Context, t *consumerTrial, b *trial.Broker) error {
 		pool, err := t.db.pgxPool(ctx)
 		if err != nil {
 			return err

@@ -2,23 +2,22 @@ package main
 
 import (
 	"context"
+	"database/sql"
+	"slices"
+	"strings"
 	"time"
 
-	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
-
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // A queue is one instance of a contender, with its own connections.
 type queue interface {
+	trial.Contender
 	// create creates the tables.
 	create(ctx context.Context) error
-	// send commits messages in one transaction.
-	send(ctx context.Context, messages ...event) error
-	// relay publishes to b until stop is closed. It should keep its connections when it stops.
-	relay(ctx context.Context, b *broker, stop <-chan struct{}) error
-	// pool returns the pool that relay uses.
-	pool() wsql.Beginner
 }
 
 // tuning holds the settings that a measure gives every contender.
@@ -29,33 +28,80 @@ type tuning struct {
 
 type opener func(ctx context.Context, d *database, t tuning) (queue, error)
 
-type contender struct {
-	name      string
-	open      opener
-	pacedOnly bool // it differs from another contender only in how it learns of new messages
-}
-
 // contenders returns the contenders that support the engine.
-func contenders(e *engine) []contender {
-	all := []contender{
+func contenders(e *engine) []contender[opener] {
+	all := []contender[opener]{
 		{name: "ours", open: ours{retention: relay.NoRetention}.open},
 		{name: "ours-kept", open: ours{}.open},
 		{name: "ours-single", open: ours{retention: relay.NoRetention, workers: 1}.open},
 		{name: "ours-polling", open: ours{apart: true}.open, pacedOnly: true},
-		{name: "loop-update", open: loop{mark: "UPDATE messages SET published_at = " + e.now}.open},
-		{name: "loop-delete", open: loop{mark: "DELETE FROM messages"}.open},
+		{name: "loop-update", open: openLoop(false)},
+		{name: "loop-delete", open: openLoop(true)},
 	}
 	if e == sqliteEngine {
-		all = append(all, contender{name: "ours-two-lanes", open: ours{retention: relay.NoRetention, lanes: 2}.open})
+		all = append(all, contender[opener]{name: "ours-two-lanes", open: ours{retention: relay.NoRetention, lanes: 2}.open})
 	} else {
 		all = append(all,
-			contender{name: "watermill", open: mill{}.open},
-			contender{name: "watermill-offsets", open: mill{keeps: true}.open})
+			contender[opener]{name: "watermill", open: mill{}.open},
+			contender[opener]{name: "watermill-offsets", open: mill{keeps: true}.open})
 	}
 	if e == postgresEngine {
 		all = append(all,
-			contender{name: "river", open: openRiver},
-			contender{name: "ours-notify", open: ours{apart: true, notify: true}.open, pacedOnly: true})
+			contender[opener]{name: "river", open: openRiver},
+			contender[opener]{name: "ours-notify", open: ours{apart: true, notify: true}.open, pacedOnly: true})
 	}
 	return all
+}
+
+// ours is this project's outbox, with default settings except for the batch.
+type ours struct {
+	retention time.Duration
+	apart     bool // the producer cannot wake the relay, as if it ran in another process
+	notify    bool
+	workers   int
+	lanes     int
+
+	trial.Ours
+}
+
+func (o ours) open(_ context.Context, d *database, t tuning) (queue, error) {
+	db, err := d.pool("")
+	if err != nil {
+		return nil, err
+	}
+	o.InTx, o.Config = true, relay.Config{Batch: t.batch, Workers: o.workers, Retention: o.retention, Listen: o.notify}
+	o.Outbox, err = outbox.New(db, d.dialect, outbox.Config{Lanes: o.lanes, Notify: o.notify})
+	return o, err
+}
+
+func (o ours) create(ctx context.Context) error {
+	_, err := o.Outbox.Migrate(ctx)
+	return err
+}
+
+// loop is the hand-written relay, on the fastest driver.
+type loop struct {
+	*trial.Loop
+	admin *sql.DB
+}
+
+func openLoop(deletes bool) opener {
+	return func(ctx context.Context, d *database, t tuning) (queue, error) {
+		db, err := d.fastPool(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		return loop{&trial.Loop{
+			Dialect: d.dialect, Base: d.base, Tables: baseline.Tables{Loop: "messages", Business: "business"}, Begin: trial.PoolOf(db.BeginTx),
+			Batch: t.batch, Pause: t.poll, Delete: deletes,
+			Level: sql.LevelReadCommitted, // MySQL's default level would lock gaps and block producers
+		}, d.own}, nil
+	}
+}
+
+// create leaves out the index on message ids. Here the loop shows the least that an outbox can cost.
+func (l loop) create(ctx context.Context) error {
+	create := slices.Clone(l.Base.Create)
+	create[0] = strings.Replace(create[0], " UNIQUE", "", 1)
+	return l.Tables.Create(ctx, l.admin, create)
 }

@@ -5,36 +5,52 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // database is a trial's own schema, or its own file on SQLite.
 type database struct {
 	*engine
-	probes   probes
+	base     *baseline.Baseline
 	dsn      string
 	schema   string
-	admin    *sql.DB // nil on SQLite
+	admin    *sql.DB // leads to the server; nil on SQLite
+	own      *sql.DB // leads to the schema or file
 	cleanups []func() error
 }
 
 // poolSize equals the pool size that the engines' Open functions set.
 const poolSize = 20
 
-var warnNotDurable = sync.OnceFunc(func() { log.Print("peers: this server's commits are not durable: do not quote these figures") })
+func (d *database) create(ctx context.Context, dsn string) (err error) {
+	if err := d.reserve(ctx, dsn); err != nil {
+		return err
+	}
+	if d.own, err = d.pool(""); err != nil {
+		return err
+	}
+	if d.base, err = baseline.Of(ctx, d.dialect.Name(), d.own); err != nil {
+		return err
+	}
+	if _, notDurable := baseline.Read(ctx, d.own, d.base.Settings); len(notDurable) > 0 {
+		note("this server's commits are not durable: do not quote these figures")
+	}
+	return nil
+}
 
-func (d *database) create(ctx context.Context, dsn string) error {
+// reserve creates the schema or the file's folder.
+func (d *database) reserve(ctx context.Context, dsn string) error {
 	if d.engine == sqliteEngine {
 		dir, err := os.MkdirTemp(strings.TrimPrefix(dsn, "sqlite:"), "outbox_peers_")
 		if err != nil {
@@ -53,23 +69,7 @@ func (d *database) create(ctx context.Context, dsn string) error {
 	if err != nil {
 		return err
 	}
-	d.admin, d.probes = db, d.engine.probes
-	if d.engine == mysqlEngine {
-		var version string
-		if err := db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
-			return err
-		}
-		if strings.Contains(version, "MariaDB") {
-			d.probes = mariaDBProbes
-		}
-	}
-	var durable bool
-	if err := db.QueryRowContext(ctx, d.durable).Scan(&durable); err != nil {
-		return err
-	}
-	if !durable {
-		warnNotDurable()
-	}
+	d.admin = db
 	name := fmt.Sprintf("outbox_peers_%08x", rand.Uint32())
 	if _, err := db.ExecContext(ctx, "CREATE SCHEMA "+name); err != nil {
 		return err
@@ -132,39 +132,12 @@ func (d *database) fastPool(ctx context.Context, options string) (wsql.Beginner,
 
 // tidy does the housekeeping that would otherwise disturb a measure.
 func (d *database) tidy(ctx context.Context) error {
-	db, err := d.pool("")
-	if err != nil {
+	var table string
+	var tables []string
+	if err := trial.InTx(ctx, trial.PoolOf(d.own.BeginTx), sql.TxOptions{}, func(tx trial.Tx) error {
+		return tx.Each(ctx, d.tables, func() { tables = append(tables, table) }, &table)
+	}); err != nil {
 		return err
 	}
-	chores, err := db.QueryContext(ctx, d.chores)
-	if err != nil {
-		return err
-	}
-	defer chores.Close() //nolint:errcheck // Err reports it
-	for chores.Next() {
-		var chore string
-		if err := chores.Scan(&chore); err != nil {
-			return err
-		}
-		if _, err := db.ExecContext(ctx, chore); err != nil {
-			return err
-		}
-	}
-	for busy, began := d.busy != "", time.Now(); busy && time.Since(began) < 5*time.Second; time.Sleep(20 * time.Millisecond) {
-		if err := db.QueryRowContext(ctx, d.busy).Scan(&busy); err != nil {
-			return err
-		}
-	}
-	return chores.Err()
-}
-
-func inTx(ctx context.Context, db wsql.Beginner, level sql.IsolationLevel, do func(wsql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level})
-	if err != nil {
-		return err
-	}
-	if err := do(tx); err != nil {
-		return errors.Join(err, tx.Rollback())
-	}
-	return tx.Commit()
+	return d.base.Tidy(ctx, d.own, tables)
 }

@@ -4,36 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 )
 
 // A pipeline carries messages from PostgreSQL to Kafka, in a process of its own.
 type pipeline interface {
-	// send commits messages in one transaction.
-	send(ctx context.Context, messages ...event) error
+	// Send commits messages in one transaction.
+	Send(ctx context.Context, messages ...outbox.Message) error
 	// start begins to publish, and returns the process that does so.
 	start(ctx context.Context) (*process, error)
 	// stop ends publishing. The next start goes on from there.
 	stop(ctx context.Context) error
 }
 
-type kafkaContender struct {
-	name      string
-	open      func(context.Context, *kafkaTrial) (pipeline, error)
-	pacedOnly bool // it drains a backlog as another contender does
-}
+type pipelineOpener func(context.Context, *kafkaTrial) (pipeline, error)
 
 // The first contender is the one that the tables compare with.
-var kafkaContenders = []kafkaContender{
+var kafkaContenders = []contender[pipelineOpener]{
 	{"debezium", openDebezium(10 * time.Millisecond), false},
 	{"debezium-1ms", openDebezium(time.Millisecond), true},
 	{"debezium-default", openDebezium(0), false},
@@ -43,16 +37,9 @@ var kafkaContenders = []kafkaContender{
 	{"ours-notify", openCommand("--listen"), true},
 }
 
-// A kafkaMeasure returns one figure per column.
-type kafkaMeasure struct {
-	name    string
-	run     func(*kafkaTrial, context.Context) ([]float64, error)
-	columns []string
-}
-
-var kafkaMeasures = []kafkaMeasure{
-	{"drain", (*kafkaTrial).drain, []string{"messages/s", "CPU, µs", "peak, MB", "relay, µs", "database, µs", "broker, µs"}},
-	{"steady", (*kafkaTrial).steady, []string{"median, ms", "p99, ms", "CPU, µs", "relay, µs", "database, µs", "broker, µs", "sent/s"}},
+var kafkaMeasures = []measure[*kafkaTrial]{
+	{name: "drain", run: (*kafkaTrial).drain, ratios: 3, columns: []string{"messages/s", "CPU, µs", "peak, MB", "relay, µs", "database, µs", "broker, µs"}},
+	{name: "steady", run: (*kafkaTrial).steady, ratios: 3, columns: []string{"median, ms", "p99, ms", "CPU, µs", "relay, µs", "database, µs", "broker, µs", "sent/s"}},
 }
 
 // A site holds the servers and programs that all rounds share, so that they stay warm.
@@ -64,17 +51,17 @@ type site struct {
 	connect *worker // nil until a contender needs it
 }
 
-// runKafka prints a table for each of the measures with Kafka that which names.
-func runKafka(ctx context.Context, dsn string, w workload, only, which string, rounds int, out io.Writer) (err error) {
-	all, err := choose(kafkaContenders, only, func(c kafkaContender) string { return c.name })
+// runKafka prints a table for each of the measures with Kafka that the session names.
+func runKafka(ctx context.Context, flags *session) (err error) {
+	all, err := choose(kafkaContenders, flags.only)
 	if err != nil {
 		return fmt.Errorf("contenders with Kafka: %w", err)
 	}
-	chosen, err := choose(kafkaMeasures, which, func(m kafkaMeasure) string { return m.name })
+	chosen, err := choose(kafkaMeasures, flags.which)
 	if err != nil {
 		return err
 	}
-	if err := checkLogical(ctx, dsn); err != nil {
+	if err := checkLogical(ctx, flags.dsn); err != nil {
 		return err
 	}
 	s := new(site)
@@ -85,36 +72,25 @@ func runKafka(ctx context.Context, dsn string, w workload, only, which string, r
 	if err := s.startBroker(ctx); err != nil {
 		return err
 	}
-	if err := s.warmUp(ctx, dsn, w, all); err != nil {
+	if err := s.warmUp(ctx, flags, all); err != nil {
 		return err
 	}
 	for _, m := range chosen {
-		field := slices.DeleteFunc(slices.Clone(all), func(c kafkaContender) bool { return c.pacedOnly && m.name != "steady" })
-		if len(field) == 0 {
-			log.Printf("peers: %s is skipped: these contenders take part only in steady", m.name)
-			continue
-		}
-		for _, w := range w.of(m.name) {
-			results, err := compete(field, rounds, func(c kafkaContender) string { return c.name }, func(c kafkaContender) ([]float64, error) {
-				return s.try(ctx, dsn, w, m, c)
-			})
-			if err != nil {
-				return fmt.Errorf("%s of %w", m.name, err)
-			}
-			if _, err := fmt.Fprintln(out, costTable(w.title(m.name), m.columns, 3, field[0].name, results)); err != nil {
-				return err
-			}
+		if err := compete(ctx, flags, m, all, s.try); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // warmUp lets each side drain one backlog. A JVM needs that many messages to compile its code.
-func (s *site) warmUp(ctx context.Context, dsn string, w workload, field []kafkaContender) error {
+func (s *site) warmUp(ctx context.Context, flags *session, field []contender[pipelineOpener]) error {
 	warm := make(map[string]bool)
 	for _, c := range field {
 		if side, _, _ := strings.Cut(c.name, "-"); !warm[side] {
-			if _, err := s.try(ctx, dsn, w, kafkaMeasures[0], c); err != nil {
+			if _, err := flags.inDatabase(ctx, func(db *database) ([]float64, error) {
+				return s.try(ctx, db, flags.workload, kafkaMeasures[0], c.open)
+			}); err != nil {
 				return fmt.Errorf("warm-up of %s: %w", c.name, err)
 			}
 			warm[side] = true

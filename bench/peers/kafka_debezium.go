@@ -9,9 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // A connector is Debezium's outbox event router, with the table that Debezium's documentation gives. Its
@@ -24,7 +26,7 @@ type connector struct {
 
 // openDebezium returns a connector that polls at this interval, with large batches and compression. With 0,
 // it keeps the defaults of Debezium and of Kafka's producer.
-func openDebezium(poll time.Duration) func(context.Context, *kafkaTrial) (pipeline, error) {
+func openDebezium(poll time.Duration) pipelineOpener {
 	return func(ctx context.Context, t *kafkaTrial) (_ pipeline, err error) {
 		if err := t.startConnect(ctx); err != nil {
 			return nil, err
@@ -91,19 +93,19 @@ func connectorConfig(dsn, name string, poll time.Duration) (map[string]string, e
 	return config, nil
 }
 
-// send deletes the rows in the transaction that inserts them. The connector reads them from the log.
-func (c *connector) send(ctx context.Context, events ...event) error {
+// Send deletes the rows in the transaction that inserts them. The connector reads them from the log.
+func (c *connector) Send(ctx context.Context, messages ...outbox.Message) error {
 	var ids []uuid.UUID
 	var keys, payloads []string
-	for _, e := range events {
-		ids, keys, payloads = append(ids, uuid.Must(uuid.NewV7())), append(keys, e.key()), append(payloads, string(e.payload()))
+	for _, m := range messages {
+		ids, keys, payloads = append(ids, m.ID), append(keys, m.Key), append(payloads, string(m.Payload))
 	}
 	insert, remove, args := `INSERT INTO events VALUES ($1, 't', $2, 'x', $3)`, `DELETE FROM events WHERE id = $1`, []any{ids[0], keys[0], payloads[0]}
-	if len(events) > 1 {
+	if len(messages) > 1 {
 		insert = `INSERT INTO events SELECT id, 't', key, 'x', payload FROM unnest($1::uuid[], $2::text[], $3::text[]) AS m (id, key, payload)`
 		remove, args = `DELETE FROM events WHERE id = ANY($1)`, []any{ids, keys, payloads}
 	}
-	return inTx(ctx, wsql.BeginnerFromStdSQL(c.db), sql.LevelDefault, func(tx wsql.Tx) error {
+	return trial.InTx(ctx, c.db.BeginTx, sql.TxOptions{}, func(tx *sql.Tx) error {
 		if _, err := tx.ExecContext(ctx, insert, args...); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ type command struct {
 	relay *process
 }
 
-func openCommand(flag string) func(context.Context, *kafkaTrial) (pipeline, error) {
+func openCommand(flag string) pipelineOpener {
 	return func(ctx context.Context, t *kafkaTrial) (pipeline, error) {
 		if t.command == "" {
 			t.command = t.dir + "/outbox"
@@ -34,7 +34,8 @@ func openCommand(flag string) func(context.Context, *kafkaTrial) (pipeline, erro
 			return nil, err
 		}
 		c := &command{t: t, flag: flag}
-		if c.writer, err = outbox.New(db, t.db.dialect, outbox.Config{Schema: t.db.schema, Notify: flag == "--listen"}); err != nil {
+		c.InTx = true
+		if c.Outbox, err = outbox.New(db, t.db.dialect, outbox.Config{Schema: t.db.schema, Notify: flag == "--listen"}); err != nil {
 			return nil, err
 		}
 		t.db.dropLater(ctx, "DROP PUBLICATION IF EXISTS "+pgx.Identifier{t.db.schema + ".outbox_tail"}.Sanitize())

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // topicPartitions is the number of partitions in the example of docs/publishers/kafka.md.
@@ -34,16 +36,17 @@ func createTopic(ctx context.Context, address, name string) (*topic, error) {
 }
 
 // read passes the topic's next records to b, until stop is called.
-func (t *topic) read(ctx context.Context, b *broker) (stop func()) {
+func (t *topic) read(ctx context.Context, b *trial.Broker) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		for ctx.Err() == nil {
-			t.client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			fetches := t.client.PollFetches(ctx)
+			fetches.EachRecord(func(r *kgo.Record) {
 				t.once.Do(func() { close(t.used) })
-				b.publish(r.Value)
-				b.marked.Add(1)
+				b.Publish(r.Value)
 			})
+			b.Mark(fetches.NumRecords())
 		}
 	})
 	return func() { cancel(); reader.Wait() }

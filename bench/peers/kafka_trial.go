@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // A kafkaTrial is one round of one pipeline, with its own schema and topic.
@@ -18,20 +21,16 @@ type kafkaTrial struct {
 	pipeline pipeline
 }
 
-func (s *site) try(ctx context.Context, dsn string, w workload, m kafkaMeasure, c kafkaContender) (_ []float64, err error) {
-	t := &kafkaTrial{workload: w, site: s, db: &database{engine: postgresEngine}}
-	defer func() { err = errors.Join(err, t.db.close()) }()
-	if err := t.db.create(ctx, dsn); err != nil {
-		return nil, err
-	}
-	if t.postgres, err = postmaster(ctx, t.db.admin); err != nil {
+func (s *site) try(ctx context.Context, db *database, w workload, m measure[*kafkaTrial], open pipelineOpener) (_ []float64, err error) {
+	t := &kafkaTrial{workload: w, site: s, db: db}
+	if t.postgres, err = postmaster(ctx, db); err != nil {
 		return nil, err
 	}
 	if t.topic, err = createTopic(ctx, s.address, t.db.schema); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.topic.remove(context.WithoutCancel(ctx))) }()
-	if t.pipeline, err = c.open(ctx, t); err != nil {
+	if t.pipeline, err = open(ctx, t); err != nil {
 		return nil, err
 	}
 	return m.run(t, ctx)
@@ -39,7 +38,7 @@ func (s *site) try(ctx context.Context, dsn string, w workload, m kafkaMeasure, 
 
 // during starts the pipeline and calls f, while a consumer passes the topic's records to b.
 // The context of f ends with the pipeline's process.
-func (t *kafkaTrial) during(ctx context.Context, b *broker, f func(ctx context.Context, relay *process) error) (err error) {
+func (t *kafkaTrial) during(ctx context.Context, b *trial.Broker, f func(ctx context.Context, relay *process) error) (err error) {
 	defer t.topic.read(ctx, b)()
 	relay, err := t.pipeline.start(ctx)
 	if err != nil {
@@ -48,7 +47,7 @@ func (t *kafkaTrial) during(ctx context.Context, b *broker, f func(ctx context.C
 	defer func() { err = errors.Join(err, t.pipeline.stop(context.WithoutCancel(ctx))) }()
 	running, cancel := relay.during(ctx)
 	defer cancel(nil)
-	if err = f(running, relay); errors.Is(err, errStalled) {
+	if err = f(running, relay); errors.Is(err, trial.ErrStalled) {
 		return relay.explain(err)
 	}
 	return err
@@ -71,10 +70,10 @@ func perMessage(before, after [3]time.Duration, n int) (each []float64) {
 // which leaves out the pipeline's start.
 func (t *kafkaTrial) drain(ctx context.Context) ([]float64, error) {
 	// The first run gives Debezium a position in the log. Its message has a number that the second run ignores.
-	if err := t.during(ctx, newBroker(0), func(ctx context.Context, _ *process) error { return t.probe(ctx, t.messages) }); err != nil {
+	if err := t.during(ctx, trial.NewBroker(0), func(ctx context.Context, _ *process) error { return t.probe(ctx, t.messages) }); err != nil {
 		return nil, err
 	}
-	if err := inBatches(t.messages, func(events ...event) error { return t.pipeline.send(ctx, events...) }); err != nil {
+	if err := source.Fill(ctx, t.messages, 1, t.pipeline.Send); err != nil {
 		return nil, err
 	}
 	if err := t.db.tidy(ctx); err != nil {
@@ -82,33 +81,32 @@ func (t *kafkaTrial) drain(ctx context.Context) ([]float64, error) {
 	}
 	var cpu []float64
 	var peak float64
-	b := newBroker(t.messages)
+	b := trial.NewBroker(t.messages)
 	if err := t.during(ctx, b, func(ctx context.Context, relay *process) error {
 		before := t.cpu(relay)
-		err := await(ctx, b)
+		err := b.Await(ctx, b.Len())
 		cpu, peak = perMessage(before, t.cpu(relay), t.messages), peakMemory(relay.pid)/1e6
 		return err
 	}); err != nil {
 		return nil, err
 	}
 	// One writer committed the backlog, so each key has an order.
-	if n := b.overtaken.Load(); n > 0 {
+	if _, n := b.Faults(); n > 0 {
 		return nil, fmt.Errorf("%d messages are out of order", n)
 	}
-	took := slices.Max(b.arrived) - slices.Min(b.arrived)
-	return append([]float64{float64(t.messages) / took.Seconds(), cpu[0] + cpu[1], peak}, cpu...), nil
+	return append([]float64{trial.PerSecond(t.messages, b.Span()), cpu[0] + cpu[1], peak}, cpu...), nil
 }
 
 // probe commits message n, and waits until the topic has a record.
 func (t *kafkaTrial) probe(ctx context.Context, n int) error {
-	if err := t.pipeline.send(ctx, eventAt(n)); err != nil {
+	if err := t.pipeline.Send(ctx, source.Message(n)); err != nil {
 		return err
 	}
 	select {
 	case <-t.topic.used:
 		return nil
-	case <-time.After(4 * patience):
-		return fmt.Errorf("the first message is missing: %w", errStalled)
+	case <-time.After(trial.Patience):
+		return fmt.Errorf("the first message is missing: %w", trial.ErrStalled)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -116,32 +114,33 @@ func (t *kafkaTrial) probe(ctx context.Context, n int) error {
 
 // steady commits one message per transaction at a steady rate, and times each from its commit to the consumer.
 func (t *kafkaTrial) steady(ctx context.Context) ([]float64, error) {
-	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
+	p := &trial.Pace{Source: source, Rate: t.rate}
+	counted := p.Count(t.duration)
 	lead := counted/2 + 1 // these messages only warm the pipeline up
-	b, committed := newBroker(lead+counted), make([]time.Duration, lead+counted)
-	send := func(e event) error {
-		err := t.pipeline.send(ctx, e)
-		committed[e.N] = time.Since(b.began)
+	b := trial.NewBroker(lead + counted)
+	p.Send = func(ctx context.Context, n int, m outbox.Message) error {
+		err := t.pipeline.Send(ctx, m)
+		b.Sent(n)
 		return err
 	}
 	var cpu []float64
 	var rate float64
-	if err := t.during(ctx, b, func(ctx context.Context, relay *process) error {
+	if err := t.during(ctx, b, func(ctx context.Context, relay *process) (err error) {
 		if err := t.probe(ctx, lead+counted); err != nil {
 			return err
 		}
-		if err := t.pace(ctx, 0, lead, send); err != nil {
+		if _, _, err := p.Run(ctx, lead); err != nil {
 			return err
 		}
-		before, began := t.cpu(relay), time.Now()
-		if err := t.pace(ctx, lead, counted, send); err != nil {
+		before := t.cpu(relay)
+		if _, rate, err = p.Run(ctx, counted); err != nil {
 			return err
 		}
-		cpu, rate = perMessage(before, t.cpu(relay), counted), float64(counted)/time.Since(began).Seconds()
-		return await(ctx, b)
+		cpu = perMessage(before, t.cpu(relay), counted)
+		return b.Await(ctx, b.Len())
 	}); err != nil {
 		return nil, err
 	}
-	waits := b.waits(committed, lead)
-	return slices.Concat([]float64{quantile(waits, 0.5), quantile(waits, 0.99), cpu[0] + cpu[1]}, cpu, []float64{rate}), nil
+	median, p99 := b.Latency(lead)
+	return slices.Concat([]float64{median, p99, cpu[0] + cpu[1]}, cpu, []float64{rate}), nil
 }

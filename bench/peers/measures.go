@@ -3,97 +3,139 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
+	"fmt"
+	"runtime"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
-// A measure returns one figure per column.
-type measure struct {
-	name    string
-	relays  int
-	run     func(*trial, context.Context) ([]float64, error)
-	columns []string
+// source makes the messages of all measures.
+var source = trial.NewSource(outbox.Message{Topic: "t", Key: "k", Type: "x"}, 1, 200)
+
+// event is the payload of message N, with key K.
+type event struct {
+	K       int    `json:"k"`
+	N       int    `json:"n"`
+	Padding string `json:"p"`
 }
 
-var measures = []measure{
-	{"drain", 1, (*trial).drain, []string{"messages/s", "duplicates", "out of order"}},
-	{"order", 2, (*trial).drain, []string{"messages/s", "duplicates", "out of order"}},
-	{"latency", 1, (*trial).latency, []string{"p99, ms", "median, ms", "sent/s", "lost"}},
-	{"writers", 1, (*trial).writers, []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
-	{"steady", 1, (*trial).steady, []string{"server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"}},
+var measures = []measure[*relayTrial]{
+	{name: "drain", run: (*relayTrial).drain, columns: []string{"messages/s", "duplicates", "out of order"}},
+	{name: "order", run: (*relayTrial).drain, columns: []string{"messages/s", "duplicates", "out of order"}},
+	{name: "latency", run: (*relayTrial).latency, columns: []string{"p99, ms", "median, ms", "sent/s", "lost"}},
+	{name: "writers", run: (*relayTrial).writers, columns: []string{"p99, ms", "median, ms", "commits/s", "drained/s"}},
+	{
+		name: "steady", run: (*relayTrial).steady, columns: []string{"server CPU, µs", "commits", "log bytes", "median, ms", "p99, ms", "sent/s"},
+		ratios: 5, base: "loop-update",
+	},
 }
 
-// drain times a backlog from the start of the relays to their last commit.
-func (t *trial) drain(ctx context.Context) ([]float64, error) {
-	if err := t.fill(ctx, t.messages); err != nil {
-		return nil, err
+// runRelays prints a table for each of the relays' measures that the session names.
+func runRelays(ctx context.Context, s *session) error {
+	field, err := choose(contenders(s.engine), s.only)
+	if err != nil {
+		return fmt.Errorf("contenders on this engine: %w", err)
 	}
-	b := newBroker(t.messages)
-	took, err := t.relay(ctx, b, nil)
-	return []float64{float64(t.messages) / took.Seconds(), float64(b.duplicates.Load()), float64(b.overtaken.Load())}, err
-}
-
-// latency sends at a steady rate, and times each message from its commit to its publish.
-func (t *trial) latency(ctx context.Context) ([]float64, error) {
-	counted := max(1, int(t.duration.Seconds()*float64(t.rate)))
-	n := counted + counted/4 // the first messages only wake the relay
-	b, committed := newBroker(n), make([]time.Duration, n)
-	_, err := t.relay(ctx, b, func(ctx context.Context) error {
-		return t.pace(ctx, 0, n, func(e event) error {
-			err := t.relays[0].send(ctx, e)
-			committed[e.N] = time.Since(b.began)
+	chosen, err := choose(measures, s.which)
+	if err != nil {
+		return err
+	}
+	for _, m := range chosen {
+		if err := compete(ctx, s, m, field, tryRelay); err != nil {
 			return err
-		})
-	})
-	if err != nil && !errors.Is(err, errStalled) {
-		return nil, err
+		}
 	}
-	waits := b.waits(committed, n-counted)
-	if len(waits) == 0 {
-		return nil, err
-	}
-	sent := float64(n) / slices.Max(committed).Seconds()
-	return []float64{quantile(waits, 0.99), quantile(waits, 0.5), sent, float64(b.missing())}, nil
+	return nil
 }
 
-// writers times the transactions of eight busy writers during a drain.
-func (t *trial) writers(ctx context.Context) ([]float64, error) {
-	if err := t.fill(ctx, t.messages); err != nil {
-		return nil, err
-	}
-	write := func(ctx context.Context, more func(sent int) bool) ([]float64, error) {
-		times := make([][]float64, 8)
-		writers, ctx := errgroup.WithContext(ctx)
-		for w := range times {
-			writers.Go(func() error {
-				for i := 0; i == 0 || more(i); i++ {
-					e, began := eventAt(t.messages+i*len(times)+w), time.Now()
-					if err := t.producer.send(ctx, e); err != nil {
-						return err
-					}
-					times[w] = append(times[w], time.Since(began).Seconds()*1e3)
-				}
-				return nil
-			})
-		}
-		err := writers.Wait()
-		return slices.Concat(times...), err
-	}
-	// Warm up first, or connecting and preparing statements would dominate the p99 of a short drain.
-	times, err := write(ctx, func(sent int) bool { return sent < 10 })
+// A relayTrial is one round of one contender.
+type relayTrial struct {
+	trial.Trial
+	workload
+	db *database
+}
+
+// tryRelay runs a measure on new tables, after a smaller drain has warmed up the connections.
+func tryRelay(ctx context.Context, db *database, w workload, m measure[*relayTrial], open opener) ([]float64, error) {
+	t := &relayTrial{trial.Trial{Source: source, Base: db.base, Admin: db.own, Sessions: poolSize, Note: note}, w, db}
+	producer, err := open(ctx, db, w.tuning)
 	if err != nil {
 		return nil, err
 	}
-	b := newBroker(t.messages)
-	took, err := t.relay(ctx, b, func(ctx context.Context) (err error) {
-		times, err = write(ctx, func(int) bool { return b.missing() > 0 })
+	if err := producer.create(ctx); err != nil {
+		return nil, err
+	}
+	t.Producer, t.Relays = producer, make([]trial.Contender, 1)
+	if m.name == "order" {
+		t.Relays = make([]trial.Contender, 2)
+	}
+	for i := range t.Relays {
+		if t.Relays[i], err = open(ctx, db, w.tuning); err != nil {
+			return nil, err
+		}
+	}
+	if o, ok := t.Relays[0].(ours); ok && !o.apart {
+		t.Wake = o.Outbox.WakeKeys
+	}
+	if m.name == "steady" { // it warms up with its own traffic, since a drain leads to other query plans
+		return m.run(t, ctx)
+	}
+	warm := min(w.messages*2/5, 20_000)
+	if err := t.fill(ctx, warm); err != nil {
+		return nil, err
+	}
+	if _, err := t.Drain(ctx, trial.NewBroker(warm), warm); err != nil {
+		return nil, err
+	}
+	return m.run(t, ctx)
+}
+
+// fill commits a backlog of n messages, in order.
+func (t *relayTrial) fill(ctx context.Context, n int) error {
+	if err := source.Fill(ctx, n, 1, t.Producer.Send); err != nil {
+		return err
+	}
+	defer runtime.GC()
+	return t.db.tidy(ctx)
+}
+
+func (t *relayTrial) drain(ctx context.Context) ([]float64, error) {
+	if err := t.fill(ctx, t.messages); err != nil {
+		return nil, err
+	}
+	b := trial.NewBroker(t.messages)
+	took, err := t.Drain(ctx, b, t.messages)
+	duplicates, overtaken := b.Faults()
+	return []float64{trial.PerSecond(t.messages, took), float64(duplicates), float64(overtaken)}, err
+}
+
+func (t *relayTrial) latency(ctx context.Context) ([]float64, error) {
+	if o, ok := t.Relays[0].(ours); !ok || !o.apart { // one instance sends and relays, as within a service
+		t.Producer, t.Wake = t.Relays[0], nil
+	}
+	got, err := t.Latency(ctx, t.rate, t.duration)
+	if errors.Is(err, trial.ErrStalled) && got.Lost > 0 {
+		err = nil // the table shows the loss
+	}
+	return []float64{got.P99, got.Median, got.Rate, float64(got.Lost)}, err
+}
+
+func (t *relayTrial) writers(ctx context.Context) ([]float64, error) {
+	if err := t.fill(ctx, t.messages); err != nil {
+		return nil, err
+	}
+	var took time.Duration
+	b := trial.NewBroker(t.messages)
+	ms, err := t.Writers(ctx, t.messages, func(ctx context.Context) (err error) {
+		took, err = t.Drain(ctx, b, t.messages)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	s := took.Seconds()
-	return []float64{quantile(times, 0.99), quantile(times, 0.5), float64(len(times)) / s, float64(t.messages) / s}, nil
+	return []float64{trial.Percentile(ms, 99), trial.Percentile(ms, 50), trial.PerSecond(len(ms), took), trial.PerSecond(t.messages, took)}, err
+}
+
+func (t *relayTrial) steady(ctx context.Context) ([]float64, error) {
+	costs, got, err := t.Steady(ctx, t.rate, t.duration)
+	return []float64{costs.CPU, costs.Commits, costs.LogBytes, got.Median, got.P99, got.Rate}, err
 }

@@ -7,22 +7,10 @@ import (
 	"testing"
 )
 
-func TestBrokerCounts(t *testing.T) {
-	b := newBroker(20)
-	for _, e := range []event{{K: 17, N: 0}, {K: 17, N: 12}, {K: 3, N: 5}, {K: 17, N: 1}, {K: 17, N: 1}, {K: 17, N: 12}, {N: 20}} {
-		b.publish(e.payload())
-	}
-	b.marked.Add(3)
-	got := [4]int64{b.published.Load(), b.duplicates.Load(), b.overtaken.Load(), int64(b.missing())}
-	if want := [4]int64{4, 2, 1, 17}; got != want {
-		t.Errorf("published, duplicates, overtaken, missing = %v, want %v", got, want)
-	}
-}
-
 func TestTableShowsMedians(t *testing.T) {
-	got := table(measure{columns: []string{"rate"}}, []result{
-		{"a", [][]float64{{900}, {100}, {300}}},
-		{"b", [][]float64{{250}, {150}}},
+	got := table("drain", []string{"rate"}, []result{
+		{"a", [][]float64{{900, 100, 300}}},
+		{"b", [][]float64{{250, 150}}},
 	})
 	if want := "|a|300|100–900|1|\n|b|200|150–250|1.5|\n"; !strings.HasSuffix(strings.ReplaceAll(got, " ", ""), want) {
 		t.Errorf("got\n%swant\n%s", got, want)
@@ -31,8 +19,8 @@ func TestTableShowsMedians(t *testing.T) {
 
 func TestCostTableComparesWithTheLoop(t *testing.T) {
 	got := costTable("steady", []string{"cpu", "commits", "sent"}, 2, "loop-update", []result{
-		{"a", [][]float64{{90, math.NaN(), 500}}},
-		{"loop-update", [][]float64{{60, math.NaN(), 499}}},
+		{"a", [][]float64{{90}, {math.NaN()}, {500}}},
+		{"loop-update", [][]float64{{60}, {math.NaN()}, {499}}},
 	})
 	if want := "|a|90(1.5×)|–|500|\n|loop-update|60(1×)|–|499|\n"; !strings.HasSuffix(strings.ReplaceAll(got, " ", ""), want) {
 		t.Errorf("got\n%swant\n%s", got, want)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 
@@ -10,6 +11,9 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // jobs is River with a job per message, and as many workers as a batch has messages.
@@ -35,7 +39,7 @@ func openRiver(ctx context.Context, d *database, t tuning) (queue, error) {
 	return jobs{pool, producer, t}, err
 }
 
-func (j jobs) pool() wsql.Beginner { return wsql.BeginnerFromPgx(j.db) }
+func (j jobs) Pool() trial.Pool { return trial.PoolOf(wsql.BeginnerFromPgx(j.db).BeginTx) }
 
 func (j jobs) create(ctx context.Context) error {
 	migrator, err := rivermigrate.New(riverpgxv5.New(j.db), nil)
@@ -46,10 +50,12 @@ func (j jobs) create(ctx context.Context) error {
 	return err
 }
 
-func (j jobs) send(ctx context.Context, events ...event) error {
-	params := make([]river.InsertManyParams, len(events))
-	for i, e := range events {
-		params[i].Args = e
+func (j jobs) Send(ctx context.Context, messages ...outbox.Message) error {
+	params := make([]river.InsertManyParams, len(messages))
+	for i, m := range messages {
+		k, n := trial.Numbers(m.Payload)
+		_, padding, _ := bytes.Cut(m.Payload, []byte(`"p":"`))
+		params[i].Args = event{k, n, string(bytes.TrimSuffix(padding, []byte(`"}`)))}
 	}
 	return pgx.BeginFunc(ctx, j.db, func(tx pgx.Tx) error {
 		_, err := j.producer.InsertManyTx(ctx, tx, params)
@@ -57,12 +63,12 @@ func (j jobs) send(ctx context.Context, events ...event) error {
 	})
 }
 
-func (j jobs) relay(ctx context.Context, b *broker, stop <-chan struct{}) error {
+func (j jobs) Relay(ctx context.Context, b *trial.Broker, stop <-chan struct{}) error {
 	config := riverConfig(j.tuning)
 	config.Queues = map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: j.batch}}
 	config.Workers = river.NewWorkers()
 	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, job *river.Job[event]) error {
-		b.record(job.Args.K, job.Args.N)
+		b.Record(job.Args.K, job.Args.N)
 		return nil
 	}))
 	client, err := river.NewClient(riverpgxv5.New(j.db), config)
@@ -70,7 +76,7 @@ func (j jobs) relay(ctx context.Context, b *broker, stop <-chan struct{}) error 
 		return err
 	}
 	completed, unsubscribe := client.SubscribeConfig(&river.SubscribeConfig{
-		ChanSize: len(b.arrived), // River drops events that do not fit
+		ChanSize: max(1, b.Len()), // River drops events that do not fit
 		Kinds:    []river.EventKind{river.EventKindJobCompleted},
 	})
 	defer unsubscribe()
@@ -79,7 +85,7 @@ func (j jobs) relay(ctx context.Context, b *broker, stop <-chan struct{}) error 
 	}
 	go func() {
 		for range completed {
-			b.marked.Add(1)
+			b.Mark(1)
 		}
 	}()
 	<-stop

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -59,9 +58,9 @@ func peakMemory(pid int) float64 {
 }
 
 // postmaster returns the id of the process whose children are all other processes of a PostgreSQL server.
-func postmaster(ctx context.Context, db *sql.DB) (int, error) {
+func postmaster(ctx context.Context, db *database) (int, error) {
 	var session int
-	if err := db.QueryRowContext(ctx, postgresEngine.probes.thread).Scan(&session); err != nil {
+	if err := db.admin.QueryRowContext(ctx, db.base.Thread).Scan(&session); err != nil {
 		return 0, err
 	}
 	name, fields := stat(session)

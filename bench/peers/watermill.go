@@ -8,6 +8,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	wsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 const millTopic = "events"
@@ -47,7 +50,7 @@ func (m mill) open(ctx context.Context, d *database, t tuning) (_ queue, err err
 	return m, err
 }
 
-func (m mill) pool() wsql.Beginner { return m.reader }
+func (m mill) Pool() trial.Pool { return trial.PoolOf(m.reader.BeginTx) }
 
 func (m mill) create(context.Context) error {
 	s, err := wsql.NewSubscriber(m.writer, m.config, nil)
@@ -57,12 +60,12 @@ func (m mill) create(context.Context) error {
 	return s.SubscribeInitialize(millTopic)
 }
 
-func (m mill) send(ctx context.Context, events ...event) error {
+func (m mill) Send(ctx context.Context, events ...outbox.Message) error {
 	messages := make([]*message.Message, len(events))
 	for i, e := range events {
-		messages[i] = message.NewMessageWithContext(ctx, watermill.NewUUID(), e.payload())
+		messages[i] = message.NewMessageWithContext(ctx, watermill.NewUUID(), e.Payload)
 	}
-	return inTx(ctx, m.writer, sql.LevelDefault, func(tx wsql.Tx) error {
+	return trial.InTx(ctx, m.writer.BeginTx, sql.TxOptions{}, func(tx wsql.Tx) error {
 		p, err := wsql.NewPublisher(tx, wsql.PublisherConfig{SchemaAdapter: m.config.SchemaAdapter}, nil)
 		if err != nil {
 			return err
@@ -71,7 +74,7 @@ func (m mill) send(ctx context.Context, events ...event) error {
 	})
 }
 
-func (m mill) relay(ctx context.Context, b *broker, stop <-chan struct{}) error {
+func (m mill) Relay(ctx context.Context, b *trial.Broker, stop <-chan struct{}) error {
 	s, err := wsql.NewSubscriber(countingDB{m.reader, b}, m.config, nil)
 	if err != nil {
 		return err
@@ -88,7 +91,7 @@ func (m mill) relay(ctx context.Context, b *broker, stop <-chan struct{}) error 
 		if !ok {
 			return errors.New("a message came without its transaction")
 		}
-		b.publish(msg.Payload)
+		b.Publish(msg.Payload)
 		counting.published++
 		msg.Ack()
 	}
@@ -98,7 +101,7 @@ func (m mill) relay(ctx context.Context, b *broker, stop <-chan struct{}) error 
 // countingDB tells the broker how many messages each commit marks.
 type countingDB struct {
 	wsql.Beginner
-	broker *broker
+	broker *trial.Broker
 }
 
 func (c countingDB) BeginTx(ctx context.Context, options *sql.TxOptions) (wsql.Tx, error) {
@@ -108,14 +111,14 @@ func (c countingDB) BeginTx(ctx context.Context, options *sql.TxOptions) (wsql.T
 
 type countingTx struct {
 	wsql.Tx
-	broker    *broker
-	published int64
+	broker    *trial.Broker
+	published int
 }
 
 func (t *countingTx) Commit() error {
 	err := t.Tx.Commit()
 	if err == nil {
-		t.broker.marked.Add(t.published)
+		t.broker.Mark(t.published)
 	}
 	return err
 }

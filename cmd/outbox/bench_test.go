@@ -7,6 +7,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"math"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -17,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/prove"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
@@ -67,8 +69,8 @@ func TestBenchMeasuresEverything(t *testing.T) {
 		if strings.HasSuffix(row.Unit, "/s") && row.Ours.Median == 0 {
 			t.Errorf("%s, %s: the rate is 0, want more", row.Measure, row.Case)
 		}
-		if (row.Baseline == nil) != (row.Against == "") || (row.Target == "") != (row.Met == "") {
-			t.Errorf("%s, %s: the row is incomplete: %+v", row.Measure, row.Case, row)
+		if (row.Baseline == nil) != (row.Against == "") || row.Target != "" || row.Met != "" {
+			t.Errorf("%s, %s: the row is incomplete or has a target: %+v", row.Measure, row.Case, row)
 		}
 	}
 	for _, m := range bench.Measures() {
@@ -251,7 +253,7 @@ func TestBenchInterrupted(t *testing.T) {
 func TestBenchRefusesWhatIsNotDurable(t *testing.T) {
 	s := cmdtest.New(t)
 	target := targetOf(t, s.Env["OUTBOX_DSN"])
-	target.Baseline.Settings = []bench.Setting{{Name: "synchronous", Query: "PRAGMA synchronous", Durable: []string{"9"}}}
+	target.Baseline.Settings = []baseline.Setting{{Name: "synchronous", Query: "PRAGMA synchronous", Durable: []string{"9"}}}
 	opts := bench.Options{Rounds: 1, Scale: scaleNamed(t, "tiny"), Match: onlyRoundTrips}
 	if _, err := bench.Run(t.Context(), target, opts); !errors.Is(err, bench.ErrNotDurable) || !strings.Contains(err.Error(), "synchronous is 2, not 9") {
 		t.Errorf("Run = %v, want ErrNotDurable with the setting", err)
@@ -260,6 +262,31 @@ func TestBenchRefusesWhatIsNotDurable(t *testing.T) {
 	report, err := bench.Run(t.Context(), target, opts)
 	if err != nil || len(report.NotDurable) != 1 || len(report.Rows) == 0 {
 		t.Errorf("Run = %+v, %v, want rows and one setting that is not durable", report, err)
+	}
+}
+
+// The command shows no targets, but keeps their keys. A caller of the package may still set goals.
+func TestBenchHasOnlyTheCallersGoals(t *testing.T) {
+	s := cmdtest.New(t)
+	list := s.OK("", "bench", "--list", "--json")
+	if got := len(regexp.MustCompile(`"target": ?""`).FindAllString(list, -1)); got != len(bench.Measures()) {
+		t.Errorf("%d measures have an empty target, want all:\n%s", got, list)
+	}
+	var report struct{ Rows []map[string]any }
+	if err := json.Unmarshal([]byte(s.OK("", "bench", "--scale", "tiny", "--rounds", "1", "--only", "^growth$", "--json")), &report); err != nil || len(report.Rows) == 0 {
+		t.Fatalf("got %v (%v), want rows", report, err)
+	}
+	for _, row := range report.Rows {
+		if row["target"] != "" || row["met"] != "" {
+			t.Errorf("the row is %v, want an empty target and an empty met", row)
+		}
+	}
+
+	target := targetOf(t, s.Env["OUTBOX_DSN"])
+	target.Baseline.Goals = map[string]baseline.Goal{"growth": {Text: "mine", Least: math.MaxFloat64}}
+	own, err := bench.Run(t.Context(), target, bench.Options{Rounds: 1, Scale: scaleNamed(t, "tiny"), Match: regexp.MustCompile("^growth$")})
+	if err != nil || !slices.ContainsFunc(own.Rows, func(row bench.Row) bool { return row.Target == "mine" && row.Met == "no" }) {
+		t.Errorf("Run = %+v, %v, want a row that misses the caller's goal", own.Rows, err)
 	}
 }
 

@@ -14,23 +14,25 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/harness/bench"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
 )
 
 func TestStatistics(t *testing.T) {
 	samples := []float64{5, 1, 4, 2, 3}
 	for p, want := range map[float64]float64{0: 1, 50: 3, 75: 4, 100: 5, 90: 4.6} {
-		if got := bench.PercentileOf(samples, p); math.Abs(got-want) > 1e-9 {
+		if got := trial.Percentile(samples, p); math.Abs(got-want) > 1e-9 {
 			t.Errorf("percentile %v = %v, want %v", p, got, want)
 		}
 	}
 	if !slices.Equal(samples, []float64{5, 1, 4, 2, 3}) {
 		t.Errorf("the samples were changed: %v", samples)
 	}
-	if got := bench.PercentileOf([]float64{1, 2}, 50); got != 1.5 {
+	if got := trial.Percentile([]float64{1, 2}, 50); got != 1.5 {
 		t.Errorf("median of two = %v, want 1.5", got)
 	}
-	if got := bench.PercentileOf(nil, 50); got != 0 {
+	if got := trial.Percentile(nil, 50); got != 0 {
 		t.Errorf("median of no samples = %v, want 0", got)
 	}
 	if got, want := bench.FigureOf(samples), (bench.Figure{Median: 3, Low: 1, High: 5, Rounds: 5}); got != want {
@@ -45,21 +47,21 @@ func TestStatistics(t *testing.T) {
 func TestGoals(t *testing.T) {
 	ratio := func(v float64) *bench.Figure { return &bench.Figure{Median: v} }
 	for _, c := range []struct {
-		goal  bench.Goal
+		goal  baseline.Goal
 		ours  float64
 		ratio *bench.Figure
 		want  string
 	}{
-		{bench.Goal{}, 1, nil, ""},
-		{bench.Goal{RatioLeast: 2}, 1, ratio(2), "yes"},
-		{bench.Goal{RatioLeast: 2}, 1, ratio(1.99), "no"},
-		{bench.Goal{RatioLeast: 2}, 1, nil, "no"},
-		{bench.Goal{RatioMost: 1.2}, 1, ratio(1.3), "no"},
-		{bench.Goal{RatioMost: 1.2}, 1, ratio(1.2), "yes"},
-		{bench.Goal{Most: 3}, 3.1, nil, "no"},
-		{bench.Goal{Least: 3}, 3.1, ratio(0.1), "yes"},
+		{baseline.Goal{}, 1, nil, ""},
+		{baseline.Goal{RatioLeast: 2}, 1, ratio(2), "yes"},
+		{baseline.Goal{RatioLeast: 2}, 1, ratio(1.99), "no"},
+		{baseline.Goal{RatioLeast: 2}, 1, nil, "no"},
+		{baseline.Goal{RatioMost: 1.2}, 1, ratio(1.3), "no"},
+		{baseline.Goal{RatioMost: 1.2}, 1, ratio(1.2), "yes"},
+		{baseline.Goal{Most: 3}, 3.1, nil, "no"},
+		{baseline.Goal{Least: 3}, 3.1, ratio(0.1), "yes"},
 	} {
-		if got := c.goal.Met(c.ours, c.ratio); got != c.want {
+		if got := bench.Met(c.goal, c.ours, c.ratio); got != c.want {
 			t.Errorf("goal %+v with the figure %v and the ratio %v: Met = %q, want %q", c.goal, c.ours, c.ratio, got, c.want)
 		}
 	}
@@ -70,7 +72,7 @@ func TestNumbers(t *testing.T) {
 		0: "0", 1: "1", 0.25: "0.25", 1.2345: "1.23", 12.345: "12.3", 999: "999", 123.4: "123", 1000: "1,000",
 		54321: "54,300", 1234567: "1,230,000", 999999: "1,000,000", -54321: "-54,300", 0.00123: "0.00123", math.Inf(1): "–",
 	} {
-		if got := bench.NumberText(v); got != want {
+		if got := trial.Number(v); got != want {
 			t.Errorf("number(%v) = %q, want %q", v, got, want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/internal/text"
 )
 
@@ -143,7 +144,7 @@ func (c Chart) draw(b *strings.Builder) {
 				fmt.Fprintf(b, `<line class="spread s%d" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`+"\n", colour, px(p.X), py(p.Low), px(p.X), py(p.High))
 			}
 			fmt.Fprintf(b, `<circle class="f%d" cx="%.1f" cy="%.1f" r="3"><title>%s</title></circle>`+"\n", colour, px(p.X), py(p.Y),
-				escape(fmt.Sprintf("%s at %s: %s %s", s.Name, number(p.X), number(p.Y), c.Y)))
+				escape(fmt.Sprintf("%s at %s: %s %s", s.Name, trial.Number(p.X), trial.Number(p.Y), c.Y)))
 		}
 		fmt.Fprintf(b, `<polyline class="line s%d" points="%s"/>`+"\n", colour, strings.Join(path, " "))
 		at := chartHeight + i*legendLine - 4
@@ -218,11 +219,11 @@ func apart(a axis, ticks []float64) []float64 {
 func short(v float64) string {
 	switch {
 	case v >= 1e6:
-		return number(v/1e6) + "M"
+		return trial.Number(v/1e6) + "M"
 	case v >= 1e4:
-		return number(v/1e3) + "k"
+		return trial.Number(v/1e3) + "k"
 	default:
-		return number(v)
+		return trial.Number(v)
 	}
 }
 

@@ -10,16 +10,12 @@ import (
 
 // Exported for tests.
 var (
-	NumberText   = number
-	PercentileOf = percentile
+	Met          = met
 	RatiosOf     = ratios
 	FigureOf     = figure
 	ProcessorsOf = processors
 	ProcessTime  = processTime
 )
-
-// Met reports whether a goal is reached.
-func (g Goal) Met(ours float64, ratio *Figure) string { return g.met(ours, ratio) }
 
 // Sliced times the named ways and returns microseconds per transaction, by way and
 // round.
@@ -27,7 +23,7 @@ func Sliced(ctx context.Context, round time.Duration, rounds, writers int, do fu
 	r := &run{opts: Options{Rounds: rounds, Seed: 1}, scale: Scale{round: round, slice: 5}}
 	var ways []way
 	for _, name := range names {
-		ways = append(ways, way{name, 1, func(_ context.Context, _ int, messages []outbox.Message) error {
+		ways = append(ways, way{name, 1, func(_ context.Context, messages ...outbox.Message) error {
 			if len(messages) != 1 {
 				panic("a transaction without its message")
 			}
@@ -55,7 +51,7 @@ func CostOf(n int, do func()) (figures []float64, ok bool) {
 	if _, ok := used(); !ok {
 		return nil, false
 	}
-	figures, err := cost(n)(func() (time.Duration, error) { do(); return 0, nil })
+	figures, err := cost(n, func() (time.Duration, error) { do(); return 0, nil })
 	return figures, err == nil
 }
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 )
 
@@ -21,48 +21,40 @@ func rowsLocked(ctx context.Context, r *run) error {
 		return nil
 	}
 	const batch = 1000
-	watcher, err := r.pool(ctx, 1)
+	db, err := r.pool(ctx, 1)
 	if err != nil {
 		return err
 	}
-	ours := func(archive bool) sampler {
-		return func(ctx context.Context) ([]float64, error) {
-			o, err := r.outbox(ctx)
+	settle := func(archive bool) probe {
+		return func(ctx context.Context, g *rig) ([]float64, error) {
+			settle, err := r.oneSettle(ctx, g, batch, archive)
 			if err != nil {
 				return nil, err
 			}
-			settle, err := r.oneSettle(ctx, o, batch, archive)
-			if err != nil {
-				return nil, err
-			}
-			n, err := r.lockedBy(ctx, watcher, o.DB(), tablesOf(o), settle)
-			return []float64{n}, cmp.Or(err, r.drop(ctx, tablesOf(o)...))
+			return r.lockedBy(ctx, db, g.tables, settle)
 		}
 	}
-	sides := []side{{"retention 0", ours(false)}, {"retention 24h", ours(true)}}
-	forms := r.forms()
-	for _, form := range forms {
-		sides = append(sides, side{form.name, func(ctx context.Context) ([]float64, error) {
-			t, err := r.filledLoop(ctx, 2*batch, small)
-			if err != nil {
-				return nil, err
-			}
-			n, err := r.lockedBy(ctx, watcher, t.db, []string{t.loop}, func(db *sql.DB) error {
-				_, err := r.loop(db, t, batch, form.mark).turn(ctx)
-				return err
-			})
-			return []float64{n}, cmp.Or(err, r.drop(ctx, t.loop, t.business))
-		}})
+	turn := func(ctx context.Context, g *rig) ([]float64, error) {
+		if err := r.backlog(ctx, g, 2*batch); err != nil {
+			return nil, err
+		}
+		return r.lockedBy(ctx, db, g.tables, func(db *sql.DB) error {
+			g.loop.Begin = trial.PoolOf(db.BeginTx)
+			_, err := g.loop.Turn(ctx, trial.NewBroker(0))
+			return err
+		})
 	}
-	got, err := r.rounds(ctx, 1, "a batch of 1,000", sides...)
+	got, err := r.rounds(ctx, 1, "a batch of 1,000",
+		r.side("retention 0", fleet{}, settle(false)), r.side("retention 24h", fleet{}, settle(true)),
+		r.side(forms[0], loops{batch: batch}, turn), r.side(forms[1], loops{batch: batch, delete: true}, turn))
 	if err != nil {
 		return err
 	}
-	for i, keep := range []string{"0", "24h"} {
+	for i, keep := range retentions {
 		for j, form := range forms {
 			r.emit(row{
 				what: "a batch of 1,000 of which one failed, retention " + keep, unit: "rows", less: true,
-				ours: got[i][0], against: form.name, base: got[len(got)-len(forms)+j][0],
+				ours: got[i][0], against: form, base: got[len(retentions)+j][0],
 			})
 		}
 	}
@@ -71,8 +63,9 @@ func rowsLocked(ctx context.Context, r *run) error {
 
 // oneSettle enqueues a batch, claims its lane and returns a settle in which only the
 // last message failed.
-func (r *run) oneSettle(ctx context.Context, o *outbox.Outbox, batch int, archive bool) (func(db *sql.DB) error, error) {
-	if err := r.fill(ctx, enqueueKeyed(o, "order"), batch, small); err != nil {
+func (r *run) oneSettle(ctx context.Context, g *rig, batch int, archive bool) (func(db *sql.DB) error, error) {
+	o := g.outbox
+	if err := r.fill(ctx, g, batch, keyed("order")); err != nil {
 		return nil, err
 	}
 	store, lease := o.Store(), dialect.Lease{Owner: "bench"}
@@ -106,24 +99,24 @@ func (r *run) oneSettle(ctx context.Context, o *outbox.Outbox, batch int, archiv
 	}, nil
 }
 
-// lockedBy returns how many rows are locked just before do commits, as seen by watcher. do must commit only once.
-func (r *run) lockedBy(ctx context.Context, watcher, db *sql.DB, tables []string, do func(db *sql.DB) error) (float64, error) {
+// lockedBy returns how many rows are locked just before do commits, as seen from pool 0. do must commit only once.
+func (r *run) lockedBy(ctx context.Context, db *sql.DB, tables []string, do func(db *sql.DB) error) ([]float64, error) {
 	var rows int64
 	var watched error
 	commits := 0
 	through := sqlhook.Open(db, sqlhook.Hooks{Before: func(s sqlhook.Statement) error {
 		if s.Kind == "commit" {
 			commits++
-			rows, watched = r.base.Locked(ctx, watcher, tables)
+			rows, watched = r.base.Locked(ctx, r.db, tables)
 		}
 		return nil
 	}})
 	defer through.Close() //nolint:errcheck // this closes only the tap's connections
 	if err := cmp.Or(do(through), watched); err != nil {
-		return 0, err
+		return nil, err
 	}
 	if commits != 1 {
-		return 0, fmt.Errorf("%d transactions were committed, want 1", commits)
+		return nil, fmt.Errorf("%d transactions were committed, want 1", commits)
 	}
-	return float64(rows), nil
+	return []float64{float64(rows)}, nil
 }

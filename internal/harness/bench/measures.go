@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -14,7 +15,7 @@ type Measure struct {
 	Name string
 	// About says in one sentence what is measured, and against what.
 	About string
-	// Target describes what the project aims for, if anything. It is not a promise.
+	// Target is always empty.
 	Target string
 
 	run func(ctx context.Context, r *run) error
@@ -24,17 +25,15 @@ type Measure struct {
 func Measures() []Measure {
 	return []Measure{
 		{
-			Name:   "enqueue",
-			About:  "a business transaction with 1, 10 and 100 messages, by 1 and 8 writers, against hand-written INSERTs of the same columns and against the transaction without messages",
-			Target: "one message: one statement, within 5% of the hand-written INSERT, at most 30% above the bare transaction",
-			run:    enqueueCost,
+			Name:  "enqueue",
+			About: "a business transaction with 1, 10 and 100 messages, by 1 and 8 writers, against hand-written INSERTs of the same columns and against the transaction without messages",
+			run:   enqueueCost,
 		},
 		{
 			Name: "drain",
 			About: "messages per second from a backlog to a discarding publisher, at four batch sizes and two payload sizes, " +
 				"with and without retention, one relay against one hand-written loop",
-			Target: "batch 1000, 200 B: at least 2 times the loop with retention 0, 1.3 times with 24 h",
-			run:    drainRates,
+			run: drainRates,
 		},
 		{
 			Name: "cpu",
@@ -51,45 +50,38 @@ func Measures() []Measure {
 			Name: "relays",
 			About: "the drain rate of 1, 2 and 4 warmed-up relays with 4 workers each, in one process with separate pools " +
 				"and in separate processes, against one relay",
-			Target: "never below one relay",
-			run:    relayRates,
+			run: relayRates,
 		},
 		{
 			Name: "slow-publisher",
 			About: "messages per second over 1,000 keys with a 1 ms publish, for one and two relays against the sequential " +
 				"loop; and two relays against one with a 50 ms publish, where neither database nor CPU is the limit",
-			Target: "1 ms: one relay at least 20,000/s, two at least 30,000/s; 50 ms: two at least 1.5 times one; in order",
-			run:    slowPublisher,
+			run: slowPublisher,
 		},
 		{
-			Name:   "beside-slow",
-			About:  "the time from the commit to the publish while every lane has a publish of 5 s under way, against the same without",
-			Target: "p99 at most 50 ms",
-			run:    besideSlow,
+			Name:  "beside-slow",
+			About: "the time from the commit to the publish while every lane has a publish of 5 s under way, against the same without",
+			run:   besideSlow,
 		},
 		{
-			Name:   "uneven-publisher",
-			About:  "the drain rate over 10,000 keys when publishes take 1 to 200 ms, or when 1% take 5 s, against even publishes",
-			Target: "1% at 5 s: at least 80% of the rate without them, in order",
-			run:    unevenPublisher,
+			Name:  "uneven-publisher",
+			About: "the drain rate over 10,000 keys when publishes take 1 to 200 ms, or when 1% take 5 s, against even publishes",
+			run:   unevenPublisher,
 		},
 		{
-			Name:   "growth",
-			About:  "the drain rate from backlogs of 10,000 messages up to millions",
-			Target: "the rate stays within 10% of that of the smallest",
-			run:    growth,
+			Name:  "growth",
+			About: "the drain rate from backlogs of 10,000 messages up to millions",
+			run:   growth,
 		},
 		{
-			Name:   "idle-poll",
-			About:  "the duration of an empty poll with many done messages, against empty tables and against the loop",
-			Target: "at most 1.2 times the empty one",
-			run:    idlePoll,
+			Name:  "idle-poll",
+			About: "the duration of an empty poll with many done messages, against empty tables and against the loop",
+			run:   idlePoll,
 		},
 		{
-			Name:   "latency",
-			About:  "the time from the commit to the publish at a steady rate, with wake-ups within the process and with polling, against the loop with a pause of 100 ms",
-			Target: "median with wake-ups at 500/s at most 3 ms, with polling at most 25 ms",
-			run:    latency,
+			Name:  "latency",
+			About: "the time from the commit to the publish at a steady rate, with wake-ups within the process and with polling, against the loop with a pause of 100 ms",
+			run:   latency,
 		},
 		{
 			Name: "steady",
@@ -98,16 +90,14 @@ func Measures() []Measure {
 			run: steady,
 		},
 		{
-			Name:   "blocked-key",
-			About:  "the drain rate of all other keys while one blocked key holds back a great many messages, against the same without",
-			Target: "at least 95%",
-			run:    blockedKey,
+			Name:  "blocked-key",
+			About: "the drain rate of all other keys while one blocked key holds back a great many messages, against the same without",
+			run:   blockedKey,
 		},
 		{
-			Name:   "old-snapshot",
-			About:  "the drain rate in cycles of fill and drain while a transaction keeps an old snapshot open, against the same without, and the loop's likewise",
-			Target: "at least 80% of without",
-			run:    oldSnapshot,
+			Name:  "old-snapshot",
+			About: "the drain rate in cycles of fill and drain while a transaction keeps an old snapshot open, against the same without, and the loop's likewise",
+			run:   oldSnapshot,
 		},
 		{
 			Name:  "busy",
@@ -115,10 +105,9 @@ func Measures() []Measure {
 			run:   busy,
 		},
 		{
-			Name:   "memory",
-			About:  "allocations and bytes per drained message for the whole process, including the driver, and heap growth over a long drain",
-			Target: "at most 12 allocations a message; the heap does not grow",
-			run:    memory,
+			Name:  "memory",
+			About: "allocations and bytes per drained message for the whole process, including the driver, and heap growth over a long drain",
+			run:   memory,
 		},
 		{
 			Name:  "round-trips",
@@ -143,24 +132,6 @@ func Measures() []Measure {
 	}
 }
 
-// A form is a way in which the hand-written loop marks messages as published.
-type form struct {
-	name string
-	mark func([]int64) (string, []any)
-}
-
-func (r *run) forms() []form {
-	return []form{{"loop with UPDATE", r.base.Update}, {"loop with DELETE", r.base.Delete}}
-}
-
-// retention returns the settings for a retention of "0" or "24h".
-func retention(name string, batch int) relay.Config {
-	if name == "0" {
-		return relay.Config{Batch: batch, Retention: relay.NoRetention}
-	}
-	return relay.Config{Batch: batch}
-}
-
 func bytesOf(size int) string {
 	if size >= 1024 {
 		return fmt.Sprintf("%d KiB", size/1024)
@@ -171,36 +142,20 @@ func bytesOf(size int) string {
 func drainRates(ctx context.Context, r *run) error {
 	for _, size := range []int{small, large} {
 		for _, batch := range []int{1, 10, 100, 1000} {
-			n := r.scale.batch(batch, size)
-			var sides []side
-			kept := []string{"0", "24h"}
-			for _, k := range kept {
-				sides = append(sides, side{"retention " + k, r.drainRate(n, size, fleet{relays: 1, config: retention(k, batch)})})
-			}
-			forms := r.forms()
-			for _, f := range forms {
-				sides = append(sides, side{f.name, r.loopRate(n, size, batch, 1, f.mark)})
-			}
 			what := fmt.Sprintf("batch %d, %s", batch, bytesOf(size))
-			got, err := r.rounds(ctx, r.opts.Rounds, what, sides...)
+			got, err := r.rounds(ctx, r.opts.Rounds, what, r.four(batch, r.drained(r.scale.batch(batch, size), size, rate))...)
 			if err != nil {
 				return err
 			}
-			for i, k := range kept {
+			for i, k := range retentions {
 				for j, f := range forms {
 					w := row{
 						what: fmt.Sprintf("%s, retention %s", what, k), unit: "messages/s",
-						ours: got[i][0], against: f.name, base: got[len(kept)+j][0],
+						ours: got[i][0], against: f, base: got[len(retentions)+j][0],
 					}
 					if batch == 1000 && size == small {
 						// drain/update/0, drain/delete/24h, …
-						w.goal = fmt.Sprintf("drain/%s/%s", strings.ToLower(strings.Fields(f.name)[2]), k)
-						switch w.goal {
-						case "drain/update/0":
-							w.fallback = Goal{Text: "≥ 2 × the loop", RatioLeast: 2}
-						case "drain/update/24h":
-							w.fallback = Goal{Text: "≥ 1.3 × the loop", RatioLeast: 1.3}
-						}
+						w.goal = fmt.Sprintf("drain/%s/%s", strings.ToLower(strings.Fields(f)[2]), k)
 					}
 					r.emit(w)
 				}
@@ -217,14 +172,14 @@ func drainRates(ctx context.Context, r *run) error {
 }
 
 func workerRates(ctx context.Context, r *run) error {
-	n := r.scale.batch(1000, small)
+	drain := r.drained(r.scale.batch(1000, small), small, rate)
 	counts := []int{1, 2, 4, 8}
-	var sides []side
+	var sides []trial.Side
 	for _, workers := range counts {
 		cfg := relay.Config{Batch: 1000, Retention: relay.NoRetention, Workers: workers}
 		sides = append(sides,
-			side{fmt.Sprintf("%d workers", workers), r.drainRate(n, small, fleet{relays: 1, config: cfg})},
-			side{fmt.Sprintf("%d loops", workers), r.loopRate(n, small, 1000, workers, r.base.Update)})
+			r.side(fmt.Sprintf("%d workers", workers), fleet{config: cfg}, drain),
+			r.side(fmt.Sprintf("%d loops", workers), loops{count: workers}, drain))
 	}
 	got, err := r.rounds(ctx, r.opts.Rounds, "batch 1000", sides...)
 	if err != nil {
@@ -245,12 +200,13 @@ func workerRates(ctx context.Context, r *run) error {
 
 func relayRates(ctx context.Context, r *run) error {
 	n := r.scale.batch(1000, small)
+	cfg := relay.Config{Batch: 1000, Retention: relay.NoRetention, PollMax: PollMax}
 	counts := []int{1, 2, 4}
 	chart := Chart{Title: "Drain by relays", X: "relays", Y: "messages/s"}
-	compare := func(what, single, plural, more string, start func(count int) starter) error {
-		var sides []side
+	compare := func(what, single, plural, more string, start starter) error {
+		var sides []trial.Side
 		for _, count := range counts {
-			sides = append(sides, side{fmt.Sprintf("%s: %d", plural, count), r.warmDrainRate(n, start(count))})
+			sides = append(sides, r.side(fmt.Sprintf("%s: %d", plural, count), fleet{relays: count, config: cfg}, r.warmDrainRate(n, start)))
 		}
 		got, err := r.rounds(ctx, r.opts.Rounds, what, sides...)
 		if err != nil {
@@ -260,47 +216,46 @@ func relayRates(ctx context.Context, r *run) error {
 			if count > 1 {
 				r.emit(row{
 					what: fmt.Sprintf("relays %d%s", count, more), unit: "messages/s", ours: got[i][0], against: "one " + single, base: got[0][0],
-					goal: fmt.Sprintf("relays/%d", count), fallback: Goal{Text: "≥ one relay", RatioLeast: 1},
+					goal: fmt.Sprintf("relays/%d", count),
 				})
 			}
 			r.plot(chart, plural+", publishing takes no time", float64(count), got[i][0])
 		}
 		return nil
 	}
-	err := compare("batch 1000", "relay", "relays", "", r.inProcess)
+	err := compare("batch 1000", "relay", "relays", "", inProcess)
 	if err != nil || r.target.Process == nil {
 		return err
 	}
-	return compare("processes", "process", "processes", ", each a process", r.asProcesses)
+	return compare("processes", "process", "processes", ", each a process", r.asProcess)
 }
 
 func growth(ctx context.Context, r *run) error {
 	const loopMost = 1_000_000 // larger sizes add nothing to the loop's curve
-	cfg := relay.Config{Batch: 1000, Retention: relay.NoRetention}
 	chart := Chart{Title: "Drain by size of the backlog", X: "ready messages", Y: "messages/s", Log: true}
 	for _, n := range r.scale.sizes {
 		// Measure the smallest size again beside each size, since the machine's load may have changed.
 		least := r.scale.sizes[0]
-		sides := []side{
-			{fmt.Sprintf("relay with %d", n), r.drainRate(n, small, fleet{relays: 1, config: cfg})},
-			{fmt.Sprintf("relay with %d", least), r.drainRate(least, small, fleet{relays: 1, config: cfg})},
+		sides := []trial.Side{
+			r.side(fmt.Sprintf("relay with %d", n), fast, r.drained(n, small, rate)),
+			r.side(fmt.Sprintf("relay with %d", least), fast, r.drained(least, small, rate)),
 		}
 		if n <= loopMost {
-			sides = append(sides, side{fmt.Sprintf("loop with %d", n), r.loopRate(n, small, 1000, 1, r.base.Update)})
+			sides = append(sides, r.side(fmt.Sprintf("loop with %d", n), loops{}, r.drained(n, small, rate)))
 		}
 		if n == least {
-			sides = []side{sides[0], sides[2]}
+			sides = []trial.Side{sides[0], sides[2]}
 		}
 		got, err := r.rounds(ctx, r.roundsFor(n), fmt.Sprintf("%d messages", n), sides...)
 		if err != nil {
 			return err
 		}
-		what := number(float64(n)) + " ready messages"
+		what := trial.Number(float64(n)) + " ready messages"
 		if n != least {
 			r.emit(row{
 				what: what, unit: "messages/s", ours: got[0][0],
-				against: number(float64(least)) + " ready messages", base: got[1][0],
-				goal: "growth", fallback: Goal{Text: "≥ 0.9 × the smallest", RatioLeast: 0.9},
+				against: trial.Number(float64(least)) + " ready messages", base: got[1][0],
+				goal: "growth",
 			})
 		}
 		r.plot(chart, "relay", float64(n), got[0][0])

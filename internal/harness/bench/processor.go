@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // usage is the CPU time and disk flushes that the machine and this process have used so far.
@@ -111,21 +112,17 @@ func spentBetween(before, after usage) (s spent) {
 	return s
 }
 
-// cost returns a gauge of the resources that a drain of n messages uses, per 1,000 messages.
-func cost(n int) gauge {
-	return func(do func() (time.Duration, error)) ([]float64, error) {
-		before, _ := used()
-		if _, err := do(); err != nil {
-			return nil, err
-		}
-		after, _ := used()
-		s := spentBetween(before, after)
-		each := func(d time.Duration) float64 { return d.Seconds() * 1e3 * 1000 / float64(n) }
-		return []float64{
-			each(s.machine), each(s.own), each(s.rest), s.share,
-			float64(s.flushes.count) * 1000 / float64(n), each(s.flushes.took),
-		}, nil
-	}
+// cost is a gauge of the resources that a drain uses, per 1,000 messages.
+func cost(n int, do func() (time.Duration, error)) ([]float64, error) {
+	before, _ := used()
+	_, err := do()
+	after, _ := used()
+	s := spentBetween(before, after)
+	each := func(d time.Duration) float64 { return d.Seconds() * 1e3 * 1000 / float64(n) }
+	return []float64{
+		each(s.machine), each(s.own), each(s.rest), s.share,
+		float64(s.flushes.count) * 1000 / float64(n), each(s.flushes.took),
+	}, err
 }
 
 // processorTime compares the CPU time of drains, if the system reports it.
@@ -137,17 +134,7 @@ func processorTime(ctx context.Context, r *run) error {
 	if err := r.noteOtherLoad(ctx); err != nil {
 		return err
 	}
-	n := r.scale.batch(1000, small)
-	kept := []string{"0", "24h"}
-	var sides []side
-	for _, k := range kept {
-		sides = append(sides, side{"retention " + k, r.drained(n, small, fleet{relays: 1, config: retention(k, 1000)}, cost(n))})
-	}
-	forms := r.forms()
-	for _, f := range forms {
-		sides = append(sides, side{f.name, r.loopDrained(n, small, 1000, 1, f.mark, cost(n))})
-	}
-	got, err := r.rounds(ctx, r.opts.Rounds, "batch 1000, 200 B", sides...)
+	got, err := r.rounds(ctx, r.opts.Rounds, "batch 1000, 200 B", r.four(1000, r.drained(r.scale.batch(1000, small), small, cost))...)
 	if err != nil {
 		return err
 	}
@@ -165,7 +152,7 @@ func processorTime(ctx context.Context, r *run) error {
 	for _, s := range got {
 		hasFlushes = hasFlushes || figure(s[count]).High > 0
 	}
-	for i, k := range kept {
+	for i, k := range retentions {
 		for j, what := range figures {
 			if j == rest && r.base.Within || (j == count || j == took) && !hasFlushes {
 				continue
@@ -176,7 +163,7 @@ func processorTime(ctx context.Context, r *run) error {
 				}
 				r.emit(row{
 					what: fmt.Sprintf("batch 1000, retention %s: %s", k, what.what), unit: what.unit, less: what.unit != "%",
-					ours: got[i][j], against: f.name, base: got[len(kept)+l][j],
+					ours: got[i][j], against: f, base: got[len(retentions)+l][j],
 				})
 			}
 		}
@@ -191,17 +178,15 @@ func (r *run) noteOtherLoad(ctx context.Context) error {
 	backoff.Sleep(ctx, r.scale.polls)
 	after, _ := used()
 	if s := spentBetween(before, after); s.share > most {
-		r.note(fmt.Sprintf("cpu: before the drains began, the machine was busy with other things: %s%% of its processors", number(s.share)))
+		r.note(fmt.Sprintf("cpu: before the drains began, the machine was busy with other things: %s%% of its processors", trial.Number(s.share)))
 	}
 	return context.Cause(ctx)
 }
 
-// busyRate returns a gauge of messages per second and of CPU utilization in percent.
-func busyRate(n int) gauge {
-	return func(do func() (time.Duration, error)) ([]float64, error) {
-		before, _ := used()
-		took, err := do()
-		after, _ := used()
-		return []float64{perSecond(n, took), spentBetween(before, after).share}, err
-	}
+// busyRate is a gauge of messages per second and of CPU utilization in percent.
+func busyRate(n int, do func() (time.Duration, error)) ([]float64, error) {
+	before, _ := used()
+	took, err := do()
+	after, _ := used()
+	return []float64{trial.PerSecond(n, took), spentBetween(before, after).share}, err
 }

@@ -3,12 +3,10 @@ package bench
 import (
 	"fmt"
 	"io"
-	"math"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // Row is one comparison.
@@ -25,10 +23,11 @@ type Row struct {
 	// baseline's, round by round.
 	Baseline *Figure `json:"baseline,omitempty"`
 	Ratio    *Figure `json:"ratio,omitempty"`
-	Target   string  `json:"target,omitempty"`
-	// Met is "yes" or "no" if there is a target. A target is the project's aim, not a promise.
-	Met  string `json:"met,omitempty"`
-	Note string `json:"note,omitempty"`
+	// Target is the text of the caller's goal for this row, and Met is "yes" or "no". Both are empty
+	// if Baseline.Goals has no goal for it.
+	Target string `json:"target"`
+	Met    string `json:"met"`
+	Note   string `json:"note,omitempty"`
 }
 
 // Report is the result of a run.
@@ -83,7 +82,7 @@ func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 	for _, row := range r.Rows {
 		base, ratio := "", ""
 		if row.Baseline != nil {
-			base = fmt.Sprintf("%s (%s)", number(row.Baseline.Median), cell(row.Against))
+			base = fmt.Sprintf("%s (%s)", trial.Number(row.Baseline.Median), cell(row.Against))
 		}
 		if row.Ratio != nil {
 			ratio = fmt.Sprintf("%s (%s)", row.Ratio, row.Ratio.Range())
@@ -93,7 +92,7 @@ func (r Report) WriteMarkdown(w io.Writer, chart string) error {
 			name += "; " + row.Note
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s %s | %s | %s |\n", cell(row.Measure), cell(name),
-			number(row.Ours.Median), cell(row.Unit), base, ratio)
+			trial.Number(row.Ours.Median), cell(row.Unit), base, ratio)
 	}
 	for _, f := range r.Failed {
 		fmt.Fprintf(&b, "\n%s could not be measured: %s\n", cell(f.Measure), cell(f.Reason))
@@ -151,35 +150,8 @@ func cell(s string) string {
 	return strings.NewReplacer("|", `\|`, "\r", " ", "\n", " ", "<", "&lt;").Replace(s)
 }
 
-// number formats v with three significant digits and thousands separators.
-func number(v float64) string {
-	abs := math.Abs(v)
-	switch {
-	case math.IsNaN(v) || math.IsInf(v, 0):
-		return "–"
-	case v == 0:
-		return "0"
-	case abs < 1000:
-		decimals := max(0, 2-int(math.Floor(math.Log10(abs))))
-		s := strconv.FormatFloat(v, 'f', min(decimals, 6), 64)
-		if strings.Contains(s, ".") {
-			s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
-		}
-		return s
-	}
-	digits := strconv.FormatFloat(abs, 'f', 0, 64)
-	if n := len(digits); n > 3 {
-		step := math.Pow10(n - 3)
-		digits = strconv.FormatFloat(math.Round(abs/step)*step, 'f', 0, 64)
-	}
-	if v < 0 {
-		digits = "-" + digits
-	}
-	return text.Group(digits)
-}
-
 // String formats the median.
-func (f Figure) String() string { return number(f.Median) }
+func (f Figure) String() string { return trial.Number(f.Median) }
 
 // Range formats the smallest and the largest sample.
-func (f Figure) Range() string { return number(f.Low) + "–" + number(f.High) }
+func (f Figure) Range() string { return trial.Number(f.Low) + "–" + trial.Number(f.High) }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
 )
 
 // Options choose what [Run] does. The zero value measures everything at scale quick.
@@ -43,7 +44,7 @@ var ErrNotDurable = errors.New("commits are not durable")
 // run is the state of one call of [Run].
 type run struct {
 	target  Target
-	base    *Baseline
+	base    *baseline.Baseline
 	opts    Options
 	scale   Scale
 	report  *Report
@@ -54,8 +55,6 @@ type run struct {
 	pools  []*sql.DB
 	tables []string // the quoted names of the tables that are created and not yet dropped
 	notes  map[string]bool
-	// reached maps a target rate that the writers missed to the lowest rate they achieved.
-	reached map[int]float64
 }
 
 // Run measures the target. It creates randomly named tables and drops them, even if ctx
@@ -121,7 +120,7 @@ func start(ctx context.Context, target Target, opts Options) (_ *run, err error)
 			Engine: target.Baseline.Name, Program: program(), Machine: thisMachine(), Began: time.Now().UTC(),
 			Seed: opts.Seed, Scale: opts.Scale.Name, Rounds: opts.Rounds,
 		},
-		notes: make(map[string]bool), reached: make(map[int]float64),
+		notes: make(map[string]bool),
 	}
 	defer func() { //nolint:contextcheck // as in Run
 		if err != nil {
@@ -131,18 +130,13 @@ func start(ctx context.Context, target Target, opts Options) (_ *run, err error)
 	if r.db, err = r.pool(ctx, 0); err != nil {
 		return nil, err
 	}
-	for _, s := range r.base.Settings {
-		var value string
-		if err := r.db.QueryRowContext(ctx, s.Query).Scan(&value); err != nil {
-			if ctx.Err() != nil {
-				return nil, err
-			}
-			value = "unknown"
-		}
-		r.report.Settings = append(r.report.Settings, Value{s.Name, value})
-		if len(s.Durable) > 0 && !slices.Contains(s.Durable, strings.ToLower(value)) {
-			r.report.NotDurable = append(r.report.NotDurable, fmt.Sprintf("%s is %s, not %s", s.Name, value, strings.Join(s.Durable, " or ")))
-		}
+	values, notDurable := baseline.Read(ctx, r.db, r.base.Settings)
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	r.report.NotDurable = notDurable
+	for i, s := range r.base.Settings {
+		r.report.Settings = append(r.report.Settings, Value{s.Name, values[i]})
 	}
 	if len(r.report.NotDurable) > 0 && !opts.NotDurable {
 		return nil, fmt.Errorf("bench: %w: %s", ErrNotDurable, strings.Join(r.report.NotDurable, "; "))
@@ -224,22 +218,20 @@ func (r *run) again(ctx context.Context, o *outbox.Outbox, pool int) (*outbox.Ou
 	if err != nil {
 		return nil, err
 	}
-	return outbox.New(db, r.target.Dialect, outbox.Config{Prefix: o.Tables().Prefix, Lanes: o.Tables().Lanes})
+	return onPool(o, db)
+}
+
+func onPool(o *outbox.Outbox, db *sql.DB) (*outbox.Outbox, error) {
+	return outbox.New(db, o.Dialect(), outbox.Config{Prefix: o.Tables().Prefix, Lanes: o.Tables().Lanes})
 }
 
 // loopTables makes the baseline's tables.
-func (r *run) loopTables(ctx context.Context) (tables, error) {
-	db, err := r.pool(ctx, 1)
-	if err != nil {
-		return tables{}, err
-	}
+func (r *run) loopTables(ctx context.Context) (baseline.Tables, error) {
 	name := r.name()
-	t := tables{loop: name + "_loop", business: name + "_business", db: db}
-	r.made(t.loop, t.business)
-	for _, statement := range r.base.Create {
-		if _, err := r.db.ExecContext(ctx, t.expand(statement)); err != nil {
-			return t, fmt.Errorf("baseline: %w", err)
-		}
+	t := baseline.Tables{Loop: name + "_loop", Business: name + "_business"}
+	r.made(t.Loop, t.Business)
+	if err := t.Create(ctx, r.db, r.base.Create); err != nil {
+		return t, fmt.Errorf("baseline: %w", err)
 	}
 	return t, nil
 }
@@ -297,36 +289,6 @@ func (r *run) progress(format string, args ...any) {
 	}
 }
 
-// A sampler measures once. It always returns the same number of figures.
-type sampler func(ctx context.Context) ([]float64, error)
-
-// side is one side of a comparison.
-type side struct {
-	name string
-	run  sampler
-}
-
-// rounds samples each side in turn, n times, and returns the samples by side and figure.
-func (r *run) rounds(ctx context.Context, n int, what string, sides ...side) ([][][]float64, error) {
-	samples := make([][][]float64, len(sides))
-	for round := range n {
-		for i, s := range sides {
-			r.progress("%s: %s, round %d of %d", what, s.name, round+1, n)
-			figures, err := s.run(ctx)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %s: %w", what, s.name, err)
-			}
-			if samples[i] == nil {
-				samples[i] = make([][]float64, len(figures))
-			}
-			for j, f := range figures {
-				samples[i][j] = append(samples[i][j], f)
-			}
-		}
-	}
-	return samples, nil
-}
-
 // roundsFor returns the number of rounds, which is lower for large loads.
 func (r *run) roundsFor(messages int) int {
 	if messages < r.scale.least {
@@ -342,8 +304,7 @@ type row struct {
 	ours       []float64
 	against    string
 	base       []float64
-	goal       string // the key in Baseline.Goals that overrides fallback
-	fallback   Goal
+	goal       string // the key in Baseline.Goals, if any
 	note       string
 }
 
@@ -363,11 +324,9 @@ func (r *run) emit(w row) {
 	if out.Ours.Rounds < r.opts.Rounds { // fewer than the report's header states
 		out.Note = strings.TrimPrefix(fmt.Sprintf("%s; rounds %d", out.Note, out.Ours.Rounds), "; ")
 	}
-	goal := w.fallback
-	if g, ok := r.base.Goals[w.goal]; ok && w.goal != "" {
-		goal = g
+	if goal, ok := r.base.Goals[w.goal]; ok && w.goal != "" {
+		out.Target, out.Met = goal.Text, met(goal, out.Ours.Median, out.Ratio)
 	}
-	out.Target, out.Met = goal.Text, goal.met(out.Ours.Median, out.Ratio)
 	r.report.Rows = append(r.report.Rows, out)
 	if r.opts.OnRow != nil {
 		r.opts.OnRow(out)
@@ -389,20 +348,4 @@ func (r *run) plot(chart Chart, series string, x float64, samples []float64) {
 	}
 	f := figure(samples)
 	c.Series[j].Points = append(c.Series[j].Points, Point{X: x, Y: f.Median, Low: f.Low, High: f.High})
-}
-
-// together calls do n times concurrently, and waits. The first error ends the other calls.
-func together(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var group sync.WaitGroup
-	for i := range n {
-		group.Go(func() {
-			if err := do(ctx, i); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	group.Wait()
-	return context.Cause(ctx)
 }

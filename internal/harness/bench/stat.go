@@ -1,8 +1,10 @@
 package bench
 
 import (
-	"math"
 	"slices"
+
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 )
 
 // Figure summarizes several rounds.
@@ -17,7 +19,7 @@ type Figure struct {
 
 // figure summarizes samples, which must not be empty.
 func figure(samples []float64) Figure {
-	return Figure{Median: percentile(samples, 50), Low: slices.Min(samples), High: slices.Max(samples), Rounds: len(samples)}
+	return Figure{Median: trial.Percentile(samples, 50), Low: slices.Min(samples), High: slices.Max(samples), Rounds: len(samples)}
 }
 
 // ratios divides round by round, because noise affects both sides of a round alike. It skips
@@ -32,14 +34,20 @@ func ratios(ours, base []float64) []float64 {
 	return r
 }
 
-// percentile returns the interpolated pth percentile.
-func percentile(samples []float64, p float64) float64 {
-	if len(samples) == 0 {
-		return 0
+// met returns "yes", "no", or "" if there is no goal.
+func met(g baseline.Goal, ours float64, ratio *Figure) string {
+	if g == (baseline.Goal{}) {
+		return ""
 	}
-	sorted := slices.Sorted(slices.Values(samples))
-	at := p / 100 * float64(len(sorted)-1)
-	low := int(math.Floor(at))
-	high := min(low+1, len(sorted)-1)
-	return sorted[low] + (at-float64(low))*(sorted[high]-sorted[low])
+	ok := (g.Least == 0 || ours >= g.Least) && (g.Most == 0 || ours <= g.Most)
+	if g.RatioLeast > 0 {
+		ok = ok && ratio != nil && ratio.Median >= g.RatioLeast
+	}
+	if g.RatioMost > 0 {
+		ok = ok && ratio != nil && ratio.Median <= g.RatioMost
+	}
+	if ok {
+		return "yes"
+	}
+	return "no"
 }

@@ -3,7 +3,6 @@ package bench
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -13,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -20,14 +20,27 @@ import (
 const stalledTopic = "stalled"
 
 func besideSlow(ctx context.Context, r *run) error {
-	const rate = 100
-	n := max(int(rate*r.scale.paced.Seconds()), 1)
-	with := func(stall bool) sampler {
-		return func(ctx context.Context) ([]float64, error) {
-			return r.relayLatency(ctx, rate, n, true, stall)
-		}
+	business, err := r.business(ctx)
+	if err != nil {
+		return err
 	}
-	got, err := r.rounds(ctx, r.opts.Rounds, "100/s", side{"beside slow publishes", with(true)}, side{"alone", with(false)})
+	alone := fleet{business: business, woken: true, shared: true}
+	beside, latency := alone, r.paced(100)
+	beside.wrap = func(p relay.Publisher) relay.Publisher {
+		return relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
+			if messages[0].Topic == stalledTopic {
+				backoff.Sleep(ctx, r.scale.stall)
+			}
+			return p.Publish(ctx, messages)
+		})
+	}
+	stalled := func(ctx context.Context, g *rig) ([]float64, error) {
+		if err := stall(ctx, g); err != nil {
+			return nil, err
+		}
+		return latency(ctx, g)
+	}
+	got, err := r.rounds(ctx, r.opts.Rounds, "100/s", r.side("beside slow publishes", beside, stalled), r.side("alone", alone, latency))
 	if err != nil {
 		return err
 	}
@@ -35,28 +48,24 @@ func besideSlow(ctx context.Context, r *run) error {
 	r.emit(row{what: "100/s, p50", unit: "ms", less: true, ours: got[0][0], against: against, base: got[1][0]})
 	r.emit(row{
 		what: "100/s, p99", unit: "ms", less: true, ours: got[0][1], against: against, base: got[1][1],
-		goal: "beside-slow", fallback: Goal{Text: "≤ 50 ms", Most: 50},
+		goal: "beside-slow",
 	})
 	return nil
 }
 
-// stall enqueues a slow key in every lane. It returns a publisher that delays those keys
-// and passes the others to p.
-func (r *run) stall(ctx context.Context, o *outbox.Outbox, p relay.Publisher) (relay.Publisher, error) {
+// stall enqueues a slow key with two messages in every lane.
+func stall(ctx context.Context, g *rig) error {
 	var messages []outbox.Message
-	for i, lane, lanes := 0, 0, o.Tables().Lanes; lane < lanes; i++ {
+	for i, lane, lanes := 0, 0, g.outbox.Tables().Lanes; lane < lanes; i++ {
 		if key := fmt.Sprint("slow-", i); dialect.LaneOfKey(dialect.KeyHash(key), lanes) == lane {
-			m := outbox.Message{Topic: stalledTopic, Key: key, Type: kind}
-			messages, lane = append(messages, m, m), lane+1
+			for _, m := range g.Source.Messages(1e9, 2) { // the broker ignores such high numbers
+				m.Topic, m.Key = stalledTopic, key
+				messages = append(messages, m)
+			}
+			lane++
 		}
 	}
-	err := r.inTx(ctx, o.DB(), func(tx *sql.Tx) error { return enqueueIn(o)(ctx, tx, messages) })
-	return relay.PublisherFunc(func(ctx context.Context, messages []relay.Message) []error {
-		if messages[0].Topic == stalledTopic {
-			backoff.Sleep(ctx, r.scale.stall)
-		}
-		return p.Publish(ctx, messages)
-	}), err
+	return g.Producer.Send(ctx, messages...)
 }
 
 // constant returns a publish time that never varies.
@@ -83,25 +92,24 @@ func unevenPublisher(ctx context.Context, r *run) error {
 		config     relay.Config
 		uneven     func(*rand.Rand) time.Duration
 		even       time.Duration
-		goal       Goal
 	}{
 		{what: "1 to 200 ms", note: usual, n: r.scale.slow, uneven: logNormal, even: 23 * time.Millisecond},
 		{what: fmt.Sprintf("1%% at %v", r.scale.stall), note: usual, n: r.scale.slow, uneven: rare, even: time.Millisecond},
 		{
 			what: fmt.Sprintf("1%% at %v, wide", r.scale.stall), note: "8 workers, 512 publishes each, batch 2,000",
 			n: r.scale.drain, config: relay.Config{Workers: 8, Batch: 2000, PublishConcurrency: 512},
-			uneven: rare, even: time.Millisecond, goal: Goal{Text: "≥ 0.8 × without", RatioLeast: 0.8},
+			uneven: rare, even: time.Millisecond,
 		},
 	} {
 		got, err := r.rounds(ctx, r.opts.Rounds, c.what,
-			side{"uneven", r.unevenRate(c.n, c.uneven, c.config)}, side{"even", r.unevenRate(c.n, constant(c.even), c.config)})
+			r.slowSide("uneven", 1, c.uneven, c.config, r.unevenRate(c.n)), r.slowSide("even", 1, constant(c.even), c.config, r.unevenRate(c.n)))
 		if err != nil {
 			return err
 		}
 		for i, part := range []string{"first 90%", "all"} {
 			r.emit(row{
 				what: c.what + ", " + part, note: c.note, unit: "messages/s", ours: got[0][i],
-				against: fmt.Sprintf("always %v", c.even), base: got[1][i], fallback: c.goal,
+				against: fmt.Sprintf("always %v", c.even), base: got[1][i],
 			})
 		}
 	}
@@ -110,32 +118,20 @@ func unevenPublisher(ctx context.Context, r *run) error {
 
 // unevenRate drains n messages of 10,000 keys, and returns the rates for the first 90% and for all.
 // The last messages wait for their own keys, so no relay could publish them faster.
-func (r *run) unevenRate(n int, each func(*rand.Rand) time.Duration, cfg relay.Config) sampler {
-	return func(ctx context.Context) ([]float64, error) {
-		o, err := r.outbox(ctx)
-		if err != nil {
+func (r *run) unevenRate(n int) probe {
+	return func(ctx context.Context, g *rig) ([]float64, error) {
+		err := r.fill(ctx, g, n, func(i int, m *outbox.Message) { m.Key += fmt.Sprint("-", i%10) })
+		if err := cmp.Or(err, r.tidy(ctx, g.tables...)); err != nil {
 			return nil, err
 		}
-		err = r.fill(ctx, func(ctx context.Context, tx *sql.Tx, messages []outbox.Message) error {
-			for i := range messages {
-				messages[i].Key += fmt.Sprint("-", i%10)
-			}
-			return enqueueIn(o)(ctx, tx, messages)
-		}, n, small)
-		if err := cmp.Or(err, r.tidy(ctx, tablesOf(o)...)); err != nil {
-			return nil, err
-		}
-		p, began := newSlow(r.opts.Seed, each), time.Now()
-		most := sync.OnceValue(func() float64 { return perSecond(n*9/10, time.Since(began)) })
-		cfg.Retention, cfg.PublishSize = relay.NoRetention, 1
-		took, err := r.drain(ctx, n, fleet{outbox: o, relays: 1, publisher: p, config: cfg, settled: func(total int64) {
-			if total >= int64(n*9/10) {
+		b, began := trial.NewBroker(0), time.Now()
+		most := sync.OnceValue(func() float64 { return trial.PerSecond(n*9/10, time.Since(began)) })
+		b.OnMark = func(total int) {
+			if total >= n*9/10 {
 				most()
 			}
-		}})
-		if err := cmp.Or(err, p.disorder()); err != nil {
-			return nil, err
 		}
-		return []float64{most(), perSecond(n, took)}, r.drop(ctx, tablesOf(o)...)
+		took, err := g.Drain(ctx, b, n)
+		return []float64{most(), trial.PerSecond(n, took)}, err
 	}
 }

@@ -3,15 +3,18 @@ package bench
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/harness/bench/baseline"
+	"github.com/outbox-suite/outbox/internal/harness/bench/trial"
 	"github.com/outbox-suite/outbox/internal/harness/sqlhook"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -57,48 +60,34 @@ func (s *slow) disorder() error {
 	return fmt.Errorf("%d messages were published after a newer one of their key", s.inverted)
 }
 
-// slowRate measures the drain rate and CPU utilization with a slow publisher. It fails
-// if order is broken.
-func (r *run) slowRate(n, relays int, each time.Duration, cfg relay.Config) sampler {
-	return func(ctx context.Context) ([]float64, error) {
-		p := newSlow(r.opts.Seed, constant(each))
-		cfg.Retention, cfg.PublishSize = relay.NoRetention, 1
-		figures, err := r.drained(n, small, fleet{relays: relays, publisher: p, config: cfg}, busyRate(n))(ctx)
+// slowSide returns a side of relays with a slow publisher. It fails if order is broken.
+func (r *run) slowSide(name string, relays int, each func(*rand.Rand) time.Duration, cfg relay.Config, measure probe) trial.Side {
+	cfg.Retention, cfg.PublishSize = relay.NoRetention, 1
+	return trial.Side{Name: name, Sample: func(ctx context.Context) ([]float64, error) {
+		p := newSlow(r.opts.Seed, each)
+		figures, err := r.side(name, fleet{relays: relays, config: cfg, wrap: instead(p)}, measure).Sample(ctx)
 		return figures, cmp.Or(err, p.disorder())
-	}
+	}}
 }
 
 func slowPublisher(ctx context.Context, r *run) error {
-	serial := r.scale.serial
 	many := relay.Config{Batch: 1000, Workers: 8, PublishConcurrency: 64}
-	loop := func(ctx context.Context) ([]float64, error) {
-		t, err := r.filledLoop(ctx, serial, small)
-		if err != nil {
-			return nil, err
-		}
-		l := r.loop(t.db, t, 1000, r.base.Update)
-		l.publish = func([]byte) { time.Sleep(time.Millisecond) }
-		took, err := l.drain(ctx, serial, 1)
-		if err != nil {
-			return nil, err
-		}
-		return []float64{perSecond(serial, took)}, r.drop(ctx, t.loop, t.business)
-	}
+	drain := r.drained(r.scale.slow, small, busyRate)
 	got, err := r.rounds(ctx, r.opts.Rounds, "1 ms a message",
-		side{"one relay", r.slowRate(r.scale.slow, 1, time.Millisecond, many)},
-		side{"two relays", r.slowRate(r.scale.slow, 2, time.Millisecond, many)},
-		side{"loop", loop})
+		r.slowSide("one relay", 1, constant(time.Millisecond), many, drain),
+		r.slowSide("two relays", 2, constant(time.Millisecond), many, drain),
+		r.side("loop", loops{delay: time.Millisecond}, r.drained(r.scale.serial, small, rate)))
 	if err != nil {
 		return err
 	}
 	const setting = "8 workers, 64 publishes each"
 	r.emit(row{
 		what: "1 ms, relays 1", unit: "messages/s", ours: got[0][0], against: "loop with UPDATE", base: got[2][0],
-		goal: "slow-publisher/1", fallback: Goal{Text: "≥ 20,000/s, in order", Least: 20_000}, note: setting,
+		goal: "slow-publisher/1", note: setting,
 	})
 	r.emit(row{
 		what: "1 ms, relays 2", unit: "messages/s", ours: got[1][0], against: "loop with UPDATE", base: got[2][0],
-		goal: "slow-publisher/2", fallback: Goal{Text: "≥ 30,000/s, in order", Least: 30_000}, note: setting,
+		goal: "slow-publisher/2", note: setting,
 	})
 	r.emit(row{what: "1 ms, relays 2", unit: "messages/s", ours: got[1][0], against: "one relay", base: got[0][0], note: setting})
 	r.emitBusy("1 ms, relays 2", got[1][1], got[0][1])
@@ -107,15 +96,16 @@ func slowPublisher(ctx context.Context, r *run) error {
 	r.plot(chart, "relays, publishing takes 1 ms", 2, got[1][0])
 
 	what := fmt.Sprintf("%d ms, relays 2", slower.Milliseconds())
+	drain = r.drained(r.scale.slower, small, busyRate)
 	got, err = r.rounds(ctx, r.opts.Rounds, fmt.Sprintf("%v a message", slower),
-		side{"one relay", r.slowRate(r.scale.slower, 1, slower, relay.Config{})},
-		side{"two relays", r.slowRate(r.scale.slower, 2, slower, relay.Config{})})
+		r.slowSide("one relay", 1, constant(slower), relay.Config{}, drain),
+		r.slowSide("two relays", 2, constant(slower), relay.Config{}, drain))
 	if err != nil {
 		return err
 	}
 	r.emit(row{
 		what: what, unit: "messages/s", ours: got[1][0], against: "one relay", base: got[0][0],
-		goal: "slow-publisher/ratio", fallback: Goal{Text: "≥ 1.5 × one relay, in order", RatioLeast: 1.5}, note: "4 workers, 32 publishes each",
+		goal: "slow-publisher/ratio", note: "4 workers, 32 publishes each",
 	})
 	r.emitBusy(what, got[1][1], got[0][1])
 	return nil
@@ -132,45 +122,44 @@ func (r *run) emitBusy(what string, two, one []float64) {
 }
 
 // pollTimes returns the median time of an idle relay's polls, in microseconds.
-func (r *run) pollTimes(ctx context.Context, o *outbox.Outbox) ([]float64, error) {
+func (r *run) pollTimes(ctx context.Context, g *rig) ([]float64, error) {
 	var mu sync.Mutex
 	var took []float64
-	first, polled := context.WithTimeout(ctx, stalled)
-	defer polled()
-	stop, err := r.start(ctx, fleet{outbox: o, relays: 1, config: relay.Config{
+	polls := trial.NewBroker(0) // it counts polls
+	idle, err := fleet{config: relay.Config{
 		PollMin: time.Millisecond, PollMax: time.Millisecond,
 		Observer: relay.ObserverFunc(func(e relay.Event) {
 			if p, ok := e.(relay.Polled); ok {
 				mu.Lock()
 				defer mu.Unlock()
 				took = append(took, p.Took.Seconds()*1e6)
-				polled()
+				polls.Mark(1)
 			}
 		}),
-	}})
+	}}.on(ctx, r, g.outbox)
 	if err != nil {
 		return nil, err
 	}
-	<-first.Done() // wait for one poll, however slow the machine is
-	backoff.Sleep(ctx, r.scale.polls)
-	if err := stop(); err != nil {
-		return nil, err
-	}
+	idle.Note = nil // any error spoils the figure
+	err = idle.Run(ctx, trial.NewBroker(0), func(ctx context.Context) error {
+		if err := polls.Await(ctx, 1); err != nil { // however slow the machine is
+			return fmt.Errorf("wait for the first poll: %w", err)
+		}
+		backoff.Sleep(ctx, r.scale.polls)
+		return nil
+	})
 	mu.Lock()
 	defer mu.Unlock()
-	if len(took) == 0 {
-		return nil, errors.New("the relay did not poll")
-	}
-	return []float64{percentile(took, 50)}, context.Cause(ctx)
+	return []float64{trial.Percentile(took, 50)}, err
 }
 
 // loopPolls is pollTimes for the hand-written loop.
-func (r *run) loopPolls(ctx context.Context, t tables) ([]float64, error) {
-	l := r.loop(t.db, t, 1000, r.base.Update)
+func (r *run) loopPolls(ctx context.Context, g *rig) ([]float64, error) {
+	b := trial.NewBroker(0)
 	var took []float64
 	for began := time.Now(); len(took) == 0 || time.Since(began) < r.scale.polls; time.Sleep(time.Millisecond) {
 		began := time.Now()
-		n, err := l.turn(ctx)
+		n, err := g.loop.Turn(ctx, b)
 		if err != nil {
 			return nil, err
 		}
@@ -179,20 +168,20 @@ func (r *run) loopPolls(ctx context.Context, t tables) ([]float64, error) {
 		}
 		took = append(took, time.Since(began).Seconds()*1e6)
 	}
-	return []float64{percentile(took, 50)}, nil
+	return []float64{trial.Percentile(took, 50)}, nil
 }
 
 func idlePoll(ctx context.Context, r *run) error {
-	empty, err := r.outbox(ctx)
+	empty, err := fleet{}.open(ctx, r)
 	if err != nil {
 		return err
 	}
 	const chunk = 1_000_000 // so that only the done table grows
-	full, err := r.outbox(ctx)
+	full, err := fleet{config: relay.Config{Batch: 1000}}.open(ctx, r)
 	if err != nil {
 		return err
 	}
-	t, err := r.loopTables(ctx)
+	loop, err := loops{}.open(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -202,34 +191,27 @@ func idlePoll(ctx context.Context, r *run) error {
 		for have < done {
 			n := min(chunk, done-have)
 			r.progress("%d of %d done messages", have, done)
-			if err := r.fill(ctx, enqueueIn(full), n, small); err != nil {
-				return err
-			}
-			if _, err := r.drain(ctx, n, fleet{outbox: full, relays: 1, config: relay.Config{Batch: 1000}}); err != nil {
-				return err
-			}
-			if err := r.fill(ctx, r.insertIn(t), n, small); err != nil {
-				return err
-			}
-			if _, err := r.loop(t.db, t, 1000, r.base.Update).drain(ctx, n, 1); err != nil {
-				return err
+			for _, g := range []*rig{full, loop} {
+				if err := r.fill(ctx, g, n, nil); err != nil {
+					return err
+				}
+				if _, err := g.drain(ctx, n); err != nil {
+					return err
+				}
 			}
 			have += n
 		}
-		if err := r.tidy(ctx, append(append(tablesOf(full), tablesOf(empty)...), t.loop)...); err != nil {
+		if err := r.tidy(ctx, slices.Concat(full.tables, empty.tables, loop.tables)...); err != nil {
 			return err
 		}
-		what := fmt.Sprintf("%s done", number(float64(done)))
-		got, err := r.rounds(ctx, r.opts.Rounds, what,
-			side{"full", func(ctx context.Context) ([]float64, error) { return r.pollTimes(ctx, full) }},
-			side{"empty", func(ctx context.Context) ([]float64, error) { return r.pollTimes(ctx, empty) }},
-			side{"loop", func(ctx context.Context) ([]float64, error) { return r.loopPolls(ctx, t) }})
+		what := fmt.Sprintf("%s done", trial.Number(float64(done)))
+		got, err := r.rounds(ctx, r.opts.Rounds, what, full.side("full", r.pollTimes), empty.side("empty", r.pollTimes), loop.side("loop", r.loopPolls))
 		if err != nil {
 			return err
 		}
 		r.emit(row{
 			what: what, unit: "µs", less: true, ours: got[0][0], against: "empty tables", base: got[1][0],
-			goal: "idle-poll", fallback: Goal{Text: "≤ 1.2 × empty", RatioMost: 1.2},
+			goal: "idle-poll",
 		})
 		r.emit(row{what: what, unit: "µs", less: true, ours: got[0][0], against: "loop's, a transaction with one SELECT", base: got[2][0]})
 		if done == r.scale.done[0] {
@@ -237,7 +219,7 @@ func idlePoll(ctx context.Context, r *run) error {
 		}
 		r.plot(chart, "relay", float64(done)/1000, got[0][0])
 		r.plot(chart, "hand-written loop", float64(done)/1000, got[2][0])
-		if err := r.serverTime(ctx, what, full); err != nil {
+		if err := r.serverTime(ctx, what, full.outbox); err != nil {
 			return err
 		}
 	}
@@ -298,66 +280,50 @@ func (refuse) KeepsOrder() bool { return true }
 func blockedKey(ctx context.Context, r *run) error {
 	held, n := r.scale.held, r.scale.drain
 	const poison = "blocked"
-	blocked, err := r.outbox(ctx)
+	blocked, err := fast.open(ctx, r)
 	if err != nil {
 		return err
 	}
-	free, err := r.outbox(ctx)
+	free, err := fast.open(ctx, r)
 	if err != nil {
 		return err
 	}
 	// One message becomes dead, and all later messages of its key are held behind it.
 	r.progress("%d messages of a key that is held back", held)
-	if err := r.fill(ctx, enqueueKeyed(blocked, poison), held, small); err != nil {
+	if err := r.fill(ctx, blocked, held, keyed(poison)); err != nil {
 		return err
 	}
-	var parked atomic.Int64
-	stop, err := r.start(ctx, fleet{outbox: blocked, relays: 1, publisher: refuse{poison}, config: relay.Config{
+	parked := trial.NewBroker(0)
+	parker, err := fleet{wrap: instead(refuse{poison}), config: relay.Config{
 		Batch: 1000,
 		Observer: relay.ObserverFunc(func(e relay.Event) {
 			if s, ok := e.(relay.Settled); ok {
-				parked.Add(int64(s.Held + s.Died))
+				parked.Mark(s.Held + s.Died)
 			}
 		}),
-	}})
+	}}.on(ctx, r, blocked.outbox)
 	if err != nil {
 		return err
 	}
-	for began := time.Now(); parked.Load() < int64(held) && ctx.Err() == nil && time.Since(began) < 10*stalled; {
-		backoff.Sleep(ctx, 5*time.Millisecond)
+	parker.Note = nil // any error is a failure
+	if _, err := parker.Drain(ctx, parked, held); err != nil {
+		return fmt.Errorf("hold messages: %w", err)
 	}
-	if err := cmp.Or(stop(), context.Cause(ctx)); err != nil {
-		return err
-	}
-	if parked.Load() < int64(held) {
-		return fmt.Errorf("%d of %d messages were held", parked.Load(), held)
-	}
-	refill := func(o *outbox.Outbox) sampler {
-		return func(ctx context.Context) ([]float64, error) {
-			if err := r.fill(ctx, enqueueIn(o), n, small); err != nil {
-				return nil, err
-			}
-			if err := r.tidy(ctx, tablesOf(o)...); err != nil {
-				return nil, err
-			}
-			took, err := r.drain(ctx, n, fleet{outbox: o, relays: 1, config: relay.Config{Batch: 1000, Retention: relay.NoRetention}})
-			return []float64{perSecond(n, took)}, err
-		}
-	}
-	what := number(float64(held)) + " held"
-	got, err := r.rounds(ctx, r.opts.Rounds, what, side{"with", refill(blocked)}, side{"without", refill(free)})
+	drain := r.drained(n, small, rate)
+	what := trial.Number(float64(held)) + " held"
+	got, err := r.rounds(ctx, r.opts.Rounds, what, blocked.side("with", drain), free.side("without", drain))
 	if err != nil {
 		return err
 	}
 	r.emit(row{
 		what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0],
-		goal: "blocked-key", fallback: Goal{Text: "≥ 0.95 × without", RatioLeast: 0.95},
+		goal: "blocked-key",
 	})
 	return nil
 }
 
 // snapshot opens a transaction that keeps an old snapshot. end closes it.
-func (r *run) snapshot(ctx context.Context, t tables) (end func() error, err error) {
+func (r *run) snapshot(ctx context.Context, t baseline.Tables) (end func() error, err error) {
 	conn, err := r.db.Conn(ctx)
 	if err != nil {
 		return nil, err
@@ -367,7 +333,7 @@ func (r *run) snapshot(ctx context.Context, t tables) (end func() error, err err
 		return cmp.Or(err, conn.Close())
 	}
 	for _, statement := range r.base.Snapshot {
-		if _, err := conn.ExecContext(ctx, t.expand(statement)); err != nil {
+		if _, err := conn.ExecContext(ctx, t.Expand(statement)); err != nil {
 			_ = conn.Close()
 			return nil, fmt.Errorf("snapshot: %w", err)
 		}
@@ -383,11 +349,11 @@ func oldSnapshot(ctx context.Context, r *run) error {
 		return err
 	}
 	// Alternate filling and draining, so deleted rows pile up.
-	in := func(ctx context.Context, open bool, cycle func() (time.Duration, error)) (float64, error) {
+	in := func(ctx context.Context, open bool, cycle func() (time.Duration, error)) ([]float64, error) {
 		if open {
 			end, err := r.snapshot(ctx, t)
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			defer end() //nolint:errcheck // the pool replaces a broken connection
 		}
@@ -395,72 +361,68 @@ func oldSnapshot(ctx context.Context, r *run) error {
 		for range cycles {
 			took, err := cycle()
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			total += took
 		}
-		return perSecond(cycles*n, total), nil
+		return []float64{trial.PerSecond(cycles*n, total)}, nil
 	}
 	// The relay keeps running. A cycle's time starts when its messages are committed.
-	ours := func(open bool) sampler {
-		return func(ctx context.Context) ([]float64, error) {
-			o, err := r.outbox(ctx)
-			if err != nil {
-				return nil, err
-			}
-			settled := newTally("message was settled")
-			stop, err := r.start(ctx, fleet{
-				outbox: o, relays: 1, shared: true, config: relay.Config{Batch: 1000, Retention: relay.NoRetention},
-				settled: settled.add,
+	ours := func(name string, open bool) trial.Side {
+		return r.side(name, fleet{config: fast.config, shared: true}, func(ctx context.Context, g *rig) (figures []float64, err error) {
+			b, committed := trial.NewBroker(0), 0
+			err = g.Run(ctx, b, func(ctx context.Context) (err error) {
+				figures, err = in(ctx, open, func() (time.Duration, error) {
+					began, err := fillAtOnce(ctx, g, n)
+					if err != nil {
+						return 0, err
+					}
+					committed += n
+					err = b.Await(ctx, committed)
+					return time.Since(began), err
+				})
+				return err
 			})
-			if err != nil {
-				return nil, err
-			}
-			var committed int64
-			rate, err := in(ctx, open, func() (time.Duration, error) {
-				began, err := r.fillAtOnce(ctx, o, n)
-				if err != nil {
+			return figures, err
+		})
+	}
+	loop := func(name string, open bool) trial.Side {
+		return r.side(name, loops{}, func(ctx context.Context, g *rig) ([]float64, error) {
+			return in(ctx, open, func() (time.Duration, error) {
+				if err := r.fill(ctx, g, n, nil); err != nil {
 					return 0, err
 				}
-				committed += int64(n)
-				err = settled.await(ctx, committed)
-				return time.Since(began), err
+				return g.drain(ctx, n)
 			})
-			if err := r.stopped(stop, err); err != nil {
-				return nil, err
-			}
-			return []float64{rate}, r.drop(ctx, tablesOf(o)...)
-		}
+		})
 	}
-	loop := func(open bool) sampler {
-		return func(ctx context.Context) ([]float64, error) {
-			own, err := r.loopTables(ctx)
-			if err != nil {
-				return nil, err
-			}
-			rate, err := in(ctx, open, func() (time.Duration, error) {
-				if err := r.fill(ctx, r.insertIn(own), n, small); err != nil {
-					return 0, err
-				}
-				return r.loop(own.db, own, 1000, r.base.Update).drain(ctx, n, 1)
-			})
-			if err != nil {
-				return nil, err
-			}
-			return []float64{rate}, r.drop(ctx, own.loop, own.business)
-		}
-	}
-	what := fmt.Sprintf("snapshot open for %s messages", number(float64(cycles*n)))
+	what := fmt.Sprintf("snapshot open for %s messages", trial.Number(float64(cycles*n)))
 	got, err := r.rounds(ctx, r.roundsFor(cycles*n), what,
-		side{"with", ours(true)}, side{"without", ours(false)}, side{"loop with", loop(true)}, side{"loop without", loop(false)})
+		ours("with", true), ours("without", false), loop("loop with", true), loop("loop without", false))
 	if err != nil {
 		return err
 	}
 	r.emit(row{
 		what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0],
-		goal: "old-snapshot", fallback: Goal{Text: "≥ 0.8 × without", RatioLeast: 0.8},
+		goal: "old-snapshot",
 	})
 	r.emit(row{what: what, unit: "messages/s", ours: got[0][0], against: "loop with UPDATE, with the snapshot", base: got[2][0]})
 	r.emit(row{what: what + ", the loop alone", unit: "messages/s", ours: got[2][0], against: "loop without", base: got[3][0]})
 	return nil
+}
+
+// fillAtOnce enqueues n messages in one transaction and returns when it began to commit.
+func fillAtOnce(ctx context.Context, g *rig, n int) (committing time.Time, err error) {
+	o := g.outbox
+	err = trial.Retry(ctx, o.Dialect(), func() error {
+		return trial.InTx(ctx, o.DB().BeginTx, sql.TxOptions{}, func(tx *sql.Tx) error {
+			defer func() { committing = time.Now() }()
+			return g.Source.Fill(ctx, n, 1, func(ctx context.Context, messages ...outbox.Message) error {
+				_, err := o.Enqueue(ctx, tx, messages...)
+				return err
+			})
+		})
+	})
+	o.Wake() //nolint:contextcheck // a wake-up has no context
+	return committing, err
 }

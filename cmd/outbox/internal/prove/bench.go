@@ -2,7 +2,6 @@ package prove
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
@@ -94,13 +93,13 @@ func listMeasures(p *cli.Process, match *regexp.Regexp, asJSON bool) error {
 	type entry struct {
 		Name   string `json:"name"`
 		About  string `json:"about"`
-		Target string `json:"target,omitempty"`
+		Target string `json:"target"` // always empty; programs may still read it
 	}
 	var entries []entry
 	rows := [][]string{{"MEASURE", "ABOUT"}}
 	for _, m := range bench.Measures() {
 		if match.MatchString(m.Name) {
-			entries = append(entries, entry{m.Name, m.About, m.Target})
+			entries = append(entries, entry{Name: m.Name, About: m.About})
 			rows = append(rows, []string{m.Name, m.About})
 		}
 	}
@@ -259,25 +258,4 @@ func showRow(p *cli.Process, r bench.Row) error {
 	}
 	_, err := fmt.Fprintln(p.Stdout, text)
 	return err
-}
-
-// BenchTarget returns the target for a DSN, with its engine's baseline.
-func BenchTarget(ctx context.Context, dsn string) (bench.Target, error) {
-	d, db, err := database.Reopen(dsn)
-	if err != nil {
-		return bench.Target{}, cli.Usage(err)
-	}
-	defer db.Close() //nolint:errcheck // nothing is written
-	baseline, err := baselineOf(ctx, d.Name(), db)
-	if err != nil {
-		return bench.Target{}, err
-	}
-	return bench.Target{
-		Dialect: d, Baseline: baseline,
-		Open: func(context.Context) (*sql.DB, error) {
-			_, db, err := database.Reopen(dsn)
-			return db, err
-		},
-		Process: relayProcess(dsn),
-	}, nil
 }
