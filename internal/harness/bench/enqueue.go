@@ -174,10 +174,7 @@ func (r *run) enqueueWithCommit(ctx context.Context, ours trial.Ours) error {
 			samples[i] = 1e6 / micros
 		}
 	}
-	r.emit(row{
-		what: what, unit: "transactions/s", ours: got[0], against: "transaction without messages", base: got[1],
-		goal: "enqueue/commit",
-	})
+	r.emit(row{what: what, unit: "transactions/s", ours: got[0], against: "transaction without messages", base: got[1], goal: "enqueue/commit"})
 	return nil
 }
 

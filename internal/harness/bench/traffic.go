@@ -152,7 +152,7 @@ func busy(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	r.emit(row{what: what + ": drained", unit: "messages/s", ours: got[0][1], against: forms[0], base: got[2][1]})
+	r.emit(row{what: what + ": drained", unit: "messages/s", ours: got[0][1], against: "loop with UPDATE", base: got[2][1]})
 	r.emit(row{what: what + ": p99 of a writer's transaction with a relay", unit: "ms", less: true, ours: got[0][0], against: "without a relay", base: got[1][0]})
 	r.emit(row{what: what + ": p99 of a writer's transaction with a relay", unit: "ms", less: true, ours: got[0][0], against: "with the loop", base: got[2][0]})
 	return nil

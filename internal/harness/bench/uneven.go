@@ -46,10 +46,7 @@ func besideSlow(ctx context.Context, r *run) error {
 	}
 	const against = "no slow publish"
 	r.emit(row{what: "100/s, p50", unit: "ms", less: true, ours: got[0][0], against: against, base: got[1][0]})
-	r.emit(row{
-		what: "100/s, p99", unit: "ms", less: true, ours: got[0][1], against: against, base: got[1][1],
-		goal: "beside-slow",
-	})
+	r.emit(row{what: "100/s, p99", unit: "ms", less: true, ours: got[0][1], against: against, base: got[1][1], goal: "beside-slow"})
 	return nil
 }
 

@@ -209,10 +209,7 @@ func idlePoll(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		r.emit(row{
-			what: what, unit: "µs", less: true, ours: got[0][0], against: "empty tables", base: got[1][0],
-			goal: "idle-poll",
-		})
+		r.emit(row{what: what, unit: "µs", less: true, ours: got[0][0], against: "empty tables", base: got[1][0], goal: "idle-poll"})
 		r.emit(row{what: what, unit: "µs", less: true, ours: got[0][0], against: "loop's, a transaction with one SELECT", base: got[2][0]})
 		if done == r.scale.done[0] {
 			r.plot(chart, "relay", 0, got[1][0])
@@ -315,10 +312,7 @@ func blockedKey(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	r.emit(row{
-		what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0],
-		goal: "blocked-key",
-	})
+	r.emit(row{what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0], goal: "blocked-key"})
 	return nil
 }
 
@@ -402,10 +396,7 @@ func oldSnapshot(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	r.emit(row{
-		what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0],
-		goal: "old-snapshot",
-	})
+	r.emit(row{what: what, unit: "messages/s", ours: got[0][0], against: "without", base: got[1][0], goal: "old-snapshot"})
 	r.emit(row{what: what, unit: "messages/s", ours: got[0][0], against: "loop with UPDATE, with the snapshot", base: got[2][0]})
 	r.emit(row{what: what + ", the loop alone", unit: "messages/s", ours: got[2][0], against: "loop without", base: got[3][0]})
 	return nil
