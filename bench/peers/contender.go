@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"database/sql"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -82,7 +80,7 @@ func (o ours) create(ctx context.Context) error {
 // loop is the hand-written relay, on the fastest driver.
 type loop struct {
 	*trial.Loop
-	admin *sql.DB
+	db *sql.DB
 }
 
 func openLoop(deletes bool) opener {
@@ -92,16 +90,12 @@ func openLoop(deletes bool) opener {
 			return nil, err
 		}
 		return loop{&trial.Loop{
-			Dialect: d.dialect, Base: d.base, Tables: baseline.Tables{Loop: "messages", Business: "business"}, Begin: trial.PoolOf(db.BeginTx),
+			Dialect: d.dialect, Base: baseline.Lean(d.base), Lean: true,
+			Tables: baseline.Tables{Loop: "messages", Business: "business"}, Begin: trial.PoolOf(db.BeginTx),
 			Batch: t.batch, Pause: t.poll, Delete: deletes,
 			Level: sql.LevelReadCommitted, // MySQL's default level would lock gaps and block producers
 		}, d.own}, nil
 	}
 }
 
-// create leaves out the index on message ids. Here the loop shows the least that an outbox can cost.
-func (l loop) create(ctx context.Context) error {
-	create := slices.Clone(l.Base.Create)
-	create[0] = strings.Replace(create[0], " UNIQUE", "", 1)
-	return l.Tables.Create(ctx, l.admin, create)
-}
+func (l loop) create(ctx context.Context) error { return l.Tables.Create(ctx, l.db, l.Base) }

@@ -230,7 +230,7 @@ func (r *run) loopTables(ctx context.Context) (baseline.Tables, error) {
 	name := r.name()
 	t := baseline.Tables{Loop: name + "_loop", Business: name + "_business"}
 	r.made(t.Loop, t.Business)
-	if err := t.Create(ctx, r.db, r.base.Create); err != nil {
+	if err := t.Create(ctx, r.db, r.base); err != nil {
 		return t, fmt.Errorf("baseline: %w", err)
 	}
 	return t, nil

@@ -138,9 +138,9 @@ func (t Tables) Expand(statement string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(statement, "{loop}", t.Loop), "{business}", t.Business)
 }
 
-// Create runs the statements that create the tables.
-func (t Tables) Create(ctx context.Context, db *sql.DB, statements []string) error {
-	for _, statement := range statements {
+// Create creates the tables of b.
+func (t Tables) Create(ctx context.Context, db *sql.DB, b *Baseline) error {
+	for _, statement := range b.Create {
 		if _, err := db.ExecContext(ctx, t.Expand(statement)); err != nil {
 			return err
 		}

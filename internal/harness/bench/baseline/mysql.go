@@ -26,7 +26,7 @@ func mysql(mariaDB bool) *Baseline {
 		},
 		Business: "INSERT INTO {business} (account, amount) VALUES (?, ?)",
 		Insert: func(n int) string {
-			return "INSERT INTO {loop} (message_id, topic, `key`, type, content_type, headers, payload) VALUES " + placeholders(n, question)
+			return "INSERT INTO {loop} (message_id, topic, `key`, type, content_type, headers, payload) VALUES " + placeholders(n, 7, question)
 		},
 		MessageID: func(id [16]byte) any { return id[:] },
 		Select: func(limit int) string {

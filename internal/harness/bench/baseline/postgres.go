@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -32,7 +31,7 @@ func postgres() *Baseline {
 		Business: `INSERT INTO {business} (account, amount) VALUES ($1, $2)`,
 		Insert: func(n int) string {
 			return `INSERT INTO {loop} (message_id, topic, key, type, content_type, headers, payload) VALUES ` +
-				placeholders(n, func(i int) string { return "$" + strconv.Itoa(i) })
+				placeholders(n, 7, dollar)
 		},
 		MessageID: func(id [16]byte) any { return uuid.UUID(id).String() },
 		Select: func(limit int) string {

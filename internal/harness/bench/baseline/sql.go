@@ -3,13 +3,30 @@ package baseline
 import (
 	"context"
 	"database/sql"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// placeholders returns n groups of seven placeholders. The function one formats argument i, counted from 1.
-func placeholders(n int, one func(i int) string) string {
-	const columns = 7
+// Lean returns b without the columns message_id and content_type, and so without its unique index.
+// That is the least that an outbox can cost.
+func Lean(b *Baseline) *Baseline {
+	columns := regexp.MustCompile(`\b(message_id|content_type)\b[^,]*,\s*`)
+	mark := question
+	if b.Name == "postgres" {
+		mark = dollar
+	}
+	lean := *b
+	lean.Create = slices.Clone(b.Create)
+	lean.Create[0] = columns.ReplaceAllString(b.Create[0], "")
+	lean.Insert = func(n int) string { return columns.ReplaceAllString(b.Insert(0), "") + placeholders(n, 5, mark) }
+	lean.Select = func(limit int) string { return columns.ReplaceAllString(b.Select(limit), "") }
+	return &lean
+}
+
+// placeholders returns n groups of placeholders. The function one formats argument i, counted from 1.
+func placeholders(n, columns int, one func(i int) string) string {
 	var b strings.Builder
 	for i := range n {
 		if i > 0 {
@@ -28,6 +45,8 @@ func placeholders(n int, one func(i int) string) string {
 }
 
 func question(int) string { return "?" }
+
+func dollar(i int) string { return "$" + strconv.Itoa(i) }
 
 // amongIDs returns a function that completes a statement with a list of ids.
 func amongIDs(before string) func(ids []int64) (string, []any) {

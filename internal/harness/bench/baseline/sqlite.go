@@ -22,7 +22,7 @@ func sqlite() *Baseline {
 		},
 		Business: `INSERT INTO {business} (account, amount) VALUES (?, ?)`,
 		Insert: func(n int) string {
-			return `INSERT INTO {loop} (message_id, topic, key, type, content_type, headers, payload) VALUES ` + placeholders(n, question)
+			return `INSERT INTO {loop} (message_id, topic, key, type, content_type, headers, payload) VALUES ` + placeholders(n, 7, question)
 		},
 		MessageID: func(id [16]byte) any { return id[:] },
 		Select: func(limit int) string {

@@ -15,6 +15,7 @@ import (
 type Loop struct {
 	Dialect dialect.Dialect
 	Base    *baseline.Baseline
+	Lean    bool // Base comes from [baseline.Lean]
 	Tables  baseline.Tables
 	Begin   Pool
 	// Business, if set, is a statement with two arguments that Send runs first.
@@ -49,7 +50,11 @@ func (l *Loop) Send(ctx context.Context, messages ...outbox.Message) error {
 		args := make([]any, 0, 7*len(messages))
 		for i := range messages {
 			m := &messages[i]
-			args = append(args, l.Base.MessageID(m.ID), m.Topic, m.Key, m.Type, "application/json", "{}", m.Payload)
+			if l.Lean {
+				args = append(args, m.Topic, m.Key, m.Type, "{}", m.Payload)
+			} else {
+				args = append(args, l.Base.MessageID(m.ID), m.Topic, m.Key, m.Type, "application/json", "{}", m.Payload)
+			}
 		}
 		return tx.Exec(ctx, query, args...)
 	})
@@ -82,6 +87,10 @@ func (l *Loop) Turn(ctx context.Context, b *Broker) (int, error) {
 		message, payload                  []byte
 		created                           any
 	)
+	columns := []any{&id, &message, &topic, &key, &kind, &contentType, &headers, &payload, &created}
+	if l.Lean {
+		columns = []any{&id, &topic, &key.String, &kind, &headers, &payload, &created}
+	}
 	mark := l.Base.Update
 	if l.Delete {
 		mark = l.Base.Delete
@@ -92,7 +101,7 @@ func (l *Loop) Turn(ctx context.Context, b *Broker) (int, error) {
 			time.Sleep(l.Delay)
 			b.Publish(payload)
 			ids = append(ids, id)
-		}, &id, &message, &topic, &key, &kind, &contentType, &headers, &payload, &created)
+		}, columns...)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
