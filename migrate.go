@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -16,7 +15,7 @@ import (
 // the user may not create tables, Migrate logs a warning and returns no error. The same goes for the
 // routines that producers in other languages call (docs/producers.md), which Migrate creates last.
 func (o *Outbox) Migrate(ctx context.Context) ([]int, error) {
-	applied, err := sqlmove.Migrate(ctx, o.store, o.db)
+	applied, err := o.store.Migrate(ctx, o.db)
 	if err != nil && len(applied) == 0 && o.dialect.Classify(err) == dialect.Other && o.lacksOnlyOptionalSteps(ctx) {
 		o.warn(ctx, "an optional schema upgrade failed: run `outbox migrate` as the tables' owner: "+err.Error())
 		return nil, nil

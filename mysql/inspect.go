@@ -16,34 +16,31 @@ import (
 )
 
 // Inspect reads the server's settings and the schema's state in a few cheap statements.
-func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspection, err error) {
-	problem := func(format string, args ...any) {
-		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
-	}
+func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
+	var found diagnose.Report
 	// Use READ COMMITTED: a snapshot cannot read a table that a migration has altered since it began (error 1412).
-	err = readCommitted(ctx, db, func(tx *sql.Tx) error {
-		st, err := s.standing(ctx, tx, false)
+	err := readCommitted(ctx, db, func(tx *sql.Tx) error {
+		st, err := s.standing(ctx, tx)
 		found.Server, found.Schema = serverName(st.server), st.schema
 		if text := tooOld(st.server); text != "" {
-			problem("%s", text)
+			found.Problemf("%s", text)
 		}
 		if errors.Is(err, errNoDatabase) {
-			problem("%v", err)
+			found.Problemf("%v", err)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := s.inspectSession(ctx, tx, st.server, problem); err != nil {
+		if err := s.inspectSession(ctx, tx, st.server, &found); err != nil {
 			return err
 		}
 		found.Identity = s.identity(st)
-		found = diagnose.Judge(&st.Facts, found)
+		diagnose.Judge(&st.Facts, &found)
 		if s.Inspected(found.Version); !st.Usable() {
 			return nil
 		}
-		keys, err := s.foreignKeys(ctx, tx, st)
-		if found.Warnings = append(found.Warnings, keys...); err != nil {
+		if err := s.foreignKeys(ctx, tx, st, &found); err != nil {
 			return err
 		}
 		c, err := s.counter(ctx, tx, sampledRows)
@@ -51,18 +48,18 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 			return err
 		}
 		if c.harmful() {
-			problem("the counter of %s is at %d, behind number %d that is in use, so new messages would overtake older ones: "+
-				"run `outbox migrate` or call Migrate", s.name("{ready}"), c.next, c.highest)
+			found.Problemf("the counter of %s is at %d, behind number %d that is in use, so new messages would overtake older ones: %s",
+				s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
 		} else if c.behind() {
-			found.Warnings = append(found.Warnings, fmt.Sprintf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: "+
-				"run `outbox migrate` or call Migrate", s.name("{ready}"), c.next, c.highest))
+			found.Warnf("the counter of %s is at %d, behind number %d of a done message, so numbers repeat: %s",
+				s.name("{ready}"), c.next, c.highest, diagnose.Migrate)
 		}
-		return s.inspectTables(ctx, tx, st, problem)
+		return s.inspectTables(ctx, tx, st, &found)
 	})
 	if hasNumber(err, 1044) { // ER_DBACCESS_DENIED_ERROR
 		err = fmt.Errorf("%w: give the user a role of `outbox schema --grants`, and activate it with SET DEFAULT ROLE", err)
 	}
-	return found, err
+	return found.Inspection, err
 }
 
 // serverName returns the server's name and version.
@@ -107,7 +104,7 @@ func tooOld(version string) string {
 }
 
 // inspectSession checks the server's and the session's settings.
-func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, problem func(string, ...any)) error {
+func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, found *diagnose.Report) error {
 	variables, err := sqlstore.Query(ctx, tx, func(v *[2]string) []any { return []any{&v[0], &v[1]} }, variablesSQL)
 	if err != nil {
 		return err
@@ -118,37 +115,37 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, server string, p
 	}
 	mode := value["sql_mode"]
 	if !strings.Contains(mode, "STRICT_TRANS_TABLES") && !strings.Contains(mode, "STRICT_ALL_TABLES") {
-		problem("sql_mode is not strict, so long values would be truncated: add STRICT_TRANS_TABLES, also for producers")
+		found.Problemf("sql_mode is not strict, so long values would be truncated: add STRICT_TRANS_TABLES, also for producers")
 	}
 	if strings.Contains(mode, "EMPTY_STRING_IS_NULL") {
-		problem("sql_mode has EMPTY_STRING_IS_NULL, which turns empty strings into NULL: remove it")
+		found.Problemf("sql_mode has EMPTY_STRING_IS_NULL, which turns empty strings into NULL: remove it")
 	}
 	if value["sql_safe_updates"] == "ON" && strings.Contains(server, "MariaDB") {
-		problem("sql_safe_updates is ON, so MariaDB refuses the outbox's batch updates: set it to OFF for this user")
+		found.Problemf("sql_safe_updates is ON, so MariaDB refuses the outbox's batch updates: set it to OFF for this user")
 	}
 	for _, name := range []string{"read_only", "super_read_only", "innodb_read_only"} {
 		if v := value[name]; v != "" && v != "OFF" {
-			problem("the server accepts no writes (%s=%s), as a replica does: connect to the primary", name, v)
+			found.Problemf("the server accepts no writes (%s=%s), as a replica does: connect to the primary", name, v)
 			break
 		}
 	}
 	for _, name := range []string{"transaction_read_only", "tx_read_only"} {
 		if value[name] == "ON" {
-			problem("sessions are read-only (%s=ON): set it to OFF for this user", name)
+			found.Problemf("sessions are read-only (%s=ON): set it to OFF for this user", name)
 			break
 		}
 	}
 	if v := value["innodb_flush_log_at_trx_commit"]; v == "0" || v == "2" {
-		problem("commits are not durable at once (innodb_flush_log_at_trx_commit=%s), so a crash can undo one whose message was published: set it to 1", v)
+		found.Problemf("commits are not durable at once (innodb_flush_log_at_trx_commit=%s), so a crash can undo one whose message was published: set it to 1", v)
 	}
 	if value["log_bin"] == "ON" && value["binlog_format"] == "STATEMENT" {
-		problem("binlog_format is STATEMENT, which the server refuses at READ COMMITTED: set it to ROW or MIXED")
+		found.Problemf("binlog_format is STATEMENT, which the server refuses at READ COMMITTED: set it to ROW or MIXED")
 	}
 	return nil
 }
 
 // inspectTables checks the tables' storage engines and indexes.
-func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, problem func(string, ...any)) error {
+func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *diagnose.Report) error {
 	type index struct{ table, name string }
 	list, err := sqlstore.Query(ctx, tx, func(i *index) []any { return []any{&i.table, &i.name} }, indexesSQL, s.names()...)
 	if err != nil {
@@ -160,15 +157,15 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, prob
 	}
 	for _, placeholder := range slices.Concat(sqlstore.TableNames...) {
 		engine := st.engines[placeholder]
-		if st.Tables[placeholder] != diagnose.Present {
+		if !st.Has(placeholder) {
 			continue
 		}
 		if !isInnoDB(engine) {
-			problem("%s", s.wrongEngine(placeholder, engine))
+			found.Problemf("%s", s.wrongEngine(placeholder, engine))
 		}
 		for _, name := range indexNames[placeholder] {
 			if !has[strings.ToLower(s.bare(name))] {
-				problem("%s", diagnose.NoIndex(s.name(placeholder), s.name(name)))
+				found.NoIndex(s.name(placeholder), s.name(name))
 			}
 		}
 	}
@@ -186,20 +183,20 @@ func (s *store) wrongEngine(placeholder, engine string) string {
 		"run ALTER TABLE %[1]s ENGINE=InnoDB", s.name(placeholder), engine)
 }
 
-// foreignKeys describes the foreign keys to the outbox's tables. It searches the outbox's
+// foreignKeys warns of foreign keys to the outbox's tables. It searches the outbox's
 // database and the session's, because MariaDB opens every table that it searches. The
 // server shows only tables that the user has a grant on.
-func (s *store) foreignKeys(ctx context.Context, tx *sql.Tx, st standing) (warnings []string, err error) {
+func (s *store) foreignKeys(ctx context.Context, tx *sql.Tx, st standing, found *diagnose.Report) error {
 	type key struct{ name, from, to string }
 	for _, schema := range slices.Compact([]string{st.schema, st.current}) {
 		keys, err := sqlstore.Query(ctx, tx, func(k *key) []any { return []any{&k.name, &k.from, &k.to} }, foreignKeysSQL, append(s.names(), schema)...)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, k := range keys {
-			warnings = append(warnings, fmt.Sprintf("foreign key %s of %s.%s references %s, whose rows the outbox must be free to delete: "+
-				"drop the foreign key and keep the column", quote(k.name), quote(schema), quote(k.from), quote(k.to)))
+			found.Warnf("foreign key %s of %s.%s references %s, whose rows the outbox must be free to delete: "+
+				"drop the foreign key and keep the column", quote(k.name), quote(schema), quote(k.from), quote(k.to))
 		}
 	}
-	return warnings, nil
+	return nil
 }

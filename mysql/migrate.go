@@ -25,7 +25,7 @@ const (
 // interrupted step. Migrate creates a named schema that does not exist.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
 	err = s.alter(ctx, db, 1, migrateWait, func(tx *sql.Tx) error {
-		found, err := s.standing(ctx, tx, true)
+		found, err := s.standing(ctx, tx)
 		if err == nil {
 			applied, err = s.migrate(ctx, tx, found)
 		}
@@ -71,13 +71,13 @@ func lockMigration(ctx context.Context, tx *sql.Tx, wait time.Duration) (free fu
 }
 
 func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applied []int, err error) {
-	work, err := s.plan(found)
+	work, err := s.plan(ctx, tx, found)
 	if err == nil && work.Meta != nil { // the columns' defaults decide which version the row has, so plan again
 		if err = s.restoreMeta(ctx, tx, work.Meta); err == nil {
-			found, err = s.standing(ctx, tx, true)
+			found, err = s.standing(ctx, tx)
 		}
 		if err == nil {
-			work, err = s.plan(found)
+			work, err = s.plan(ctx, tx, found)
 		}
 	}
 	if err == nil {
@@ -94,12 +94,12 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 		}
 		applied = append(applied, version)
 	}
-	return applied, nil
+	return applied, work.Blocked
 }
 
 // plan is [diagnose.Plan], but refuses a schema whose version it cannot trust.
-func (s *store) plan(st standing) (diagnose.Work, error) {
-	work, err := diagnose.Plan(&st.Facts)
+func (s *store) plan(ctx context.Context, tx *sql.Tx, st standing) (diagnose.Work, error) {
+	work, err := st.PlanIn(ctx, tx, s.moved)
 	switch engine := st.engines["{meta}"]; {
 	case len(st.Taken) > 0 && err != nil:
 	case st.denied != nil && st.recorded() == 0: // the user sees too little to tell what exists

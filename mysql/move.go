@@ -84,3 +84,8 @@ func passFence(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error
 	})
 	return err
 }
+
+// moved reports whether the outbox has taken part in a move.
+func (s *store) moved(ctx context.Context, tx *sql.Tx) (bool, error) {
+	return sqlmove.HasState(ctx, tx, s.object("move"), isMissing)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -18,11 +19,13 @@ func (s *store) findStrangers(ctx context.Context, tx *sql.Tx, st *standing) err
 			if !ok {
 				continue
 			}
-			columns, err := columnsOf(ctx, tx, s.name(table))
-			if engine == "" || err == nil && !sqlstore.Resembles(table, columns) {
+			switch columns, err := columnsOf(ctx, tx, s.name(table)); {
+			case engine == "", err == nil && !sqlstore.Resembles(table, columns):
 				st.Take(table)
-			} else if err != nil && !isDenied(err) && !isMissing(err) {
+			case err != nil && !isDenied(err) && !isMissing(err):
 				return err
+			case table == "{meta}":
+				st.IDColumn = slices.Contains(columns, "outbox_id")
 			}
 		}
 	}

@@ -1128,9 +1128,6 @@ const renumberSQL = `
 -- Uses the index on seq. At READ COMMITTED, a table scan would skip uncommitted rows.
 UPDATE {ready} FORCE INDEX ({name:seq}) SET seq = seq + ? WHERE seq < ?`
 
-const anyMessageSQL = `
-(SELECT 1 FROM {ready} LIMIT 1) UNION ALL (SELECT 1 FROM {parked} LIMIT 1)`
-
 const restoreLanesSQL = `
 -- Joins two digits, because the servers stop a recursion after 1,000 rounds. Epochs start
 -- at the clock, so no earlier lease passes the fence.
@@ -1191,7 +1188,7 @@ type statements struct {
 	findScheduled, cancelAt, trySchedule, cancel               string
 	lockScheduled, expireReady, expireParked, unshelve         string
 	entries, insertEntry, changeEntry, deleteEntry             string
-	highestSeq, raiseCounter, renumber, anyMessage             string
+	highestSeq, raiseCounter, renumber                         string
 	markScheduled, lastPos, nthPos                             string
 	failBefore5, holdBefore5                                   string
 	restoreLanes, restoreMeta, restoreStep, setID              string
@@ -1236,7 +1233,7 @@ func render(t dialect.Tables) statements {
 		findScheduled: x(findScheduledSQL), cancelAt: x(cancelAtSQL), trySchedule: x(tryScheduleSQL), cancel: x(cancelSQL),
 		lockScheduled: x(lockScheduledSQL), expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL), unshelve: x(unshelveSQL),
 		entries: x(entriesSQL), insertEntry: x(insertEntrySQL), changeEntry: x(changeEntrySQL), deleteEntry: x(deleteEntrySQL),
-		highestSeq: x(highestSeqSQL), raiseCounter: x(raiseCounterSQL), renumber: x(renumberSQL), anyMessage: x(anyMessageSQL),
+		highestSeq: x(highestSeqSQL), raiseCounter: x(raiseCounterSQL), renumber: x(renumberSQL),
 		restoreLanes: x(restoreLanesSQL), restoreMeta: x(restoreMetaSQL), restoreStep: x(restoreStepSQL), setID: x(setIDSQL),
 		markScheduled: x(markScheduledSQL), lastPos: x(lastPosSQL), nthPos: x(nthPosSQL),
 		failBefore5: x(before5(failSQL)), holdBefore5: x(before5(holdSQL)),

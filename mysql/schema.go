@@ -9,7 +9,6 @@ import (
 	"errors"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -60,25 +59,22 @@ type standing struct {
 	denied error
 }
 
-// standing reads the state of the schema. It looks for messages only if it is migrating.
-func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st standing, err error) {
-	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Resumes: true, Tables: make(map[string]diagnose.Presence)}
+// standing reads the state of the schema.
+func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
+	st.Facts = diagnose.New(s.tables.Lanes, s.name)
+	st.Resumes = true
 	for _, read := range []func(context.Context, *sql.Tx, *standing) error{s.readSession, s.readTables, s.readMeta, s.findStrangers, s.findUnseen} {
 		if err := read(ctx, tx, &st); err != nil {
 			return st, err
 		}
 	}
-	q := diagnose.Queries{
-		CheckedLanes: func() (int, error) { return s.checkedLanes(ctx, tx) },
+	err = st.Read(diagnose.Queries{
+		Check: func() (string, error) { return s.definition(ctx, tx) }, Lanes: laneCheck,
 		LaneRows: func(lanes int) (inRange, outside int, err error) {
 			_, err = sqlstore.QueryRow(ctx, tx, []any{&inRange, &outside}, s.sql.lanes, lanes, lanes)
 			return inRange, outside, err
 		},
-	}
-	if migrating {
-		q.InUse = func() (bool, error) { return sqlstore.QueryRow(ctx, tx, []any{new(int)}, s.sql.anyMessage) }
-	}
-	err = st.Read(q)
+	})
 	return st, err
 }
 
@@ -114,7 +110,7 @@ func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) error 
 }
 
 func (s *store) readMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
-	if st.Tables["{meta}"] != diagnose.Present {
+	if !st.Has("{meta}") {
 		return nil
 	}
 	var m diagnose.Meta
@@ -139,46 +135,24 @@ func (st *standing) recorded() int {
 	return min(max(st.Row.Version, 0), sqlstore.Newest)
 }
 
-// findUnseen marks the tables that the user has no grant on. The information schema hides those whether or not they
-// exist. It tries the tables of optional steps only if the version must be derived from them, because older grants leave them out.
+// findUnseen marks the tables that the user has no grant on. The information schema hides those whether or not they exist.
 func (s *store) findUnseen(ctx context.Context, tx *sql.Tx, st *standing) error {
-	if len(st.engines) == 0 {
-		return nil
-	}
-	version := st.Meta().Version
-	if st.Row != nil {
-		version = min(version, sqlstore.Required)
-	}
-	required := sqlstore.UpTo(version, sqlstore.TableNames)
-	for _, table := range slices.Concat(sqlstore.TableNames...) {
-		if st.Tables[table] != diagnose.Absent {
-			continue
-		}
-		if !slices.Contains(required, table) {
-			st.Tables[table] = diagnose.Unseen
+	for _, table := range sqlstore.UpTo(st.Meta().Version, sqlstore.TableNames) {
+		if len(st.engines) == 0 || st.Tables[table] != diagnose.Absent {
 			continue
 		}
 		switch _, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+s.name(table)+" LIMIT 0"); {
-		case isDenied(err):
-			st.Tables[table], st.denied = diagnose.Unseen, err
-		case err != nil && !isMissing(err):
+		case err == nil, isDenied(err): // without an error, a migration has just created it
+			st.Tables[table], st.denied = diagnose.Unseen, cmp.Or(err, st.denied)
+		case !isMissing(err):
 			return err
 		}
 	}
 	return nil
 }
 
+// laneCheck finds the number of lanes in the ready table's definition. MySQL before 8.0.16 stores no checks.
 var laneCheck = regexp.MustCompile(`lane\W? between 0 and \(?(\d+) - 1`)
-
-// checkedLanes returns the number of lanes in the ready table's check constraint. It is
-// 0 on MySQL before 8.0.16, which stores no checks.
-func (s *store) checkedLanes(ctx context.Context, tx *sql.Tx) (int, error) {
-	create, err := s.definition(ctx, tx)
-	if match := laneCheck.FindStringSubmatch(create); match != nil {
-		return strconv.Atoi(match[1])
-	}
-	return 0, err
-}
 
 // errNoDatabase applies even if the tables are qualified: without a default database, MySQL
 // refuses an update that joins a JSON_TABLE.

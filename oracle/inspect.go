@@ -17,21 +17,16 @@ import (
 
 // Inspect reads the server's version and role and the schema's state in a few cheap
 // statements.
-func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspection, err error) {
-	problem := func(format string, args ...any) {
-		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
+func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
+	var found diagnose.Report
+	if err := inspectPool(ctx, db, &found); err != nil {
+		return found.Inspection, err
 	}
-	warn := func(format string, args ...any) {
-		found.Warnings = append(found.Warnings, fmt.Sprintf(format, args...))
-	}
-	if err := inspectPool(ctx, db, warn); err != nil {
-		return found, err
-	}
-	st, err := s.standing(ctx, db, false)
+	st, err := s.standing(ctx, db)
 	if err != nil {
-		return found, err
+		return found.Inspection, err
 	}
-	if st.tables[s.bare("{control}")] {
+	if st.Has("{control}") {
 		s.Inspected(st.Meta().Version)
 	} else {
 		s.Inspected(0) // the name may lead to another outbox's table
@@ -40,49 +35,49 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 	found.Schema = st.owner
 	found.Identity = sqlstore.Identity(hex.EncodeToString(st.id), st.database, st.owner, s.bare("{ready}"))
 	if text := tooOld(st.release); text != "" {
-		problem("%s", text)
+		found.Problemf("%s", text)
 	}
 	if st.standby() {
-		problem("the database accepts no writes (its role is %s): connect to the primary", st.role)
+		found.Problemf("the database accepts no writes (its role is %s): connect to the primary", st.role)
 	}
-	if found = diagnose.Judge(&st.Facts, found); !st.Usable() {
-		return found, nil
+	if diagnose.Judge(&st.Facts, &found); !st.Usable() {
+		return found.Inspection, nil
 	}
-	s.inspectIndexes(st, problem)
-	if err := s.inspectStorage(ctx, db, st, problem, warn); err != nil {
-		return found, err
+	s.inspectIndexes(st, &found)
+	if err := s.inspectStorage(ctx, db, st, &found); err != nil {
+		return found.Inspection, err
 	}
-	if err := s.inspectCounters(ctx, db, st, problem, warn); err != nil {
-		return found, err
+	if err := s.inspectCounters(ctx, db, st, &found); err != nil {
+		return found.Inspection, err
 	}
-	err = s.inspectAdditions(ctx, db, st, warn)
-	return found, err
+	err = s.inspectAdditions(ctx, db, st, &found)
+	return found.Inspection, err
 }
 
 // inspectPool warns if the pool's connections are not wrapped by package guard.
-func inspectPool(ctx context.Context, db dialect.DB, warn func(string, ...any)) error {
+func inspectPool(ctx context.Context, db dialect.DB, found *diagnose.Report) error {
 	conn, release, err := sqlstore.Pin(ctx, db)
 	if err != nil {
 		return err
 	}
 	defer release()
 	if conn != nil && !guard.Guards(conn) {
-		warn("the pool was not opened by oracle.Open, so go-ora may commit a transaction whose context has ended: " +
+		found.Warnf("the pool was not opened by oracle.Open, so go-ora may commit a transaction whose context has ended: " +
 			"use oracle.Open, or run every transaction through Outbox.InTx")
 	}
 	return nil
 }
 
-func (s *store) inspectCounters(ctx context.Context, db dialect.DB, st standing, problem, warn func(string, ...any)) error {
+func (s *store) inspectCounters(ctx context.Context, db dialect.DB, st standing, found *diagnose.Report) error {
 	counters, err := s.counters(ctx, db, st, false)
 	for _, c := range counters {
 		if c.behind() {
-			problem("the counter of %s is at %d, behind the highest number in use (%d), so new rows may overtake or collide with older ones: run `outbox migrate`",
-				s.name(c.table), c.next, c.highest)
+			found.Problemf("the counter of %s is at %d, behind the highest number in use (%d), so new rows may overtake or collide with older ones: %s",
+				s.name(c.table), c.next, c.highest, diagnose.Migrate)
 		}
 		// NOORDER is harmless on a single instance.
 		if c.table == "{ready}" && !c.ordered {
-			warn("the counter of %s is NOORDER, so keys lose their order on RAC: run %s", s.name(c.table), s.increment(c, 1))
+			found.Warnf("the counter of %s is NOORDER, so keys lose their order on RAC: run %s", s.name(c.table), s.increment(c, 1))
 		}
 	}
 	return err
@@ -90,7 +85,7 @@ func (s *store) inspectCounters(ctx context.Context, db dialect.DB, st standing,
 
 // inspectAdditions warns of policies and foreign keys that users have added. Only a
 // policy's function knows whether it hides rows from this user.
-func (s *store) inspectAdditions(ctx context.Context, db dialect.DB, st standing, warn func(string, ...any)) error {
+func (s *store) inspectAdditions(ctx context.Context, db dialect.DB, st standing, found *diagnose.Report) error {
 	args := s.ownerAndTables(st.owner)
 	return read(ctx, db, func(tx *sql.Tx) error {
 		policies, err := sqlstore.Query(ctx, tx, func(p *[2]string) []any { return []any{&p[0], &p[1]} }, s.sql.policies, args...)
@@ -98,12 +93,12 @@ func (s *store) inspectAdditions(ctx context.Context, db dialect.DB, st standing
 			return err
 		}
 		for _, p := range policies {
-			warn("row security policy %q may hide rows of %q from user %q, and a relay never publishes hidden messages: "+
+			found.Warnf("row security policy %q may hide rows of %q from user %q, and a relay never publishes hidden messages: "+
 				"drop the policy, or make sure that it shows relays and operators every row", p[0], p[1], st.user)
 		}
 		keys, err := sqlstore.Query(ctx, tx, func(k *[3]string) []any { return []any{&k[0], &k[1], &k[2]} }, s.sql.foreignKeys, args...)
 		for _, k := range keys {
-			warn("foreign key %q of table %q refers to %q, whose rows the outbox deletes: drop the foreign key and keep the column", k[0], k[1], k[2])
+			found.Warnf("foreign key %q of table %q refers to %q, whose rows the outbox deletes: drop the foreign key and keep the column", k[0], k[1], k[2])
 		}
 		return err
 	})
@@ -125,7 +120,7 @@ func tooOld(version string) string {
 }
 
 // inspectIndexes checks the indexes of the existing tables.
-func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
+func (s *store) inspectIndexes(st standing, found *diagnose.Report) {
 	version := min(st.Meta().Version, sqlstore.Required)
 	for _, placeholder := range sqlstore.UpTo(version, indexNames) {
 		// Skip the indexes of a table that the user cannot see.
@@ -135,14 +130,14 @@ func (s *store) inspectIndexes(st standing, problem func(string, ...any)) {
 				table = t
 			}
 		}
-		if !st.tables[s.bare(table)] {
+		if !st.Has(table) {
 			continue
 		}
 		switch status, ok := st.indexes[s.bare(placeholder)]; {
 		case !ok:
-			problem("%s", diagnose.NoIndex(s.name(table), s.name(placeholder)))
+			found.NoIndex(s.name(table), s.name(placeholder))
 		case status == "UNUSABLE":
-			problem("index %s is unusable: rebuild it", s.name(placeholder))
+			found.Problemf("index %s is unusable: rebuild it", s.name(placeholder))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -22,11 +23,14 @@ import (
 //
 // It needs the rights to create tables and sequences. It creates no user.
 func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err error) {
-	st, err := s.standing(ctx, db, true)
-	if err != nil {
-		return nil, st.explain(err)
-	}
-	work, err := diagnose.Plan(&st.Facts)
+	var st standing
+	var work diagnose.Work
+	err = read(ctx, db, func(tx *sql.Tx) (err error) {
+		if err = s.readStanding(ctx, tx, &st); err == nil {
+			work, err = st.PlanIn(ctx, tx, st.moved(s.bare("{name:move}")))
+		}
+		return err
+	})
 	if err == nil {
 		err = s.repair(ctx, db, work)
 	}
@@ -45,7 +49,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	if err := s.allocate(ctx, db, st); err != nil {
 		return applied, st.explain(err)
 	}
-	return applied, st.explain(s.raiseCounters(ctx, db, st))
+	return applied, cmp.Or(st.explain(s.raiseCounters(ctx, db, st)), work.Blocked)
 }
 
 // explain adds the remedy to an error of Migrate.
@@ -91,7 +95,7 @@ func (s *store) apply(ctx context.Context, db dialect.DB, version int) (bool, er
 			}
 		}
 	}
-	st, err := s.standing(ctx, db, false)
+	st, err := s.standing(ctx, db)
 	if err != nil {
 		return false, err
 	}

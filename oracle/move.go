@@ -73,7 +73,7 @@ LOB (state) STORE AS (NOCACHE LOGGING)`},
 
 // drawSeq takes the next seq.
 func (s *store) drawSeq(ctx context.Context, db dialect.DB) (int64, error) {
-	st, err := s.standing(ctx, db, false)
+	st, err := s.standing(ctx, db)
 	if err != nil {
 		return 0, err
 	}
@@ -124,4 +124,12 @@ func moveCheck(c sqlmove.Column, r *dialect.Record) error {
 		return errors.New("is empty")
 	}
 	return sqlmove.CheckLimits(c, r)
+}
+
+// moved returns a function that reports whether the outbox has taken part in a move. It names the owner of the move's
+// table, because a public synonym may have that name.
+func (st standing) moved(table string) func(context.Context, *sql.Tx) (bool, error) {
+	return func(ctx context.Context, tx *sql.Tx) (bool, error) {
+		return sqlmove.HasState(ctx, tx, `"`+st.owner+`"."`+table+`"`, func(err error) bool { return st.sees && hasCode(err, 942) || hasCode(err, 904) })
+	}
 }

@@ -55,7 +55,7 @@ func (s *store) standingNames(ctx context.Context, tx *sql.Tx, st *standing) err
 	}
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
 		has, synonym := columns[s.bare(table)], slices.Contains(synonyms, s.bare(table))
-		if synonym || has != nil && (!st.tables[s.bare(table)] || !sqlstore.Resembles(table, has)) {
+		if synonym || has != nil && (!st.Has(table) || !sqlstore.Resembles(table, has)) {
 			st.Take(table)
 		}
 		if synonym {

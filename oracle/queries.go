@@ -978,11 +978,6 @@ SELECT n.lane, TRUNC({micros ` + now + ` - ` + epoch + `} / 1000)
 FROM (SELECT LEVEL - 1 AS lane FROM DUAL CONNECT BY LEVEL <= {lanes}) n
 WHERE NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = n.lane)`
 
-// emptySQL reports whether no message is ready or parked.
-const emptySQL = `
-SELECT COUNT(*) FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM {ready}) AND NOT EXISTS (SELECT 1 FROM {parked})`
-
 // stepSQL fails with ORA-00904 before version 4.
 const stepSQL = `
 SELECT NVL(m.step, 0) FROM {meta} m`
@@ -1038,7 +1033,7 @@ type statements struct {
 	shelves, shelved                                        string
 	highestSeq, highestParked, highestDone, highestAudit    string
 	identities, policies, foreignKeys                       string
-	condition, empty, step, restoreLanes                    string
+	condition, step, restoreLanes                           string
 	schema, columns, synonyms, unlogged, forced             string
 	id, setID, restoreID                                    string
 	session, tables, indexes, meta, lanes                   string
@@ -1099,7 +1094,7 @@ func render(t dialect.Tables) statements {
 		shelves: x(shelvesSQL), shelved: x(shelvedSQL),
 		highestSeq: x(highestSeqSQL), highestParked: x(highestPos + "{parked}"), highestDone: x(highestPos + "{done}"), highestAudit: x(highestPos + "{audit}"),
 		identities: x(identitiesSQL), policies: x(policiesSQL), foreignKeys: x(foreignKeysSQL),
-		condition: x(conditionSQL), empty: x(emptySQL), step: x(stepSQL), restoreLanes: x(restoreLanesSQL),
+		condition: x(conditionSQL), step: x(stepSQL), restoreLanes: x(restoreLanesSQL),
 		schema: schemaSQL, columns: x(columnsSQL), synonyms: x(synonymsSQL), unlogged: x(unloggedSQL), forced: forcedSQL,
 		id: x(idSQL), setID: x(setIDSQL), restoreID: x(restoreIDSQL),
 		session: x(sessionSQL), tables: x(tablesSQL), indexes: x(indexesSQL), meta: x(metaSQL), lanes: x(lanesSQL),

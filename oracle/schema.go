@@ -6,7 +6,6 @@ import (
 	"embed"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -68,9 +67,8 @@ type standing struct {
 	owner, user      string // the tables' owner and the session's user
 	// sees reports whether the user can see all of the owner's tables. Only then is a table that was not found really
 	// missing. Without a grant, the dictionary hides a table and the server reports ORA-00942.
-	sees   bool
-	tables map[string]bool
-	// deferred marks the tables without segments, and temporary those that keep no rows.
+	sees bool
+	// deferred marks the placeholders of the tables without segments, and temporary those that keep no rows.
 	deferred, temporary map[string]bool
 	indexes             map[string]string // the status of each, by name
 	id                  []byte
@@ -80,77 +78,53 @@ func (st standing) standby() bool { return isStandby(st.role) }
 
 func isStandby(role string) bool { return role != "" && role != "PRIMARY" }
 
-// standing reads the state of the schema. Another process may be migrating, so it reads meta first and the tables
-// afterwards. If meta had no row but other tables exist, it reads meta again. It looks for messages only if it is migrating.
-func (s *store) standing(ctx context.Context, db dialect.DB, migrating bool) (st standing, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Resumes: true, Tables: make(map[string]diagnose.Presence)}
-		if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.product, &st.release, &st.role, &st.owner, &st.user, &st.sees, &st.database}, s.sql.session); err != nil {
-			return err
-		}
-		if s.tables.Schema != "" {
-			st.owner = fold(s.tables.Schema)
-		}
-		st.sees = st.sees || st.owner == st.user
-		err := s.standingNames(ctx, tx, &st)
-		if err == nil && st.tables[s.bare("{meta}")] && st.Tables["{meta}"] == diagnose.Absent { // it is not taken
-			if err = s.standingMeta(ctx, tx, &st); err == nil {
-				err = s.standingTables(ctx, tx, &st)
-			}
-			if err == nil && st.Row == nil && len(st.tables) > 1 {
-				err = s.standingMeta(ctx, tx, &st)
-			}
-		}
-		if err != nil {
-			return err
-		}
-		s.notePresence(&st)
-		return st.Read(s.queries(ctx, tx, st.owner, migrating))
-	})
+// standing reads the state of the schema in a transaction of its own.
+func (s *store) standing(ctx context.Context, db dialect.DB) (st standing, err error) {
+	err = read(ctx, db, func(tx *sql.Tx) error { return s.readStanding(ctx, tx, &st) })
 	return st, err
 }
 
-// notePresence marks the tables that exist, and those that the user's grants may hide. Older grants leave out the tables of optional steps.
-func (s *store) notePresence(st *standing) {
+func (s *store) readStanding(ctx context.Context, tx *sql.Tx, st *standing) error {
+	st.Facts = diagnose.New(s.tables.Lanes, s.name)
+	st.Resumes = true
+	if _, err := sqlstore.QueryRow(ctx, tx, []any{&st.product, &st.release, &st.role, &st.owner, &st.user, &st.sees, &st.database}, s.sql.session); err != nil {
+		return err
+	}
+	if s.tables.Schema != "" {
+		st.owner = fold(s.tables.Schema)
+	}
+	st.sees = st.sees || st.owner == st.user
+	err := s.standingNames(ctx, tx, st)
+	// Another process may be migrating, so read the tables after meta. Trust an empty meta only if it is read after them too.
+	for try := 0; try < 2 && err == nil && st.Has("{meta}") && st.Row == nil; try++ {
+		if err = s.standingMeta(ctx, tx, st); err == nil {
+			err = s.standingTables(ctx, tx, st)
+		}
+	}
+	if err != nil {
+		return err
+	}
 	required := sqlstore.UpTo(sqlstore.Required, sqlstore.TableNames)
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
-		switch {
-		case st.Tables[table] != diagnose.Absent:
-		case st.tables[s.bare(table)]:
-			st.Tables[table] = diagnose.Present
-		case !slices.Contains(required, table), !st.sees && st.Row != nil:
+		if st.Tables[table] == diagnose.Absent && !st.sees && (st.Row != nil || !slices.Contains(required, table)) {
 			st.Tables[table] = diagnose.Unseen
 		}
 	}
-}
-
-// lastLane finds the number of lanes in the check lane_fits.
-var lastLane = regexp.MustCompile(`(\d+) - 1`)
-
-func (s *store) queries(ctx context.Context, tx *sql.Tx, owner string, migrating bool) diagnose.Queries {
-	q := diagnose.Queries{
-		CheckedLanes: func() (int, error) {
-			var check string
-			_, err := sqlstore.QueryRow(ctx, tx, []any{&check}, s.sql.condition, owner, s.bare("{name:lane_fits}"))
-			if match := lastLane.FindStringSubmatch(check); match != nil {
-				return strconv.Atoi(match[1])
-			}
-			return 0, err
+	return st.Read(diagnose.Queries{
+		Check: func() (check string, err error) {
+			_, err = sqlstore.QueryRow(ctx, tx, []any{&check}, s.sql.condition, st.owner, s.bare("{name:lane_fits}"))
+			return check, err
 		},
+		Lanes: lastLane,
 		LaneRows: func(lanes int) (inRange, outside int, err error) {
 			_, err = sqlstore.QueryRow(ctx, tx, []any{&inRange, &outside}, s.sql.lanes, lanes, lanes)
 			return inRange, outside, err
 		},
-	}
-	if migrating {
-		q.InUse = func() (bool, error) {
-			var empty bool
-			_, err := sqlstore.QueryRow(ctx, tx, []any{&empty}, s.sql.empty)
-			return !empty, err
-		}
-	}
-	return q
+	})
 }
+
+// lastLane finds the number of lanes in the check lane_fits.
+var lastLane = regexp.MustCompile(`(\d+) - 1`)
 
 // standingMeta reads meta's row.
 func (s *store) standingMeta(ctx context.Context, tx *sql.Tx, st *standing) error {
@@ -190,18 +164,19 @@ func (s *store) ownerAndTables(owner string) []any {
 
 // standingTables reads which tables and indexes exist.
 func (s *store) standingTables(ctx context.Context, tx *sql.Tx, st *standing) error {
-	st.tables, st.indexes = make(map[string]bool), make(map[string]string)
+	st.indexes = make(map[string]string)
 	st.deferred, st.temporary = make(map[string]bool), make(map[string]bool)
 	args := s.ownerAndTables(st.owner)
-	// Callers compare the names again, because NLS_COMP may ignore case.
 	tables, err := sqlstore.Query(ctx, tx, func(t *[3]string) []any { return []any{&t[0], &t[1], &t[2]} }, s.sql.tables, args...)
 	if err != nil {
 		return err
 	}
-	for _, t := range tables {
-		if name := t[0]; slices.Contains(args, any(name)) {
-			st.tables[name], st.temporary[name] = true, t[2] == "Y"
-			st.deferred[name] = t[1] == "NO" && !st.temporary[name]
+	for _, table := range slices.Concat(sqlstore.TableNames...) {
+		// Compare the names again, because NLS_COMP may ignore case. A table that is unseen by now is not ours.
+		i := slices.IndexFunc(tables, func(t [3]string) bool { return t[0] == s.bare(table) })
+		if i >= 0 && st.Tables[table] != diagnose.Unseen {
+			st.Tables[table], st.temporary[table] = diagnose.Present, tables[i][2] == "Y"
+			st.deferred[table] = tables[i][1] == "NO" && !st.temporary[table]
 		}
 	}
 	indexes, err := sqlstore.Query(ctx, tx, func(i *[2]string) []any { return []any{&i[0], &i[1]} }, s.sql.indexes, args...)
@@ -219,7 +194,7 @@ func (s *store) bare(placeholder string) string {
 // unmade returns the quoted names of a version's missing tables and indexes, if the user could see them.
 func (s *store) unmade(st standing, version int) (names []string) {
 	for _, placeholder := range append(sqlstore.UpTo(version, sqlstore.TableNames), sqlstore.UpTo(version, indexNames)...) {
-		if _, index := st.indexes[s.bare(placeholder)]; st.sees && !index && !st.tables[s.bare(placeholder)] {
+		if _, index := st.indexes[s.bare(placeholder)]; st.sees && !index && !st.Has(placeholder) {
 			names = append(names, s.name(placeholder))
 		}
 	}

@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/diagnose"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // marked returns the quoted names of the tables in set.
 func (s *store) marked(set map[string]bool) (names []string) {
 	for _, table := range slices.Concat(sqlstore.TableNames...) {
-		if set[s.bare(table)] {
+		if set[table] {
 			names = append(names, s.name(table))
 		}
 	}
@@ -32,19 +33,21 @@ func (s *store) allocate(ctx context.Context, db dialect.DB, st standing) error 
 }
 
 // inspectStorage checks that the tables are durable and have their segments allocated.
-func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, problem, warn func(string, ...any)) error {
+func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, found *diagnose.Report) error {
 	if names := s.marked(st.deferred); len(names) > 0 {
-		warn("the segments of %s are deferred, so a first insert at SERIALIZABLE fails with ORA-08177: run `outbox migrate` as the owner",
+		found.Warnf("the segments of %s are deferred, so a first insert at SERIALIZABLE fails with ORA-08177: run `outbox migrate` as the owner",
 			strings.Join(names, ", "))
 	}
 	for _, name := range s.marked(st.temporary) {
-		problem("table %s is temporary, so it loses its committed rows: create it anew as `outbox schema` shows", name)
+		found.Problemf("table %s is temporary, so it loses its committed rows: create it anew as `outbox schema` shows", name)
 	}
 	type segment struct{ table, column string }
 	return read(ctx, db, func(tx *sql.Tx) error {
 		list, err := sqlstore.Query(ctx, tx, func(g *segment) []any { return []any{&g.table, &g.column} },
 			s.sql.unlogged, s.ownerAndTables(st.owner)...)
-		list = slices.DeleteFunc(list, func(g segment) bool { return !st.tables[g.table] || st.temporary[g.table] })
+		list = slices.DeleteFunc(list, func(g segment) bool {
+			return !slices.ContainsFunc(slices.Concat(sqlstore.TableNames...), func(table string) bool { return s.bare(table) == g.table && st.Has(table) && !st.temporary[table] })
+		})
 		if err != nil || len(list) == 0 {
 			return err
 		}
@@ -54,7 +57,7 @@ func (s *store) inspectStorage(ctx context.Context, db dialect.DB, st standing, 
 		}
 		for _, g := range list {
 			table := `"` + st.owner + `"."` + g.table + `"`
-			problem("LOB %s of %s is NOLOGGING, so a standby or a restored backup can lack committed data: run ALTER TABLE %[2]s MODIFY LOB (%[1]s) (NOCACHE LOGGING)",
+			found.Problemf("LOB %s of %s is NOLOGGING, so a standby or a restored backup can lack committed data: run ALTER TABLE %[2]s MODIFY LOB (%[1]s) (NOCACHE LOGGING)",
 				g.column, table)
 		}
 		return nil

@@ -25,7 +25,7 @@ type session struct {
 	standby, readOnly, asynchronous, strict bool
 }
 
-func (s *store) session(ctx context.Context, db dialect.DB) (on session, err error) {
+func (s *store) session(ctx context.Context, db querier) (on session, err error) {
 	_, err = query1(ctx, db, []any{
 		&on.number, &on.version, &on.encoding, &on.role, &on.database,
 		&on.standby, &on.readOnly, &on.asynchronous, &on.strict,
@@ -59,36 +59,28 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (_ dialect.Inspectio
 
 // An inspector collects the findings of one call of Inspect.
 type inspector struct {
-	dialect.Inspection
+	diagnose.Report
 	store   *store
 	db      dialect.DB
 	session session
 	found   standing
 }
 
-func (in *inspector) problemf(format string, args ...any) {
-	in.Problems = append(in.Problems, fmt.Sprintf(format, args...))
-}
-
-func (in *inspector) warnf(format string, args ...any) {
-	in.Warnings = append(in.Warnings, fmt.Sprintf(format, args...))
-}
-
 func (in *inspector) settings() {
 	on := in.session
 	if on.number < oldest {
-		in.problemf("the server is PostgreSQL %s: update it to 12 or newer", on.version)
+		in.Problemf("the server is PostgreSQL %s: update it to 12 or newer", on.version)
 	}
 	if on.encoding != "UTF8" {
-		in.problemf("the database's encoding is %s, which cannot store all text: use a database with encoding UTF8", on.encoding)
+		in.Problemf("the database's encoding is %s, which cannot store all text: use a database with encoding UTF8", on.encoding)
 	}
 	if on.standby {
-		in.problemf("the server is a standby, which accepts no writes: %s", standbyRemedy)
+		in.Problemf("the server is a standby, which accepts no writes: %s", standbyRemedy)
 	} else if on.readOnly {
-		in.problemf("sessions are read-only (default_transaction_read_only=on): set it to off for this role")
+		in.Problemf("sessions are read-only (default_transaction_read_only=on): set it to off for this role")
 	}
 	if on.asynchronous {
-		in.problemf("commits are not durable at once (synchronous_commit=off), so a crash can undo one whose message was published: set it to on for producers")
+		in.Problemf("commits are not durable at once (synchronous_commit=off), so a crash can undo one whose message was published: set it to on for producers")
 	}
 }
 
@@ -111,13 +103,13 @@ func (in *inspector) driver(ctx context.Context) error {
 	if err == nil || (engine{}).Classify(err) != dialect.Other {
 		return err
 	}
-	in.problemf("driver %T cannot carry messages (%v): set DateStyle to ISO and bytea_output to hex, or open the pool with postgres.Open", pool.Driver(), err)
+	in.Problemf("driver %T cannot carry messages (%v): set DateStyle to ISO and bytea_output to hex, or open the pool with postgres.Open", pool.Driver(), err)
 	return nil
 }
 
 func (in *inspector) tables(ctx context.Context) (err error) {
 	on := in.store.on(in.db)
-	if in.found, err = in.store.standing(ctx, on, false); err != nil {
+	if in.found, err = in.store.standing(ctx, on); err != nil {
 		return err
 	}
 	in.Version = in.found.Meta().Version
@@ -132,7 +124,7 @@ func (in *inspector) tables(ctx context.Context) (err error) {
 			}
 		}
 	}
-	in.Inspection = diagnose.Judge(&in.found.Facts, in.Inspection)
+	diagnose.Judge(&in.found.Facts, &in.Report)
 	return nil
 }
 
@@ -145,42 +137,14 @@ func (in *inspector) logged(ctx context.Context, on querier) error {
 	}
 	objects, err := query(ctx, on, func(o *object) []any { return []any{&o.kind, &o.name} }, in.store.sql.unlogged, tables)
 	for _, o := range objects {
-		report := in.problemf
+		report := in.Problemf
 		for _, table := range []string{"{relay}", "{receiver}", "{name:move}"} {
 			if strings.HasSuffix(strings.TrimSuffix(o.name, `"`), in.store.bare(table)) {
-				report = in.warnf // delivery does not depend on these tables
+				report = in.Warnf // delivery does not depend on these tables
 			}
 		}
 		report("%s %s is UNLOGGED, so a crash or a failover loses what was committed to it: run ALTER %s %[2]s SET LOGGED",
 			strings.ToLower(o.kind), o.name, o.kind)
-	}
-	return err
-}
-
-// rowSecurity finds policies that make a statement skip rows without an error. On the
-// tables not listed here, a policy makes the insert fail.
-func (in *inspector) rowSecurity(ctx context.Context, on querier) error {
-	type table struct {
-		name   string
-		hidden bool
-	}
-	tables, err := query(ctx, on, func(t *table) []any { return []any{&t.name, &t.hidden} }, in.store.sql.rowSecurity,
-		in.store.names([]string{"{ready}", "{parked}", "{done}", "{lane}", "{meta}"}),
-		[]string{"rd", "rwd", "r", "rw", "r"})
-	for _, t := range tables {
-		if !t.hidden {
-			in.warnf("row-level security filters %s by an expression, and the outbox cannot process rows it hides: "+
-				"make sure that the policies admit role %s to every row", t.name, quote(in.session.role))
-			continue
-		}
-		for _, table := range []string{"{lane}", "{meta}"} {
-			if t.name == in.store.name(table) {
-				in.found.Tables[table] = diagnose.Filtered
-			}
-		}
-		in.problemf("row-level security hides rows of %s from role %s (row_security_active), so messages can wait unseen: "+
-			"run ALTER TABLE %[1]s DISABLE ROW LEVEL SECURITY, or give the role BYPASSRLS, or a policy USING (true) and no restrictive one",
-			t.name, quote(in.session.role))
 	}
 	return err
 }
@@ -195,9 +159,9 @@ func (in *inspector) sequence(ctx context.Context, on querier) error {
 	case err != nil:
 		return err
 	case !ok:
-		in.problemf("column seq of %s is no identity: make it one", ready)
+		in.Problemf("column seq of %s is no identity: make it one", ready)
 	case cache != 1 || increment < 1 || cycles:
-		in.problemf("the sequence of %s.seq does not count in order of insert (cache %d, increment %d, cycle %t): alter it to CACHE 1 INCREMENT 1 NO CYCLE",
+		in.Problemf("the sequence of %s.seq does not count in order of insert (cache %d, increment %d, cycle %t): alter it to CACHE 1 INCREMENT 1 NO CYCLE",
 			ready, cache, increment, cycles)
 	}
 	return nil
@@ -210,10 +174,10 @@ func (in *inspector) counters(ctx context.Context, on querier) error {
 			return err
 		}
 		if r.harmful() {
-			in.problemf("the counter of %s.%s is at %d, behind number %d in use, so new rows collide with older ones or overtake them: run `outbox migrate` or call Migrate",
-				in.store.name(c.table), c.column, r.last, r.highest())
+			in.Problemf("the counter of %s.%s is at %d, behind number %d in use, so new rows collide with older ones or overtake them: %s",
+				in.store.name(c.table), c.column, r.last, r.highest(), diagnose.Migrate)
 		} else if r.behind() {
-			in.warnf("the counter of %s.%s is at %d, behind number %d of a done message, so numbers repeat: run `outbox migrate` as the tables' owner",
+			in.Warnf("the counter of %s.%s is at %d, behind number %d of a done message, so numbers repeat: run `outbox migrate` as the tables' owner",
 				in.store.name(c.table), c.column, r.last, r.done)
 		}
 	}
@@ -227,7 +191,7 @@ func (in *inspector) foreignKeys(ctx context.Context, on querier) error {
 	})
 	keys, err := query(ctx, on, func(k *key) []any { return []any{&k.name, &k.from, &k.to} }, in.store.sql.foreignKeys, in.store.names(tables))
 	for _, k := range keys {
-		in.warnf("foreign key %s of %s refers to %s, whose rows the outbox must delete: "+
+		in.Warnf("foreign key %s of %s refers to %s, whose rows the outbox must delete: "+
 			"keep the column and run ALTER TABLE %[2]s DROP CONSTRAINT %[1]s", quote(k.name), k.from, k.to)
 	}
 	return err

@@ -18,12 +18,13 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 	defer func() { err = s.migrateError(ctx, db, err) }()
 	for first := true; ; first = false {
 		var step int
+		var work diagnose.Work
 		wrote, err := migrating(ctx, db, func(tx *sql.Tx) (bool, error) {
-			st, err := s.standing(ctx, tx, true)
+			st, err := s.standing(ctx, tx)
 			if err != nil {
 				return false, err
 			}
-			switch work, err := diagnose.Plan(&st.Facts); {
+			switch work, err = st.PlanIn(ctx, tx, s.moved); {
 			case err == nil && first && work.Repairs():
 				return true, s.repair(ctx, tx, work)
 			case err != nil, len(work.Steps) == 0:
@@ -37,7 +38,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		case err != nil:
 			return applied, err
 		case !wrote:
-			return applied, s.raiseCounters(ctx, db)
+			return applied, cmp.Or(s.raiseCounters(ctx, db), work.Blocked)
 		case step > 0:
 			applied = append(applied, step)
 		}

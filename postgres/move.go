@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -118,4 +119,13 @@ func moveValue(c sqlmove.Column, mark string) string {
 	default:
 		return mark + "::text"
 	}
+}
+
+// moved reports whether the outbox has taken part in a move. The savepoint keeps tx usable if the table is missing.
+func (s *store) moved(ctx context.Context, tx *sql.Tx) (bool, error) {
+	if err := cmp.Or(run(ctx, tx, "SAVEPOINT moved"), s.confine(ctx, tx)); err != nil {
+		return false, err
+	}
+	found, err := sqlmove.HasState(ctx, tx, sqlstore.Object(s.tables, quote, "move"), func(err error) bool { return engine{}.Classify(err) == dialect.Missing })
+	return found, cmp.Or(err, run(ctx, tx, "ROLLBACK TO moved"))
 }

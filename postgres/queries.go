@@ -1132,9 +1132,6 @@ FROM pg_catalog.pg_constraint AS c, pg_get_constraintdef(c.oid) AS def,
     coalesce(substring(def FROM 'lane"? & ([0-9]+)')::int + 1, substring(def FROM '([0-9]+) - 1')::int) AS n(lanes)
 WHERE c.conrelid = to_regclass($1::text) AND c.conname = $2::text AND n.lanes IS NOT NULL`
 
-const waitingSQL = `
-SELECT EXISTS (SELECT FROM {ready}) OR EXISTS (SELECT FROM {parked})`
-
 const restoreLanesSQL = `
 -- Epochs start at the time, so that no lease from before the loss matches a new one.
 INSERT INTO {lane} (lane, epoch)
@@ -1267,7 +1264,7 @@ type statements struct {
 	shelves, unshelveSettings, unshelve         string
 	entries, addEntry, changeEntry, deleteEntry string
 	session, locate, checkedLanes               string
-	waiting, restoreLanes, renumber             string
+	restoreLanes, renumber                      string
 	sequence, counter, rowSecurity, foreignKeys string
 	parked, requeueLanes, requeue, discardLanes sqlstore.Filtered
 	discard, findReady, replay, replayable      sqlstore.Filtered
@@ -1301,7 +1298,7 @@ func render(t dialect.Tables) statements {
 		shelves: x(shelvesSQL), unshelveSettings: x(unshelveSettingsSQL), unshelve: x(unshelveSQL),
 		entries: x(entriesSQL), addEntry: x(addEntrySQL), changeEntry: x(changeEntrySQL), deleteEntry: x(deleteEntrySQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),
-		waiting: x(waitingSQL), restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
+		restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),
 		parked: f(parkedSQL), requeueLanes: f(requeueLanesSQL), requeue: f(requeueSQL), discardLanes: f(discardLanesSQL),
 		discard: f(discardSQL), findReady: f(findReadySQL), discardReady: x(discardReadySQL), replay: f(replaySQL), replayable: f(replayableSQL),

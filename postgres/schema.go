@@ -4,6 +4,7 @@ import (
 	"context"
 	"embed"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -64,14 +65,19 @@ type standing struct {
 	id string // the random id in meta, if it has one
 }
 
-// standing reads the state of the schema. It looks for messages only if it is migrating.
-func (s *store) standing(ctx context.Context, on querier, migrating bool) (st standing, err error) {
-	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Tables: make(map[string]diagnose.Presence)}
+// standing reads the state of the schema.
+func (s *store) standing(ctx context.Context, on querier) (st standing, err error) {
+	st.Facts = diagnose.New(s.tables.Lanes, s.name)
 	if st.place, err = s.locate(ctx, on); err != nil {
 		return st, err
 	}
 	if err := s.readMeta(ctx, on, &st); err != nil {
 		return st, err
+	}
+	if st.Row != nil && slices.ContainsFunc(tablesOf(st.Row.Version), func(table string) bool { return st.get(table) == nil }) {
+		if st.place, err = s.locate(ctx, on); err != nil { // a step may have committed between the two reads
+			return st, err
+		}
 	}
 	for _, table := range tablesOf(sqlstore.Newest) {
 		if r := st.get(table); st.ours(r, table) || r != nil && st.Row != nil {
@@ -82,26 +88,25 @@ func (s *store) standing(ctx context.Context, on querier, migrating bool) (st st
 		st.Barred = shadows[0].hides()
 	}
 	st.Taken = st.taken(st.Meta().Version)
-	q := diagnose.Queries{
-		CheckedLanes: func() (lanes int, err error) {
+	err = st.Read(diagnose.Queries{
+		Check: func() (lanes string, err error) {
 			_, err = query1(ctx, on, sqlstore.One(&lanes), s.sql.checkedLanes, s.name("{ready}"), s.tables.Prefix+"_lane_fits")
 			return lanes, err
 		},
+		Lanes: digits,
 		LaneRows: func(lanes int) (inRange, outside int, err error) {
 			var missing int
 			_, err = query1(ctx, on, []any{&missing, &outside}, s.sql.missingLanes, lanes)
 			return lanes - missing, outside, err
 		},
+	})
+	if emptied := st.Emptied(); err == nil && emptied != nil {
+		st.Barred, err = s.hiddenRows(ctx, on, emptied)
 	}
-	if migrating {
-		q.InUse = func() (waiting bool, err error) {
-			_, err = query1(ctx, on, sqlstore.One(&waiting), s.sql.waiting)
-			return waiting, err
-		}
-	}
-	err = st.Read(q)
 	return st, err
 }
+
+var digits = regexp.MustCompile(`(\d+)`)
 
 func (s *store) readMeta(ctx context.Context, on querier, st *standing) error {
 	meta, text := st.get("{meta}"), s.sql.meta

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,7 +17,7 @@ import (
 // Inspect implements [dialect.Schema]. It checks one connection of the pool, and tests that
 // the file is writable with a write that it rolls back.
 func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
-	var in dialect.Inspection
+	var in diagnose.Report
 	err := s.read(ctx, db, func(tx *sql.Tx) error {
 		if err := s.inspectSession(ctx, tx, &in); err != nil {
 			return err
@@ -32,7 +31,7 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 	if in.Version > 0 {
 		err := s.write(ctx, db, func(tx *sql.Tx) error {
 			if in.Schema != "" && deferred(ctx, tx) {
-				in.Warnings = append(in.Warnings, "the pool begins deferred transactions, so one that reads before it writes "+
+				in.Warnf("the pool begins deferred transactions, so one that reads before it writes " +
 					"fails with SQLITE_BUSY whenever a relay writes: add _txlock=immediate to the DSN, or use sqlite.Open")
 			}
 			if _, err := tx.ExecContext(ctx, s.sql.probeWrite); err != nil {
@@ -43,12 +42,12 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection,
 		switch class := (Dialect{}).Classify(err); {
 		case errors.Is(err, errProbed), class == dialect.Conflict: // another writer also proves that the file is writable
 		case class == dialect.ReadOnly:
-			in.Problems = append(in.Problems, "the file or the session is read-only: "+errReadOnly.Error())
+			in.Problemf("the file or the session is read-only: %v", errReadOnly)
 		default:
 			return dialect.Inspection{}, err
 		}
 	}
-	return in, nil
+	return in.Inspection, nil
 }
 
 // deferred reports whether tx, which has run no statement yet, began without taking a lock. No pragma reveals that, but
@@ -62,7 +61,7 @@ func deferred(ctx context.Context, tx *sql.Tx) bool {
 var errProbed = errors.New("it can be written")
 
 // inspectSession checks the library's version and the connection's settings.
-func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, in *dialect.Inspection) error {
+func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, in *diagnose.Report) error {
 	var version, file, journal string
 	var timeout, synchronous int
 	for _, setting := range []struct {
@@ -81,21 +80,18 @@ func (s *store) inspectSession(ctx context.Context, tx *sql.Tx, in *dialect.Insp
 	}
 	in.Server, in.Schema = "SQLite "+version, file
 	if older(version, 3, 44) {
-		in.Problems = append(in.Problems, fmt.Sprintf(
-			"SQLite %s is older than 3.44, whose concat_ws reads a batch: use a newer driver", version))
+		in.Problemf("SQLite %s is older than 3.44, whose concat_ws reads a batch: use a newer driver", version)
 	}
 	if file != "" && journal != "wal" {
-		in.Problems = append(in.Problems, fmt.Sprintf(
-			"journal_mode is %s, in which readers and the writer lock each other out: run PRAGMA journal_mode = WAL once", journal))
+		in.Problemf("journal_mode is %s, in which readers and the writer lock each other out: run PRAGMA journal_mode = WAL once", journal)
 	}
 	// In WAL mode NORMAL syncs at checkpoints only.
 	if names := []string{"OFF", "NORMAL"}; file != "" && synchronous < len(names) {
-		in.Problems = append(in.Problems, fmt.Sprintf("commits are not durable at once (synchronous is %s), "+
-			"so a power loss can undo one whose message was published: set _synchronous=FULL in the DSN, for producers too", names[synchronous]))
+		in.Problemf("commits are not durable at once (synchronous is %s), "+
+			"so a power loss can undo one whose message was published: set _synchronous=FULL in the DSN, for producers too", names[synchronous])
 	}
 	if timeout == 0 {
-		in.Problems = append(in.Problems,
-			"busy_timeout is 0, so concurrent writes fail at once: set _busy_timeout in the DSN, for example to 10000")
+		in.Problemf("busy_timeout is 0, so concurrent writes fail at once: set _busy_timeout in the DSN, for example to 10000")
 	}
 	return nil
 }
@@ -118,34 +114,34 @@ func older(version string, major, minor int) bool {
 }
 
 // inspectSchema checks tables, lanes, the counter and foreign keys.
-func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *dialect.Inspection) error {
+func (s *store) inspectSchema(ctx context.Context, tx *sql.Tx, in *diagnose.Report) error {
 	st, err := s.standing(ctx, tx)
 	if err != nil {
 		return err
 	}
-	*in = diagnose.Judge(&st.Facts, *in)
+	diagnose.Judge(&st.Facts, in)
 	in.Identity = sqlstore.Identity(hex.EncodeToString(st.id), realPath(in.Schema), fold(s.tables.Prefix))
 	if !st.Usable() {
 		return nil
 	}
 	for _, i := range st.unindexed {
-		in.Problems = append(in.Problems, diagnose.NoIndex(s.name(i.table), s.name(i.name)))
+		in.NoIndex(s.name(i.table), s.name(i.name))
 	}
 	switch c, err := s.counter(ctx, tx, newestRows); {
 	case err != nil:
 		return err
 	case c.harmful():
-		in.Problems = append(in.Problems, fmt.Sprintf("the counter of %s is at %d, behind the number %d in use, so new messages can overtake older ones: %s",
-			s.tables.Prefix, c.last, c.highest(), diagnose.Migrate))
+		in.Problemf("the counter of %s is at %d, behind the number %d in use, so new messages can overtake older ones: %s",
+			s.tables.Prefix, c.last, c.highest(), diagnose.Migrate)
 	case c.behind():
-		in.Warnings = append(in.Warnings, fmt.Sprintf("the counter of %s is at %d, behind the number %d of a done message, so numbers repeat: %s",
-			s.tables.Prefix, c.last, c.done, diagnose.Migrate))
+		in.Warnf("the counter of %s is at %d, behind the number %d of a done message, so numbers repeat: %s",
+			s.tables.Prefix, c.last, c.done, diagnose.Migrate)
 	}
 	return query(ctx, tx, func(rows *sql.Rows) (bool, error) {
 		var from, to string
 		err := rows.Scan(&from, &to)
-		in.Warnings = append(in.Warnings, fmt.Sprintf("table %s has a foreign key to %s, whose rows the outbox must be free to delete: "+
-			"drop the foreign key and keep the id in a plain column", from, to))
+		in.Warnf("table %s has a foreign key to %s, whose rows the outbox must be free to delete: "+
+			"drop the foreign key and keep the id in a plain column", from, to)
 		return true, err
 	}, s.sql.foreignKeys, s.objectNames())
 }

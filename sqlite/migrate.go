@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -19,7 +20,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 		return err
 	})
 	if err != nil || !p.Repairs() && len(p.Steps) == 0 && !p.counter.behind() {
-		return nil, hint(err)
+		return nil, cmp.Or(hint(err), p.Blocked)
 	}
 	err = s.write(ctx, db, func(tx *sql.Tx) (err error) {
 		if err := sqlstore.Exec(ctx, tx, s.sql.lockSchema); err != nil {
@@ -45,7 +46,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) ([]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.Steps, nil
+	return p.Steps, p.Blocked
 }
 
 // A plan is what Migrate has to do.
@@ -58,7 +59,7 @@ type plan struct {
 func (s *store) plan(ctx context.Context, tx *sql.Tx) (p plan, err error) {
 	st, err := s.standing(ctx, tx)
 	if err == nil {
-		p.Work, err = diagnose.Plan(&st.Facts)
+		p.Work, err = st.PlanIn(ctx, tx, s.moved)
 	}
 	if p.idColumn = st.IDColumn; err == nil && st.Usable() {
 		p.counter, err = s.counter(ctx, tx, allRows)

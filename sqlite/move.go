@@ -45,3 +45,8 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		MaxRow: "SELECT 1000000000 - 16384", MaxRowName: "SQLITE_MAX_LENGTH",
 	})
 }
+
+// moved reports whether the outbox has taken part in a move.
+func (s *store) moved(ctx context.Context, tx *sql.Tx) (bool, error) {
+	return sqlmove.HasState(ctx, tx, s.name("main.{name:move}"), func(err error) bool { return Dialect{}.Classify(err) == dialect.Missing })
+}

@@ -18,11 +18,6 @@ func (e *env) fixture() *storetest.Fixture {
 	return &storetest.Fixture{TB: e.TB, Engine: engine, DSN: e.path, DB: db, Store: e.store, Tables: e.tables}
 }
 
-func TestNamesTaken(t *testing.T) {
-	storetest.NamesTaken(t, func(t *testing.T) *storetest.Fixture { return unmigrated(t, 2).fixture() },
-		func(f *storetest.Fixture) []string { return f.List(`SELECT name FROM sqlite_schema`) })
-}
-
 func TestTemporaryTableHides(t *testing.T) {
 	f := fresh(t, 2).fixture()
 	f.Exec(`CREATE TEMP TABLE {ready} AS SELECT * FROM {ready}`)

@@ -72,8 +72,6 @@ const countLanesSQL = `
 SELECT (SELECT count(*) FROM {lane} WHERE lane BETWEEN 0 AND ?1 - 1),
   (SELECT count(*) FROM {lane} WHERE lane < 0) + (SELECT count(*) FROM {lane} WHERE lane >= ?1)`
 
-const anyMessageSQL = `SELECT coalesce((SELECT max(seq) FROM {ready}), (SELECT max(pos) FROM {parked})) IS NOT NULL`
-
 // probeWriteSQL changes nothing; it is rolled back, too.
 const probeWriteSQL = `UPDATE {meta} SET version = version`
 
@@ -788,7 +786,7 @@ type statements struct {
 	definition, foreignKeys                                             string
 
 	restoreMeta, restoreStep, restoreLanes, counter, renumber, dropCounter, setCounter string
-	columns, setID, restoreID, recordID, anyMessage                                    string
+	columns, setID, restoreID, recordID                                                string
 
 	insertReady, insertScheduled, cancel string
 
@@ -838,7 +836,6 @@ func newStore(tables dialect.Tables) *store {
 			findObjects:  render(findObjectsSQL),
 			meta:         inMain(metaSQL),
 			countLanes:   render(countLanesSQL),
-			anyMessage:   render(anyMessageSQL),
 			probeWrite:   render(probeWriteSQL),
 			definition:   render(definitionSQL),
 			foreignKeys:  render(foreignKeysSQL),

@@ -6,7 +6,6 @@ import (
 	"embed"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -63,27 +62,21 @@ type standing struct {
 
 // standing reads the state of the schema.
 func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
-	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Tables: make(map[string]diagnose.Presence)}
+	st.Facts = diagnose.New(s.tables.Lanes, s.name)
 	if err := s.readObjects(ctx, tx, &st); err != nil {
 		return st, err
 	}
-	if st.Tables["{meta}"] == diagnose.Present {
+	if st.Has("{meta}") {
 		if err := s.readMeta(ctx, tx, &st); err != nil {
 			return st, err
 		}
 	}
 	err = st.Read(diagnose.Queries{
-		CheckedLanes: func() (int, error) {
+		Check: func() (string, error) {
 			ddl, err := values[string](ctx, tx, s.sql.definition, s.tables.Prefix)
-			if match := laneCheck.FindStringSubmatch(strings.Join(ddl, "")); match != nil {
-				return strconv.Atoi(match[1])
-			}
-			return 0, err
+			return strings.Join(ddl, ""), err
 		},
-		InUse: func() (used bool, err error) {
-			err = tx.QueryRowContext(ctx, s.sql.anyMessage).Scan(&used)
-			return used, err
-		},
+		Lanes: laneCheck,
 		LaneRows: func(lanes int) (inRange, outside int, err error) {
 			err = tx.QueryRowContext(ctx, s.sql.countLanes, lanes).Scan(&inRange, &outside)
 			return inRange, outside, err
@@ -119,7 +112,7 @@ func (s *store) readObjects(ctx context.Context, tx *sql.Tx, st *standing) error
 	for _, i := range indexes {
 		switch o, ok := found[fold(s.bare(i.name))]; {
 		case o.kind == "index" && o.table == fold(s.bare(i.table)):
-		case st.Tables[i.table] == diagnose.Present:
+		case st.Has(i.table):
 			st.unindexed = append(st.unindexed, i)
 		case ok:
 			st.Taken = append(st.Taken, diagnose.Taken{Name: s.name(i.name), Version: i.version})

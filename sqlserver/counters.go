@@ -32,7 +32,7 @@ func (s *store) lagging(ctx context.Context, tx *sql.Tx) (list []counter, err er
 		{[]string{"{done}"}, s.sql.sampleDone, s.sql.highestDone, s.sql.lockDone},
 		{[]string{"{audit}"}, s.sql.sampleAudit, s.sql.highestAudit, s.sql.lockAudit},
 	} {
-		readable, err := value[bool](ctx, tx, s.sql.readable, s.name(c.tables[0]))
+		readable, err := value[bool](ctx, tx, s.sql.readable, s.name(c.tables[0]), "OBJECT")
 		if err != nil {
 			return nil, err
 		}

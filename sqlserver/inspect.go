@@ -87,8 +87,9 @@ func (v *server) problems() (list []string) {
 }
 
 // Inspect reads the server's settings and the schema's state in a few cheap statements.
-func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspection, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
+func (s *store) Inspect(ctx context.Context, db dialect.DB) (dialect.Inspection, error) {
+	var found diagnose.Report
+	err := read(ctx, db, func(tx *sql.Tx) error {
 		var v server
 		listed, err := query1(ctx, tx, []any{&v.version, &v.edition, &v.compatibility, &v.delayed, &v.updateability}, s.sql.server)
 		if err != nil || !listed {
@@ -102,12 +103,12 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		if err != nil {
 			return err
 		}
-		st, err := own.standing(ctx, tx, false)
+		st, err := own.standing(ctx, tx)
 		if err != nil {
 			return err
 		}
 		found.Identity = st.identity
-		if found = diagnose.Judge(&st.Facts, found); !st.Usable() {
+		if diagnose.Judge(&st.Facts, &found); !st.Usable() {
 			return nil
 		}
 		if own != s {
@@ -122,19 +123,17 @@ func (s *store) Inspect(ctx context.Context, db dialect.DB) (found dialect.Inspe
 		lagging, err := s.lagging(ctx, tx) // needs sound tables and indexes
 		for _, c := range lagging {
 			if c.harmless() {
-				found.Warnings = append(found.Warnings, fmt.Sprintf(
-					"the identity counter of %s is behind the numbers in use, so numbers repeat: run `outbox migrate` as db_owner", s.name(c.tables[0])))
+				found.Warnf("the identity counter of %s is behind the numbers in use, so numbers repeat: run `outbox migrate` as db_owner", s.name(c.tables[0]))
 				continue
 			}
-			found.Problems = append(found.Problems, fmt.Sprintf(
-				"the identity counter of %s is behind the numbers in use, so new rows collide with older ones or overtake them: run `outbox migrate`", s.name(c.tables[0])))
+			found.Problemf("the identity counter of %s is behind the numbers in use, so new rows collide with older ones or overtake them: %s", s.name(c.tables[0]), diagnose.Migrate)
 		}
 		return err
 	})
 	if err == nil {
 		s.Inspected(found.Version)
 	}
-	return found, err
+	return found.Inspection, err
 }
 
 // inMemory describes a table that is memory-optimized.
@@ -150,20 +149,17 @@ func (s *store) inMemory(table string, o object) string {
 const recreate = "create the table anew as `outbox schema` shows, and copy its rows"
 
 // inspectTables checks the tables' storage, indexes and identity.
-func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *dialect.Inspection) error {
-	problem := func(format string, args ...any) {
-		found.Problems = append(found.Problems, fmt.Sprintf(format, args...))
-	}
+func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, found *diagnose.Report) error {
 	for _, table := range everyTable {
 		if o := st.objects[table]; o.inMemory {
-			problem("%s", s.inMemory(table, o))
+			found.Problemf("%s", s.inMemory(table, o))
 		}
 	}
 	for _, table := range sqlstore.UpTo(min(found.Version, sqlstore.Required), sqlstore.TableNames) {
 		if err := s.inspectAttached(ctx, tx, s.name(table), found); err != nil {
 			return err
 		}
-		if err := s.inspectIndexes(ctx, tx, table, problem); err != nil {
+		if err := s.inspectIndexes(ctx, tx, table, found); err != nil {
 			return err
 		}
 	}
@@ -173,15 +169,15 @@ func (s *store) inspectTables(ctx context.Context, tx *sql.Tx, st standing, foun
 	case err != nil:
 		return err
 	case !ok:
-		problem("column seq of %s is no identity: %s", s.name("{ready}"), recreate)
+		found.Problemf("column seq of %s is no identity: %s", s.name("{ready}"), recreate)
 	case increment < 1:
-		problem("column seq of %s counts by %d, so newer messages come first: %s", s.name("{ready}"), increment, recreate)
+		found.Problemf("column seq of %s counts by %d, so newer messages come first: %s", s.name("{ready}"), increment, recreate)
 	}
 	return nil
 }
 
 // inspectIndexes checks the indexes of one table.
-func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder string, problem func(string, ...any)) error {
+func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder string, found *diagnose.Report) error {
 	type index struct {
 		name     string
 		rowLocks bool
@@ -194,12 +190,12 @@ func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder stri
 	for _, i := range list {
 		has[strings.ToLower(i.name)] = true
 		if !i.rowLocks {
-			problem("index %s of %s takes no row locks, so a claim blocks other relays: set ALLOW_ROW_LOCKS to ON", quote(i.name), s.name(placeholder))
+			found.Problemf("index %s of %s takes no row locks, so a claim blocks other relays: set ALLOW_ROW_LOCKS to ON", quote(i.name), s.name(placeholder))
 		}
 	}
 	for _, name := range indexNames[placeholder] {
 		if !has[strings.ToLower(s.bare(name))] {
-			problem("%s", diagnose.NoIndex(s.name(placeholder), s.name(name)))
+			found.NoIndex(s.name(placeholder), s.name(name))
 		}
 	}
 	return nil
@@ -207,7 +203,7 @@ func (s *store) inspectIndexes(ctx context.Context, tx *sql.Tx, placeholder stri
 
 // inspectAttached warns of foreign keys to a table and of row filters on it. A filter causes only a warning, because
 // the catalog does not show which users it hides rows from.
-func (s *store) inspectAttached(ctx context.Context, tx *sql.Tx, table string, found *dialect.Inspection) error {
+func (s *store) inspectAttached(ctx context.Context, tx *sql.Tx, table string, found *diagnose.Report) error {
 	return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
 		var filter bool
 		var name string
@@ -218,7 +214,7 @@ func (s *store) inspectAttached(ctx context.Context, tx *sql.Tx, table string, f
 		if filter {
 			format = "row-level security policy %s filters %s, and the outbox cannot process rows it hides: admit the outbox's users to every row, or drop the filter"
 		}
-		found.Warnings = append(found.Warnings, fmt.Sprintf(format, quote(name), table))
+		found.Warnf(format, quote(name), table)
 		return nil
 	}, s.sql.attached, table)
 }

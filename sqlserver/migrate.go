@@ -1,6 +1,7 @@
 package sqlserver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -39,7 +40,7 @@ func (s *store) Migrate(ctx context.Context, db dialect.DB) (applied []int, err 
 		case step > 0:
 			applied = append(applied, step)
 		case !restored:
-			return applied, s.explain(ctx, db, s.finish(ctx, db, lagging, work.ID))
+			return applied, cmp.Or(s.explain(ctx, db, s.finish(ctx, db, lagging, work.ID)), work.Blocked)
 		}
 	}
 }
@@ -52,9 +53,12 @@ func (s *store) plan(ctx context.Context, tx *sql.Tx) (own *store, work diagnose
 	if own, err = s.placed(ctx, tx); err != nil {
 		return s, work, err
 	}
-	st, err := own.standing(ctx, tx, true)
+	st, err := own.standing(ctx, tx)
 	if err == nil {
-		work, err = diagnose.Plan(&st.Facts)
+		work, err = st.PlanIn(ctx, tx, own.moved)
+	}
+	if work.Meta != nil && st.blind { // the version is derived from the tables
+		err = errBlind
 	}
 	return own, work, err
 }
@@ -116,6 +120,9 @@ func (s *store) restore(ctx context.Context, tx *sql.Tx, work diagnose.Work) (er
 	}
 	if m := work.Meta; err == nil && m != nil {
 		err = sqlstore.Exec(ctx, tx, s.sql.restoreMeta, number(m.Serves), number(m.Lanes))
+		if err == nil && m.Version > m.Serves { // the column's default counts tables that may be gone
+			err = sqlstore.Exec(ctx, tx, s.sql.restoreStep, number(m.Version))
+		}
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package sqlserver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"strconv"
@@ -84,4 +85,19 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		}
 		return own.name, nil
 	}))
+}
+
+// moved reports whether the outbox has taken part in a move. It asks the catalog first, because an error may end tx.
+func (s *store) moved(ctx context.Context, tx *sql.Tx) (bool, error) {
+	table := sqlstore.Object(s.tables, quote, "move")
+	if readable, err := value[bool](ctx, tx, s.sql.readable, table, "OBJECT"); err != nil {
+		return false, err
+	} else if readable.V {
+		return sqlmove.HasState(ctx, tx, table, func(error) bool { return false })
+	}
+	blind, err := s.blind(ctx, tx)
+	if blind {
+		err = cmp.Or(err, errBlind)
+	}
+	return false, err
 }

@@ -979,7 +979,8 @@ ORDER BY p.available_at, p.pos`
 // Counters. A sample reads a bounded number of rows and waits for no lock. Only a repair scans or locks a table.
 
 const readableSQL = `
-SELECT HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'SELECT')`
+-- @p2 is the class of @p1: OBJECT or SCHEMA.
+SELECT HAS_PERMS_BY_NAME(@p1, @p2, 'SELECT')`
 
 var sampleReadySQL = `
 -- Parked rows keep their seq, but no index orders them by it. So this samples the newest.
@@ -1019,15 +1020,15 @@ DBCC CHECKIDENT (@p1, RESEED, @p2) WITH NO_INFOMSGS`
 
 // Migration and inspection.
 
-const anyMessageSQL = `
-SELECT CASE WHEN EXISTS (SELECT 1 FROM {ready}) OR EXISTS (SELECT 1 FROM {parked}) THEN 1 ELSE 0 END`
-
 const laneCheckSQL = `
 SELECT c.definition FROM sys.check_constraints AS c WHERE c.parent_object_id = OBJECT_ID(@p1, N'U') AND c.name = @p2`
 
 const restoreMetaSQL = `
 -- The columns step and outbox_id, if they exist, take their defaults.
 INSERT INTO {meta} (version, lanes) VALUES (@p1, @p2)`
+
+const restoreStepSQL = `
+UPDATE {meta} SET step = @p1 WHERE one = 1`
 
 var restoreLanesSQL = `
 -- Epochs start at the clock, so that no earlier lease passes the fence.
@@ -1148,7 +1149,7 @@ type statements struct {
 	sampleParked, highestParked, lockParked            string
 	sampleDone, highestDone, lockDone                  string
 	sampleAudit, highestAudit, lockAudit               string
-	anyMessage, laneCheck, restoreMeta, restoreLanes   string
+	laneCheck, restoreMeta, restoreStep, restoreLanes  string
 	who, objects, attached, setID, restoreID           string
 	migrateLock, tables, indexes, identity             string
 	schemaExists, createSchema, meta, server, lanes    string
@@ -1194,7 +1195,7 @@ func render(t dialect.Tables) statements {
 		sampleParked: x(sampleSQL("{parked}")), highestParked: x(highestSQL("{parked}")), lockParked: x(lockTableSQL("{parked}")),
 		sampleDone: x(sampleDoneSQL), highestDone: x(highestSQL("{done}")), lockDone: x(lockTableSQL("{done}")),
 		sampleAudit: x(sampleSQL("{audit}")), highestAudit: x(highestSQL("{audit}")), lockAudit: x(lockTableSQL("{audit}")),
-		anyMessage: x(anyMessageSQL), laneCheck: laneCheckSQL, restoreMeta: x(restoreMetaSQL), restoreLanes: x(restoreLanesSQL),
+		laneCheck: laneCheckSQL, restoreMeta: x(restoreMetaSQL), restoreStep: x(restoreStepSQL), restoreLanes: x(restoreLanesSQL),
 		who: whoSQL, objects: objectsSQL, attached: attachedSQL, setID: x(setIDSQL), restoreID: x(restoreIDSQL),
 		migrateLock: migrateLockSQL, tables: tablesSQL, indexes: indexesSQL, identity: identitySQL,
 		schemaExists: schemaExistsSQL, createSchema: x(createSchemaSQL), meta: x(metaSQL), server: serverSQL, lanes: x(lanesSQL),

@@ -6,9 +6,9 @@ import (
 	"database/sql"
 	"embed"
 	"encoding/hex"
+	"errors"
 	"regexp"
 	"slices"
-	"strconv"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/diagnose"
@@ -34,23 +34,15 @@ type standing struct {
 	diagnose.Facts
 	objects  objects
 	identity string
+	// blind reports whether a table that was not found may exist. The catalog hides the tables that the user has no grant on.
+	blind bool
 }
 
-// standing reads the state of the schema. It looks for messages only if it is migrating.
-func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st standing, err error) {
-	st.Facts = diagnose.Facts{Lanes: s.tables.Lanes, Name: s.name, Tables: make(map[string]diagnose.Presence)}
-	if st.objects, err = s.objects(ctx, tx); err != nil {
+// standing reads the state of the schema, which the store must name.
+func (s *store) standing(ctx context.Context, tx *sql.Tx) (st standing, err error) {
+	st.Facts = diagnose.New(s.tables.Lanes, s.name)
+	if err := s.readTables(ctx, tx, &st); err != nil {
 		return st, err
-	}
-	for _, table := range everyTable {
-		switch o, ok := st.objects[table]; {
-		case ok && (o.view || !sqlstore.Resembles(table, o.columns)):
-			st.Take(table)
-		case ok:
-			st.Tables[table] = diagnose.Present
-		case !slices.Contains(requiredTables, table):
-			st.Tables[table] = diagnose.Unseen
-		}
 	}
 	for _, table := range []string{"{meta}", "{lane}"} {
 		if o := st.objects[table]; o.inMemory { // a READ COMMITTED transaction may not read it (error 41368)
@@ -58,33 +50,55 @@ func (s *store) standing(ctx context.Context, tx *sql.Tx, migrating bool) (st st
 			return st, nil
 		}
 	}
-	if st.Tables["{meta}"] == diagnose.Present {
-		if st.Row, st.identity, err = s.readMeta(ctx, tx); err != nil {
+	if st.Has("{meta}") {
+		st.IDColumn = slices.Contains(st.objects["{meta}"].columns, "outbox_id")
+		if st.Row, st.identity, err = s.readMeta(ctx, tx); err == nil && !st.Usable() {
+			err = s.readTables(ctx, tx, &st) // a step may have committed between the two reads
+		}
+		if err != nil {
 			return st, err
 		}
 	}
-	q := diagnose.Queries{
-		CheckedLanes: func() (int, error) {
+	err = st.Read(diagnose.Queries{
+		Check: func() (string, error) {
 			check, err := value[string](ctx, tx, s.sql.laneCheck, s.name("{ready}"), s.bare("{name:lane_fits}"))
-			if match := modulus.FindStringSubmatch(check.V); match != nil {
-				return strconv.Atoi(match[1])
-			}
-			return 0, err
+			return check.V, err
 		},
+		Lanes: modulus,
 		LaneRows: func(lanes int) (inRange, outside int, err error) {
 			_, err = query1(ctx, tx, []any{&inRange, &outside}, s.sql.lanes, number(lanes))
 			return inRange, outside, err
 		},
-	}
-	if migrating {
-		q.InUse = func() (bool, error) {
-			used, err := value[bool](ctx, tx, s.sql.anyMessage)
-			return used.V, err
-		}
-	}
-	err = st.Read(q)
+	})
 	return st, err
 }
+
+// readTables reads which tables exist, and which of their names belong to something else.
+func (s *store) readTables(ctx context.Context, tx *sql.Tx, st *standing) (err error) {
+	if st.objects, err = s.objects(ctx, tx); err == nil && len(st.objects) < len(everyTable) {
+		st.blind, err = s.blind(ctx, tx)
+	}
+	st.Taken = nil
+	for _, table := range everyTable {
+		switch o, ok := st.objects[table]; {
+		case ok && (o.view || !sqlstore.Resembles(table, o.columns)):
+			st.Take(table)
+		case ok:
+			st.Tables[table] = diagnose.Present
+		case st.blind && !slices.Contains(requiredTables, table):
+			st.Tables[table] = diagnose.Unseen
+		}
+	}
+	return err
+}
+
+// blind reports whether the schema may have tables that the user cannot see.
+func (s *store) blind(ctx context.Context, tx *sql.Tx) (bool, error) {
+	sees, err := value[bool](ctx, tx, s.sql.readable, quote(s.tables.Schema), "SCHEMA")
+	return !sees.V, err
+}
+
+var errBlind = errors.New("this user may not see all tables of the schema: migrate as a user with SELECT on the schema")
 
 // modulus finds the number of lanes in the definition of the check lane_fits.
 var modulus = regexp.MustCompile(`%[ (]*(\d+)`)

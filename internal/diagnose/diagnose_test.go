@@ -1,13 +1,14 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -71,12 +72,13 @@ func TestPolicy(t *testing.T) {
 			name: "row lost, lanes unknown, messages wait", version: 7, damage: func(f *Facts) { f.Row, f.CheckedLanes, f.InUse = nil, 0, true },
 			problem: "is empty", refusal: "INSERT INTO {meta}",
 		},
-		{
-			name: "rows filtered", version: 7, work: "meta 7/3/4, id",
-			damage: func(f *Facts) { f.Row, f.LaneRows, f.Tables["{meta}"], f.Tables["{lane}"] = nil, 0, Filtered, Filtered },
-		},
+
+		{name: "lanes lost, moved", version: 7, damage: func(f *Facts) { f.LaneRows, f.Moved = 0, true }, problem: "4 of 4", refusal: "lane 0"},
+		{name: "lanes lost, move unread", version: 7, damage: func(f *Facts) { f.LaneRows, f.MoveErr = 0, io.EOF }, problem: "4 of 4", refusal: "read: EOF"},
+		{name: "lane lost, others held", version: 7, damage: func(f *Facts) { f.LaneRows, f.Holder = 3, "away" }, problem: "1 of 4", refusal: "(away)"},
 
 		{name: "table lost", version: 7, damage: func(f *Facts) { f.Tables["{inbox}"] = Absent }, problem: "{inbox} is missing", refusal: "{inbox} missing"},
+		{name: "optional table lost", version: 7, damage: func(f *Facts) { f.Tables["{relay}"] = Absent }, problem: "{relay} is missing", refusal: "{relay} missing"},
 		{name: "table unseen", version: 7, damage: func(f *Facts) { f.Tables["{inbox}"] = Unseen }},
 		{
 			name: "meta lost", version: 7, damage: func(f *Facts) { f.Row, f.Tables["{meta}"], f.Resumes = nil, Absent, true },
@@ -88,10 +90,11 @@ func TestPolicy(t *testing.T) {
 		{name: "barred", version: 7, damage: func(f *Facts) { f.Barred = "hidden" }, problem: "hidden", refusal: "hidden"},
 		{name: "name taken", damage: func(f *Facts) { f.Take("{control}") }, problem: "not ours", refusal: "not ours"},
 		{name: "required name taken", version: 2, damage: func(f *Facts) { f.Take("{audit}") }, problem: "not ours", refusal: "not ours"},
+		{name: "optional name taken, too old", version: 2, damage: func(f *Facts) { f.Take("{control}"); f.Row.HasID, f.IDColumn = false, true }, warning: "not ours", refusal: "not ours"},
 		{name: "optional name taken", version: 3, damage: func(f *Facts) { f.Take("{control}") }, warning: "not ours", refusal: "not ours"},
 		{
 			name: "optional name taken, lane lost", version: 3, damage: func(f *Facts) { f.Take("{control}"); f.LaneRows = 3 },
-			problem: "no row", warning: "not ours", work: "lanes",
+			problem: "no row", warning: "not ours", work: "lanes", refusal: "not ours",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -99,10 +102,11 @@ func TestPolicy(t *testing.T) {
 			if c.damage != nil {
 				c.damage(f)
 			}
-			in := Judge(f, dialect.Inspection{})
+			var in Report
+			Judge(f, &in)
 			work, err := Plan(f)
 			var refusals []string
-			if err != nil {
+			if err = cmp.Or(err, work.Blocked); err != nil {
 				refusals = []string{err.Error()}
 			}
 			says := func(what string, got []string, want string) {
@@ -123,21 +127,28 @@ func TestPolicy(t *testing.T) {
 // A query on a table that is missing or not ours would fail the inspection.
 func TestReadRunsWhatApplies(t *testing.T) {
 	for want, damage := range map[string]func(*Facts){
-		"[rows of 4]":                func(*Facts) {},
-		"[check messages rows of 6]": func(f *Facts) { f.Row = nil },
-		"[check]":                    func(f *Facts) { f.Row, f.Tables["{parked}"] = nil, Absent },
-		"[]":                         func(f *Facts) { f.Row = nil; f.Take("{lane}") },
+		"[rows of 4]":       func(*Facts) {},
+		"[check rows of 6]": func(f *Facts) { f.Row = nil },
+		"[check]":           func(f *Facts) { f.Row, f.Tables["{parked}"] = nil, Absent },
+		"[]":                func(f *Facts) { f.Row = nil; f.Take("{lane}") },
 	} {
 		f := sound(7)
 		damage(f)
 		var ran []string
 		err := f.Read(Queries{
-			CheckedLanes: func() (int, error) { ran = append(ran, "check"); return 6, nil },
-			InUse:        func() (bool, error) { ran = append(ran, "messages"); return false, nil },
-			LaneRows:     func(n int) (int, int, error) { ran = append(ran, fmt.Sprint("rows of ", n)); return n, 0, nil },
+			Check:    func() (string, error) { ran = append(ran, "check"); return "below 6", nil },
+			Lanes:    regexp.MustCompile(`(\d+)`),
+			LaneRows: func(n int) (int, int, error) { ran = append(ran, fmt.Sprint("rows of ", n)); return n, 0, nil },
 		})
 		if got := fmt.Sprint(ran); got != want || err != nil {
 			t.Errorf("Read ran %s and returned %v, want %s", got, err, want)
 		}
+	}
+}
+
+// Without a transaction or a function, any read would panic.
+func TestSoundSchemaCostsNoQuery(t *testing.T) {
+	if work, err := sound(7).PlanIn(t.Context(), nil, nil); work.Repairs() || err != nil {
+		t.Errorf("PlanIn returned %q and %v, want nothing to do", work, err)
 	}
 }

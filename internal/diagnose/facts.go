@@ -3,6 +3,7 @@
 //
 //   - Migrate restores whatever it can derive: the rows of the lane and meta tables, and the id.
 //   - It refuses, and changes nothing, if a table is missing or a name belongs to something else.
+//   - It restores no lane whose messages may have moved away.
 //   - No advice deletes a message or leaves one behind.
 //
 // Each engine still checks its own settings, storage and counters, once [Facts.Usable] allows that.
@@ -10,7 +11,9 @@ package diagnose
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -22,8 +25,7 @@ type Presence int
 const (
 	Absent Presence = iota
 	Present
-	Unseen   // the user's grants may hide the table
-	Filtered // the table exists, but the user may not see all its rows
+	Unseen // the user's grants may hide the table
 )
 
 // Taken is one of the outbox's names that belongs to something else.
@@ -61,41 +63,57 @@ type Facts struct {
 	// IDColumn reports whether the meta table is known to have the column of the id.
 	IDColumn bool
 
-	// [Facts.Read] sets the rest.
-	CheckedLanes      int  // the number of lanes in the ready table's constraint, or 0
-	InUse             bool // a message is ready or parked
-	LaneRows, Outside int  // the rows of the lane table that are in range, and the others
+	// [Facts.Read] sets these.
+	CheckedLanes      int // the number of lanes in the ready table's constraint, or 0
+	LaneRows, Outside int // the rows of the lane table that are in range, and the others
+
+	// [Facts.PlanIn] sets the rest, and only if rows are lost.
+	InUse   bool   // a message is ready or parked
+	Holder  string // the owner of the remaining lanes, if it is a move
+	Moved   bool   // the outbox has taken part in a move
+	MoveErr error  // why Moved is unknown
+}
+
+// New returns the facts of an empty schema.
+func New(lanes int, name func(placeholder string) string) Facts {
+	return Facts{Lanes: lanes, Name: name, Tables: make(map[string]Presence)}
 }
 
 // Queries read the facts that depend on other facts.
 type Queries struct {
-	// CheckedLanes returns 0 if the server does not show the constraint.
-	CheckedLanes func() (int, error)
-	// InUse is nil for an inspection, because a producer may not read messages.
-	InUse func() (bool, error)
+	// Check returns a text in which Lanes finds the number of lanes in the ready table's constraint. The server may not show it.
+	Check func() (string, error)
+	Lanes *regexp.Regexp
 	// LaneRows counts the rows of the lane table that are below lanes, and the others.
 	LaneRows func(lanes int) (inRange, outside int, err error)
 }
 
-// Read completes the facts. It runs only the queries that apply.
+// Read completes the facts that [Judge] needs. It runs only the queries that apply.
 func (f *Facts) Read(q Queries) (err error) {
-	if f.lostRow() && f.has("{ready}") && f.obstacle() == "" {
-		if f.CheckedLanes, err = q.CheckedLanes(); err != nil {
+	if f.lostRow() && f.Has("{ready}") && f.obstacle() == "" {
+		check, err := q.Check()
+		if err != nil {
 			return err
 		}
-	}
-	if !f.Usable() {
-		return nil
-	}
-	if f.lostRow() && q.InUse != nil {
-		if f.InUse, err = q.InUse(); err != nil {
-			return err
+		if match := q.Lanes.FindStringSubmatch(check); match != nil {
+			f.CheckedLanes, _ = strconv.Atoi(match[1]) // the pattern matched digits
 		}
 	}
-	if f.has("{lane}") {
+	if f.Usable() && f.Has("{lane}") {
 		f.LaneRows, f.Outside, err = q.LaneRows(f.Meta().Lanes)
 	}
 	return err
+}
+
+// Emptied returns the placeholders of the tables that lack rows.
+func (f *Facts) Emptied() (tables []string) {
+	if f.Usable() && f.lostRow() {
+		tables = append(tables, "{meta}")
+	}
+	if f.Usable() && f.lacksLanes() {
+		tables = append(tables, "{lane}")
+	}
+	return tables
 }
 
 // Usable reports whether the tables are complete and this program may use them.
@@ -114,20 +132,19 @@ func (f *Facts) Meta() Meta {
 	}
 	version := 1
 	for i, tables := range sqlstore.TableNames {
-		if slices.ContainsFunc(tables, f.has) || i+1 == sqlstore.Identified && f.IDColumn && version == i {
+		if slices.ContainsFunc(tables, f.Has) || i+1 == sqlstore.Identified && f.IDColumn {
 			version = i + 1
 		}
 	}
 	return Meta{Version: version, Serves: min(version, sqlstore.Required), Lanes: cmp.Or(f.CheckedLanes, f.Lanes)}
 }
 
-func (f *Facts) has(table string) bool {
-	return f.Tables[table] == Present || f.Tables[table] == Filtered
-}
+// Has reports whether a table is known to exist.
+func (f *Facts) Has(table string) bool { return f.Tables[table] == Present }
 
 // present returns the placeholders of the tables that exist, up to a version.
 func (f *Facts) present(version int) []string {
-	return slices.DeleteFunc(sqlstore.UpTo(version, sqlstore.TableNames), func(table string) bool { return !f.has(table) })
+	return slices.DeleteFunc(sqlstore.UpTo(version, sqlstore.TableNames), func(table string) bool { return !f.Has(table) })
 }
 
 // fresh reports whether the first step has not begun. An engine that resumes steps takes over what exists of later ones.
@@ -143,7 +160,7 @@ func (f *Facts) interrupted() bool {
 	return f.Resumes && slices.Equal(f.present(1), []string{"{meta}"})
 }
 
-func (f *Facts) lostRow() bool { return f.Row == nil && f.has("{meta}") && !f.interrupted() }
+func (f *Facts) lostRow() bool { return f.Row == nil && f.Has("{meta}") && !f.interrupted() }
 
 // missing returns the quoted names of the tables that the schema's version lacks.
 func (f *Facts) missing() (names []string) {

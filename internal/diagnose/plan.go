@@ -15,6 +15,8 @@ type Work struct {
 	Meta  *Meta // insert this row into the meta table
 	ID    bool  // give the outbox an id
 	Steps []int // apply these versions
+	// Blocked, if set, says why there are no steps. Migrate returns it after the repairs, those of counters included.
+	Blocked error
 }
 
 // Repairs reports whether anything comes before the steps.
@@ -33,10 +35,8 @@ func Plan(f *Facts) (w Work, err error) {
 		}
 	}
 	if len(f.Taken) > 0 { // only optional steps need these names, so repairs go on
-		if !w.Repairs() {
-			err = errors.New(f.taken())
-		}
-		return w, err
+		w.Blocked = errors.New(f.taken())
+		return w, nil
 	}
 	for version := m.Version + 1; version <= sqlstore.Newest; version++ {
 		w.Steps = append(w.Steps, version)
@@ -48,6 +48,8 @@ func (f *Facts) refusal() error {
 	switch m, missing := f.Meta(), f.missing(); {
 	case f.obstacle() != "":
 		return errors.New(f.obstacle())
+	case len(f.Taken) > 0 && m.Version < sqlstore.Required:
+		return errors.New(f.taken())
 	case m.Serves > sqlstore.Newest:
 		return fmt.Errorf("schema has version %d, this library knows %d: update the library", m.Version, sqlstore.Newest)
 	case len(missing) > 0:
@@ -58,6 +60,16 @@ func (f *Facts) refusal() error {
 	case f.lostRow() && f.CheckedLanes == 0 && f.InUse: // a wrong guess would strand messages, and break their order
 		return fmt.Errorf("table %s is empty, messages wait, and the server does not show their number of lanes: "+
 			"restore the table from a backup, or run INSERT INTO %[1]s (version, lanes) VALUES (%d, LANES) and migrate again", f.Name("{meta}"), m.Serves)
+
+	// Only its lanes keep relays from publishing the messages that a move has taken elsewhere.
+	case f.Holder != "":
+		return fmt.Errorf("table %s lacks rows, and `outbox move` holds the others (%s), so a relay could publish a new lane's messages twice: "+
+			"restore the table from a backup, or cancel the move if it has not ended", f.Name("{lane}"), f.Holder)
+	case f.Moved:
+		return fmt.Errorf("table %s is empty, so it does not show whether `outbox move` took this outbox's messages elsewhere: "+
+			"restore the table from a backup; if the outbox has not moved away, insert a row with lane 0 and migrate again", f.Name("{lane}"))
+	case f.MoveErr != nil:
+		return fmt.Errorf("table %s is empty, and whether `outbox move` took this outbox's messages elsewhere cannot be read: %w", f.Name("{lane}"), f.MoveErr)
 	}
 	return nil
 }

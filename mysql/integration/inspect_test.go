@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/outbox-suite/outbox/conformance/containers"
 )
 
 var allTables = strings.Fields("{ready} {parked} {done} {lane} {inbox} {meta} {revision} {progress} {audit} {relay} {receiver} {control}")
@@ -19,49 +17,17 @@ func TestLostID(t *testing.T) {
 	})
 }
 
-// Without its row, meta must not get a version whose tables are incomplete.
-func TestLostRowAndOptionalTable(t *testing.T) {
+// A user who cannot read the state of a move must not restore the lanes.
+func TestLostLanesAndUnreadableMove(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		f.Exec(`DROP TABLE {relay}`)
-		f.Exec(`DELETE FROM {meta}`)
-		_, err := f.Store.Migrate(t.Context(), f.DB)
-		f.Says(err, "{relay} missing")
-	})
-}
-
-// TestNotOurs puts a user's table or view under each of the outbox's names.
-func TestNotOurs(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
-		refuses := func(table string) {
-			t.Helper()
-			const tables = `SELECT table_name FROM information_schema.tables WHERE table_schema = ? ORDER BY 1`
-			before := f.List(tables, f.Tables.Schema)
-			_, err := f.Store.Migrate(t.Context(), f.DB)
-			problems := f.Inspect().Problems
-			f.Is("problems", len(problems), 1)
-			for _, said := range []any{err, problems} {
-				f.Says(said, f.SQL(table)+" exists but", "--prefix", "docs/adopting.md")
-			}
-			f.Is("tables", f.List(tables, f.Tables.Schema), before)
-		}
-		f.Exec(`CREATE DATABASE {schema}`)
+		user, dsn := f.newUser("")
 		for _, table := range allTables {
-			f.Exec(`CREATE TABLE ` + table + ` (id INT PRIMARY KEY, version INT, payload TEXT)`)
-			refuses(table)
-			f.Exec(`DROP TABLE ` + table)
+			f.Exec("GRANT ALL ON " + table + " TO " + user)
 		}
-		f.Exec(`CREATE VIEW {ready} AS SELECT 1 AS id`)
-		refuses("{ready}")
-		f.recreate(2, 0)
-		f.Exec(`CREATE TABLE {audit} (id INT PRIMARY KEY)`)
-		refuses("{audit}")
-
-		f.recreate(3, 0)
-		f.Exec(`CREATE TABLE {relay} (id INT PRIMARY KEY) ENGINE = MyISAM`)
-		f.Says(f.Findings(true), "not ours")
-		_, err := f.Store.Migrate(t.Context(), f.DB)
-		f.Says(err, "not ours")
+		f.Exec(`DELETE FROM {lane}`)
+		_, err := f.Store.Migrate(t.Context(), f.Open(dsn))
+		f.Says(err, "outbox move", "cannot be read", "migrate as the owner")
+		f.Is("lanes", f.Count(`SELECT COUNT(*) FROM {lane}`), 0)
 	})
 }
 
@@ -100,5 +66,9 @@ func TestOtherEngines(t *testing.T) {
 		f.recreate(3, 1) // the table of a step that is not recorded yet
 		f.Exec(`ALTER TABLE {relay} ENGINE = MEMORY`)
 		f.Says(f.Inspect().Problems, "uses MEMORY")
+
+		f.recreate(3, 0) // the engine of a user's table is no problem
+		f.Exec(`CREATE TABLE {relay} (id INT PRIMARY KEY) ENGINE = MyISAM`)
+		f.Says(f.Findings(true), "not ours")
 	})
 }

@@ -1116,9 +1116,6 @@ INSERT INTO `Odd "x"`.`order` (lane, seq, id, topic, type) VALUES (0, ?, ?, 'cou
 -- Uses the index on seq. At READ COMMITTED, a table scan would skip uncommitted rows.
 UPDATE `Odd "x"`.`order` FORCE INDEX (`order_seq`) SET seq = seq + ? WHERE seq < ?
 
--- anyMessage --
-(SELECT 1 FROM `Odd "x"`.`order` LIMIT 1) UNION ALL (SELECT 1 FROM `Odd "x"`.`order_parked` LIMIT 1)
-
 -- markScheduled --
 -- Follows a change of state. The unique key of scheduled ids depends on it.
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n

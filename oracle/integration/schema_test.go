@@ -36,6 +36,7 @@ func TestSchema(t *testing.T) {
 				"NoIndex":       {SQL: `DROP INDEX {schema}.{name:parked_key}`, Problem: "has no index"},
 				"UnusableIndex": {SQL: `ALTER INDEX {schema}.{name:done_id} UNUSABLE`, Problem: "unusable"},
 			},
+			Taken: map[string]string{"--schema": `CREATE SYNONYM {meta} FOR DUAL`},
 			Plain: storetest.PlainSQL{
 				Text: "UTL_RAW.CAST_TO_RAW('%s')", Bytes: "HEXTORAW('%X')",
 				Holds: `key_hash = CASE WHEN ` + unsignedSQL + ` >= 9223372036854775808 THEN ` + unsignedSQL + ` - 18446744073709551616 ELSE ` + unsignedSQL + ` END

@@ -150,6 +150,7 @@ func TestEveryStatementIsExecuted(t *testing.T) {
 	unqualified.Bind()
 	_, _ = unqualified.Store.(dialect.Roster).Relays(t.Context(), f.DB) // the session's schema has no tables
 	f.Exec(`ALTER TABLE {done} MODIFY LOB (payload) (NOCACHE NOLOGGING)`)
+	f.Inspect()
 	f.Exec(`DROP TABLE {control}`)
 	f.Inspect()
 	_, err := f.Store.Poll(t.Context(), f.DB, "me", 1)

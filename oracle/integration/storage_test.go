@@ -153,37 +153,6 @@ func TestTemporaryTable(t *testing.T) {
 	})
 }
 
-// TestNotOurs puts a user's table, view or synonym in the place of one of our tables.
-func TestNotOurs(t *testing.T) {
-	onEach(t, func(t *testing.T, other *fixture) {
-		for create, want := range map[string]string{
-			`CREATE TABLE {ready} (id NUMBER, payload BLOB)`:                               "{ready} exists but is not ours",
-			`CREATE TABLE {meta} (version NUMBER)`:                                         "{meta} exists but is not ours",
-			`CREATE TABLE {relay} (owner NUMBER)`:                                          "{relay} exists but is not ours",
-			`CREATE TABLE {control} (name NUMBER)`:                                         "{control} exists but is not ours",
-			`CREATE VIEW {audit} AS SELECT 1 AS ended, 1 AS who, 1 AS selection FROM DUAL`: "{audit} exists but is not ours",
-			`CREATE SYNONYM {meta} FOR ` + other.SQL("{meta}"):                             "--schema",
-		} {
-			f := unmigrated(t, other.DSN)
-			f.Exec(create)
-			tables := `SELECT COUNT(*) FROM all_tables WHERE owner = '` + strings.ToUpper(f.Tables.Schema) + `'`
-			before := f.Count(tables)
-			_, err := f.Store.Migrate(t.Context(), f.DB)
-			f.Says(err, want, "--prefix")
-			f.Is("tables", f.Count(tables), before)
-			found := f.Inspect()
-			f.Is("version, problems", []any{found.Version, found.Problems}, []any{0, []error{err}})
-		}
-
-		// The outbox works without an optional step.
-		f := unmigrated(t, other.DSN)
-		f.migrateTo(3, false)
-		f.Exec(`CREATE TABLE {relay} (owner NUMBER) SEGMENT CREATION IMMEDIATE`)
-		f.Is("problems", f.Inspect().Problems, "[]")
-		f.Says(f.Inspect().Warnings, "not ours")
-	})
-}
-
 // TestPublicSynonyms checks that the store never uses another outbox's table in place of a missing one.
 func TestPublicSynonyms(t *testing.T) {
 	other := unmigrated(t, standInDSN(t))

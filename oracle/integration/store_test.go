@@ -20,7 +20,7 @@ var engine = &storetest.Engine{
 	Open:    func(dsn string) (*sql.DB, error) { return open(dsn) },
 	Words: []string{
 		"{now}", "SYS_EXTRACT_UTC(SYSTIMESTAMP)", "{past}", "TIMESTAMP '2001-01-01 00:00:00'", "{nobody}", "NULL",
-		"{scheduled}", "1", "{retry}", "2", "{held}", "3", "{dead}", "4", "{payload}", "payload, payload_empty",
+		"{scheduled}", "1", "{retry}", "2", "{held}", "3", "{dead}", "4", "{payload}", "payload, payload_empty", "{from nothing}", "FROM DUAL",
 	},
 	AddSeconds: "%s + NUMTODSINTERVAL(%d, 'SECOND')",
 	TimeText:   "' ' || %s",

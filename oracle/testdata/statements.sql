@@ -944,10 +944,6 @@ WHERE k.owner = :1 AND k.table_name IN (:2, :3, :4, :5, :6, :7, :8, :9, :10, :11
 -- condition --
 SELECT k.search_condition_vc FROM all_constraints k WHERE k.owner = :1 AND k.constraint_name = :2
 
--- empty --
-SELECT COUNT(*) FROM DUAL
-WHERE NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER") AND NOT EXISTS (SELECT 1 FROM "Odd x"."ORDER_PARKED")
-
 -- step --
 SELECT NVL(m.step, 0) FROM "Odd x"."ORDER_META" m
 

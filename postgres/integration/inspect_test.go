@@ -55,9 +55,14 @@ func TestRowSecurity(t *testing.T) {
 				f.Says(found, "row-level security", "{ready}", name)
 			}
 		}
-		// Rows that a policy hides must not also be reported as missing.
+		// Rows that a policy hides must not be reported as missing, and Migrate must not try to restore them.
 		f.Exec(`ALTER TABLE {meta} ENABLE ROW LEVEL SECURITY; ALTER TABLE {lane} ENABLE ROW LEVEL SECURITY`)
-		f.Is("problems", len(producer.Inspect().Problems), 2)
+		for _, change := range []string{`SELECT`, `CREATE POLICY m ON {meta} USING (lanes < 0); CREATE POLICY l ON {lane} USING (lane = 0)`} {
+			f.Exec(change)
+			_, err := producer.Store.Migrate(t.Context(), producer.DB)
+			f.Says(err, "row-level security hides rows of {meta}", "hides rows of {lane}", other)
+			f.Is("problems", producer.Inspect().Problems, []error{err})
+		}
 		f.Is("the owner's problems", f.Inspect().Problems, "[]")
 	})
 }

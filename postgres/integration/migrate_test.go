@@ -12,7 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/postgres"
 )
 
-const toVersion3 = `DROP TABLE {relay}, {receiver}, {control}; ALTER TABLE {meta} DROP step`
+const toVersion3 = `DROP TABLE {relay}, {receiver}, {control}; ALTER TABLE {meta} DROP step, DROP outbox_id`
 
 func TestOlderAndNewerSchemas(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {

@@ -156,16 +156,6 @@ func TestMigrateHidesNoTable(t *testing.T) {
 	})
 }
 
-func TestNamesTaken(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		storetest.NamesTaken(t, func(t *testing.T) *storetest.Fixture {
-			g := unmigrated(t, f.DSN)
-			g.Exec(`CREATE SCHEMA {schema}`)
-			return &g.Fixture
-		}, func(f *storetest.Fixture) []string { return (&fixture{*f}).contents() })
-	})
-}
-
 func TestTemporaryTableHides(t *testing.T) {
 	onEach(t, func(_ *testing.T, own *fixture) {
 		f := own.byPath(own.Tables.Schema)

@@ -34,6 +34,7 @@ func TestSchema(t *testing.T) {
 				"SequenceCycle":   {SQL: `ALTER TABLE {ready} ALTER COLUMN seq SET CYCLE`, Problem: "cycle true"},
 				"SequenceMissing": {SQL: `ALTER TABLE {ready} ALTER COLUMN seq DROP IDENTITY`, Problem: "no identity"},
 			},
+			Taken: map[string]string{"{name:audit_id}": `CREATE TABLE {schema}.orders (id int); CREATE INDEX {name:audit_id} ON {schema}.orders (id)`},
 			Plain: storetest.PlainSQL{
 				Text: "'%s'", Bytes: "'%x'",
 				Holds:   `key_hash = ('x' || encode(substr(sha256(convert_to(key, 'UTF8')), 1, 8), 'hex'))::bit(64)::bigint`,

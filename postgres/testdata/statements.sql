@@ -1250,9 +1250,6 @@ FROM pg_catalog.pg_constraint AS c, pg_get_constraintdef(c.oid) AS def,
     coalesce(substring(def FROM 'lane"? & ([0-9]+)')::int + 1, substring(def FROM '([0-9]+) - 1')::int) AS n(lanes)
 WHERE c.conrelid = to_regclass($1::text) AND c.conname = $2::text AND n.lanes IS NOT NULL
 
--- waiting --
-SELECT EXISTS (SELECT FROM "Odd ""x"""."order") OR EXISTS (SELECT FROM "Odd ""x"""."order_parked")
-
 -- restoreLanes --
 INSERT INTO "Odd ""x"""."order_lane" (lane, epoch)
 SELECT generate_series(0, $1::int - 1), (extract(epoch FROM statement_timestamp()) * 1000)::bigint

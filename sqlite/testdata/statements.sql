@@ -346,9 +346,6 @@ UPDATE "order ""x""_meta" SET outbox_id = coalesce(nullif(outbox_id, x''), rando
 -- recordID
 UPDATE "order ""x""_meta" SET step = 5;
 
--- anyMessage
-SELECT coalesce((SELECT max(seq) FROM "order ""x"""), (SELECT max(pos) FROM "order ""x""_parked")) IS NOT NULL;
-
 -- insertReady
 INSERT INTO "order ""x""" (lane, id, topic, key, key_hash, type, content_type, headers, revision, replay, payload)
 VALUES;

@@ -106,33 +106,9 @@ func TestOutboxBesideDBO(t *testing.T) {
 	})
 }
 
-// TestNotOurs puts a user's table or view in the place of one of ours.
-func TestNotOurs(t *testing.T) {
+// A user's table in dbo leaves the name free in the default schema.
+func TestNameTakenInDBO(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
-		for table, version := range map[string]int{"{ready}": 0, "{meta}": 0, "{audit}": 0, "{relay}": 3, "{receiver}": 5, "{control}": 6} {
-			f := unmigrated(t, d)
-			f.Exec(`CREATE SCHEMA {schema}`)
-			f.migrateTo(version)
-			f.Exec(`CREATE TABLE ` + table + ` (id int NOT NULL, version int NULL, payload varbinary(max) NULL)`)
-			const tables = `SELECT COUNT(*) FROM sys.tables WHERE schema_id = SCHEMA_ID(@p1)`
-			before := f.Count(tables, f.Tables.Schema)
-			_, err := f.Store.Migrate(t.Context(), f.DB)
-			f.Says(err, table+" exists but is not ours", "--prefix")
-			f.Is("tables", f.Count(tables, f.Tables.Schema), before)
-			if found := f.Inspect(); version == 0 {
-				f.Is("problems", found.Problems, []error{err})
-			} else { // the outbox works without an optional step
-				f.Is("problems, warnings", []any{found.Problems, found.Warnings}, []any{"[]", []error{err}})
-			}
-		}
-
-		f := unmigrated(t, d)
-		f.Exec(`CREATE SCHEMA {schema}`)
-		f.Exec(`CREATE VIEW {ready} AS SELECT 1 AS lane, 1 AS seq, 1 AS key_hash`)
-		f.Says(f.Inspect().Problems, "not ours")
-		f.Exec(`DROP VIEW {ready}`)
-
-		// A table in dbo leaves the name free in the default schema.
 		usual, dbo, f := twoSchemas(t, d)
 		dbo.Exec(`CREATE TABLE {ready} (id int NOT NULL)`)
 		f.Migrate()

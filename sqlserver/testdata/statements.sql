@@ -1188,7 +1188,8 @@ WHERE p.lane = @p1 AND p.state = 'retry' AND p.available_at >= CAST(DATEADD(micr
 ORDER BY p.available_at, p.pos
 
 -- readable --
-SELECT HAS_PERMS_BY_NAME(@p1, 'OBJECT', 'SELECT')
+-- @p2 is the class of @p1: OBJECT or SCHEMA.
+SELECT HAS_PERMS_BY_NAME(@p1, @p2, 'SELECT')
 
 -- nextNumber --
 -- Until the first insert into a new or truncated table, IDENT_CURRENT is the next number.
@@ -1243,15 +1244,15 @@ SELECT MAX(pos) FROM [a]]b[].[]]]]; -- '_audit]
 -- lockAudit --
 SELECT TOP (1) 1 FROM [a]]b[].[]]]]; -- '_audit] WITH (TABLOCKX, HOLDLOCK)
 
--- anyMessage --
-SELECT CASE WHEN EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- ']) OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_parked]) THEN 1 ELSE 0 END
-
 -- laneCheck --
 SELECT c.definition FROM sys.check_constraints AS c WHERE c.parent_object_id = OBJECT_ID(@p1, N'U') AND c.name = @p2
 
 -- restoreMeta --
 -- The columns step and outbox_id, if they exist, take their defaults.
 INSERT INTO [a]]b[].[]]]]; -- '_meta] (version, lanes) VALUES (@p1, @p2)
+
+-- restoreStep --
+UPDATE [a]]b[].[]]]]; -- '_meta] SET step = @p1 WHERE one = 1
 
 -- restoreLanes --
 -- Epochs start at the clock, so that no earlier lease passes the fence.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 // Move implements [dialect.Move].
@@ -39,6 +40,16 @@ func (m *Move) state(ctx context.Context) (state []byte, table, row bool, err er
 func (m *Move) State(ctx context.Context) ([]byte, error) {
 	state, _, _, err := m.state(ctx)
 	return state, err
+}
+
+// HasState reports whether a move has stored its state in the table with that quoted name. The function absent
+// recognizes the error for a table that does not exist or is not ours.
+func HasState(ctx context.Context, tx *sql.Tx, table string, absent func(error) bool) (bool, error) {
+	found, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT one FROM "+table+" WHERE state IS NOT NULL")
+	if err != nil && absent(err) {
+		return false, nil
+	}
+	return found, err
 }
 
 // Claim implements [dialect.Move]. Its update waits until any write by the previous mover has ended.

@@ -61,6 +61,7 @@ var defaultWords = []string{
 	"{scheduled}", "'scheduled'", "{retry}", "'retry'", "{held}", "'held'", "{dead}", "'dead'",
 	"{skip locked}", "FOR UPDATE SKIP LOCKED",
 	"{no lock}", "", // a table hint to read locked rows
+	"{from nothing}", "",
 	"{record step 9}", "UPDATE {meta} SET step = 9",
 	"{thing}", "{schema}.{name:thing}", // see Cause
 	// These placeholders add a column that some engines need for parked rows that are not scheduled.

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/peek"
 	"github.com/outbox-suite/outbox/internal/testing/skeleton"
 )
@@ -95,47 +94,5 @@ func (f *Fixture) CheckNamesComeBack(statement string, n int, start string) {
 		columns, err := rows.Columns()
 		f.OK(errors.Join(err, rows.Close())) //nolint:sqlclosecheck // in a loop
 		f.Is("the column's name", columns[0], name)
-	}
-}
-
-// NamesTaken checks that Inspect and Migrate recognize a user's table or view that has one of
-// the outbox's names, and create nothing. empty returns a fixture without tables, and contents
-// lists what its schema holds.
-func NamesTaken(t *testing.T, empty func(*testing.T) *Fixture, contents func(*Fixture) []string) {
-	for _, create := range []string{
-		`CREATE TABLE {ready} (id int, topic text, payload text)`,
-		`CREATE VIEW {ready} AS SELECT 1 AS lane, 1 AS seq, 1 AS key_hash`,
-		`CREATE TABLE {meta} (version int)`,
-		`CREATE TABLE {inbox} (message_id text)`,
-		`CREATE VIEW {audit} AS SELECT 1 AS id`,
-		`CREATE TABLE {relay} (owner text)`,
-		`CREATE TABLE {receiver} (owner text)`,
-		`CREATE TABLE {control} (name text)`,
-		`CREATE TABLE {lane} (id int); CREATE TABLE {progress} (id int)`,
-		`CREATE TABLE {schema}.orders (id int); CREATE INDEX {name:audit_id} ON {schema}.orders (id)`,
-	} {
-		t.Run(create, func(t *testing.T) {
-			f := empty(t)
-			f.Exec(create)
-			before := contents(f)
-			_, err := f.Store.Migrate(f.Context(), f.DB)
-			f.Says(err, "not ours", "--prefix", "docs/adopting.md")
-			f.Is("contents", contents(f), before)
-			found := f.Inspect()
-			f.Is("version and problems", []any{found.Version, found.Problems}, []any{0, []error{err}})
-			f.Is("Inspect recognizes the user's table", sqlstore.IsNotOurs(found.Problems[0]), true)
-		})
-	}
-	for table, version := range map[string]int{"{relay}": 3, "{receiver}": 5, "{control}": 6} {
-		t.Run("optional "+table, func(t *testing.T) {
-			f := empty(t)
-			for _, step := range f.Store.Steps()[:version] {
-				f.Script(step.SQL)
-			}
-			f.Exec(`CREATE TABLE ` + table + ` (owner text)`)
-			f.Says(f.Findings(true), "not ours")
-			_, err := f.Store.Migrate(f.Context(), f.DB)
-			f.Says(err, "not ours")
-		})
 	}
 }

@@ -5,13 +5,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
-	"github.com/outbox-suite/outbox/internal/testing/dsns"
 )
 
 // Schema holds the facts about an engine that the tests of its schema need. Its maps add to the
@@ -35,7 +33,9 @@ type Schema struct {
 	// Partition, if set, partitions the done table so that no partition takes today's rows.
 	Partition []string
 	Damages   map[string]Damage
-	Plain     PlainSQL
+	// Taken holds further statements that take one of the outbox's names, each under a part of the refusal.
+	Taken map[string]string
+	Plain PlainSQL
 
 	// Names holds table settings with odd names. The tests append 12 random bytes to each schema's name.
 	Names map[string]dialect.Tables
@@ -57,6 +57,8 @@ func (s Schema) Run(t *testing.T) {
 		{"Upgrade", s.testUpgrade},
 		{"BeforeControls", s.testBeforeControls},
 		{"Damage", s.testDamage},
+		{"Moved", s.testMoved},
+		{"NamesTaken", s.testNamesTaken},
 		{"Emptied", func(t *testing.T) { s.migrated(t).CheckEmptied(cmp.Or(s.Truncate, "TRUNCATE TABLE")) }},
 		{"LostID", func(t *testing.T) { s.migrated(t).CheckLostID() }},
 		{"ArchiveMissing", s.testArchiveMissing},
@@ -139,73 +141,6 @@ func (s Schema) testBeforeControls(t *testing.T) {
 	for _, version := range []int{sqlstore.Required, sqlstore.Controlled - 1} {
 		t.Run(strconv.Itoa(version), func(t *testing.T) { s.byHand(t, version).checkBeforeControls() })
 	}
-}
-
-// A Damage is a fault in an outbox or its session, and what the store says about it. In Problem
-// and Refusal, " ... " stands for any text.
-type Damage struct {
-	SQL     string   // the SQL that causes the fault
-	Options []string // options to add to the DSN, as pairs of name and value
-	Lanes   int      // if set, the store's number of lanes
-	Message bool     // a message is waiting
-	Problem string   // the only problem that Inspect must report, if any
-	Refusal string   // if set, Migrate must return this error and change nothing
-	Repair  bool     // Migrate must end the problem, and change no message
-}
-
-var damages = map[string]Damage{
-	"OtherLanes":          {Lanes: 5, Refusal: "has 4 lanes and lanes is set to 5: set it to 4"},
-	"NewerVersion":        {SQL: `UPDATE {meta} SET version = 99`, Refusal: "version 99"},
-	"NoInbox":             {SQL: `DROP TABLE {inbox}`, Problem: "{inbox} is missing", Refusal: "{inbox} missing"},
-	"NoProgress":          {SQL: `DROP TABLE {progress}`, Problem: "{progress} is missing", Refusal: "{progress} missing"},
-	"NoLanes":             {SQL: `DROP TABLE {lane}`, Problem: "{lane} is missing", Refusal: "{lane} missing"},
-	"NoMeta":              {SQL: `DROP TABLE {meta}`, Problem: "{meta} is missing", Refusal: "{meta} missing"},
-	"NoMetaInUse":         {SQL: `DROP TABLE {meta}`, Message: true, Problem: "{meta} is missing", Refusal: "{meta} missing"},
-	"NoMetaRow":           {SQL: `DELETE FROM {meta}`, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
-	"NoMetaRowInUse":      {SQL: `DELETE FROM {meta}`, Message: true, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
-	"NoMetaRowOtherLanes": {SQL: `DELETE FROM {meta}`, Message: true, Lanes: 5, Problem: "{meta} is empty", Refusal: "has 4 lanes"},
-	"NoLaneRow":           {SQL: `DELETE FROM {lane} WHERE lane = 2`, Problem: "1 of 4 lanes have no row ... outbox migrate", Repair: true},
-	"NoLaneRowInUse":      {SQL: `DELETE FROM {lane}`, Message: true, Problem: "4 of 4 lanes have no row ... outbox migrate", Repair: true},
-	"LaneBeyond":          {SQL: `INSERT INTO {lane} (lane) VALUES (4)`, Problem: "beyond the schema's 4 lanes"},
-}
-
-func (s Schema) testDamage(t *testing.T) {
-	each(t, damages, s.Damages, s.Skip, func(t *testing.T, d Damage) {
-		f := s.migrated(t)
-		if d.Message {
-			f.InsertRun(Key(0), 1)
-		}
-		if d.SQL != "" {
-			f.Exec(d.SQL)
-		}
-		f = f.withLanes(cmp.Or(d.Lanes, Lanes))
-		if d.Options != nil {
-			f.DB = f.Open(dsns.With(f.DSN, d.Options...))
-		}
-		if d.Refusal != "" {
-			before := s.Catalog(f)
-			applied, err := f.Store.Migrate(f.Context(), f.DB)
-			f.Says(err, strings.Split(d.Refusal, " ... ")...)
-			f.Is("versions applied", applied, "[]")
-			f.Is("objects after the refusal", s.Catalog(f), before)
-			f.Await("the migration's lock to be free", func() bool { return s.Unlocked == "" || f.Count(s.Unlocked) == 1 })
-			if strings.HasPrefix(err.Error(), f.Engine.Dialect.Name()) {
-				t.Errorf("the error %q starts with the engine's name, which the caller adds", err)
-			}
-		}
-		problems := f.Inspect().Problems
-		if want := min(len(d.Problem), 1); len(problems) != want {
-			t.Fatalf("Inspect found the problems %q, want %d problems", problems, want)
-		}
-		f.Says(problems, strings.Split(d.Problem, " ... ")...)
-		if d.Repair {
-			before := f.Messages()
-			f.Is("versions applied", f.Migrate(), "[]")
-			f.checkCurrent()
-			f.Is("messages after the repair", f.Messages(), before)
-			f.Is("has an identity", f.Inspect().Identity != "", true)
-		}
-	})
 }
 
 // testArchiveMissing checks that a missing archive is classified as Missing, and that messages

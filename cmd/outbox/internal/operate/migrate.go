@@ -13,7 +13,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlmove"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 )
 
@@ -99,7 +98,7 @@ func canPartition(e database.Engine, t database.Target) error {
 
 func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (scope.Reply, error) {
 	// Outbox.Migrate only warns if it lacks permission for an optional step. The command must fail instead.
-	applied, err := sqlmove.Migrate(ctx, o.Store(), o.DB())
+	applied, err := o.Store().Migrate(ctx, o.DB())
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)
 	}

@@ -97,7 +97,8 @@ CREATE FUNCTION sys.object_schema_name(bigint) RETURNS name LANGUAGE sql AS $$
     SELECT nspname FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid WHERE c.oid = $1 $$;
 CREATE FUNCTION sys.object_name(oid) RETURNS name LANGUAGE sql AS $$ SELECT relname FROM pg_class WHERE oid = $1 $$;
 CREATE FUNCTION sys.has_perms_by_name(text, text, text) RETURNS int LANGUAGE sql AS $$
-    SELECT coalesce(has_table_privilege(sys.object_id($1, 'U')::oid, $3)::int, 0) WHERE $2 = 'OBJECT' $$;
+    SELECT coalesce(CASE $2 WHEN 'OBJECT' THEN has_table_privilege(sys.object_id($1, 'U')::oid, $3)
+        WHEN 'SCHEMA' THEN (SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace WHERE '[' || replace(nspname, ']', ']]') || ']' = $1) END::int, 0) $$;
 
 -- need_index checks an INDEX hint. Index 1 is the primary key.
 CREATE PROCEDURE sys.need_index(regclass, text) LANGUAGE plpgsql AS $$

@@ -1,0 +1,55 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Row-level security can make a statement skip rows without an error.
+
+// A filteredTable has policies that may hide rows from the session's role. If hidden is set, they hide all.
+type filteredTable struct {
+	name   string
+	hidden bool
+}
+
+// filteredTables returns the tables on which policies filter one of the commands, given in the letters of pg_policy.
+func (s *store) filteredTables(ctx context.Context, on querier, tables, commands []string) ([]filteredTable, error) {
+	return query(ctx, on, func(t *filteredTable) []any { return []any{&t.name, &t.hidden} }, s.sql.rowSecurity, s.names(tables), commands)
+}
+
+func (t filteredTable) problem(role string) string {
+	return fmt.Sprintf("row-level security hides rows of %s from role %s (row_security_active), so messages can wait unseen: "+
+		"run ALTER TABLE %[1]s DISABLE ROW LEVEL SECURITY, or give the role BYPASSRLS, or a policy USING (true) and no restrictive one",
+		t.name, quote(role))
+}
+
+// hiddenRows describes the policies that explain why tables seem to lack rows, or returns "".
+func (s *store) hiddenRows(ctx context.Context, on querier, emptied []string) (string, error) {
+	tables, err := s.filteredTables(ctx, on, emptied, slices.Repeat([]string{"r"}, len(emptied)))
+	if len(tables) == 0 {
+		return "", err
+	}
+	session, err := s.session(ctx, on)
+	var problems []string
+	for _, t := range tables {
+		problems = append(problems, t.problem(session.role))
+	}
+	return strings.Join(problems, "; "), err
+}
+
+// rowSecurity reports the filtered tables. On those not listed here, a policy makes the insert fail.
+func (in *inspector) rowSecurity(ctx context.Context, on querier) error {
+	tables, err := in.store.filteredTables(ctx, on, []string{"{ready}", "{parked}", "{done}", "{lane}", "{meta}"}, []string{"rd", "rwd", "r", "rw", "r"})
+	for _, t := range tables {
+		if t.hidden {
+			in.Problemf("%s", t.problem(in.session.role))
+		} else {
+			in.Warnf("row-level security filters %s by an expression, and the outbox cannot process rows it hides: "+
+				"make sure that the policies admit role %s to every row", t.name, quote(in.session.role))
+		}
+	}
+	return err
+}
