@@ -28,7 +28,6 @@ const (
 var routineParts = strings.NewReplacer(
 	"{not text}", "is not UTF-8 without NUL: connect with the character set utf8mb4, or pass CONVERT(value USING utf8mb4)",
 	"{uuid}", `'^[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}\\z'`,
-	"{rounded}", `^-?[0-9]([.][0-9]+[eE][+]?|[eE][+])[0-9]+$`,
 	"{headers}", strings.ReplaceAll(headersPattern, `\`, `\\`),
 	"{columns}", "lane, id, topic, {key}, key_hash, type, content_type, payload, headers, revision",
 	"{values}", `hash % {lanes}, raw_id, topic, {key}, IF({key} IS NULL, NULL, CAST(hash AS SIGNED)), type,
@@ -87,7 +86,7 @@ func (s *store) Routines() optional.Routines {
 			return s.listRoutines(ctx, tx, sqlroutine.Names(routines))
 		},
 		Read:  readCommitted,
-		Alter: s.alterRoutines, Replace: s.replaceRoutine, Caller: s.findTrigger,
+		Alter: s.alterRoutines, Replace: s.replaceRoutine, Callers: s.findCallers,
 		Remedy: routineRemedy, Blind: func(err error) bool { return hasNumber(err, 1044) }, // ER_DBACCESS_DENIED_ERROR
 		Enqueue: s.callEnqueue,
 		Cancel: func(ctx context.Context, tx *sql.Tx, id string) (inTime bool, err error) {

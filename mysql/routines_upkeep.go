@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,28 +31,40 @@ WHERE db = IF(@@lower_case_table_names = 0, ?, LOWER(?)) AND routine_name = ? AN
 var errGrantsLost = errors.New("this user cannot create the routines again with their grants, so the old routines stay")
 
 // replaceRoutine implements [optional.Routines.Replace]. MySQL can only drop a procedure and create it again, so
-// its grants are copied. If the user may not copy them, a routine that still works stays as it is.
-func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r optional.Routine, old optional.FoundRoutine) ([]string, error) {
+// its grants are copied. If the user may not copy them, the old routine stays, unless it has another number of lanes.
+func (s *store) replaceRoutine(ctx context.Context, tx *sql.Tx, r optional.Routine, old optional.FoundRoutine) ([]string, bool, error) {
 	var st standing
 	if err := s.readSession(ctx, tx, &st); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if strings.Contains(st.server, "MariaDB") {
-		return []string{strings.Replace(r.Create[0], "CREATE ", "CREATE OR REPLACE ", 1)}, nil
+		return []string{strings.Replace(r.Create[0], "CREATE ", "CREATE OR REPLACE ", 1)}, true, nil
 	}
+	replace := append([]string{old.Drop}, r.Create...)
 	grants, err := sqlstore.Query(ctx, tx, func(g *grant) []any { return []any{&g.user, &g.host, &g.rights} }, routineGrantsSQL, st.schema, st.schema, r.Name)
 	if err == nil {
 		err = s.rehearse(ctx, tx, grants)
 	}
-	switch denied := isDenied(err) || hasNumber(err, 1044, 1370); { // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
-	case denied && sqlroutine.Fits(old, s.tables.Lanes):
-		return nil, fmt.Errorf("%w (%w)", errGrantsLost, err)
-	case denied:
-		grants = nil
-	case err != nil:
-		return nil, err
+	switch {
+	case !isDenied(err) && !hasNumber(err, 1044, 1370): // ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR
+		return append(replace, grantAll(grants, strings.TrimPrefix(old.Drop, "DROP PROCEDURE "))...), true, err
+	case sqlroutine.Fits(old, s.tables.Lanes):
+	case s.rehearse(ctx, tx, nil) == nil:
+		return replace, false, nil
+	case s.checksLanes(ctx, tx):
+	case strings.HasPrefix(r.Name, s.tables.Prefix+"_enqueue"):
+		// Failing calls are better than a key in two lanes. Drop the routine now, because the first creation will fail.
+		return r.Create, false, sqlstore.Exec(ctx, tx, old.Drop)
+	default:
+		err = fmt.Errorf("except those that enqueue, which had another number of lanes: %w", err)
 	}
-	return slices.Concat([]string{old.Drop}, r.Create, grantAll(grants, strings.TrimPrefix(old.Drop, "DROP PROCEDURE "))), nil
+	return nil, false, fmt.Errorf("%w (%w)", errGrantsLost, err)
+}
+
+// checksLanes reports whether the tables are known to refuse a message in the wrong lane. The routines do not check that.
+func (s *store) checksLanes(ctx context.Context, tx *sql.Tx) bool {
+	create, err := s.definition(ctx, tx)
+	return err == nil && laneCheck.MatchString(create)
 }
 
 // rehearse proves on a procedure of its own that the user may create one and make the grants. A grant on the
@@ -87,28 +100,35 @@ func grantAll(grants []grant, procedure string) (statements []string) {
 // procedureCall matches a call, with the schema if it names one.
 var procedureCall = regexp.MustCompile(strings.ReplaceAll(`(?i)\bCALL\s*(?:NAME\s*[.]\s*)?NAME`, "NAME", "(`(?:[^`]|``)+`|[^\\s`.(]+)"))
 
-// findTrigger implements [optional.Routines.Caller]. Like [store.foreignKeys], it searches the outbox's database and the
+// findCallers implements [optional.Routines.Callers]. Like [store.foreignKeys], it searches the outbox's database and the
 // session's. The server shows only the triggers of tables that the user has the TRIGGER privilege on.
-func (s *store) findTrigger(ctx context.Context, tx *sql.Tx, name string) (string, error) {
+func (s *store) findCallers(ctx context.Context, tx *sql.Tx, names []string) (callers []optional.Caller, err error) {
 	var st standing
 	if err := s.readSession(ctx, tx, &st); err != nil {
-		return "", err
+		return nil, err
 	}
 	is := func(written, name string) bool {
 		return strings.EqualFold(written, name) || strings.EqualFold(written, quote(name))
 	}
+	triggerOf := make(map[string]string)
 	for _, schema := range slices.Compact([]string{st.schema, st.current}) {
 		triggers, err := sqlstore.Query(ctx, tx, func(t *[2]string) []any { return []any{&t[0], &t[1]} }, triggersSQL, schema)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, t := range triggers {
 			for _, call := range procedureCall.FindAllStringSubmatch(t[1], -1) {
-				if is(call[2], name) && (is(call[1], st.schema) || call[1] == "" && schema == st.schema) {
-					return quote(schema) + "." + quote(t[0]), nil
+				i := slices.IndexFunc(names, func(name string) bool { return is(call[2], name) })
+				if i >= 0 && (is(call[1], st.schema) || call[1] == "" && schema == st.schema) {
+					triggerOf[names[i]] = quote(schema) + "." + quote(t[0])
 				}
 			}
 		}
 	}
-	return "", nil
+	for _, name := range slices.Sorted(maps.Keys(triggerOf)) {
+		// Only a call tells a missing routine from a hidden one. Without its arguments, the routine cannot run.
+		err := sqlstore.Exec(ctx, tx, "CALL "+quote(st.schema)+"."+quote(name)+"()")
+		callers = append(callers, optional.Caller{Trigger: triggerOf[name], Routine: name, Fails: hasNumber(err, 1305)}) // ER_SP_DOES_NOT_EXIST
+	}
+	return callers, nil
 }

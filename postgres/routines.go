@@ -22,7 +22,6 @@ var routineParts = strings.NewReplacer(
 	"{options}", `id uuid = NULL, headers jsonb = NULL, content_type text = NULL, delay interval = NULL,
     revision bigint = NULL, revisions boolean = NULL, max_payload integer = NULL`,
 	"{types}", "uuid, jsonb, text, interval, bigint, boolean, integer",
-	"{rounded}", `'^-?[0-9]([.][0-9]+[eE][+]?|[eE][+])[0-9]+$'`,
 	"{passed}", "id, headers, content_type, delay, revision, revisions, max_payload",
 	"{columns}", "lane, id, topic, key, key_hash, type, content_type, payload, headers, revision",
 	"{values}", `(hash % {lanes} + {lanes} + CASE WHEN hash < 0 THEN {wrap} ELSE 0 END) % {lanes}, id, topic, key, CASE WHEN key IS NOT NULL THEN hash END,
@@ -84,11 +83,11 @@ func (s *store) Routines() optional.Routines {
 			return err
 		},
 		Alter: s.alterRoutines, Remedy: routineRemedy,
-		Replace: func(_ context.Context, _ *sql.Tx, r optional.Routine, _ optional.FoundRoutine) (statements []string, _ error) {
+		Replace: func(_ context.Context, _ *sql.Tx, r optional.Routine, _ optional.FoundRoutine) (statements []string, _ bool, _ error) {
 			for _, create := range r.Create {
 				statements = append(statements, strings.Replace(create, "CREATE FUNCTION ", "CREATE OR REPLACE FUNCTION ", 1))
 			}
-			return statements, nil
+			return statements, true, nil
 		},
 		Enqueue: s.callEnqueue,
 		Cancel: func(ctx context.Context, tx *sql.Tx, id string) (inTime bool, err error) {

@@ -88,6 +88,21 @@ func TestMigrateRestoresEmptiedTables(t *testing.T) {
 	})
 }
 
+// Migrate refuses a schema that lacks a table, so no command may advise it.
+func TestMissingTableIsReported(t *testing.T) {
+	everyDatabase(t, func(t *testing.T, _ string, s *cmdtest.Shell, _ *sql.DB) {
+		s.OK("", "migrate")
+		for _, suffix := range []string{"control", "receiver", "relay", "audit", "inbox", "done", "lane", "parked"} {
+			execSQL(s, "DROP TABLE outbox_"+suffix)
+			for _, command := range []string{"status", "health"} {
+				if out := s.Run(nil, command).String(); !strings.Contains(out, "restore it from a backup") || strings.Contains(out, "outbox migrate") {
+					t.Errorf("without outbox_%s, %s should advise a restore and not migrate:\n%s", suffix, command, out)
+				}
+			}
+		}
+	})
+}
+
 func TestForeignKeyIsReported(t *testing.T) {
 	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, _ *sql.DB) {
 		column := "binary(16)"

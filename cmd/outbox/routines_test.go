@@ -40,6 +40,27 @@ func TestRoutinesAreReported(t *testing.T) {
 	})
 }
 
+func TestRoutinesAreReplaced(t *testing.T) {
+	everyDatabase(t, func(t *testing.T, engine string, s *cmdtest.Shell, _ *sql.DB) {
+		if engine != "MySQL and MariaDB" {
+			return
+		}
+		s.OK("", "migrate")
+		execSQL(s, "ALTER PROCEDURE outbox_cancel COMMENT 'outbox routine, version 1'")
+		if out := s.Says(cli.ExitOK, "migrate", "replaced the routines outbox_cancel"); strings.Contains(out, "created") || strings.Contains(out, "--grants") {
+			t.Errorf("migrate only replaced a routine, which keeps its grants, but says:\n%s", out)
+		}
+
+		// A dump without routines keeps the triggers that call them.
+		execSQL(s, "CREATE TABLE orders (id int)", "DROP PROCEDURE outbox_enqueue",
+			"CREATE TRIGGER placed AFTER INSERT ON orders FOR EACH ROW CALL outbox_enqueue('t', NEW.id, 't', '', NULL, @id)")
+		s.Says(cli.ExitOK, "status", "`placed` calls the routine")
+		s.Says(cli.ExitFinding, "health", "unhealthy", "`placed` calls the routine", "outbox migrate")
+		s.Says(cli.ExitOK, "migrate", "created the routines outbox_enqueue", "--grants")
+		s.OK("", "health")
+	})
+}
+
 func TestSchemaRoutines(t *testing.T) {
 	s := cmdtest.With(t, nil)
 	for _, c := range []struct{ tool, has, lacks string }{

@@ -28,12 +28,12 @@ type Routines struct {
 	List func(ctx context.Context, tx *sql.Tx) ([]FoundRoutine, error)
 	// Read runs a transaction that only lists. Alter runs one that also creates and drops, under the migration lock.
 	Read, Alter Reader
-	// Replace returns the statements that replace a routine and keep its grants. If it is nil, those that create the
-	// routine do so. No overload is dropped, because programs may call any that was released.
-	Replace func(ctx context.Context, tx *sql.Tx, r Routine, old FoundRoutine) ([]string, error)
-	// Caller, if set, returns the quoted name of a trigger that calls a routine, or "". It is for engines whose
-	// dumps can keep the trigger and leave out the routine.
-	Caller func(ctx context.Context, tx *sql.Tx, name string) (string, error)
+	// Replace returns the statements that replace a routine, and reports whether they keep its grants. If it is nil, those
+	// that create the routine do both. No overload is dropped, because programs may call any that was released.
+	Replace func(ctx context.Context, tx *sql.Tx, r Routine, old FoundRoutine) (statements []string, keepsGrants bool, err error)
+	// Callers, if set, returns a trigger for each of the routines that one calls. They are routines that List did not
+	// find. It is for engines whose dumps can keep a trigger and leave out the routine.
+	Callers func(ctx context.Context, tx *sql.Tx, names []string) ([]Caller, error)
 	// Remedy returns the remedy for an error of Alter, or "".
 	Remedy func(err error) string
 	// Blind, if set, reports whether an error of Alter comes from a user that can see only the routines that it may call.
@@ -64,4 +64,12 @@ type FoundRoutine struct {
 	Broken bool
 	// Drop is the statement that drops it.
 	Drop string
+}
+
+// A Caller is a trigger that calls a routine.
+type Caller struct {
+	// Trigger is quoted. Routine equals the name of a [Routine].
+	Trigger, Routine string
+	// Fails reports whether the routine is known to be missing. Otherwise the user may be unable to see it.
+	Fails bool
 }

@@ -70,7 +70,7 @@ func TestRoutinesKeepUnknownGrants(t *testing.T) {
 				f.Exec(fmt.Sprintf(statement, user))
 			}
 			if created, warning := sqlroutine.Install(t.Context(), f.Store, f.Open(dsn)); i == len(changes)-1 {
-				f.Is("routines replaced, and the warning", []any{len(created), warning}, "[4 ]")
+				f.Is("routines replaced, and the warning", []any{len(created.Replaced), warning}, "[4 ]")
 			} else {
 				f.Says(warning, "the old routines stay", "mysql.procs_priv")
 			}
@@ -80,18 +80,59 @@ func TestRoutinesKeepUnknownGrants(t *testing.T) {
 	})
 }
 
+// TestRoutinesOfOtherLanes migrates as a user that may drop the routines, but not keep their grants. No call may
+// put a message into the wrong lane, and no routine may be dropped without need.
+func TestRoutinesOfOtherLanes(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		if f.isMariaDB() {
+			t.Skip("MariaDB replaces a routine in one statement")
+		}
+		user, dsn := f.newUser("")
+		f.Exec("GRANT ALL ON {schema}.* TO " + user)
+		other := f.Fixture
+		other.DB, other.Tables.Lanes = f.Open(dsn), 64
+		other.Bind()
+		routinetest.Install(&other)
+		f.Exec("REVOKE CREATE ROUTINE ON {schema}.* FROM " + user)
+		install := func(left string) (sqlroutine.Installed, string) {
+			t.Helper()
+			done, warning := sqlroutine.Install(t.Context(), f.Store, f.Open(dsn))
+			f.Is("routines", f.Count(`SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = ?`, f.Tables.Schema), left)
+			return done, warning
+		}
+		_, warning := install("4")
+		f.Says(warning, "the old routines stay")
+		f.Says(routinetest.Call(&f.Fixture, "42"), "lane_fits")
+
+		f.Exec(`ALTER TABLE {ready} DROP CHECK {name:lane_fits}`) // as before MySQL 8.0.16
+		_, warning = install("2")
+		f.Says(warning, "except those that enqueue", "CREATE ROUTINE")
+
+		f.Exec("GRANT CREATE ROUTINE ON {schema}.* TO " + user)
+		done, warning := install("4")
+		f.Is("routines without grants, and the warning", []any{len(done.Created), warning}, "[4 ]")
+		f.OK(routinetest.Call(&f.Fixture, "42"))
+		f.Is("lane", f.Count(`SELECT lane FROM {ready}`), dialect.LaneOfKey(dialect.KeyHash("42"), lanes))
+	})
+}
+
 // TestTriggerWithoutRoutine has the state after a dump without --routines.
 func TestTriggerWithoutRoutine(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		f.Exec(`CREATE TABLE {schema}.orders (id INT)`)
+		user, dsn := f.newUser("")
+		f.Exec("GRANT TRIGGER ON {schema}.* TO " + user)
 		for callee, warns := range map[string]bool{
 			"outbox_enqueue": true, "`outbox_enqueue` ": true, "{schema} . OUTBOX_ENQUEUE_BYTES": true,
 			"other.outbox_enqueue": false, "outbox_enqueue2": false, "my_outbox_enqueue": false,
 		} {
 			f.Exec(`CREATE TRIGGER {schema}.placed AFTER INSERT ON {schema}.orders FOR EACH ROW call ` + callee + `('t', NEW.id, 't', '', NULL, @id)`)
-			if warnings := sqlroutine.Warnings(t.Context(), f.Store, f.DB); warns {
-				f.Says(warnings, "`placed` calls the routine", "outbox migrate")
+			if warns {
+				f.Says(sqlroutine.Inspect(t.Context(), f.Store, f.DB).Problems, "`placed` calls the routine", "outbox migrate")
 				routinetest.Install(&f.Fixture)
+				blind := sqlroutine.Inspect(t.Context(), f.Store, f.Open(dsn))
+				f.Says(blind.Warnings, "`placed` calls the routine", "cannot find")
+				f.Is("problems of a user who cannot see the routine", blind.Problems, "[]")
 			}
 			f.Is("warnings with a call of "+callee, sqlroutine.Warnings(t.Context(), f.Store, f.DB), "[]")
 			f.OK(sqlroutine.Drop(t.Context(), f.Store, f.DB))

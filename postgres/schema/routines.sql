@@ -23,7 +23,7 @@ BEGIN
         problem := format('topic has %s bytes, the limit is 255', octet_length(topic));
     ELSIF octet_length(key) > 512 THEN
         problem := format('key has %s bytes, the limit is 512', octet_length(key));
-    ELSIF key LIKE '[object %' OR (key LIKE '%.%' OR key LIKE '%+%') AND key ~ {rounded} THEN
+    ELSIF key LIKE '[object %' OR (key LIKE '%.%' OR key LIKE '%+%') AND key ~ '{rounded}' THEN
         problem := '{mangled key}';
     ELSIF octet_length(type) > 255 THEN
         problem := format('type has %s bytes, the limit is 255', octet_length(type));
@@ -208,7 +208,7 @@ BEGIN
         problem := format('message_id has %s bytes, the limit is 255: use its hash', octet_length(message_id));
     ELSIF message_id ~ '^((urn:uuid:|[{])?0{8}(-?0{4}){3}-?0{12}[}]?|A{22}(==)?)$' THEN
         problem := 'message_id is the zero UUID, so different messages would count as duplicates: pass the id that the message came with';
-    ELSIF message_id IN ({no ids}) OR message_id LIKE '[object %' OR message_id ~ {rounded} THEN
+    ELSIF message_id IN ({no ids}) OR message_id LIKE '[object %' OR message_id ~ '{rounded}' THEN
         problem := '{mangled id}';
     END IF;
     IF problem IS NOT NULL THEN

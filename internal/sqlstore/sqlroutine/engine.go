@@ -41,6 +41,7 @@ func Fits(f optional.FoundRoutine, lanes int) bool {
 // same text: an object into "[object Object]", a long number into 1.79e18, and a missing field into one of {no ids}.
 var sharedParts = strings.NewReplacer(
 	"{no ids}", "'undefined', 'null', 'None', 'NaN', 'Array', 'System.Byte[]'",
+	"{rounded}", `^-?[0-9]([.][0-9]+[eE][+]?|[eE][+])[0-9]+$`,
 	"{mangled id}", "message_id looks like an object, a rounded number or a missing value: pass the id itself, as text",
 	"{mangled key}", "key looks like an object or a rounded number: pass the key itself, as text",
 )

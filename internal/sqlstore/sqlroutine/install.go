@@ -12,12 +12,20 @@ import (
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Install creates the store's routines that are missing or out of date, and returns their names. It writes nothing
-// if all are current. The outbox works without them, so a failure is only a warning, which ends with its remedy.
-func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created []string, warning string) {
+// Installed names the routines that [Install] has written. Only the replaced ones have grants.
+type Installed struct{ Created, Replaced []string }
+
+// All returns the names in alphabetical order.
+func (i Installed) All() []string {
+	return slices.Sorted(slices.Values(slices.Concat(i.Created, i.Replaced)))
+}
+
+// Install creates the store's routines that are missing or out of date. It writes nothing if all are current. The
+// outbox works without them, so a failure is only a warning, which ends with its remedy.
+func Install(ctx context.Context, store dialect.Store, db dialect.DB) (done Installed, warning string) {
 	e, ok := Of(store)
 	if !ok {
-		return nil, ""
+		return Installed{}, ""
 	}
 	var found []optional.FoundRoutine
 	var outdated []optional.Routine
@@ -33,76 +41,45 @@ func Install(ctx context.Context, store dialect.Store, db dialect.DB) (created [
 			if err := plan(tx); err != nil { // another process may have been faster
 				return err
 			}
-			return create(ctx, tx, e, outdated, found)
+			return done.write(ctx, tx, e, outdated, found)
 		})
 	}
-	created = Names(outdated)
 	switch {
 	case err == nil:
-		return created, ""
-	case e.Blind != nil && e.Blind(err) && len(found) > 0 && !slices.Contains(created, found[0].Name):
-		return nil, "" // a service's role sees only its own routines, and they are current
+		return done, ""
+	case e.Blind != nil && e.Blind(err) && len(found) > 0 && !slices.Contains(Names(outdated), found[0].Name):
+		return Installed{}, "" // a service's role sees only its own routines, and they are current
 	}
 	warning = "the routines for producers in other languages were not created or updated; programs in Go do not need them: " + err.Error()
 	if remedy := e.Remedy(err); remedy != "" {
 		warning += ": " + remedy
 	}
-	return nil, warning
+	return Installed{}, warning
 }
 
-// create creates or replaces routines. It begins only when it has all statements.
-func create(ctx context.Context, tx *sql.Tx, e optional.Routines, routines []optional.Routine, found []optional.FoundRoutine) error {
+// write creates or replaces routines. It begins only when it has all statements.
+func (i *Installed) write(ctx context.Context, tx *sql.Tx, e optional.Routines, routines []optional.Routine, found []optional.FoundRoutine) (err error) {
+	*i = Installed{} // Alter may try again
 	var statements []string
 	for _, r := range routines {
-		if i := find(found, r.Name); i >= 0 && e.Replace != nil {
-			var err error
-			if r.Create, err = e.Replace(ctx, tx, r, found[i]); err != nil {
+		old := find(found, r.Name)
+		keepsGrants := old >= 0
+		if old >= 0 && e.Replace != nil {
+			if r.Create, keepsGrants, err = e.Replace(ctx, tx, r, found[old]); err != nil {
 				return err
 			}
 		}
-		statements = append(statements, r.Create...)
+		if statements = append(statements, r.Create...); keepsGrants {
+			i.Replaced = append(i.Replaced, r.Name)
+		} else {
+			i.Created = append(i.Created, r.Name)
+		}
 	}
 	return execAll(ctx, tx, statements)
 }
 
 func find(found []optional.FoundRoutine, name string) int {
 	return slices.IndexFunc(found, func(f optional.FoundRoutine) bool { return f.Name == name })
-}
-
-// Warnings returns a warning if a routine does not fit the outbox, or is missing although a trigger calls it. Other
-// missing routines get none, because they are optional and the user may be unable to see them.
-func Warnings(ctx context.Context, store dialect.Store, db dialect.DB) (warnings []string) {
-	e, ok := Of(store)
-	if !ok {
-		return nil
-	}
-	const remedy = ": run `outbox migrate` or call Migrate"
-	_ = e.Read(ctx, db, func(tx *sql.Tx) error { // only Install reports errors
-		found, err := e.List(ctx, tx)
-		if err != nil {
-			return err
-		}
-		outdated, _ := outdatedOf(e, found)
-		warnings = nil
-		if i := slices.IndexFunc(outdated, func(r optional.Routine) bool { return find(found, r.Name) >= 0 }); i >= 0 {
-			warnings = []string{fmt.Sprintf("the routine %q is out of date, or was made for another schema or number of lanes", outdated[i].Name) + remedy}
-		}
-		for _, r := range outdated {
-			if e.Caller == nil || find(found, r.Name) >= 0 {
-				continue
-			}
-			trigger, err := e.Caller(ctx, tx, r.Name)
-			if err != nil {
-				return err
-			}
-			if trigger != "" {
-				warnings = append(warnings, fmt.Sprintf("trigger %s calls the routine %q, which this user cannot find; "+
-					"if it is missing, every write that fires the trigger fails", trigger, r.Name)+remedy)
-			}
-		}
-		return nil
-	})
-	return warnings
 }
 
 // outdatedOf returns the routines to create or replace.

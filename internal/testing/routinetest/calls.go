@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"github.com/outbox-suite/outbox"
@@ -20,7 +19,7 @@ func Install(f *storetest.Fixture) []string {
 	f.Helper()
 	created, warning := sqlroutine.Install(f.Context(), f.Store, f.DB)
 	f.Is("warning", warning, "")
-	return slices.Sorted(slices.Values(created))
+	return created.All()
 }
 
 // Call enqueues a message with the routine, and commits.

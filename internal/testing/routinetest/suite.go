@@ -112,7 +112,7 @@ func atOnce(f *storetest.Fixture) {
 func overtaken(f *storetest.Fixture) {
 	store := paused{f.Store, func() { f.Is("created by the faster", Install(f), allRoutines) }}
 	created, warning := sqlroutine.Install(f.Context(), store, f.DB)
-	f.Is("created and warning", fmt.Sprint(created, warning), "[]")
+	f.Is("created and warning", fmt.Sprint(created.All(), warning), "[]")
 }
 
 func missing(f *storetest.Fixture) {
@@ -158,7 +158,8 @@ func (s Suite) upgrade(f *storetest.Fixture) {
 	Outdate(f)
 	producer, consumer := f.Role(s.As, conformance.Producer), f.Role(s.As, conformance.Consumer)
 	f.Says(sqlroutine.Warnings(f.Context(), f.Store, f.DB), "out of date")
-	f.Is("replaced", Install(f), allRoutines)
+	done, warning := sqlroutine.Install(f.Context(), f.Store, f.DB)
+	f.Is("written, created without grants, warning", []any{done.All(), done.Created, warning}, []any{allRoutines, "[]", ""})
 	f.Is("replaced again", Install(f), "[]")
 	f.OK(Call(producer, "k"))
 	f.OK(record(consumer))

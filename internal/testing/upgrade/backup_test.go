@@ -272,7 +272,7 @@ func (s *site) hasRoutines(want bool) {
 		s.t.Fatalf("the copy has routines: %t, want %t", got, want)
 	}
 	if want {
-		if created, warning := sqlroutine.Install(s.t.Context(), s.Store(), s.DB()); len(created) > 0 || warning != "" {
+		if created, warning := sqlroutine.Install(s.t.Context(), s.Store(), s.DB()); len(created.All()) > 0 || warning != "" {
 			s.t.Errorf("Install created %q with the warning %q, want nothing to do", created, warning)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/shell"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -40,6 +41,8 @@ For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
 consumer has had a source, and no receiver runs and works now. A killed receiver
 counts as running for 30 seconds. A loss that a receiver has reported is a finding
 until you discard its notice.
+
+It also exits with 3 if a trigger calls one of the outbox's routines, and that is missing.
 
 It exits with 1 if it cannot read the tables or finds a problem that status would
 report. Run it as the relay's user: row security differs between users.
@@ -151,7 +154,7 @@ func health(ctx context.Context, o *database.Opened, limits healthLimits) (scope
 		return scope.Reply{}, err
 	}
 	problems := o.Problems(o.Found)
-	findings := append([]string{}, problems...)
+	findings := append(append([]string{}, problems...), sqlroutine.Inspect(ctx, o.Store(), o.DB()).Problems...)
 	consumer, unread := statusreport.ReadConsumer(ctx, o.Outbox)
 	controls, err := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	s.Stats, s.waits = controls.Unexplained(s.Stats, s.waits)

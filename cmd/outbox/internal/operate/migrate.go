@@ -46,7 +46,7 @@ Example:
 		s.ChangeFlags(fs)
 		partition := partitionFlag(fs)
 		renew := fs.Bool("new-identity", false, "give the outbox a new id, to tell a copy from its original")
-		asJSON := fs.Bool("json", false, "print a JSON object: schema, prefix, applied, version, lanes, repaired, warnings, routines if it created any, and with --partition-done partitioned")
+		asJSON := fs.Bool("json", false, "print a JSON object: schema, prefix, applied, version, lanes, repaired, warnings, routines if it created or replaced any, and with --partition-done partitioned")
 		return func(ctx context.Context, p *cli.Process) error {
 			j := scope.Job{Needs: scope.NeedsNothing, Changes: true, Long: true, AsJSON: *asJSON}
 			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
@@ -102,7 +102,8 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	if err != nil {
 		return scope.Reply{}, o.Failed("migrate", err)
 	}
-	routines, refusal := sqlroutine.Install(ctx, o.Store(), o.DB())
+	installed, refusal := sqlroutine.Install(ctx, o.Store(), o.DB())
+	routines := installed.All()
 	if renew {
 		if err := o.NewIdentity(ctx); err != nil {
 			return scope.Reply{}, err
@@ -158,8 +159,14 @@ func migrate(ctx context.Context, o *database.Opened, partition, renew bool) (sc
 	var b strings.Builder
 	fmt.Fprintf(&b, "schema version %d, %d lanes: %s\n", version, lanes, what)
 	fmt.Fprintf(&b, "the tables are in %s, with prefix %s\n", cli.Printable(now.Schema), cli.Printable(o.Tables().Prefix))
-	if len(routines) > 0 {
-		fmt.Fprintf(&b, "created the routines %s\n", cli.Printable(strings.Join(slices.Sorted(slices.Values(routines)), ", ")))
+	list := func(names []string) string {
+		return cli.Printable(strings.Join(slices.Sorted(slices.Values(names)), ", "))
+	}
+	if len(installed.Replaced) > 0 {
+		fmt.Fprintf(&b, "replaced the routines %s, and kept their grants\n", list(installed.Replaced))
+	}
+	if len(installed.Created) > 0 {
+		fmt.Fprintf(&b, "created the routines %s\n", list(installed.Created))
 		if len(applied) < len(o.Schema()) {
 			b.WriteString(shell.Address("if you use the roles, apply the output of `outbox schema --grants` again\n", shell.Selector(o.Tables())))
 		}

@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -138,7 +139,7 @@ type runningRelay struct {
 func (r *statusReport) addRelays(ctx context.Context, o *database.Opened) [][]string {
 	list, err := o.Relays(ctx)
 	if err != nil {
-		r.RelaysError = err.Error()
+		r.RelaysError = unknown(o, err)
 		return [][]string{{"relays", "unknown: " + r.RelaysError}}
 	}
 	r.Relays = []runningRelay{}
@@ -191,17 +192,30 @@ type counted struct {
 	limit int64
 }
 
-// count counts messages. If that fails, it prefers the error of Check, which names a remedy.
+// count counts messages.
 func count(ctx context.Context, o *database.Opened) (counted, error) {
 	s, limit, err := new(batchsize.Size).Stats(ctx, o.Store(), o.DB(), outbox.DefaultCount)
 	if err != nil {
-		return counted{}, cmp.Or(o.Check(ctx), o.Failed("stats", err))
+		return counted{}, explain(ctx, o, o.Failed("stats", err))
 	}
 	waits, err := o.Waits(ctx)
-	if err != nil {
-		err = cmp.Or(o.Check(ctx), err)
+	return counted{s, waits, limit}, explain(ctx, o, err)
+}
+
+// explain replaces the error of a read with that of Check, if it has one. Only Check knows the remedy.
+func explain(ctx context.Context, o *database.Opened, err error) error {
+	if err == nil {
+		return nil
 	}
-	return counted{s, waits, limit}, err
+	return cmp.Or(o.Check(ctx), err)
+}
+
+// unknown says why a part of the report cannot be read. If a table is missing, a problem names the remedy.
+func unknown(o *database.Opened, err error) string {
+	if errors.Is(err, outbox.ErrNotReady) && len(o.Found.Problems) > 0 {
+		return "a table is missing; see the problems"
+	}
+	return err.Error()
 }
 
 // text formats the count n, and marks it if counting stopped at the limit.
@@ -219,15 +233,15 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 	}
 	recent, err := o.Recent(ctx)
 	if err != nil {
-		return scope.Reply{}, err
+		return scope.Reply{}, explain(ctx, o, err)
 	}
 	holders, err := owners(ctx, o)
 	if err != nil {
-		return scope.Reply{}, err
+		return scope.Reply{}, explain(ctx, o, err)
 	}
 	consumer, err := statusreport.ReadConsumer(ctx, o.Outbox)
 	if err != nil {
-		consumer.Unknown = err.Error()
+		consumer.Unknown = unknown(o, err)
 	}
 	controls, unread := statusreport.ReadControls(ctx, o.Outbox, s.Stats, s.waits)
 	_, waits := controls.Unexplained(s.Stats, s.waits)
@@ -285,7 +299,7 @@ func status(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Repl
 		rows = append(rows, []string{label, controlText(one)})
 	}
 	if unread != nil {
-		r.ControlsError = unread.Error()
+		r.ControlsError = unknown(o, unread)
 		rows = append(rows, []string{"controls", "unknown: " + r.ControlsError})
 	}
 	for _, problem := range r.Problems {
