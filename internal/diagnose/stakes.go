@@ -17,11 +17,11 @@ func (f *Facts) PlanIn(ctx context.Context, tx *sql.Tx, moved func(context.Conte
 	}
 	if f.lostRow() && f.CheckedLanes == 0 {
 		for _, table := range []string{"{ready}", "{parked}"} {
-			var lane sql.Null[int]
-			if _, err := sqlstore.QueryRow(ctx, tx, []any{&lane}, "SELECT MIN(lane) FROM "+f.Name(table)); err != nil {
+			lanes, err := sqlstore.Query(ctx, tx, sqlstore.One[sql.Null[int]], "SELECT MIN(lane) FROM "+f.Name(table))
+			if err != nil {
 				return Work{}, err
 			}
-			f.InUse = f.InUse || lane.Valid
+			f.InUse = f.InUse || lanes[0].Valid
 		}
 	}
 	switch {

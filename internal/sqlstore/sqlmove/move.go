@@ -45,11 +45,11 @@ func (m *Move) State(ctx context.Context) ([]byte, error) {
 // HasState reports whether a move has stored its state in the table with that quoted name. The function absent
 // recognizes the error for a table that does not exist or is not ours.
 func HasState(ctx context.Context, tx *sql.Tx, table string, absent func(error) bool) (bool, error) {
-	found, err := sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT one FROM "+table+" WHERE state IS NOT NULL")
+	rows, err := sqlstore.Query(ctx, tx, sqlstore.One[int], "SELECT one FROM "+table+" WHERE state IS NOT NULL")
 	if err != nil && absent(err) {
 		return false, nil
 	}
-	return found, err
+	return len(rows) > 0, err
 }
 
 // Claim implements [dialect.Move]. Its update waits until any write by the previous mover has ended.

@@ -24,6 +24,9 @@ type Damage struct {
 	Applies []int    // the versions that the repair applies
 }
 
+// noLaneCheck loses both records of the number of lanes.
+const noLaneCheck = `DELETE FROM {meta}; ALTER TABLE {ready} DROP CONSTRAINT {name:lane_fits}`
+
 var damages = map[string]Damage{
 	"OtherLanes":          {Lanes: 5, Refusal: "has 4 lanes and lanes is set to 5: set it to 4"},
 	"NewerVersion":        {SQL: `UPDATE {meta} SET version = 99`, Refusal: "version 99"},
@@ -37,6 +40,8 @@ var damages = map[string]Damage{
 	"NoMetaRow":           {SQL: `DELETE FROM {meta}`, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
 	"NoMetaRowInUse":      {SQL: `DELETE FROM {meta}`, Message: true, Problem: "{meta} is empty: run `outbox migrate`", Repair: true},
 	"NoMetaRowOtherLanes": {SQL: `DELETE FROM {meta}`, Message: true, Lanes: 5, Problem: "{meta} is empty", Refusal: "has 4 lanes"},
+	"NoLaneCheck":         {SQL: noLaneCheck, Problem: "{meta} is empty", Repair: true},
+	"NoLaneCheckInUse":    {SQL: noLaneCheck, Message: true, Problem: "{meta} is empty", Refusal: "messages wait ... INSERT INTO {meta}"},
 	"NoLaneRow":           {SQL: `DELETE FROM {lane} WHERE lane = 2`, Problem: "1 of 4 lanes have no row ... outbox migrate", Repair: true},
 	"NoLaneRowInUse":      {SQL: `DELETE FROM {lane}`, Message: true, Problem: "4 of 4 lanes have no row ... outbox migrate", Repair: true},
 	"LaneBeyond":          {SQL: `INSERT INTO {lane} (lane) VALUES (4)`, Problem: "beyond the schema's 4 lanes"},
