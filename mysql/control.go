@@ -18,8 +18,7 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err er
 }
 
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
-	list, err := sqlstore.List(ctx, db, read, func(e *dialect.Entry) []any { return []any{&e.Kind, &e.Name, &e.Number, &e.Value} },
-		s.sql.entries, []byte(kind))
+	list, err := sqlstore.List(ctx, db, read, sqlstore.EntryColumns, s.sql.entries, []byte(kind))
 	return list, deniedAsMissing(err)
 }
 
@@ -43,18 +42,7 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 }
 
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
-	var list []dialect.LaneShelf
-	err := read(ctx, db, func(tx *sql.Tx) error {
-		return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
-			var l dialect.LaneShelf
-			var first time.Time
-			err := rows.Scan(&l.Lane, &l.Epoch, &l.Owned, &l.Free, sqlstore.Time(&first))
-			l.Shelf = dialect.ShelfOf(first)
-			list = append(list, l)
-			return err
-		}, s.shelves(from), []byte(owner))
-	})
-	return list, err
+	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.shelves(from), []byte(owner))
 }
 
 // shelves returns the query for each lane's first row on a shelf or a later one.

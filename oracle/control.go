@@ -25,13 +25,7 @@ func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) (list [
 		e.Kind = kind
 		return []any{textColumn{&e.Name}, &e.Number, textColumn{&e.Value}}
 	}
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			list, err = sqlstore.Query(ctx, tx, columns, own.sql.entries, raw(kind))
-		}
-		return err
-	})
+	list, err = sqlstore.ListInPlace(ctx, db, read, s.placed, columns, func(own *store) string { return own.sql.entries }, raw(kind))
 	return list, ungranted(err)
 }
 
@@ -74,23 +68,16 @@ func ungranted(err error) error {
 // noControls reports whether err may mean that the table of controls is missing or denied.
 func noControls(err error) bool { return engine{}.Classify(ungranted(err)) == dialect.Missing }
 
-// shelfStart returns the start of a shelf in Unix microseconds.
-func shelfStart(shelf int) int64 {
-	return dialect.ShelfStart(shelf).UnixMicro() //nolint:forbidigo // a constant, not the local clock
-}
-
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
-	return sqlstore.List(ctx, db, read, func(l *dialect.LaneShelf) []any {
-		return []any{&l.Lane, &l.Epoch, &l.Owned, &l.Free, shelfColumn{&l.Shelf}}
-	}, s.sql.shelves, raw(owner), shelfStart(from))
+	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.sql.shelves, raw(owner), sqlstore.ShelfStart(from))
 }
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		rows, err := sqlstore.Query(ctx, tx, sqlstore.One[int64], s.sql.shelved,
-			lease.Lane, shelfStart(shelf), shelfStart(shelf+1), limit)
+			lease.Lane, sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), limit)
 		if err != nil {
 			return err
 		}

@@ -62,13 +62,7 @@ LOB (state) STORE AS (NOCACHE LOGGING)`},
 		},
 		Check: moveCheck,
 	}
-	return sqlmove.New(db, sqlmove.Placed(e, func(ctx context.Context, tx *sql.Tx) (func(string) string, error) {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return nil, err
-		}
-		return own.name, nil
-	}))
+	return sqlmove.New(db, sqlmove.Placed(e, s.placed, (*store).name))
 }
 
 // drawSeq takes the next seq.
@@ -115,7 +109,7 @@ func moveArg(c sqlmove.Column, value any) any {
 func moveCheck(c sqlmove.Column, r *dialect.Record) error {
 	const year2000, reach = 946684800e6, (1<<31 - 1) * 1e6 // see instant
 	if at, ok := c.Field(r).(*int64); ok && c.Kind == sqlmove.Time {
-		shelved := c.Name == "available_at" && *at >= shelfStart(0) && *at < shelfStart(dialect.MaxShelves)
+		shelved := c.Name == "available_at" && *at >= sqlstore.ShelfStart(0) && *at < sqlstore.ShelfStart(dialect.MaxShelves)
 		if !shelved && (*at < year2000-reach || *at > year2000+reach) {
 			return errors.New("is not between 1932 and 2068")
 		}

@@ -14,11 +14,8 @@ var _ optional.Reporter = (*store)(nil)
 
 // Report implements [optional.Reporter]. It skips old reports that are locked.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
-	return s.write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			err = sqlstore.Exec(ctx, tx, own.sql.deleteReport, raw(owner))
-		}
+	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
+		err := sqlstore.Exec(ctx, tx, own.sql.deleteReport, raw(owner))
 		if err == nil {
 			err = sqlstore.Exec(ctx, tx, own.sql.report, raw(owner), raw(text))
 		}
@@ -30,16 +27,9 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 }
 
 // Reports implements [optional.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) (list []optional.Report, err error) {
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
 	columns := func(r *optional.Report) []any {
 		return []any{textColumn{&r.Owner}, textColumn{&r.Text}, sqlstore.Duration(&r.Seen)}
 	}
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			list, err = sqlstore.Query(ctx, tx, columns, own.sql.reports)
-		}
-		return err
-	})
-	return list, err
+	return sqlstore.ListInPlace(ctx, db, read, s.placed, columns, func(own *store) string { return own.sql.reports })
 }

@@ -13,11 +13,7 @@ var _ dialect.Roster = (*store)(nil)
 
 // Announce replaces the owner's entry and deletes the expired ones that nobody has locked.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
-	return s.write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return err
-		}
+	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
 		if err := sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner)); err != nil {
 			return err
 		}
@@ -34,26 +30,14 @@ func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl t
 }
 
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
-	return s.write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return err
-		}
+	return sqlstore.InPlace(ctx, db, s.write, s.placed, func(tx *sql.Tx, own *store) error {
 		return sqlstore.Exec(ctx, tx, own.sql.withdraw, raw(owner))
 	})
 }
 
 // Relays lists the entries that have not expired.
-func (s *store) Relays(ctx context.Context, db dialect.DB) (list []dialect.RelayState, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return err
-		}
-		list, err = sqlstore.Query(ctx, tx, func(r *dialect.RelayState) []any {
-			return []any{textColumn{&r.Owner}, sqlstore.Duration(&r.Seen)}
-		}, own.sql.relays)
-		return err
-	})
-	return list, err
+func (s *store) Relays(ctx context.Context, db dialect.DB) ([]dialect.RelayState, error) {
+	return sqlstore.ListInPlace(ctx, db, read, s.placed, func(r *dialect.RelayState) []any {
+		return []any{textColumn{&r.Owner}, sqlstore.Duration(&r.Seen)}
+	}, func(own *store) string { return own.sql.relays })
 }

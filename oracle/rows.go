@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"database/sql"
 	"fmt"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -112,17 +111,6 @@ func (c payloadColumn) Scan(value any) error {
 		return fmt.Errorf("payload is a %T, not bytes", value)
 	}
 	return nil
-}
-
-// shelfColumn scans the shelf of a time.
-type shelfColumn struct{ shelf *int }
-
-// Scan implements [sql.Scanner].
-func (c shelfColumn) Scan(value any) error {
-	var at time.Time
-	err := sqlstore.Time(&at).Scan(value)
-	*c.shelf = dialect.ShelfOf(at)
-	return err
 }
 
 // The stored states of a parked row.

@@ -19,7 +19,7 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err er
 
 // Entries implements [dialect.Controller].
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
-	list, err := query(ctx, s.confined(db), func(e *dialect.Entry) []any { return []any{&e.Kind, &e.Name, &e.Number, &e.Value} }, s.sql.entries, kind)
+	list, err := query(ctx, s.confined(db), sqlstore.EntryColumns, s.sql.entries, kind)
 	return list, deniedIsMissing(err)
 }
 
@@ -37,18 +37,7 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
-	type first struct {
-		dialect.LaneShelf
-		at time.Time
-	}
-	rows, err := query(ctx, s.on(db), func(f *first) []any { return []any{&f.Lane, &f.Epoch, &f.Owned, &f.Free, utcColumn{&f.at}} },
-		s.sql.shelves, owner, shelfStart(from))
-	var list []dialect.LaneShelf
-	for _, f := range rows {
-		f.Shelf = dialect.ShelfOf(f.at)
-		list = append(list, f.LaneShelf)
-	}
-	return list, err
+	return query(ctx, s.on(db), sqlstore.ShelfColumns, s.sql.shelves, owner, shelfStart(from))
 }
 
 // Unshelve implements [dialect.Controller] with one fenced statement.
@@ -67,6 +56,4 @@ func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease
 }
 
 // shelfStart returns the start of a shelf, in seconds since 1970.
-func shelfStart(shelf int) int64 {
-	return dialect.ShelfStart(shelf).Unix() //nolint:forbidigo // a constant, which no clock gave
-}
+func shelfStart(shelf int) int64 { return sqlstore.ShelfStart(shelf) / 1e6 }

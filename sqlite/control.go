@@ -19,7 +19,7 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err er
 
 // Entries implements [dialect.Controller].
 func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
-	return sqlstore.Query(ctx, db, func(e *dialect.Entry) []any { return []any{&e.Kind, &e.Name, &e.Number, &e.Value} }, s.sql.entries, kind)
+	return sqlstore.Query(ctx, db, sqlstore.EntryColumns, s.sql.entries, kind)
 }
 
 // Swap implements [dialect.Controller].
@@ -35,34 +35,18 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 }
 
 // Shelves implements [dialect.Controller].
-func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) (all []dialect.LaneShelf, err error) {
-	err = query(ctx, db, func(rows *sql.Rows) (bool, error) {
-		var l dialect.LaneShelf
-		var at time.Time
-		err := rows.Scan(&l.Lane, &l.Epoch, &l.Owned, &l.Free, sqlstore.Time(&at))
-		l.Shelf = dialect.ShelfOf(at)
-		all = append(all, l)
-		return true, err
-	}, s.sql.shelves, owner, shelfStart(from))
-	if err != nil {
-		return nil, err
-	}
-	return all, nil
+func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
+	return sqlstore.Query(ctx, db, sqlstore.ShelfColumns, s.sql.shelves, owner, sqlstore.ShelfStart(from))
 }
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) (err error) {
-		moved, err = affected(tx.ExecContext(ctx, s.sql.unshelve, lease.Lane, shelfStart(shelf), shelfStart(shelf+1), limit))
+		moved, err = affected(tx.ExecContext(ctx, s.sql.unshelve, lease.Lane, sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), limit))
 		return err
 	})
 	if !ok {
 		return 0, false, err
 	}
 	return moved, true, nil
-}
-
-// shelfStart returns [dialect.ShelfStart] as a column holds it.
-func shelfStart(shelf int) int64 {
-	return dialect.ShelfStart(shelf).UnixMicro() //nolint:forbidigo // a constant, not a reading of the local clock
 }

@@ -20,15 +20,8 @@ func (s *store) Clock(ctx context.Context, db dialect.DB) (t time.Time, err erro
 }
 
 // Entries implements [dialect.Controller].
-func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) (list []dialect.Entry, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			list, err = sqlstore.Query(ctx, tx, func(e *dialect.Entry) []any { return []any{&e.Kind, &e.Name, &e.Number, &e.Value} },
-				own.sql.controls, []byte(kind))
-		}
-		return err
-	})
+func (s *store) Entries(ctx context.Context, db dialect.DB, kind string) ([]dialect.Entry, error) {
+	list, err := sqlstore.ListInPlace(ctx, db, read, s.placed, sqlstore.EntryColumns, func(own *store) string { return own.sql.controls }, []byte(kind))
 	return list, markDenied(err)
 }
 
@@ -74,25 +67,15 @@ func markDenied(err error) error {
 func lacksControls(err error) bool { return New().Classify(markDenied(err)) == dialect.Missing }
 
 // Shelves implements [dialect.Controller].
-func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) (list []dialect.LaneShelf, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		return sqlstore.Each(ctx, tx, func(rows *sql.Rows) error {
-			var l dialect.LaneShelf
-			var first time.Time
-			err := rows.Scan(&l.Lane, &l.Epoch, &l.Owned, &l.Free, sqlstore.Time(&first))
-			l.Shelf = dialect.ShelfOf(first)
-			list = append(list, l)
-			return err
-		}, s.sql.shelves, []byte(owner), shelfStart(from))
-	})
-	return list, err
+func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {
+	return sqlstore.List(ctx, db, read, sqlstore.ShelfColumns, s.sql.shelves, []byte(owner), sqlstore.ShelfStart(from))
 }
 
 // Unshelve implements [dialect.Controller].
 func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease, shelf, limit int) (moved int, ok bool, err error) {
 	var rows []dialect.Ref
 	ok, err = s.fenced(ctx, db, lease, func(tx *sql.Tx) (err error) {
-		rows, err = sqlstore.Query(ctx, tx, sqlstore.RefColumns, s.sql.chooseShelved, number(lease.Lane), shelfStart(shelf), shelfStart(shelf+1), int64(limit))
+		rows, err = sqlstore.Query(ctx, tx, sqlstore.RefColumns, s.sql.chooseShelved, number(lease.Lane), sqlstore.ShelfStart(shelf), sqlstore.ShelfStart(shelf+1), int64(limit))
 		if err != nil || len(rows) == 0 {
 			return err
 		}
@@ -102,9 +85,4 @@ func (s *store) Unshelve(ctx context.Context, db dialect.DB, lease dialect.Lease
 		return 0, false, err
 	}
 	return len(rows), true, nil
-}
-
-// shelfStart returns the start of a shelf in Unix microseconds.
-func shelfStart(shelf int) int64 {
-	return dialect.ShelfStart(shelf).UnixMicro() //nolint:forbidigo // a fixed date, not a reading of the clock
 }

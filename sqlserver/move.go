@@ -78,13 +78,7 @@ func (s *store) Move(db dialect.DB) dialect.Move {
 		},
 		Check: sqlmove.CheckLimits,
 	}
-	return sqlmove.New(db, sqlmove.Placed(e, func(ctx context.Context, tx *sql.Tx) (func(string) string, error) {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return nil, err
-		}
-		return own.name, nil
-	}))
+	return sqlmove.New(db, sqlmove.Placed(e, s.placed, (*store).name))
 }
 
 // moved reports whether the outbox has taken part in a move. It asks the catalog first, because an error may end tx.

@@ -14,11 +14,8 @@ var _ optional.Reporter = (*store)(nil)
 
 // Report implements [optional.Reporter]. It locks rows as [store.Announce] does.
 func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, keep time.Duration) error {
-	return write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			err = sqlstore.Exec(ctx, tx, own.sql.renewReport, []byte(owner), []byte(text))
-		}
+	return sqlstore.InPlace(ctx, db, write, s.placed, func(tx *sql.Tx, own *store) error {
+		err := sqlstore.Exec(ctx, tx, own.sql.renewReport, []byte(owner), []byte(text))
 		if err == nil {
 			err = begin(ctx, tx, own.sql.addReport, []byte(owner), []byte(text))
 		}
@@ -30,13 +27,6 @@ func (s *store) Report(ctx context.Context, db dialect.DB, owner, text string, k
 }
 
 // Reports implements [optional.Reporter].
-func (s *store) Reports(ctx context.Context, db dialect.DB) (list []optional.Report, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			list, err = sqlstore.Query(ctx, tx, sqlstore.ReportColumns, own.sql.reports)
-		}
-		return err
-	})
-	return list, err
+func (s *store) Reports(ctx context.Context, db dialect.DB) ([]optional.Report, error) {
+	return sqlstore.ListInPlace(ctx, db, read, s.placed, sqlstore.ReportColumns, func(own *store) string { return own.sql.reports })
 }

@@ -14,11 +14,7 @@ var _ dialect.Roster = (*store)(nil)
 // Announce writes the owner's row first and then skips locked rows, so two relays
 // cannot deadlock.
 func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl time.Duration) error {
-	return write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return err
-		}
+	return sqlstore.InPlace(ctx, db, write, s.placed, func(tx *sql.Tx, own *store) error {
 		if err := sqlstore.Exec(ctx, tx, own.sql.renewRelay, []byte(owner), sqlstore.Micros(ttl)); err != nil {
 			return err
 		}
@@ -30,22 +26,11 @@ func (s *store) Announce(ctx context.Context, db dialect.DB, owner string, ttl t
 }
 
 func (s *store) Withdraw(ctx context.Context, db dialect.DB, owner string) error {
-	return write(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err != nil {
-			return err
-		}
+	return sqlstore.InPlace(ctx, db, write, s.placed, func(tx *sql.Tx, own *store) error {
 		return sqlstore.Exec(ctx, tx, own.sql.deleteRelay, []byte(owner))
 	})
 }
 
-func (s *store) Relays(ctx context.Context, db dialect.DB) (list []dialect.RelayState, err error) {
-	err = read(ctx, db, func(tx *sql.Tx) error {
-		own, err := s.placed(ctx, tx)
-		if err == nil {
-			list, err = sqlstore.Query(ctx, tx, sqlstore.RelayColumns, own.sql.relays)
-		}
-		return err
-	})
-	return list, err
+func (s *store) Relays(ctx context.Context, db dialect.DB) ([]dialect.RelayState, error) {
+	return sqlstore.ListInPlace(ctx, db, read, s.placed, sqlstore.RelayColumns, func(own *store) string { return own.sql.relays })
 }

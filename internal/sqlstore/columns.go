@@ -14,6 +14,14 @@ func CandidateColumns(c *dialect.Candidate) []any {
 	return []any{&c.Lane, &c.Epoch, &c.Due, &c.Owned}
 }
 
+// EntryColumns scans a row of the table of controls.
+func EntryColumns(e *dialect.Entry) []any { return []any{&e.Kind, &e.Name, &e.Number, &e.Value} }
+
+// ShelfColumns scans a lane with the time of its first shelved row.
+func ShelfColumns(l *dialect.LaneShelf) []any {
+	return []any{&l.Lane, &l.Epoch, &l.Owned, &l.Free, shelfColumn{&l.Shelf}}
+}
+
 // RefColumns scans a row's place and id.
 func RefColumns(r *dialect.Ref) []any { return []any{&r.Place, ID(&r.ID)} }
 

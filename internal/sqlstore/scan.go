@@ -54,6 +54,21 @@ func (c timeColumn) Scan(value any) error {
 	return err
 }
 
+// ShelfStart returns [dialect.ShelfStart] in microseconds since the Unix epoch.
+func ShelfStart(shelf int) int64 { return dialect.ShelfStart(shelf).UnixMicro() }
+
+// shelfColumn scans the shelf of a time, which may come as for [Time].
+type shelfColumn struct{ shelf *int }
+
+func (c shelfColumn) Scan(value any) (err error) {
+	at, ok := value.(time.Time)
+	if !ok {
+		err = Time(&at).Scan(value)
+	}
+	*c.shelf = dialect.ShelfOf(at)
+	return err
+}
+
 // Ended scans the end of an audited action, which is NULL until the action ends. It passes any other
 // value to the scanner at, which must fill a.EndedAt.V.
 func Ended(a *dialect.Audited, at sql.Scanner) sql.Scanner { return endedColumn{a, at} }

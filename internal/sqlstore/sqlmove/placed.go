@@ -10,17 +10,17 @@ import (
 )
 
 // Placed returns e with a schema in every name, for a server that looks for a bare name in several schemas. If e has no
-// schema, its first transaction calls place to get an Expand function that uses the outbox's schema.
-func Placed(e Engine, place func(context.Context, *sql.Tx) (expand func(string) string, err error)) Engine {
+// schema, its first transaction calls place, and expand then fills in the names of the store that place returned.
+func Placed[S any](e Engine, place sqlstore.Placer[*S], expand func(*S, string) string) Engine {
 	if e.Tables.Schema != "" {
 		return e
 	}
-	var placed atomic.Pointer[func(string) string]
+	var placed atomic.Pointer[S]
 	bare := e.Expand
 	e.Tables.Schema = "own" // only to make {object:x} ask for a schema
 	e.Expand = func(text string) string {
-		if expand := placed.Load(); expand != nil {
-			return (*expand)(text)
+		if own := placed.Load(); own != nil {
+			return expand(own, text)
 		}
 		return bare(text)
 	}
@@ -29,11 +29,11 @@ func Placed(e Engine, place func(context.Context, *sql.Tx) (expand func(string) 
 		*field = func(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
 			return run(ctx, db, func(tx *sql.Tx) error {
 				if placed.Load() == nil {
-					expand, err := place(ctx, tx)
+					own, err := place(ctx, tx)
 					if err != nil {
 						return err
 					}
-					placed.Store(&expand)
+					placed.Store(own)
 				}
 				return do(tx)
 			})
