@@ -90,12 +90,3 @@ func TestInspectRefusesStaleReaders(t *testing.T) {
 		}
 	}
 }
-
-func TestRosterNeedsSchema4(t *testing.T) {
-	e := atVersion(t, 1, 3)
-	e.findings(e.inspect().Problems)
-	e.equal(sqlite.New().Classify(e.store.(dialect.Roster).Announce(e.ctx, e.db, "a", time.Hour)), dialect.Missing, "class on schema 3")
-	f := e.fixture()
-	f.Migrate()
-	f.CheckRoster()
-}

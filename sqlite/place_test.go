@@ -58,14 +58,4 @@ func TestIdentityOfAFile(t *testing.T) {
 	}
 }
 
-// TestIDComesBack checks that Migrate restores the outbox's id after it was cleared, and after an older program
-// restored the row of meta.
-func TestIDComesBack(t *testing.T) {
-	for _, step := range []string{"7", "6", "5", "4"} {
-		f := fresh(t, 2).fixture()
-		f.Exec(`UPDATE {meta} SET outbox_id = NULL, step = ` + step)
-		f.Migrate()
-		found := f.Inspect()
-		f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[7 true]")
-	}
-}
+func TestIDComesBack(t *testing.T) { fresh(t, 2).fixture().CheckIDComesBack() }

@@ -2,32 +2,10 @@ package sqlite_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
-
-func TestMigrateRestoresEmptiedTables(t *testing.T) {
-	for version := 1; version <= 4; version++ {
-		e := atVersion(t, 3, version)
-		stale := e.claim(0)
-		e.exec(`DELETE FROM {lane}; DELETE FROM {meta}`)
-		e.insert(e.message("after the cleaner"))
-		e.findings(e.inspect().Problems, "is empty", "wait forever: run `outbox migrate`")
-
-		_, err := bind(t, dialect.Tables{Prefix: odd, Lanes: 2}).Migrate(e.ctx, e.db)
-		e.equal(err, &dialect.LanesError{Schema: 3, Set: 2}, "Migrate with other lanes")
-
-		e.must2(e.store.Migrate(e.ctx, e.db))
-		e.findings(e.inspect().Problems)
-		e.equal(e.one(`SELECT version, step, lanes, (SELECT count(*) FROM {ready}) FROM {meta}`), "3 7 3 1", "meta and messages")
-		e.claim(0)
-		ok, err := e.store.Extend(e.ctx, e.db, stale, time.Minute)
-		e.must(err)
-		e.equal(ok, false, "extended a lease from before the repair")
-	}
-}
 
 func TestMigrateRaisesCounter(t *testing.T) {
 	t.Run("parked", func(t *testing.T) {

@@ -77,17 +77,15 @@ func TestDeadlockVictim(t *testing.T) {
 		before := f.State()
 		// Change more rows than the settle: the server aborts the smaller transaction.
 		other := f.Lock(`UPDATE {ready} SET replay = 9`)
-		done := make(chan error, 1)
-		go func() {
+		done := storetest.Go(func() error {
 			ok, err := f.Store.Settle(context.WithoutCancel(t.Context()), f.DB, lease, time.Hour, s)
 			if ok {
 				err = errors.New("settled")
 			}
-			done <- err
-		}()
+			return err
+		})
 		f.blocked(1)
-		_, err := other.ExecContext(f.Context(), f.SQL(`UPDATE {lane} SET served_at = UTC_TIMESTAMP(6) WHERE lane = 1`))
-		f.OK(err)
+		f.ExecIn(other, `UPDATE {lane} SET served_at = UTC_TIMESTAMP(6) WHERE lane = 1`)
 		f.HasClass(<-done, dialect.Conflict)
 		f.OK(other.Rollback())
 		f.Is("state", f.State(), before)

@@ -13,22 +13,8 @@ import (
 
 func TestHorizon(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
-		sweeper := f.Store.(dialect.Sweeper)
-		horizon := func(floor int64) dialect.Horizon {
-			t.Helper()
-			h, err := sweeper.Horizon(t.Context(), f.DB, enginetest.Floors(floor))
-			f.OK(err)
-			if h.Running > h.Begun {
-				t.Errorf("got the horizon %+v, want Running <= Begun", h)
-			}
-			return h
-		}
-		above := func(floor int64) []int {
-			t.Helper()
-			lanes, err := sweeper.PollAbove(t.Context(), f.DB, "me", enginetest.Floors(floor), 10)
-			f.OK(err)
-			return storetest.LanesOf(lanes)
-		}
+		horizon := func(floor int64) dialect.Horizon { return enginetest.Horizon(&f.Fixture, enginetest.Floors(floor)) }
+		above := func(floor int64) []int { return enginetest.LanesAbove(&f.Fixture, floor) }
 		oldest := func(what string, floor, want int64) {
 			t.Helper()
 			f.Is("oldest "+what, horizon(floor).Oldest, want)

@@ -17,20 +17,6 @@ func TestLostID(t *testing.T) {
 	})
 }
 
-// A user who cannot read the state of a move must not restore the lanes.
-func TestLostLanesAndUnreadableMove(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		user, dsn := f.newUser("")
-		for _, table := range allTables {
-			f.Exec("GRANT ALL ON " + table + " TO " + user)
-		}
-		f.Exec(`DELETE FROM {lane}`)
-		_, err := f.Store.Migrate(t.Context(), f.Open(dsn))
-		f.Says(err, "outbox move", "cannot be read", "migrate as the owner")
-		f.Is("lanes", f.Count(`SELECT COUNT(*) FROM {lane}`), 0)
-	})
-}
-
 // TestOtherEngines converts the tables to each storage engine that accepts them, and applies the reported remedy.
 func TestOtherEngines(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
@@ -46,8 +32,7 @@ func TestOtherEngines(t *testing.T) {
 				remedy := f.SQL("ALTER TABLE " + table + " ENGINE=InnoDB")
 				f.Says(f.Inspect().Problems, "uses "+engine, remedy)
 				if engine == "BLACKHOLE" && table == "{meta}" {
-					_, err := f.Store.Migrate(t.Context(), f.DB)
-					f.Says(err, remedy)
+					f.MigrateFails(remedy)
 				}
 				f.Exec(strings.ReplaceAll(remedy, f.SQL(table), table))
 				f.Migrate()

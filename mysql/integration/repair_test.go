@@ -35,11 +35,7 @@ func TestCounterBehind(t *testing.T) {
 				f.Says(f.Findings(harmless), "counter", "outbox migrate")
 				producer := f.Begin()
 				f.OK(f.Store.Insert(t.Context(), producer, []dialect.Message{storetest.Message("5", storetest.Key(0))}))
-				migrated := make(chan error, 1)
-				go func() {
-					_, err := f.Store.Migrate(t.Context(), f.DB)
-					migrated <- err
-				}()
+				migrated := f.GoMigrate()
 				first := "4"  // the first message that must come after the older ones
 				if harmless { // the repair neither waits nor renumbers
 					f.OK(errors.Join(<-migrated, producer.Commit()))

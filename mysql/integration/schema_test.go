@@ -78,11 +78,7 @@ func TestMigrateWaitsInSteps(t *testing.T) {
 		defer other.Close()
 		_, err = other.ExecContext(t.Context(), `DO GET_LOCK('outbox_migrate', 600)`)
 		f.OK(err)
-		done := make(chan error, 1)
-		go func() {
-			_, err := f.Store.Migrate(t.Context(), f.DB)
-			done <- err
-		}()
+		done := f.GoMigrate()
 		const waits = `SELECT info FROM information_schema.processlist WHERE state = 'User lock' AND info LIKE 'SELECT GET_LOCK%'`
 		var waiting []string
 		f.Await("Migrate to wait", func() bool { waiting = f.List(waits); return len(waiting) > 0 })

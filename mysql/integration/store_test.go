@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -59,14 +58,10 @@ func (f *fixture) everything() {
 	f.Insert(storetest.Message("soon", ""))
 	ctx := f.Context()
 	f.Is("rows of a round", storetest.Topics(f.round(dialect.Round{Lanes: []int{1}})), "[soon]")
-	sweeper := f.Store.(dialect.Sweeper)
-	horizon, err := sweeper.Horizon(ctx, f.DB, dialect.Floors{})
-	f.OK(err)
+	horizon := enginetest.Horizon(&f.Fixture, dialect.Floors{})
 	f.Is("oldest, newest", []int64{horizon.Oldest, horizon.Newest}, []int64{f.Seq("soon"), f.Seq("soon")})
 	for floor, want := range map[int64][]int{0: {1}, horizon.Oldest - 1: {1}, horizon.Newest: nil} {
-		got, err := sweeper.PollAbove(ctx, f.DB, "me", enginetest.Floors(floor), 3)
-		f.OK(err)
-		f.Is("poll above a floor", storetest.LanesOf(got), want)
+		f.Is("poll above a floor", enginetest.LanesAbove(&f.Fixture, floor), want)
 	}
 	settled, err := f.Store.(dialect.Rounder).SettleRound(ctx, f.DB, time.Hour, true, []dialect.Delivered{{Lease: f.Claim(1, "me"), Rows: f.Refs("soon")}})
 	f.OK(err)
@@ -83,15 +78,4 @@ func TestSurfaceOpenProducer(t *testing.T) {
 func trustHints(s dialect.Store) {
 	peek.Field[atomic.Int64](s, "polled.until").Store(math.MaxInt64)
 	peek.Field[atomic.Int64](s, "few.until").Store(math.MaxInt64)
-}
-
-func TestOperatorMayErase(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
-		f.Migrate()
-		db, err := as(t, server, func(dsn string) string { return dsn })(t.Context(), f.Tables, conformance.Operator)
-		f.OK(err)
-		defer db.Close()
-		f.EraseAs(db)
-	})
 }

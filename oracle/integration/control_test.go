@@ -50,8 +50,7 @@ func TestSwapWaits(t *testing.T) {
 		}
 		f.Is("result of the first Swap", swap(0, 1), "true <nil>")
 		tx := f.Begin()
-		_, err := tx.ExecContext(t.Context(), f.SQL(`UPDATE {control} SET "NUMBER" = 2`))
-		f.OK(err)
+		f.ExecIn(tx, `UPDATE {control} SET "NUMBER" = 2`)
 		result := make(chan string, 1)
 		go func() { result <- swap(1, 3) }()
 		f.blocked(1)

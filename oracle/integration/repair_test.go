@@ -132,8 +132,7 @@ func TestSurroundings(t *testing.T) {
 	t.Run("Standby", func(t *testing.T) {
 		f := f.in(t)
 		f.DB = f.open(f.DSN, "READ_ONLY = TRUE")
-		_, err := f.Store.Migrate(t.Context(), f.DB)
-		f.Says(err, "STANDBY", "on the primary")
+		f.MigrateFails("STANDBY", "on the primary")
 		f.Says(f.Inspect().Problems, "connect to the primary")
 	})
 	f.Migrate()

@@ -10,7 +10,6 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
-	"github.com/outbox-suite/outbox/oracle"
 )
 
 const (
@@ -170,21 +169,12 @@ func TestPublicSynonyms(t *testing.T) {
 	f.Tables.Schema = ""
 	f.Bind()
 	f.migrateTo(3, false)
-	roster := f.Store.(dialect.Roster)
-	_, err := roster.Relays(ctx, f.DB)
-	for _, err := range []error{err, roster.Announce(ctx, f.DB, "me", time.Hour), roster.Withdraw(ctx, f.DB, "me")} {
-		f.Is("roster", oracle.New().Classify(err), dialect.Missing)
-	}
-	controls := f.Store.(dialect.Controller)
-	_, err = controls.Entries(ctx, f.DB, dialect.RuleKind)
-	f.HasClass(err, dialect.Missing)
-	_, err = controls.Swap(ctx, f.DB, 0, dialect.Entry{Kind: dialect.RuleKind, Name: "0", Value: "{}", Number: 1})
-	f.HasClass(err, dialect.Missing)
+	f.CheckNoOptionalTables()
 	f.Exec(`UPDATE {meta} SET version = 7`) // as if the table had been dropped
 	f.Inspect()
-	_, err = f.Store.Poll(ctx, f.DB, "me", 1)
+	_, err := f.Store.Poll(ctx, f.DB, "me", 1)
 	f.OK(err)
-	_, stamped := controls.Stamp()
+	_, stamped := f.Store.(dialect.Controller).Stamp()
 	f.Is("stamped", stamped, false)
 	f.OK(f.Store.(dialect.Mover).Move(f.DB).Claim(ctx))
 	f.OK(theirs.Write(ctx, dialect.Change{Table: dialect.ReadyTable})) // succeeds only if the other outbox's move is still claimed

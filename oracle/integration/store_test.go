@@ -70,17 +70,6 @@ func TestSurfaceOpenProducer(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) { f.CheckSurfaceGivesWay("waits for an open transaction") })
 }
 
-func TestOperatorMayErase(t *testing.T) {
-	onEachServer(t, func(t *testing.T, server *containers.Server) {
-		f := unmigrated(t, server.DSN)
-		f.Migrate()
-		db, err := as(t, server)(t.Context(), f.Tables, conformance.Operator)
-		f.OK(err)
-		defer db.Close()
-		f.EraseAs(db)
-	})
-}
-
 func TestRoster(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) { f.role(t, conformance.Relay).CheckRoster() })
 }

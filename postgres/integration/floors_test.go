@@ -15,21 +15,8 @@ import (
 func TestHorizon(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
 		sweeper := f.Store.(dialect.Sweeper)
-		horizon := func() dialect.Horizon {
-			t.Helper()
-			h, err := sweeper.Horizon(t.Context(), f.DB, dialect.Floors{})
-			f.OK(err)
-			if h.Running > h.Begun {
-				t.Errorf("got the horizon %+v, want Running <= Begun", h)
-			}
-			return h
-		}
-		above := func(floor int64) []int {
-			t.Helper()
-			lanes, err := sweeper.PollAbove(t.Context(), f.DB, "me", enginetest.Floors(floor), 10)
-			f.OK(err)
-			return storetest.LanesOf(lanes)
-		}
+		horizon := func() dialect.Horizon { return enginetest.Horizon(&f.Fixture, dialect.Floors{}) }
+		above := func(floor int64) []int { return enginetest.LanesAbove(&f.Fixture, floor) }
 		h := horizon()
 		f.Is("newest of an empty outbox", h.Newest, int64(0))
 		f.Is("oldest of an empty outbox", h.Oldest, int64(0))

@@ -59,7 +59,7 @@ func TestRowSecurity(t *testing.T) {
 		f.Exec(`ALTER TABLE {meta} ENABLE ROW LEVEL SECURITY; ALTER TABLE {lane} ENABLE ROW LEVEL SECURITY`)
 		for _, change := range []string{`SELECT`, `CREATE POLICY m ON {meta} USING (lanes < 0); CREATE POLICY l ON {lane} USING (lane = 0)`} {
 			f.Exec(change)
-			_, err := producer.Store.Migrate(t.Context(), producer.DB)
+			_, err := producer.Store.Migrate(f.Context(), producer.DB)
 			f.Says(err, "row-level security hides rows of {meta}", "hides rows of {lane}", other)
 			f.Is("problems", producer.Inspect().Problems, []error{err})
 		}

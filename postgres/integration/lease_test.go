@@ -25,14 +25,13 @@ func TestSettleBehindItself(t *testing.T) {
 		ok, err := f.Store.Settle(t.Context(), conn{first, f.DB}, lease, time.Hour, settlement)
 		f.OK(err)
 		f.Is("first", ok, true)
-		done := make(chan error, 1)
-		go func() {
+		done := storetest.Go(func() error {
 			ok, err := f.Store.Settle(context.WithoutCancel(t.Context()), f.DB, lease, time.Hour, settlement)
 			if err == nil && !ok {
 				err = errors.New("the lease is lost")
 			}
-			done <- err
-		}()
+			return err
+		})
 		f.blocked(pid, 1)
 		f.OK(first.Commit())
 		f.OK(<-done)

@@ -47,10 +47,7 @@ func TestOtherOutboxInThePath(t *testing.T) {
 		for range 2 { // before and after an inspection
 			_, err = f.Store.(dialect.Auditor).Audit(ctx, f.DB, 9, 9)
 			f.Is("the audit", postgres.New().Classify(err), dialect.Missing)
-			err = f.Store.(dialect.Roster).Announce(ctx, f.DB, "me", time.Hour)
-			f.Is("the roster", postgres.New().Classify(err), dialect.Missing)
-			_, err = f.Store.(dialect.Controller).Entries(ctx, f.DB, dialect.RuleKind)
-			f.Is("the controls", postgres.New().Classify(err), dialect.Missing)
+			f.CheckNoOptionalTables()
 			found := f.Inspect()
 			_, err = f.Store.Poll(ctx, f.DB, "me", 1)
 			f.OK(err)
@@ -210,15 +207,6 @@ func TestMigrateUnderTimeouts(t *testing.T) {
 	})
 }
 
-// TestIDComesBack checks that Migrate restores the outbox's id after it was cleared, and after an older program
-// restored the row of meta.
 func TestIDComesBack(t *testing.T) {
-	onEach(t, func(_ *testing.T, f *fixture) {
-		for _, step := range []string{"7", "6", "5", "4"} {
-			f.Exec(`UPDATE {meta} SET outbox_id = NULL, step = ` + step)
-			f.Migrate()
-			found := f.Inspect()
-			f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[7 true]")
-		}
-	})
+	onEach(t, func(_ *testing.T, f *fixture) { f.CheckIDComesBack() })
 }

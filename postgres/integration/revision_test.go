@@ -150,11 +150,10 @@ func TestReviseWaits(t *testing.T) {
 			tx, _ := f.begin()
 			ctx, expire := storetest.Deadline(t.Context())
 			m = storetest.Message("c", key)
-			done := make(chan error, 1)
-			go func() {
+			done := storetest.Go(func() error {
 				_, err := reviser.Revise(ctx, tx, []dialect.Message{m}, runOf(first, m))
-				done <- err
-			}()
+				return err
+			})
 			f.blocked(pid, 1)
 			expire()
 			if err := <-done; !errors.Is(err, context.DeadlineExceeded) && postgres.New().Classify(err) != dialect.OutcomeUnknown {

@@ -1,16 +1,10 @@
 package integration_test
 
 import (
-	"database/sql"
-	"errors"
 	"testing"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -66,33 +60,6 @@ func TestSurfaceGivesWay(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) { f.CheckSurfaceGivesWay() })
 }
 
-func TestOperatorMayErase(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		operator, _ := f.as("operator")
-		f.EraseAs(operator.DB)
-	})
-}
-
-// TestCancelFindsRescheduled cancels a message while another transaction reschedules it.
-func TestCancelFindsRescheduled(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		routinetest.Install(&f.Fixture)
-		ctx, canceler, m := t.Context(), f.Store.(dialect.Canceler), storetest.Message("m", "")
-		m.Delay = time.Hour
-		e, _ := sqlroutine.Of(f.Store)
-		for name, cancel := range map[string]func(*sql.Tx) (bool, error){
-			"store":   func(tx *sql.Tx) (bool, error) { return canceler.Cancel(ctx, tx, m.ID) },
-			"routine": func(tx *sql.Tx) (bool, error) { return e.Cancel(ctx, tx, uuid.UUID(m.ID).String()) },
-		} {
-			f.Insert(m)
-			first, pid := f.begin()
-			_, err := canceler.Cancel(ctx, first, m.ID)
-			f.OK(errors.Join(err, f.Store.Insert(ctx, first, []dialect.Message{m})))
-			second, inTime := f.Begin(), false
-			ended := storetest.Go(func() (err error) { inTime, err = cancel(second); return err })
-			f.blocked(pid, 1)
-			f.OK(errors.Join(first.Commit(), <-ended, second.Commit()))
-			f.Is(name+": result and parked", []any{inTime, f.Parked()}, "[true []]")
-		}
-	})
+func TestCancelAwaitsReschedule(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) { routinetest.CancelAwaitsReschedule(&f.Fixture) })
 }

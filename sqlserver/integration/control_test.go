@@ -2,13 +2,10 @@ package integration_test
 
 import (
 	"database/sql"
-	"encoding/hex"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlroutine"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -53,28 +50,9 @@ func TestCancelAtEveryLevel(t *testing.T) {
 	})
 }
 
-// TestCancelAwaitsReschedule checks that a cancel which waits for a reschedule gets the new row.
 func TestCancelAwaitsReschedule(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
+	onEach(t, func(_ *testing.T, f *fixture) {
 		f.needsUTF8()
-		routinetest.Install(&f.Fixture)
-		e, _ := sqlroutine.Of(f.Store)
-		ctx, store, m := t.Context(), f.Store.(dialect.Canceler), storetest.Message("later", storetest.Key(1))
-		m.Delay = time.Hour
-		for name, cancel := range map[string]func(*sql.Tx) (bool, error){
-			"Cancel":      func(tx *sql.Tx) (bool, error) { return store.Cancel(ctx, tx, m.ID) },
-			"the routine": func(tx *sql.Tx) (bool, error) { return e.Cancel(ctx, tx, hex.EncodeToString(m.ID[:])) },
-		} {
-			f.Insert(m)
-			first, second, result := f.Begin(), f.Begin(), make(chan string, 1)
-			f.Is("first result of "+name, fmt.Sprint(cancel(first)), "true <nil>")
-			f.OK(f.Store.Insert(ctx, first, []dialect.Message{m}))
-			go func() { result <- fmt.Sprint(cancel(second)) }()
-			f.blocked(1)
-			f.OK(first.Commit())
-			f.Is("second result of "+name, <-result, "true <nil>")
-			f.OK(second.Commit())
-			f.Is("parked", f.Parked(), "[]")
-		}
+		routinetest.CancelAwaitsReschedule(&f.Fixture)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
@@ -83,17 +82,9 @@ func TestOutboxBesideDBO(t *testing.T) {
 		usual, dbo, f := twoSchemas(t, d)
 		usual.migrateTo(3)
 		dbo.Migrate()
-		ctx, roster, theirs := t.Context(), f.Store.(dialect.Roster), dbo.Store.(dialect.Mover).Move(dbo.DB)
-		_, err := roster.Relays(ctx, f.DB)
-		for _, err := range []error{err, roster.Announce(ctx, f.DB, "me", time.Hour), roster.Withdraw(ctx, f.DB, "me")} {
-			f.Is("roster", sqlserver.New().Classify(err), dialect.Missing)
-		}
-		controls := f.Store.(dialect.Controller)
-		_, err = controls.Entries(ctx, f.DB, dialect.RuleKind)
-		f.HasClass(err, dialect.Missing)
-		_, err = controls.Swap(ctx, f.DB, 0, dialect.Entry{Kind: dialect.RuleKind, Name: "1", Value: "{}", Number: 1})
-		f.HasClass(err, dialect.Missing)
+		f.CheckNoOptionalTables()
 
+		ctx, theirs := t.Context(), dbo.Store.(dialect.Mover).Move(dbo.DB)
 		f.OK(theirs.Claim(ctx))
 		ours := f.Store.(dialect.Mover).Move(f.DB)
 		f.OK(ours.Claim(ctx))

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
@@ -18,11 +17,7 @@ func (f *fixture) reseed(table string, to int64) {
 
 // migrateBlocked starts Migrate and returns once it waits for a lock.
 func (f *fixture) migrateBlocked() <-chan error {
-	done := make(chan error, 1)
-	go func() {
-		_, err := f.Store.Migrate(f.Context(), f.DB)
-		done <- err
-	}()
+	done := f.GoMigrate()
 	f.blocked(1)
 	return done
 }
@@ -80,9 +75,7 @@ func TestOlderAndNewerSchema(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d database) {
 		f := unmigrated(t, d)
 		f.Exec(`CREATE SCHEMA {schema}`)
-		for _, step := range f.Store.Steps()[:3] {
-			f.Exec(step.SQL)
-		}
+		f.migrateTo(3)
 		has := func(db *sql.DB, version int) {
 			t.Helper()
 			in, err := f.Store.Inspect(t.Context(), db)
@@ -90,8 +83,6 @@ func TestOlderAndNewerSchema(t *testing.T) {
 			f.Is("inspection", []any{in.Version, in.Serves, in.Schema, in.Problems, in.Warnings}, []any{version, 3, f.Tables.Schema, "[]", "[]"})
 		}
 		has(f.DB, 3)
-		f.CheckViews()
-		f.HasClass(f.Store.(dialect.Roster).Announce(t.Context(), f.DB, "me", time.Hour), dialect.Missing)
 
 		// The producer's grants are the same in both schemas.
 		producer, err := as(t, d)(t.Context(), f.Tables, conformance.Producer)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
@@ -68,14 +67,3 @@ func TestRequeueEachKind(t *testing.T) {
 func TestRevisions(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckRevisions() }) }
 
 func TestViews(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckViews() }) }
-
-func TestOperatorMayErase(t *testing.T) {
-	onEachDatabase(t, func(t *testing.T, d database) {
-		f := unmigrated(t, d)
-		f.Migrate()
-		db, err := as(t, d)(t.Context(), f.Tables, conformance.Operator)
-		f.OK(err)
-		defer db.Close()
-		f.EraseAs(db)
-	})
-}

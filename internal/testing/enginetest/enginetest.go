@@ -93,3 +93,22 @@ func RunAtOnce(t *testing.T, db *sql.DB, statement string) {
 	}
 	calls.Wait()
 }
+
+// Horizon returns the fixture's horizon, and checks that it is consistent.
+func Horizon(f *storetest.Fixture, floors dialect.Floors) dialect.Horizon {
+	f.Helper()
+	h, err := f.Store.(dialect.Sweeper).Horizon(f.Context(), f.DB, floors)
+	f.OK(err)
+	if h.Running > h.Begun {
+		f.Errorf("got the horizon %+v, want Running <= Begun", h)
+	}
+	return h
+}
+
+// LanesAbove returns the lanes that a poll finds above a floor.
+func LanesAbove(f *storetest.Fixture, floor int64) []int {
+	f.Helper()
+	lanes, err := f.Store.(dialect.Sweeper).PollAbove(f.Context(), f.DB, "me", Floors(floor), 10)
+	f.OK(err)
+	return storetest.LanesOf(lanes)
+}

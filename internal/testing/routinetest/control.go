@@ -2,6 +2,7 @@ package routinetest
 
 import (
 	"database/sql"
+	"encoding/hex"
 	"fmt"
 	"strings"
 	"time"
@@ -107,4 +108,27 @@ func deadline(f *storetest.Fixture) {
 
 	_, err = enqueue(f, optional.RoutineCall{Key: key, Revision: 1, Headers: `{"` + expiry.Header + `": null}`})
 	f.OK(err)
+}
+
+// CancelAwaitsReschedule checks that a cancel which waits for a reschedule gets the new row.
+func CancelAwaitsReschedule(f *storetest.Fixture) {
+	Install(f)
+	e, _ := sqlroutine.Of(f.Store)
+	ctx, store, m := f.Context(), f.Store.(dialect.Canceler), storetest.Message("later", storetest.Key(1))
+	m.Delay = time.Hour
+	for name, cancel := range map[string]func(*sql.Tx) (bool, error){
+		"Cancel":      func(tx *sql.Tx) (bool, error) { return store.Cancel(ctx, tx, m.ID) },
+		"the routine": func(tx *sql.Tx) (bool, error) { return e.Cancel(ctx, tx, hex.EncodeToString(m.ID[:])) },
+	} {
+		f.Insert(m)
+		first, second, result := f.Begin(), f.Begin(), make(chan string, 1)
+		f.Is("first result of "+name, fmt.Sprint(cancel(first)), "true <nil>")
+		f.OK(f.Store.Insert(ctx, first, []dialect.Message{m}))
+		go func() { result <- fmt.Sprint(cancel(second)) }()
+		f.Engine.AwaitWaiter(f, first)
+		f.OK(first.Commit())
+		f.Is("second result of "+name, <-result, "true <nil>")
+		f.OK(second.Commit())
+		f.Is("parked", f.Parked(), "[]")
+	}
 }

@@ -8,6 +8,13 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
+// MigrateFails checks that Migrate returns an error that contains all parts.
+func (f *Fixture) MigrateFails(parts ...string) {
+	f.Helper()
+	_, err := f.Store.Migrate(f.Context(), f.DB)
+	f.Says(err, parts...)
+}
+
 // Migrate creates or upgrades the tables, and returns the versions that it applied.
 func (f *Fixture) Migrate() []int {
 	f.Helper()

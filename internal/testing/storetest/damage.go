@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
@@ -105,8 +106,7 @@ func (s Schema) testMoved(t *testing.T) {
 		t.Helper()
 		const count = `SELECT COUNT(*) FROM {lane}`
 		before := f.Count(count)
-		_, err := f.Store.Migrate(t.Context(), f.DB)
-		f.Says(err, "outbox move", why)
+		f.MigrateFails("outbox move", why)
 		f.Is("lanes after the refusal", f.Count(count), before)
 	}
 	m := f.Store.(dialect.Mover).Move(f.DB)
@@ -179,4 +179,14 @@ func (s Schema) testNamesTaken(t *testing.T) {
 			refuses(f, version, table+" exists but")
 		}
 	}
+}
+
+// checkUnreadableMove checks that Migrate does not restore all lanes for a user who may not read the state of a move.
+func (f *Fixture) checkUnreadableMove(as As) {
+	m := f.Store.(dialect.Mover).Move(f.DB)
+	f.OK(m.Claim(f.Context()))
+	f.Exec(`DELETE FROM {lane}`)
+	f.Role(as, conformance.Operator).MigrateFails("outbox move", "cannot be read")
+	f.OK(m.Drop(f.Context()))
+	f.Migrate()
 }

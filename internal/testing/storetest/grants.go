@@ -161,6 +161,8 @@ func (f *Fixture) CheckRoles(as As) {
 	f.subtest("discard", func(f *Fixture) { f.checkDiscardGrants(as) })
 	f.subtest("controls", func(f *Fixture) { f.checkControlGrants(as) })
 	f.subtest("receiver", func(f *Fixture) { f.checkConsumer(as) })
+	f.subtest("erase", func(f *Fixture) { f.Role(as, conformance.Operator).checkErase(f) })
+	f.subtest("move", func(f *Fixture) { f.checkUnreadableMove(as) })
 	f.PrepareWrites()
 	for _, role := range []conformance.Role{conformance.Producer, conformance.Relay, conformance.Operator} {
 		f.subtest(string(role), func(f *Fixture) {

@@ -393,14 +393,15 @@ func testEraseDuringMove(f *Fixture) {
 	}
 }
 
-// EraseAs checks that the user of db may erase.
-func (f *Fixture) EraseAs(db *sql.DB) {
-	f.Helper()
-	f.everyState(Key(0))
-	s, _ := sqlkey.New(f.Store, db, Key(0))
+// checkErase checks that the fixture's user may erase what owner has written.
+func (f *Fixture) checkErase(owner *Fixture) {
+	owner.Clear()
+	owner.everyState(Key(0))
+	s, _ := sqlkey.New(f.Store, f.DB, Key(0))
 	n, err := s.Erase(f.Context())
 	f.OK(err)
 	f.Is("erased", n.Erased, 3)
+	owner.Clear()
 }
 
 // KeyStatements erases a key. It returns the statements of the search, in the form of a golden

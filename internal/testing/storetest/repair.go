@@ -56,3 +56,13 @@ func (f *Fixture) CheckForeignKey(warning string) {
 	f.Is("is ErrConstraint", errors.Is(err, dialect.ErrConstraint), true)
 	f.Settle(lease, dialect.Settlement{Published: f.Refs("free")})
 }
+
+// CheckIDComesBack checks that Migrate restores the outbox's id after an older program restored the row of meta.
+func (f *Fixture) CheckIDComesBack() {
+	for _, step := range []string{"7", "6", "5", "4"} {
+		f.Exec(`UPDATE {meta} SET outbox_id = NULL, step = ` + step)
+		f.Migrate()
+		found := f.Inspect()
+		f.Is("version, has an identity", []any{found.Version, found.Identity != ""}, "[7 true]")
+	}
+}

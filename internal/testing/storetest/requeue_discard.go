@@ -117,8 +117,7 @@ func testOperatorWaitsForTheLane(f *Fixture) {
 		`INSERT INTO {parked} (lane, seq, id, topic, {key}, key_hash, type, state{, extra}) SELECT lane, seq, id, topic, {key}, key_hash, type, {held}{, value} FROM {ready}`,
 		`DELETE FROM {ready}`,
 	} {
-		_, err := first.ExecContext(f.Context(), f.SQL(text))
-		f.OK(err)
+		f.ExecIn(first, text)
 	}
 	f.OK(first.Commit())
 	f.result(c)

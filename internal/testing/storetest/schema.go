@@ -2,6 +2,8 @@ package storetest
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -55,11 +57,13 @@ func (s Schema) Run(t *testing.T) {
 		{"Migrate", s.testMigrate},
 		{"ByHand", s.testByHand},
 		{"Upgrade", s.testUpgrade},
+		{"OptionalSteps", s.testOptionalSteps},
 		{"BeforeControls", s.testBeforeControls},
 		{"Damage", s.testDamage},
 		{"Moved", s.testMoved},
 		{"NamesTaken", s.testNamesTaken},
 		{"Emptied", func(t *testing.T) { s.migrated(t).CheckEmptied(cmp.Or(s.Truncate, "TRUNCATE TABLE")) }},
+		{"Restore", s.testRestore},
 		{"LostID", func(t *testing.T) { s.migrated(t).CheckLostID() }},
 		{"ArchiveMissing", s.testArchiveMissing},
 		{"PlainInsert", s.testPlainInsert},
@@ -81,6 +85,11 @@ func (s Schema) migrated(t *testing.T) *Fixture {
 func (s Schema) byHand(t *testing.T, n int) *Fixture {
 	t.Helper()
 	f := s.Unmigrated(t)
+	s.runSteps(f, n)
+	return f
+}
+
+func (s Schema) runSteps(f *Fixture, n int) {
 	if s.Create != "" {
 		f.Exec(s.Create)
 	}
@@ -91,7 +100,6 @@ func (s Schema) byHand(t *testing.T, n int) *Fixture {
 			f.Script(step.SQL)
 		}
 	}
-	return f
 }
 
 // each runs a subtest for each shared case and each of the engine's own.
@@ -134,6 +142,44 @@ func (s Schema) testUpgrade(t *testing.T) {
 	f.CheckUpgrade(1)
 	f.Is("objects", s.Catalog(f), s.Catalog(s.migrated(t)))
 	f.checkRevisions()
+}
+
+// testOptionalSteps works without the optional steps, and then applies them.
+func (s Schema) testOptionalSteps(t *testing.T) {
+	f := s.byHand(t, sqlstore.Required)
+	f.Is("serves", f.Inspect().Serves, sqlstore.Required)
+	f.CheckNoOptionalTables()
+	f.CheckViews()
+	f.Clear()
+	f.CheckUpgrade(sqlstore.Required)
+	f.CheckRoster()
+}
+
+// testRestore empties the tables of each schema version. Migrate must take the number of lanes from them.
+func (s Schema) testRestore(t *testing.T) {
+	for version, lanes := range map[int]int{1: 3, 2: 3, 3: 12, 4: 3, 5: 1, sqlstore.Newest: 16} {
+		f := s.Unmigrated(t).withLanes(lanes)
+		s.runSteps(f, version)
+		stale := f.Claim(0, "me")
+		f.tick() // a restored epoch is the time
+		f.Exec(`DELETE FROM {lane}`)
+		f.Exec(`DELETE FROM {meta}`)
+		f.Insert(in(0, "after the cleaner"))
+		f.Says(f.Inspect().Problems, "is empty", "wait forever: run `outbox migrate`")
+
+		wrong := f.withLanes(8)
+		f.Is("lanes", wrong.Inspect().Lanes, lanes)
+		_, err := wrong.Store.Migrate(t.Context(), f.DB)
+		refusal, _ := errors.AsType[*dialect.LanesError](err)
+		f.Is("error with other lanes", refusal, &dialect.LanesError{Schema: lanes, Set: 8})
+
+		f.Migrate()
+		found := f.Inspect()
+		f.Is("after the repair", []any{found.Version, found.Serves, found.Lanes, found.Problems, f.ReadyTopics()},
+			[]any{sqlstore.Newest, sqlstore.Required, lanes, "[]", "[after the cleaner]"})
+		f.Is("the epoch rose", f.Claim(0, "me").Epoch > stale.Epoch, true)
+		f.Is("extended a lease from before the repair", fmt.Sprint(f.Store.Extend(f.Context(), f.DB, stale, time.Minute)), "false <nil>")
+	}
 }
 
 // testBeforeControls uses the oldest and the newest schema that lack the table of controls.
