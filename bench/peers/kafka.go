@@ -126,7 +126,7 @@ func (s *site) startBroker(ctx context.Context) error {
 		return err
 	}
 	s.address = freeport.Address(port)
-	s.broker, err = launch(s.dir, []string{"KAFKA_OPTS=-Xms1G -Xmx1G " + kafkaOptions}, kafkaScript, "serve", s.dir+"/kafka",
+	s.broker, err = launch([]string{"KAFKA_OPTS=-Xms1G -Xmx1G " + kafkaOptions}, kafkaScript, "serve", s.dir+"/kafka",
 		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s", s.address, freeport.Address(controller)),
 		"controller.quorum.voters=1@"+freeport.Address(controller), "log.segment.delete.delay.ms=0")
 	if err != nil {

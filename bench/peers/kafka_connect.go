@@ -52,7 +52,7 @@ value.converter=org.apache.kafka.connect.json.JsonConverter
 		return err
 	}
 	heap := "-Xms256M -Xmx" + cmp.Or(os.Getenv("CONNECT_HEAP"), "2G") // as in Kafka's own start script
-	p, err := launch(s.dir, []string{"KAFKA_OPTS=" + heap + " " + kafkaOptions}, kafkaScript, "run", "org.apache.kafka.connect.cli.ConnectStandalone", file)
+	p, err := launch([]string{"KAFKA_OPTS=" + heap + " " + kafkaOptions}, kafkaScript, "run", "org.apache.kafka.connect.cli.ConnectStandalone", file)
 	if err != nil {
 		return err
 	}

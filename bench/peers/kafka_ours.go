@@ -52,7 +52,7 @@ func (c *command) start(context.Context) (_ *process, err error) {
 	if c.flag != "" {
 		args = append(args, c.flag)
 	}
-	c.relay, err = launch(t.dir, []string{"OUTBOX_DSN=" + t.db.dsn}, args...)
+	c.relay, err = launch([]string{"OUTBOX_DSN=" + t.db.dsn}, args...)
 	return c.relay, err
 }
 

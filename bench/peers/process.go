@@ -19,7 +19,7 @@ type process struct {
 }
 
 // launch starts a program, with additions to the environment.
-func launch(_ string, env []string, args ...string) (*process, error) {
+func launch(env []string, args ...string) (*process, error) {
 	cmd := exec.Command(args[0], args[1:]...) //nolint:gosec,noctx // our own programs, which the clean-up still needs
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), env...), detached()
 	cmd.WaitDelay = time.Minute // its own children may keep its output open
