@@ -97,8 +97,11 @@ func grantAll(grants []grant, procedure string) (statements []string) {
 	return statements
 }
 
-// procedureCall matches a call, with the schema if it names one.
-var procedureCall = regexp.MustCompile(strings.ReplaceAll(`(?i)\bCALL\s*(?:NAME\s*[.]\s*)?NAME`, "NAME", "(`(?:[^`]|``)+`|[^\\s`.(]+)"))
+// procedureCall matches a call with arguments, and captures its schema, if it names one, and its procedure. It also
+// matches strings and comments, without a capture, so that no call is found inside them.
+var procedureCall = regexp.MustCompile(strings.ReplaceAll(
+	`(?is)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|(?:#|--\s)[^\n]*|\bCALL\s*(?:NAME\s*[.]\s*)?NAME\s*\(`,
+	"NAME", "(`(?:[^`]|``)+`|[^\\s`.(]+)"))
 
 // findCallers implements [optional.Routines.Callers]. Like [store.foreignKeys], it searches the outbox's database and the
 // session's. The server shows only the triggers of tables that the user has the TRIGGER privilege on.
@@ -126,8 +129,15 @@ func (s *store) findCallers(ctx context.Context, tx *sql.Tx, names []string) (ca
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(triggerOf)) {
-		// Only a call tells a missing routine from a hidden one. Without its arguments, the routine cannot run.
-		err := sqlstore.Exec(ctx, tx, "CALL "+quote(st.schema)+"."+quote(name)+"()")
+		// The user's own procedure may have this name in another case, and must not be called.
+		listed, err := sqlstore.QueryRow(ctx, tx, []any{new(string), new(string)}, routinesSQL, st.schema, name, name, name, name)
+		if err != nil {
+			return nil, err
+		} else if listed {
+			continue
+		}
+		// Only a call tells a missing routine from a hidden one. The user may not run a hidden one.
+		err = sqlstore.Exec(ctx, tx, "CALL "+quote(st.schema)+"."+quote(name)+"()")
 		callers = append(callers, optional.Caller{Trigger: triggerOf[name], Routine: name, Fails: hasNumber(err, 1305)}) // ER_SP_DOES_NOT_EXIST
 	}
 	return callers, nil

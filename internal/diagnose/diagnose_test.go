@@ -78,6 +78,7 @@ func TestPolicy(t *testing.T) {
 		{name: "lane lost, others held", version: 7, damage: func(f *Facts) { f.LaneRows, f.Holder = 3, "away" }, problem: "1 of 4", refusal: "(away)"},
 
 		{name: "table lost", version: 7, damage: func(f *Facts) { f.Tables["{inbox}"] = Absent }, problem: "{inbox} is missing", refusal: "{inbox} missing"},
+		{name: "lane table lost", version: 7, damage: func(f *Facts) { f.Tables["{lane}"] = Absent }, problem: "without rows", refusal: "without rows"},
 		{name: "optional table lost", version: 7, damage: func(f *Facts) { f.Tables["{relay}"] = Absent }, problem: "{relay} is missing", refusal: "{relay} missing"},
 		{name: "table unseen", version: 7, damage: func(f *Facts) { f.Tables["{inbox}"] = Unseen }},
 		{
@@ -121,6 +122,14 @@ func TestPolicy(t *testing.T) {
 				t.Errorf("the work is %q, want %q", work, c.work)
 			}
 		})
+	}
+}
+
+func TestRemedyForSeveralTablesSparesTheLanes(t *testing.T) {
+	f := sound(7)
+	f.Tables["{lane}"], f.Tables["{inbox}"] = Absent, Absent
+	if _, err := Plan(f); !strings.Contains(fmt.Sprint(err), "leave {lane} without rows") {
+		t.Errorf("Plan returned %v, want the advice to insert no lanes", err)
 	}
 }
 

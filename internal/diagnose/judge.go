@@ -2,16 +2,14 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Remedies that several findings share.
-const (
-	Migrate = "run `outbox migrate` or call Migrate"
-	restore = "restore it from a backup, or create it as `outbox schema` shows"
-)
+// Migrate is the remedy that several findings share.
+const Migrate = "run `outbox migrate` or call Migrate"
 
 // A Report collects the findings of an inspection.
 type Report struct{ dialect.Inspection }
@@ -43,7 +41,7 @@ func Judge(f *Facts, in *Report) {
 		in.Warnf("%s", f.taken())
 	}
 	for _, name := range f.missing() {
-		in.Problemf("table %s is missing: %s", name, restore)
+		in.Problemf("table %s is missing: %s", name, f.remedy(name))
 	}
 	if !f.Usable() {
 		return
@@ -67,4 +65,19 @@ func (f *Facts) lacksLanes() bool { return f.Has("{lane}") && f.LaneRows < f.Met
 // NoIndex adds the problem of a table that lacks an index. Both names are quoted.
 func (r *Report) NoIndex(table, index string) {
 	r.Problemf("table %s has no index %s: create it as `outbox schema` shows", table, index)
+}
+
+// remedy says how to bring back missing tables. Free lanes, from a script or an old backup, would
+// reopen an outbox that has moved, so only Migrate may insert them.
+func (f *Facts) remedy(missing ...string) string {
+	lane := f.Name("{lane}")
+	switch one, hasLane := len(missing) == 1, slices.Contains(missing, lane); {
+	case one && hasLane:
+		return "create it as `outbox schema` shows, but without rows"
+	case one:
+		return "restore it from a backup, or create it as `outbox schema` shows"
+	case hasLane:
+		return "restore them from a backup, or create them as `outbox schema` shows, but leave " + lane + " without rows"
+	}
+	return "restore them from a backup, or create them as `outbox schema` shows"
 }

@@ -53,8 +53,7 @@ func (f *Facts) refusal() error {
 	case m.Serves > sqlstore.Newest:
 		return fmt.Errorf("schema has version %d, this library knows %d: update the library", m.Version, sqlstore.Newest)
 	case len(missing) > 0:
-		return fmt.Errorf("schema is incomplete: %s missing: restore what is missing from a backup, or create it as `outbox schema` shows; "+
-			"a new outbox needs another prefix", strings.Join(missing, ", "))
+		return fmt.Errorf("schema is incomplete: %s missing: %s; a new outbox needs another prefix", strings.Join(missing, ", "), f.remedy(missing...))
 	case m.Lanes != 0 && m.Lanes != f.Lanes:
 		return &dialect.LanesError{Schema: m.Lanes, Set: f.Lanes}
 	case f.lostRow() && f.CheckedLanes == 0 && f.InUse: // a wrong guess would strand messages, and break their order
@@ -64,10 +63,10 @@ func (f *Facts) refusal() error {
 	// Only its lanes keep relays from publishing the messages that a move has taken elsewhere.
 	case f.Holder != "":
 		return fmt.Errorf("table %s lacks rows, and `outbox move` holds the others (%s), so a relay could publish a new lane's messages twice: "+
-			"restore the table from a backup, or cancel the move if it has not ended", f.Name("{lane}"), f.Holder)
+			"restore the table from a backup made after the move, or cancel the move if it has not ended", f.Name("{lane}"), f.Holder)
 	case f.Moved:
 		return fmt.Errorf("table %s is empty, so it does not show whether `outbox move` took this outbox's messages elsewhere: "+
-			"restore the table from a backup; if the outbox has not moved away, insert a row with lane 0 and migrate again", f.Name("{lane}"))
+			"restore the table from a backup made after the move; only if the outbox has not moved away, insert a row with lane 0 and migrate again", f.Name("{lane}"))
 	case f.MoveErr != nil:
 		return fmt.Errorf("table %s is empty, and whether `outbox move` took this outbox's messages elsewhere cannot be read: %w", f.Name("{lane}"), f.MoveErr)
 	}

@@ -141,6 +141,25 @@ func TestTriggerWithoutRoutine(t *testing.T) {
 	})
 }
 
+// Neither a mention of a routine nor a call of the user's own procedure is a fault, and looking runs no procedure.
+func TestTriggerThatNeedsNoRoutine(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`CREATE TABLE {schema}.orders (note TEXT) ENGINE=MyISAM`) // no rollback hides a write
+		f.Exec(`CREATE TABLE {schema}.placed (note TEXT)`)
+		f.Exec(`CREATE PROCEDURE {schema}.Outbox_Cancel() INSERT INTO {schema}.orders VALUES ('called')`)
+		for _, body := range []string{
+			"CALL Outbox_Cancel();", "SET NEW.note = 'call outbox_enqueue(it)';", `SET NEW.note = "call outbox_enqueue(it)";`,
+			"/* CALL outbox_enqueue(1) */", "-- CALL outbox_enqueue(1)", "# CALL outbox_enqueue(1)",
+		} {
+			f.Exec("CREATE TRIGGER {schema}.noted BEFORE INSERT ON {schema}.placed FOR EACH ROW BEGIN\n" + body + "\nEND")
+			found := sqlroutine.Inspect(t.Context(), f.Store, f.DB)
+			f.Is("findings about "+body, append(found.Problems, found.Warnings...), "[]")
+			f.Exec(`DROP TRIGGER {schema}.noted`)
+		}
+		f.Is("calls of the user's procedure", f.Count(`SELECT COUNT(*) FROM {schema}.orders`), 0)
+	})
+}
+
 // TestInboxAfterNumber binds one id as a DOUBLE. MySQL then rounds each later numeric text on that statement, unless the
 // call casts it. Whatever the id's length, a new one must not pass as a duplicate.
 func TestInboxAfterNumber(t *testing.T) {

@@ -168,7 +168,7 @@ func (r *moveRun) freeTarget(ctx context.Context, p *cli.Process) error {
 func (r *moveRun) canceled(ctx context.Context, p *cli.Process, from *database.Opened, to *outbox.Outbox) error {
 	text := "the source is open, and this target holds no copy of it; a copy on any other target stays until you cancel with that one"
 	if now, err := from.Inspect(ctx); err == nil && len(now.Problems) > 0 {
-		text = "this target holds no copy of the source, which stays closed: " + cli.Printable(now.Problems[0])
+		text = "this target holds no copy of the source, but the source is not ready: " + cli.Printable(now.Problems[0])
 	}
 	if err := to.Check(ctx); err != nil && strings.Contains(err.Error(), dialect.MovingHere) {
 		p.Tell("the target waits for another source: cancel with that one, or use --abandon if it is gone\n")
