@@ -32,9 +32,10 @@ var engine = &storetest.Engine{
 		}
 		return arg
 	},
-	AwaitWaiter:  func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
-	ReadsBlocked: true,
-	TwinReason:   sqlstore.SurfacedTwice,
+	AwaitWaiter:    func(f *storetest.Fixture, _ *sql.Tx) { (&fixture{Fixture: *f}).blocked(1) },
+	NumbersAsNamed: true,
+	ReadsBlocked:   true,
+	TwinReason:     sqlstore.SurfacedTwice,
 }
 
 func TestStore(t *testing.T) {

@@ -10,6 +10,18 @@ import (
 // setBack is how far the clock was set back.
 const setBack = 24 * time.Hour
 
+// Stopwatch returns a function that checks an age. The age may exceed base only by the time that has
+// passed on the server since the call of Stopwatch.
+func (f *Fixture) Stopwatch() func(what string, age, base time.Duration) {
+	began := f.clock()
+	return func(what string, age, base time.Duration) {
+		f.Helper()
+		if most := base + f.clock().Sub(began); age < base || age > most {
+			f.Fatalf("%s is %v, want %v to %v", what, age, base, most)
+		}
+	}
+}
+
 // testClockSetBack moves stored times into the future, as if the clock had been set back. A lane
 // without an owner must still be free, whatever its lease_until says.
 func testClockSetBack(f *Fixture) {

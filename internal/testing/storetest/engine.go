@@ -44,6 +44,7 @@ type Engine struct {
 	TwinReason     string // why a scheduled message dies when its id is already ready
 	RetriesTwin    bool   // Requeue retries such a message instead of scheduling it
 	KeepsRenewal   bool   // Settle does not renew a lease that already ends a little later than a renewed one would
+	NumbersAsNamed bool   // Settle numbers parked and done rows in the order of its lists, not by seq
 	ReadsBlocked   bool   // Ready returns the payloads of blocked rows
 	DueEqualShares bool   // Due leaves the remainder unused when it divides its limit among keys
 }

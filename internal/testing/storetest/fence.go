@@ -62,7 +62,13 @@ func testStaleOwner(f *Fixture) {
 	stale := f.PrepareWrites()
 	f.Exec(`UPDATE {lane} SET lease_until = {past}`)
 	f.Claim(1, "thief")
-	for _, lease := range []dialect.Lease{stale, {Lane: 1, Owner: "me", Epoch: stale.Epoch + 1}, {Lane: 2, Owner: "me", Epoch: stale.Epoch}} {
+	for _, lease := range []dialect.Lease{
+		stale,
+		{Lane: 1, Owner: "me", Epoch: stale.Epoch + 1},
+		{Lane: 2, Owner: "me", Epoch: stale.Epoch},
+		{Lane: 1},
+		{Lane: Lanes, Owner: "thief", Epoch: stale.Epoch + 1},
+	} {
 		before, writes := f.State(), f.Writes(lease)
 		for _, name := range slices.Sorted(maps.Keys(writes)) {
 			ok, err := writes[name]()

@@ -165,3 +165,20 @@ func testSettleRenews(f *Fixture) {
 		f.Is("a lease that must stay as it is", f.dump("{lane}", "lane", "lease_until"), before)
 	}
 }
+
+// testLeaseLength checks when a lease ends, and that its owner can renew it after that.
+func testLeaseLength(f *Fixture) {
+	var lease dialect.Lease
+	for i, set := range []func(){
+		func() { lease = f.Claim(1, "me") },
+		func() {
+			f.Is("renewal", fmt.Sprint(f.Store.Extend(f.Context(), f.DB, lease, 2*time.Hour)), "true <nil>")
+		},
+	} {
+		end := f.fromNow(time.Duration(i+1) * time.Hour)
+		f.Exec(`UPDATE {lane} SET lease_until = {past}`)
+		f.Exec(`UPDATE {meta} SET purge_at = ` + end) // remembers the earliest end
+		set()
+		f.Is("lanes whose lease ends in time", f.List(`SELECT lane FROM {lane} CROSS JOIN {meta} WHERE lease_until BETWEEN purge_at AND `+end), "[1]")
+	}
+}

@@ -10,18 +10,24 @@ import (
 )
 
 // testOrder checks that seq follows the order of the batch, even across several
-// statements.
+// statements, and that no seq is given twice.
 func testOrder(f *Fixture) {
-	var messages []dialect.Message
 	var want []string
-	for i := range 2500 {
-		m := Message(fmt.Sprint(i), Key(i%3))
-		want = append(want, m.Topic)
-		messages = append(messages, m)
+	for _, n := range []int{1, 99, 100, 101, 250, 2500} {
+		var messages []dialect.Message
+		for i := range n {
+			messages = append(messages, Message(fmt.Sprint(len(want)), Key(i%3)))
+			want = append(want, messages[i].Topic)
+		}
+		f.Insert(messages...)
 	}
-	f.Insert(messages...)
 	f.Is("order", f.ReadyTopics(), want)
 	f.OK(f.Store.Insert(f.Context(), nil, nil))
+
+	last := f.Seq(want[len(want)-1])
+	f.Clear()
+	f.Insert(in(1, "next"))
+	f.Is("seq rises in an emptied table", f.Seq("next") > last, true)
 }
 
 // testDuplicates checks that an id that is ready or scheduled is a duplicate, and that the
@@ -30,12 +36,18 @@ func testDuplicates(f *Fixture) {
 	ready, scheduled := Message("ready", ""), Message("scheduled", "")
 	scheduled.Delay = time.Hour
 	f.Insert(ready, scheduled)
-	for _, batch := range [][]dialect.Message{{ready}, {scheduled}, {Message("x", ""), ready}, {Message("x", ""), Message("y", ""), scheduled}} {
+	before, x, y := f.Messages(), Message("x", ""), Message("y", "")
+	later := delayed(time.Hour, y)
+	for _, batch := range [][]dialect.Message{{ready}, {scheduled}, {x, ready}, {x, y, scheduled}, {x, x}, {later, later}} {
 		tx := f.Begin()
 		f.HasClass(f.Store.Insert(f.Context(), tx, batch), dialect.Duplicate)
 		f.OK(tx.Rollback())
 	}
+	tx := f.Begin()
+	f.OK(f.Store.Insert(f.Context(), tx, []dialect.Message{x, later}))
+	f.OK(tx.Rollback())
 	f.Is("ready", f.ReadyTopics(), []string{"ready"})
+	f.Is("messages after the rollbacks", f.Messages(), before)
 
 	// In other states, an id may be parked any number of times.
 	lease := f.Claim(1, "me")

@@ -52,6 +52,35 @@ func testPoll(f *Fixture) {
 	f.Is("Poll and Pending when no message is due yet", fmt.Sprint(poll("me", 9), " ", pending("you")), "[] false true")
 	f.Exec(`UPDATE {parked} SET state = {dead}, available_at = NULL, seq = 1{, extra = value}`)
 	f.Is("Poll and Pending with only dead messages waiting", fmt.Sprint(poll("me", 9), " ", pending("me")), "[] false false")
+
+	f.Clear()
+	f.Exec(`UPDATE {lane} SET served_at = {past}`)
+	f.Insert(in(0, "ready"), in(0, "retry"), in(2, "x"))
+	lease = f.Claim(0, "me")
+	f.Is("Poll after a claim, which counts as serving the lane", poll("me", 9), []int{2, 0})
+	f.Exec(`UPDATE {lane} SET lease_until = {past}`)
+	f.Is("Poll after another's lease has ended", poll("you", 9), []int{2, 0})
+	f.park(lease, "retry:retry")
+	list, err = f.Store.Poll(f.Context(), f.DB, "me", 9)
+	f.OK(err)
+	f.Is("a ready message beside a due one", list, []dialect.Candidate{{Lane: 2}, {Lane: 0, Epoch: lease.Epoch, Due: true, Owned: true}})
+}
+
+// testPending checks each kind of work alone, and that a lease stops counting when it ends.
+func testPending(f *Fixture) {
+	check := func(what, want string) {
+		f.Helper()
+		f.Is("work, held and error "+what, fmt.Sprint(f.Store.Pending(f.Context(), f.DB, "you")), want+" <nil>")
+	}
+	f.Insert(lettered("a")...)
+	check("with a ready message", "true false")
+	lease := f.Claim(1, "me")
+	f.park(lease, "a:retry*")
+	check("with a due retry", "true true")
+	f.Settle(lease, dialect.Settlement{FailedParked: []dialect.Failure{failed(f.ParkedRef("a"), "dead*")}})
+	check("with a dead message", "false true")
+	f.Exec(`UPDATE {lane} SET lease_until = {past}`)
+	check("after the lease has ended", "false false")
 }
 
 // testPollOwned checks that Poll tells a released lane from one that still names an owner. An
@@ -125,6 +154,7 @@ func testReady(f *Fixture) {
 	}
 	f.Is("all ready rows", read(0, dialect.Limit{Rows: 9}), all)
 	f.Is("ready rows after a seq", read(f.Seq(a+".3"), dialect.Limit{Rows: 9}), all[2:])
+	f.Is("ready rows after the last", read(f.Seq(b+".2"), dialect.Limit{Rows: 2}), "[]")
 	f.Is("ready rows with a row limit", read(0, dialect.Limit{Rows: 2}), all[:2])
 	for bytes, want := range budgets {
 		f.Is(fmt.Sprint(bytes, " bytes"), read(0, dialect.Limit{Rows: 9, Bytes: bytes}), all[:want])
@@ -169,6 +199,9 @@ func testDue(f *Fixture) {
 	}
 	f.Exec(`UPDATE {parked} SET available_at = {past} WHERE topic = {arg}`, Text(b+".1"))
 	f.Is("the longest due first", f.Due(dialect.Limit{Rows: 2}), []string{b + ".1", a + ".1"})
+	f.Exec(`UPDATE {parked} SET available_at = `+f.fromNow(-time.Hour)+` WHERE topic = {arg}`, Text("free"))
+	f.Is("a row without a key between two keys", f.Due(dialect.Limit{Rows: 5}), []string{b + ".1", b + ".2", "free", a + ".1", a + ".2"})
+	f.Is("an exact limit", f.Due(dialect.Limit{Rows: 11}), f.Due(dialect.Limit{Rows: 99}))
 }
 
 // testExceptedKeys checks that reads leave out the keys of Limit.Except, and do not count their rows

@@ -48,6 +48,28 @@ func testReplay(f *Fixture) {
 	f.Is("messages changed with an empty filter", n, 0)
 }
 
+// testReplayFilters checks what filters select, and that each replay of a message has the next number.
+func testReplayFilters(f *Fixture) {
+	bill, keyed := in(2, "bills"), Message("keyed", Key(0))
+	f.Insert(in(1, "x"), bill, keyed)
+	replay := func(filter dialect.Filter, want int) {
+		f.Helper()
+		for _, lane := range []int{1, 2} {
+			f.settleOnly(f.Claim(lane, "me"), dialect.Settlement{Archive: true, Published: RefsOf(f.Ready(lane, 0, dialect.Limit{Rows: 9}))})
+		}
+		f.Is(fmt.Sprintf("replay of %+v", filter), fmt.Sprint(f.Store.Replay(f.Context(), f.DB, filter, nil, 99)), fmt.Sprint(want, " <nil> <nil>"))
+	}
+	for _, filter := range []dialect.Filter{{}, {DoneBefore: time.Hour}, {Topic: "none"}} {
+		replay(filter, 0)
+	}
+	replay(dialect.Filter{Key: keyed.Key, IDs: [][16]byte{keyed.ID, bill.ID}}, 1)
+	for bill.Replay = 1; bill.Replay <= 2; bill.Replay++ {
+		replay(byTopic("bills"), 1)
+		f.Is("the replayed message", f.Ready(2, 0, dialect.Limit{Rows: 1})[0].Message, bill)
+	}
+	replay(dialect.Filter{All: true}, 3)
+}
+
 // testReplayNewestRow checks that an id with several done rows is replayed once, from the
 // newest row that the filter selects.
 func testReplayNewestRow(f *Fixture) {
@@ -123,6 +145,23 @@ func testPurge(f *Fixture) {
 	f.OK(unlock())
 	f.Is("rows purged by age", purge(5*time.Hour-time.Minute, 9), 3)
 	f.Is("rows left in done", f.List(`SELECT pos FROM {done} ORDER BY pos`), []string{"6"})
+
+	f.Insert(lettered("a1 x")...)
+	f.park(f.Claim(1, "me"), "a1:dead*")
+	f.Exec(`UPDATE {ready} SET created_at = {past}, ready_at = {past}`)
+	f.Exec(`UPDATE {parked} SET created_at = {past}, parked_at = {past}`)
+	f.Is("rows purged beside old messages that wait", purge(0, 9), 1)
+	f.Is("waiting", f.Waiting(), "[a1 x]")
+}
+
+// testClaimPurge checks that one caller in each interval gets to purge.
+func testClaimPurge(f *Fixture) {
+	claim := func() (bool, error) { return f.Store.ClaimPurge(f.Context(), f.DB, time.Hour) }
+	for range 2 {
+		f.Is("claims that succeeded among eight", f.winners(8, claim), 1)
+		f.Is("claim within the hour", fmt.Sprint(claim()), "false <nil>")
+		f.Exec(`UPDATE {meta} SET purge_at = ` + f.add("purge_at", -time.Hour))
+	}
 }
 
 // CheckPartitionedDone purges and replays in a done table that is partitioned at the start of

@@ -1,6 +1,8 @@
 package storetest
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +55,46 @@ func testTurn(f *Fixture) {
 	ok, err := f.Store.Extend(f.Context(), f.DB, lease, time.Hour)
 	f.OK(err)
 	f.Is("extended after release", ok, false)
+}
+
+// testSettleMoves names rows in reverse order, and checks the parked and done rows that they become.
+func testSettleMoves(f *Fixture) {
+	const odd = `<"ünï" & '\u0000'>`
+	f.Insert(lettered("a1 a2 b1 x c1 c2 c3 d1 d2")...)
+	lease, aged := f.Claim(1, "me"), f.Stopwatch()
+	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("x", "a1"), Hold: f.Refs("c3", "c2"), Failed: []dialect.Failure{
+		{Ref: f.Ref("c1"), Attempts: 3, Delay: time.Hour, Blocking: true, Reason: odd},
+		{Ref: f.Ref("b1"), Attempts: 9, Delay: time.Hour, Blocking: true, Reason: "no", Dead: true},
+	}})
+	f.Is("ready", f.ReadyTopics(), "[a2 d1 d2]")
+	parked, err := f.Store.Parked(f.Context(), f.DB, dialect.Filter{All: true}, 0, 9)
+	f.OK(err)
+	var got []string
+	for _, p := range parked {
+		got = append(got, fmt.Sprintf("%s %s %t %d %d %t %s", p.Topic, p.State, p.Blocking, p.Attempts, p.Seq, p.DueIn.Valid, p.Reason))
+		f.Is(fmt.Sprint(p.ParkedAt, " is in UTC and not before ", p.CreatedAt), p.ParkedAt.Location() == time.UTC && !p.ParkedAt.Before(p.CreatedAt), true)
+		if p.DueIn.Valid {
+			aged("the part of the delay that has passed", time.Hour-p.DueIn.V, 0)
+		}
+	}
+	order := "done_at, pos"
+	if f.Engine.NumbersAsNamed {
+		order = "seq"
+		slices.Sort(got)
+	}
+	f.Is("parked", got, []string{"b1 dead true 9 3 false no", "c1 retry true 3 5 true " + odd, "c2 held false 0 6 false ", "c3 held false 0 7 false "})
+
+	f.Settle(lease, dialect.Settlement{Archive: true, PublishedParked: f.ParkedRefs("c1")})
+	f.Is("done", f.List(`SELECT topic, seq, attempts, outcome FROM {done} ORDER BY `+order), "[a1 1 1 published x 4 1 published c1 5 4 published]")
+	f.Is("due behind a published head", f.Due(dialect.Limit{Rows: 9}), "[c2 c3]")
+	f.Settle(lease, dialect.Settlement{PublishedParked: f.ParkedRefs("c2", "c3")})
+
+	// A row is held behind one that dies without blocking. It must become the head.
+	f.park(lease, "d1:dead d2:held")
+	f.Settle(lease, dialect.Settlement{})
+	f.Is("ready and parked", fmt.Sprint(f.ReadyTopics(), f.Parked()), "[a2] [b1:dead* d1:dead d2:retry*]")
+	f.Is("attempts", f.attempts(), "[9 1 0]")
+	f.Is("due", f.Due(dialect.Limit{Rows: 9}), "[d2]")
 }
 
 // testSettleRepeated repeats a settlement, as a relay does after an unknown outcome.

@@ -47,6 +47,23 @@ func testSurface(f *Fixture) {
 	f.Is("messages moved by Surface, and lease held", f.surface(f.DB, lease, 9), "1 true")
 }
 
+// testSurfaceTwins checks that only one of two dead rows with the same id can be scheduled again.
+func testSurfaceTwins(f *Fixture) {
+	if f.Engine.RetriesTwin {
+		f.Skip("the engine retries such rows")
+	}
+	m, lease, all := Message("m", Key(0)), f.Claim(1, "me"), dialect.Filter{All: true}
+	f.Insert(m)
+	for range 2 {
+		f.Insert(delayed(time.Nanosecond, m))
+		f.Is("surfaced beside a ready twin", f.surface(f.DB, lease, 9), "0 true")
+	}
+	f.Settle(lease, dialect.Settlement{Published: f.Refs("m")})
+	f.Is("requeued by two calls", []int{f.Requeue(all, 9), f.Requeue(all, 9)}, "[1 0]")
+	f.Is("surfaced", f.surface(f.DB, lease, 9), "1 true")
+	f.Is("parked", f.Parked(), "[m:dead]")
+}
+
 // SurfaceSkipsOpenProducer checks that Surface skips a due message whose id an open
 // transaction has inserted, and moves the others. It is not part of [Run], because some
 // engines return a conflict instead.

@@ -146,3 +146,8 @@ func (f *Fixture) dump(table, columns string, times ...string) (list []string) {
 }
 
 func (f *Fixture) doneTopics() []string { return f.List(`SELECT topic FROM {done} ORDER BY seq`) }
+
+// attempts lists the attempts of the parked rows that have a seq, in its order.
+func (f *Fixture) attempts() []string {
+	return f.List(`SELECT attempts FROM {parked} WHERE seq IS NOT NULL ORDER BY seq`)
+}

@@ -61,6 +61,21 @@ func (f *Fixture) result(c *call) bool {
 	return c.ok
 }
 
+// winners runs n calls of do at once, and counts those that return true.
+func (f *Fixture) winners(n int, do func() (bool, error)) (won int) {
+	f.Helper()
+	var calls []*call
+	for range n {
+		calls = append(calls, f.start(do))
+	}
+	for _, c := range calls {
+		if f.result(c) {
+			won++
+		}
+	}
+	return won
+}
+
 // waits reports whether c waits for a lock of holder. It reports false if c returns first.
 func (f *Fixture) waits(c *call, holder *sql.Tx) bool {
 	f.Helper()
