@@ -11,15 +11,15 @@ import (
 )
 
 // fill makes ready messages of 100 keys in lane 0.
-func (e *env) fill(n int) {
-	e.Helper()
+func (f *fixture) fill(n int) {
+	f.Helper()
 	for n > 0 {
 		messages := make([]dialect.Message, min(n, 1000))
 		for i := range messages {
-			messages[i] = e.message(fmt.Sprint("k", i%100))
+			messages[i] = f.message(fmt.Sprint("k", i%100))
 			messages[i].Payload = make([]byte, 200)
 		}
-		e.insert(messages...)
+		f.OK(f.TryInsert(messages...))
 		n -= len(messages)
 	}
 }
@@ -34,15 +34,15 @@ func BenchmarkDrain(b *testing.B) {
 	}
 	for _, archive := range []bool{false, true} {
 		b.Run(fmt.Sprintf("lanes/archive=%t", archive), func(b *testing.B) {
-			e := fresh(b, 1)
-			lease := e.claim(0)
+			f := fresh(b, 1)
+			lease := f.Claim(0, owner)
 			for b.Loop() {
 				b.StopTimer()
-				e.fill(batch)
+				f.fill(batch)
 				b.StartTimer()
-				rows, err := e.store.Ready(e.ctx, e.db, 0, 0, dialect.Limit{Rows: batch})
-				e.must(err)
-				ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, dialect.Settlement{Archive: archive, Published: storetest.RefsOf(rows)})
+				rows, err := f.Store.Ready(f.Context(), f.DB, 0, 0, dialect.Limit{Rows: batch})
+				f.OK(err)
+				ok, err := f.Store.Settle(f.Context(), f.DB, lease, time.Minute, dialect.Settlement{Archive: archive, Published: storetest.RefsOf(rows)})
 				if err != nil || !ok || len(rows) != batch {
 					b.Fatalf("settled %d messages: got %t, %v, want %d settled", len(rows), ok, err, batch)
 				}
@@ -51,22 +51,22 @@ func BenchmarkDrain(b *testing.B) {
 		})
 	}
 	b.Run("loop", func(b *testing.B) {
-		e := fresh(b, 1)
-		e.exec(`CREATE TABLE message (seq INTEGER PRIMARY KEY AUTOINCREMENT, id BLOB NOT NULL UNIQUE, topic TEXT NOT NULL,
+		f := fresh(b, 1)
+		f.Exec(`CREATE TABLE message (seq INTEGER PRIMARY KEY AUTOINCREMENT, id BLOB NOT NULL UNIQUE, topic TEXT NOT NULL,
 			key TEXT, type TEXT NOT NULL, content_type TEXT, headers TEXT NOT NULL, created_at INTEGER, payload BLOB, published_at INTEGER) STRICT`)
-		e.exec(`CREATE INDEX message_ready ON message (seq) WHERE published_at IS NULL`)
+		f.Exec(`CREATE INDEX message_ready ON message (seq) WHERE published_at IS NULL`)
 		for b.Loop() {
 			b.StopTimer()
-			e.fill(batch)
-			e.exec(`INSERT INTO message (id, topic, key, type, content_type, headers, created_at, payload)
+			f.fill(batch)
+			f.Exec(`INSERT INTO message (id, topic, key, type, content_type, headers, created_at, payload)
 				SELECT id, topic, key, type, content_type, headers, created_at, payload FROM {ready} ORDER BY seq`)
-			e.exec(`DELETE FROM {ready}`)
+			f.Exec(`DELETE FROM {ready}`)
 			b.StartTimer()
-			tx, err := e.db.BeginTx(e.ctx, nil)
-			e.must(err)
+			tx, err := f.DB.BeginTx(f.Context(), nil)
+			f.OK(err)
 			last := readStatus(b, tx)
-			e.must2(tx.ExecContext(e.ctx, `UPDATE message SET published_at = unixepoch() WHERE published_at IS NULL AND seq <= ?`, last))
-			e.must(tx.Commit())
+			f.must2(tx.ExecContext(f.Context(), `UPDATE message SET published_at = unixepoch() WHERE published_at IS NULL AND seq <= ?`, last))
+			f.OK(tx.Commit())
 		}
 		rate(b)
 	})
@@ -99,14 +99,14 @@ func readStatus(b *testing.B, tx *sql.Tx) (last int64) {
 func BenchmarkIdlePoll(b *testing.B) {
 	for _, done := range []int{0, 500_000} {
 		b.Run(fmt.Sprintf("done=%d", done), func(b *testing.B) {
-			e := fresh(b, 16)
-			e.exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome, payload)
+			f := fresh(b, 16)
+			f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome, payload)
 				WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1)
 				SELECT i % 16, i, randomblob(16), 'orders', 'order.placed', 'application/json', '{}', 0, 0, 1, 'published', zeroblob(200)
 				FROM n WHERE ?1 > 0`, done)
 			for b.Loop() {
-				if lanes := e.poll(owner, 8); len(lanes) > 0 {
-					b.Fatalf("got the lanes %v, want none", lanes)
+				if lanes, err := f.Store.Poll(f.Context(), f.DB, owner, 8); err != nil || len(lanes) > 0 {
+					b.Fatalf("Poll returned %v, %v, want no lanes", lanes, err)
 				}
 			}
 		})
@@ -118,20 +118,20 @@ func BenchmarkIdlePoll(b *testing.B) {
 func BenchmarkDeepHold(b *testing.B) {
 	for _, held := range []int{0, 100_000} {
 		b.Run(fmt.Sprintf("held=%d", held), func(b *testing.B) {
-			e := fresh(b, 1)
-			lease := e.claim(0)
-			e.insert(e.message("blocked"))
-			e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{dead(e.ready(0)[0].Ref())}})
-			e.exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state, payload)
+			f := fresh(b, 1)
+			lease := f.Claim(0, owner)
+			f.Insert(f.message("blocked"))
+			f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{dead(f.ready(0)[0].Ref())}})
+			f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state, payload)
 				WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1)
 				SELECT 0, 1 + i, randomblob(16), 'orders', 'blocked', ?2, 'order.placed', 'held', zeroblob(200)
 				FROM n WHERE ?1 > 0`, held, dialect.KeyHash("blocked"))
 			for b.Loop() {
 				b.StopTimer()
-				e.insert(e.messages("a", "b", "c", "blocked", "a", "b", "c")...)
+				f.OK(f.TryInsert(f.messages("a", "b", "c", "blocked", "a", "b", "c")...))
 				b.StartTimer()
-				e.must2(e.store.Due(e.ctx, e.db, 0, dialect.Limit{Rows: 100}))
-				rows := e.ready(0)
+				f.must2(f.Store.Due(f.Context(), f.DB, 0, dialect.Limit{Rows: 100}))
+				rows := f.ready(0)
 				var s dialect.Settlement
 				for _, row := range rows {
 					if row.Blocked {
@@ -140,7 +140,7 @@ func BenchmarkDeepHold(b *testing.B) {
 						s.Published = append(s.Published, row.Ref())
 					}
 				}
-				if ok, err := e.store.Settle(e.ctx, e.db, lease, time.Minute, s); err != nil || !ok {
+				if ok, err := f.Store.Settle(f.Context(), f.DB, lease, time.Minute, s); err != nil || !ok {
 					b.Fatalf("Settle returned %t, %v, want true and no error", ok, err)
 				}
 			}
@@ -150,8 +150,8 @@ func BenchmarkDeepHold(b *testing.B) {
 
 // BenchmarkInsert commits 1,000 messages per transaction.
 func BenchmarkInsert(b *testing.B) {
-	e := fresh(b, 1)
+	f := fresh(b, 1)
 	for b.Loop() {
-		e.fill(1000)
+		f.fill(1000)
 	}
 }

@@ -58,9 +58,9 @@ func TestOpenNamesTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	absolute := t.TempDir()
 	paths := []string{
-		"plain.db", "with space.db", "what?.db", "hash#tag.db", "100%.db", "%41.db", "a+b&c=d;e.db", "ünï.db",
+		"plain.db", "with space.db", "what?.db", "hash#tag.db", "100%.db", "%41.db", "a+b&c=d;f.DB", "ünï.db",
 		"colon:name.db", "./file:name.db", `quote"'.db`, "./dot.db", "~tilde.db", "line\nbreak.db", "sub/dir.db",
-		filepath.Join(absolute, "plain.db"), filepath.Join(absolute, "a?b#c%d e.db"), "/" + filepath.Join(absolute, "two slashes.db"),
+		filepath.Join(absolute, "plain.db"), filepath.Join(absolute, "a?b#c%d f.DB"), "/" + filepath.Join(absolute, "two slashes.db"),
 	}
 	if runtime.GOOS != "windows" {
 		paths = append(paths, `C:\back\slash.db`, "latin1-\xe9.db")

@@ -7,25 +7,24 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
-// fixture returns e for the shared helpers, on a single connection.
-func (e *env) fixture() *storetest.Fixture {
-	db := open(e, e.path)
-	db.SetMaxOpenConns(1)
-	return &storetest.Fixture{TB: e.TB, Engine: engine, DSN: e.path, DB: db, Store: e.store, Tables: e.tables}
+// single gives the fixture a pool of one connection, with the settings of Open.
+func (f *fixture) single() *fixture {
+	f.DB = f.Open(f.DSN)
+	f.DB.SetMaxOpenConns(1)
+	return f
 }
 
 func TestTemporaryTableHides(t *testing.T) {
-	f := fresh(t, 2).fixture()
+	f := fresh(t, 2).single()
 	f.Exec(`CREATE TEMP TABLE {ready} AS SELECT * FROM {ready}`)
 	f.Says(f.Inspect().Problems, "temporary table", "drop it")
 }
 
 func TestAttachedOutboxIsLeftAlone(t *testing.T) {
-	ctx, other, f := t.Context(), fresh(t, 2).fixture(), atVersion(t, 2, 2).fixture()
+	ctx, other, f := t.Context(), fresh(t, 2).single(), atVersion(t, 2, 2).single()
 	theirs := other.Store.(dialect.Mover).Move(other.DB)
 	f.OK(theirs.Claim(ctx))
 	f.OK(theirs.Fence(ctx, dialect.ReadyTable, "moved", false))
@@ -45,17 +44,16 @@ func TestAttachedOutboxIsLeftAlone(t *testing.T) {
 }
 
 func TestIdentityOfAFile(t *testing.T) {
-	e := fresh(t, 2)
-	f, links := e.fixture(), t.TempDir()
+	f, links := fresh(t, 2).single(), t.TempDir()
 	want := f.Inspect().Identity
-	f.OK(os.Symlink(e.path, filepath.Join(links, "link.db")))
-	f.OK(os.Symlink(filepath.Dir(e.path), filepath.Join(links, "folder")))
+	f.OK(os.Symlink(f.DSN, filepath.Join(links, "link.db")))
+	f.OK(os.Symlink(filepath.Dir(f.DSN), filepath.Join(links, "folder")))
 	t.Chdir(links)
 	f.Exec(`VACUUM INTO 'copy.db'`)
-	for path, same := range map[string]bool{"link.db": true, "./folder/" + filepath.Base(e.path): true, "copy.db": false} {
+	for path, same := range map[string]bool{"link.db": true, "./folder/" + filepath.Base(f.DSN): true, "copy.db": false} {
 		f.DB = open(t, path)
 		f.Is("the same through "+path, f.Inspect().Identity == want, same)
 	}
 }
 
-func TestIDComesBack(t *testing.T) { fresh(t, 2).fixture().CheckIDComesBack() }
+func TestIDComesBack(t *testing.T) { fresh(t, 2).single().CheckIDComesBack() }

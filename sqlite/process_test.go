@@ -30,24 +30,24 @@ func TestProcesses(t *testing.T) {
 		process(t, name, os.Getenv("OUTBOX_TEST_NAME"))
 		return
 	}
-	e := fresh(t, 4)
+	f := fresh(t, 4)
 	// Workers log here before they settle, which gives one global order.
-	e.exec(`CREATE TABLE published (n INTEGER PRIMARY KEY AUTOINCREMENT, lane, epoch, owner, key, seq, id)`)
-	name, err := sqlite.DSN(e.path + "?" + patient)
-	e.must(err)
+	f.Exec(`CREATE TABLE published (n INTEGER PRIMARY KEY AUTOINCREMENT, lane, epoch, owner, key, seq, id)`)
+	name, err := sqlite.DSN(f.DSN + "?" + patient)
+	f.OK(err)
 	self, err := os.Executable()
-	e.must(err)
+	f.OK(err)
 	var ends []func()
-	for i, name := range []string{name, name, e.path + "?" + patient} {
+	for i, name := range []string{name, name, f.DSN + "?" + patient} {
 		child := exec.CommandContext(t.Context(), self, "-test.run=^TestProcesses$", "-test.v")
 		child.Env = append(os.Environ(), "OUTBOX_TEST_DSN="+name, fmt.Sprint("OUTBOX_TEST_NAME=", i))
 		stdin, err := child.StdinPipe() // closing it stops the process
-		e.must(err)
+		f.OK(err)
 		var output strings.Builder
 		child.Stdout, child.Stderr = &output, &output
-		e.must(child.Start())
+		f.OK(child.Start())
 		ends = append(ends, func() {
-			e.must(stdin.Close())
+			f.OK(stdin.Close())
 			if err := child.Wait(); err != nil {
 				t.Errorf("process %d: %v\n%s", i, err, output.String())
 			}
@@ -55,7 +55,7 @@ func TestProcesses(t *testing.T) {
 	}
 	const want = 3 * perProcess
 	for last, since := int64(-1), time.Now(); ; {
-		n := number(t, e.one(`SELECT count(*) FROM {done}`))
+		n := f.Count(`SELECT count(*) FROM {done}`)
 		if n == want || time.Since(since) > 2*time.Minute {
 			break
 		}
@@ -67,16 +67,21 @@ func TestProcesses(t *testing.T) {
 	for _, end := range ends {
 		end()
 	}
-	e.equal(e.one(`SELECT count(*), count(DISTINCT id) FROM published`), fmt.Sprint(want, want), "published, and their ids")
-	e.equal(e.one(`SELECT (SELECT count(*) FROM {ready}), (SELECT count(*) FROM {parked}), (SELECT count(*) FROM {done})`),
-		fmt.Sprint(0, 0, want), "ready, parked, done")
-	e.equal(e.rows(`SELECT lane, epoch FROM published GROUP BY lane, epoch HAVING count(DISTINCT owner) > 1`), []string(nil), "epochs with two owners")
-	e.equal(e.rows(`SELECT n FROM (SELECT n, seq, max(seq) OVER (PARTITION BY key ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
-		FROM published WHERE key IS NOT NULL) WHERE seq < before`), []string(nil), "out of order")
-	e.equal(e.one(`PRAGMA integrity_check`), "ok", "integrity")
+	f.Is("published, and their ids", f.one(`SELECT count(*), count(DISTINCT id) FROM published`), fmt.Sprint(want, want))
+	f.Is(
+		"ready, parked, done", f.one(`SELECT (SELECT count(*) FROM {ready}), (SELECT count(*) FROM {parked}), (SELECT count(*) FROM {done})`),
+		fmt.Sprint(0, 0, want))
+
+	f.Is("epochs with two owners", f.List(`SELECT lane, epoch FROM published GROUP BY lane, epoch HAVING count(DISTINCT owner) > 1`), "[]")
+	f.Is(
+		"out of order", f.List(`SELECT n FROM (SELECT n, seq, max(seq) OVER (PARTITION BY key ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+		FROM published WHERE key IS NOT NULL) WHERE seq < before`), "[]")
+
+	f.Is("integrity", f.one(`PRAGMA integrity_check`), "ok")
 	// Any process may publish, but all three must have written concurrently.
-	e.equal(e.rows(`SELECT count(*) FROM {done} GROUP BY id >= x'000F4240', id >= x'001E8480'`),
-		[]string{fmt.Sprint(perProcess), fmt.Sprint(perProcess), fmt.Sprint(perProcess)}, "messages of each process")
+	f.Is(
+		"messages of each process", f.List(`SELECT count(*) FROM {done} GROUP BY id >= x'000F4240', id >= x'001E8480'`),
+		[]string{fmt.Sprint(perProcess), fmt.Sprint(perProcess), fmt.Sprint(perProcess)})
 }
 
 const perProcess = 80
@@ -84,10 +89,10 @@ const perProcess = 80
 // process runs a producer, two workers and an operator until standard input closes.
 func process(t *testing.T, name, me string) {
 	db := openDSN(t, name)
-	e := &env{TB: t, ctx: t.Context(), db: db, tables: dialect.Tables{Prefix: odd, Lanes: 4}}
-	e.store = bind(t, e.tables)
-	e.ids = uint32(number(t, me)) * 1_000_000
-	ctx, stop := context.WithCancel(e.ctx)
+	f := &fixture{Fixture: storetest.Fixture{TB: t, Engine: engine, DB: db, Tables: dialect.Tables{Prefix: odd, Lanes: 4}}}
+	f.Bind()
+	f.ids = uint32(me[0]-'0') * 1_000_000
+	ctx, stop := context.WithCancel(f.Context())
 	defer stop()
 	errs := make(chan error)
 	jobs := 0
@@ -95,13 +100,13 @@ func process(t *testing.T, name, me string) {
 		jobs++
 		go func() { errs <- job(ctx) }()
 	}
-	start(e.produce)
+	start(f.produce)
 	for i := range 2 {
-		start(func(ctx context.Context) error { return e.work(ctx, fmt.Sprint(me, "/", i)) })
+		start(func(ctx context.Context) error { return f.work(ctx, fmt.Sprint(me, "/", i)) })
 	}
 	start(func(ctx context.Context) error {
 		for ctx.Err() == nil {
-			if _, err := e.store.Requeue(ctx, db, dialect.Filter{States: []string{dialect.Retry}}, 10); err != nil && ctx.Err() == nil {
+			if _, err := f.Store.Requeue(ctx, db, dialect.Filter{States: []string{dialect.Retry}}, 10); err != nil && ctx.Err() == nil {
 				return fmt.Errorf("requeue: %w", err)
 			}
 			backoff.Sleep(ctx, 50*time.Millisecond)
@@ -121,8 +126,8 @@ func process(t *testing.T, name, me string) {
 }
 
 // produce inserts messages a few at a time beside a business change.
-func (e *env) produce(ctx context.Context) error {
-	r := rand.New(rand.NewPCG(uint64(e.ids), 0))
+func (f *fixture) produce(ctx context.Context) error {
+	r := rand.New(rand.NewPCG(uint64(f.ids), 0))
 	for n := 0; n < perProcess; {
 		var messages []dialect.Message
 		for range min(1+r.IntN(5), perProcess-n) {
@@ -130,13 +135,13 @@ func (e *env) produce(ctx context.Context) error {
 			if k := r.IntN(8); k > 0 {
 				key = fmt.Sprint("k", k)
 			}
-			messages = append(messages, e.message(key))
+			messages = append(messages, f.message(key))
 		}
-		tx, err := e.db.BeginTx(ctx, nil)
+		tx, err := f.DB.BeginTx(ctx, nil)
 		if err != nil {
 			return fmt.Errorf("begin: %w", err)
 		}
-		if err := e.store.Insert(ctx, tx, messages); err != nil {
+		if err := f.Store.Insert(ctx, tx, messages); err != nil {
 			return fmt.Errorf("insert: %w", err)
 		}
 		if err := tx.Commit(); err != nil {
@@ -148,16 +153,16 @@ func (e *env) produce(ctx context.Context) error {
 }
 
 // work acts as a relay. It fails the first attempt of every fifth message.
-func (e *env) work(ctx context.Context, me string) error {
+func (f *fixture) work(ctx context.Context, me string) error {
 	const ttl = 10 * time.Minute
 	for ctx.Err() == nil {
-		lanes, err := e.store.Poll(ctx, e.db, me, 4)
+		lanes, err := f.Store.Poll(ctx, f.DB, me, 4)
 		if err != nil {
 			return ignoreEnd(ctx, "poll", err)
 		}
 		backoff.Sleep(ctx, 10*time.Millisecond)
 		for _, lane := range storetest.LanesOf(lanes) {
-			epoch, ok, err := e.store.Claim(ctx, e.db, lane, me, ttl)
+			epoch, ok, err := f.Store.Claim(ctx, f.DB, lane, me, ttl)
 			if err != nil {
 				return ignoreEnd(ctx, "claim", err)
 			}
@@ -165,7 +170,7 @@ func (e *env) work(ctx context.Context, me string) error {
 				continue
 			}
 			lease := dialect.Lease{Lane: lane, Owner: me, Epoch: epoch}
-			if err := e.turn(context.WithoutCancel(ctx), lease, ttl); err != nil {
+			if err := f.turn(context.WithoutCancel(ctx), lease, ttl); err != nil {
 				return err
 			}
 		}
@@ -181,15 +186,15 @@ func ignoreEnd(ctx context.Context, op string, err error) error {
 }
 
 // turn publishes a lane's messages and releases it.
-func (e *env) turn(ctx context.Context, lease dialect.Lease, ttl time.Duration) error {
+func (f *fixture) turn(ctx context.Context, lease dialect.Lease, ttl time.Duration) error {
 	limit := dialect.Limit{Rows: 20}
 	for _, parked := range []bool{true, false} {
 		var rows []dialect.Row
 		var err error
 		if parked {
-			rows, err = e.store.Due(ctx, e.db, lease.Lane, limit)
+			rows, err = f.Store.Due(ctx, f.DB, lease.Lane, limit)
 		} else {
-			rows, err = e.store.Ready(ctx, e.db, lease.Lane, 0, limit)
+			rows, err = f.Store.Ready(ctx, f.DB, lease.Lane, 0, limit)
 		}
 		if err != nil {
 			return fmt.Errorf("read: %w", err)
@@ -213,7 +218,7 @@ func (e *env) turn(ctx context.Context, lease dialect.Lease, ttl time.Duration) 
 			}
 		}
 		for _, row := range accepted {
-			_, err := e.db.ExecContext(ctx, `INSERT INTO published (lane, epoch, owner, key, seq, id) VALUES (?, ?, ?, ?, ?, ?)`,
+			_, err := f.DB.ExecContext(ctx, `INSERT INTO published (lane, epoch, owner, key, seq, id) VALUES (?, ?, ?, ?, ?, ?)`,
 				lease.Lane, lease.Epoch, lease.Owner, row.Key, row.Seq, row.ID[:])
 			if err != nil {
 				return fmt.Errorf("publish: %w", err)
@@ -222,14 +227,14 @@ func (e *env) turn(ctx context.Context, lease dialect.Lease, ttl time.Duration) 
 		if s.Empty() {
 			continue
 		}
-		if ok, err := e.store.Settle(ctx, e.db, lease, ttl, s); err != nil || !ok {
+		if ok, err := f.Store.Settle(ctx, f.DB, lease, ttl, s); err != nil || !ok {
 			return fmt.Errorf("settle: %t, %w", ok, err)
 		}
-		if ok, err := e.store.Extend(ctx, e.db, lease, ttl); err != nil || !ok {
+		if ok, err := f.Store.Extend(ctx, f.DB, lease, ttl); err != nil || !ok {
 			return fmt.Errorf("extend: %t, %w", ok, err)
 		}
 	}
-	if err := e.store.Release(ctx, e.db, lease); err != nil {
+	if err := f.Store.Release(ctx, f.DB, lease); err != nil {
 		return fmt.Errorf("release: %w", err)
 	}
 	return nil

@@ -73,23 +73,23 @@ func plans(store dialect.Store) []sqlite.Statement {
 func TestPlansReadNoTable(t *testing.T) {
 	for _, filled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("analyzed=%t", filled), func(t *testing.T) {
-			e := fresh(t, 16)
+			f := fresh(t, 16)
 			if filled {
 				// Skewed statistics must not mislead the optimizer: all rows share one lane, key and state.
-				e.exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
+				f.Exec(`INSERT INTO {ready} (lane, id, topic, key, key_hash, type)
 					WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000)
 					SELECT 1, randomblob(16), 'orders', 'k', 1, 'order.placed' FROM n`)
-				e.exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
+				f.Exec(`INSERT INTO {parked} (lane, seq, id, topic, key, key_hash, type, state)
 					SELECT lane, seq, id, topic, key, key_hash, type, 'held' FROM {ready}`)
-				e.exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
+				f.Exec(`INSERT INTO {done} (lane, seq, id, topic, type, content_type, headers, created_at, replay, attempts, outcome)
 					SELECT lane, seq, id, topic, type, content_type, headers, created_at, replay, 1, 'published' FROM {ready}`)
-				e.exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
-				e.exec(`ANALYZE`)
-				e.db.SetMaxIdleConns(0) // new connections load the statistics
+				f.Exec(`INSERT INTO {inbox} (consumer, message_id) SELECT 'c', hex(id) FROM {ready}`)
+				f.Exec(`ANALYZE`)
+				f.DB.SetMaxIdleConns(0) // new connections load the statistics
 			}
 			var text strings.Builder
-			for _, s := range plans(e.store) {
-				plan, err := read(e.ctx, e.db, `EXPLAIN QUERY PLAN `+s.Text, make([]any, 40)...)
+			for _, s := range plans(f.Store) {
+				plan, err := read(f.Context(), f.DB, `EXPLAIN QUERY PLAN `+s.Text, make([]any, 40)...)
 				if err != nil {
 					t.Fatalf("%s: %v", s.Name, err)
 				}

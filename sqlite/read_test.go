@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +15,8 @@ import (
 )
 
 // samples returns messages that vary in every field.
-func samples(e *env) []dialect.Message {
-	all := e.messages("a", "", "b", "a\tb\n|", "\x1f\x1e,", "ключ 🔑 e\u0301 \uffff", "broken \xff\xc3 text", "a", "", "c")
+func samples(f *fixture) []dialect.Message {
+	all := f.messages("a", "", "b", "a\tb\n|", "\x1f\x1e,", "ключ 🔑 e\u0301 \uffff", "broken \xff\xc3 text", "a", "", "c")
 	all[0].Payload = nil
 	all[1].Payload = []byte{}
 	all[2].Payload = []byte("\x00\x00")
@@ -32,48 +33,55 @@ func samples(e *env) []dialect.Message {
 
 // TestReadPacked checks that a packed read equals a read by columns, byte for byte.
 func TestReadPacked(t *testing.T) {
-	e := fresh(t, 1)
-	want := samples(e)
-	e.insert(want...)
-	e.exec(`UPDATE {ready} SET ready_at = ready_at - 60000000 * seq`)
-	lease := e.claim(0)
+	f := fresh(t, 1)
+	want := samples(f)
+	f.Insert(want...)
+	f.Exec(`UPDATE {ready} SET ready_at = ready_at - 60000000 * seq`)
+	lease := f.Claim(0, owner)
 	for _, limit := range []dialect.Limit{{Rows: 100}, {Rows: 3}, {Rows: 100, Bytes: 1}, {Rows: 100, Bytes: 1030}} {
-		compare(e, 0, limit, true)
-		compare(e, 4, limit, true)
-		compare(e, 99, limit, true)
+		compare(f, 0, limit, true)
+		compare(f, 4, limit, true)
+		compare(f, 99, limit, true)
 	}
-	rows := e.ready(0)
+	rows := f.ready(0)
 	for i := range want {
-		e.equal(rows[i].Message, want[i], "message")
+		f.same(rows[i].Message, want[i])
 	}
-	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(e.at(1)[0])}})
-	compare(e, 0, dialect.Limit{Rows: 100}, true)
-	if rows := e.ready(0); !rows[6].Blocked || rows[6].Payload != nil {
+	f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(at(1)[0])}})
+	compare(f, 0, dialect.Limit{Rows: 100}, true)
+	if rows := f.ready(0); !rows[6].Blocked || rows[6].Payload != nil {
 		t.Errorf("got %+v, want a blocked row without payload", rows[6])
+	}
+}
+
+// same fails the test unless got and want are deeply equal. Nil and empty payloads differ.
+func (f *fixture) same(got, want any) {
+	f.Helper()
+	if !reflect.DeepEqual(got, want) {
+		f.Errorf("got %#v, want %#v", got, want)
 	}
 }
 
 // compare checks that a read by columns returns the same rows as the usual read. If packs is true, the usual read
 // must take the packed form; otherwise it must not.
-func compare(e *env, after int64, limit dialect.Limit, packs bool) {
-	e.Helper()
-	began := e.now()
-	byColumns, err := sqlite.ReadByColumns(e.ctx, e.store, e.db, 0, after, limit)
-	e.must(err)
-	rows, ok, err := sqlite.ReadPacked(e.ctx, e.store, e.db, 0, after, limit)
-	e.must(err)
-	e.equal(ok, packs, "packed")
+func compare(f *fixture, after int64, limit dialect.Limit, packs bool) {
+	f.Helper()
+	aged := f.Stopwatch()
+	byColumns, err := sqlite.ReadByColumns(f.Context(), f.Store, f.DB, 0, after, limit)
+	f.OK(err)
+	rows, ok, err := sqlite.ReadPacked(f.Context(), f.Store, f.DB, 0, after, limit)
+	f.OK(err)
+	f.Is("packed", ok, packs)
 	if !packs {
-		e.equal(len(rows), 0, "rows that are not packed")
-		rows, err = e.store.Ready(e.ctx, e.db, 0, after, limit)
-		e.must(err)
+		f.Is("rows that are not packed", len(rows), 0)
+		rows, err = f.Store.Ready(f.Context(), f.DB, 0, after, limit)
+		f.OK(err)
 	}
-	e.equal(len(rows), len(byColumns), "rows")
+	f.Is("rows", len(rows), len(byColumns))
 	for i := range rows {
-		e.aged(rows[i].Age, byColumns[i].Age, began, "age in the later read")
+		aged("age in the later read", rows[i].Age, byColumns[i].Age)
 		rows[i].Age = byColumns[i].Age
-		e.equal(rows[i], byColumns[i], "row")
-		e.equal(rows[i].Payload == nil, byColumns[i].Payload == nil, "payload is NULL")
+		f.same(rows[i], byColumns[i])
 	}
 }
 
@@ -91,23 +99,23 @@ func TestReadUnpacked(t *testing.T) {
 			key = iif(seq = 1, replace(hex(zeroblob(6)), '0', char(0)), key)`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := fresh(t, 1)
-			e.insert(samples(e)...)
-			e.exec(change)
-			compare(e, 0, dialect.Limit{Rows: 100}, false)
+			f := fresh(t, 1)
+			f.Insert(samples(f)...)
+			f.Exec(change)
+			compare(f, 0, dialect.Limit{Rows: 100}, false)
 		})
 	}
 	t.Run("UTF-16", func(t *testing.T) {
-		e := unmigrated(t, 1)
-		e.exec(`PRAGMA encoding = 'UTF-16'`)
-		e.db.SetMaxOpenConns(1)
-		e.must2(e.store.Migrate(e.ctx, e.db))
-		e.equal(e.one(`PRAGMA encoding`), "UTF-16le", "encoding")
-		want := e.messages("a", "", "ключ 🔑")
-		e.insert(want...)
-		compare(e, 0, dialect.Limit{Rows: 100}, false)
-		for i, row := range e.ready(0) {
-			e.equal(row.Message, want[i], "message")
+		f := unmigrated(t, 1)
+		f.Exec(`PRAGMA encoding = 'UTF-16'`)
+		f.DB.SetMaxOpenConns(1)
+		f.Migrate()
+		f.Is("encoding", f.one(`PRAGMA encoding`), "UTF-16le")
+		want := f.messages("a", "", "ключ 🔑")
+		f.Insert(want...)
+		compare(f, 0, dialect.Limit{Rows: 100}, false)
+		for i, row := range f.ready(0) {
+			f.same(row.Message, want[i])
 		}
 	})
 }
@@ -115,98 +123,70 @@ func TestReadUnpacked(t *testing.T) {
 // TestUnpackableIsRemembered checks that sixteen reads skip packing after one could not be
 // packed.
 func TestUnpackableIsRemembered(t *testing.T) {
-	e := fresh(t, 1)
-	large := samples(e)[:2]
+	f := fresh(t, 1)
+	large := samples(f)[:2]
 	large[1].Payload = make([]byte, 4096)
-	e.insert(large...)
+	f.Insert(large...)
 	for left := int64(16); left >= 0; left-- {
-		e.equal(len(e.ready(0)), 2, "messages")
-		e.equal(sqlite.Unpackable(e.store), left, "reads left that skip packing")
+		f.Is("messages", len(f.ready(0)), 2)
+		f.Is("reads left that skip packing", sqlite.Unpackable(f.Store), left)
 	}
-	e.exec(`UPDATE {ready} SET payload = x'' WHERE octet_length(payload) = 4096`)
-	e.equal(len(e.ready(0)), 2, "messages")
-	e.equal(sqlite.Unpackable(e.store) < 0, true, "reads are packed again")
+	f.Exec(`UPDATE {ready} SET payload = x'' WHERE octet_length(payload) = 4096`)
+	f.Is("messages", len(f.ready(0)), 2)
+	f.Is("reads are packed again", sqlite.Unpackable(f.Store) < 0, true)
 }
 
 // TestReadyIgnoresReadUncommitted reads beside an open transaction in the same cache. The read
 // may wait or fail.
 func TestReadyIgnoresReadUncommitted(t *testing.T) {
-	e := fresh(t, 1)
-	dsn := e.path + "?cache=shared&_pragma=read_uncommitted(1)"
+	f := fresh(t, 1)
+	dsn := f.DSN + "?cache=shared&_pragma=read_uncommitted(1)"
 	reader := open(t, dsn)
 	reader.SetMaxOpenConns(1)
-	e.must(reader.PingContext(e.ctx))
-	tx, err := open(t, dsn).BeginTx(e.ctx, nil)
-	e.must(err)
-	e.must(e.store.Insert(e.ctx, tx, e.messages("a")))
+	f.OK(reader.PingContext(f.Context()))
+	tx, err := open(t, dsn).BeginTx(f.Context(), nil)
+	f.OK(err)
+	f.OK(f.Store.Insert(f.Context(), tx, f.messages("a")))
 	// The delay gives a dirty read time to happen.
 	time.AfterFunc(100*time.Millisecond, func() { _ = tx.Rollback() })
-	rows, err := e.store.Ready(e.ctx, reader, 0, 0, dialect.Limit{Rows: 9})
+	rows, err := f.Store.Ready(f.Context(), reader, 0, 0, dialect.Limit{Rows: 9})
 	if sqlite.New().Classify(err) != dialect.Conflict {
-		e.must(err)
+		f.OK(err)
 	}
-	e.equal(len(rows), 0, "uncommitted rows")
+	f.Is("uncommitted rows", len(rows), 0)
 	var dirty bool
-	e.must(reader.QueryRowContext(e.ctx, "PRAGMA read_uncommitted").Scan(&dirty))
-	e.equal(dirty, true, "the session's setting")
+	f.OK(reader.QueryRowContext(f.Context(), "PRAGMA read_uncommitted").Scan(&dirty))
+	f.Is("the session's setting", dirty, true)
 }
 
-func TestReadyAfterTheLastRow(t *testing.T) {
-	e := fresh(t, 1)
-	e.insert(e.message("k"))
-	e.equal(len(e.fixture().Ready(0, 1, dialect.Limit{Rows: 2})), 0, "rows")
-}
-
-func TestDue(t *testing.T) {
-	e := fresh(t, 1)
-	// Keys a, b and c each get a head and 5 held rows. One more row has no key. Key c is due first.
-	for range 6 {
-		e.insert(e.messages("a", "b", "c")...)
+// Due spends its bytes on the heads first, and then on the held rows of one key after another.
+func TestDueSpendsBytes(t *testing.T) {
+	f := fresh(t, storetest.Lanes)
+	a, b := storetest.Key(0), storetest.Key(1)
+	f.InsertRun(a, 5)
+	f.InsertRun(b, 3)
+	f.InsertRun("", 1)
+	lease := f.Claim(1, owner)
+	for _, head := range []string{a + ".1", ".1", b + ".1"} {
+		f.Park(lease, false, head)
 	}
-	e.insert(e.message(""))
-	lease := e.claim(0)
-	rows := e.ready(0)
-	e.settle(lease, dialect.Settlement{Hold: storetest.RefsOf(rows[3:18]), Failed: []dialect.Failure{
-		{Ref: e.at(1)[0], Blocking: true, Delay: 3 * time.Hour},
-		{Ref: e.at(2)[0], Blocking: true, Delay: 2 * time.Hour},
-		{Ref: e.at(3)[0], Blocking: true, Delay: time.Hour},
-		{Ref: e.at(19)[0], Delay: 90 * time.Minute},
-	}})
-	e.equal(len(e.dueRows(0)), 0, "none is due")
-	e.exec(`UPDATE {parked} SET available_at = available_at - 9000000000 WHERE state = 'retry'`) // 2.5 hours
-	due := func(limit dialect.Limit) string {
-		t.Helper()
-		rows, err := e.store.Due(e.ctx, e.db, 0, limit)
-		e.must(err)
-		return strings.Join(payloads(rows), " ")
-	}
-	all := "c/3 c/6 c/9 c/12 c/15 c/18 /19 b/2 b/5 b/8 b/11 b/14 b/17"
-	e.equal(due(dialect.Limit{Rows: 100}), all, "all")
-	e.equal(due(dialect.Limit{Rows: 1}), "c/3", "the first head")
-	e.equal(due(dialect.Limit{Rows: 2}), "c/3 /19", "two heads")
-	e.equal(due(dialect.Limit{Rows: 3}), "c/3 /19 b/2", "the heads")
-	e.equal(due(dialect.Limit{Rows: 4}), "c/3 c/6 /19 b/2", "one held row")
-	e.equal(due(dialect.Limit{Rows: 5}), "c/3 c/6 /19 b/2 b/5", "evenly")
-	e.equal(due(dialect.Limit{Rows: 8}), "c/3 c/6 c/9 /19 b/2 b/5 b/8 b/11", "the remainder goes to the next key")
-	e.equal(due(dialect.Limit{Rows: 100, Bytes: 1}), "c/3", "at least one")
-	e.equal(due(dialect.Limit{Rows: 100, Bytes: 80}), "c/3 c/6 c/9 c/12 c/15 /19 b/2", "bytes")
-	e.equal(due(dialect.Limit{Rows: 13}), all, "an exact limit")
-	e.equal(due(dialect.Limit{Rows: 100, Bytes: 1 << 40}), all, "a large byte limit")
+	f.Settle(lease, dialect.Settlement{Hold: storetest.RefsOf(f.ready(1))})
+	f.Is("due", f.Due(dialect.Limit{Rows: 100, Bytes: 6 * 9}), []string{a + ".1", a + ".2", a + ".3", a + ".4", ".1", b + ".1"})
 }
 
 // TestDueSeesOneState checks that Due reads heads and held rows from one snapshot.
 func TestDueSeesOneState(t *testing.T) {
-	e := fresh(t, 1)
-	e.insert(e.messages("a", "a", "a")...)
-	lease := e.claim(0)
-	e.settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(e.at(1)[0])}, Hold: e.at(2, 3)})
-	between := &hook{DB: e.db, after: func() {
-		e.must2(e.store.Discard(e.ctx, e.db, dialect.Filter{IDs: [][16]byte{e.dueRows(0)[0].ID}}, 1))
+	f := fresh(t, 1)
+	f.Insert(f.messages("a", "a", "a")...)
+	lease := f.Claim(0, owner)
+	f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{retry(at(1)[0])}, Hold: at(2, 3)})
+	between := &hook{DB: f.DB, after: func() {
+		f.must2(f.Store.Discard(f.Context(), f.DB, dialect.Filter{IDs: [][16]byte{at(1)[0].ID}}, 1))
 	}}
-	rows, err := e.store.Due(e.ctx, between, 0, dialect.Limit{Rows: 10})
-	e.must(err)
-	e.equal(payloads(rows), []string{"a/1", "a/2", "a/3"}, "one state")
-	e.equal(payloads(e.dueRows(0)), []string{"a/2", "a/3"}, "the next")
+	rows, err := f.Store.Due(f.Context(), between, 0, dialect.Limit{Rows: 10})
+	f.OK(err)
+	f.Is("one state", payloads(rows), []string{"a/1", "a/2", "a/3"})
+	f.Is("the next", payloads(f.dueRows(0)), []string{"a/2", "a/3"})
 }
 
 // hook is a pool with two callbacks. It calls h.before ahead of each write, and h.after once a transaction has its

@@ -15,8 +15,9 @@ import (
 // newFixture returns a fixture without tables. Only its store's pool waits for the disk.
 func newFixture(tb testing.TB) *storetest.Fixture {
 	tb.Helper()
-	e := unmigrated(tb, storetest.Lanes)
-	return &storetest.Fixture{TB: tb, Engine: engine, DSN: e.path, DB: open(tb, e.path), Plain: e.db, Store: e.store, Tables: e.tables}
+	f := unmigrated(tb, storetest.Lanes)
+	f.DB, f.Plain = f.Open(f.DSN), f.DB
+	return &f.Fixture
 }
 
 func TestSchema(t *testing.T) {
@@ -51,14 +52,14 @@ func TestSchema(t *testing.T) {
 // creates.
 func TestMigrate(t *testing.T) {
 	for _, lanes := range []int{1, 2, 16, 1000, 1024} {
-		e := fresh(t, lanes)
-		e.equal(e.one(`SELECT count(*), min(lane), max(lane), sum(epoch) FROM {lane}`), fmt.Sprint(lanes, 0, lanes-1, 0), "lanes")
-		applied, err := e.store.Migrate(e.ctx, e.db)
-		e.must(err)
-		in := e.inspect()
-		e.equal(fmt.Sprint(applied, in.Version, in.Lanes, in.Problems), fmt.Sprintf("[] 7 %d []", lanes), "applied again, version, lanes, problems")
-		made := e.rows(`SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`)
-		e.equal(made, slices.Sorted(slices.Values(sqlite.Objects(e.store))), "objects")
+		f := fresh(t, lanes)
+		f.Is("lanes", f.one(`SELECT count(*), min(lane), max(lane), sum(epoch) FROM {lane}`), fmt.Sprint(lanes, 0, lanes-1, 0))
+		applied, err := f.Store.Migrate(f.Context(), f.DB)
+		f.OK(err)
+		in := f.inspect()
+		f.Is("applied again, version, lanes, problems", fmt.Sprint(applied, in.Version, in.Lanes, in.Problems), fmt.Sprintf("[] 7 %d []", lanes))
+		made := f.List(`SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY name`)
+		f.Is("objects", made, slices.Sorted(slices.Values(sqlite.Objects(f.Store))))
 	}
 }
 
@@ -103,44 +104,44 @@ func TestMigrateRaced(t *testing.T) {
 // TestMigrateKeepsNoLock checks that Migrate takes no lock if the schema is current. The test creates a table with the
 // lock table's name, so any attempt to lock fails.
 func TestMigrateKeepsNoLock(t *testing.T) {
-	e := fresh(t, 2)
-	e.exec(`CREATE TABLE {name:migration} (x)`)
-	if applied, err := e.store.Migrate(e.ctx, e.db); err != nil || len(applied) > 0 {
+	f := fresh(t, 2)
+	f.Exec(`CREATE TABLE {name:migration} (x)`)
+	if applied, err := f.Store.Migrate(f.Context(), f.DB); err != nil || len(applied) > 0 {
 		t.Errorf("Migrate returned %v, %v, want no versions and no error", applied, err)
 	}
 }
 
 func TestInspectFindsProblems(t *testing.T) {
-	e := fresh(t, 4)
-	e.db.SetMaxOpenConns(1)
+	f := fresh(t, 4)
+	f.DB.SetMaxOpenConns(1)
 	inspect := func(store dialect.Store, db dialect.DB, problems ...string) {
 		t.Helper()
-		in, err := store.Inspect(e.ctx, db)
-		e.must(err)
-		e.findings(in.Problems, problems...)
+		in, err := store.Inspect(f.Context(), db)
+		f.OK(err)
+		f.findings(in.Problems, problems...)
 	}
-	inspect(e.store, open(t, e.path))
-	inspect(e.store, e.db, "synchronous is OFF")
-	inspect(e.store, openDSN(t, e.path+"?_busy_timeout=1000&_synchronous=NORMAL"), "synchronous is NORMAL")
-	inspect(e.store, openDSN(t, e.path+"?_busy_timeout=1000&_synchronous=EXTRA"))
-	inspect(e.store, openDSN(t, e.path), "busy_timeout is 0")
-	inspect(e.store, openDSN(t, e.path+"?_busy_timeout=1000&_query_only=1"), "read-only")
-	inspect(e.store, openDSN(t, "file:"+strings.ReplaceAll(e.path, " ", "%20")+"?_busy_timeout=1000&mode=ro"), "read-only")
+	inspect(f.Store, open(t, f.DSN))
+	inspect(f.Store, f.DB, "synchronous is OFF")
+	inspect(f.Store, openDSN(t, f.DSN+"?_busy_timeout=1000&_synchronous=NORMAL"), "synchronous is NORMAL")
+	inspect(f.Store, openDSN(t, f.DSN+"?_busy_timeout=1000&_synchronous=EXTRA"))
+	inspect(f.Store, openDSN(t, f.DSN), "busy_timeout is 0")
+	inspect(f.Store, openDSN(t, f.DSN+"?_busy_timeout=1000&_query_only=1"), "read-only")
+	inspect(f.Store, openDSN(t, "file:"+strings.ReplaceAll(f.DSN, " ", "%20")+"?_busy_timeout=1000&mode=ro"), "read-only")
 
-	writer, err := e.db.BeginTx(e.ctx, nil)
-	e.must(err)
-	inspect(e.store, openDSN(t, e.path+"?_busy_timeout=1")) // a concurrent writer is fine
-	e.must(writer.Rollback())
+	writer, err := f.DB.BeginTx(f.Context(), nil)
+	f.OK(err)
+	inspect(f.Store, openDSN(t, f.DSN+"?_busy_timeout=1")) // a concurrent writer is fine
+	f.OK(writer.Rollback())
 
 	journal := fresh(t, 4)
-	journal.exec(`PRAGMA journal_mode = DELETE`)
-	name := journal.path + "?_busy_timeout=1000"
-	inspect(journal.store, openDSN(t, name), "journal_mode is delete")
+	journal.Exec(`PRAGMA journal_mode = DELETE`)
+	name := journal.DSN + "?_busy_timeout=1000"
+	inspect(journal.Store, openDSN(t, name), "journal_mode is delete")
 }
 
 func TestInspectWithoutFolder(t *testing.T) {
-	e := fresh(t, 4)
-	_, err := e.store.Inspect(e.ctx, openDSN(t, filepath.Join(t.TempDir(), "no", "such.db")))
+	f := fresh(t, 4)
+	_, err := f.Store.Inspect(f.Context(), openDSN(t, filepath.Join(t.TempDir(), "no", "such.db")))
 	if err == nil || !strings.Contains(err.Error(), "but not its folder") || sqlite.New().Classify(err) != dialect.Transient {
 		t.Errorf("Inspect returned %v, want a transient error about the folder", err)
 	}

@@ -19,14 +19,10 @@ var engine = &storetest.Engine{
 }
 
 func TestStore(t *testing.T) {
-	storetest.Run(t, func(t *testing.T) *storetest.Fixture {
-		e := unmigrated(t, storetest.Lanes)
-		return &storetest.Fixture{TB: t, Engine: engine, DSN: e.path, DB: open(t, e.path), Store: e.store, Tables: e.tables}
-	})
+	storetest.Run(t, func(t *testing.T) *storetest.Fixture { return newFixture(t) })
 }
 
 func TestMutants(t *testing.T) {
 	storetest.NeedMutants(t)
-	e := unmigrated(t, storetest.Lanes)
-	storetest.Mutate(t, &storetest.Fixture{TB: t, Engine: engine, DSN: e.path, DB: e.db, Store: e.store, Tables: e.tables})
+	storetest.Mutate(t, &unmigrated(t, storetest.Lanes).Fixture)
 }

@@ -119,19 +119,19 @@ func (c askingConn) ExecContext(ctx context.Context, query string, args []driver
 }
 
 // asks returns a pool of one connection to e's file with the given busy timeout.
-func (e *env) asks(patience string) (*sql.DB, *asking) {
-	e.Helper()
-	a := &asking{driver: e.db.Driver(), path: e.path + "?_txlock=immediate&_busy_timeout=" + patience}
+func (f *fixture) asks(patience string) (*sql.DB, *asking) {
+	f.Helper()
+	a := &asking{driver: f.DB.Driver(), path: f.DSN + "?_txlock=immediate&_busy_timeout=" + patience}
 	db := sql.OpenDB(a)
 	db.SetMaxOpenConns(1)
-	e.Cleanup(func() { _ = db.Close() })
+	f.Cleanup(func() { _ = db.Close() })
 	return db, a
 }
 
 // patience returns a pool's busy timeout in milliseconds.
-func (e *env) patience(db *sql.DB) (ms int) {
-	e.Helper()
-	e.must(db.QueryRowContext(context.WithoutCancel(e.ctx), "PRAGMA busy_timeout").Scan(&ms))
+func (f *fixture) patience(db *sql.DB) (ms int) {
+	f.Helper()
+	f.OK(db.QueryRowContext(context.WithoutCancel(f.Context()), "PRAGMA busy_timeout").Scan(&ms))
 	return ms
 }
 
@@ -139,55 +139,55 @@ func (e *env) patience(db *sql.DB) (ms int) {
 // timeout, and then restores that timeout.
 func TestWritesAskAnew(t *testing.T) {
 	// held starts a lease renewal on db while another transaction holds the write lock.
-	held := func(e *env, ctx context.Context, db *sql.DB) (release func(), renewed chan outcome) {
-		lease := e.claim(0)
-		writer, err := e.db.BeginTx(e.ctx, nil)
-		e.must(err)
+	held := func(f *fixture, ctx context.Context, db *sql.DB) (release func(), renewed chan outcome) {
+		lease := f.Claim(0, owner)
+		writer, err := f.DB.BeginTx(f.Context(), nil)
+		f.OK(err)
 		renewed = make(chan outcome, 1)
 		go func() {
-			ok, err := e.store.Extend(ctx, db, lease, time.Minute)
+			ok, err := f.Store.Extend(ctx, db, lease, time.Minute)
 			renewed <- outcome{ok, err}
 		}()
 		return func() { _ = writer.Rollback() }, renewed
 	}
 	t.Run("until it is free", func(t *testing.T) {
-		e := fresh(t, 1)
-		db, a := e.asks("600000")
-		release, renewed := held(e, e.ctx, db)
-		await.True(e, "attempts to lock the file", func() bool { return a.asked.Load() >= 3 })
+		f := fresh(t, 1)
+		db, a := f.asks("600000")
+		release, renewed := held(f, f.Context(), db)
+		await.True(f, "attempts to lock the file", func() bool { return a.asked.Load() >= 3 })
 		release()
-		e.equal(<-renewed, outcome{true, nil}, "renewal")
-		e.equal(e.patience(db), 600000, "busy timeout")
+		f.Is("renewal", <-renewed, outcome{true, nil})
+		f.Is("busy timeout", f.patience(db), 600000)
 	})
 	t.Run("until the busy timeout ends", func(t *testing.T) {
 		// In real time, a slow first attempt could use up the busy timeout.
 		bubble.Test(t, func(t *testing.T) {
-			e := fresh(t, 1)
-			db, a := e.asks("200")
-			release, renewed := held(e, e.ctx, db)
+			f := fresh(t, 1)
+			db, a := f.asks("200")
+			release, renewed := held(f, f.Context(), db)
 			defer release()
 			if r := <-renewed; r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || a.asked.Load() < 2 {
 				t.Errorf("got %+v after %d attempts, want a conflict after several", r, a.asked.Load())
 			}
-			e.equal(e.patience(db), 200, "busy timeout")
+			f.Is("busy timeout", f.patience(db), 200)
 		})
 	})
 	t.Run("until it is cancelled", func(t *testing.T) {
-		e := fresh(t, 1)
-		db, a := e.asks("600000")
-		ctx, cancel := context.WithCancel(e.ctx)
-		release, renewed := held(e, ctx, db)
+		f := fresh(t, 1)
+		db, a := f.asks("600000")
+		ctx, cancel := context.WithCancel(f.Context())
+		release, renewed := held(f, ctx, db)
 		defer release()
-		await.True(e, "attempts to lock the file", func() bool { return a.asked.Load() >= 2 })
+		await.True(f, "attempts to lock the file", func() bool { return a.asked.Load() >= 2 })
 		cancel()
 		if r := <-renewed; r.ok || !errors.Is(r.err, context.Canceled) {
 			t.Errorf("got %+v, want context.Canceled", r)
 		}
-		e.equal(e.patience(db), 600000, "busy timeout")
+		f.Is("busy timeout", f.patience(db), 600000)
 	})
 	t.Run("no longer than the busy timeout", func(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
-			e := fresh(t, 1)
+			f := fresh(t, 1)
 			for _, tt := range []struct {
 				patience string
 				slower   time.Duration
@@ -195,15 +195,15 @@ func TestWritesAskAnew(t *testing.T) {
 			}{
 				{"50", 0, 1}, {"51", 0, 2}, {"120", 0, 3}, {"300", 110 * time.Millisecond, 3}, {"0", 0, 1},
 			} {
-				db, a := e.asks(tt.patience)
+				db, a := f.asks(tt.patience)
 				a.slower = tt.slower
-				release, renewed := held(e, e.ctx, db)
+				release, renewed := held(f, f.Context(), db)
 				r := <-renewed
 				release()
 				if asked := a.asked.Load(); r.ok || sqlite.New().Classify(r.err) != dialect.Conflict || asked > tt.most {
 					t.Errorf("%s ms: got %+v after %d attempts, want a conflict after at most %d", tt.patience, r, asked, tt.most)
 				}
-				e.equal(strconv.Itoa(e.patience(db)), tt.patience, "busy timeout")
+				f.Is("busy timeout", strconv.Itoa(f.patience(db)), tt.patience)
 				if patience, _ := strconv.ParseInt(tt.patience, 10, 64); a.waits.Load() > patience {
 					t.Errorf("the attempts wait for %[2]d ms in all, want at most %[1]s", tt.patience, a.waits.Load())
 				}
@@ -211,27 +211,27 @@ func TestWritesAskAnew(t *testing.T) {
 		})
 	})
 	t.Run("until it is cancelled once written", func(t *testing.T) {
-		e := fresh(t, 1)
-		db, a := e.asks("600000")
-		lease := e.claim(0)
-		ctx, cancel := context.WithCancel(e.ctx)
+		f := fresh(t, 1)
+		db, a := f.asks("600000")
+		lease := f.Claim(0, owner)
+		ctx, cancel := context.WithCancel(f.Context())
 		a.wrote = cancel
-		if ok, err := e.store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) {
+		if ok, err := f.Store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) {
 			t.Errorf("got %t, %v, want context.Canceled and no commit", ok, err)
 		}
 		a.wrote = nil
-		e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
+		f.must2(f.Store.Extend(f.Context(), db, lease, time.Minute))
 	})
 	// If a driver cannot validate connections, database/sql closes a connection once its transaction's context ends.
 	t.Run("until it is cancelled once begun", func(t *testing.T) {
-		e := fresh(t, 1)
-		db, a := e.asks("600000")
+		f := fresh(t, 1)
+		db, a := f.asks("600000")
 		a.bare = true
-		lease := e.claim(0)
+		lease := f.Claim(0, owner)
 		for range 100 {
-			ctx, cancel := context.WithCancel(e.ctx)
+			ctx, cancel := context.WithCancel(f.Context())
 			a.begun = cancel
-			if ok, err := e.store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) || errors.Is(err, sql.ErrConnDone) {
+			if ok, err := f.Store.Extend(ctx, db, lease, time.Minute); ok || !errors.Is(err, context.Canceled) || errors.Is(err, sql.ErrConnDone) {
 				t.Fatalf("got %t, %v, want only context.Canceled", ok, err)
 			}
 			if a.ended.Load() {
@@ -239,25 +239,25 @@ func TestWritesAskAnew(t *testing.T) {
 			}
 		}
 		a.begun = nil
-		e.equal(e.patience(db), 600000, "busy timeout of the pool's next connection")
-		e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
+		f.Is("busy timeout of the pool's next connection", f.patience(db), 600000)
+		f.must2(f.Store.Extend(f.Context(), db, lease, time.Minute))
 	})
-	for name, f := range map[string]failing{
+	for name, fails := range map[string]failing{
 		"with a busy timeout that cannot be set":      {"PRAGMA busy_timeout = 50", false},
 		"with a busy timeout that is set and fails":   {"PRAGMA busy_timeout = 50", true},
 		"with a busy timeout that cannot be set back": {"PRAGMA busy_timeout = 600000", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := fresh(t, 1)
-			db, a := e.asks("600000")
-			lease := e.claim(0)
-			a.failing.Store(&f)
-			if ok, err := e.store.Extend(e.ctx, db, lease, time.Minute); ok || err == nil {
+			f := fresh(t, 1)
+			db, a := f.asks("600000")
+			lease := f.Claim(0, owner)
+			a.failing.Store(&fails)
+			if ok, err := f.Store.Extend(f.Context(), db, lease, time.Minute); ok || err == nil {
 				t.Errorf("got %t, %v, want an error", ok, err)
 			}
 			a.failing.Store(nil)
-			e.equal(e.patience(db), 600000, "busy timeout of the pool's next connection")
-			e.must2(e.store.Extend(e.ctx, db, lease, time.Minute))
+			f.Is("busy timeout of the pool's next connection", f.patience(db), 600000)
+			f.must2(f.Store.Extend(f.Context(), db, lease, time.Minute))
 		})
 	}
 }

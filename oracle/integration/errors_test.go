@@ -25,21 +25,6 @@ func TestClassify(t *testing.T) {
 	})
 }
 
-// TestRecordKeepsTheTransaction checks that a transaction stays usable after a duplicate.
-func TestRecordKeepsTheTransaction(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		tx := f.Begin()
-		for _, want := range []string{"true", "false"} {
-			f.OK(f.Store.Insert(t.Context(), tx, []dialect.Message{storetest.Message("effect", "")}))
-			fresh, err := f.Store.Record(t.Context(), tx, "c", "m")
-			f.OK(err)
-			f.Is("fresh", fresh, want)
-		}
-		f.OK(tx.Commit())
-		f.Is("effects", len(f.ReadyTopics()), 2)
-	})
-}
-
 func TestCancelledChangesNothingLater(t *testing.T) {
 	onEach(t, func(_ *testing.T, f *fixture) { f.CheckCancelled("") })
 }

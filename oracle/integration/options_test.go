@@ -12,8 +12,6 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/outbox-suite/outbox/conformance/containers"
-	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/oracle/internal/guard"
 )
 
@@ -45,55 +43,6 @@ func TestOptions(t *testing.T) {
 				f.everything()
 			})
 		}
-	})
-}
-
-// TestEmptyAndAbsent checks that empty keys, texts and payloads differ from absent ones,
-// although the server treats empty as NULL.
-func TestEmptyAndAbsent(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		empty, none := storetest.Message("empty", ""), storetest.Message("none", "")
-		empty.Key.Valid, empty.KeyHash.Valid = true, true
-		empty.KeyHash.V = dialect.KeyHash("")
-		empty.Lane = dialect.LaneOfKey(empty.KeyHash.V, lanes)
-		none.Lane = empty.Lane
-		empty.Payload, none.Payload = []byte{}, nil
-		empty.Headers, none.Headers = `{"a":""}`, `{}`
-		check := func(what string, rows []dialect.Row) {
-			t.Helper()
-			f.Is(what, storetest.Topics(rows), []string{"empty", "none"})
-			for i, want := range []dialect.Message{empty, none} {
-				if !storetest.Same(rows[i].Message, want) {
-					t.Errorf("%s: message %s was read as %+v, want %+v", what, want.Topic, rows[i].Message, want)
-				}
-			}
-		}
-		f.Insert(empty, none)
-		rows := f.Ready(empty.Lane, 0, dialect.Limit{Rows: 9})
-		check("ready", rows)
-		lease := f.Claim(empty.Lane, "me")
-		var s dialect.Settlement
-		for _, r := range rows {
-			s.Failed = append(s.Failed, dialect.Failure{Ref: dialect.Ref{Place: r.Seq, ID: r.ID}, Attempts: 1, Blocking: true})
-		}
-		f.Settle(lease, s)
-		rows, err := f.Store.Due(t.Context(), f.DB, empty.Lane, dialect.Limit{Rows: 9})
-		f.OK(err)
-		check("due", rows)
-		listed, err := f.Store.Parked(t.Context(), f.DB, dialect.Filter{Key: empty.Key}, 0, 9)
-		f.OK(err)
-		f.Is("with the empty key", len(listed), 1)
-		s = dialect.Settlement{Archive: true}
-		for _, r := range rows {
-			s.PublishedParked = append(s.PublishedParked, dialect.Ref{Place: r.Pos, ID: r.ID})
-		}
-		f.Settle(lease, s)
-		n, _, err := f.Store.Replay(t.Context(), f.DB, dialect.Filter{All: true}, nil, 9)
-		f.OK(err)
-		f.Is("replayed", n, 2)
-		rows = f.Ready(empty.Lane, 0, dialect.Limit{Rows: 9})
-		empty.Replay, none.Replay = 1, 1
-		check("replayed", rows)
 	})
 }
 

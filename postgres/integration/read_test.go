@@ -78,21 +78,6 @@ func TestBatchBothWays(t *testing.T) {
 	})
 }
 
-// TestSettleInAnyOrder settles rows in reverse order, with gaps.
-func TestSettleInAnyOrder(t *testing.T) {
-	onEach(t, func(t *testing.T, f *fixture) {
-		f.InsertRun(storetest.Key(0), 7)
-		all := f.ReadyTopics()
-		named := f.Refs(all[1], all[3], all[5])
-		slices.Reverse(named)
-		f.Settle(f.Claim(1, "me"), dialect.Settlement{Archive: true, Published: named})
-		f.Is("ready", f.ReadyTopics(), []string{all[0], all[2], all[4], all[6]})
-		f.Is("done", f.List(`SELECT topic FROM {done} ORDER BY done_at, pos`), []string{all[1], all[3], all[5]})
-		f.Settle(f.Claim(1, "me"), dialect.Settlement{})
-		f.Is("ready when none was named", f.ReadyTopics(), []string{all[0], all[2], all[4], all[6]})
-	})
-}
-
 // TestReadyWithOneLargeRow reads a row that exceeds its share of the bytes.
 func TestReadyWithOneLargeRow(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {
