@@ -86,10 +86,18 @@ func TestReadyIsOnlyForDiscard(t *testing.T) {
 	}
 	// Ignoring any of these would discard more than was meant.
 	for _, f := range []outbox.Filter{
-		{States: []string{outbox.Ready}, Until: time.Hour}, {States: []string{outbox.Ready}, Since: time.Hour}, {States: []string{outbox.Ready, "daed"}},
+		{States: []string{outbox.Ready}, Until: time.Hour},
+		{States: []string{outbox.Ready}, Since: time.Hour},
+		{States: []string{outbox.Ready, "daed"}},
+		{All: true, Until: time.Hour},
+		{Topic: "orders", Since: time.Hour},
+		{IDs: []uuid.UUID{uuid.New()}, Until: time.Hour},
 	} {
 		if n, err := o.Discard(ctx, f, 0); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
 			t.Errorf("Discard(%v) = (%d, %v), want ErrInvalid", f, n, err)
+		}
+		if n, err := o.Requeue(ctx, f, 0); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Requeue(%v) = (%d, %v), want ErrInvalid", f, n, err)
 		}
 	}
 }

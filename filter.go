@@ -30,7 +30,7 @@ type Filter struct {
 	// Discard also takes Ready, and includes it by default when IDs is set.
 	States []string
 	// Since and Until select done messages that were settled less than Since ago and at least
-	// Until ago, by the database's clock. Zero means no bound.
+	// Until ago, by the database's clock. Zero means no bound. Requeue and Discard refuse them.
 	Since, Until time.Duration
 	// OlderThan selects the ready and parked messages that were enqueued at least this long ago, by the
 	// database's clock. Zero means no bound.
@@ -109,15 +109,26 @@ func (f Filter) forChange() (dialect.Filter, error) {
 	if f.IsEmpty() {
 		return dialect.Filter{}, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
 	}
+	if err := f.refuseBounds(); err != nil {
+		return dialect.Filter{}, err
+	}
 	return f.ForParked().toDialect()
+}
+
+// refuseBounds fails if f has bounds that waiting messages cannot meet. Ignoring them would change too many messages.
+func (f Filter) refuseBounds() error {
+	if f.Since != 0 || f.Until != 0 {
+		return &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out, or use older than"}
+	}
+	return nil
 }
 
 // forDiscard resolves f for a discard, into one filter for ready messages and one for parked ones. Either
 // is nil if f selects no such messages.
 func (f Filter) forDiscard() (ready, parked *dialect.Filter, err error) {
 	named := slices.Contains(f.States, Ready)
-	if named && (f.Since != 0 || f.Until != 0) {
-		return nil, nil, &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out"}
+	if err := f.refuseBounds(); err != nil {
+		return nil, nil, err
 	}
 	if named || len(f.States) == 0 && len(f.IDs) > 0 {
 		d, err := f.withoutStates()
