@@ -40,9 +40,13 @@ func (l *load) control(o *outbox.Outbox) int64 {
 		return err
 	}))
 	l.until("shelved and expired messages", func() bool {
+		// The first paced message may wait on the shelf too, but only until the relay has booked the pace.
+		l.mu.Lock()
+		passed := l.next["paced"] == 1
+		l.mu.Unlock()
 		s, _ := o.Stats(ctx)
 		found, _ := o.Find(ctx, late.ID)
-		return s.Shelved == 2 && len(found) == 1 && found[0].State == outbox.Expired
+		return passed && s.Shelved == 2 && len(found) == 1 && found[0].State == outbox.Expired
 	})
 	return int64(len(wanted))
 }
