@@ -42,7 +42,7 @@ consumer has had a source, and no receiver runs and works now. A killed receiver
 counts as running for 30 seconds. A loss that a receiver has reported is a finding
 until you discard its notice.
 
-It also exits with 3 if a trigger calls one of the outbox's routines, and that is missing.
+It also exits with 3 if a trigger calls a routine of the outbox that is missing.
 
 It exits with 1 if it cannot read the tables or finds a problem that status would
 report. Run it as the relay's user: row security differs between users.
