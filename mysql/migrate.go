@@ -1,11 +1,13 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
@@ -94,7 +96,12 @@ func (s *store) migrate(ctx context.Context, tx *sql.Tx, found standing) (applie
 		}
 		applied = append(applied, version)
 	}
-	return applied, work.Blocked
+	if slices.Contains(applied, sqlstore.Identified) {
+		// That step alters parked. On MySQL 8.0.19, the next statement on an altered table gets the time
+		// of the ALTER for its defaults, so let that statement be a read.
+		_, err = sqlstore.QueryRow(ctx, tx, []any{new(int)}, "SELECT 1 FROM "+s.name("{parked}")+" LIMIT 0")
+	}
+	return applied, cmp.Or(err, work.Blocked)
 }
 
 // plan is [diagnose.Plan], but refuses a schema whose version it cannot trust.
