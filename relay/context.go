@@ -16,8 +16,8 @@ func FromContext(ctx context.Context) *Relay {
 	return r
 }
 
-// NewContext returns a context for which [FromContext] returns r. A relay does this for each call. A publisher
-// that wraps another needs it only if it does not pass its own context on.
+// NewContext returns a copy of ctx that carries r. A relay adds itself to the context of each call, so a
+// publisher needs NewContext only if it calls another publisher with an unrelated context.
 func NewContext(ctx context.Context, r *Relay) context.Context {
 	return context.WithValue(ctx, contextKey{}, r)
 }
