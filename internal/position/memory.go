@@ -1,0 +1,48 @@
+package position
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+)
+
+// Memory is the [Keeper] of a consumer whose database cannot hold positions. It does not see what other instances
+// store, so its positions are always stale. The zero value is ready to use.
+type Memory struct {
+	mu        sync.Mutex
+	positions map[Key]Position
+}
+
+// Owner returns "".
+func (*Memory) Owner() string { return "" }
+
+// First reports false, because memory loses no key.
+func (*Memory) First(Key) (Position, bool) { return Position{}, false }
+
+// Read implements [Keeper].
+func (m *Memory) Read(context.Context) (Snapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return Snapshot{Positions: maps.Clone(m.positions)}, nil
+}
+
+// Move implements [Keeper].
+func (m *Memory) Move(_ context.Context, moves ...Move) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.positions == nil {
+		m.positions = make(map[Key]Position)
+	}
+	for _, move := range moves {
+		switch {
+		case m.positions[move.Key].Offset != move.From:
+			return ErrElsewhere
+		case move.To == "":
+			delete(m.positions, move.Key)
+		default:
+			m.positions[move.Key] = Position{Key: move.Key, Offset: move.To, Note: move.Note, Moved: time.Now(), Stale: true}
+		}
+	}
+	return nil
+}
