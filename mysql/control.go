@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ dialect.Controller = (*store)(nil)
+var _ optional.Swapper = (*store)(nil)
 
 func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err error) {
 	err = sqlstore.Row(ctx, db, read, []any{sqlstore.Time(&now)}, clockSQL)
@@ -39,6 +40,20 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 		return false, nil
 	}
 	return ok, deniedAsMissing(err)
+}
+
+// SwapAll implements [optional.Swapper].
+func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) (bool, error) {
+	list := make([][]any, len(swaps))
+	for i, swap := range swaps {
+		list[i] = []any{sqlstore.Hex(swap.Name), swap.Old, swap.Number, sqlstore.Hex(swap.Value)}
+	}
+	result, err := tx.ExecContext(ctx, s.sql.swapAll, sqlstore.JSON(list), []byte(swaps[0].Kind))
+	if err != nil {
+		return false, deniedAsMissing(explain(ctx, err))
+	}
+	n, err := result.RowsAffected()
+	return n == int64(len(swaps)), err
 }
 
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {

@@ -1010,6 +1010,14 @@ INSERT INTO {control} (kind, name, number, value) VALUES (?, ?, ?, ?)`
 const changeEntrySQL = `
 UPDATE {control} SET number = ?, value = ? WHERE kind = ? AND name = ? AND number = ?`
 
+const swapAllSQL = `
+-- Locks in the order of the list. Every row that it finds changes, so clientFoundRows does not alter the count.
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (
+    name VARCHAR(256) PATH '$[0]', old_number BIGINT PATH '$[1]', number BIGINT PATH '$[2]', value VARCHAR(4000) PATH '$[3]')) AS n
+STRAIGHT_JOIN {control} AS c FORCE INDEX (PRIMARY) ON c.kind = ? AND c.name = UNHEX(n.name)
+SET c.number = n.number, c.value = UNHEX(n.value)
+WHERE c.number = n.old_number`
+
 const deleteEntrySQL = `
 DELETE FROM {control} WHERE kind = ? AND name = ? AND number = ?`
 
@@ -1187,7 +1195,7 @@ type statements struct {
 	stampedPoll, stampedLook                                   string
 	findScheduled, cancelAt, trySchedule, cancel               string
 	lockScheduled, expireReady, expireParked, unshelve         string
-	entries, insertEntry, changeEntry, deleteEntry             string
+	entries, insertEntry, changeEntry, deleteEntry, swapAll    string
 	highestSeq, raiseCounter, renumber                         string
 	markScheduled, lastPos, nthPos                             string
 	failBefore5, holdBefore5                                   string
@@ -1233,6 +1241,7 @@ func render(t dialect.Tables) statements {
 		findScheduled: x(findScheduledSQL), cancelAt: x(cancelAtSQL), trySchedule: x(tryScheduleSQL), cancel: x(cancelSQL),
 		lockScheduled: x(lockScheduledSQL), expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL), unshelve: x(unshelveSQL),
 		entries: x(entriesSQL), insertEntry: x(insertEntrySQL), changeEntry: x(changeEntrySQL), deleteEntry: x(deleteEntrySQL),
+		swapAll:    x(swapAllSQL),
 		highestSeq: x(highestSeqSQL), raiseCounter: x(raiseCounterSQL), renumber: x(renumberSQL),
 		restoreLanes: x(restoreLanesSQL), restoreMeta: x(restoreMetaSQL), restoreStep: x(restoreStepSQL), setID: x(setIDSQL),
 		markScheduled: x(markScheduledSQL), lastPos: x(lastPosSQL), nthPos: x(nthPosSQL),

@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ dialect.Controller = (*store)(nil)
+var _ optional.Swapper = (*store)(nil)
 
 // Clock implements [dialect.Controller].
 func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err error) {
@@ -33,6 +34,20 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 	}
 	n, err := exec(ctx, s.confined(db), text, args...)
 	return n == 1, deniedIsMissing(err)
+}
+
+// SwapAll implements [optional.Swapper].
+func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) (bool, error) {
+	var names, values []string
+	var old, numbers []int64
+	for _, swap := range swaps {
+		names = append(names, swap.Name)
+		old = append(old, swap.Old)
+		numbers = append(numbers, swap.Number)
+		values = append(values, swap.Value)
+	}
+	n, err := exec(ctx, tx, s.sql.swapAll, swaps[0].Kind, names, old, numbers, values)
+	return n == int64(len(swaps)), deniedIsMissing(err)
 }
 
 // Shelves implements [dialect.Controller].

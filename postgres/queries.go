@@ -611,6 +611,14 @@ const deleteEntrySQL = `
 -- Like changeEntry.
 DELETE FROM {control} WHERE kind = $1::text AND name = $2::text AND number = $3::bigint`
 
+const swapAllSQL = `
+-- By the primary key. It locks in the order of the list, whatever the plan, so two such statements cannot deadlock.
+UPDATE {control}
+SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
+WHERE kind = $1::text AND name = ANY (ARRAY(
+    SELECT e.name FROM unnest($2::text[], $3::bigint[]) AS n (name, number),
+        LATERAL (SELECT name FROM {control} WHERE kind = $1::text AND name = n.name COLLATE "C" AND number = n.number FOR UPDATE) AS e))`
+
 // These two surround a condition on the state, and count up to $1 parked rows. Without the order, the
 // planner would scan the whole table for a state that has no rows.
 const (
@@ -1263,6 +1271,7 @@ type statements struct {
 	pollStamped, cancel, expire, expireParked   string
 	shelves, unshelveSettings, unshelve         string
 	entries, addEntry, changeEntry, deleteEntry string
+	swapAll                                     string
 	session, locate, checkedLanes               string
 	restoreLanes, renumber                      string
 	sequence, counter, rowSecurity, foreignKeys string
@@ -1297,6 +1306,7 @@ func render(t dialect.Tables) statements {
 		pollStamped: x(pollStampedSQL), cancel: x(cancelSQL), expire: x(expireSQL), expireParked: x(expireParkedSQL),
 		shelves: x(shelvesSQL), unshelveSettings: x(unshelveSettingsSQL), unshelve: x(unshelveSQL),
 		entries: x(entriesSQL), addEntry: x(addEntrySQL), changeEntry: x(changeEntrySQL), deleteEntry: x(deleteEntrySQL),
+		swapAll: x(swapAllSQL),
 		session: x(sessionSQL), locate: x(locateSQL), checkedLanes: x(checkedLanesSQL),
 		restoreLanes: x(restoreLanesSQL), renumber: x(renumberSQL),
 		sequence: x(sequenceSQL), counter: x(counterSQL), rowSecurity: x(rowSecuritySQL), foreignKeys: x(foreignKeysSQL),

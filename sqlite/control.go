@@ -6,10 +6,11 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ dialect.Controller = (*store)(nil)
+var _ optional.Swapper = (*store)(nil)
 
 // Clock implements [dialect.Controller].
 func (s *store) Clock(ctx context.Context, db dialect.DB) (now time.Time, err error) {
@@ -32,6 +33,15 @@ func (s *store) Swap(ctx context.Context, db dialect.DB, old int64, e dialect.En
 	}
 	n, err := s.exec(ctx, db, statement, args...)
 	return n == 1, err
+}
+
+// SwapAll implements [optional.Swapper]. It waits as [store.Record] does.
+func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.swapAll, swaps[0].Kind, sqlstore.JSON(swaps)))
+	return n == len(swaps), err
 }
 
 // Shelves implements [dialect.Controller].

@@ -766,6 +766,13 @@ ON CONFLICT (kind, name) DO NOTHING`
 
 const changeEntrySQL = `UPDATE {control} SET number = ?3, value = ?4 WHERE kind = ?1 AND name = ?2 AND number = ?5`
 
+// swapAllSQL replaces rows, because only CROSS JOIN keeps the array in the outer loop, and an UPDATE cannot use that for its own table.
+const swapAllSQL = `
+INSERT OR REPLACE INTO {control} (kind, name, number, value)
+SELECT c.kind, c.name, k.value ->> 'Number', k.value ->> 'Value'
+FROM json_each(?2) AS k CROSS JOIN {control} AS c
+WHERE c.kind = ?1 AND c.name = k.value ->> 'Name' AND c.number = k.value ->> 'Old'`
+
 const deleteEntrySQL = `DELETE FROM {control} WHERE kind = ?1 AND name = ?2 AND number = ?3`
 
 const shelvesSQL = `
@@ -818,7 +825,7 @@ type statements struct {
 	announce, expireRelays, withdraw, relays string
 	report, purgeReports, reports            string
 
-	entries, insertEntry, changeEntry, deleteEntry, shelves, unshelve string
+	entries, insertEntry, changeEntry, deleteEntry, swapAll, shelves, unshelve string
 }
 
 func newStore(tables dialect.Tables) *store {
@@ -951,6 +958,7 @@ func newStore(tables dialect.Tables) *store {
 			insertEntry: inMain(insertEntrySQL),
 			changeEntry: inMain(changeEntrySQL),
 			deleteEntry: inMain(deleteEntrySQL),
+			swapAll:     inMain(swapAllSQL),
 			shelves:     render(shelvesSQL),
 			unshelve:    render(unshelveSQL),
 		},

@@ -1099,6 +1099,14 @@ UPDATE `Odd "x"`.`order_control` SET number = ?, value = ? WHERE kind = ? AND na
 -- deleteEntry --
 DELETE FROM `Odd "x"`.`order_control` WHERE kind = ? AND name = ? AND number = ?
 
+-- swapAll --
+-- Locks in the order of the list. Every row that it finds changes, so clientFoundRows does not alter the count.
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (
+    name VARCHAR(256) PATH '$[0]', old_number BIGINT PATH '$[1]', number BIGINT PATH '$[2]', value VARCHAR(4000) PATH '$[3]')) AS n
+STRAIGHT_JOIN `Odd "x"`.`order_control` AS c FORCE INDEX (PRIMARY) ON c.kind = ? AND c.name = UNHEX(n.name)
+SET c.number = n.number, c.value = UNHEX(n.value)
+WHERE c.number = n.old_number
+
 -- highestSeq --
 -- Samples the newest parked rows, the heads of blocked keys (the newest may all be
 -- scheduled and have no seq), and the newest done rows.

@@ -1226,6 +1226,13 @@ UPDATE "Odd ""x"""."order_control" SET number = $3::bigint, value = $4::text WHE
 -- deleteEntry --
 DELETE FROM "Odd ""x"""."order_control" WHERE kind = $1::text AND name = $2::text AND number = $3::bigint
 
+-- swapAll --
+UPDATE "Odd ""x"""."order_control"
+SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
+WHERE kind = $1::text AND name = ANY (ARRAY(
+    SELECT e.name FROM unnest($2::text[], $3::bigint[]) AS n (name, number),
+        LATERAL (SELECT name FROM "Odd ""x"""."order_control" WHERE kind = $1::text AND name = n.name COLLATE "C" AND number = n.number FOR UPDATE) AS e))
+
 -- session --
 SELECT current_setting('server_version_num')::int, current_setting('server_version'),
     current_setting('server_encoding'), current_user::text, current_database()::text,

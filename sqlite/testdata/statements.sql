@@ -884,6 +884,12 @@ UPDATE "main"."order ""x""_control" SET number = ?3, value = ?4 WHERE kind = ?1 
 -- deleteEntry
 DELETE FROM "main"."order ""x""_control" WHERE kind = ?1 AND name = ?2 AND number = ?3;
 
+-- swapAll
+INSERT OR REPLACE INTO "main"."order ""x""_control" (kind, name, number, value)
+SELECT c.kind, c.name, k.value ->> 'Number', k.value ->> 'Value'
+FROM json_each(?2) AS k CROSS JOIN "main"."order ""x""_control" AS c
+WHERE c.kind = ?1 AND c.name = k.value ->> 'Name' AND c.number = k.value ->> 'Old';
+
 -- shelves
 SELECT l.lane, l.epoch, l.owner <> '', (l.owner = '' OR l.lease_until <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) OR l.owner = ?1), p.available_at
 FROM "order ""x""_lane" AS l CROSS JOIN "order ""x""_parked" AS p
