@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/receive"
 )
@@ -25,6 +26,7 @@ type behavior func(ctx context.Context, batch []receive.Delivery, events []*even
 type instance struct {
 	t      *trial
 	memory *memory
+	keeper *keeper
 	name   string
 	source receive.Source
 	stop   func() // ends the context and waits for Receive
@@ -46,7 +48,7 @@ type seen struct {
 
 // start starts an instance that reaches the broker through x. Both arguments may be nil.
 func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
-	in := &instance{t: t, memory: t.memory, name: fmt.Sprintf("instance %d", len(t.instances)+1), behavior: b}
+	in := &instance{t: t, memory: t.memory, keeper: newKeeper(t.memory), name: fmt.Sprintf("instance %d", len(t.instances)+1), behavior: b}
 	var err error
 	if x == nil {
 		in.source, err = t.target.New(t.Ctx, t.topic)
@@ -78,7 +80,7 @@ func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
 
 func (in *instance) receive(ctx context.Context) {
 	s := &sink{memory: in.memory, in: in}
-	err := in.source.Receive(ctx, s)
+	err := in.source.Receive(position.WithKeeper(ctx, in.keeper), s)
 	in.t.KeepsSecret(err)
 	in.note(func(seen *seen) {
 		s.ended, seen.err = true, err
@@ -137,55 +139,4 @@ func blocked() (b behavior, release func()) {
 func slow(ctx context.Context, _ []receive.Delivery, _ []*event) error {
 	backoff.Sleep(ctx, rig.PollEvery)
 	return ctx.Err()
-}
-
-// sink is the sink of one call of Receive. The instance's mutex guards its fields.
-type sink struct {
-	*memory
-	in      *instance
-	refused error // as at a receiver, all calls fail after one has failed
-	ended   bool
-}
-
-func (s *sink) Consumer() string { return notInName.ReplaceAllString(s.in.t.topic, "-") }
-
-func (s *sink) Store(ctx context.Context, batch []receive.Delivery) (err error) {
-	in := s.in
-	var b behavior
-	in.note(func(*seen) {
-		if b, err = in.behavior, s.refused; s.ended {
-			err = errDatabase
-			in.t.Errorf("Store was called after Receive had returned")
-		}
-	})
-	if err != nil {
-		return err
-	}
-	events := in.t.judge(in.name, batch)
-	in.note(func(seen *seen) { seen.inStore, seen.largest = seen.inStore+len(batch), max(seen.largest, len(batch)) })
-	if err = ctx.Err(); err == nil && b != nil {
-		err = b(ctx, batch, events)
-	}
-	if err == nil {
-		in.t.store(events)
-		s.remember(batch)
-	}
-	in.note(func(seen *seen) {
-		if seen.inStore -= len(batch); err != nil {
-			s.refused = err
-		}
-	})
-	return err
-}
-
-func (*sink) Warn(error) {}
-
-func (s *sink) Waiting(n int64) {
-	if n < -1 {
-		s.in.t.Errorf("Waiting was called with %d", n)
-	}
-	if n == 0 {
-		s.caughtUp()
-	}
-	s.in.note(func(seen *seen) { seen.reports, seen.waiting = seen.reports+1, n })
 }

@@ -54,11 +54,10 @@ func (l *ledger) expect(ms []relay.Message) {
 	}
 }
 
-// judge checks the content of a batch and that it leaves no gap. It returns the batch's events.
-func (l *ledger) judge(instance string, batch []receive.Delivery) (events []*event) {
+// judge checks the content of a batch, and returns its events.
+func (l *ledger) judge(batch []receive.Delivery) (events []*event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	earlier := make(map[*event]bool)
 	for _, d := range batch {
 		if d.Topic == "" {
 			l.findings.Errorf("a delivery has no Topic")
@@ -76,13 +75,23 @@ func (l *ledger) judge(instance string, batch []receive.Delivery) (events []*eve
 		for _, difference := range rig.Differences(&e.Message.Message, &m.Message) {
 			l.findings.Errorf("%s", difference)
 		}
+		e.passed++
+		events = append(events, e)
+	}
+	return events
+}
+
+// judgeOrder checks that a batch's events leave no gap.
+func (l *ledger) judgeOrder(instance string, events []*event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	earlier := make(map[*event]bool)
+	for _, e := range events {
 		if e.before != nil && !e.before.stored && !earlier[e.before] {
 			l.findings.Errorf("%s left a gap: it passed message %d of key %q while message %d was not stored", instance, e.place, e.Key, e.before.place)
 		}
-		e.passed++
-		earlier[e], events = true, append(events, e)
+		earlier[e] = true
 	}
-	return events
 }
 
 func (l *ledger) store(events []*event) {

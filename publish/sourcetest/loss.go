@@ -25,7 +25,7 @@ var lossChecks = []check{
 	},
 	{
 		name:    "Position/Vanished",
-		promise: "when the broker forgets the consumer, the source reports that, and goes on at Past.Resume",
+		promise: "when the broker forgets the consumer, the source goes on at its stored position; without one, it reports a loss and goes on at Past.Resume",
 		run:     positionVanishes,
 	},
 	{
@@ -109,7 +109,10 @@ func positionVanishes(t *trial) {
 		t.Skip("the target cannot make the broker forget a consumer (Target.Forget)")
 	}
 	t.catchUp("forgotten", 1)
-	t.memory.allowLoss()
+	loses := !t.memory.hasPositions()
+	if loses {
+		t.memory.allowLoss()
+	}
 	t.watch() // for late acknowledgements
 	t.Must(t.target.Forget(t.Ctx, t.topic), "make the broker forget the consumer")
 	before := len(t.withBody("forgotten 1"))
@@ -122,7 +125,9 @@ func positionVanishes(t *trial) {
 	if len(t.withBody("forgotten 1")) > before {
 		t.Errorf("the source passed a message from before Past.Resume again")
 	}
-	t.awaitLoss()
+	if loses {
+		t.awaitLoss()
+	}
 }
 
 func beyondTheEnd(t *trial) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -18,13 +19,20 @@ type memory struct {
 	mu        sync.Mutex
 	past      receive.Past
 	stored    map[[2]string]bool // by topic and ID
+	positions map[position.Key]position.Position
+	owners    []string
 	losses    []receive.Loss
 	instances int
 	mayLose   bool // the scenario has caused a loss
 }
 
 func newMemory(t *trial) *memory {
-	return &memory{t: t, past: receive.Past{Identity: fmt.Sprintf("%016x", rand.Uint64()), Recent: time.Now()}, stored: make(map[[2]string]bool)}
+	return &memory{
+		t:         t,
+		past:      receive.Past{Identity: fmt.Sprintf("%016x", rand.Uint64()), Recent: time.Now()},
+		stored:    make(map[[2]string]bool),
+		positions: make(map[position.Key]position.Position),
+	}
 }
 
 func (m *memory) with(f func()) {
@@ -63,14 +71,6 @@ func (m *memory) Lost(_ context.Context, loss receive.Loss) error {
 	return nil
 }
 
-func (m *memory) remember(batch []receive.Delivery) {
-	m.with(func() {
-		for i := range batch {
-			m.stored[[2]string{batch[i].Topic, batch[i].ID}] = true
-		}
-	})
-}
-
 func (m *memory) caughtUp() {
 	m.with(func() {
 		m.past.CaughtUp = time.Now()
@@ -85,4 +85,10 @@ func (m *memory) allowLoss() { m.with(func() { m.mayLose = true }) }
 func (m *memory) lost() (losses []receive.Loss) {
 	m.with(func() { losses = slices.Clone(m.losses) })
 	return losses
+}
+
+// hasPositions reports whether the source keeps its positions in the database.
+func (m *memory) hasPositions() (has bool) {
+	m.with(func() { has = len(m.positions) > 0 })
+	return has
 }
