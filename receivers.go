@@ -53,9 +53,6 @@ type ReceiverState struct {
 	Failure string `json:"failure,omitempty"`
 }
 
-// receiverSilence is the age at which a report no longer shows a running receiver.
-const receiverSilence = 30 * time.Second
-
 // Receivers returns the receivers that have stored messages in this outbox, or tried to, sorted by
 // owner. One that has stopped stays listed for a day, or until another reports after that. The list is
 // empty for an outbox that only sends, and before schema version 6. If the engine keeps no reports,
@@ -75,7 +72,7 @@ func (o *Outbox) Receivers(ctx context.Context) ([]ReceiverState, error) {
 		if err := json.Unmarshal([]byte(report.Text), s); err != nil {
 			*s = ReceiverState{Waiting: -1, Failure: "its report is not readable"}
 		}
-		s.Owner, s.Seen, s.Running = report.Owner, report.Seen, s.Running && report.Seen < receiverSilence
+		s.Owner, s.Seen, s.Running = report.Owner, report.Seen, s.Running && report.Seen < optional.ReportSilence
 	}
 	slices.SortFunc(list, func(a, b ReceiverState) int { return cmp.Compare(a.Owner, b.Owner) })
 	return list, nil

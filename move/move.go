@@ -144,7 +144,7 @@ func (m *mover) run(ctx context.Context) error {
 		case from.Phase == leaving:
 			err = m.steps(ctx, Comparing, m.compare, m.raiseSeq, m.admitRules, m.decide)
 		case !to.Ruled:
-			err = m.steps(ctx, Opening, m.admitRules, m.copyRules)
+			err = m.steps(ctx, Opening, m.admitRules, m.copyPositions, m.copyRules)
 		case to.Phase == filling:
 			err = m.steps(ctx, Opening, m.awaitLeases, m.awaitRelays, m.catchUp, m.each(to, to.db.Unfence), m.openLanes, to.enter(open))
 		default:

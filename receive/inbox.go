@@ -18,10 +18,10 @@ import (
 )
 
 // record records the ids in the inbox, and returns the first message of each new one.
-func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]outbox.Message, error) {
-	first := make(map[string]int, len(batch))
-	for i := range slices.Backward(batch) {
-		first[batch[i].ID.String()] = i
+func (r *Receiver) record(ctx context.Context, tx *sql.Tx, messages []message) ([]outbox.Message, error) {
+	first := make(map[string]int, len(messages))
+	for i := range slices.Backward(messages) {
+		first[messages[i].ID.String()] = i
 	}
 	ids := slices.Sorted(maps.Keys(first)) // all instances lock in the same order
 	isNew, err := sqlstore.RecordAll(ctx, r.outbox.Store(), tx, reserved.Receipts, ids)
@@ -31,14 +31,14 @@ func (r *Receiver) record(ctx context.Context, tx *sql.Tx, batch []message) ([]o
 	if err != nil {
 		return nil, err
 	}
-	keep := make([]bool, len(batch))
+	keep := make([]bool, len(messages))
 	for i, id := range ids {
 		keep[first[id]] = isNew[i]
 	}
 	fresh := make([]outbox.Message, 0, len(ids))
-	for i := range batch {
+	for i := range messages {
 		if keep[i] {
-			fresh = append(fresh, batch[i].Message)
+			fresh = append(fresh, messages[i].Message)
 		}
 	}
 	return fresh, nil
@@ -93,20 +93,20 @@ func (r *Receiver) inInbox(ctx context.Context, some []uuid.UUID) (found map[uui
 	return found, err
 }
 
-// dropFormer returns the batch without the events that an older release has stored under their bare UUID.
-func (r *Receiver) dropFormer(ctx context.Context, batch []message) ([]message, error) {
+// dropFormer returns the messages without the events that an older release has stored under their bare UUID.
+func (r *Receiver) dropFormer(ctx context.Context, messages []message) ([]message, error) {
 	var ids []uuid.UUID
-	for i := range batch {
-		if batch[i].former != uuid.Nil {
-			ids = append(ids, batch[i].former)
+	for i := range messages {
+		if messages[i].former != uuid.Nil {
+			ids = append(ids, messages[i].former)
 		}
 	}
 	stored, err := r.inInbox(ctx, ids)
 	if len(stored) == 0 || err != nil {
-		return batch, err
+		return messages, err
 	}
-	rest := make([]message, 0, len(batch))
-	for _, m := range batch {
+	rest := make([]message, 0, len(messages))
+	for _, m := range messages {
 		if stored[m.former] {
 			// The inbox does not know the source, but the message does, as long as it is kept.
 			headers, err := r.headersOf(ctx, m.former)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
@@ -22,7 +24,8 @@ const never = 50 * 365 * 24 * time.Hour
 const rememberedLosses = 1000
 
 // lose stores a notice of the loss, even if the backlog is full. It counts and logs the loss if that is new.
-func (r *Receiver) lose(ctx context.Context, loss Loss) error {
+// It returns the notice's id.
+func (r *Receiver) lose(ctx context.Context, loss Loss) (uuid.UUID, error) {
 	reason := fitValue(text.Clip(loss.Reason, 600))
 	if loss.Messages > 0 {
 		reason = fmt.Sprintf("%d lost: %s", loss.Messages, reason)
@@ -37,9 +40,9 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 		ID: derive(reserved.Lost+" "+loss.Topic, loss.ID), Topic: fit(cmp.Or(loss.Topic, r.cfg.Name), maxName), Type: reserved.Lost,
 		Payload: payload, Headers: map[string]string{reserved.Reason: reason}, Delay: never,
 	}
-	fresh, err := r.writeAgain(ctx, []message{{Message: notice}})
+	fresh, err := r.writeAgain(ctx, []message{{Message: notice}}, nil)
 	if err != nil {
-		return r.wrap("record a loss", err)
+		return uuid.Nil, r.wrap("record a loss", err)
 	}
 	r.change(func(s *outbox.ReceiverState) {
 		s.Losses = min(s.Losses+len(fresh), statusreport.MostLosses)
@@ -49,11 +52,11 @@ func (r *Receiver) lose(ctx context.Context, loss Loss) error {
 		}
 	})
 	if len(fresh) == 0 {
-		return nil
+		return notice.ID, nil
 	}
 	r.log.ErrorContext(ctx, "messages are lost, or may be", "topic", notice.Topic, "reason", reason,
 		"acknowledge", shell.Address("`outbox discard --id "+notice.ID.String()+"`", shell.Selector(r.outbox.Tables())))
-	return nil
+	return notice.ID, nil
 }
 
 func thisHour() string { return time.Now().UTC().Format("2006-01-02T15") }

@@ -59,7 +59,8 @@ func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error 
 	if found, err := r.anyOutgoing(ctx, ids); !found {
 		return err
 	}
-	return r.lose(ctx, Loss{ID: "mixed " + thisHour(), Reason: fmt.Sprintf(mixed, r.outbox.Tables().Prefix)})
+	_, err = r.lose(ctx, Loss{ID: "mixed " + thisHour(), Reason: fmt.Sprintf(mixed, r.outbox.Tables().Prefix)})
+	return err
 }
 
 // settledWithin returns the first few messages that were published within the last d.

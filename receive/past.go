@@ -116,4 +116,7 @@ func (s *session) Instances(ctx context.Context) (int, error) {
 	return n, err
 }
 
-func (s *session) Lost(ctx context.Context, loss Loss) error { return s.r.lose(ctx, loss) }
+func (s *session) Lost(ctx context.Context, loss Loss) error {
+	_, err := s.r.lose(ctx, loss)
+	return err
+}

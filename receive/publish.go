@@ -31,17 +31,18 @@ func (r *Receiver) Publish(ctx context.Context, messages []relay.Message) []erro
 		err = r.checkOrigin(ctx)
 	}
 	if err == nil {
-		batch := make([]message, 0, len(messages))
+		admitted := make([]message, 0, len(messages))
 		for i := range messages {
-			batch = append(batch, r.admit(event{Message: messages[i]})...)
+			admitted = append(admitted, r.admit(event{Message: messages[i]})...)
 		}
-		err = r.store(ctx, batch)
+		err = r.store(ctx, batch{messages: admitted})
 	}
 	if !errors.Is(err, outbox.ErrInvalid) { // a report would make a producer's outbox look like a consumer's
 		r.reportSoon(ctx)
 	}
 	switch {
 	case err == nil:
+		r.works()
 		return nil
 	case errors.Is(err, errFull):
 		err = relay.Backpressure(err)

@@ -32,6 +32,12 @@
 // If a source reports a [Loss], the receiver logs it and stores a notice: a message of the type "outbox.lost"
 // that is never due. `outbox health` fails until an operator discards it.
 //
+// # Failovers and restores
+//
+// The sources of Kafka, NATS and Redis keep their position in the transaction that stores their messages. If the database
+// loses commits, they read those messages again. With any other source, and with direct delivery, a running receiver
+// reports a loss that names the time span. See docs/failover.md.
+//
 // # Privileges
 //
 // A receiver needs the roles for relays and consumers of `outbox schema --grants`.
@@ -53,6 +59,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/position"
 )
 
 // Config configures a [Receiver]. The zero value works.
@@ -128,11 +135,14 @@ type Receiver struct {
 	log    *slog.Logger
 	outbox *outbox.Outbox
 	// writer is the same outbox with the receiver's limits. It adds no headers and no revisions.
-	writer *outbox.Outbox
+	writer    *outbox.Outbox
+	positions *position.Durable
+	witness   witness
 	// batches and counts shrink if the server limits the time or size of a statement.
 	batches, counts batchsize.Size
 	news            chan struct{} // asks for a report at once
 	unlisted        sync.Once     // logs that reports fail
+	untracked       sync.Once     // logs that positions stay in memory
 	others          sync.Map      // the places of outboxes that are known to be others
 	insisting       atomic.Int64  // the calls of Insist that have failed, and try again
 	unmixed         atomic.Bool   // Publish has found no producer in the outbox
@@ -143,7 +153,7 @@ type Receiver struct {
 	state         outbox.ReceiverState
 	room          int         // how many messages may be stored before the backlog is counted again
 	warning       string      // the source's lasting fault; see [Sink.Warn]
-	doubtedUntil  time.Time   // until then, a success does not end the failure
+	progress      progress    // decides when a failure of the source ends
 	loggedAt      time.Time   // when a failure was last logged
 	undecodableAt time.Time   // when an undecodable message was last logged
 	sample        sample      // the last count of waiting messages
@@ -171,8 +181,10 @@ func New(o *outbox.Outbox, cfg Config) (*Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
+	log := cfg.Logger.With("consumer", cfg.Name)
 	return &Receiver{
-		cfg: cfg, log: cfg.Logger.With("consumer", cfg.Name), outbox: o, writer: writer, news: make(chan struct{}, 1),
-		state: outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
+		cfg: cfg, log: log, outbox: o, writer: writer, news: make(chan struct{}, 1),
+		positions: position.NewDurable(position.TableOf(o.Dialect(), o.Store(), o.DB()), cfg.Owner, log),
+		state:     outbox.ReceiverState{Owner: cfg.Owner, Consumer: cfg.Name, Waiting: -1},
 	}, nil
 }

@@ -1,19 +1,16 @@
 package receive
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/startup"
 )
 
@@ -51,26 +48,26 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 	r.log.InfoContext(ctx, "receiver started", "source", source.String(), "owner", r.cfg.Owner)
 	var reports sync.WaitGroup
 	defer reports.Wait()
+	defer r.stopWatching(ctx)
 	reports.Go(func() { r.keepReporting(ctx) })
 	reports.Go(func() { r.tend(ctx) })
 
 	for failures := 1; ; failures++ {
 		s, began := &session{r: r}, time.Now()
-		err := source.Receive(ctx, s)
+		err := source.Receive(position.WithKeeper(ctx, keeper{r.positions, r}), s)
 		if ctx.Err() != nil {
 			return nil
 		}
-		lasted := time.Since(began) > longestPause
-		if lasted {
+		if time.Since(began) > longestPause {
 			failures = 1
 		}
+		refused := s.refused.Load()
+		_, ofDatabase := errors.AsType[*outbox.Error](err)
 		r.change(func(*outbox.ReceiverState) {
-			// A source may connect and then always fail. Its next start is no sign that it works.
-			if r.warning = ""; !lasted && s.connected.Load() && s.refused.Load() == nil {
-				r.doubtedUntil = time.Now().Add(2 * longestPause)
-			}
+			r.warning = ""
+			r.progress.ended(refused == nil && !ofDatabase)
 		})
-		if refused := s.refused.Load(); refused != nil {
+		if refused != nil {
 			r.insist(ctx, refused)
 		} else {
 			r.failed(ctx, cmp.Or(err, errors.New("the source has ended")))
@@ -85,75 +82,14 @@ func (r *Receiver) Run(ctx context.Context, source Source) error {
 // again. Asking the broker for the batch instead would use up its limit on redeliveries.
 func (r *Receiver) insist(ctx context.Context, refused *refusal) {
 	for try, err := 1, refused.err; err != nil && ctx.Err() == nil; try++ {
+		if errors.Is(err, position.ErrElsewhere) {
+			return // the source reads again from the position
+		}
 		if !errors.Is(err, errFull) {
 			r.failed(ctx, err)
 		}
 		if backoff.Sleep(ctx, backoff.Shared.Pause(try, shortestPause, longestPause)) {
-			err = r.storeWhenRoom(ctx, refused.messages)
+			err = r.storeWhenRoom(ctx, refused.batch)
 		}
 	}
 }
-
-// session is the [Sink] of one call of [Source.Receive].
-type session struct {
-	r         *Receiver
-	connected atomic.Bool
-	refused   atomic.Pointer[refusal] // the first batch that was not stored
-}
-
-type refusal struct {
-	messages []message
-	err      error
-}
-
-func (s *session) Consumer() string { return s.r.cfg.Name }
-
-func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
-	if refused := s.refused.Load(); refused != nil {
-		return refused.err // these must not pass the refused batch
-	}
-	messages := s.decode(deliveries)
-	err := s.r.storeWhenRoom(ctx, messages)
-	if err != nil {
-		for i := range messages {
-			messages[i].Payload = bytes.Clone(messages[i].Payload)
-		}
-		s.refused.CompareAndSwap(nil, &refusal{messages, err})
-	}
-	return err
-}
-
-func (s *session) Insist(ctx context.Context, deliveries []Delivery) error {
-	messages := s.decode(deliveries)
-	err := s.r.storeWhenRoom(ctx, messages)
-	if err == nil {
-		return nil
-	}
-	s.r.insisting.Add(1)
-	s.r.insist(ctx, &refusal{messages, err})
-	if s.r.insisting.Add(-1); ctx.Err() == nil {
-		s.r.works()
-	}
-	return ctx.Err()
-}
-
-func (s *session) decode(deliveries []Delivery) []message {
-	messages := make([]message, 0, len(deliveries))
-	for i := range deliveries {
-		messages = append(messages, s.r.decode(&deliveries[i], uuid.Nil)...)
-	}
-	return messages
-}
-
-func (s *session) Waiting(n int64) {
-	s.connected.Store(true)
-	s.r.change(func(state *outbox.ReceiverState) {
-		state.Waiting, state.Joined = max(n, -1), true
-		s.r.noteWaiting(state)
-	})
-	if s.refused.Load() == nil {
-		s.r.works()
-	}
-}
-
-func (s *session) Warn(err error) { s.r.warn(err) }

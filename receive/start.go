@@ -29,13 +29,17 @@ func (r *Receiver) prepare(ctx context.Context, source Source) (Source, error) {
 			r.log.WarnContext(ctx, "this consumer has the default prefix: if the service also sends messages, stop it and give it another")
 		}
 	}
+	// Read the positions before the first report, which deletes the old reports that can make them stale.
+	if _, err := r.positions.Read(ctx); err != nil && unread == nil {
+		return source, r.wrap("read the position", err)
+	}
 	r.recall(earlier, describe(source))
-	return r.position(ctx, source, earlier, unread == nil), nil
+	return r.atStart(ctx, source, earlier, unread == nil), nil
 }
 
-// position returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
+// atStart returns the source, set to the consumer's start. The receivers' reports carry that start from one run to
 // the next, and show whether the consumer is new, if they could be read.
-func (r *Receiver) position(ctx context.Context, source Source, earlier []outbox.ReceiverState, read bool) Source {
+func (r *Receiver) atStart(ctx context.Context, source Source, earlier []outbox.ReceiverState, read bool) Source {
 	starter, ok := source.(Starter)
 	if !ok {
 		return source

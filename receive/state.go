@@ -9,6 +9,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -66,7 +67,7 @@ func (r *Receiver) failed(ctx context.Context, err error) {
 // works notes the end of a failure. The source's warning stays.
 func (r *Receiver) works() {
 	r.change(func(s *outbox.ReceiverState) {
-		if time.Now().Before(r.doubtedUntil) || r.insisting.Load() > 0 {
+		if !r.progress.proven() || r.insisting.Load() > 0 {
 			return
 		}
 		if s.Failure != "" && r.warning == "" {
@@ -124,8 +125,9 @@ func (r *Receiver) reportPending(ctx context.Context) {
 	}
 }
 
-// Close writes the last report about [Receiver.Publish]. It leaves the database open and returns nil.
+// Close checks the commits of [Receiver.Publish] for the last time, and writes the last report. It leaves the database open and returns nil.
 func (r *Receiver) Close() error {
+	r.stopWatching(context.Background())
 	r.reportPending(context.Background())
 	return nil
 }
@@ -138,7 +140,8 @@ func (r *Receiver) report(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
-	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State()), reportKept)
+	tracking := position.Tracking{Tracks: !r.positions.InMemory()}
+	err := reporter.Report(ctx, r.outbox.DB(), r.cfg.Owner, reportText(r.State(), tracking), reportKept)
 	if class := r.outbox.Dialect().Classify(err); err == nil || ctx.Err() != nil || class != dialect.Missing && class != dialect.Other {
 		return
 	}
@@ -149,7 +152,11 @@ func (r *Receiver) report(ctx context.Context) {
 }
 
 // reportText returns the state as JSON. It shortens the texts until the result fits in a report.
-func reportText(s outbox.ReceiverState) string {
+func reportText(state outbox.ReceiverState, tracking position.Tracking) string {
+	s := struct {
+		outbox.ReceiverState
+		position.Tracking
+	}{state, tracking}
 	for most := 600; ; most /= 2 {
 		for _, field := range []*string{&s.Consumer, &s.Source, &s.Failure} {
 			*field = text.Clip(strings.ToValidUTF8(*field, "�"), most)

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/batchsize"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
@@ -25,10 +26,19 @@ const (
 
 var errFull = errors.New("the consumer's backlog is at its limit")
 
+// A batch is what one call gives a receiver to store.
+type batch struct {
+	messages []message
+	// moves name the positions that the messages follow, if they have any.
+	moves []position.Move
+	// complete reports whether the batch has all messages of its moves. Otherwise the positions stay where they are.
+	complete bool
+}
+
 // storeWhenRoom waits until the backlog is below its limit, and stores the messages.
-func (r *Receiver) storeWhenRoom(ctx context.Context, messages []message) error {
+func (r *Receiver) storeWhenRoom(ctx context.Context, b batch) error {
 	for n := 1; ; n++ {
-		err := r.store(ctx, messages)
+		err := r.store(ctx, b)
 		if !errors.Is(err, errFull) || !backoff.Sleep(ctx, backoff.Shared.Pause(n, shortestPause, time.Second)) {
 			return err
 		}
@@ -37,28 +47,43 @@ func (r *Receiver) storeWhenRoom(ctx context.Context, messages []message) error 
 
 // store stores the messages that are new, in order. If the backlog is at its limit, it stores none
 // and returns errFull.
-func (r *Receiver) store(ctx context.Context, messages []message) error {
-	if err := r.reserve(ctx, len(messages)); err != nil {
+func (r *Receiver) store(ctx context.Context, b batch) error {
+	if err := r.reserve(ctx, len(b.messages)); err != nil {
 		return err
 	}
-	for len(messages) > 0 {
-		n := 0
-		if err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, optional.MaxRecorded), func(most int) error {
-			n = 0
-			for size := 0; n < min(len(messages), most) && size < batchBytes; n++ {
-				size += len(messages[n].Payload) + headerBytes(messages[n].Headers)
-			}
-			return r.storeBatch(ctx, messages[:n])
-		}); err != nil {
-			if r.outbox.Dialect().Classify(err) == dialect.ReadOnly {
-				pool.CloseIdle(ctx, r.outbox.DB())
-			}
-			return r.wrap("store", err)
+	passage := r.positions.Passage(b.moves)
+	comesBack := b.complete && r.positions.Trusted()
+	for rest := b.messages; len(rest) > 0; {
+		var part []message
+		var fresh []outbox.Message
+		err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, optional.MaxRecorded), func(most int) error {
+			part = firstPart(rest, most)
+			reading, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			return passage.Step(reading, b.complete && len(part) == len(rest), func(move position.Write) (err error) {
+				fresh, err = r.writeAgain(ctx, part, move)
+				return err
+			})
+		})
+		if err != nil {
+			return r.storeError(ctx, "store", err)
 		}
-		messages = messages[n:]
+		r.announce(ctx, fresh, len(part))
+		if len(fresh) > 0 && !comesBack {
+			r.watch(commitOf(fresh)) //nolint:contextcheck // the checks outlive the call
+		}
+		rest = rest[len(part):]
 	}
-	r.works()
 	return nil
+}
+
+// firstPart returns the messages that go into one transaction.
+func firstPart(messages []message, most int) []message {
+	n := 0
+	for size := 0; n < min(len(messages), most) && size < batchBytes; n++ {
+		size += len(messages[n].Payload) + headerBytes(messages[n].Headers)
+	}
+	return messages[:n]
 }
 
 // reserve takes room for n messages. It counts the backlog only after a tenth of the limit was stored.
@@ -85,12 +110,8 @@ func (r *Receiver) reserve(ctx context.Context, n int) error {
 	return nil
 }
 
-// storeBatch stores the new messages in one transaction, counts them and wakes the relay.
-func (r *Receiver) storeBatch(ctx context.Context, batch []message) error {
-	fresh, err := r.writeAgain(ctx, batch)
-	if err != nil {
-		return err
-	}
+// announce counts the messages of a transaction, and wakes the relay for those that were new.
+func (r *Receiver) announce(ctx context.Context, fresh []outbox.Message, all int) {
 	keys, bad, last := make([]string, len(fresh)), 0, 0
 	for i := range fresh {
 		if keys[i] = fresh[i].Key; fresh[i].Type == reserved.Undecodable {
@@ -103,21 +124,33 @@ func (r *Receiver) storeBatch(ctx context.Context, batch []message) error {
 	r.change(func(s *outbox.ReceiverState) {
 		s.Stored += int64(len(fresh) - bad)
 		s.Undecodable += int64(bad)
-		s.Duplicates += int64(len(batch) - len(fresh))
+		s.Duplicates += int64(all - len(fresh))
 	})
 	if bad > 0 {
 		r.noteUndecodable(ctx, &fresh[last])
 	}
-	return nil
 }
 
 // writeAgain calls write until it meets no conflict.
-func (r *Receiver) writeAgain(ctx context.Context, batch []message) ([]outbox.Message, error) {
-	fresh, err := r.write(ctx, batch)
-	for try := 1; try < tries && r.conflict(ctx, err) && backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)); try++ {
-		fresh, err = r.write(ctx, batch)
-	}
+func (r *Receiver) writeAgain(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
+	err = r.retry(ctx, func() error {
+		fresh, err = r.write(ctx, messages, move)
+		return err
+	})
 	return fresh, err
+}
+
+// retry runs a transaction until it meets no conflict.
+func (r *Receiver) retry(ctx context.Context, run func() error) error {
+	for try := 1; ; try++ {
+		err := run()
+		if try == tries || !r.conflict(ctx, err) {
+			return err
+		}
+		if !backoff.Sleep(ctx, backoff.Shared.Retry(try, 10*time.Millisecond, time.Second)) {
+			return err
+		}
+	}
 }
 
 // conflict reports whether the same transaction may succeed at once.
@@ -125,11 +158,11 @@ func (r *Receiver) conflict(ctx context.Context, err error) bool {
 	return r.outbox.Dialect().Classify(err) == dialect.Conflict && !batchsize.OverLimit(ctx, r.outbox.Store(), err)
 }
 
-// write runs the transaction once, and returns the messages that were new.
-func (r *Receiver) write(ctx context.Context, batch []message) (fresh []outbox.Message, err error) {
+// write runs the transaction once, and returns the messages that were new. Move may be nil.
+func (r *Receiver) write(ctx context.Context, messages []message, move position.Write) (fresh []outbox.Message, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if batch, err = r.dropFormer(ctx, batch); len(batch) == 0 || err != nil {
+	if messages, err = r.dropFormer(ctx, messages); err != nil {
 		return nil, err
 	}
 	tx, end, err := dialect.Begin(ctx, r.outbox.Dialect(), r.outbox.DB(), nil)
@@ -137,9 +170,17 @@ func (r *Receiver) write(ctx context.Context, batch []message) (fresh []outbox.M
 		return nil, err
 	}
 	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
+	if move != nil {
+		if err := move(ctx, tx); err != nil {
+			return nil, err
+		}
+	}
+	if len(messages) == 0 {
+		return nil, end.Commit()
+	}
 	// Record before inserting. That waits for any instance that is storing the same messages, so
 	// that later ones get a higher seq.
-	if fresh, err = r.record(ctx, tx, batch); err != nil {
+	if fresh, err = r.record(ctx, tx, messages); err != nil {
 		return nil, err
 	}
 	if _, err := r.writer.Enqueue(ctx, tx, fresh...); err != nil {

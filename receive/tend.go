@@ -29,6 +29,9 @@ func (r *Receiver) look(ctx context.Context, lately time.Duration) error {
 	if err != nil {
 		return r.wrap("count messages", err)
 	}
+	if r.positions.InMemory() {
+		_, _ = r.positions.Read(brief) // finds the table after a migration; a source that needs it reports failures
+	}
 	if err = errors.Join(r.countLosses(brief, some), r.reportMixed(brief, lately)); some.Retry > 0 {
 		err = errors.Join(err, r.redecode(ctx))
 	}

@@ -116,7 +116,7 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 	if len(old) == 0 {
 		return nil
 	}
-	if err := r.storeWhenRoom(ctx, messages); err != nil {
+	if err := r.storeWhenRoom(ctx, batch{messages: messages}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -20,6 +20,9 @@ type Reporter interface {
 // MaxReport is the most bytes in the text of a report.
 const MaxReport = 2000
 
+// ReportSilence is the age at which a report no longer shows a running receiver.
+const ReportSilence = 30 * time.Second
+
 // Report is what a receiver last said about itself.
 type Report struct {
 	Owner, Text string

@@ -17,6 +17,9 @@ type Memory struct {
 // Owner returns "".
 func (*Memory) Owner() string { return "" }
 
+// InMemory reports true.
+func (*Memory) InMemory() bool { return true }
+
 // First reports false, because memory loses no key.
 func (*Memory) First(Key) (Position, bool) { return Position{}, false }
 
@@ -25,6 +28,18 @@ func (m *Memory) Read(context.Context) (Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return Snapshot{Positions: maps.Clone(m.positions)}, nil
+}
+
+// Check fails with [ErrElsewhere] unless the positions are where the moves begin.
+func (m *Memory) Check(moves []Move) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, move := range moves {
+		if m.positions[move.Key].Offset != move.From {
+			return ErrElsewhere
+		}
+	}
+	return nil
 }
 
 // Move implements [Keeper].

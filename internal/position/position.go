@@ -90,18 +90,3 @@ type Keeper interface {
 	// database has since lost that key, the source goes on from there.
 	First(key Key) (Position, bool)
 }
-
-type keeperKey struct{}
-
-// WithKeeper returns a context that carries k. That takes it to a source through any wrapper of the source or the sink.
-func WithKeeper(ctx context.Context, k Keeper) context.Context {
-	return context.WithValue(ctx, keeperKey{}, k)
-}
-
-// KeeperOf returns what [WithKeeper] has set. Otherwise it returns a new keeper in memory, whose positions are always stale.
-func KeeperOf(ctx context.Context) Keeper {
-	if k, ok := ctx.Value(keeperKey{}).(Keeper); ok {
-		return k
-	}
-	return new(Memory)
-}

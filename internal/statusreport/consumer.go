@@ -77,9 +77,6 @@ func ReadConsumer(ctx context.Context, o *outbox.Outbox) (Consumer, error) {
 		return Consumer{}, err
 	}
 	c := sumUp(list, o.Tables().Prefix)
-	if !c.HasSource() {
-		return c, nil
-	}
 	some, err := o.Store().Stats(ctx, o.DB(), 1)
 	if err == nil {
 		c.Losses, err = ReadLosses(ctx, o, some)

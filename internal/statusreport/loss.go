@@ -25,7 +25,7 @@ type Loss struct {
 // MostLosses is the most losses that are listed.
 const MostLosses = 20
 
-// ReadLosses returns the oldest losses of an outbox that has a source. It reads nothing if the counts show no scheduled message.
+// ReadLosses returns the oldest losses of a consumer's outbox. It reads nothing if the counts show no scheduled message.
 func ReadLosses(ctx context.Context, o *outbox.Outbox, counts outbox.Stats) ([]Loss, error) {
 	if counts.Scheduled == 0 {
 		return nil, nil

@@ -33,13 +33,18 @@ func (t *Tracker) Store(ctx context.Context, deliveries []receive.Delivery, move
 	if len(deliveries) == 0 {
 		return t.Move(ctx, moves...)
 	}
-	_, inMemory := t.Keeper.(*position.Memory)
-	if sink, ok := t.sink.(Advancer); ok && !inMemory {
+	memory, ok := t.Keeper.(volatile)
+	sink, advances := t.sink.(Advancer)
+	switch {
+	case ok && memory.InMemory():
+		if err := memory.Check(moves); err != nil {
+			return err
+		}
+	case advances:
 		return sink.Advance(ctx, deliveries, moves)
-	}
-	// A user's wrapper of the sink may split or drop deliveries, so only its return shows that they are stored.
-	if err := t.check(ctx, moves); err != nil {
-		return err
+	default:
+		// A user's wrapper of the sink may split or drop deliveries, so only its return shows that they are stored.
+		ctx = position.WithPending(ctx, moves)
 	}
 	if err := t.sink.Store(ctx, deliveries); err != nil {
 		return err
@@ -47,16 +52,8 @@ func (t *Tracker) Store(ctx context.Context, deliveries []receive.Delivery, move
 	return t.Move(ctx, moves...)
 }
 
-// check fails unless the positions are where the moves begin.
-func (t *Tracker) check(ctx context.Context, moves []position.Move) error {
-	now, err := t.Read(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range moves {
-		if now.Positions[m.Key].Offset != m.From {
-			return position.ErrElsewhere
-		}
-	}
-	return nil
+// A volatile keeper may hold its positions in memory, where no transaction can check them.
+type volatile interface {
+	InMemory() bool
+	Check(moves []position.Move) error
 }

@@ -1,0 +1,98 @@
+package position
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/outbox-suite/outbox/internal/optional"
+)
+
+// A Passage moves positions past one batch. A large batch takes several transactions. Each but the last leaves
+// the offsets alone and gives the entries new numbers, so the next one fails if the database has lost it.
+type Passage struct {
+	keeper *Durable
+	moves  []Move
+	rows   []row // what the table holds for each move; only the numbers are set until loaded is true
+	loaded bool
+}
+
+// A Write changes positions in a transaction. After an error, the caller must roll back.
+type Write func(context.Context, *sql.Tx) error
+
+// Passage returns a passage for moves of existing positions. If the keeper is in memory, there must be none.
+func (d *Durable) Passage(moves []Move) *Passage {
+	p := &Passage{keeper: d, moves: moves, rows: make([]row, len(moves)), loaded: len(moves) == 0}
+	for i, m := range moves {
+		p.rows[i].number = numberOf(m.From)
+	}
+	return p
+}
+
+// Step calls commit, which must call write in one transaction of the batch. The last step moves the positions.
+func (p *Passage) Step(ctx context.Context, last bool, commit func(write Write) error) error {
+	if last && !p.loaded { // the usual batch needs no read
+		if err := p.step(last, commit); !errors.Is(err, ErrElsewhere) {
+			return err
+		}
+	}
+	if !p.loaded {
+		if err := p.load(ctx); err != nil {
+			return err
+		}
+	}
+	return p.step(last, commit)
+}
+
+// load reads the rows, and fails unless they are where the moves begin.
+func (p *Passage) load(ctx context.Context) error {
+	c, err := p.keeper.table.read(ctx)
+	if err != nil {
+		return err
+	}
+	for i, m := range p.moves {
+		r, ok := c.rows[m.Key]
+		if !ok || r.Offset != m.From {
+			return ErrElsewhere
+		}
+		p.rows[i] = r
+	}
+	p.loaded = true
+	return nil
+}
+
+func (p *Passage) step(last bool, commit func(Write) error) error {
+	next := slices.Clone(p.rows)
+	swaps := make([]optional.Swap, len(next))
+	for i, m := range p.moves {
+		if last {
+			next[i] = p.keeper.after(m)
+		} else {
+			next[i].number = newNumber()
+		}
+		swaps[i] = optional.Swap{Entry: next[i].entry(), Old: p.rows[i].number}
+	}
+	slices.SortFunc(swaps, func(a, b optional.Swap) int { return strings.Compare(a.Name, b.Name) })
+	err := commit(func(ctx context.Context, tx *sql.Tx) error { return p.keeper.table.swapAll(ctx, tx, swaps) })
+	if err != nil {
+		return err
+	}
+	p.rows = next
+	p.keeper.wrote(next...)
+	return nil
+}
+
+func (t *Table) swapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) error {
+	for some := range slices.Chunk(swaps, optional.MaxSwapped) {
+		ok, err := t.entries.SwapAll(ctx, tx, some)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			return ErrElsewhere
+		}
+	}
+	return nil
+}

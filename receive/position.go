@@ -1,0 +1,49 @@
+package receive
+
+import (
+	"context"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/shell"
+)
+
+// keeper is the [position.Keeper] that a source gets. It limits the time of each call, and explains errors.
+type keeper struct {
+	*position.Durable
+	r *Receiver
+}
+
+func (k keeper) Read(ctx context.Context) (position.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	snapshot, err := k.Durable.Read(ctx)
+	if err == nil && k.InMemory() {
+		k.r.untracked.Do(func() {
+			const line = "receiver cannot keep its position in the database, so it cannot repair a failover or a restore: " +
+				"run `outbox migrate`, and apply `outbox schema --grants` again"
+			k.r.log.WarnContext(ctx, shell.Address(line, shell.Selector(k.r.outbox.Tables())))
+		})
+	}
+	return snapshot, k.r.storeError(ctx, "read the position", err)
+}
+
+func (k keeper) Move(ctx context.Context, moves ...position.Move) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := k.r.retry(ctx, func() error { return k.Durable.Move(ctx, moves...) })
+	return k.r.storeError(ctx, "move the position", err)
+}
+
+// storeError explains an error of the database, and drops the connections to a server that has become a standby.
+func (r *Receiver) storeError(ctx context.Context, op string, err error) error {
+	if errors.Is(err, position.ErrElsewhere) {
+		return err
+	}
+	if r.outbox.Dialect().Classify(err) == dialect.ReadOnly {
+		pool.CloseIdle(ctx, r.outbox.DB())
+	}
+	return r.wrap(op, err)
+}

@@ -1,0 +1,94 @@
+package receive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/position"
+)
+
+// session is the [Sink] of one call of [Source.Receive].
+type session struct {
+	r       *Receiver
+	refused atomic.Pointer[refusal] // the first batch that was not stored
+}
+
+type refusal struct {
+	batch
+	err error
+}
+
+func (s *session) Consumer() string { return s.r.cfg.Name }
+
+func (s *session) Store(ctx context.Context, deliveries []Delivery) error {
+	return s.store(ctx, batch{messages: s.decode(deliveries), moves: position.Pending(ctx)})
+}
+
+// Advance is like Store, and moves the deliveries' positions in the same transaction.
+func (s *session) Advance(ctx context.Context, deliveries []Delivery, moves []position.Move) error {
+	return s.store(ctx, batch{messages: s.decode(deliveries), moves: moves, complete: true})
+}
+
+func (s *session) store(ctx context.Context, b batch) error {
+	if refused := s.refused.Load(); refused != nil {
+		return refused.err // these must not pass the refused batch
+	}
+	err := s.r.storeWhenRoom(ctx, b)
+	switch {
+	case err == nil:
+		s.stored()
+	case !errors.Is(err, position.ErrElsewhere):
+		b.moves = slices.Clone(b.moves)
+		for i := range b.messages {
+			b.messages[i].Payload = bytes.Clone(b.messages[i].Payload)
+		}
+		s.refused.CompareAndSwap(nil, &refusal{b, err})
+	}
+	return err
+}
+
+func (s *session) Insist(ctx context.Context, deliveries []Delivery) error {
+	b := batch{messages: s.decode(deliveries)}
+	if err := s.r.storeWhenRoom(ctx, b); err != nil {
+		s.r.insisting.Add(1)
+		s.r.insist(ctx, &refusal{b, err})
+		s.r.insisting.Add(-1)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	s.stored()
+	return nil
+}
+
+func (s *session) stored() {
+	s.r.change(func(*outbox.ReceiverState) { s.r.progress.stored() })
+	s.r.works()
+}
+
+func (s *session) decode(deliveries []Delivery) []message {
+	messages := make([]message, 0, len(deliveries))
+	for i := range deliveries {
+		messages = append(messages, s.r.decode(&deliveries[i], uuid.Nil)...)
+	}
+	return messages
+}
+
+func (s *session) Waiting(n int64) {
+	s.r.change(func(state *outbox.ReceiverState) {
+		state.Waiting, state.Joined = max(n, -1), true
+		s.r.noteWaiting(state)
+		s.r.progress.counted(state.Waiting)
+	})
+	if s.refused.Load() == nil {
+		s.r.works()
+	}
+}
+
+func (s *session) Warn(err error) { s.r.warn(err) }
