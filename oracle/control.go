@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,10 +9,11 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ dialect.Controller = (*store)(nil)
+var _ optional.Swapper = (*store)(nil)
 
 // Clock implements [dialect.Controller].
 func (s *store) Clock(ctx context.Context, db dialect.DB) (at time.Time, err error) {
@@ -67,6 +69,27 @@ func ungranted(err error) error {
 
 // noControls reports whether err may mean that the table of controls is missing or denied.
 func noControls(err error) bool { return engine{}.Classify(ungranted(err)) == dialect.Missing }
+
+// SwapAll implements [optional.Swapper]. The caller has read or added the entries, so the store knows their schema.
+// As in [store.Record], only ctx bounds the wait for another transaction.
+func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) (bool, error) {
+	var names, values [][]byte
+	var old, numbers []int64
+	for _, swap := range swaps {
+		names = append(names, raw(swap.Name))
+		old = append(old, swap.Old)
+		numbers = append(numbers, swap.Number)
+		values = append(values, raw(swap.Value))
+	}
+	columns := []any{numbers, values, repeat(raw(swaps[0].Kind), len(swaps)), names, old}
+	own := cmp.Or(s.own.Load(), s)
+	result, err := tx.ExecContext(ctx, own.sql.swapAll, arrayArgs(columns, 0, len(swaps))...)
+	if err != nil {
+		return false, ungranted(err)
+	}
+	changed, err := result.RowsAffected()
+	return changed == int64(len(swaps)), err
+}
 
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {

@@ -852,6 +852,10 @@ UPDATE {control} SET "NUMBER" = ?, value = ? WHERE kind = ? AND name = ?`
 const deleteEntrySQL = `
 DELETE FROM {control} WHERE kind = ? AND name = ?`
 
+// swapAllSQL checks the number again after a wait. The server counts the rows of the whole array.
+const swapAllSQL = `
+UPDATE /*+ INDEX(e (kind name)) */ {control} e SET "NUMBER" = ?, value = ? WHERE e.kind = ? AND e.name = ? AND e."NUMBER" = ?`
+
 // shelvesSQL reads one entry of parked_due_at per lane. NO_MERGE keeps the subquery from running for each use of its result.
 const shelvesSQL = `
 SELECT c.lane, c.epoch, c.owned, c.claimable, {micros c.first_at - ` + epoch + `} FROM (
@@ -1030,6 +1034,7 @@ type statements struct {
 	announce, withdraw, lockExpired, relays                 string
 	report, deleteReport, oldReports, reports               string
 	entries, addEntry, lockEntry, setEntry, deleteEntry     string
+	swapAll                                                 string
 	shelves, shelved                                        string
 	highestSeq, highestParked, highestDone, highestAudit    string
 	identities, policies, foreignKeys                       string
@@ -1091,6 +1096,7 @@ func render(t dialect.Tables) statements {
 		announce: x(announceSQL), withdraw: x(withdrawSQL), lockExpired: x(lockExpiredSQL), relays: x(relaysSQL),
 		report: x(reportSQL), deleteReport: x(deleteReportSQL), oldReports: x(oldReportsSQL), reports: x(reportsSQL),
 		entries: x(entriesSQL), addEntry: x(addEntrySQL), lockEntry: x(lockEntrySQL), setEntry: x(setEntrySQL), deleteEntry: x(deleteEntrySQL),
+		swapAll: x(swapAllSQL),
 		shelves: x(shelvesSQL), shelved: x(shelvedSQL),
 		highestSeq: x(highestSeqSQL), highestParked: x(highestPos + "{parked}"), highestDone: x(highestPos + "{done}"), highestAudit: x(highestPos + "{audit}"),
 		identities: x(identitiesSQL), policies: x(policiesSQL), foreignKeys: x(foreignKeysSQL),

@@ -38,21 +38,27 @@ const maxRows = 1000
 // failure.
 func array(ctx context.Context, tx dialect.Tx, statement string, columns ...any) error {
 	rows := reflect.ValueOf(columns[0]).Len()
-	args := make([]any, len(columns))
 	for from := 0; from < rows; from += maxRows {
-		to := min(from+maxRows, rows)
-		for i, column := range columns {
-			if v := reflect.ValueOf(column); to-from == 1 {
-				args[i] = v.Index(from).Interface()
-			} else {
-				args[i] = v.Slice(from, to).Interface()
-			}
-		}
+		args := arrayArgs(columns, from, min(from+maxRows, rows))
 		if err := sqlstore.Exec(ctx, tx, statement, args...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// arrayArgs returns the arguments that run a statement for some rows of the columns.
+func arrayArgs(columns []any, from, to int) []any {
+	args := make([]any, len(columns))
+	for i, column := range columns {
+		v := reflect.ValueOf(column)
+		if to-from == 1 {
+			args[i] = v.Index(from).Interface()
+		} else {
+			args[i] = v.Slice(from, to).Interface()
+		}
+	}
+	return args
 }
 
 // repeat returns a column with the same value in every row.

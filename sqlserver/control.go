@@ -1,6 +1,7 @@
 package sqlserver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,10 +9,11 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-var _ dialect.Controller = (*store)(nil)
+var _ optional.Swapper = (*store)(nil)
 
 // Clock implements [dialect.Controller].
 func (s *store) Clock(ctx context.Context, db dialect.DB) (t time.Time, err error) {
@@ -65,6 +67,29 @@ func markDenied(err error) error {
 
 // lacksControls reports whether err may come from a table of controls that is missing or denied.
 func lacksControls(err error) bool { return New().Classify(markDenied(err)) == dialect.Missing }
+
+// A swapRow is a swap in a list; see swapList.
+type swapRow struct {
+	Name   string `json:"name"`
+	Old    int64  `json:"old"`
+	Number int64  `json:"number"`
+	Value  string `json:"value"`
+}
+
+// SwapAll implements [optional.Swapper]. The caller has read or added the entries, so the store knows their schema.
+func (s *store) SwapAll(ctx context.Context, tx *sql.Tx, swaps []optional.Swap) (bool, error) {
+	list := make([]swapRow, len(swaps))
+	for i, swap := range swaps {
+		list[i] = swapRow{Name: sqlstore.Hex(swap.Name), Old: swap.Old, Number: swap.Number, Value: sqlstore.Hex(swap.Value)}
+	}
+	own := cmp.Or(s.own.Load(), s)
+	var changed int64
+	err := sqlstore.Exec(ctx, tx, own.sql.swapAll, asJSON(list), []byte(swaps[0].Kind), sql.Named("p3", sql.Out{Dest: &changed}))
+	if err != nil {
+		return false, markDenied(err)
+	}
+	return changed == int64(len(swaps)), nil
+}
 
 // Shelves implements [dialect.Controller].
 func (s *store) Shelves(ctx context.Context, db dialect.DB, owner string, from int) ([]dialect.LaneShelf, error) {

@@ -30,7 +30,7 @@ import (
 //   - A parameter has its column's type: int, bigint or varbinary. An id is binary(16), and
 //     varchar columns are compared with literals.
 //   - OUTPUT fails on a table with triggers. Triggers inflate row counts, and NOCOUNT hides
-//     them. So rows are selected under the lock before they are changed. Only Cancel reads
+//     them. So rows are selected under the lock before they are changed. Only Cancel and SwapAll read
 //     @@ROWCOUNT, which triggers and NOCOUNT leave alone.
 //   - SYSUTCDATETIME is fixed for a statement, even while it waits for a lock, so one
 //     statement locks and the next one writes. Its seven digits are always rounded to six
@@ -101,6 +101,7 @@ const (
 	refList     = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i')`
 	keyList     = `OPENJSON(@p1) WITH (key_hash bigint '$.k')`
 	pausedList  = `OPENJSON(@p1) WITH (topic varchar(max) '$.t', type varchar(max) '$.y')`
+	swapList    = `OPENJSON(@p1) WITH (name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number', value varchar(max) '$.value')`
 	failureList = `OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i', attempts int '$.a',
     dead int '$.d', blocking int '$.b', delay bigint '$.w', reason varchar(max) '$.r')`
 	messageList = `OPENJSON(CAST(@p1 AS nvarchar(max))) WITH (nth int '$.n', lane int '$.lane', id varchar(32) '$.id', topic varchar(max) '$.topic',
@@ -957,6 +958,15 @@ const deleteEntrySQL = `
 -- Runs under lockEntry's lock.
 DELETE FROM {control} WHERE kind = @p1 AND name = @p2`
 
+var swapAllSQL = `
+-- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p3 is an output parameter.
+UPDATE c
+SET number = n.number, value = ` + hexBytes(`n.value`) + `
+FROM ` + swapList + ` AS n
+INNER LOOP JOIN {control} AS c ` + seekPK + `
+   ON c.kind = @p2 AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
+SET @p3 = @@ROWCOUNT`
+
 var shelvesSQL = `
 -- Reads each lane's row and one entry of parked_due_at. Like pending, it waits for locked
 -- rows: a shelf that it skipped would seem empty.
@@ -1143,6 +1153,7 @@ type statements struct {
 	viewContent, viewWaits, renewRelay, addRelay       string
 	expiredRelays, deleteRelay, relays                 string
 	controls, addEntry, lockEntry, changeEntry         string
+	swapAll                                            string
 	deleteEntry, shelves, chooseShelved                string
 	readable, nextNumber, reseed                       string
 	sampleReady, highestReady, lockReady               string
@@ -1189,6 +1200,7 @@ func render(t dialect.Tables) statements {
 		viewContent: x(viewContentSQL), viewWaits: x(viewWaitsSQL), renewRelay: x(renewRelaySQL), addRelay: x(addRelaySQL),
 		expiredRelays: x(expiredRelaysSQL), deleteRelay: x(deleteRelaySQL), relays: x(relaysSQL),
 		controls: x(controlsSQL), addEntry: x(addEntrySQL), lockEntry: x(lockEntrySQL), changeEntry: x(changeEntrySQL),
+		swapAll:     x(swapAllSQL),
 		deleteEntry: x(deleteEntrySQL), shelves: x(shelvesSQL), chooseShelved: x(chooseShelvedSQL),
 		readable: readableSQL, nextNumber: nextNumberSQL, reseed: reseedSQL,
 		sampleReady: x(sampleReadySQL), highestReady: x(highestReadySQL), lockReady: x(lockTableSQL("{ready}")),

@@ -885,6 +885,9 @@ UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_CONTROL" SET "NUMBER" = :1, va
 -- deleteEntry --
 DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_CONTROL" WHERE kind = :1 AND name = :2
 
+-- swapAll --
+UPDATE /*+ DISABLE_PARALLEL_DML INDEX(e (kind name)) */ "Odd x"."ORDER_CONTROL" e SET "NUMBER" = :1, value = :2 WHERE e.kind = :3 AND e.name = :4 AND e."NUMBER" = :5
+
 -- shelves --
 SELECT c.lane, c.epoch, c.owned, c.claimable, (EXTRACT(DAY FROM (c.first_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (c.first_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (c.first_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (c.first_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000)) FROM (
   SELECT /*+ NO_MERGE */ l.lane, l.epoch, CASE WHEN l.owner IS NULL THEN 0 ELSE 1 END AS owned,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/testing/routinetest"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
@@ -20,6 +21,12 @@ func TestStampBesideOtherTable(t *testing.T) {
 		ok, err := c.Swap(t.Context(), f.DB, 0, dialect.Entry{Kind: dialect.RuleKind, Name: "1", Value: "{}", Number: 7})
 		f.OK(err)
 		f.Is("swapped", ok, true)
+		tx := f.Begin()
+		swap := optional.Swap{Entry: dialect.Entry{Kind: dialect.RuleKind, Name: "1", Value: "[]", Number: 7}, Old: 7}
+		ok, err = f.Store.(optional.Swapper).SwapAll(t.Context(), tx, []optional.Swap{swap})
+		f.OK(err)
+		f.Is("swapped in a transaction", ok, true)
+		f.OK(tx.Commit())
 		f.Inspect()
 		_, err = f.Store.Poll(t.Context(), f.DB, "me", 1)
 		f.OK(err)

@@ -1164,6 +1164,15 @@ WHERE c.kind = @p1 AND c.name = @p2 AND c.number = @p3
 -- Runs under lockEntry's lock.
 UPDATE [a]]b[].[]]]]; -- '_control] SET number = @p3, value = @p4 WHERE kind = @p1 AND name = @p2
 
+-- swapAll --
+-- A session that waited for a row sees its new number, or fails under SNAPSHOT. @p3 is an output parameter.
+UPDATE c
+SET number = n.number, value = CONVERT(varbinary(max), n.value, 2)
+FROM OPENJSON(@p1) WITH (name varchar(256) '$.name', old_number bigint '$.old', number bigint '$.number', value varchar(max) '$.value') AS n
+INNER LOOP JOIN [a]]b[].[]]]]; -- '_control] AS c WITH (FORCESEEK, INDEX (1))
+   ON c.kind = @p2 AND c.name = CONVERT(varbinary(128), n.name, 2) AND c.number = n.old_number;
+SET @p3 = @@ROWCOUNT
+
 -- deleteEntry --
 -- Runs under lockEntry's lock.
 DELETE FROM [a]]b[].[]]]]; -- '_control] WHERE kind = @p1 AND name = @p2

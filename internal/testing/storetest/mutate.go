@@ -30,6 +30,7 @@ var groups = []struct{ statements, tests string }{
 	{"unshelve chooseShelved", "Unshelve LostDuringUnshelve ThiefHasNotCommitted OtherLanesLocked"},
 	{"shelved", "Unshelve"},
 	{"lockEntry setEntry changeEntry deleteEntry", "Swap"},
+	{"swapAll", "SwapAll SwapAllWaits"},
 	{"cancel", "Cancel"},
 	{"intact lockRange archiveRange deleteRange", "SettleRange SettleAroundProducer"},
 	{"firstRows demote promote", "Promote SettleOutcomes"},
