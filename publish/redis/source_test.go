@@ -12,6 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
@@ -38,6 +39,7 @@ func sourceTarget(b *broker) sourcetest.Target {
 		return redis.NewSource(&goredis.Options{Addr: addr, Password: password}, redis.SourceConfig{Streams: []string{topic}})
 	}
 	return sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(ctx context.Context, topic string) (receive.Source, error) {
 			return source(ctx, b.address(), topic)
 		},

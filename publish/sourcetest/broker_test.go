@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -185,6 +186,7 @@ func targetWith(t *testing.T, f flaw) Target {
 		Topic:     func(context.Context) (string, error) { return uuid.NewString(), nil },
 		Publisher: func(context.Context) (relay.Publisher, error) { return b, nil },
 		Prefix:    "ce-", Secret: secret, SharesPosition: true,
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		Send: func(_ context.Context, topic string, headers map[string]string, body []byte) error {
 			return b.send(topic, "", headers, body)
 		},

@@ -38,13 +38,17 @@ type instance struct {
 
 // seen is what an instance has done so far.
 type seen struct {
-	returns int   // of Receive
-	err     error // the last one from Receive
-	inStore int   // the deliveries in calls of Store that have not returned
-	largest int   // batch
-	reports int   // calls of Waiting
-	waiting int64 // the last report
+	returns  int   // of Receive
+	err      error // the last one from Receive
+	inStore  int   // the deliveries in calls of Store that have not returned
+	largest  int   // batch
+	reports  int   // calls of Waiting
+	waiting  int64 // the last report
+	advanced bool  // a batch has come with moves
 }
+
+// consumer returns the consumer's name.
+func (t *trial) consumer() string { return notInName.ReplaceAllString(t.topic, "-") }
 
 // start starts an instance that reaches the broker through x. Both arguments may be nil.
 func (t *trial) start(x *proxy.Proxy, b behavior) *instance {
@@ -86,6 +90,9 @@ func (in *instance) receive(ctx context.Context) {
 		s.ended, seen.err = true, err
 		seen.returns++
 	})
+	if errors.Is(err, position.ErrElsewhere) && ctx.Err() == nil {
+		in.t.Errorf("Receive returned because a position was elsewhere, instead of reading from there")
+	}
 	if err == nil && ctx.Err() == nil {
 		in.t.Errorf("Receive returned nil before its context ended")
 	}

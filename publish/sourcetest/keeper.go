@@ -56,13 +56,8 @@ func (k *keeper) commit(moves []position.Move, store func()) error {
 	m := k.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, move := range moves {
-		if len(move.Note) > maxNote {
-			m.t.Errorf("the note of a position has %d bytes, want at most %d", len(move.Note), maxNote)
-		}
-		if m.positions[move.Key].Offset != move.From {
-			return position.ErrElsewhere
-		}
+	if err := k.check(moves); err != nil {
+		return err
 	}
 	for _, move := range moves {
 		if move.To == "" {
@@ -77,9 +72,24 @@ func (k *keeper) commit(moves []position.Move, store func()) error {
 	return nil
 }
 
+// check fails unless all positions are where the moves begin.
+func (k *keeper) check(moves []position.Move) error {
+	m := k.memory
+	for _, move := range moves {
+		if len(move.Note) > maxNote {
+			m.t.Errorf("the note of a position has %d bytes, want at most %d", len(move.Note), maxNote)
+		}
+		if m.positions[move.Key].Offset != move.From {
+			return position.ErrElsewhere
+		}
+	}
+	return nil
+}
+
 // learn notes a key's position, if it is the first that the instance sees.
 func (k *keeper) learn(key position.Key) {
-	if _, known := k.first[key]; !known {
-		k.first[key] = k.memory.positions[key]
+	p := k.memory.positions[key]
+	if _, known := k.first[key]; !known && !p.Skip {
+		k.first[key] = p
 	}
 }

@@ -105,6 +105,34 @@ func (l *ledger) store(events []*event) {
 	}
 }
 
+func (l *ledger) storedEvents() (events []*event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.events {
+		if e.stored {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+// keepOnly loses all stored events but these.
+func (l *ledger) keepOnly(events []*event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.events {
+		e.stored = slices.Contains(events, e)
+	}
+	l.stored = len(events)
+}
+
+// setProgress notes how many events a real receiver has stored.
+func (l *ledger) setProgress(stored int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stored = stored
+}
+
 func (l *ledger) progress() (stored, published int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -51,8 +51,9 @@ func (t *trial) sendMany(name string, n int) (bodies []string) {
 }
 
 // catchUp runs an instance until it has stored n new messages and the broker has none left for it.
-func (t *trial) catchUp(name string, n int) {
-	in := t.start(nil, nil)
+func (t *trial) catchUp(name string, n int) { t.catchUpWith(t.start(nil, nil), name, n) }
+
+func (t *trial) catchUpWith(in *instance, name string, n int) {
 	in.awaitConnected()
 	for _, body := range t.sendMany(name, n) {
 		t.awaitBody(body, 1)
@@ -146,21 +147,38 @@ func beyondTheEnd(t *trial) {
 }
 
 func positionIsShared(t *trial) {
+	t.needSharedPosition()
+	theirs := newMemory(t)
+	t.memory.allowLoss()
+	t.watch() // the broker has another clock
+	t.start(nil, nil).awaitConnected()
+	t.awaitStranger(theirs)
+}
+
+func (t *trial) needSharedPosition() {
 	if !t.target.SharesPosition {
 		t.Skip("the broker keeps no position for a consumer (Target.SharesPosition)")
 	}
-	ours, theirs := t.memory, newMemory(t)
+}
+
+// awaitStranger starts an instance on another database, and waits until either side reports a loss.
+func (t *trial) awaitStranger(theirs *memory) {
+	ours := t.memory
 	ours.allowLoss()
 	theirs.allowLoss()
-	t.watch() // the broker has another clock
-	t.start(nil, nil).awaitConnected()
 	t.memory = theirs
 	t.start(nil, nil).awaitConnected()
+	t.sendUntil("a loss to be reported", func() bool { return len(ours.lost())+len(theirs.lost()) > 0 })
+}
+
+// sendUntil is like await, and sends a few messages each second meanwhile.
+func (t *trial) sendUntil(what string, done func() bool) {
 	looks := 0
-	t.await("a loss to be reported", func() bool {
-		if looks++; looks%10 == 1 {
-			t.send(nil, "for both")
+	t.await(what, func() bool {
+		if looks%10 == 0 {
+			t.send(nil, "steady traffic")
 		}
-		return len(ours.lost())+len(theirs.lost()) > 0
+		looks++
+		return done()
 	})
 }

@@ -14,7 +14,8 @@ import (
 
 // memory is what the instances with one database share. It is a [receive.Memory].
 type memory struct {
-	t *trial
+	t    *trial
+	lags bool // the consumer never counts as caught up; set before an instance starts
 
 	mu        sync.Mutex
 	past      receive.Past

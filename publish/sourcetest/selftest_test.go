@@ -19,6 +19,23 @@ func TestSoundSourcePasses(t *testing.T) {
 	Run(t, target)
 }
 
+func TestSoundTrackingSourcePasses(t *testing.T) {
+	t.Parallel()
+	target := trackingTargetWith(t, "")
+	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute
+	target.CutBack = nil
+	Run(t, target)
+}
+
+func TestWrappedSinkPasses(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	target := trackingTargetWith(t, wrapsItsSink)
+	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute
+	target.CutBack, target.Outbox = nil, nil
+	Run(t, target)
+}
+
 // A catch names a scenario that must fail a source with a flaw, and words of the finding.
 type catch struct {
 	flaw              flaw
@@ -66,6 +83,8 @@ var catches = []catch{
 	{"starts over", "Position/Vanished", "from before Past.Resume"},
 	{"hides losses", "Position/BeyondTheEnd", "a loss to be reported"},
 	{"hides losses", "Position/Shared", "a loss to be reported"},
+	{"invents losses", "Receiver/RestoreWhileIdle", "lacks the time span"},
+	{"reorders", "Receiver/NoFalseAlarm", "out of order"},
 	{"reports once", "Waiting/IsReported", "Waiting twice"},
 	{"always reports zero", "Waiting/FollowsTheBacklog", "report a backlog"},
 	{"never reports zero", "Waiting/FollowsTheBacklog", "nothing waits"},
@@ -75,14 +94,44 @@ var catches = []catch{
 	{"shows its secret", "String/HasNoSecret", "Target.Secret"},
 }
 
+// trackingCatches are for a source that keeps a position.
+var trackingCatches = []catch{
+	{"trusts its group", "Restore/WhileBusy", "left a gap"},
+	{"fails when refused", "Restore/WhileBusy", "a position was elsewhere"},
+	{"needs traffic", "Restore/WhileIdle", "after the database went back"},
+	{"suspects every lead", "Restore/WhileIdle", "there was none"},
+	{"trusts its group", "Restore/WhileStopped", "after the database went back"},
+	{"trusts its group", "Restore/TwoInstances", "left a gap"},
+	{"rewinds once", "Restore/Twice", "after the database went back"},
+	{"adopts any group", "Restore/BeforeTheFirstPosition", "after the database went back"},
+	{"adopts any group", "Restore/FromAnOlderRelease", "a repair, or a loss"},
+	{"trusts its group", "Restore/BeyondRetention", "a loss to be reported"},
+	{"trusts the identity", "Position/Cloned", "a loss to be reported"},
+	{"knows only itself", "Position/NoFalseAlarm", "there was none"},
+	{"ignores marks", "Position/Skip", "read again"},
+	{"ignores marks", "Position/Stale", "read again"},
+	{"suspects every lead", "Position/Stale", "there was none"},
+	{"writes while idle", "Position/RestsWhileIdle", "keeps writing"},
+	{"must catch up first", "Loss/BeforeCatchingUp", "a loss to be reported"},
+	{"trusts its group", "Receiver/RestoreWhileBusy", "a repair, or a notice"},
+	{"suspects every lead", "Receiver/RestoreWhileBusy", "there was none"},
+	{"needs traffic", "Receiver/RestoreWhileIdle", "a repair, or a notice"},
+	{"knows only itself", "Receiver/NoFalseAlarm", "there was none"},
+}
+
 func named(name string) check {
 	return suite().Select(regexp.MustCompile("^" + name + "$")).Scenarios[0]
 }
 
-// A slow machine may hide a flaw or cause another finding, so each try has more time than the last.
 func TestBrokenSourcesFail(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
+	testCatches(t, catches, targetWith)
+	testCatches(t, trackingCatches, trackingTargetWith)
+}
+
+// A slow machine may hide a flaw or cause another finding, so each try has more time than the last.
+func testCatches(t *testing.T, catches []catch, targetWith func(*testing.T, flaw) Target) {
 	var running sync.WaitGroup
 	for _, c := range catches {
 		running.Go(func() {
@@ -106,7 +155,7 @@ func TestBrokenSourcesFail(t *testing.T) {
 func TestEachScenarioCatchesAFlaw(t *testing.T) {
 	t.Parallel()
 	for _, s := range suite().Scenarios {
-		if !slices.ContainsFunc(catches, func(c catch) bool { return c.scenario == s.name }) {
+		if !slices.ContainsFunc(slices.Concat(catches, trackingCatches), func(c catch) bool { return c.scenario == s.name }) {
 			t.Errorf("no broken source fails %s", s.name)
 		}
 	}
@@ -116,7 +165,11 @@ func TestMissingHooksSkip(t *testing.T) {
 	t.Parallel()
 	target := targetWith(t, "")
 	target.Network, target.Kill, target.Recreate = nil, nil, nil
-	for name, hook := range map[string]string{"Instances/OneStalls": "Target.Network", "Outage/Restart": "Target.Kill", "Content/IDsAreNotReused": "Target.Recreate"} {
+	target.Outbox = nil
+	for name, hook := range map[string]string{
+		"Instances/OneStalls": "Target.Network", "Outage/Restart": "Target.Kill", "Content/IDsAreNotReused": "Target.Recreate",
+		"Receiver/NoFalseAlarm": "Target.Outbox",
+	} {
 		if r := named(name).try(t.Context(), &target); r.Status != scenario.Skipped || !strings.Contains(r.Reason, hook) {
 			t.Errorf("%s has %s (%s); want a skip that names %s", name, r.Status, r.Reason, hook)
 		}

@@ -19,9 +19,14 @@ type sink struct {
 	ended   bool
 }
 
-func (s *sink) Consumer() string { return notInName.ReplaceAllString(s.in.t.topic, "-") }
+func (s *sink) Consumer() string { return s.t.consumer() }
 
 func (s *sink) Store(ctx context.Context, batch []receive.Delivery) error {
+	var err error
+	s.with(func() { err = s.in.keeper.check(position.Pending(ctx)) })
+	if err != nil {
+		return err
+	}
 	return s.Advance(ctx, batch, nil)
 }
 
@@ -44,6 +49,7 @@ func (s *sink) Advance(ctx context.Context, batch []receive.Delivery, moves []po
 		in.t.judgeOrder(in.name, events)
 	}
 	in.note(func(seen *seen) {
+		seen.advanced = seen.advanced || len(moves) > 0
 		seen.inStore += len(batch)
 		seen.largest = max(seen.largest, len(batch))
 	})
@@ -87,7 +93,7 @@ func (s *sink) Waiting(n int64) {
 	if n < -1 {
 		s.in.t.Errorf("Waiting was called with %d", n)
 	}
-	if n == 0 {
+	if n == 0 && !s.lags {
 		s.caughtUp()
 	}
 	s.in.note(func(seen *seen) { seen.reports, seen.waiting = seen.reports+1, n })

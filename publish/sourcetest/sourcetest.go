@@ -17,6 +17,10 @@
 // blocks on purpose. Unlike a receiver, it never stores a refused batch later, since a process may die first.
 // The sink is a [receive.Memory]. Every scenario fails if the source reports a loss that has not happened.
 //
+// This module's sources for logs keep their position in the consumer's database. The suite turns that database back, and they must
+// read again what it has lost. Any other source passes those scenarios with a note. The scenarios of the area Receiver turn
+// back the database of a real [receive.Receiver], under any source. They demand a full repair or a notice of the loss.
+//
 // Each scenario has its own topic and consumer. The consumer's name is the topic, with a hyphen for each
 // character other than a letter, a digit or an underscore. Several scenarios run at a time, but those that kill the
 // broker run alone. A scenario is skipped only if the target lacks a hook. Its name is stable.
@@ -34,6 +38,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/scenario"
 	"github.com/outbox-suite/outbox/publish/internal/rig"
 	"github.com/outbox-suite/outbox/receive"
@@ -79,6 +84,13 @@ type Target struct {
 	SendHard func(ctx context.Context, topic string, body []byte) error
 	// SharesPosition says that consumers with the same name would split the messages, as in a consumer group.
 	SharesPosition bool
+
+	// Outbox returns an outbox on a new database, which may keep its files in dir. The suite migrates it, runs real
+	// receivers on it, and closes its pool. Optional.
+	Outbox func(ctx context.Context, dir string) (*outbox.Outbox, error)
+	// Backup copies the database of such an outbox. Its result turns all tables back to that copy at once, while
+	// receivers use them. Optional.
+	Backup func(ctx context.Context, o *outbox.Outbox) (restore func(context.Context) error, err error)
 
 	// Secret is the credential that New uses. No error or description may contain it. Optional.
 	Secret string
@@ -133,7 +145,7 @@ type check struct {
 
 func suite() scenario.Suite[check] {
 	return scenario.Suite[check]{
-		Scenarios: slices.Concat(contentChecks, storeChecks, instanceChecks, faultChecks, lossChecks, lifeChecks),
+		Scenarios: slices.Concat(contentChecks, storeChecks, instanceChecks, faultChecks, lossChecks, positionChecks, restoreChecks, receiverChecks, lifeChecks),
 		Name:      func(c check) string { return c.name },
 		Parallel:  6,
 		Alone:     func(c check) bool { return c.kills || c.alone },

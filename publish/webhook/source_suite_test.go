@@ -16,6 +16,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/publish/webhook"
@@ -35,6 +36,7 @@ func TestSource(t *testing.T) {
 		return subscriber{source, s, topic, "http://" + addr + path}, nil
 	}
 	sourcetest.Run(t, sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New:       func(ctx context.Context, topic string) (receive.Source, error) { return dial(ctx, address, topic) },
 		Topic:     newTopic,
 		Publisher: func(context.Context) (relay.Publisher, error) { return s, nil },

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sqsapi "github.com/aws/aws-sdk-go-v2/service/sqs"
 
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/publish/sqs"
@@ -110,6 +111,7 @@ func (r route) sourceTarget() sourcetest.Target {
 		return r.CreateQueue(ctx, r.name(topic), nil)
 	}
 	return sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New:       func(_ context.Context, topic string) (receive.Source, error) { return r.source(r.Address, topic) },
 		Topic:     r.topic,
 		Publisher: func(context.Context) (relay.Publisher, error) { return r.publisher(awstest.Config(r.Address), 0) },

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/publish/kafka"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/receive"
@@ -23,6 +24,7 @@ func sourceTarget(address string, options ...kgo.Opt) sourcetest.Target {
 	}
 	r := reader{address, through(address)}
 	return sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New:   func(ctx context.Context, topic string) (receive.Source, error) { return open(ctx, address, topic) },
 		Topic: func(ctx context.Context) (string, error) { return r.newTopic(ctx, partitions, nil) },
 		Publisher: func(context.Context) (relay.Publisher, error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/publish/nats"
@@ -34,6 +35,7 @@ func TestSource(t *testing.T) {
 	}
 	durableOf := func(topic string) string { return strings.ReplaceAll(topic, ".", "-") }
 	sourcetest.Run(t, sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(ctx context.Context, topic string) (receive.Source, error) { return open(ctx, b.Address, topic) },
 		Topic: func(ctx context.Context) (topic string, err error) {
 			err = await.Poll(ctx, func(ctx context.Context) (err error) { // js may be reconnecting

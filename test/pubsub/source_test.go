@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/pubsub"
@@ -31,6 +32,7 @@ func (c *cloud) sourceAt(addr string) (*pubsub.Source, error) {
 func testSource(t *testing.T, c *cloud) {
 	at := func(_ context.Context, addr, _ string) (receive.Source, error) { return c.sourceAt(addr) }
 	sourcetest.Run(t, sourcetest.Target{
+		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(ctx context.Context, topic string) (receive.Source, error) {
 			return at(ctx, c.strict.Address, topic)
 		},

@@ -20,6 +20,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
@@ -42,6 +43,7 @@ func testSuite(t *testing.T, b *broker) {
 				t.Skip("set OUTBOX_FULL=1 to run it")
 			}
 			sourcetest.Run(t, sourcetest.Target{
+				Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 				New: func(_ context.Context, queue string) (receive.Source, error) { return open(b.Address, queue) },
 				Topic: func(context.Context) (string, error) {
 					queue := "topic." + uuid.NewString()

@@ -1,0 +1,87 @@
+package sourcetest
+
+import (
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// These scenarios run the source under a real receiver.
+var receiverChecks = []check{
+	{
+		name:    "Receiver/RestoreWhileBusy",
+		promise: "when a busy receiver's database goes back, all messages return in order, or a notice names the replay that brings them back",
+		run:     func(t *trial) { receiverIsRestored(t, 2) },
+	},
+	{
+		name:    "Receiver/RestoreWhileIdle",
+		promise: "the same holds if no message follows",
+		run:     func(t *trial) { receiverIsRestored(t, 0) },
+	},
+	{
+		name:    "Receiver/NoFalseAlarm",
+		promise: "receivers that join and stop on a sound database store all messages in order, and no notice",
+		run:     receiversAreHealthy,
+	},
+}
+
+// receiverIsRestored publishes traffic messages of each key just before the restore, and again just after it.
+func receiverIsRestored(t *trial, traffic int) {
+	d := t.database()
+	stop := d.startReceiver()
+	d.produce(1)
+	d.awaitAll("before the backup")
+	restore, err := t.target.Backup(t.Ctx, d.outbox)
+	t.Must(err, "back up the database")
+	d.produce(2)
+	d.awaitAll("after the backup")
+	t.watch()
+
+	d.produce(traffic)
+	t.Must(restore(t.Ctx), "restore the database")
+	d.produce(traffic)
+	t.await("a repair, or a notice of the loss", func() bool { return d.hasAll() || len(d.notices()) > 0 })
+	if len(d.notices()) > 0 && !d.hasPositions() {
+		d.replay(d.notices()[0].Reason)
+		d.awaitAll("after the replay that the notice names")
+		return
+	}
+	d.produce(1)
+	d.awaitAll("after the repair")
+	stop()
+	d.checkSound()
+}
+
+var replayAdvice = regexp.MustCompile(`from \S+Z to \S+Z.*outbox replay --since (\S+Z)`)
+
+// replay does what a notice tells the operator to do.
+func (d *database) replay(reason string) {
+	advice := replayAdvice.FindStringSubmatch(reason)
+	if advice == nil {
+		d.t.Fatalf("a notice lacks the time span or the replay: %s", reason)
+	}
+	since, err := time.Parse(time.RFC3339, advice[1])
+	d.t.Must(err, "read the time of the replay")
+	again := slices.DeleteFunc(slices.Clone(d.published), func(m relay.Message) bool { return m.CreatedAt.Before(since) })
+	for i := range again {
+		again[i].Replay++
+	}
+	d.t.publish(again...)
+}
+
+func receiversAreHealthy(t *trial) {
+	d := t.database()
+	stopFirst := d.startReceiver()
+	d.produce(2)
+	stopSecond := d.startReceiver()
+	d.produce(2)
+	d.awaitAll("with two receivers")
+	stopFirst()
+	d.produce(2)
+	d.awaitAll("after a receiver stopped")
+	t.watch()
+	stopSecond()
+	d.checkSound()
+}
