@@ -3,14 +3,10 @@ package redis
 import (
 	"context"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/outbox-suite/outbox/publish/internal/loss"
-	"github.com/outbox-suite/outbox/receive"
 )
 
 // blockFor is how long a read waits for a new entry.
@@ -23,40 +19,20 @@ const anonymous = "outbox"
 type group struct {
 	client       redis.UniversalClient
 	stream, name string
-	member       string    // the consumer name of all instances, so that restarts leave no consumers behind
-	start        time.Time // where the group begins if it is new
-	memory       receive.Memory
+	member       string      // the consumer name of all instances, so that restarts leave no consumers behind
 	blind        func(error) // warns that the user may not look for losses
 }
 
-// ensure creates the stream and the group if they are missing. It looks first, because a server
-// that is out of memory refuses XGROUP CREATE.
-func (g *group) ensure(ctx context.Context) error {
-	past := g.memory.Past() // ask first: another instance may be about to create the group and catch up
-	_, err := g.pending(ctx, "+", 1)
-	if code(err) != "NOGROUP" {
-		return err
-	}
-	start, after := g.start, "0"
-	if !past.Resume.IsZero() {
-		if start, err = g.restart(ctx, past); err != nil {
-			return err
-		}
-	} else if past.Joined {
-		if err := g.memory.Lost(ctx, loss.VanishedEarly(g.stream, g.String())); err != nil {
-			return err
-		}
-	}
-	if ms := start.UnixMilli(); ms > 0 { // an entry's id begins with its time
-		after = fmt.Sprintf("%d-%d", ms-1, uint64(math.MaxUint64))
-	}
-	if err = g.client.XGroupCreateMkStream(ctx, g.stream, g.name, after).Err(); code(err) == "BUSYGROUP" {
+func (g *group) String() string { return fmt.Sprintf("group %q", g.name) }
+
+// create creates the stream and a group of it, unless they exist.
+func (g *group) create(ctx context.Context, name string, after entryID) error {
+	err := g.client.XGroupCreateMkStream(ctx, g.stream, name, after.String()).Err()
+	if code(err) == "BUSYGROUP" {
 		return nil
 	}
 	return err
 }
-
-func (g *group) String() string { return fmt.Sprintf("group %q", g.name) }
 
 // read takes up to count entries that no instance has read.
 func (g *group) read(ctx context.Context, count int, block bool) ([]record, error) {
@@ -64,64 +40,141 @@ func (g *group) read(ctx context.Context, count int, block bool) ([]record, erro
 	if block {
 		args = append(args, "block", blockFor.Milliseconds())
 	}
-	answer, err := g.do(ctx, len(args)+1, append(args, "streams", g.stream, ">")...)
+	answer, err := send(ctx, g.client, len(args)+1, append(args, "streams", g.stream, ">")...).Result()
 	if err == redis.Nil { //nolint:errorlint // only the command's own Nil means that there is no entry
 		return nil, nil
 	}
 	return records(element(element(answer, 0), 1)), err
 }
 
-// pending lists the oldest entries up to the id last that any instance has read and none has acknowledged.
-func (g *group) pending(ctx context.Context, last string, count int64) ([]redis.XPendingExt, error) {
-	return g.client.XPendingExt(ctx, &redis.XPendingExtArgs{Stream: g.stream, Group: g.name, Start: "-", End: last, Count: count}).Result()
+// entries returns up to count entries that follow one id and do not follow another. It does not move the group.
+func (g *group) entries(ctx context.Context, after, last entryID, count int) ([]record, error) {
+	if !after.before(last) {
+		return nil, nil
+	}
+	answer, err := g.xrange(ctx, g.client, after.next(), last, count).Result()
+	return records(answer), err
 }
 
-// fetch returns the entries with these ids, except those that were deleted.
-func (g *group) fetch(ctx context.Context, ids []string) (found []record, err error) {
+// newest returns the last of those entries, or nil. It halves the range, because XREVRANGE would need another permission.
+func (g *group) newest(ctx context.Context, after, last entryID) (newest *record, _ error) {
+	for after.before(last) {
+		middle := halfway(after, last)
+		found, err := g.entries(ctx, middle, last, 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(found) == 0 {
+			last = middle
+			continue
+		}
+		newest = &found[0]
+		after = newest.id
+	}
+	return newest, nil
+}
+
+// pending lists the oldest entries up to the id last that any instance has read and none has acknowledged.
+func (g *group) pending(ctx context.Context, last entryID, count int64) ([]redis.XPendingExt, error) {
+	return g.client.XPendingExt(ctx, &redis.XPendingExtArgs{Stream: g.stream, Group: g.name, Start: "-", End: last.String(), Count: count}).Result()
+}
+
+// fetch returns a record for each id, even if its entry is gone.
+func (g *group) fetch(ctx context.Context, ids ...entryID) ([]record, error) {
 	pipe := g.client.Pipeline()
 	cmds := make([]*redis.Cmd, len(ids))
 	for i, id := range ids {
-		cmds[i] = pipe.Do(ctx, "xrange", g.stream, id, id)
+		cmds[i] = g.xrange(ctx, pipe, id, id, 1)
 	}
-	_, err = pipe.Exec(ctx)
-	for _, cmd := range cmds {
-		found = append(found, records(cmd.Val())...)
+	_, err := pipe.Exec(ctx)
+	all := make([]record, len(ids))
+	for i, cmd := range cmds {
+		all[i] = record{id: ids[i], gone: true}
+		if found := records(cmd.Val()); len(found) > 0 {
+			all[i] = found[0]
+		}
 	}
-	return found, err
+	return all, err
 }
 
-func (g *group) ack(ctx context.Context, ids []string) error {
+// unbroken returns the start of a batch, up to the first place where it leaves out an entry of the stream.
+func (g *group) unbroken(ctx context.Context, batch []record) ([]record, error) {
+	pipe := g.client.Pipeline()
+	between := make([]*redis.Cmd, len(batch))
+	for i := 1; i < len(batch); i++ {
+		next := batch[i-1].id.next()
+		if !batch[i].adjacent && batch[i].id != next {
+			between[i] = g.xrange(ctx, pipe, next, batch[i].id.previous(), 1)
+		}
+	}
+	_, err := pipe.Exec(ctx)
+	for i, cmd := range between {
+		if cmd != nil && len(list(cmd.Val())) > 0 {
+			return batch[:i], err
+		}
+	}
+	return batch, err
+}
+
+func (g *group) ack(ctx context.Context, batch []record) error {
+	ids := make([]string, len(batch))
+	for i := range batch {
+		ids[i] = batch[i].id.String()
+	}
 	return g.client.XAck(ctx, g.stream, g.name, ids...).Err()
 }
 
-// waiting counts the entries that are unread or pending, or returns -1. Redis does not know the first number before
-// version 7, or after some deletions.
-func (g *group) waiting(ctx context.Context) (int64, error) {
-	info, err := g.info(ctx)
-	if lag, known := info["lag"].(int64); known {
-		pending, _ := info["pending"].(int64)
-		return pending + lag, nil
+// recount corrects Redis's count for the group, and with it the lag. If another instance has
+// read since the view, the group delivers those entries again.
+func (g *group) recount(ctx context.Context, v view) error {
+	if !v.miscounts() {
+		return nil
 	}
-	return -1, err
+	count := v.count(v.delivered, v.read)
+	err := send(ctx, g.client, 2, "xgroup", "setid", g.stream, g.name, v.delivered.String(), "entriesread", count).Err()
+	return g.overlook(err)
 }
 
-// info returns what XINFO GROUPS says about the group.
-func (g *group) info(ctx context.Context) (map[any]any, error) {
-	answer, err := g.do(ctx, 2, "xinfo", "groups", g.stream)
-	for _, group := range list(answer) {
-		if info := fields(group); info["name"] == g.name {
-			return info, nil
+// usedByOthers reports whether a consumer with another name has used the group since a time.
+func (g *group) usedByOthers(ctx context.Context, since time.Time) (bool, error) {
+	span := time.Since(since).Milliseconds()
+	answer, err := send(ctx, g.client, 2, "xinfo", "consumers", g.stream, g.name).Result()
+	for _, consumer := range list(answer) {
+		info := fields(consumer)
+		ours := info["name"] == g.member || info["name"] == anonymous
+		if !ours && number(info["idle"]) < span {
+			return true, nil
 		}
 	}
-	return nil, err
+	return false, g.overlook(err)
 }
 
-// do runs a command that has its key at the given index. The client's typed commands lose the order of fields, and repeated ones.
-func (g *group) do(ctx context.Context, key int, args ...any) (any, error) {
+func (g *group) xrange(ctx context.Context, to processor, first, last entryID, count int) *redis.Cmd {
+	return send(ctx, to, 1, "xrange", g.stream, first.String(), last.String(), "count", count)
+}
+
+// A processor is a client or a pipeline.
+type processor interface {
+	Process(ctx context.Context, cmd redis.Cmder) error
+}
+
+// send sends a command that has its key at the given index. The client's typed commands lose the order of fields, and repeated ones.
+func send(ctx context.Context, to processor, key int, args ...any) *redis.Cmd {
 	cmd := redis.NewCmd(ctx, args...)
 	cmd.SetFirstKeyPos(int8(key)) //nolint:gosec // the commands are short
-	_ = g.client.Process(ctx, cmd)
-	return cmd.Result()
+	_ = to.Process(ctx, cmd)
+	return cmd
+}
+
+// overlook drops the server's refusal of an optional command, because reading goes on without it.
+func (g *group) overlook(err error) error {
+	if code(err) == "NOPERM" {
+		g.blind(err)
+	}
+	if code(err) != "" {
+		return nil
+	}
+	return err
 }
 
 // explain adds the stream and the remedy to an error.

@@ -1,144 +1,140 @@
 package redis
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"math"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/publish/internal/loss"
 	"github.com/outbox-suite/outbox/receive"
 )
 
-// restart reports that the group has vanished, and returns where it must begin.
-func (g *group) restart(ctx context.Context, past receive.Past) (time.Time, error) {
-	resume := past.Resume
-	const year2000 = "946684800000"
-	timed, err := g.do(ctx, 1, "xrange", g.stream, year2000, "+", "count", 1)
-	if err != nil {
-		return resume, err
+// trimLoss is the loss of the entries after a mark, up to a count.
+func (r *reader) trimLoss(from mark, count int64) receive.Loss {
+	id := fmt.Sprint("after ", from.id, " ", count)
+	if from.count == unknown {
+		return r.entriesLoss(id, 0, fmt.Sprint("up to the consumer's position, the id ", from.id, ", and perhaps beyond it"))
 	}
-	vanished := loss.Vanished(g.stream, g.String(), past)
-	if len(list(timed)) == 0 { // the stream is empty, or its producers number the entries themselves
-		vanished.Reason = fmt.Sprintf("the %v has vanished, perhaps with its stream. The receiver goes on from the oldest entry, "+
-			"and handles again any that the inbox has forgotten", g)
-		resume = time.Time{}
-	}
-	return slices.MaxFunc([]time.Time{g.start, resume}, time.Time.Compare), g.memory.Lost(ctx, vanished)
+	return r.entriesLoss(id, count-from.count, fmt.Sprint("before the receiver stored them, after the id ", from.id))
 }
 
-// checkTrimmed reports the entries that were trimmed before any instance read them. Redis counts them since version 7.
-// The stream is asked first. The group only moves on meanwhile, so the result is never too high.
-func (g *group) checkTrimmed(ctx context.Context) error {
-	answer, err := g.do(ctx, 2, "xinfo", "stream", g.stream)
-	if err != nil {
-		return g.overlook(err)
-	}
-	group, err := g.info(ctx)
-	if group == nil {
-		return g.overlook(err)
-	}
-	stream := fields(answer)
-	added, counts := stream["entries-added"].(int64)
-	length, _ := stream["length"].(int64)
-	read, known := group["entries-read"].(int64)
-	at, removed := group["last-delivered-id"], added-length
-	switch {
-	case !counts, !known && g.start.After(time.Now()):
-		return nil
-	case !known && compareIDs(at, stream["last-generated-id"]) >= 0: // the group has not read yet, and is at the end
-		read = added
-	case length > 0 && compareIDs(at, element(stream["first-entry"], 0)) >= 0, known && read >= removed, removed == 0:
-		return nil
-	case known:
-		err, read = g.lose(ctx, fmt.Sprint("after ", at, " ", removed), removed-read, fmt.Sprint("before the receiver read them, after the id ", at)), removed
-	case isStart(at): // what is gone may be older than the group
-		read = removed
-	default: // Redis has lost count
-		err, read = g.lose(ctx, fmt.Sprint("after ", at, " ", removed), 0, fmt.Sprint("up to the group's position, the id ", at, ", and perhaps beyond it")), removed
-	}
-	if err != nil {
-		return err
-	}
-	// Redis does not count for a new group, and Redis 7 does not skip trimmed entries in its count. If another instance
-	// has read meanwhile, this repeats its entries.
-	_, err = g.do(ctx, 2, "xgroup", "setid", g.stream, g.name, at, "entriesread", read)
-	return g.overlook(err)
+// pendingLoss is the loss of entries that are left only in the pending list.
+func (r *reader) pendingLoss(gone []record) receive.Loss {
+	return r.entriesLoss("pending "+gone[0].id.String(), int64(len(gone)), "after an instance had read them, and before it acknowledged them")
 }
 
-// lose reports n entries that are gone.
-func (g *group) lose(ctx context.Context, id string, n int64, when string) error {
-	return g.memory.Lost(ctx, receive.Loss{
-		ID: g.name + " " + id, Topic: g.stream, Messages: n,
+func (r *reader) entriesLoss(id string, n int64, when string) receive.Loss {
+	return receive.Loss{
+		ID: r.name + " " + r.key.Incarnation + " " + id, Topic: r.stream, Messages: n,
 		Reason: "entries were trimmed or deleted " + when + ": keep enough entries for the consumer's longest outage",
-	})
+	}
 }
 
-// checkAhead reports if the group's last entry is acknowledged, recent and not stored, as after a restore of the database.
-func (g *group) checkAhead(ctx context.Context, recent time.Time) error {
-	group, err := g.info(ctx)
-	at, _ := group["last-delivered-id"].(string)
-	if compareIDs(at, recent.UnixMilli()) <= 0 || group["pending"] != int64(0) {
-		return g.overlook(err)
+// streamLoss is the loss of the stream that a position belongs to.
+func (r *reader) streamLoss(old position.Position) receive.Loss {
+	return receive.Loss{
+		ID: r.name + " " + old.Incarnation + " replaced at " + old.Offset, Topic: r.stream,
+		Reason: "the stream has vanished or was replaced. If it had entries after the id " + old.Offset + ", send them again",
 	}
-	last, err := g.fetch(ctx, []string{at})
-	if len(last) == 0 {
-		return g.overlook(err)
-	}
-	if has, err := g.memory.Has(ctx, new(last[0].delivery(g.stream))); has || err != nil {
+}
+
+// loseAt reports a loss that follows a mark, unless another instance may have stored those entries.
+func (r *reader) loseAt(ctx context.Context, from mark, lost receive.Loss) error {
+	v, err := r.view(ctx)
+	if err != nil {
 		return err
 	}
-	return g.memory.Lost(ctx, receive.Loss{
-		ID: g.name + " ahead " + at, Topic: g.stream,
-		Reason: fmt.Sprintf("the %v has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID", g),
+	stored, err := r.tracker.Read(ctx)
+	if err != nil {
+		return err
+	}
+	p := stored.Positions[v.key]
+	overtaken := p.Stale && from.id.before(v.acknowledged())
+	if overtaken || markOf(p) != from {
+		return errInDoubt
+	}
+	return r.memory.Lost(ctx, lost)
+}
+
+// checkLead reports if entries that must be read again are gone, in the cases that no count shows.
+func (r *reader) checkLead(ctx context.Context, v view) error {
+	if v.known {
+		deleted := r.at.id.before(v.deleted) && !v.acknowledged().before(v.deleted)
+		if !deleted || v.trimmed(r.at.id) {
+			return nil
+		}
+		when := fmt.Sprint("before the receiver could read them again, up to the id ", v.deleted)
+		return r.memory.Lost(ctx, r.entriesLoss("deleted "+v.deleted.String(), 0, when))
+	}
+	last := r.at.id
+	if last.isStart() { // it has no entry, so only an empty lead shows a trim
+		last = v.acknowledged()
+	}
+	kept, err := r.entries(ctx, entryID{}, last, 1)
+	if err != nil || len(kept) > 0 {
+		return err
+	}
+	return r.memory.Lost(ctx, r.trimLoss(r.at, unknown))
+}
+
+// checkUnread reports the entries that were trimmed before the group read them. It serves where no position is binding.
+func (r *reader) checkUnread(ctx context.Context, v view, at mark) error {
+	if !v.hasGroup || v.key != r.key {
+		return errInDoubt
+	}
+	from := mark{id: v.delivered, count: v.read}
+	if !at.id.before(v.delivered) {
+		from.count = max(from.count, at.count)
+	}
+	if !v.skips(from, v.removed) {
+		return nil
+	}
+	err := r.memory.Lost(ctx, r.trimLoss(from, v.removed))
+	if err != nil {
+		return err
+	}
+	return r.recount(ctx, v)
+}
+
+// checkStored reports if the database lacks a recent entry that the group acknowledged before the reader
+// connected. That happens when a backup without a binding position is restored.
+func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) error {
+	if r.placed || past.Recent.IsZero() || v.delivered.isStart() {
+		return nil
+	}
+	newest, err := r.newest(ctx, later(r.start, startID(past.Recent.Add(time.Millisecond))), v.acknowledged())
+	if newest == nil {
+		return err
+	}
+	has, err := r.memory.Has(ctx, new(newest.delivery(r.stream)))
+	if has || err != nil {
+		return err
+	}
+	return r.memory.Lost(ctx, receive.Loss{
+		ID: r.name + " ahead " + newest.id.String(), Topic: r.stream,
+		Reason: "the " + r.String() + " has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID",
 	})
 }
 
-// checkShared reports if another consumer has used the group since a time.
-func (g *group) checkShared(ctx context.Context, since time.Time) error {
-	now := time.Now()
-	answer, err := g.do(ctx, 2, "xinfo", "consumers", g.stream, g.name)
-	for _, consumer := range list(answer) {
-		info := fields(consumer)
-		idle, _ := info["idle"].(int64)
-		if name := info["name"]; name != g.member && name != anonymous && now.Add(-time.Duration(idle)*time.Millisecond).After(since) {
-			return g.memory.Lost(ctx, loss.Shared(g.stream, g.String()))
-		}
+// checkStranger counts a lead that begins with an entry, and reports if the leads show another consumer.
+func (r *reader) checkStranger(ctx context.Context, first *record) error {
+	has, err := r.memory.Has(ctx, new(first.delivery(r.stream)))
+	if has || err != nil {
+		return err
 	}
-	return g.overlook(err)
-}
-
-// overlook drops the server's refusal of a check, because reading goes on without it.
-func (g *group) overlook(err error) error {
-	if code(err) == "NOPERM" {
-		g.blind(err)
-	}
-	if code(err) != "" {
+	shared := r.leads.Add(r.lead.String())
+	if !shared {
 		return nil
 	}
-	return err
+	return r.memory.Lost(ctx, loss.Shared(r.stream, r.String()))
 }
 
-// isStart reports whether a group is still at the id that a source has created it with.
-func isStart(id any) bool {
-	return id == "0-0" || strings.HasSuffix(fmt.Sprint(id), fmt.Sprint("-", uint64(math.MaxUint64)))
-}
-
-// compareIDs orders two ids of entries.
-func compareIDs(a, b any) int {
-	aMS, aSeq := splitID(a)
-	bMS, bSeq := splitID(b)
-	return cmp.Or(cmp.Compare(aMS, bMS), cmp.Compare(aSeq, bSeq))
-}
-
-// splitID returns an id's time in Unix milliseconds, and its number within that time.
-func splitID(id any) (ms, seq uint64) {
-	first, second, _ := strings.Cut(fmt.Sprint(id), "-")
-	ms, _ = strconv.ParseUint(first, 10, 64)
-	seq, _ = strconv.ParseUint(second, 10, 64)
-	return ms, seq
+// checkMembers reports another consumer that Redis knows by its name. That needs no position, but misses a clone.
+func (r *reader) checkMembers(ctx context.Context, since time.Time) error {
+	shared, err := r.usedByOthers(ctx, since)
+	if !shared {
+		return err
+	}
+	return r.memory.Lost(ctx, loss.Shared(r.stream, r.String()))
 }

@@ -3,132 +3,223 @@ package redis_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"math/rand/v2"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/outbox-suite/outbox"
-	"github.com/outbox-suite/outbox/internal/statusreport"
-	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
-	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 )
 
-// receiveAll runs a receiver until it has stored n entries and has caught up, and returns the consumer's losses.
-func (b *broker) receiveAll(t *testing.T, box *outbox.Outbox, n int64) []statusreport.Loss {
-	t.Helper()
-	r, err := receive.New(box, receive.Config{Name: numbered.Consumer, Plain: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { err = r.Run(ctx, b.source(t, "", orders)) })
-	await.True(t, "all entries", func() bool { return r.State().Stored == n && r.State().Waiting == 0 })
-	stop()
-	if running.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	c, err := statusreport.ReadConsumer(t.Context(), box)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c.Losses
+func TestTrimmedEntriesAreCounted(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.run(b.source(t, "", orders))()
+		b.add(t, orders, 1, 100, 0)
+		b.take(t, 10)
+		// All ten are overdue at once.
+		b.must(t, "xclaim", orders, numbered.Consumer, "outbox", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, "idle", 60_000, "justid")
+		b.must(t, "xtrim", orders, "maxlen", 20)
+		d.drain(b, 100)
+		d.expect("81-100", "10: entries", "70: entries")
+	})
 }
 
-func TestTrimmedEntriesAreCounted(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	b.add(t, orders, 1, 10, 0)
-	b.must(t, "xgroup", "create", orders, numbered.Consumer, 0)
-	b.must(t, "xreadgroup", "group", numbered.Consumer, "outbox", "streams", orders, ">") // as an instance that dies
-	// All ten are overdue at once.
-	b.must(t, "xclaim", orders, numbered.Consumer, "outbox", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, "idle", 60_000, "justid")
-	b.add(t, orders, 11, 100, 0)
-	b.must(t, "xtrim", orders, "maxlen", 20)
-	if got := b.receiveAll(t, box, 20); len(got) != 2 || got[0].Messages != 70 || got[1].Messages != 10 {
-		t.Errorf("got %+v, want 70 unread entries and 10 pending ones", got)
-	}
+func TestTrimIsCountedWithAStalePosition(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.stale = true
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		b.add(t, orders, 6, 30, 0)
+		b.steal(t, 5)
+		b.must(t, "xtrim", orders, "maxlen", 5)
+		d.drain(b, 30)
+		d.expect("1-5 26-30", "15: entries")
+	})
 }
 
 func TestTrimBeforeTheFirstEntryIsCounted(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	await.True(t, "the group's count", func() bool {
-		b.receiveAll(t, box, 0)
-		return strings.Contains(b.must(t, "xinfo", "groups", orders), "entries-read 0")
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.run(b.source(t, "", orders))()
+		b.add(t, orders, 1, 30, 0)
+		b.must(t, "xtrim", orders, "maxlen", 5)
+		d.drain(b, 30)
+		d.expect("26-30", "25: entries")
+		if groups := b.must(t, "xinfo", "groups", orders); !strings.Contains(groups, "entries-read 30 lag 0") {
+			t.Errorf("got %s, want no lag", groups)
+		}
 	})
-	b.add(t, orders, 1, 30, 0)
-	b.must(t, "xtrim", orders, "maxlen", 5)
-	if got := b.receiveAll(t, box, 5); len(got) != 1 || got[0].Messages != 25 {
-		t.Errorf("got %+v, want 25 entries", got)
-	}
 }
 
-// These ids are no times, so the source cannot tell where the group was.
+func TestTrimDuringAReadIsCounted(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		d.run(b.source(t, "", orders))
+		b.atomically(t, "xadd orders 6 data 6", "xadd orders 7 data 7", "xadd orders maxlen 1 8 data 8")
+		d.awaitNumber(8)
+		d.expect("1-5 8-8", "2: entries")
+	})
+}
+
+// Redis does not count for a group that begins in the middle.
+func TestTrimIsReportedWithoutACount(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 30, 0)
+		b.must(t, "xgroup", "create", orders, numbered.Consumer, "5-0")
+		b.must(t, "xtrim", orders, "maxlen", 5)
+		d.drain(b, 30)
+		d.expect("26-30", "perhaps beyond")
+	})
+}
+
+func TestTrimLimitsTheRepair(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		backup := d.backup()
+		b.add(t, orders, 6, 20, 0)
+		d.drain(b, 20)
+		d.restore(backup)
+		b.must(t, "xtrim", orders, "maxlen", 5)
+		d.drain(b, 20)
+		d.expect("1-5 16-20", "10: entries")
+	})
+}
+
+func TestTrimLimitsTheRepairWithLeastPermissions(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.restrict(t)
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		backup := d.backup()
+		b.add(t, orders, 6, 20, 0)
+		d.drain(b, 20)
+		d.restore(backup)
+		b.must(t, "xtrim", orders, "maxlen", 5)
+		d.drain(b, 20)
+		d.expect("1-5 16-20", "perhaps beyond")
+	})
+}
+
+func TestDeletionLimitsTheRepair(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		backup := d.backup()
+		b.add(t, orders, 6, 20, 0)
+		d.drain(b, 20)
+		d.restore(backup)
+		b.must(t, "xdel", orders, 10)
+		d.drain(b, 20)
+		d.expect("1-9 11-20", "read them again")
+	})
+}
+
+// A replica of Redis 7.0 does not count what the group reads.
+func TestWrongCountOfRedisIsNoLoss(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 5, "entriesread", 1)
+		b.add(t, orders, 6, 8, 0)
+		b.must(t, "xtrim", orders, "maxlen", 3)
+		d.drain(b, 8)
+		d.expect("1-8")
+	})
+}
+
+func TestLostAcknowledgementIsNoLoss(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		b.must(t, "xclaim", orders, numbered.Consumer, "outbox", 0, 4, 5, "idle", 60_000, "force")
+		b.add(t, orders, 6, 8, 0)
+		b.must(t, "xtrim", orders, "maxlen", 3)
+		d.drain(b, 8)
+		d.expect("1-8")
+	})
+}
+
+func TestTrimOfStoredEntriesIsNoLoss(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		for range 3 {
+			d.run(b.source(t, "", orders))
+		}
+		seed := rand.Uint64()
+		t.Log("seed", seed)
+		random := rand.New(rand.NewPCG(seed, 0))
+		n := 0
+		for range 150 {
+			more := 1 + random.IntN(80)
+			b.add(t, orders, n+1, n+more, 0)
+			n += more
+			stored := len(d.backup().numbers)
+			if random.IntN(3) == 0 {
+				b.must(t, "xdel", orders, stored)
+			} else {
+				b.must(t, "xtrim", orders, "minid", stored+1)
+			}
+		}
+		d.awaitNumber(n)
+		d.expect(fmt.Sprint("1-", n))
+	})
+}
+
+func TestReplacedStreamIsReported(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		backup := d.backup()
+		b.must(t, "del", orders)
+		d.run(b.source(t, "", orders))()
+		d.first = d.backup().positions
+		b.atomically(t, "xadd orders 1 data 6", "xadd orders 5 data 7", "xadd orders 9 data 8")
+		d.drain(b, 8)
+		d.expect("1-8", "was replaced")
+		d.restore(backup)
+		d.drain(b, 8)
+		d.expect("1-8", "was replaced")
+	})
+}
+
+// There is no position, and these ids are no times.
 func TestVanishedGroupSkipsNoNumberedEntry(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	b.add(t, orders, 1, 5, 0)
-	b.receiveAll(t, box, 5)
-	b.add(t, orders, 6, 8, 0)
-	b.must(t, "xgroup", "destroy", orders, numbered.Consumer)
-	if got := b.receiveAll(t, box, 3); len(got) != 1 || !strings.Contains(got[0].Reason, "from the oldest entry") {
-		t.Errorf("got %+v, want the vanished group", got)
-	}
-	b.must(t, "xgroup", "destroy", orders, numbered.Consumer)
-	b.add(t, orders, 9, 9, 0)
-	if got := b.receiveAll(t, box, 1); len(got) != 2 {
-		t.Errorf("got %+v, want another loss when the group vanishes again", got)
-	}
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.past.Resume = time.Now()
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		d.expect("1-5", "from the oldest entry")
+	})
 }
 
 func TestStreamVanishesBeforeCatchingUp(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	b.receiveAll(t, box, 0)
-	if _, err := box.DB().ExecContext(t.Context(), "UPDATE outbox_receiver SET report = json_remove(report, '$.caught_up')"); err != nil {
-		t.Fatal(err)
-	}
-	b.must(t, "del", orders)
-	b.add(t, orders, 1, 2, 0)
-	if got := b.receiveAll(t, box, 2); len(got) != 1 || !strings.Contains(got[0].Reason, "before the consumer had caught up") {
-		t.Errorf("got %+v, want the vanished group", got)
-	}
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.past.Joined = true
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		d.expect("1-5", "before the consumer had caught up")
+	})
 }
 
-// After a deletion ahead of the group, Redis no longer counts what the group has read.
-func TestTrimIsReportedWithoutACount(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	b.add(t, orders, 1, 30, 0)
-	b.must(t, "xgroup", "create", orders, numbered.Consumer, "5-0")
-	b.must(t, "xtrim", orders, "maxlen", 5)
-	if got := b.receiveAll(t, box, 5); len(got) != 1 || !strings.Contains(got[0].Reason, "perhaps beyond") {
-		t.Errorf("got %+v, want a possible loss", got)
-	}
-}
-
-func TestGroupAheadOfTheDatabaseIsReported(t *testing.T) {
-	t.Parallel()
-	b, box := newBroker(t), outboxtest.New(t, outbox.Config{})
-	b.receiveAll(t, box, 0)
-	b.must(t, "xadd", orders, fmt.Sprint(time.Now().Add(time.Second).UnixMilli(), "-0"), "data", 1)
-	b.receiveAll(t, box, 1)
-	if got := b.receiveAll(t, box, 0); len(got) != 0 {
-		t.Errorf("got %+v before the restore", got)
-	}
-	if _, err := box.DB().ExecContext(t.Context(), "DELETE FROM outbox_inbox"); err != nil {
-		t.Fatal(err)
-	}
-	if got := b.receiveAll(t, box, 0); len(got) != 1 || !strings.Contains(got[0].Reason, "XGROUP SETID") {
-		t.Errorf("got %+v, want a loss with its remedy", got)
-	}
+func TestBackupWithoutAPositionIsReported(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.past.Recent = time.UnixMilli(1)
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		clear(d.positions)
+		d.run(b.source(t, "", orders))()
+		d.expect("1-5")
+		clear(d.positions)
+		b.add(t, orders, 6, 6, 0)
+		b.add(t, orders, 900, 901, 0)
+		b.steal(t, 1)
+		b.take(t, 1)
+		d.drain(b, 901)
+		d.expect("1-5 900-901", "XGROUP SETID")
+	})
 }
 
 // overtaken is a new instance. After its first look at the past, another instance creates the group and catches up.

@@ -2,11 +2,16 @@ package redis
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -18,132 +23,221 @@ const (
 	patience = time.Second
 )
 
-// reader stores one stream's entries without gaps. It always stores the start of the group's pending list,
-// so every earlier entry is acknowledged, and therefore stored.
+// errInDoubt makes a reader align before it goes on.
+var errInDoubt = errors.New("the position must be read again")
+
+// reader stores one stream's entries without gaps. The group's pending list says whose turn it is, and
+// the position says what is stored.
+//
+// Where a method has two contexts, commands use link, which also ends when another stream fails. Storing
+// uses ctx, because that is no reason to roll back.
 type reader struct {
 	*group
-	sink receive.Sink
-	step int // how many entries to ask for at once
+	*consumer
+	progress
+	inDoubt atomic.Bool // the reader must align
+	stale   atomic.Bool // a receiver without positions may share the group
+	step    int         // how many entries to ask for at once
 }
 
-// run reads until something fails. Commands use link, which also ends when another stream fails. Store
-// uses ctx, because that is no reason to roll back.
+// progress is what a reader knows about one incarnation of its stream.
+type progress struct {
+	key    position.Key
+	placed bool    // the reader has aligned at least once
+	at     mark    // the position, as this instance has last seen it
+	head   entryID // the oldest pending entry when the reader last aligned
+	lead   entryID // the entries after the position and up to here must be read again
+	leads  track.Leads
+	held   []record // what this instance has taken from the group
+}
+
+// run reads until something fails.
 func (r *reader) run(ctx, link context.Context) error {
-	for behind := true; link.Err() == nil; {
-		var held []record
+	for link.Err() == nil {
 		var err error
-		if behind {
-			err = r.checkTrimmed(link)
+		switch {
+		case r.inDoubt.Swap(false):
+			err = r.align(link)
+		case r.at.id.before(r.lead):
+			err = r.readAgain(ctx, link)
+		default:
+			err = r.readOn(ctx, link)
 		}
-		began := time.Now()
-		if err == nil {
-			held, err = r.gather(link)
-		}
-		if err == nil {
-			err = r.settle(ctx, link, held)
-		}
-		behind = len(held) > 0 || time.Since(began) > 2*blockFor || err != nil // an idle reader need not check
-		if code(err) == "NOGROUP" || code(err) == "UNBLOCKED" {                // the stream or the group was deleted
-			err = r.ensure(link)
-		}
-		if err != nil {
+		if needsAligning(err) {
+			r.inDoubt.Store(true)
+		} else if err != nil {
 			return err
 		}
 	}
 	return link.Err()
 }
 
-// gather waits a while for a new entry, and returns it with those that follow.
-func (r *reader) gather(ctx context.Context) (held []record, err error) {
-	for size := 0; len(held) < receive.Batch && size < batchBytes; {
-		count := min(r.step, receive.Batch-len(held))
-		got, err := r.read(ctx, count, len(held) == 0)
+func needsAligning(err error) bool {
+	deleted := code(err) == "NOGROUP" || code(err) == "UNBLOCKED"
+	return deleted || errors.Is(err, errInDoubt) || errors.Is(err, position.ErrElsewhere)
+}
+
+// readAgain stores a batch that the group has acknowledged and the database lacks.
+func (r *reader) readAgain(ctx, link context.Context) error {
+	batch, err := r.readRange(link, r.at.id, r.lead)
+	if err != nil {
+		return err
+	}
+	if len(batch) == 0 {
+		r.lead = r.at.id
+		return errInDoubt
+	}
+	e, err := r.extent(link)
+	if err != nil {
+		return err
+	}
+	err = r.advance(ctx, e, r.at, batch)
+	if errors.Is(err, position.ErrElsewhere) {
+		backoff.Sleep(link, patience) // another instance does the same, and a race would slow both
+	}
+	return err
+}
+
+// readOn takes new entries, and stores the pending ones up to the last of them. If there is no new entry, it
+// stores those that were abandoned.
+func (r *reader) readOn(ctx, link context.Context) error {
+	if len(r.held) == 0 {
+		err := r.take(link)
 		if err != nil {
-			return nil, err
-		}
-		if held, size = append(held, got...), size+r.measure(got); len(got) < count {
-			break
+			return err
 		}
 	}
-	return held, nil
+	idle := len(r.held) == 0
+	began := time.Now()
+	for idle || len(r.held) > 0 {
+		batch, err := r.awaitTurn(link, began)
+		if err != nil || len(batch) == 0 {
+			return err
+		}
+		batch, err = r.storePending(ctx, link, batch)
+		if err != nil {
+			return err
+		}
+		err = r.ack(context.WithoutCancel(link), batch)
+		if err != nil {
+			return err
+		}
+		r.release(batch[len(batch)-1].id)
+	}
+	return nil
 }
 
-// measure returns the size of an answer, and adapts the step to it.
-func (r *reader) measure(got []record) (size int) {
-	for i := range got {
-		size += got[i].size
+// take waits a while for a new entry, and holds it with those that follow.
+func (r *reader) take(ctx context.Context) error {
+	if r.stale.Load() { // after the read, trimmed entries would look like the other receiver's work
+		v, err := r.view(ctx)
+		if err != nil {
+			return err
+		}
+		err = r.checkUnread(ctx, v, r.at)
+		if err != nil {
+			return err
+		}
 	}
-	if size > 0 {
-		r.step = max(1, min(2*r.step, maxStep, batchBytes/(size/len(got)+1)))
-	}
-	return size
+	var err error
+	r.held, err = r.gather(func(have []record, count int) ([]record, error) {
+		return r.read(ctx, count, len(have) == 0)
+	})
+	return err
 }
 
-// settle stores the pending entries up to the last held one. If none is held, it stores those that were abandoned.
+// release drops the held entries up to an id.
+func (r *reader) release(last entryID) {
+	r.held = slices.DeleteFunc(r.held, func(held record) bool { return !last.before(held.id) })
+}
+
+// awaitTurn returns the start of the pending list, once that is held by this instance or abandoned. It waits only if it holds entries.
 //
 // It drops a held entry that is not pending. Either another instance has stored that, or a new master will deliver it again.
-func (r *reader) settle(ctx, link context.Context, held []record) error {
-	last, byID := "+", make(map[string]*record, len(held))
-	for i := range held {
-		last, byID[held[i].id] = held[i].id, &held[i]
+func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, error) {
+	last := lastID
+	if len(r.held) > 0 {
+		last = r.held[len(r.held)-1].id
 	}
-	for began, tries := time.Now(), 1; ; tries++ {
-		pending, err := r.pending(link, last, receive.Batch)
+	for pause := time.Millisecond; ; pause += time.Millisecond {
+		pending, err := r.pending(ctx, last, receive.Batch)
 		if err != nil || len(pending) == 0 {
-			return err
+			r.held = nil
+			return nil, err
 		}
-		impatient := len(held) > 0 && time.Since(began) >= patience // even if something resets the idle times
-		ids := due(pending, byID, impatient)
-		if len(ids) == 0 {
-			if len(held) == 0 || !backoff.Sleep(link, min(time.Duration(tries)*time.Millisecond, patience/20)) {
-				return nil
-			}
-			continue
+		r.release(parseID(pending[0].ID).previous())
+		if own := r.own(pending); len(own) > 0 {
+			return own, nil
 		}
-		if ids, err = r.store(ctx, link, ids, byID); err != nil || ids[len(ids)-1] == last {
-			return err
+		if ids := r.abandoned(pending, began); len(ids) > 0 {
+			return r.gather(func(have []record, count int) ([]record, error) {
+				rest := ids[len(have):]
+				return r.fetch(ctx, rest[:min(count, len(rest))]...)
+			})
 		}
+		if len(r.held) == 0 {
+			return nil, nil
+		}
+		backoff.Sleep(ctx, min(pause, patience/20))
 	}
 }
 
-// due returns the ids at the start of the pending list that are all held, or else all abandoned.
-func due(pending []redis.XPendingExt, held map[string]*record, impatient bool) (ids []string) {
-	mine := held[pending[0].ID] != nil
+// own returns the held entries at the start of the pending list.
+func (r *reader) own(pending []redis.XPendingExt) []record {
+	n := 0
+	for n < min(len(pending), len(r.held)) && parseID(pending[n].ID) == r.held[n].id {
+		n++
+	}
+	return r.held[:n]
+}
+
+// abandoned returns the ids at the start of the pending list that another instance has held for too long.
+func (r *reader) abandoned(pending []redis.XPendingExt, began time.Time) (ids []entryID) {
+	holds := len(r.held) > 0
+	impatient := holds && time.Since(began) >= patience // even if something resets the idle times
 	for _, p := range pending {
-		if (held[p.ID] != nil) != mine || !mine && !impatient && p.Idle < patience {
+		id := parseID(p.ID)
+		own := holds && id == r.held[0].id
+		overdue := impatient || p.Idle >= patience
+		if own || !overdue {
 			break
 		}
-		ids = append(ids, p.ID)
+		ids = append(ids, id)
 	}
 	return ids
 }
 
-// store stores and acknowledges as many of the entries as fit in a batch, and returns their ids.
-func (r *reader) store(ctx, link context.Context, ids []string, held map[string]*record) ([]string, error) {
-	deliveries, n := make([]receive.Delivery, 0, len(ids)), 0
-	for ; n < len(ids) && held[ids[n]] != nil; n++ {
-		deliveries = append(deliveries, held[ids[n]].delivery(r.stream))
-	}
-	for size := 0; n < len(ids) && size < batchBytes; {
-		next := min(n+r.step, len(ids))
-		got, err := r.fetch(link, ids[n:next])
+// readRange returns a batch of the entries that follow one id and do not follow another.
+func (r *reader) readRange(ctx context.Context, after, last entryID) ([]record, error) {
+	return r.gather(func(have []record, count int) ([]record, error) {
+		if len(have) > 0 {
+			after = have[len(have)-1].id
+		}
+		return r.entries(ctx, after, last, count)
+	})
+}
+
+// gather calls more until the batch is full or there are no more entries. It adapts the step to their size.
+func (r *reader) gather(more func(have []record, count int) ([]record, error)) (batch []record, _ error) {
+	for total := 0; len(batch) < receive.Batch && total < batchBytes; {
+		count := min(r.step, receive.Batch-len(batch))
+		got, err := more(batch, count)
 		if err != nil {
 			return nil, err
 		}
+		if len(got) == 0 {
+			break
+		}
+		size := 0
 		for i := range got {
-			deliveries = append(deliveries, got[i].delivery(r.stream))
+			size += got[i].size
 		}
-		n, size = next, size+r.measure(got)
-	}
-	if gone := n - len(deliveries); gone > 0 {
-		if err := r.lose(ctx, "pending "+ids[0], int64(gone), "after an instance had read them, and before it acknowledged them"); err != nil {
-			return nil, err
-		}
-	}
-	if len(deliveries) > 0 {
-		if err := r.sink.Store(ctx, deliveries); err != nil {
-			return nil, err
+		r.step = max(1, min(2*r.step, maxStep, batchBytes/(size/len(got)+1)))
+		total += size
+		batch = append(batch, got...)
+		if len(got) < count {
+			break
 		}
 	}
-	return ids[:n], r.ack(context.WithoutCancel(link), ids[:n])
+	return batch, nil
 }

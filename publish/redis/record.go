@@ -2,8 +2,8 @@ package redis
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/outbox-suite/outbox/publish/cloudevents"
@@ -12,9 +12,11 @@ import (
 
 // record is an entry as it was read.
 type record struct {
-	id     string
-	fields []cloudevents.Attribute
-	size   int
+	id       entryID
+	fields   []cloudevents.Attribute
+	size     int
+	adjacent bool // it came in one answer with the entry before it
+	gone     bool // only the id is left, in the group's pending list
 }
 
 // records parses the server's list of entries.
@@ -22,7 +24,8 @@ func records(answer any) []record {
 	all := make([]record, len(list(answer)))
 	for i, e := range list(answer) {
 		r, values := &all[i], element(e, 1)
-		r.id, _ = element(e, 0).(string)
+		r.id = parseID(element(e, 0))
+		r.adjacent = i > 0
 		r.fields = make([]cloudevents.Attribute, len(list(values))/2)
 		for j := range r.fields {
 			f := &r.fields[j]
@@ -56,15 +59,27 @@ func element(answer any, i int) any {
 	return nil
 }
 
-func (r *record) delivery(stream string) receive.Delivery {
-	// Producers may choose ids, and then use them again in a new stream. So the content is part of the id.
+// number returns the number in an answer, or unknown.
+func number(answer any) int64 {
+	if n, ok := answer.(int64); ok {
+		return n
+	}
+	return unknown
+}
+
+// hash tells entries with the same id apart. Producers may choose ids, and then use them again in a new stream.
+func (r *record) hash() string {
 	hash := sha256.New()
 	var buffer []byte
 	for _, f := range r.fields {
 		buffer = append(append(append(append(buffer[:0], f.Name...), 0), f.Value...), 0)
 		hash.Write(buffer)
 	}
-	d := receive.Delivery{Topic: stream, ID: fmt.Sprintf("%s/%x", r.id, hash.Sum(nil)[:8]), Headers: r.fields, Attributes: r.fields}
+	return hex.EncodeToString(hash.Sum(nil)[:8])
+}
+
+func (r *record) delivery(stream string) receive.Delivery {
+	d := receive.Delivery{Topic: stream, ID: r.id.String() + "/" + r.hash(), Headers: r.fields, Attributes: r.fields}
 	if i := r.index(data); i >= 0 {
 		d.Body, d.Headers = []byte(r.fields[i].Value), slices.Concat(r.fields[:i], r.fields[i+1:])
 		d.Attributes = d.Headers

@@ -52,8 +52,12 @@
 // checks that list for earlier entries. It gives their reader a second to store them, and then reads and stores them itself.
 // So order depends on no timeout, and survives lost replies and failovers.
 //
-// The source deletes no entries. Trim the streams yourself, but only below the group's oldest pending or unread
-// entry: the source skips an entry that is gone, and reports the loss.
+// The consumer's database holds each stream's position. If the group gets ahead of it, as after a failover or
+// a restore of the database, the source reads those entries again. To tell streams of one name apart, it adds the
+// group ~outbox-stream-id to each. Nobody reads that group.
+//
+// The source deletes no entries. Trim the streams yourself, and keep what a restore of the database
+// would need: the source skips an entry that is gone, and reports the loss.
 //
 // The field "data" is the body, and the other fields are headers. If a plain entry has no such field,
 // its body is a JSON object of its fields. For each stream, an instance holds about 4 MiB of entries. If

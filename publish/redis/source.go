@@ -3,6 +3,8 @@ package redis
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,7 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -23,24 +25,23 @@ type SourceConfig struct {
 	Streams []string
 	// Group names the consumer group that all instances share. Default: the consumer's name.
 	Group string
-	// Logger gets a warning if the user lacks a permission to look for losses. Default: [slog.Default].
+	// Logger gets a warning if the user lacks a permission to look for losses, or if a stream has gone back. Default: [slog.Default].
 	Logger *slog.Logger
 }
 
 // Source receives from Redis streams. It is a [receive.Source].
 type Source struct {
-	cfg   SourceConfig
-	where string
-	start time.Time
-	open  func(connections int) redis.UniversalClient
+	cfg    SourceConfig
+	where  string
+	server string // a hash of the address and the database number
+	start  time.Time
+	open   func(connections int) redis.UniversalClient
 }
 
 var _ receive.Source = (*Source)(nil)
 
-const (
-	reportEvery = 5 * time.Second
-	lastAck     = 100 * time.Millisecond // how long a source that stops may still acknowledge
-)
+// lastAck is how long a source that stops may still acknowledge.
+const lastAck = 100 * time.Millisecond
 
 // NewSource returns a source that reads from one server. Options give the address and the credentials.
 // The source overrides retries, timeouts and the size of the pool. NewSource does not connect.
@@ -49,7 +50,7 @@ func NewSource(options *redis.Options, cfg SourceConfig) (*Source, error) {
 		return nil, fmt.Errorf("redis source: %w", err)
 	}
 	o := *options
-	return newSource(cfg, o.Addr, func(connections int) redis.UniversalClient {
+	return newSource(cfg, o.Addr, o.DB, func(connections int) redis.UniversalClient {
 		o := tuned(o, blockFor)
 		o.PoolSize, o.MaxActiveConns = connections, 0
 		return redis.NewClient(o)
@@ -62,7 +63,7 @@ func NewClusterSource(options *redis.ClusterOptions, cfg SourceConfig) (*Source,
 		return nil, fmt.Errorf("redis source: %w", err)
 	}
 	o := *options
-	return newSource(cfg, clusterName(&o), func(connections int) redis.UniversalClient {
+	return newSource(cfg, clusterName(&o), 0, func(connections int) redis.UniversalClient {
 		o := o
 		o.PoolSize, o.MaxActiveConns = connections, 0
 		return clusterClient(o, blockFor)
@@ -75,19 +76,20 @@ func NewSentinelSource(options *redis.FailoverOptions, cfg SourceConfig) (*Sourc
 		return nil, fmt.Errorf("redis source: %w", err)
 	}
 	o := *options
-	return newSource(cfg, sentinelName(&o), func(connections int) redis.UniversalClient {
+	return newSource(cfg, sentinelName(&o), o.DB, func(connections int) redis.UniversalClient {
 		o := o
 		o.PoolSize, o.MaxActiveConns = connections, 0
 		return sentinelClient(o, blockFor)
 	})
 }
 
-func newSource(cfg SourceConfig, where string, open func(int) redis.UniversalClient) (*Source, error) {
+func newSource(cfg SourceConfig, where string, db int, open func(int) redis.UniversalClient) (*Source, error) {
 	if len(cfg.Streams) == 0 || slices.Contains(cfg.Streams, "") {
 		return nil, errors.New("redis source: a stream's name is missing: name the streams to receive")
 	}
 	cfg.Streams = slices.Compact(slices.Sorted(slices.Values(cfg.Streams)))
-	return &Source{cfg: cfg, where: where, open: open}, nil
+	server := sha256.Sum256(fmt.Append(nil, where, "/", db))
+	return &Source{cfg: cfg, where: where, server: hex.EncodeToString(server[:8]), open: open}, nil
 }
 
 // String names the streams, the server and any group.
@@ -116,60 +118,46 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	// Only closing the client ends a blocked read.
 	context.AfterFunc(link, func() { time.AfterFunc(lastAck, disconnect) })
 
-	memory := receive.MemoryOf(sink)
-	past, member := memory.Past(), anonymous
-	if past.Identity != "" {
-		member += "-" + past.Identity
+	c := &consumer{
+		tracker: track.New(ctx, sink),
+		memory:  receive.MemoryOf(sink),
+		log:     cmp.Or(s.cfg.Logger, slog.Default()),
+		start:   startID(s.start),
+		server:  s.server,
+	}
+	member := anonymous
+	if identity := c.memory.Past().Identity; identity != "" {
+		member += "-" + identity
 	}
 	var warning sync.Once
 	blind := func(err error) {
 		warning.Do(func() {
-			cmp.Or(s.cfg.Logger, slog.Default()).WarnContext(ctx, "the source cannot see all losses: grant +xinfo|stream +xinfo|consumers +xgroup|setid with ACL SETUSER", "error", err)
+			c.log.WarnContext(ctx, "the source cannot see all losses: grant +xinfo|stream +xinfo|consumers +xgroup|create +xgroup|setid with ACL SETUSER", "error", err)
 		})
 	}
-	groups := make([]*group, len(s.cfg.Streams))
+	readers := make([]*reader, len(s.cfg.Streams))
 	for i, stream := range s.cfg.Streams {
-		groups[i] = &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), member: member, start: s.start, memory: memory, blind: blind}
-		err := groups[i].ensure(link)
-		if err == nil && !past.Recent.IsZero() {
-			err = groups[i].checkAhead(link, past.Recent)
-		}
+		g := &group{client: client, stream: stream, name: cmp.Or(s.cfg.Group, sink.Consumer()), member: member, blind: blind}
+		readers[i] = &reader{group: g, consumer: c, step: 1}
+		err := readers[i].align(link)
 		if err != nil {
-			return groups[i].explain(cmp.Or(link.Err(), err))
+			return g.explain(cmp.Or(link.Err(), err))
 		}
 	}
-	var readers sync.WaitGroup
-	for _, g := range groups {
-		r := &reader{group: g, sink: sink, step: 1}
-		readers.Go(func() { fail(g.explain(r.run(ctx, link))) })
+	var running sync.WaitGroup
+	for _, r := range readers {
+		running.Go(func() { fail(r.explain(r.run(ctx, link))) })
 	}
-	since := slices.MaxFunc([]time.Time{past.Recent, past.CaughtUp}, time.Time.Compare)
-	for more := true; more; more = backoff.Sleep(link, reportEvery) {
-		now := time.Now()
-		for _, g := range groups {
-			if err := g.checkShared(link, since); err != nil {
-				fail(g.explain(err))
-			}
-		}
-		since = now
-		report(link, groups, sink)
-	}
-	readers.Wait()
+	fail(c.watch(link, readers, sink))
+	running.Wait()
 	return context.Cause(link)
 }
 
-// report tells sink how many entries the groups have not acknowledged. It says nothing if a server does not answer.
-func report(ctx context.Context, groups []*group, sink receive.Sink) {
-	var total int64
-	for _, g := range groups {
-		n, err := g.waiting(ctx)
-		if err != nil && code(err) == "" {
-			return
-		}
-		if total += n; n < 0 {
-			total = -1
-			break
-		}
-	}
-	sink.Waiting(total)
+// consumer is what the readers in one call of Receive share.
+type consumer struct {
+	tracker *track.Tracker
+	memory  receive.Memory
+	log     *slog.Logger
+	start   entryID // where a new consumer begins
+	server  string
 }

@@ -85,11 +85,11 @@ func (b *broker) add(t *testing.T, stream string, first, last, size int) {
 	}
 }
 
-// take reads n entries and does not acknowledge them, like a consumer that dies.
+// take reads n entries and does not acknowledge them, like an instance that dies.
 func (b *broker) take(t *testing.T, n int) {
 	t.Helper()
 	_ = b.do(t.Context(), "xgroup", "create", orders, numbered.Consumer, 0) // it may exist
-	b.must(t, "xreadgroup", "group", numbered.Consumer, "dead", "count", n, "streams", orders, ">")
+	b.must(t, "xreadgroup", "group", numbered.Consumer, "outbox", "count", n, "streams", orders, ">")
 }
 
 func (b *broker) awaitAcks(t *testing.T) {

@@ -1,0 +1,53 @@
+package redis
+
+import (
+	"net/url"
+	"strconv"
+
+	"github.com/outbox-suite/outbox/internal/position"
+)
+
+// unknown stands for a number that Redis does not show.
+const unknown = -1
+
+// A mark is a position in a stream.
+type mark struct {
+	id entryID
+	// count is how many entries were ever added up to id, or unknown. Ids have gaps, so only the
+	// count shows whether a trim has stopped at the mark or has gone beyond it.
+	count int64
+	// hash is that of the entry at id, if it is known.
+	hash string
+}
+
+// markOf returns the mark in a position.
+func markOf(p position.Position) mark {
+	note, _ := url.ParseQuery(p.Note)
+	count, err := strconv.ParseInt(note.Get("count"), 10, 64)
+	if err != nil {
+		count = unknown
+	}
+	return mark{id: parseID(p.Offset), count: count, hash: note.Get("entry")}
+}
+
+// serverOf returns the server that [mark.note] has put in a position.
+func serverOf(p position.Position) string {
+	note, _ := url.ParseQuery(p.Note)
+	return note.Get("server")
+}
+
+// note returns what a position holds besides the id.
+func (m mark) note(server string) string {
+	return url.Values{"count": {strconv.FormatInt(m.count, 10)}, "entry": {m.hash}, "server": {server}}.Encode()
+}
+
+// past returns the mark at the end of entries, which must follow m.
+func (m mark) past(entries []record) mark {
+	last := &entries[len(entries)-1]
+	m.id = last.id
+	m.hash = last.hash()
+	if m.count != unknown {
+		m.count += int64(len(entries))
+	}
+	return m
+}

@@ -1,0 +1,106 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+const lookEvery = 5 * time.Second
+
+// watch looks at all streams again and again, until something fails. It goes on while the readers wait for the database.
+func (c *consumer) watch(ctx context.Context, readers []*reader, sink receive.Sink) error {
+	since := time.Now()
+	for {
+		now := time.Now()
+		for _, r := range readers {
+			err := r.checkMembers(ctx, since)
+			if err != nil {
+				return r.explain(err)
+			}
+		}
+		since = now
+		waiting, err := c.look(ctx, readers)
+		if err != nil {
+			return err
+		}
+		sink.Waiting(waiting)
+		if !backoff.Sleep(ctx, lookEvery) {
+			return ctx.Err()
+		}
+	}
+}
+
+// look tells each reader whose position and group differ to align them. It returns how many entries wait, or unknown.
+func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
+	views := make([]view, len(readers))
+	for i, r := range readers {
+		v, err := r.view(ctx)
+		if err != nil {
+			return 0, r.explain(err)
+		}
+		views[i] = v
+	}
+	stored, err := c.tracker.Read(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("redis source: %w", err)
+	}
+	var total int64
+	for i, r := range readers {
+		v := views[i]
+		p := stored.Positions[v.key]
+		r.stale.Store(p.Stale)
+		if !aligned(v, p) {
+			r.inDoubt.Store(true)
+		}
+		n, err := r.waiting(ctx, v, p)
+		if err != nil {
+			return 0, r.explain(err)
+		}
+		if n == unknown || total == unknown {
+			total = unknown
+		} else {
+			total += n
+		}
+	}
+	return total, nil
+}
+
+// aligned reports whether [reader.align] would have nothing to do.
+func aligned(v view, p position.Position) bool {
+	if !binding(p) || v.key.Incarnation == "" || v.miscounts() {
+		return false
+	}
+	at := markOf(p)
+	return at.id == v.delivered && at.count == v.count(at.id, at.count)
+}
+
+// waiting counts the entries that are unread, pending or to be read again, or returns unknown.
+func (g *group) waiting(ctx context.Context, v view, p position.Position) (int64, error) {
+	if !v.hasGroup || p.Offset == "" {
+		return unknown, nil
+	}
+	at := markOf(p)
+	again, err := g.entries(ctx, at.id, v.acknowledged(), 1)
+	if err != nil {
+		return unknown, err
+	}
+	if binding(p) && len(again) > 0 {
+		count := v.count(at.id, at.count)
+		if count == unknown {
+			return unknown, nil
+		}
+		return max(v.added-count, 1), nil
+	}
+	if v.miscounts() {
+		return v.pending + v.added - v.count(v.delivered, v.read), nil
+	}
+	if v.lag < 0 {
+		return unknown, nil
+	}
+	return v.pending + v.lag, nil
+}
