@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,7 +13,9 @@ import (
 
 // lost reports each of the losses once.
 func (m *member) lost(ctx context.Context, losses []receive.Loss) error {
-	slices.SortFunc(losses, func(a, b receive.Loss) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(losses, func(a, b receive.Loss) int {
+		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Topic, b.Topic))
+	})
 	for _, l := range slices.CompactFunc(losses, func(a, b receive.Loss) bool { return a.ID == b.ID }) {
 		if err := m.memory.Lost(ctx, l); err != nil {
 			return fmt.Errorf("report a loss: %w", err)
@@ -21,20 +24,20 @@ func (m *member) lost(ctx context.Context, losses []receive.Loss) error {
 	return nil
 }
 
-// isOthers reports whether another outbox has stored records that were meant for this one.
-func isOthers(at position, past receive.Past) bool {
-	return at.identity != "" && past.Identity != "" && at.identity != past.Identity && at.newest > past.Recent.UnixMilli()
+func (m *member) shared(p partitionOf) receive.Loss {
+	return loss.Shared(p.topic, fmt.Sprintf("group %q", m.group))
 }
 
-// shared returns a loss if another consumer has committed any of the positions.
-func (m *member) shared(committed positions) []receive.Loss {
-	past := m.memory.Past()
-	for p, at := range committed {
-		if isOthers(at, past) {
-			return []receive.Loss{loss.Shared(p.topic, fmt.Sprintf("group %q", m.group))}
-		}
+func (m *member) vanishedEarly(p partitionOf) receive.Loss {
+	return loss.VanishedEarly(p.topic, fmt.Sprintf("offset of the group %q", m.group))
+}
+
+func (m *member) restored(p partitionOf, offset int64) receive.Loss {
+	return receive.Loss{
+		ID: fmt.Sprintf("restored %s %x/%d/%d", p.topic, m.topics[p.topic], p.number, offset), Topic: p.topic,
+		Reason: fmt.Sprintf("the group %q has acknowledged partition %d up to offset %d, but the database lacks the last of those records, and has no position to go back to. "+
+			"If it was restored or has failed over, stop the receivers and reset the group's offsets to before that state", m.group, p.number, offset),
 	}
-	return nil
 }
 
 func (m *member) vanished(p partitionOf, past receive.Past) receive.Loss {
@@ -57,9 +60,9 @@ func (m *member) cutBack(p partitionOf, offset int64) receive.Loss {
 	}
 }
 
-func (m *member) replaced(p partitionOf, at position) receive.Loss {
+func (m *member) replaced(p partitionOf, earlier topicID) receive.Loss {
 	return receive.Loss{
-		ID: fmt.Sprintf("replaced %s %x by %x", p.topic, at.topic, m.topics[p.topic]), Topic: p.topic,
+		ID: fmt.Sprintf("replaced %s %x by %x", p.topic, earlier, m.topics[p.topic]), Topic: p.topic,
 		Reason: fmt.Sprintf("the group %q has read another topic of this name, so this one is a copy or was created anew. Unread records that only the other one had are lost. "+
 			"Up to the group's offsets, the receiver skips those that are no newer than what it has stored", m.group),
 	}

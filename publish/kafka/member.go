@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,14 +10,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
 const (
-	// lookEvery is the time between two looks at the topics and the lag.
+	// lookEvery is the time between two looks at the topics, the positions and the lag.
 	lookEvery = 5 * time.Second
+	// placeEvery is the time between two tries to place a cursor whose partition has no leader.
+	placeEvery = time.Second
 	// answerTimeout bounds a commit, and each step of a look.
 	answerTimeout = 15 * time.Second
 	// leaveTimeout bounds the last commit and leaving the group.
@@ -30,34 +31,39 @@ var errTopicsChanged = errors.New("a topic was created or deleted")
 
 // member is one stay in the consumer group. It reads the topics that existed when it began.
 type member struct {
-	group  string
-	wanted []string
-	start  int64
-	sink   receive.Sink
-	memory receive.Memory
-	kafka  *kgo.Client
-	topics map[string]topicID // until it begins, those of the member before it
+	source  *Source
+	group   string
+	sink    receive.Sink
+	memory  receive.Memory
+	tracker *track.Tracker
+	kafka   *kgo.Client
 
-	mu        sync.Mutex
-	positions positions // after the last poll
+	// These do not change once the member has begun.
+	topics    map[string]topicID // until then, those of the member before it
+	absent    error              // names the topics that are missing or forbidden
+	clusterID string
+
+	// This belongs to the goroutine that polls.
+	cursors map[partitionOf]*cursor
+
+	// These belong to the goroutine that looks.
+	lookouts  map[partitionOf]*lookout
+	connected bool // the sink gets the lag
+
+	news       news
+	commitDone chan struct{}
 }
 
 // run joins the group, and stores records until ctx ends or anything fails.
-func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
+func (m *member) run(ctx context.Context) (err error) {
 	// The client outlives ctx, to leave the group. Ending its context also ends a login that hangs.
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(leaveTimeout, kill) })()
 	polling, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	assigned := kgo.OnOffsetsFetched(func(session context.Context, _ *kgo.Client, answer *kmsg.OffsetFetchResponse) error {
-		err := m.assigned(session, answer)
-		if err != nil && session.Err() == nil && !isMissing(err) {
-			stop(err) // after a timeout, the client would try again in silence
-		}
-		return err
-	})
-	m.kafka, err = newClient(append(slices.Clip(options), assigned, kgo.WithContext(alive), kgo.ConsumerGroup(m.group))...)
+	own := []kgo.Opt{kgo.OnOffsetsFetched(m.news.assign), kgo.WithContext(alive), kgo.ConsumerGroup(m.group)}
+	m.kafka, err = newClient(slices.Concat(m.source.options, own)...)
 	if err != nil {
 		return err
 	}
@@ -75,14 +81,13 @@ func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
 	m.kafka.AddConsumeTopics(slices.Collect(maps.Keys(m.topics))...)
 	for polling.Err() == nil {
 		fetches := m.poll(polling)
-		m.advance(fetches)
-		if err := m.repair(ctx, fetches); err != nil {
+		if err := m.handle(ctx, fetches); err != nil {
 			return err
 		}
-		if err := m.store(ctx, fetches); err != nil {
+		if err := m.commit(alive); err != nil {
 			return err
 		}
-		if err := errors.Join(m.commit(alive), failure(fetches)); err != nil {
+		if err := failure(fetches); err != nil {
 			return err
 		}
 	}
@@ -93,60 +98,63 @@ func (m *member) run(ctx context.Context, options []kgo.Opt) (err error) {
 func (m *member) poll(ctx context.Context) kgo.Fetches {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+	m.news.onAssign(cancel)
 	return m.kafka.PollRecords(ctx, receive.Batch)
 }
 
-// store stores the records. The client meanwhile keeps its place in the group, and follows rebalances.
-func (m *member) store(ctx context.Context, fetches kgo.Fetches) error {
-	deliveries := make([]receive.Delivery, 0, fetches.NumRecords())
-	var byName bool // before Kafka 3.1, a fetch does not tell which topic of that name it has read
-	for _, fetch := range fetches {
-		for _, topic := range fetch.Topics {
-			id := m.topics[topic.Topic]
-			if topic.TopicID != (topicID{}) && topic.TopicID != id {
-				return errTopicsChanged
-			}
-			byName = byName || topic.TopicID != id
-			topic.EachRecord(func(r *kgo.Record) {
-				if !r.Attrs.IsControl() {
-					deliveries = append(deliveries, delivery(r, id))
-				}
-			})
+// handle stores what a poll has brought, and places the cursors that need it.
+func (m *member) handle(ctx context.Context, fetches kgo.Fetches) error {
+	// This follows the poll, so that no record of a new assignment passes for one that follows an old cursor.
+	partitions, look := m.news.take()
+	for _, p := range partitions {
+		m.cursors[p] = &cursor{state: assigned}
+	}
+	fetches.EachError(m.noteError)
+	if err := m.store(ctx, fetches); err != nil {
+		return err
+	}
+	if look != nil {
+		m.compare(look)
+		if m.owesNoCommit() {
+			m.source.commits.note(nil)
 		}
 	}
-	if len(deliveries) == 0 {
+	if !m.needsPlacing(look) {
 		return nil
 	}
-	if byName {
-		if _, err := m.recheck(ctx); err != nil {
-			return err
-		}
+	err := m.place(ctx)
+	if isMissing(err) {
+		return nil // a broker has yet to learn of a new partition, or the next try finds the topic deleted
 	}
-	return m.sink.Store(ctx, deliveries)
+	return err
 }
 
-// commit commits all that was polled, except in partitions that the member has given up since.
-// It gives each offset a mark.
-func (m *member) commit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	identity := m.memory.Past().Identity
-	err := m.kafka.CommitUncommittedOffsets(kgo.PreCommitFnContext(ctx, func(request *kmsg.OffsetCommitRequest) error {
-		for _, topic := range request.Topics {
-			for i, p := range topic.Partitions {
-				at := m.position(partitionOf{topic.Topic, p.Partition})
-				topic.Partitions[i].Metadata = new(mark{m.topics[topic.Topic], at.newest, identity}.String())
-			}
-		}
-		return nil
-	}))
-	if err == nil || isMissing(err) || is(err, kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID, kerr.StaleMemberEpoch) {
-		return nil // the next commit, the partition's next owner or the next look settles it
+// noteError takes note if a partition's error says that its log no longer has the cursor.
+func (m *member) noteError(topic string, number int32, err error) {
+	c := m.cursors[partitionOf{topic, number}]
+	if c == nil {
+		return
 	}
-	return fmt.Errorf("commit offsets: %w", err)
+	if cut, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
+		c.cut = cut
+		c.leave(adrift)
+	}
+	if is(err, kerr.OffsetOutOfRange) {
+		c.leave(outside)
+	}
 }
 
-// failure returns the first error of a poll that is not left to repair, the client or the next look.
+// needsPlacing reports whether a cursor or a position needs attention. Look is the new survey, if there is one.
+func (m *member) needsPlacing(look *survey) bool {
+	for _, c := range m.cursors {
+		if c.state != placed && time.Since(c.tried) >= placeEvery {
+			return true
+		}
+	}
+	return look != nil && look.lacksPositions()
+}
+
+// failure returns the first error of a poll that is not left to place, the client or the next look.
 func failure(fetches kgo.Fetches) error {
 	for _, f := range fetches.Errors() {
 		_, rewound := errors.AsType[*kgo.ErrDataLoss](f.Err)
@@ -156,7 +164,7 @@ func failure(fetches kgo.Fetches) error {
 		case f.Topic == "":
 			return f.Err
 		default:
-			return fmt.Errorf("topic %q, partition %d: %w", f.Topic, f.Partition, f.Err)
+			return partitionOf{f.Topic, f.Partition}.wrap(f.Err)
 		}
 	}
 	return nil

@@ -2,23 +2,26 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+var errNoLeader = errors.New("the partition has no leader")
 
 type partitionOf struct {
 	topic  string
 	number int32
 }
 
+func (p partitionOf) wrap(err error) error {
+	return fmt.Errorf("topic %q, partition %d: %w", p.topic, p.number, err)
+}
+
 // offsets holds an offset for each partition.
 type offsets map[partitionOf]int64
-
-// times holds a timestamp for each partition, in Unix milliseconds.
-type times map[partitionOf]int64
 
 // The timestamps that ask a broker for the ends of a partition.
 const (
@@ -26,95 +29,47 @@ const (
 	newest = -1
 )
 
-// each returns the same timestamp for each of the partitions.
-func each[V any](partitions map[partitionOf]V, timestamp int64) times {
-	all := make(times, len(partitions))
-	for p := range partitions {
-		all[p] = timestamp
+// readCommitted is the isolation level that hides open transactions.
+const readCommitted = 1
+
+// since returns a partition's first offset from a time on, or its end if no record is that new.
+// The time is in Unix milliseconds, and 0 stands for the beginning.
+func (pl *plan) since(ctx context.Context, p partitionOf, from int64) (int64, error) {
+	if from <= 0 {
+		return pl.offsetAt(ctx, p, oldest)
 	}
-	return all
-}
-
-// A position is where a partition is read next. The offset is negative if the group has none.
-type position struct {
-	offset int64
-	mark
-}
-
-type positions map[partitionOf]position
-
-// positionsOf returns the positions in an answer, except those with an error.
-func positionsOf(answer *kmsg.OffsetFetchResponse) positions {
-	found := make(positions)
-	for _, topic := range answer.Topics {
-		for _, p := range topic.Partitions {
-			if p.ErrorCode == 0 {
-				found[partitionOf{topic.Topic, p.Partition}] = position{p.Offset, parseMark(p.Metadata)}
-			}
-		}
-	}
-	return found
-}
-
-// committed returns the group's position in each partition.
-func (m *member) committed(ctx context.Context, l layout) (positions, error) {
-	request, found := kmsg.NewPtrOffsetFetchRequest(), make(positions)
-	request.Group = m.group
-	for topic, partitions := range l.partitions {
-		request.Topics = append(request.Topics, kmsg.OffsetFetchRequestTopic{Topic: topic, Partitions: partitions})
-		for _, number := range partitions {
-			found[partitionOf{topic, number}] = position{offset: -1}
-		}
-	}
-	answer, err := request.RequestWith(ctx, m.kafka)
+	end, err := pl.offsetAt(ctx, p, newest) // first, so that a record that arrives meanwhile is not skipped
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil && !is(err, kerr.GroupIDNotFound) {
-		return nil, err
-	}
-	maps.Copy(found, positionsOf(answer))
-	return found, nil
-}
-
-// since returns each partition's first offset from its time on, or its end if no record is that new.
-// The time 0 stands for the beginning.
-func (m *member) since(ctx context.Context, from times) (offsets, error) {
-	ends, err := m.list(ctx, each(from, newest)) // first, so that a record that arrives meanwhile is not skipped
-	if err != nil {
-		return nil, err
-	}
-	from = maps.Clone(from)
-	for p, t := range from {
-		if t <= 0 {
-			from[p] = oldest
-		}
-	}
-	found, err := m.list(ctx, from)
-	for p, offset := range found {
-		if offset < 0 {
-			found[p] = ends[p]
-		}
+	found, err := pl.offsetAt(ctx, p, from)
+	if found < 0 {
+		return end, err
 	}
 	return found, err
 }
 
-// list returns the offsets for the timestamps, as a reader of committed records sees them.
-func (m *member) list(ctx context.Context, timestamps times) (offsets, error) {
-	found := make(offsets)
-	if len(timestamps) == 0 {
-		return found, nil
+// offsetAt is like [member.list] for one partition.
+func (pl *plan) offsetAt(ctx context.Context, p partitionOf, timestamp int64) (int64, error) {
+	if !pl.hasLeader(p) {
+		return 0, p.wrap(errNoLeader)
 	}
-	byTopic := make(map[string][]kmsg.ListOffsetsRequestTopicPartition)
-	for p, timestamp := range timestamps {
-		asked := kmsg.NewListOffsetsRequestTopicPartition()
-		asked.Partition, asked.Timestamp = p.number, timestamp
-		byTopic[p.topic] = append(byTopic[p.topic], asked)
-	}
+	found, err := pl.m.list(ctx, map[string][]int32{p.topic: {p.number}}, timestamp)
+	return found[p], err
+}
+
+// list returns the partitions' offsets for a timestamp, as a reader of committed records sees them.
+func (m *member) list(ctx context.Context, partitions map[string][]int32, timestamp int64) (offsets, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel = 1
-	for topic, partitions := range byTopic {
-		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic, Partitions: partitions})
+	request.IsolationLevel = readCommitted
+	for name, numbers := range partitions {
+		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
+		for _, number := range numbers {
+			asked := kmsg.NewListOffsetsRequestTopicPartition()
+			asked.Partition, asked.Timestamp = number, timestamp
+			topic.Partitions = append(topic.Partitions, asked)
+		}
+		request.Topics = append(request.Topics, topic)
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -122,13 +77,49 @@ func (m *member) list(ctx context.Context, timestamps times) (offsets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list offsets: %w", err)
 	}
+	found := make(offsets)
 	for _, topic := range answer.Topics {
-		for _, p := range topic.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, fmt.Errorf("list offsets: topic %q, partition %d: %w", topic.Topic, p.Partition, err)
+		for _, listed := range topic.Partitions {
+			p := partitionOf{topic.Topic, listed.Partition}
+			if err := kerr.ErrorForCode(listed.ErrorCode); err != nil {
+				return nil, fmt.Errorf("list offsets: %w", p.wrap(err))
 			}
-			found[partitionOf{topic.Topic, p.Partition}] = p.Offset
+			found[p] = listed.Offset
 		}
 	}
 	return found, nil
+}
+
+// intactUpTo returns the offset from which a new leader's log differs from the one that led to a point.
+// That is the point's own offset if the leader knows of no difference.
+func (pl *plan) intactUpTo(ctx context.Context, p partitionOf, at point) (int64, error) {
+	cut := pl.m.cursors[p].cut
+	if cut != nil && cut.ConsumedTo == at.offset && cut.ConsumedToEpoch == at.epoch {
+		return cut.ResetTo, nil
+	}
+	if at.epoch < 0 || pl.leaders[p].epoch <= at.epoch {
+		return at.offset, nil
+	}
+	asked := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+	asked.Partition, asked.LeaderEpoch = p.number, at.epoch
+	request := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	request.ReplicaID = -1 // a consumer
+	request.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{asked}}}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	answer, err := request.RequestWith(ctx, pl.m.kafka)
+	if err != nil {
+		return 0, fmt.Errorf("find the end of a leader epoch: %w", p.wrap(err))
+	}
+	for _, topic := range answer.Topics {
+		for _, epoch := range topic.Partitions {
+			if err := kerr.ErrorForCode(epoch.ErrorCode); err != nil {
+				return 0, fmt.Errorf("find the end of a leader epoch: %w", p.wrap(err))
+			}
+			if epoch.EndOffset >= 0 {
+				return min(epoch.EndOffset, at.offset), nil
+			}
+		}
+	}
+	return at.offset, nil
 }

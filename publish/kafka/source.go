@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -26,8 +27,10 @@ type SourceConfig struct {
 // Source is a [receive.Source] that reads Kafka topics as a member of a consumer group.
 type Source struct {
 	cfg     SourceConfig
+	brokers string
 	options []kgo.Opt
-	start   int64 // where partitions without an offset begin, in Unix milliseconds
+	start   int64 // where a new consumer begins, in Unix milliseconds
+	commits *commitHealth
 }
 
 // NewSource returns a source. It takes brokers and options as [Connect] does, and does no I/O.
@@ -49,7 +52,7 @@ func NewSource(brokers string, cfg SourceConfig, options ...kgo.Opt) (*Source, e
 		}
 	}
 	cfg.Topics = slices.Compact(slices.Sorted(slices.Values(cfg.Topics)))
-	s := &Source{cfg: cfg, options: slices.Concat([]kgo.Opt{
+	s := &Source{cfg: cfg, brokers: brokers, commits: new(commitHealth), options: slices.Concat([]kgo.Opt{
 		kgo.ClientID("outbox-receiver"),
 		kgo.SessionTimeout(6 * time.Second), // the least that brokers allow by default
 		kgo.HeartbeatInterval(time.Second),
@@ -83,16 +86,21 @@ func (s *Source) String() string {
 
 // StartingAt implements [receive.Starter].
 func (s *Source) StartingAt(t time.Time) receive.Source {
-	return &Source{cfg: s.cfg, options: s.options, start: max(0, t.UnixMilli())}
+	return &Source{cfg: s.cfg, brokers: s.brokers, commits: new(commitHealth), options: s.options, start: max(0, t.UnixMilli())}
 }
 
 // Receive implements [receive.Source].
 func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	group := cmp.Or(s.cfg.Group, sink.Consumer())
+	tracker := track.New(ctx, sink)
 	var topics map[string]topicID
 	for {
-		m := &member{group: group, wanted: s.cfg.Topics, start: s.start, sink: sink, memory: receive.MemoryOf(sink), topics: topics, positions: make(positions)}
-		switch err := m.run(ctx, s.options); {
+		m := &member{
+			source: s, group: group, sink: sink, memory: receive.MemoryOf(sink), tracker: tracker, topics: topics,
+			cursors: make(map[partitionOf]*cursor), lookouts: make(map[partitionOf]*lookout), commitDone: make(chan struct{}, 1),
+		}
+		err := m.run(ctx)
+		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(err, errTopicsChanged):

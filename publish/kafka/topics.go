@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -19,24 +18,35 @@ type topicID = [16]byte
 
 // layout describes the topics that a member wants.
 type layout struct {
+	clusterID  string
 	ids        map[string]topicID
 	partitions map[string][]int32
+	leaders    map[partitionOf]leader
 	missing    map[string]bool
 	absent     error // names the topics that are missing or forbidden
+}
+
+// A leader is the broker that serves a partition. The broker is negative if there is none.
+type leader struct{ broker, epoch int32 }
+
+func (l layout) hasLeader(p partitionOf) bool {
+	found, ok := l.leaders[p]
+	return ok && found.broker >= 0
 }
 
 func (m *member) describe(ctx context.Context) (layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	l := layout{ids: make(map[string]topicID), partitions: make(map[string][]int32), missing: make(map[string]bool)}
+	l := layout{ids: make(map[string]topicID), partitions: make(map[string][]int32), leaders: make(map[partitionOf]leader), missing: make(map[string]bool)}
 	request := kmsg.NewPtrMetadataRequest()
-	for _, name := range m.wanted {
+	for _, name := range m.source.cfg.Topics {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	answer, err := request.RequestWith(ctx, m.kafka)
 	if err != nil {
 		return l, fmt.Errorf("%w: %w", errNoBroker, err)
 	}
+	l.clusterID = *cmp.Or(answer.ClusterID, new(""))
 	for _, topic := range answer.Topics {
 		name := *cmp.Or(topic.Topic, new(""))
 		switch err := kerr.ErrorForCode(topic.ErrorCode); {
@@ -49,6 +59,7 @@ func (m *member) describe(ctx context.Context) (layout, error) {
 			l.ids[name] = topic.TopicID
 			for _, p := range topic.Partitions {
 				l.partitions[name] = append(l.partitions[name], p.Partition)
+				l.leaders[partitionOf{name, p.Partition}] = leader{p.Leader, p.LeaderEpoch}
 			}
 		}
 	}
@@ -65,7 +76,7 @@ func (l layout) deletedOf(earlier map[string]topicID) (losses []receive.Loss) {
 	return losses
 }
 
-// begin finds the topics and reports the lag. One absent topic does not stop the others.
+// begin finds the topics, creates their positions and reports the lag. One absent topic does not stop the others.
 func (m *member) begin(ctx context.Context) error {
 	if err := greet(ctx, m.kafka); err != nil {
 		return fmt.Errorf("%w: %w", errNoBroker, err)
@@ -77,25 +88,20 @@ func (m *member) begin(ctx context.Context) error {
 	if err := m.lost(ctx, l.deletedOf(m.topics)); err != nil {
 		return err
 	}
-	if m.topics = l.ids; len(l.ids) == 0 {
+	m.topics = l.ids
+	m.absent = l.absent
+	m.clusterID = l.clusterID
+	if len(l.ids) == 0 {
 		return cmp.Or(l.absent, errNoBroker)
 	}
-	m.sink.Warn(l.absent)
-	return m.report(ctx, l)
-}
-
-// watch reports the lag until ctx ends, no broker answers or the topics change.
-func (m *member) watch(ctx context.Context) error {
-	for backoff.Sleep(ctx, lookEvery) {
-		l, err := m.recheck(ctx)
-		if err != nil {
-			return err
-		}
-		if err := m.report(ctx, l); err != nil {
-			return err
-		}
+	s, err := m.adopt(ctx)
+	if isMissing(err) {
+		return nil // a broker has yet to learn of a new topic, and the member tries again once it has joined
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+	return m.report(ctx, s)
 }
 
 // recheck describes the topics, and fails if they are not those that the member began with.

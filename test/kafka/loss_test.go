@@ -324,7 +324,7 @@ func otherOutbox(t *trial) {
 
 	t.past = receive.Past{Identity: "first", Recent: stamp(0)}
 	in := t.sink.Start(t, t.source())
-	in.Until(t, "its own mark", func() bool { _, mark := t.committed(); return strings.HasSuffix(mark, " first") })
+	in.Until(t, "its own mark", func() bool { _, mark := t.committed(); return strings.Contains(mark, " first ") })
 	in.Stop()
 	// The source reports this twice, and a new hour makes it a new loss.
 	t.losses = slices.CompactFunc(t.losses, func(a, b receive.Loss) bool { return a.Reason == b.Reason })

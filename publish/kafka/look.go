@@ -1,0 +1,93 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// watch looks at the partitions until ctx ends, no broker answers or the topics change. It goes on while Store waits.
+func (m *member) watch(ctx context.Context) error {
+	for {
+		var firstCommit chan struct{}
+		if !m.connected {
+			firstCommit = m.commitDone
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-firstCommit:
+		case <-time.After(lookEvery):
+		}
+		s, err := m.survey(ctx)
+		if errors.Is(err, errNoOffsets) && !is(err, kerr.GroupAuthorizationFailed) {
+			m.waiting(ctx, -1) // the group's coordinator is changing
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		m.news.show(s)
+		if err := m.report(ctx, s); err != nil {
+			return err
+		}
+	}
+}
+
+// report passes the whole group's lag to the sink, and reports a stranger.
+func (m *member) report(ctx context.Context, s *survey) error {
+	if err := m.lost(ctx, m.strangers(s)); err != nil {
+		return err
+	}
+	// A consumer that has joined or caught up takes a missing offset for one that has vanished.
+	// So it joins only once a partition is anchored, and catches up only once all are.
+	anchored := 0
+	for p := range s.commits {
+		if s.isAnchored(p) {
+			anchored++
+		}
+	}
+	m.connected = m.connected || anchored > 0
+	lag := m.lag(ctx, s)
+	if lag == 0 && anchored < len(s.commits) {
+		lag = -1
+	}
+	m.waiting(ctx, lag)
+	return nil
+}
+
+func (m *member) waiting(ctx context.Context, lag int64) {
+	if ctx.Err() != nil {
+		return
+	}
+	m.sink.Warn(errors.Join(m.absent, m.source.commits.failure()))
+	if m.connected {
+		m.sink.Waiting(lag)
+	}
+}
+
+// lag returns the number of offsets that the consumer has yet to read, or -1 if a partition has no leader or no position.
+func (m *member) lag(ctx context.Context, s *survey) int64 {
+	starts, err := m.list(ctx, s.partitions, oldest)
+	if err != nil || s.lacksPositions() {
+		return -1
+	}
+	ends, err := m.list(ctx, s.partitions, newest)
+	if err != nil {
+		return -1
+	}
+	var lag int64
+	for p, end := range ends {
+		next := s.positions[p].offset
+		if s.followsGroup(p) {
+			next = s.commits[p].offset
+		}
+		if next < starts[p] || next > end {
+			next = starts[p]
+		}
+		lag += max(0, end-next)
+	}
+	return lag
+}

@@ -1,0 +1,38 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// A plan collects the moves that a survey calls for, and the losses that those pass.
+type plan struct {
+	*survey
+	m      *member
+	losses []receive.Loss
+	moves  []position.Move
+	// unstored holds the result of the last call of verify.
+	unstored map[partitionOf]bool
+}
+
+func (pl *plan) lose(l receive.Loss) { pl.losses = append(pl.losses, l) }
+
+// apply reports the losses, and then moves the positions.
+func (pl *plan) apply(ctx context.Context) error {
+	if len(pl.losses)+len(pl.moves) == 0 {
+		return nil
+	}
+	// The answers may be about a new topic of the same name.
+	if _, err := pl.m.recheck(ctx); err != nil {
+		return err
+	}
+	if err := pl.m.lost(ctx, pl.losses); err != nil {
+		return err
+	}
+	if len(pl.moves) == 0 {
+		return nil
+	}
+	return pl.m.tracker.Move(ctx, pl.moves...)
+}
