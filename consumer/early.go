@@ -8,28 +8,38 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
 )
 
-// This file keeps a message from passing as handled when its record was committed before its handler had finished.
+// This file keeps a message from passing as handled when its transaction ended before its handler had finished.
 //
-// Some engines commit before certain statements, and the process may die at any moment after that. There, the transaction
-// begins by writing a flag beside each record, and ends by deleting it. A flag that remains shows an unfinished handler.
+// On some engines, ordinary statements can commit. There, the transaction begins by writing a flag beside each record,
+// and ends by deleting it. A flag that remains shows an early commit, even if the process has died. A flag
+// that is missing shows a rollback.
 //
-// Elsewhere, only the handler's own commit can cause this, so the consumer looks after a failure. A record alone proves
-// nothing, since a stalled instance may have written it. The transaction must also have ended before our rollback.
+// Elsewhere, nothing more is written. Package once notices a rollback, and the consumer looks for the record after a failure.
 
 // flagPrefix begins the id of a flag. It sorts after all ids. Other releases read it, so do not change it.
 const flagPrefix = "unfinished "
 
-var errUnfinished = errors.New("the process or its connection ended")
+var (
+	errUnfinished = errors.New("the process or its connection ended")
+	errLastCommit = errors.New("the rest of its writes could not be committed")
+)
+
+// usesFlags reports whether transactions write flags.
+func (c *Consumer) usesFlags() bool {
+	_, needed := dialect.As[optional.EarlyCommitter](c.outbox.Store())
+	return needed
+}
 
 // flags returns the flags of the ids, or nil if the engine needs none.
 func (c *Consumer) flags(ids []string) (flags []string) {
-	if _, needed := dialect.As[optional.EarlyCommitter](c.outbox.Store()); needed {
+	if c.usesFlags() {
 		for _, id := range ids {
 			flags = append(flags, flagPrefix+id)
 		}
@@ -48,17 +58,35 @@ func (t *transaction) lowerFlags(ctx context.Context, tx dialect.Tx) error {
 	case errors.Is(err, sql.ErrTxDone):
 		return cmp.Or(context.Cause(ctx), once.ErrEnded)
 	case missing:
-		return earlyError("the handler went on after its transaction was rolled back, as by a deadlock, " +
-			"so its later writes were committed one by one: return the error of every statement, and check those writes before you requeue the message")
+		return once.ErrRolledBack
 	}
 	return err
 }
 
-// probe writes a flag after the handler has failed. That survives the rollback only if a statement has ended the transaction.
-func (t *transaction) probe(ctx context.Context, tx dialect.Tx) {
-	if c := t.consumer; c.flags(t.ids[:1]) == nil {
-		_, _ = c.outbox.Store().Record(ctx, tx, c.cfg.Name, flagPrefix+t.witness()) // it fails in a transaction that has failed
+// kept is [once.Job.Kept].
+func (t *transaction) kept(ctx context.Context, tx dialect.Tx) (bool, error) {
+	c := t.consumer
+	if !t.ran || len(t.fresh) == 0 {
+		return true, nil
 	}
+	if c.usesFlags() { // lowerFlags has found them
+		return true, nil
+	}
+	return once.Sees(ctx, c.outbox.Store(), tx, c.cfg.Name, t.witness())
+}
+
+// finished reports whether the records are committed, and no flag remains.
+func (t *transaction) finished(ctx context.Context) (bool, error) {
+	c := t.consumer
+	if len(t.fresh) == 0 {
+		return false, nil
+	}
+	recorded, err := c.recorded(ctx, t.witness())
+	if !recorded || !c.usesFlags() {
+		return recorded, err
+	}
+	flagged, err := c.recorded(ctx, flagPrefix+t.witness())
+	return !flagged, err
 }
 
 // witness returns the id of a message that the handler was called for.
@@ -85,10 +113,25 @@ type earlyError string
 
 func (e earlyError) Error() string { return string(e) }
 
+// mayBeEarly reports whether a transaction that has not succeeded may have been committed by its handler.
+func (t *transaction) mayBeEarly(err error) bool {
+	if errors.Is(err, errUnfinished) {
+		return true
+	}
+	if !t.ran || len(t.fresh) == 0 {
+		return false
+	}
+	failure, _ := errors.AsType[*outbox.Error](err)
+	ourCommitMayCount := t.err == nil && failure != nil && failure.Class == dialect.OutcomeUnknown
+	return !ourCommitMayCount
+}
+
 // checkEarlyCommit reports whether the records are committed although the transaction has not succeeded. If so, it
 // returns the result that replaces err.
-func (t *transaction) checkEarlyCommit(ctx context.Context, err error) (early bool, result error) {
-	c, flags, cause := t.consumer, t.consumer.flags(t.ids), cmp.Or(t.err, err)
+func (t *transaction) checkEarlyCommit(ctx context.Context, job *once.Job, err error) (early bool, result error) {
+	c := t.consumer
+	flags := c.flags(t.ids)
+	cause := cmp.Or(t.err, err, errLastCommit)
 	byHandler := t.ended && ctx.Err() == nil
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
@@ -96,11 +139,15 @@ func (t *transaction) checkEarlyCommit(ctx context.Context, err error) (early bo
 		if len(t.messages) > 1 {
 			return false, nil // the halves show which message it is
 		}
-	} else if committed, unread := t.committed(ctx); unread != nil && byHandler && t.err != nil {
-		return true, earlyError(fmt.Sprintf("the handler ended its transaction and failed, and the inbox cannot be read (%v): "+
-			"check which of its writes remain; the failure was: %v", unread, cause))
-	} else if !committed {
-		return false, nil
+	} else {
+		committed, unread := t.committed(ctx, job)
+		if unread != nil && byHandler && t.err != nil {
+			return true, earlyError(fmt.Sprintf("the handler ended its transaction and failed, and the inbox cannot be read (%v): "+
+				"check which of its writes remain; the failure was: %v", unread, cause))
+		}
+		if !committed {
+			return false, nil
+		}
 	}
 	if errors.Is(cause, once.ErrEnded) { // the handler has succeeded, and has committed in our place
 		c.notes.add(ctx, "the handler ended its transaction: leave commit and rollback to the consumer", &t.messages[0])
@@ -112,13 +159,7 @@ func (t *transaction) checkEarlyCommit(ctx context.Context, err error) (early bo
 			return err
 		})
 	}
-	if flags == nil {
-		if owns := handling.CallOf(ctx).Owns; owns == nil || !owns(ctx) {
-			return false, nil // the record may be that of the lane's next owner
-		}
-		flags = []string{flagPrefix + t.witness()}
-	}
-	text := "the transaction was committed before the handler had finished, by Commit or by a statement such as TRUNCATE, so some of its writes remain"
+	text := "the transaction was committed before the handler had finished, by Commit or by a statement such as COMMIT or TRUNCATE, so some of its writes remain"
 	if len(t.messages) > 1 {
 		text += fmt.Sprintf(" for its batch of %d messages, which includes those that this one holds", len(t.messages))
 	}
@@ -129,14 +170,26 @@ func (t *transaction) checkEarlyCommit(ctx context.Context, err error) (early bo
 }
 
 // committed reports whether the transaction has committed its records.
-func (t *transaction) committed(ctx context.Context) (bool, error) {
+func (t *transaction) committed(ctx context.Context, job *once.Job) (bool, error) {
 	c := t.consumer
-	if hasFlags := c.flags(t.ids[:1]) != nil; hasFlags || !t.ended {
-		if flagged, err := c.recorded(ctx, flagPrefix+t.witness()); hasFlags || !flagged {
-			return flagged, err
-		}
+	if c.usesFlags() {
+		return c.recorded(ctx, flagPrefix+t.witness())
 	}
-	return c.recorded(ctx, t.witness())
+	recorded, err := c.recorded(ctx, t.witness())
+	if !recorded {
+		return false, err
+	}
+	// Another instance may have written that record.
+	ours, err := job.Committed(ctx, c.outbox.DB())
+	if !errors.Is(err, errors.ErrUnsupported) {
+		return ours, err
+	}
+	if t.err == nil {
+		return t.ended, nil
+	}
+	// The record may be that of the lane's next owner. That of a stalled earlier owner raises a false alarm.
+	owns := handling.CallOf(ctx).Owns
+	return owns == nil || owns(ctx), nil
 }
 
 // unrecord undoes [transaction.record], so that a requeue calls the handler again.

@@ -36,29 +36,27 @@ type transaction struct {
 func (t *transaction) run(ctx context.Context) error {
 	c := t.consumer
 	job := once.Job{
-		Dialect: c.outbox.Dialect(), Tries: once.Tries, Set: t.record, Effect: t.effect,
+		Dialect: c.outbox.Dialect(), Store: c.outbox.Store(), Tries: once.Tries,
+		Set: t.record, IsSet: t.finished, Effect: t.effect, Kept: t.kept,
 		Begin: func(ctx context.Context) (own dialect.Tx, err error) {
 			if t.tx, own, err = t.handler.begin(ctx, c.outbox.DB(), c.cfg.TxOptions); err != nil {
 				return nil, err
 			}
 			return sqltx.Join(sqltx.Unwrap(own), &ending{Tx: own, of: t}), nil
 		},
-		IsSet: func(ctx context.Context) (bool, error) {
-			if len(t.fresh) == 0 {
-				return false, nil
-			}
-			return c.recorded(ctx, t.witness())
-		},
 	}
 	handled, err := job.Do(ctx)
 	switch {
 	case handled:
 		return nil
+	case errors.Is(err, once.ErrRolledBack):
+		return earlyError(err.Error() + " before you requeue the message")
 	case t.past && t.err == nil:
 		err = t.checkPast(ctx)
 	}
-	if errors.Is(err, errUnfinished) || len(t.fresh) > 0 && (t.err != nil || errors.Is(err, once.ErrEnded)) {
-		if early, result := t.checkEarlyCommit(ctx, err); early {
+	if t.mayBeEarly(err) {
+		early, result := t.checkEarlyCommit(ctx, &job, err)
+		if early {
 			return result
 		}
 	}
@@ -125,8 +123,9 @@ func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
 				fresh[i] = t.messages[at]
 			}
 		}
-		if t.ran, t.err = true, guard(ctx, t.tx, t.handler, fresh); t.err != nil {
-			t.probe(ctx, tx)
+		t.ran = true
+		t.err = guard(ctx, t.tx, t.handler, fresh)
+		if t.err != nil {
 			return t.err
 		}
 	}

@@ -126,6 +126,8 @@ func (in *Inbox) Check(ctx context.Context, db *sql.DB) error {
 // If f fails or panics, Handle rolls back. It returns f's error unchanged. f must not
 // commit or roll back, nor run a statement that commits by itself, as TRUNCATE does on some engines. It must
 // return the error of any failed statement: some engines end the transaction on an error, and later writes would persist.
+// If f succeeds after a rollback, Handle returns an error. If f fails after a commit, the record stays, and the
+// message is a duplicate from then on. Package consumer makes such a message dead.
 //
 // After a deadlock, lock timeout or serialization failure, in f or in the commit,
 // Handle pauses briefly and retries, up to Config.Tries runs in total. So f may run
@@ -147,6 +149,9 @@ func (in *Inbox) Handle(ctx context.Context, db *sql.DB, consumer, messageID str
 			return in.store.Record(ctx, tx, consumer, messageID)
 		},
 		IsSet: func(ctx context.Context) (bool, error) { return in.store.Recorded(ctx, db, consumer, messageID) },
+		Kept: func(ctx context.Context, tx dialect.Tx) (bool, error) {
+			return once.Sees(ctx, in.store, tx, consumer, messageID)
+		},
 	}, f)
 }
 
@@ -156,7 +161,9 @@ func (in *Inbox) handle(ctx context.Context, db *sql.DB, job once.Job, f func(ct
 		return false, fmt.Errorf("inbox handle: %w: db and handler are required", outbox.ErrInvalid)
 	}
 	var open *sql.Tx
-	job.Dialect, job.Tries = in.dialect, in.cfg.Tries
+	job.Dialect = in.dialect
+	job.Store = in.store
+	job.Tries = in.cfg.Tries
 	job.Begin = func(ctx context.Context) (dialect.Tx, error) {
 		tx, end, err := dialect.Begin(ctx, in.dialect, db, in.cfg.TxOptions)
 		open = tx

@@ -66,6 +66,11 @@ func (in *Inbox) HandleNext(ctx context.Context, db *sql.DB, consumer, key strin
 			last, err := reviser.Progress(ctx, db, consumer, at)
 			return last >= revision, err
 		},
+		Kept: func(ctx context.Context, tx dialect.Tx) (bool, error) {
+			// Revision 0 is never the next, so this only reads.
+			last, err := reviser.Advance(ctx, tx, consumer, dialect.Revision{Key: key, KeyHash: at.KeyHash})
+			return last >= revision, err
+		},
 	}, f)
 }
 

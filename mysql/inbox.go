@@ -76,7 +76,7 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 		return false, err
 	}
 	n, err := result.RowsAffected()
-	return n < int64(len(ids)), err
+	return n == 0, err
 }
 
 // CommitsEarly implements [optional.EarlyCommitter].

@@ -45,6 +45,23 @@ func statementsOnly(ctx context.Context, db *sql.DB) error {
 	return byHand(context.WithoutCancel(ctx), db, func(tx *sql.Tx) error { return changeTwice(ctx, tx) })
 }
 
+// remembering is an engine that finds every record of the inbox, since the emulation returns no rows.
+type remembering struct {
+	dialect.Dialect
+	dialect.Beginner
+}
+
+func (r remembering) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := r.Dialect.Bind(tables)
+	return rememberingStore{store}, err
+}
+
+type rememberingStore struct{ dialect.Store }
+
+func (rememberingStore) Recorded(context.Context, dialect.DB, string, string) (bool, error) {
+	return true, nil
+}
+
 // TestCancelledTransaction cancels the context during each statement, and varies when the break arrives. A transaction
 // must commit only if it reports success, and the break must not fail the next call on the pool.
 func TestCancelledTransaction(t *testing.T) {
@@ -64,7 +81,8 @@ func TestCancelledTransaction(t *testing.T) {
 		}},
 		"InTx": {true, func(ctx context.Context, db *sql.DB) error { return inTx(ctx, db, changeTwice) }},
 		"Inbox": {true, func(ctx context.Context, db *sql.DB) error {
-			in, err := inbox.New(oracle.New(), inbox.Config{})
+			engine := oracle.New()
+			in, err := inbox.New(remembering{engine, engine.(dialect.Beginner)}, inbox.Config{})
 			if err == nil {
 				_, err = in.Handle(ctx, db, "consumer", "id", changeTwice)
 			}

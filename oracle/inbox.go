@@ -34,7 +34,13 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 	for i, id := range ids {
 		messageIDs[i] = raw(id)
 	}
-	return false, array(ctx, tx, s.sql.purgeInbox, repeat(raw(consumer), len(ids)), messageIDs)
+	args := arrayArgs([]any{repeat(raw(consumer), len(ids)), messageIDs}, 0, len(ids))
+	result, err := tx.ExecContext(ctx, s.sql.purgeInbox, args...)
+	if err != nil {
+		return false, err
+	}
+	n, err := result.RowsAffected()
+	return n == 0, err
 }
 
 // CommitsEarly implements [optional.EarlyCommitter].

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"time"
@@ -10,33 +11,65 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 var (
 	_ optional.Recorder  = (*store)(nil)
+	_ optional.Tracker   = (*store)(nil)
 	_ optional.Forgetter = (*store)(nil)
 )
 
 func (s *store) Record(ctx context.Context, tx dialect.Tx, consumer, messageID string) (fresh bool, err error) {
+	if txID := sqltx.AskedID(ctx); txID != nil && canQuery(tx) {
+		id, err := lookUp(ctx, tx, toPrimary(s.sql.recordTracked), consumer, messageID)
+		if id.Valid {
+			*txID = id.V
+		}
+		return id.Valid, ended(ctx, err)
+	}
 	n, err := exec(ctx, tx, s.sql.record, consumer, messageID)
 	return n == 1, err
 }
 
+func canQuery(tx dialect.Tx) bool {
+	switch tx.(type) {
+	case querier, nativeTx:
+		return true
+	}
+	return false
+}
+
 // RecordAll implements [optional.Recorder].
 func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, ids []string) ([]bool, error) {
+	txID := cmp.Or(sqltx.AskedID(ctx), new(int64))
 	var fresh []string
 	var err error
 	switch tx := tx.(type) {
 	case querier:
-		fresh, err = query(ctx, tx, sqlstore.One[string], s.sql.recordAll, consumer, ids)
+		fresh, err = query(ctx, tx, func(id *string) []any { return []any{id, txID} }, s.sql.recordAll, consumer, ids)
 	case nativeTx:
 		rows, _ := tx.tx.Query(ctx, toPrimary(s.sql.recordAll), consumer, ids) // rows has the error too
-		fresh, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		fresh, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (id string, err error) {
+			err = row.Scan(&id, txID)
+			return id, err
+		})
 		err = hint(err)
 	default:
 		return sqlstore.RecordEach(ctx, s, tx, consumer, ids)
 	}
 	return sqlstore.Among(ids, fresh), err
+}
+
+// Survives implements [optional.Tracker].
+func (s *store) Survives(ctx context.Context, tx dialect.Tx, id int64) (bool, error) {
+	n, err := exec(ctx, tx, s.sql.survives, id)
+	return n == 1, err
+}
+
+// Committed implements [optional.Tracker].
+func (s *store) Committed(ctx context.Context, db dialect.DB, id int64) (bool, error) {
+	return query1(ctx, s.on(db), []any{new(int)}, s.sql.committed, id)
 }
 
 // RecordedAll implements [optional.Recorder].
@@ -47,7 +80,8 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 
 // Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
-	return false, run(ctx, tx, s.sql.forget, consumer, ids)
+	n, err := exec(ctx, tx, s.sql.forget, consumer, ids)
+	return n == 0, err
 }
 
 func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID string) (recorded bool, err error) {

@@ -837,12 +837,23 @@ const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES ($1::text, $2::text)
 ON CONFLICT (consumer, message_id) DO NOTHING`
 
+const recordTrackedSQL = recordSQL + `
+RETURNING txid_current()`
+
 const recordAllSQL = `
 -- Like record. It inserts in the order of the list, and returns the ids that are new.
 INSERT INTO {inbox} (consumer, message_id)
 SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
 ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING message_id`
+RETURNING message_id, txid_current()`
+
+const survivesSQL = `
+-- It reads no table, so it adds no conflicts between serializable transactions.
+SELECT 1 WHERE txid_current_if_assigned() = $1::bigint OR txid_status($1::bigint) = 'committed'`
+
+const committedSQL = `
+-- It reads no table.
+SELECT 1 WHERE txid_status($1::bigint) = 'committed'`
 
 const recordedSQL = `
 -- By the primary key.
@@ -1254,6 +1265,7 @@ type statements struct {
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
 	recordedAll, forget                         string
+	recordTracked, survives, committed          string
 	revise, reviseGiven, take, lastRevision     string
 	unseen, doneAhead                           string
 	advance, beginProgress, progress            string
@@ -1293,6 +1305,7 @@ func render(t dialect.Tables) statements {
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recordAll: x(recordAllSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
 		recordedAll: x(recordedAllSQL), forget: x(forgetSQL),
+		recordTracked: x(recordTrackedSQL), survives: x(survivesSQL), committed: x(committedSQL),
 		revise: x(reviseSQL), reviseGiven: x(reviseGivenSQL), take: x(takeSQL), unseen: x(unseenSQL), doneAhead: x(doneAheadSQL), lastRevision: x(lastRevisionSQL),
 		advance: x(advanceSQL), beginProgress: x(beginProgressSQL), progress: x(progressSQL), setProgress: x(setProgressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),

@@ -44,7 +44,8 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 
 // Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
-	return false, sqlstore.Exec(context.WithoutCancel(ctx), tx, s.sql.forget, consumer, sqlstore.JSON(ids))
+	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.forget, consumer, sqlstore.JSON(ids)))
+	return n == 0, err
 }
 
 // Recorded implements [dialect.Inbox].

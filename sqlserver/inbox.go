@@ -28,7 +28,7 @@ func (s *store) Recorded(ctx context.Context, db dialect.DB, consumer, messageID
 	return recorded, err
 }
 
-var _ optional.Forgetter = (*store)(nil)
+var _ optional.EarlyCommitter = (*store)(nil)
 
 // Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
@@ -36,8 +36,13 @@ func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids 
 	for i, id := range ids {
 		list[i] = inboxEntry{hex.EncodeToString(hash(consumer)), hex.EncodeToString(hash(id))}
 	}
-	return false, sqlstore.Exec(ctx, tx, s.sql.purgeInbox, asJSON(list))
+	var deleted int64
+	err := sqlstore.Exec(ctx, tx, s.sql.forget, asJSON(list), sql.Named("p2", sql.Out{Dest: &deleted}))
+	return deleted == 0, err
 }
+
+// CommitsEarly implements [optional.EarlyCommitter].
+func (*store) CommitsEarly() {}
 
 // An inboxEntry is the key of a record, as hashes in hexadecimal.
 type inboxEntry struct {

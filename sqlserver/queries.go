@@ -793,6 +793,12 @@ FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') 
 INNER LOOP JOIN {inbox} AS i ` + seekPK + `
    ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)`
 
+// forgetSQL counts the deleted rows in the output parameter @p2. They do not count in a nested transaction, whose
+// commit only lowers @@TRANCOUNT.
+var forgetSQL = purgeInboxSQL + `;
+SET @p2 = @@ROWCOUNT;
+SET @p2 = (SELECT CASE WHEN @@TRANCOUNT > 1 THEN 0 ELSE @p2 END)`
+
 // The audit log and the views.
 
 const writeAuditSQL = `
@@ -1143,6 +1149,7 @@ type statements struct {
 	countReady, discardReady                           string
 	clock, replay, choosePurge, purge                  string
 	purgeDue, claimPurge, purgeable                    string
+	forget                                             string
 	record, recorded, choosePurgeInbox, purgeInbox     string
 	beginRevision, raiseRevision, lastRevision, revise string
 	beginProgress, lastProgress, setProgress, progress string
@@ -1190,6 +1197,7 @@ func render(t dialect.Tables) statements {
 		findReady: f(findReadySQL), countReady: x(countReadySQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
+		forget: x(forgetSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
 		beginRevision: x(beginRevisionSQL), raiseRevision: x(raiseRevisionSQL), lastRevision: x(lastRevisionSQL), revise: x(reviseSQL),
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),

@@ -51,8 +51,8 @@ func TestRules(t *testing.T) {
 		if slices.Contains([]string{"lockReady", "lockParked", "lockDone", "lockAudit"}, name) {
 			text = strings.TrimSuffix(text, " WITH (TABLOCKX, HOLDLOCK)") // only to repair a counter
 		}
-		if name == "cancel" || name == "swapAll" {
-			text = strings.TrimSuffix(text, "@@ROWCOUNT") // right after its write
+		if name == "cancel" || name == "swapAll" || name == "forget" {
+			text = strings.Replace(text, "@@ROWCOUNT", "", 1) // right after its write
 		}
 		t.Run(name, func(t *testing.T) {
 			bad := func(what string) { t.Errorf("%s:\n%s", what, text) }

@@ -20,6 +20,7 @@ const Tries = 5
 // A Job is a transaction to run.
 type Job struct {
 	Dialect dialect.Dialect
+	Store   dialect.Store
 	// Tries is the most runs.
 	Tries int
 	// Begin begins the transaction. The job ends it.
@@ -30,10 +31,11 @@ type Job struct {
 	IsSet func(context.Context) (bool, error)
 	// Effect runs if the mark is new.
 	Effect func(context.Context, dialect.Tx) error
-}
+	// Kept reports whether the transaction still sees the mark after the effect. If it fails, IsSet decides after the commit.
+	Kept func(context.Context, dialect.Tx) (bool, error)
 
-// ErrEnded is the result of an effect that has ended the transaction.
-var ErrEnded = errors.New("the handler ended the transaction: leave commit and rollback to Handle")
+	txID int64 // of the last transaction that set the mark, if the store is an optional.Tracker
+}
 
 // Refuse marks an error that [Job.Do] must return as it is.
 func Refuse(err error) error { return refusal{err} }
@@ -88,7 +90,7 @@ func (j *Job) attempt(ctx context.Context) (at stage, fresh bool, err error) {
 	}
 	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
 	tx := sqltx.Unwrap(end)
-	fresh, err = j.Set(ctx, tx)
+	fresh, err = j.Set(sqltx.AskID(ctx, &j.txID), tx)
 	if err != nil || !fresh {
 		return recording, false, err
 	}
@@ -97,18 +99,39 @@ func (j *Job) attempt(ctx context.Context) (at stage, fresh bool, err error) {
 	if err := j.Effect(ctx, tx); err != nil {
 		return handling, false, err
 	}
-	switch err := end.Commit(); {
-	case err == nil:
-		watch.Committed()
-		return committing, true, nil
+	at, err = j.commit(ctx, tx, end)
+	if err != nil {
+		return at, false, err
+	}
+	watch.Committed()
+	return at, true, nil
+}
+
+// commit commits tx through end, and makes sure that the mark is part of it.
+func (j *Job) commit(ctx context.Context, tx, end dialect.Tx) (stage, error) {
+	kept, unsure := j.kept(ctx, tx)
+	if unsure == nil && !kept {
+		return handling, ErrRolledBack
+	}
+	if unsure != nil && j.Dialect.Classify(unsure) == dialect.Conflict {
+		return committing, unsure
+	}
+	// Other failures need not prevent the commit. For example, the effect may have left rows open.
+	err := end.Commit()
+	switch {
 	case errors.Is(err, sql.ErrTxDone) && ctx.Err() != nil:
 		// The context ended before the commit was sent, which rolled the transaction back.
-		return handling, false, context.Cause(ctx)
+		return handling, context.Cause(ctx)
 	case errors.Is(err, sql.ErrTxDone):
-		return handling, false, ErrEnded
-	default:
-		return committing, false, err
+		return handling, ErrEnded
+	case err != nil, unsure == nil:
+		return committing, err
 	}
+	kept, unsure = j.readBack(ctx)
+	if unsure == nil && !kept {
+		return handling, ErrRolledBack
+	}
+	return committing, nil
 }
 
 // readBack asks a fresh connection whether the mark was set.

@@ -146,6 +146,59 @@ func TestNativeHandlerCommitsEarly(t *testing.T) {
 	})
 }
 
+func TestNativeHandlerNestsATransaction(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		c := f.Consumer(f.Box(f.DB), consumer.Config{})
+		consumer.HandleWith(c, postgres.Begin, storetest.Counted, func(ctx context.Context, tx pgx.Tx, _ int) error {
+			begin := tx.Begin
+			if consumer.Message(ctx).Key == "connection" {
+				begin = tx.Conn().Begin
+			}
+			inner, err := begin(ctx)
+			if err != nil {
+				return err
+			}
+			return inner.Rollback(ctx)
+		})
+		f.Receive(c, "savepoint", 1)
+		f.Receive(c, "connection", 1)
+		f.OK(c.Run(t.Context()))
+		f.Says(f.DeadReasons(c), "after its transaction was rolled back")
+		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 1)
+	})
+}
+
+// The handler succeeds, but only its first transaction commits.
+func TestHandlersSecondTransactionFails(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		f.Exec(`CREATE TABLE {thing} (n integer UNIQUE DEFERRABLE INITIALLY DEFERRED)`)
+		c := f.Consumer(f.Box(f.DB), consumer.Config{})
+		consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			_, err := tx.ExecContext(ctx, f.SQL(`COMMIT; BEGIN; INSERT INTO {thing} VALUES (1), (1)`))
+			return err
+		})
+		f.Receive(c, "k", 1)
+		f.OK(c.Run(t.Context()))
+		f.Says(f.DeadReasons(c), "committed before the handler had finished")
+	})
+}
+
+// Open rows block the consumer's check of the transaction, but not the commit.
+func TestHandlerLeavesRowsOpen(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})
+		consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			_, err := tx.ExecContext(ctx, consumer.Message(ctx).Key)
+			return errors.Join(err, tx.QueryRowContext(ctx, `SELECT generate_series(1, 3)`).Err())
+		})
+		f.Receive(c, "SELECT 1", 1)
+		f.Receive(c, "ROLLBACK", 1)
+		f.OK(c.Run(t.Context()))
+		f.Says(f.DeadReasons(c), "after its transaction was rolled back")
+		f.Is("done", f.Count(`SELECT COUNT(*) FROM {done}`), 1)
+	})
+}
+
 // A handler that ignores its context must not keep its locks, nor commit later.
 func TestNativeTransactionEndsWithItsContext(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {

@@ -823,7 +823,7 @@ ON CONFLICT (consumer, message_id) DO NOTHING
 INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
 SELECT $1::text, n.id FROM unnest($2::text[]) WITH ORDINALITY AS n (id, nth) ORDER BY n.nth
 ON CONFLICT (consumer, message_id) DO NOTHING
-RETURNING message_id
+RETURNING message_id, txid_current()
 
 -- recorded --
 SELECT EXISTS (SELECT FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = $2::text)
@@ -846,6 +846,17 @@ DELETE FROM "Odd ""x"""."order_inbox"
 WHERE ctid = ANY (ARRAY(
     SELECT i.ctid FROM unnest($2::text[]) AS n (id),
         LATERAL (SELECT ctid FROM "Odd ""x"""."order_inbox" WHERE consumer = $1::text AND message_id = n.id COLLATE "C" LIMIT 1) AS i))
+
+-- recordTracked --
+INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) VALUES ($1::text, $2::text)
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING txid_current()
+
+-- survives --
+SELECT 1 WHERE txid_current_if_assigned() = $1::bigint OR txid_status($1::bigint) = 'committed'
+
+-- committed --
+SELECT 1 WHERE txid_status($1::bigint) = 'committed'
 
 -- revise --
 WITH k AS (

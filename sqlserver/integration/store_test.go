@@ -1,10 +1,12 @@
 package integration_test
 
 import (
+	"context"
 	"database/sql"
 	"strings"
 	"testing"
 
+	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlserver"
@@ -67,3 +69,17 @@ func TestRequeueEachKind(t *testing.T) {
 func TestRevisions(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckRevisions() }) }
 
 func TestViews(t *testing.T) { onEach(t, func(_ *testing.T, f *fixture) { f.CheckViews() }) }
+
+// The consumer's commit would end only the inner transaction, and the pool would roll back the outer one.
+func TestHandlerLeavesATransactionOpen(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		c := f.Consumer(f.Box(f.DB), consumer.Config{})
+		consumer.Handle(c, storetest.Counted, func(ctx context.Context, tx *sql.Tx, _ int) error {
+			_, err := tx.ExecContext(ctx, `BEGIN TRANSACTION`)
+			return err
+		})
+		f.Receive(c, "k", 1)
+		f.OK(c.Run(t.Context()))
+		f.Says(f.DeadReasons(c), "a nested transaction")
+	})
+}

@@ -944,6 +944,15 @@ SELECT COUNT(*) FROM (
     SELECT TOP (@p2) d.pos FROM [a]]b[].[]]]]; -- '_done] AS d WITH (FORCESEEK, INDEX (1))
     WHERE d.done_at <= CAST(DATEADD(microsecond, CAST(@p1 % 1000000 AS int), DATEADD(second, CAST(@p1 / 1000000 % 86400 AS int), DATEADD(day, CAST(@p1 / 1000000 / 86400 AS int), CAST(SYSUTCDATETIME() AS datetime2(6))))) AS datetime2(6))) AS c
 
+-- forget --
+-- By the primary key; the rows are locked.
+DELETE i
+FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1))
+   ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2);
+SET @p2 = @@ROWCOUNT;
+SET @p2 = (SELECT CASE WHEN @@TRANCOUNT > 1 THEN 0 ELSE @p2 END)
+
 -- record --
 -- Waits for any transaction that inserted the same primary key. Checking first would lock
 -- the range around the key. With XACT_ABORT OFF, a duplicate fails only this statement. The

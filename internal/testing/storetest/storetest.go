@@ -123,6 +123,8 @@ var tests = []struct {
 	{"Forget", testForget},
 	{"OneRecord", testOneRecord},
 	{"EarlyCommit", testEarlyCommit},
+	{"HiddenCommit", testHiddenCommit},
+	{"HiddenRollback", testHiddenRollback},
 	{"ReplayNewIDs", testReplayNewIDs},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},

@@ -44,7 +44,7 @@ CREATE FUNCTION sys.procid() RETURNS name STABLE RETURN current_schema();
 CREATE FUNCTION sys.object_schema_name(name) RETURNS name IMMUTABLE RETURN $1;
 CREATE FUNCTION sys.options() RETURNS int IMMUTABLE RETURN 16384;
 -- In a transaction, the stand-in has set standin.trancount.
-CREATE FUNCTION sys.trancount() RETURNS int STABLE RETURN (current_setting('standin.trancount', true) IS NOT DISTINCT FROM '1')::int;
+CREATE FUNCTION sys.trancount() RETURNS int STABLE RETURN coalesce(nullif(current_setting('standin.trancount', true), ''), '0')::int;
 CREATE FUNCTION sys.error_number(text) RETURNS int IMMUTABLE RETURN CASE $1 WHEN '23505' THEN 2601 ELSE 102 END;
 
 -- The catalog. A procedure's comment holds its T-SQL. Reading that needs VIEW DEFINITION, which readers records.

@@ -160,9 +160,11 @@ func (s *session) batch(ctx context.Context, text string, args map[string]value)
 		switch verb, rest, _ := strings.Cut(st.sql, " "); {
 		case verb == "SET":
 			err = s.set(rest)
+		case st.sql == "BEGIN TRANSACTION" && s.inTx():
+			err = s.control(ctx, "SET LOCAL standin.trancount = 2")
 		case st.sql == "BEGIN TRANSACTION":
 			err = s.begin(ctx)
-		case st.sql == "COMMIT":
+		case st.sql == "COMMIT", st.sql == "ROLLBACK":
 			err = s.control(ctx, st.sql)
 		default:
 			err = s.atomically(ctx, st, args)
