@@ -25,6 +25,8 @@ const (
 	ActionResume     = "resume"
 	ActionPace       = "pace"
 	ActionExpire     = "expire"
+	// ActionSkip lets a consumer skip ahead. It counts positions, not messages.
+	ActionSkip = "skip"
 	// ActionDrop drops partitions of the done table. It counts partitions, not messages.
 	ActionDrop = "drop partitions"
 )

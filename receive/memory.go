@@ -29,7 +29,8 @@ type Past struct {
 	Joined bool
 	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
 	CaughtUp time.Time
-	// Resume is where a group or subscription that has vanished must begin again. Older messages were stored, and the
+	// Resume is where a group or subscription that has vanished must begin again, unless the source knows its position.
+	// Older messages were stored, and the
 	// inbox may have forgotten them. It is zero if CaughtUp is.
 	Resume time.Time
 	// Recent is a time since which every message is meant for this consumer, and stays in its inbox once it is stored.

@@ -25,7 +25,7 @@ var program = cli.Program{
 		operate.Enqueue, serve.Relay, serve.Receive, shopfile.Command,
 		operate.Status, operate.Health, operate.Parked, operate.Find, operate.Show,
 		operate.Pause, operate.Resume, operate.Pace, operate.Expire,
-		operate.Requeue, operate.Discard, operate.Replay, operate.Purge, operate.Erase, operate.Audit, serve.UI,
+		operate.Requeue, operate.Discard, operate.Replay, operate.Skip, operate.Purge, operate.Erase, operate.Audit, serve.UI,
 		prove.Conformance, prove.Bench, prove.Demo,
 	},
 	DSNForms: database.DSNForms(),

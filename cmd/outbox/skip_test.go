@@ -1,0 +1,60 @@
+package main
+
+import (
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/sqlite"
+)
+
+// putPositions gives an outbox a position at the offset 4711 in each topic.
+func putPositions(t *testing.T, dsn string, topics ...string) {
+	t.Helper()
+	box, err := outbox.New(openDB(t, dsn), sqlite.New(), outbox.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	keeper := position.NewDurable(position.TableOf(box.Dialect(), box.Store(), box.DB()), "one", slog.Default())
+	if _, err := keeper.Read(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range topics {
+		key := position.Key{Broker: "Kafka", Group: "billing", Topic: position.Name(topic), Partition: 2}
+		if err := keeper.Move(t.Context(), position.Move{Key: key, To: "4711"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSkip(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	odd := strings.Repeat("<\xff\"", 500)
+	putPositions(t, s.Env["OUTBOX_DSN"], "orders", "refunds", odd)
+	for _, args := range []string{"skip", "skip --topic=", "skip --all --topic orders", "skip --topic orders --topic refunds"} {
+		s.Fails(cli.ExitUsage, "", strings.Fields(args), "one --topic, or --all")
+	}
+	s.Fails(cli.ExitFailed, "", strings.Fields("skip --topic order"), "no position matches")
+	s.Says(cli.ExitOK, "skip --all --dry-run", "orders", "refunds", "4711")
+	s.Says(cli.ExitOK, "skip --topic orders --reason test", "where the group is")
+	s.OK("", "skip", "--topic", odd)
+	s.Says(cli.ExitOK, "skip --topic refunds --dry-run --json", `"skipping": false`)
+	s.Says(cli.ExitOK, "audit", "skip", "orders/2 at 4711")
+}
+
+func TestMoveCarriesPositions(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	from, to := s.Env["OUTBOX_DSN"], "sqlite:"+filepath.Join(t.TempDir(), "to.db")
+	putPositions(t, from, "orders")
+	s.OK("", "migrate", "--dsn", to)
+	s.OK("", "move", "--from", from, "--to", to)
+	s.Env["OUTBOX_DSN"] = to
+	s.Says(cli.ExitOK, "skip --all --dry-run", "orders", "4711")
+}

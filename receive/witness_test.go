@@ -1,0 +1,109 @@
+package receive_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/outboxtest"
+	"github.com/outbox-suite/outbox/receive"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// These tests sleep in virtual time, which begins at 2000-01-01T00:00:00Z.
+
+func (f *fixture) wantLoss(parts ...string) {
+	f.t.Helper()
+	losses := f.losses()
+	if len(losses) != 1 {
+		f.t.Fatalf("got the losses %+v, want one", losses)
+	}
+	for _, part := range parts {
+		if !strings.Contains(losses[0].Reason, part) {
+			f.t.Errorf("the loss lacks %q: %s", part, losses[0].Reason)
+		}
+	}
+}
+
+func TestLostCommitsAreReported(t *testing.T) {
+	for name, afterwards := range map[string]func(f *fixture, restore func()){
+		"idle":     func(*fixture, func()) { time.Sleep(time.Minute) },
+		"stopping": func(f *fixture, _ func()) { f.stop() },
+		"busy": func(f *fixture, _ func()) {
+			for n := range 50 {
+				f.store(step(f.t, "later", n))
+			}
+			time.Sleep(time.Minute)
+		},
+		"the notice is lost too": func(_ *fixture, restore func()) {
+			time.Sleep(time.Minute + time.Second)
+			restore()
+			time.Sleep(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				f := start(t, receive.Config{})
+				f.store(step(t, "k", 0))
+				restore := f.backUp()
+				for n := range 41 {
+					time.Sleep(2 * time.Second)
+					f.store(step(t, "k", n+1))
+				}
+				restore()
+				afterwards(f, restore)
+				f.wantLoss("from 2000-01-01T00:00:02Z to 2000-01-01T00:01:22Z")
+			})
+		})
+	}
+}
+
+func TestLostDirectDeliveriesNameTheirReplay(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, o: outboxtest.New(t, outbox.Config{})}
+		r, err := receive.New(f.o, receive.Config{})
+		f.must(err)
+		defer r.Close()
+		restore := f.backUp()
+		for n := range 2100 { // more than the receiver keeps apart
+			m := relay.Message{Message: outbox.Message{ID: uuid.New(), Topic: "t", Type: "t"}, CreatedAt: time.Now()}
+			if n == 2 {
+				m.CreatedAt = m.CreatedAt.Add(-time.Hour)
+			}
+			f.must(errors.Join(r.Publish(t.Context(), []relay.Message{m})...))
+		}
+		time.Sleep(time.Minute + time.Second)
+		restore()
+		time.Sleep(time.Minute)
+		f.wantLoss("outbox replay --since 1999-12-31T22:59:00Z", "no earlier commit")
+	})
+}
+
+func TestKeptCommitsRaiseNoAlarm(t *testing.T) {
+	for name, event := range map[string]func(*fixture){
+		"a failover that loses nothing": func(f *fixture) { f.backUp()() },
+		"a handler's record":            func(f *fixture) { f.exec("UPDATE outbox_inbox SET consumer = 'outbox'; DELETE FROM outbox") },
+		"an early purge":                func(f *fixture) { f.drain(); f.exec("DELETE FROM outbox_inbox") },
+		"a redelivery": func(f *fixture) {
+			f.exec("DELETE FROM outbox_inbox; DELETE FROM outbox")
+			f.store(step(f.t, "k", 1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				f := start(t, receive.Config{})
+				f.store(step(t, "k", 1))
+				event(f)
+				time.Sleep(time.Minute)
+				if losses := f.losses(); len(losses) > 0 {
+					t.Errorf("got the losses %+v", losses)
+				}
+			})
+		})
+	}
+}
