@@ -33,6 +33,8 @@ type ReceiverState struct {
 	CaughtUp time.Time `json:"caught_up,omitzero"`
 	// Joined reports whether the consumer has ever connected to this source.
 	Joined bool `json:"joined,omitempty"`
+	// JoinedAt is when it first did. It is zero if that is unknown.
+	JoinedAt time.Time `json:"joined_at,omitzero"`
 	// Running is false if the receiver has stopped, or has not reported for 30 seconds.
 	Running bool `json:"running"`
 	// Stored, Duplicates and Undecodable count what the instance has received since its start. Each

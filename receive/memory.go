@@ -27,6 +27,8 @@ type Past struct {
 	Identity string
 	// Joined reports whether any instance has ever called [Sink.Waiting], and so has had a position at the broker.
 	Joined bool
+	// JoinedAt is when that first happened. It is zero if that is unknown.
+	JoinedAt time.Time
 	// CaughtUp is the last time whose waiting messages the consumer has all taken, by the counts of [Sink.Waiting]. It may be zero.
 	CaughtUp time.Time
 	// Resume is where a group or subscription that has vanished must begin again, unless the source knows its position.

@@ -101,7 +101,7 @@ func TestPastOutlastsRestarts(t *testing.T) {
 	}
 	waiting(3, nil)
 	f.past() // follows the call of Waiting
-	if f = f.restart(receive.Config{}); !f.past().Joined {
+	if f = f.restart(receive.Config{}); !f.past().Joined || f.past().JoinedAt.Before(first.Recent) {
 		t.Error("a restart forgets that the consumer has joined")
 	}
 	if waiting(0, context.Canceled); !f.past().CaughtUp.IsZero() {
@@ -171,5 +171,16 @@ func TestInstancesCountsThoseThatRun(t *testing.T) {
 			return ok
 		})
 		other.stop()
+	}
+}
+
+func TestSteadyLagCatchesUp(t *testing.T) {
+	f := start(t, receive.Config{})
+	for n := range 4 {
+		f.calls <- func(_ context.Context, sink receive.Sink) error { sink.Waiting(3); return nil }
+		if got := !f.past().CaughtUp.IsZero(); got != (n == 3) {
+			t.Errorf("after %d of 3 messages, caught up is %v", n, got)
+		}
+		f.store(step(t, "k", n))
 	}
 }

@@ -33,6 +33,7 @@ func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
 				continue
 			}
 			own.Joined = own.Joined || s.Joined || !s.CaughtUp.IsZero()
+			own.JoinedAt = earliest(own.JoinedAt, s.JoinedAt)
 			if s.Since.Before(own.Since) {
 				own.Since = s.Since
 			}
@@ -43,6 +44,14 @@ func (r *Receiver) recall(earlier []outbox.ReceiverState, source string) {
 	})
 }
 
+// earliest returns the earlier of two times. A zero time is unknown.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
 // A sample is a count of the messages that wait at the broker.
 type sample struct {
 	at    time.Time
@@ -50,14 +59,17 @@ type sample struct {
 }
 
 // noteWaiting advances CaughtUp. A busy consumer never sees an empty broker, but it sees that it has
-// taken as many messages as were waiting at the last count.
+// taken as many messages as were waiting at an earlier count.
 func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 	last, now, taken := r.sample, time.Now().UTC(), s.Stored+s.Undecodable
 	if s.Waiting < 0 || r.warning != "" {
 		r.sample = sample{}
 		return
 	}
-	r.sample = sample{now, taken + s.Waiting}
+	// Keep a count until it is reached, or until other instances have brought a newer one closer.
+	if taken >= last.taken || taken+s.Waiting <= last.taken {
+		r.sample = sample{now, taken + s.Waiting}
+	}
 	switch {
 	case s.Waiting == 0:
 		s.CaughtUp = now
@@ -68,7 +80,7 @@ func (r *Receiver) noteWaiting(s *outbox.ReceiverState) {
 
 func (s *session) Past() Past {
 	state := s.r.State()
-	past := Past{Identity: s.r.shortIdentity(), Joined: state.Joined, CaughtUp: state.CaughtUp, Recent: state.Since}
+	past := Past{Identity: s.r.shortIdentity(), Joined: state.Joined, JoinedAt: state.JoinedAt, CaughtUp: state.CaughtUp, Recent: state.Since}
 	if past.CaughtUp.IsZero() {
 		return past
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -83,6 +84,7 @@ func (s *session) decode(deliveries []Delivery) []message {
 func (s *session) Waiting(n int64) {
 	s.r.change(func(state *outbox.ReceiverState) {
 		state.Waiting, state.Joined = max(n, -1), true
+		state.JoinedAt = earliest(state.JoinedAt, time.Now().UTC())
 		s.r.noteWaiting(state)
 		s.r.progress.counted(state.Waiting)
 	})

@@ -44,12 +44,8 @@ type commit struct {
 
 // join returns a commit that stands for c and a later one.
 func (c commit) join(later commit) commit {
-	if c.first.Before(later.first) {
-		later.first = c.first
-	}
-	if c.sent.Before(later.sent) {
-		later.sent = c.sent
-	}
+	later.first = earliest(c.first, later.first)
+	later.sent = earliest(c.sent, later.sent)
 	return later
 }
 

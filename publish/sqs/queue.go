@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -43,7 +44,7 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 	if q.blind {
 		return -1, nil
 	}
-	caughtUp := q.memory.Past().CaughtUp
+	past := q.memory.Past()
 	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := q.client.inspect(asking, q.Queue)
@@ -59,7 +60,7 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 			q.log.WarnContext(ctx, "broker needs attention", "finding", risk)
 		}
 	}
-	if loss := q.loss(s, caughtUp); loss.ID != "" && loss.ID != q.reported {
+	if loss := q.loss(s, cmp.Or(past.CaughtUp, past.JoinedAt)); loss.ID != "" && loss.ID != q.reported {
 		if err := q.memory.Lost(ctx, loss); err != nil {
 			return 0, err
 		}
@@ -69,9 +70,9 @@ func (q *queue) Check(ctx context.Context) (int64, error) {
 	return s.waiting, nil
 }
 
-// loss returns what the consumer may have lost since it last caught up, or the zero loss.
-func (q *queue) loss(s state, caughtUp time.Time) receive.Loss {
-	anew := !caughtUp.IsZero() && s.created.After(caughtUp)
+// loss returns what the consumer may have lost since it last caught up, or else since it first connected. The result may be the zero loss.
+func (q *queue) loss(s state, since time.Time) receive.Loss {
+	anew := !since.IsZero() && s.created.After(since)
 	if !q.created.IsZero() {
 		anew = s.created.After(q.created) // this needs no clock of ours
 	}
@@ -81,11 +82,11 @@ func (q *queue) loss(s state, caughtUp time.Time) receive.Loss {
 			ID: fmt.Sprint("created ", s.created.Unix()), Topic: q.Queue,
 			Reason: "the queue was deleted and created anew at " + s.created.UTC().Format(time.RFC3339) + ". Send the messages again that the old one still had",
 		}
-	case !caughtUp.IsZero() && s.retention > 0 && time.Since(caughtUp) > s.retention:
+	case !since.IsZero() && s.retention > 0 && time.Since(since) > s.retention:
 		return receive.Loss{
-			ID: fmt.Sprint("expired ", caughtUp.Truncate(time.Hour).Unix()), Topic: q.Queue,
-			Reason: fmt.Sprintf("the consumer last caught up at %s, and the queue drops messages after %v. Some since then may be gone: send them again, and raise MessageRetentionPeriod",
-				caughtUp.UTC().Format(time.RFC3339), s.retention),
+			ID: fmt.Sprint("expired ", since.Truncate(time.Hour).Unix()), Topic: q.Queue,
+			Reason: fmt.Sprintf("the consumer has not caught up since %s, and the queue drops messages after %v. Some since then may be gone: send them again, and raise MessageRetentionPeriod",
+				since.UTC().Format(time.RFC3339), s.retention),
 		}
 	}
 	return receive.Loss{}

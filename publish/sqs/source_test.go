@@ -120,11 +120,13 @@ func TestLosses(t *testing.T) {
 		{ago(9 * day), ago(5 * day), "raise MessageRetentionPeriod"},
 		{ago(day), ago(2 * day), "created anew"},
 	} {
-		s := sink{past: receive.Past{CaughtUp: c.caughtUp}}
-		_ = s.receive(t, "billing.fifo", map[string]string{"GetQueueAttributes": fmt.Sprintf(
-			`{"Attributes":{"CreatedTimestamp":"%d","MessageRetentionPeriod":"345600","ApproximateNumberOfMessages":"2","ApproximateNumberOfMessagesNotVisible":"3"}}`, c.created.Unix())})
-		if (len(s.losses) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(s.losses), c.want) || s.waiting != 5 {
-			t.Errorf("got the losses %v and %d waiting, want %q and 5", s.losses, s.waiting, c.want)
+		for _, past := range []receive.Past{{CaughtUp: c.caughtUp}, {JoinedAt: c.caughtUp}} {
+			s := sink{past: past}
+			_ = s.receive(t, "billing.fifo", map[string]string{"GetQueueAttributes": fmt.Sprintf(
+				`{"Attributes":{"CreatedTimestamp":"%d","MessageRetentionPeriod":"345600","ApproximateNumberOfMessages":"2","ApproximateNumberOfMessagesNotVisible":"3"}}`, c.created.Unix())})
+			if (len(s.losses) == 0) != (c.want == "") || !strings.Contains(fmt.Sprint(s.losses), c.want) || s.waiting != 5 {
+				t.Errorf("got the losses %v and %d waiting, want %q and 5", s.losses, s.waiting, c.want)
+			}
 		}
 	}
 }
