@@ -18,6 +18,7 @@ type message struct {
 	seq    uint64
 	time   time.Time
 	number uint64 // the delivery's consumer sequence; 0 if the message was read from the stream
+	more   bool   // further messages were waiting at the delivery
 }
 
 func (m *message) delivery(stream string) receive.Delivery {

@@ -12,9 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/outbox-suite/outbox/publish/internal/loss"
-	"github.com/outbox-suite/outbox/receive"
 )
 
 // The settings of a durable that a source creates. They decide how soon another instance takes over.
@@ -30,49 +27,28 @@ type durable struct {
 	js           jetstream.JetStream
 	created      time.Time
 	start        uint64 // the sequence at which a durable with a start time begins, or 0
+	// settings is the stream as it was at the start of the connection. It is nil if the user may not ask for it.
+	settings *jetstream.StreamInfo
 }
 
-// openDurable finds or creates the durable, and checks it.
-func (s *Source) openDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig, memory receive.Memory) (*durable, *jetstream.ConsumerInfo, error) {
+// findDurable finds the durable's stream. The durable itself may be missing.
+func (s *Source) findDurable(ctx context.Context, conn *nats.Conn, cfg SourceConfig) (*durable, error) {
 	js, err := newJetStream(conn, cfg.Domain)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	d := &durable{SourceConfig: cfg, conn: conn, js: js}
 	if d.Stream == "" {
 		if d.Stream, err = d.findStream(ctx); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	past := memory.Past() // ask first: another instance may be about to create the durable and catch up
-	info, err := d.info(ctx)
-	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		if err := s.checkSubjects(ctx, d); err != nil { // a durable would keep a mistyped subject
-			return nil, nil, err
-		}
-		switch {
-		case !past.Resume.IsZero():
-			if err = memory.Lost(ctx, loss.Vanished(d.Stream, d.String(), past)); err == nil {
-				err = d.restore(ctx, slices.MaxFunc([]time.Time{s.start, past.Resume}, time.Time.Compare))
-			}
-		case past.Joined:
-			if err = memory.Lost(ctx, loss.VanishedEarly(d.Stream, d.String())); err == nil {
-				err = d.create(ctx, s.start)
-			}
-		default:
-			err = d.create(ctx, s.start)
-		}
-		if err == nil {
-			info, err = d.info(ctx)
-		}
+	// This shows that the stream has a leader, so that an election does not pass for a missing permission.
+	if _, err := d.get(ctx, math.MaxInt64, ">"); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	d.created = info.Created
-	// Find a missing permission now, and not at the first takeover.
-	_, err = d.get(ctx, math.MaxInt64, ">")
-	return d, info, err
+	d.settings = s.trySettings(ctx, d.SourceConfig)
+	return d, ctx.Err()
 }
 
 // findStream returns the one stream that takes the subjects.
@@ -99,23 +75,20 @@ func (d *durable) findStream(ctx context.Context) (string, error) {
 	return streams[0], nil
 }
 
-// create creates the durable, unless another instance was faster.
-func (d *durable) create(ctx context.Context, start time.Time) (err error) {
+// create creates the durable, unless another instance was faster. A start of 0 means the oldest message.
+func (d *durable) create(ctx context.Context, start uint64) error {
 	cfg := jetstream.ConsumerConfig{
 		Durable: d.Durable, FilterSubjects: d.Subjects, AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1,
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
 	}
-	if !start.IsZero() { // a start time would have to be searched at each connect
-		cfg.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
-		if cfg.OptStartSeq, err = d.seqAt(ctx, start); err != nil {
-			return err
-		}
+	if start > 0 {
+		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, start
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	_, err = d.js.CreateConsumer(ctx, d.Stream, cfg)
+	_, err := d.js.CreateConsumer(ctx, d.Stream, cfg)
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerExists) {
 		return fmt.Errorf("create %v: %w", d, err)
 	}
@@ -123,29 +96,12 @@ func (d *durable) create(ctx context.Context, start time.Time) (err error) {
 }
 
 // restore creates a durable that has vanished.
-func (d *durable) restore(ctx context.Context, start time.Time) error {
+func (d *durable) restore(ctx context.Context, start uint64) error {
 	err := d.create(ctx, start)
 	if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.ErrorCode == codeWorkQueueStart {
-		return d.create(ctx, time.Time{}) // a work queue has removed the stored messages
+		return d.create(ctx, 0) // a work queue has removed the stored messages
 	}
 	return err
-}
-
-// seqAt returns the sequence after the stream's last message from before t.
-func (d *durable) seqAt(ctx context.Context, t time.Time) (uint64, error) {
-	low, high := uint64(1), uint64(math.MaxInt64)
-	for low < high {
-		middle := low + (high-low)/2
-		switch m, err := d.get(ctx, middle, ">"); {
-		case err != nil:
-			return 0, err
-		case m != nil && m.time.Before(t):
-			low = m.seq + 1
-		default:
-			high = middle
-		}
-	}
-	return low, nil
 }
 
 func (d *durable) String() string { return fmt.Sprintf("durable %q of stream %q", d.Durable, d.Stream) }
@@ -166,8 +122,6 @@ func (d *durable) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		err = answer.Error
 	}
 	switch {
-	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("there is no stream %q: create it (nats stream add %[1]s), or correct the name", d.Stream)
 	case err != nil:
 		return nil, fmt.Errorf("look up %v: %w", d, err)
 	case !d.created.IsZero() && !answer.Created.Equal(d.created):
@@ -233,6 +187,17 @@ func floor(info *jetstream.ConsumerInfo) uint64 {
 // beforeStart returns the stream sequence before the one at which a durable was told to start.
 func beforeStart(info *jetstream.ConsumerInfo) uint64 { return max(info.Config.OptStartSeq, 1) - 1 }
 
+// lent returns a stream sequence up to which the durable has passed no message without delivering it, except in a purge.
+func lent(info *jetstream.ConsumerInfo) uint64 {
+	acked, delivered := info.AckFloor, info.Delivered
+	// The floor does not tell where a durable began. In a cluster, it can also stay behind messages that are acknowledged.
+	noGap := delivered.Stream+acked.Consumer <= acked.Stream+delivered.Consumer
+	if acked.Consumer == 0 || noGap {
+		return max(floor(info), delivered.Stream)
+	}
+	return floor(info)
+}
+
 // filters returns a durable's subjects, sorted.
 func filters(c *jetstream.ConsumerConfig) []string {
 	switch {
@@ -242,35 +207,6 @@ func filters(c *jetstream.ConsumerConfig) []string {
 		return []string{c.FilterSubject}
 	}
 	return []string{">"}
-}
-
-// get returns the stream's first message from seq on that matches filter, or nil. It asks the
-// stream's leader. The client's own GetMsg may ask a replica, which can lag.
-func (d *durable) get(ctx context.Context, seq uint64, filter string) (*message, error) {
-	var answer struct {
-		Message struct {
-			Subject    string
-			Seq        uint64
-			Hdrs, Data []byte
-			Time       time.Time
-		}
-		Error *jetstream.APIError
-	}
-	err := d.ask(ctx, readTimeout, "STREAM.MSG.GET."+d.Stream, map[string]any{"seq": seq, "next_by_subj": filter}, &answer)
-	if err == nil && answer.Error != nil {
-		if err = answer.Error; answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound {
-			return nil, nil //nolint:nilnil // no message is no error
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read stream %q: %w", d.Stream, err)
-	}
-	m := &answer.Message
-	var header nats.Header
-	if len(m.Hdrs) > 0 {
-		header, _ = nats.DecodeHeadersMsg(m.Hdrs) // a delivery also comes without headers if they are malformed
-	}
-	return &message{Msg: &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}, seq: m.Seq, time: m.Time}, nil
 }
 
 // ask makes a request to JetStream's API.

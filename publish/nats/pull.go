@@ -101,7 +101,7 @@ func (p *puller) next(ctx context.Context) (batch []*message, err error) {
 				p.pin = pins[len(pins)-1]
 			}
 			p.count, p.bytes, more = p.count-1, p.bytes-msg.Size(), meta.NumPending > 0
-			batch = append(batch, &message{Msg: msg, seq: meta.Sequence.Stream, time: meta.Timestamp, number: meta.Sequence.Consumer})
+			batch = append(batch, &message{Msg: msg, seq: meta.Sequence.Stream, time: meta.Timestamp, number: meta.Sequence.Consumer, more: more})
 		}
 	}
 }

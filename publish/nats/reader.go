@@ -1,170 +1,207 @@
 package nats
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
 // trustFor is how long a reader assumes that the durable was not replaced.
 const trustFor = time.Second
 
-// reader stores a durable's messages without gaps.
+// reader stores a durable's messages without gaps, and moves the consumer's position with them.
+// See [Source.receive] for the two contexts of its methods.
 //
 // It ignores how often a message was delivered, because the server does not count a delivery that found no subscriber.
 type reader struct {
-	*puller
-	sink       receive.Sink
-	memory     receive.Memory
-	filters    []string
-	streamInfo func(context.Context) *jetstream.StreamInfo // see [Source.streamInfo]
+	*durable
+	puller   *puller
+	sink     receive.Sink
+	memory   receive.Memory
+	tracker  *track.Tracker
+	presence *presence
+	filters  []string
+	leads    track.Leads
+	// wasMissing says that the reader has found no durable, and has reported what that means.
+	wasMissing bool
+	// joined says that the reader has called Waiting, so the consumer's past now includes this connection.
+	joined bool
 
-	number  uint64 // all deliveries up to this number are stored, whichever instance got them
-	seq     uint64 // all messages up to this stream sequence are stored
-	checked time.Time
-	passed  passed
-	trims   trims
-}
+	at mark // the position, as last read or moved
+	// number is like at.number, but this connection has seen it. A server that crashes can reuse numbers.
+	number uint64
+	// astray says that the durable may skip messages after the position without a gap in its numbers.
+	astray bool
+	// suspect is the offset at which the last look missed messages that an instance may be about to store.
+	suspect string
+	// lateAt is the last pull that was sent before the reader fell behind.
+	lateAt int
+	owed   atomic.Uint64 // at most this many acknowledged messages are still to be read again
 
-// newReader returns a reader that has checked the durable's position.
-func (s *Source) newReader(ctx context.Context, p *puller, info *jetstream.ConsumerInfo, sink receive.Sink) (*reader, error) {
-	r := &reader{
-		puller: p, sink: sink, memory: receive.MemoryOf(sink), filters: filters(&info.Config), checked: time.Now(),
-		streamInfo: func(ctx context.Context) *jetstream.StreamInfo { return s.streamInfo(ctx, p.SourceConfig) },
-	}
-	if info.NumAckPending == 0 {
-		r.number = info.Delivered.Consumer
-	}
-	if err := r.findPassed(ctx, info); err != nil {
-		return nil, err
-	}
-	return r, r.checkTrimsAtStart(ctx, info)
+	looked, checked time.Time
 }
 
 func (r *reader) filtered() bool { return r.filters[0] != ">" }
 
-// run reads until something fails. See [Source.receive] for the two contexts.
+// run reads until something fails.
 func (r *reader) run(ctx, link context.Context) error {
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	reporting, stop := context.WithCancel(link)
+	defer stop()
+	reporter.Go(func() { r.keepReporting(reporting) })
+
 	var batch []*message
-	err := r.readPassed(ctx, link, nil)
+	err := r.look(ctx, link, nil)
 	for err == nil {
-		if batch, err = r.next(link); err == nil {
+		batch, err = r.puller.next(link)
+		if err == nil {
 			err = r.take(ctx, link, batch)
 		}
 	}
-	r.leave(ctx, batch)
+	r.puller.leave(ctx, batch)
+	if ctx.Err() != nil {
+		r.followAtStop(ctx)
+	}
 	return err
 }
 
-// take stores and acknowledges a batch, which may be empty.
-func (r *reader) take(ctx, link context.Context, batch []*message) (err error) {
-	follows := len(batch) > 0 && r.advance(batch)
-	slices.SortFunc(batch, func(a, b *message) int { return cmp.Compare(a.seq, b.seq) })
-	if err := r.readPassed(ctx, link, batch); err != nil {
-		return err
+// take stores and acknowledges a batch, which may be empty. It then looks at the position, if that is due.
+func (r *reader) take(ctx, link context.Context, batch []*message) error {
+	due := time.Since(r.looked) >= lookEvery
+	r.presence.extend()
+	if len(batch) > 0 {
+		pull, more := r.puller.pulls, batch[len(batch)-1].more
+		if err := r.storeBatch(ctx, link, batch, !due); err != nil {
+			return err
+		}
+		if err := r.puller.ack(batch); err != nil {
+			return err
+		}
+		if more {
+			r.presence.end()
+		} else if pull > r.lateAt {
+			r.presence.begin()
+		}
 	}
-	if err := r.checkTrims(link, batch, follows); err != nil || len(batch) == 0 {
-		return err
+	if due {
+		return r.look(ctx, link, nil)
 	}
+	return nil
+}
+
+// storeBatch sorts a batch, and stores it after whatever is missing before it. With prefetch, the next batch arrives meanwhile.
+func (r *reader) storeBatch(ctx, link context.Context, batch []*message, prefetch bool) error {
+	number, follows := r.follows(batch)
+	slices.SortFunc(batch, bySeq)
 	if !follows {
-		err = r.catchUp(ctx, link, batch)
-	} else if err = r.pull(); err == nil { // the next batch arrives meanwhile
-		err = r.store(ctx, link, batch)
+		return r.look(ctx, link, batch)
+	}
+	if prefetch {
+		if err := r.puller.pull(); err != nil {
+			return err
+		}
+	}
+	to := r.at.past(batch)
+	to.number = max(to.number, number)
+	r.number = number
+	began := time.Now()
+	err := r.advance(ctx, link, batch, to)
+	if errors.Is(err, position.ErrElsewhere) {
+		r.number = 0
+		return r.look(ctx, link, batch)
 	}
 	if err != nil {
 		return err
 	}
-	return r.ack(batch)
-}
-
-// advance counts the deliveries, and reports whether none is missing before or among them.
-func (r *reader) advance(batch []*message) bool {
-	for _, m := range batch {
-		if m.number == r.number+1 {
-			r.number++
-		} else if m.number > r.number || m.seq > r.seq {
-			return false
-		}
+	if r.filtered() && time.Since(began) >= r.puller.cfg.AckWait {
+		return r.countRedeliveries(ctx, link, batch)
 	}
-	return true
+	return nil
 }
 
-// catchUp stores the sorted batch together with every message that the durable has delivered and that may not be stored.
-func (r *reader) catchUp(ctx, link context.Context, batch []*message) error {
+// countRedeliveries lets the position cover the deliveries that a slow Store has caused. Once the batch is
+// acknowledged, they would look like messages that the database has lost.
+func (r *reader) countRedeliveries(ctx, link context.Context, batch []*message) error {
 	info, err := r.info(link)
-	if err != nil {
+	if err != nil || info.NumRedelivered == 0 {
 		return err
 	}
-	var (
-		at    = max(r.seq, floor(info))
-		end   = max(info.Delivered.Stream, batch[len(batch)-1].seq)
-		scan  = scanner{durable: r.durable, filters: filters(&info.Config), reached: end}
-		ready pile
-	)
-	for len(batch) > 0 || at < end {
-		var m *message
-		if len(batch) == 0 || batch[0].seq > at+1 {
-			if m, err = scan.after(link, at); err != nil {
-				return err
-			}
+	return r.look(ctx, link, batch)
+}
+
+// follows reports whether no delivery is missing before or among those of the batch. If so, it returns the last number.
+func (r *reader) follows(batch []*message) (uint64, bool) {
+	number := r.number
+	for _, m := range batch {
+		if m.number == number+1 {
+			number++
+		} else if m.number > number || m.seq > r.at.seq {
+			return 0, false
 		}
-		if len(batch) > 0 && (m == nil || m.seq >= batch[0].seq) {
-			m, batch = batch[0], batch[1:]
-		} else if m == nil || m.seq > end {
-			break
-		}
-		if err := r.add(ctx, link, &ready, m); err != nil {
-			return err
-		}
-		at = max(at, m.seq)
 	}
-	if err := r.store(ctx, link, ready.messages); err != nil {
+	return number, !r.astray
+}
+
+// advance stores sorted messages, and moves the position to a mark. It first reports what the stream has dropped on the way.
+func (r *reader) advance(ctx, link context.Context, batch []*message, to mark) error {
+	if err := r.reportDropped(link, batch, to.seq); err != nil {
 		return err
-	}
-	r.number, r.seq = info.Delivered.Consumer, max(r.seq, end)
-	return nil
-}
-
-// pile collects sorted messages for one call of Store.
-type pile struct {
-	messages []*message
-	size     int
-}
-
-// add adds m to the pile. If the pile is full, it stores and empties it first.
-func (r *reader) add(ctx, link context.Context, p *pile, m *message) error {
-	if len(p.messages) == receive.Batch || p.size >= batchBytes {
-		if err := r.store(ctx, link, p.messages); err != nil {
-			return err
-		}
-		*p = pile{}
-	}
-	p.messages, p.size = append(p.messages, m), p.size+m.Size()
-	return nil
-}
-
-// store stores sorted messages.
-func (r *reader) store(ctx, link context.Context, batch []*message) error {
-	if len(batch) == 0 {
-		return nil
 	}
 	deliveries := make([]receive.Delivery, len(batch))
 	for i, m := range batch {
 		deliveries[i] = m.delivery(r.Stream)
 	}
-	if err := r.sink.Store(ctx, deliveries); err != nil {
+	began := time.Now()
+	if err := r.tracker.Store(ctx, deliveries, r.move(r.at.offset(), to)); err != nil {
 		return err
 	}
-	if r.seq = max(r.seq, batch[len(batch)-1].seq); time.Since(r.checked) < trustFor {
+	r.at = to
+	if time.Since(r.checked) < trustFor {
 		return nil
 	}
 	// Acknowledgements and reads name only a sequence. After a long Store, that could be a message of a new stream.
-	_, err := r.info(link)
+	info, err := r.info(link)
+	if err != nil {
+		return err
+	}
 	r.checked = time.Now()
-	return err
+	took := time.Since(began)
+	madeWait := took >= pullFor && info.NumPending > 0
+	if madeWait || took >= longestAbsence {
+		r.presence.end()
+		r.lateAt = r.puller.pulls
+	}
+	return nil
+}
+
+// keepReporting runs beside the reader, which may wait in Store for hours.
+func (r *reader) keepReporting(ctx context.Context) {
+	for backoff.Sleep(ctx, lookEvery) {
+		info, err := r.info(ctx)
+		if err == nil {
+			r.report(info)
+		}
+	}
+}
+
+// report tells the sink how many messages wait, and whether the durable is paused.
+func (r *reader) report(info *jetstream.ConsumerInfo) {
+	r.sink.Waiting(int64(info.NumPending+r.owed.Load()) + int64(info.NumAckPending)) //nolint:gosec // no stream has that many messages
+	var paused error
+	if info.Paused {
+		paused = fmt.Errorf("nats source: the %v is paused for another %v: resume it (nats consumer resume)", r.durable, info.PauseRemaining.Round(time.Second))
+	}
+	r.sink.Warn(paused)
 }

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/outbox-suite/outbox/internal/redact"
+	"github.com/outbox-suite/outbox/publish/internal/track"
 	"github.com/outbox-suite/outbox/receive"
 )
 
@@ -38,6 +38,8 @@ type Source struct {
 	cfg     SourceConfig
 	options []nats.Option
 	start   time.Time
+	// presence outlasts a connection, so that a change of leaders raises no alarm.
+	presence *presence
 }
 
 var _ receive.Source = (*Source)(nil)
@@ -45,7 +47,7 @@ var _ receive.Source = (*Source)(nil)
 const (
 	answerTimeout = 5 * time.Second  // bounds the wait for the server's answer
 	readTimeout   = 15 * time.Second // the same for an answer that holds a message, which may be large
-	reportEvery   = 5 * time.Second
+	lookEvery     = 5 * time.Second
 )
 
 // NewSource returns a source that reads from servers, a comma-separated list of URLs as for [nats.Connect].
@@ -56,7 +58,7 @@ func NewSource(servers string, cfg SourceConfig, options ...nats.Option) (*Sourc
 		return nil, fmt.Errorf("nats source: %w", err)
 	}
 	cfg.Subjects = slices.Compact(slices.Sorted(slices.Values(cfg.Subjects)))
-	return &Source{servers: servers, cfg: cfg, options: slices.Clone(options)}, nil
+	return &Source{servers: servers, cfg: cfg, options: slices.Clone(options), presence: new(presence)}, nil
 }
 
 func (c *SourceConfig) check() error {
@@ -106,6 +108,9 @@ func (s *Source) Receive(ctx context.Context, sink receive.Sink) error {
 	link, broken := context.WithCancelCause(ctx)
 	defer broken(nil)
 	err := s.receive(ctx, link, broken, sink)
+	if ctx.Err() != nil {
+		s.presence.end()
+	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, nats.ErrConnectionClosed) {
 		err = cmp.Or(context.Cause(link), err)
 	}
@@ -131,28 +136,14 @@ func (s *Source) receive(ctx, link context.Context, broken context.CancelCauseFu
 		return fmt.Errorf("connect: %w", redact.URL(err))
 	}
 	defer conn.Close()
-	d, info, err := s.openDurable(link, conn, cfg, receive.MemoryOf(sink))
+	d, err := s.findDurable(link, conn, cfg)
 	if err != nil {
 		return err
 	}
-	if subjects := strings.Join(filters(&info.Config), ","); len(cfg.Subjects) == 0 && subjects != ">" {
-		cfg.Logger.WarnContext(ctx, "the durable receives only some subjects: name them in the source, or change its filter (nats consumer edit)",
-			"stream", d.Stream, "durable", d.Durable, "subjects", subjects)
-	}
-	p, err := newPuller(d, &info.Config)
-	if err != nil {
+	r := &reader{durable: d, sink: sink, memory: receive.MemoryOf(sink), tracker: track.New(ctx, sink), presence: s.presence}
+	if err := r.open(link, s.start); err != nil {
 		return err
 	}
-	r, err := s.newReader(link, p, info, sink)
-	if err != nil {
-		return err
-	}
-	r.report(info)
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	defer broken(nil)
-	checked := max(r.passed.floor, r.passed.end)
-	watching.Go(func() { broken(r.watch(link, checked)) })
 	return r.run(ctx, link)
 }
 

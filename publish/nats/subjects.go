@@ -10,11 +10,8 @@ import (
 )
 
 // checkSubjects fails if it is certain that the stream neither takes nor holds one of the subjects.
-func (s *Source) checkSubjects(ctx context.Context, d *durable) error {
-	if s.cfg.Stream == "" || len(d.Subjects) == 0 {
-		return nil
-	}
-	taken := s.takenSubjects(ctx, d.SourceConfig)
+func (d *durable) checkSubjects(ctx context.Context) error {
+	taken := takenSubjects(d.settings)
 	for _, subject := range d.Subjects {
 		if len(taken) == 0 || slices.ContainsFunc(taken, func(t string) bool { return overlap(t, subject) }) {
 			continue
@@ -32,30 +29,11 @@ func (s *Source) checkSubjects(ctx context.Context, d *durable) error {
 }
 
 // takenSubjects returns the subjects that the stream's new messages can have, or nil if that is unknown.
-func (s *Source) takenSubjects(ctx context.Context, cfg SourceConfig) []string {
-	info := s.streamInfo(ctx, cfg)
+func takenSubjects(info *jetstream.StreamInfo) []string {
 	if info == nil || info.Config.Mirror != nil || len(info.Config.Sources) > 0 || info.Config.SubjectTransform != nil {
 		return nil
 	}
 	return info.Config.Subjects
-}
-
-// streamInfo returns the stream's settings and state, or nil if they are unknown.
-// It uses a connection of its own, because the permission is optional and a denial ends a connection.
-func (s *Source) streamInfo(ctx context.Context, cfg SourceConfig) *jetstream.StreamInfo {
-	ctx, broken := context.WithCancelCause(ctx)
-	defer broken(nil)
-	conn, err := s.connect(ctx, broken)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-	var info jetstream.StreamInfo
-	d := durable{SourceConfig: cfg, conn: conn}
-	if err := d.ask(ctx, answerTimeout, "STREAM.INFO."+d.Stream, nil, &info); err != nil || info.Config.Name == "" {
-		return nil
-	}
-	return &info
 }
 
 // overlap reports whether some subject matches both patterns.

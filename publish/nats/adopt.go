@@ -1,0 +1,130 @@
+package nats
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// Older receivers keep no position, and an older schema has no room for one. The durable's
+// own position then counts, unless the inbox contradicts it.
+
+// adopt returns the mark of a durable that has no position.
+func (r *reader) adopt(ctx context.Context, v view) (mark, error) {
+	// In a cluster, a new durable needs a moment to tell where it begins.
+	isNew := v.Delivered.Stream == 0 && v.TimeStamp.Sub(v.Created) < longestAbsence
+	inCluster := v.Cluster != nil || r.conn.ConnectedClusterName() != ""
+	if isNew && (inCluster || !r.memory.Past().Joined) {
+		return r.skip(ctx, v)
+	}
+	at, err := r.passAcked(ctx, v, mark{})
+	if err != nil {
+		return at, err
+	}
+	return r.passOthers(ctx, v, at)
+}
+
+// refresh returns the mark that replaces a stale one.
+func (r *reader) refresh(ctx context.Context, v view, at mark) (_ mark, err error) {
+	if v.Delivered.Consumer != at.number { // otherwise no receiver has had a message since
+		at, err = r.passAcked(ctx, v, at)
+	}
+	if err != nil || r.joined {
+		return at, err
+	}
+	return r.passOthers(ctx, v, at)
+}
+
+// passAcked moves a mark past the acknowledged messages. If the inbox lacks the last of them, it stops before those and reports that.
+func (r *reader) passAcked(ctx context.Context, v view, at mark) (mark, error) {
+	low := max(at.seq, beforeStart(v.ConsumerInfo), min(v.gone, lent(v.ConsumerInfo)))
+	if v.last == 0 && v.NumAckPending == 0 { // an empty stream may not show its bounds
+		low = max(low, lent(v.ConsumerInfo))
+	}
+	at.number = max(at.number, v.AckFloor.Consumer)
+	stored, lacks, err := r.findUnstored(ctx, v, low)
+	if err != nil {
+		return at, err
+	}
+	if !lacks {
+		return r.shift(ctx, at, max(low, floor(v.ConsumerInfo)))
+	}
+	err = r.memory.Lost(ctx, receive.Loss{
+		ID: r.lossID("passed", time.Now().Truncate(time.Hour).Unix()), Topic: r.Stream,
+		Reason: fmt.Sprintf("the %v has passed messages that are not stored. The receiver reads those that the stream has, and cannot see what else is gone. "+
+			"Either the server lost the end of the stream in a power failure (%s), or the database was restored, or another consumer uses the durable", r.durable, cutRemedy),
+	})
+	if err != nil {
+		return at, err
+	}
+	return r.shift(ctx, at, stored)
+}
+
+// findUnstored reports whether the inbox lacks the last acknowledged messages after low. If so, it returns the sequence before them.
+func (r *reader) findUnstored(ctx context.Context, v view, low uint64) (stored uint64, lacks bool, err error) {
+	past := r.memory.Past()
+	since := past.Recent // older messages may belong to an earlier user of the durable
+	isCut := r.settings != nil && v.last < v.AckFloor.Stream && v.AckFloor.Last == nil
+	if isCut && past.Resume.Before(since) {
+		since = past.Resume
+	}
+	stored, err = searchBack(low, v.acked(), func(seq uint64) (bool, error) {
+		m, err := r.after(ctx, seq, r.filters, heads{})
+		if m == nil || m.seq > v.acked() {
+			return false, err
+		}
+		if m.time.Before(since) {
+			return true, nil
+		}
+		d := m.delivery(r.Stream)
+		has, err := r.memory.Has(ctx, &d)
+		lacks = lacks || !has
+		return has, err
+	})
+	return stored, lacks, err
+}
+
+// searchBack returns the first sequence in [low, high) where found is false, or else high.
+// Found must be true up to some sequence and false after it. The search begins near high.
+func searchBack(low, high uint64, found func(uint64) (bool, error)) (uint64, error) {
+	for step := uint64(1); low < high; {
+		seq := high - min(step, (high-low+1)/2)
+		is, err := found(seq)
+		switch {
+		case err != nil:
+			return 0, err
+		case is:
+			low = seq + 1
+		default:
+			high, step = seq, 2*min(step, high)
+		}
+	}
+	return low, nil
+}
+
+// passOthers moves a mark to the front of the stream, because a durable with a filter stays at its last message.
+// It leaves the mark if the receivers' reports show that the stream may have dropped messages that were waiting.
+func (r *reader) passOthers(ctx context.Context, v view, at mark) (mark, error) {
+	if !r.filtered() || at.seq >= v.gone || r.droppedSince(r.memory.Past()) {
+		return at, nil
+	}
+	return r.shift(ctx, at, v.gone)
+}
+
+// droppedSince reports whether the stream may have dropped a message that came after the consumer last caught up.
+func (r *reader) droppedSince(past receive.Past) bool {
+	if past.CaughtUp.IsZero() || r.settings == nil {
+		return past.Joined // the reports of the oldest receivers tell neither
+	}
+	limits, state := &r.settings.Config, &r.settings.State
+	onlyAge := limits.MaxMsgs <= 0 && limits.MaxBytes <= 0
+	if onlyAge && time.Since(past.CaughtUp) < limits.MaxAge {
+		return false
+	}
+	if state.Msgs == 0 {
+		return state.LastTime.IsZero() || state.LastTime.After(past.CaughtUp)
+	}
+	return state.FirstTime.After(past.CaughtUp)
+}

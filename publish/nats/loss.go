@@ -1,0 +1,189 @@
+package nats
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/publish/internal/loss"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+const (
+	trimRemedy = "raise the stream's limits or set discard: new, and do not purge it"
+	cutRemedy  = "use three replicas, or sync_interval: always"
+)
+
+// reportDropped reports the messages after the position and up to end that have
+// left the front of the stream, unless the sorted batch has them.
+func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64) error {
+	from := r.at.seq
+	if absent(batch, from, end) == 0 || !r.gapMayBeLoss() {
+		return nil
+	}
+	first, err := r.get(ctx, 1, ">")
+	if err != nil {
+		return err
+	}
+	if first != nil {
+		end = min(end, first.seq-1)
+	}
+	if absent(batch, from, end) == 0 {
+		return nil
+	}
+	p, err := r.confirm(ctx)
+	if err != nil {
+		return err
+	}
+	isOwn := len(batch) > 0 && batch[len(batch)-1].number == r.number && r.number > 0
+	if p.Stale && !isOwn { // another receiver may have stored them just now
+		info, err := r.info(ctx)
+		if err != nil {
+			return err
+		}
+		if info.Delivered.Consumer != r.at.number {
+			from = max(from, lent(info))
+		}
+	}
+	n := absent(batch, from, end)
+	switch {
+	case n == 0:
+		return nil
+	case r.filtered():
+		return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages that the durable %q had not reached, and some may have had its subjects: %s. %s",
+			r.Durable, trimRemedy, replayAdvice(p)))
+	}
+	return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages between the sequences %d and %d that the consumer of the durable %q has not stored: %s. %s",
+		from+1, end, r.Durable, trimRemedy, replayAdvice(p)))
+}
+
+// gapMayBeLoss reports whether sequences that have left the stream after the position may have been for the consumer.
+func (r *reader) gapMayBeLoss() bool {
+	if r.filtered() {
+		// Other retentions remove the messages of other subjects as soon as their consumers have them.
+		return r.retains(jetstream.LimitsPolicy) && !r.presence.unbroken()
+	}
+	// Neither an empty stream's messages nor a cluster's new durable tell where the stream begins.
+	unknownStart := r.at.seq == 0 && r.settings == nil && r.conn.ConnectedClusterName() != ""
+	return !unknownStart
+}
+
+// countMissing counts the acknowledged messages after the position that neither the stream nor the sorted batch has.
+// With a filter, redeliveries can make the count too high.
+func (r *reader) countMissing(ctx context.Context, v view, batch []*message) (uint64, error) {
+	unseen, end := r.at.unseen(v.ConsumerInfo), v.AckFloor.Stream
+	if unseen == 0 {
+		return 0, nil
+	}
+	if r.retains(jetstream.LimitsPolicy) {
+		dropped := absent(batch, r.at.seq, min(v.gone, end))
+		if dropped == 0 || !r.filtered() {
+			return dropped, nil
+		}
+	}
+	scan := r.scan(max(r.at.seq, v.gone), v.acked(), batch)
+	for !scan.done() {
+		found, err := scan.next(ctx)
+		if err != nil {
+			return 0, err
+		}
+		unseen = minus(unseen, between(found, r.at.seq, end))
+	}
+	return unseen, nil
+}
+
+// reportLead reports what it means if the durable is ahead of the position: missing messages, or a stranger.
+func (r *reader) reportLead(ctx context.Context, v view, missing uint64) error {
+	if r.at.unseen(v.ConsumerInfo) == 0 {
+		return nil
+	}
+	// In a whole stream that keeps acknowledged messages, reportDropped gives a better count.
+	counted := r.retains(jetstream.LimitsPolicy) && !r.filtered()
+	if missing > 0 && !counted {
+		p, err := r.confirm(ctx)
+		if err != nil {
+			return err
+		}
+		err = r.lose(ctx, missing, fmt.Sprintf("the stream has dropped messages that the durable %q has delivered and the database lacks, "+
+			"as after a failover or a restore. %s", r.Durable, replayAdvice(p)))
+		if err != nil {
+			return err
+		}
+	}
+	if missing > 0 && r.retains(jetstream.LimitsPolicy) {
+		return nil // the server itself may have acknowledged them
+	}
+	stranger := r.leads.Add(strconv.FormatUint(v.AckFloor.Stream, 10))
+	if stranger {
+		return r.memory.Lost(ctx, loss.Shared(r.Stream, r.String()))
+	}
+	return nil
+}
+
+// reportCut reports that the stream has lost its end, and returns the mark after which its messages are new.
+func (r *reader) reportCut(ctx context.Context, v view, at mark) (mark, error) {
+	kept, err := r.search(ctx, func(m *message) bool { return m.time.UnixNano() <= at.stamp })
+	if err != nil {
+		return at, err
+	}
+	err = r.memory.Lost(ctx, receive.Loss{
+		ID: r.lossID("cut", at.stamp), Topic: r.Stream,
+		Reason: fmt.Sprintf("the stream has lost its end, as in a power failure, so the durable %q has passed messages that are not stored. "+
+			"The receiver reads those, and cannot see what else is gone: %s", r.Durable, cutRemedy),
+	})
+	if err != nil {
+		return at, err
+	}
+	return r.shift(ctx, at, max(kept, v.gone))
+}
+
+// confirm reads the position again, and fails with [position.ErrElsewhere] if it has moved.
+// A stream may remove a message as soon as another instance has stored it.
+func (r *reader) confirm(ctx context.Context) (position.Position, error) {
+	all, err := r.tracker.Read(ctx)
+	p := all.Positions[r.key()]
+	if err == nil && p.Offset != r.at.offset() {
+		err = position.ErrElsewhere
+	}
+	return p, err
+}
+
+// lose reports the loss of n sequences after the position.
+func (r *reader) lose(ctx context.Context, n uint64, reason string) error {
+	lost := receive.Loss{ID: r.lossID("trimmed", r.at.seq+1), Topic: r.Stream, Reason: reason}
+	if !r.filtered() {
+		lost.Messages = int64(n) //nolint:gosec // no stream has that many messages
+	}
+	return r.memory.Lost(ctx, lost)
+}
+
+// replayAdvice tells how producers send the messages after a position again.
+func replayAdvice(p position.Position) string {
+	since := p.Moved
+	at, _ := markOf(p)
+	if at.stamp != 0 && at.stamp < since.UnixNano() { // the consumer was behind
+		since = time.Unix(0, at.stamp)
+	}
+	since = since.Add(-time.Minute) // the producers have other clocks
+	return fmt.Sprintf("To send them again, let each producer run `outbox replay --since %s`", since.UTC().Format(time.RFC3339))
+}
+
+// between counts the sequences after low and up to high that the sorted batch has.
+func between(batch []*message, low, high uint64) (n uint64) {
+	for _, m := range batch {
+		if low < m.seq && m.seq <= high {
+			low = m.seq
+			n++
+		}
+	}
+	return n
+}
+
+// absent counts the sequences after low and up to high that the sorted batch lacks.
+func absent(batch []*message, low, high uint64) uint64 {
+	return minus(high, low) - between(batch, low, high)
+}

@@ -1,0 +1,122 @@
+package nats
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/position"
+)
+
+// A mark is a consumer's position in a stream. Its times are the server's, in Unix nanoseconds, or 0 if they are unknown.
+type mark struct {
+	seq    uint64 // each message up to this stream sequence is stored or reported
+	number uint64 // and so is each of the durable's deliveries up to this number
+	stamp  int64  // the time of the message at seq; if that was gone, a time that no earlier message exceeds
+	stream int64  // when the stream was created
+}
+
+const noteFormat = "delivery=%d time=%d stream=%d"
+
+func markOf(p position.Position) (mark, error) {
+	var m mark
+	_, err := fmt.Sscanf(p.Offset+" "+p.Note, "%d "+noteFormat, &m.seq, &m.number, &m.stamp, &m.stream)
+	if err != nil {
+		return m, fmt.Errorf("the position in stream %q is damaged: %w: stop the receivers, and run `outbox skip`", p.Topic, err)
+	}
+	return m, nil
+}
+
+func (m mark) offset() string { return strconv.FormatUint(m.seq, 10) }
+
+// past returns m, moved to the last of the sorted messages if that is later.
+func (m mark) past(batch []*message) mark {
+	if len(batch) == 0 {
+		return m
+	}
+	last := batch[len(batch)-1]
+	if last.seq > m.seq {
+		m.seq, m.stamp = last.seq, last.time.UnixNano()
+	}
+	return m
+}
+
+// unseen returns at most how many messages after m the durable has delivered and counts as acknowledged.
+// Its sequence also rises with other subjects and purges, and its number with redeliveries.
+func (m mark) unseen(info *jetstream.ConsumerInfo) uint64 {
+	return min(minus(info.AckFloor.Stream, m.seq), minus(info.AckFloor.Consumer, m.number))
+}
+
+// key names the durable's position. Its incarnation is the durable's, because every user may ask for that,
+// and a new stream has a new durable. See [reader.enter] for a new durable in the same stream.
+func (d *durable) key() position.Key {
+	return position.Key{
+		Broker: "nats", Group: position.Name(d.Durable), Topic: position.Name(d.Stream),
+		Incarnation: d.created.UTC().Format(time.RFC3339Nano),
+	}
+}
+
+// move returns the move of the durable's position from an offset to a mark.
+func (d *durable) move(from string, to mark) position.Move {
+	if d.settings != nil {
+		to.stream = d.settings.Created.UnixNano()
+	}
+	return position.Move{Key: d.key(), From: from, To: to.offset(), Note: fmt.Sprintf(noteFormat, to.number, to.stamp, to.stream)}
+}
+
+// shift returns m at another sequence.
+func (d *durable) shift(ctx context.Context, m mark, seq uint64) (mark, error) {
+	if seq == m.seq {
+		return m, nil
+	}
+	m.seq = seq
+	next, err := d.get(ctx, seq, ">")
+	if err != nil {
+		return m, err
+	}
+	if next != nil {
+		m.stamp = next.time.UnixNano()
+		return m, nil
+	}
+	info, err := d.info(ctx)
+	if err != nil {
+		return m, err
+	}
+	m.stamp = 0
+	if seq > beforeStart(info) && !info.TimeStamp.IsZero() { // a start may lie in the future
+		m.stamp = info.TimeStamp.UnixNano()
+	}
+	return m, nil
+}
+
+// recognizes reports whether m is known to be a place in this stream. A mirror has the sequences and times of its origin.
+func (d *durable) recognizes(ctx context.Context, m mark) (bool, error) {
+	if d.settings != nil && d.settings.Created.UnixNano() == m.stream {
+		return true, nil
+	}
+	found, err := d.get(ctx, m.seq, ">")
+	if found == nil {
+		return false, err
+	}
+	return found.time.UnixNano() == m.stamp, nil
+}
+
+// reused reports whether the stream has given sequences up to m to newer messages. It does that after it has lost its end.
+func (d *durable) reused(ctx context.Context, m mark, stream bounds) (bool, error) {
+	if m.stamp == 0 || m.seq <= stream.gone {
+		return false, nil
+	}
+	for _, seq := range []uint64{min(m.seq, stream.last), stream.gone + 1} {
+		found, err := d.get(ctx, seq, ">")
+		if err != nil {
+			return false, err
+		}
+		if found != nil && found.seq <= m.seq {
+			return found.time.UnixNano() > m.stamp, nil
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,202 @@
+package nats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/publish/internal/loss"
+	"github.com/outbox-suite/outbox/receive"
+)
+
+// open finds or creates the durable and its position. A new consumer skips the messages from before start.
+func (r *reader) open(ctx context.Context, start time.Time) error {
+	past := r.memory.Past() // ask first: another instance may be about to create the durable and catch up
+	info, err := r.info(ctx)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		if err := r.createMissing(ctx, start, past); err != nil {
+			return err
+		}
+		r.wasMissing = true
+		r.presence.end()
+		info, err = r.info(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	r.created = info.Created
+	if r.puller, err = newPuller(r.durable, &info.Config); err != nil {
+		return err
+	}
+	if info.NumWaiting > 0 { // another instance is reading
+		r.presence.begin()
+	}
+	v, err := r.locate(ctx)
+	for errors.Is(err, position.ErrElsewhere) {
+		v, err = r.locate(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	r.warnOfFilter(ctx)
+	r.report(v.ConsumerInfo)
+	r.joined = true
+	return nil
+}
+
+func (r *reader) warnOfFilter(ctx context.Context) {
+	if !r.filtered() {
+		return
+	}
+	log := r.Logger.With("stream", r.Stream, "durable", r.Durable)
+	if len(r.Subjects) == 0 {
+		log.WarnContext(ctx, "the durable receives only some subjects: name them in the source, or change its filter (nats consumer edit)",
+			"subjects", strings.Join(r.filters, ","))
+	}
+	if r.settings == nil {
+		log.WarnContext(ctx, "cannot see whether the stream drops unread messages: let the user publish to "+r.subject("STREAM.INFO."+r.Stream))
+	}
+}
+
+// createMissing creates the durable at the consumer's position. Without one, a durable that has vanished is a loss.
+func (r *reader) createMissing(ctx context.Context, start time.Time, past receive.Past) error {
+	if err := r.checkSubjects(ctx); err != nil { // a durable would keep a mistyped subject
+		return err
+	}
+	all, err := r.tracker.Read(ctx)
+	if err != nil {
+		return err
+	}
+	here, _, err := r.namesakes(ctx, all)
+	if err != nil {
+		return err
+	}
+	create := r.create // a start time would have to be searched at each connect, so it takes a sequence
+	switch {
+	case len(here) > 0 && !here[0].Stale:
+		return r.restore(ctx, here[0].at.seq+1)
+	case !past.Resume.IsZero():
+		err = r.memory.Lost(ctx, loss.Vanished(r.Stream, r.String(), past))
+		start = slices.MaxFunc([]time.Time{start, past.Resume}, time.Time.Compare)
+		create = r.restore
+	case past.Joined:
+		err = r.memory.Lost(ctx, loss.VanishedEarly(r.Stream, r.String()))
+	}
+	if err != nil {
+		return err
+	}
+	seq, err := r.seqAt(ctx, start)
+	if err != nil {
+		return err
+	}
+	return create(ctx, seq)
+}
+
+// A namesake is the position of another durable with the same names.
+type namesake struct {
+	position.Position
+	at mark
+}
+
+// namesakes returns the positions of this stream's earlier durables, with the latest first. The others
+// belong to a stream that is gone, or to another broker.
+func (r *reader) namesakes(ctx context.Context, all position.Snapshot) (here, others []namesake, err error) {
+	own := r.key()
+	for key, p := range all.Positions {
+		key.Incarnation = own.Incarnation
+		at, err := markOf(p)
+		if key != own || err != nil {
+			continue
+		}
+		known, err := r.recognizes(ctx, at)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case known:
+			here = append(here, namesake{p, at})
+		default:
+			others = append(others, namesake{p, at})
+		}
+	}
+	slices.SortFunc(here, func(a, b namesake) int { return b.Moved.Compare(a.Moved) })
+	return here, others, nil
+}
+
+// enter creates the durable's position. That replaces the positions of the stream's earlier durables.
+func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at mark, err error) {
+	here, others, err := r.namesakes(ctx, all)
+	if err != nil {
+		return at, err
+	}
+	if len(here) == 0 {
+		if err := r.reportReplaced(ctx, others); err != nil {
+			return at, err
+		}
+	}
+	first, hadPosition := r.tracker.First(r.key())
+	switch {
+	case len(here) > 0 && !here[0].Stale && !here[0].Skip:
+		at, err = r.inherit(ctx, v, here[0])
+	case hadPosition:
+		at, err = markOf(first)
+	case len(here) > 0 && here[0].Skip:
+		at, err = r.skip(ctx, v)
+	default:
+		at, err = r.adopt(ctx, v)
+	}
+	if err != nil {
+		return at, err
+	}
+	moves := []position.Move{r.move("", at)}
+	for _, p := range here {
+		moves = append(moves, position.Move{Key: p.Key, From: p.Offset})
+	}
+	return at, r.tracker.Move(ctx, moves...)
+}
+
+// skip returns the mark at which the durable goes on.
+func (r *reader) skip(ctx context.Context, v view) (mark, error) {
+	at := mark{number: v.AckFloor.Consumer}
+	return r.shift(ctx, at, max(floor(v.ConsumerInfo), v.gone))
+}
+
+// inherit returns the mark of an earlier durable, unless an operator has let this one begin before it.
+func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, error) {
+	if r.retains(jetstream.InterestPolicy) && v.last > earlier.at.seq {
+		err := r.memory.Lost(ctx, receive.Loss{
+			ID: r.lossID("trimmed", earlier.at.seq+1), Topic: r.Stream,
+			Reason: fmt.Sprintf("the %v has vanished for a time, and interest retention keeps no messages without it. %s", r.durable, replayAdvice(earlier.Position)),
+		})
+		if err != nil {
+			return mark{}, err
+		}
+	}
+	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq {
+		return r.skip(ctx, v)
+	}
+	earlier.at.number = 0
+	return earlier.at, nil
+}
+
+// reportReplaced reports a loss if someone has created both the stream and the durable since the consumer last read under their names.
+// It leaves the old position, which a receiver for another broker may still use.
+func (r *reader) reportReplaced(ctx context.Context, others []namesake) error {
+	if len(others) == 0 || r.wasMissing || !r.memory.Past().Joined {
+		return nil
+	}
+	last := slices.MaxFunc(others, func(a, b namesake) int { return a.Moved.Compare(b.Moved) })
+	if last.Skip || last.Stale || last.Moved.After(r.created) {
+		return nil
+	}
+	return r.memory.Lost(ctx, receive.Loss{
+		ID: r.lossID("replaced", last.Offset), Topic: r.Stream,
+		Reason: fmt.Sprintf("the %v is new, and the stream does not have the consumer's position. If the stream was created anew, its unread messages are gone. %s",
+			r.durable, replayAdvice(last.Position)),
+	})
+}

@@ -1,0 +1,41 @@
+package nats
+
+import (
+	"sync"
+	"time"
+)
+
+// longestAbsence is how long a source may go without a pull and still count as present. It covers an election or a takeover.
+const longestAbsence = 15 * time.Second
+
+// presence tells whether the consumer has taken each message as it came. If so, whatever the stream has
+// dropped meanwhile had other subjects. The server keeps no record of that.
+type presence struct {
+	mu    sync.Mutex
+	until time.Time
+}
+
+// begin notes that no message waits for the consumer.
+func (p *presence) begin() { p.set(time.Now().Add(longestAbsence)) }
+
+// end notes that messages may have to wait.
+func (p *presence) end() { p.set(time.Time{}) }
+
+// extend notes that the consumer still pulls.
+func (p *presence) extend() {
+	if p.unbroken() {
+		p.begin()
+	}
+}
+
+func (p *presence) unbroken() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Now().Before(p.until)
+}
+
+func (p *presence) set(until time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.until = until
+}
