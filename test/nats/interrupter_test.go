@@ -22,12 +22,13 @@ func (d *interrupter) Dial(network, address string) (net.Conn, error) {
 	return interrupted{conn, d}, err
 }
 
-// during holds the next request while f runs.
-func (d *interrupter) during(tb testing.TB, f func()) {
+// during calls start, and holds the next request while f runs.
+func (d *interrupter) during(tb testing.TB, start, f func()) {
 	tb.Helper()
 	d.resumed = make(chan struct{})
 	defer close(d.resumed)
 	d.armed.Store(true)
+	start()
 	await.True(tb, "the request", func() bool { return !d.armed.Load() })
 	f()
 }

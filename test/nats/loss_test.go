@@ -114,6 +114,12 @@ func (s *shop) catchUp(m *memory, source receive.Source, n int) {
 	s.awaitNoPulls()
 }
 
+// awaitPull waits until a source has had its first look.
+func (s *shop) awaitPull() {
+	s.t.Helper()
+	s.awaitInfo("a pull", func(i *jetstream.ConsumerInfo) bool { return i.NumWaiting > 0 })
+}
+
 func (s *shop) awaitNoPulls() {
 	s.t.Helper()
 	s.awaitInfo("the pulls to end", func(i *jetstream.ConsumerInfo) bool { return i.NumWaiting == 0 })
@@ -146,6 +152,18 @@ func forEachFilter(t *testing.T, b *natstest.Server, c jetstream.StreamConfig, t
 	})
 }
 
+// forEachSetup is like forEachFilter, with a database that keeps positions and with one that does not.
+func forEachSetup(t *testing.T, b *natstest.Server, c jetstream.StreamConfig, test func(s *shop, m *memory, source *nats.Source, filtered bool)) {
+	t.Helper()
+	for name, database := range databases {
+		t.Run(name, func(t *testing.T) {
+			forEachFilter(t, b, c, func(s *shop, source *nats.Source, filtered bool) { test(s, database(), source, filtered) })
+		})
+	}
+}
+
+var databases = map[string]func() *memory{"tracked": newMemory, "untracked": newUntracked}
+
 // New messages reuse sequences that the durable has passed. None is skipped.
 func TestSourceAfterAPowerFailure(t *testing.T) {
 	long.Skip(t)
@@ -154,8 +172,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 	const passed = "has passed messages"
 	fail := func(s *shop, keep int) { s.must(cutBack(s.t.Context(), b, s.js, s.name, numbered.Consumer, keep)) }
 	t.Run("Running", func(t *testing.T) {
-		forEachFilter(t, b, jetstream.StreamConfig{}, func(s *shop, source *nats.Source, _ bool) {
-			m := newMemory()
+		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, _ bool) {
 			s.connect(m, source)
 			s.send(30, 0)
 			s.awaitAll()
@@ -171,8 +188,7 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		})
 	})
 	t.Run("Refilled", func(t *testing.T) {
-		forEachFilter(t, b, jetstream.StreamConfig{}, func(s *shop, source *nats.Source, filtered bool) {
-			m := newMemory()
+		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
 			s.catchUp(m, source, 30)
 			fail(s, 10)
 			if s.send(3, 0); filtered {
@@ -198,24 +214,25 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 		s.awaitAll()
 		s.wantLoss(m, 0, passed)
 	})
+	t.Run("DownForLong", func(t *testing.T) {
+		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, _ bool) {
+			s.catchUp(m, source, 30)
+			fail(s, 10)
+			s.send(5, 0)
+			m.past.Recent = time.Now()
+			s.connect(m, source)
+			s.awaitAll()
+			s.wantLoss(m, 0, passed)
+		})
+	})
 	// A message arrives for each subject, between the source's questions about the two.
 	t.Run("BetweenFilters", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		s.catchUp(m, s.filtered(), 29)
 		fail(s, 10)
 		d := &interrupter{text: []byte(`"next_by_subj":"` + s.name + `.b"`)}
-		s.connect(m, s.filtered(natsgo.SetCustomDialer(d)))
-		d.during(t, func() { s.send(2, 0) }) // to a, then to b
-		s.awaitAll()
-		s.wantLoss(m, 0, passed)
-	})
-	t.Run("DownForLong", func(t *testing.T) {
-		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
-		s.catchUp(m, s.filtered(), 30)
-		fail(s, 10)
-		s.send(5, 0)
-		m.past.Recent = time.Now()
-		s.connect(m, s.filtered())
+		s.junk("other", 1)
+		d.during(t, func() { s.Run(remembering{s.filtered(natsgo.SetCustomDialer(d)), m}) }, func() { s.send(2, 0) }) // to a, then to b
 		s.awaitAll()
 		s.wantLoss(m, 0, passed)
 	})
@@ -242,10 +259,11 @@ func TestDurableVanishesBeforeCatchingUp(t *testing.T) {
 	s.wantLoss(m, 0, "before the consumer had caught up")
 }
 
-func TestSourceAfterARestoredDatabase(t *testing.T) {
+func TestSourceAfterABackupWithoutPositions(t *testing.T) {
 	t.Parallel()
-	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{}), newMemory()
+	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{}), newUntracked()
 	s.catchUp(m, s.filtered(), 5)
+	m.untracked = false
 	s.send(receive.Batch+20, 0)
 	future := &shop{Sink: &numbered.Sink{TB: t}, t: t, servers: s.servers, js: s.js, name: s.name, sent: s.sent}
 	var first []receive.Delivery
@@ -297,13 +315,12 @@ func TestSourceInventsNoLoss(t *testing.T) {
 	b := natstest.New(t, natstest.Config{})
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.InterestPolicy, jetstream.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
-			forEachFilter(t, b, jetstream.StreamConfig{Retention: retention}, func(s *shop, source *nats.Source, filtered bool) {
+			forEachSetup(t, b, jetstream.StreamConfig{Retention: retention}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
 				c := jetstream.ConsumerConfig{} // without a pin, so that the instances take turns
 				if filtered {
 					c.FilterSubjects = []string{s.name + ".a", s.name + ".b"}
 				}
 				s.durable(c)
-				m := newMemory()
 				s.catchUp(m, source, 5)
 				if filtered {
 					s.junk("other", 1)
@@ -327,14 +344,11 @@ func TestSourceInventsNoLoss(t *testing.T) {
 
 func TestSourceReportsTrims(t *testing.T) {
 	t.Parallel()
-	b := natstest.New(t, natstest.Config{
-		Users: `{user: blind, password: ` + password + `, permissions: {publish: {deny: "$JS.API.STREAM.INFO.*"}}}` + "\n",
-	})
+	b := natstest.New(t, natstest.Config{Users: blindUser})
 	const dropped = "has dropped messages"
 	count := map[bool]int64{false: 20} // by filtered
 	t.Run("Stopped", func(t *testing.T) {
-		forEachFilter(t, b, jetstream.StreamConfig{}, func(s *shop, source *nats.Source, filtered bool) {
-			m := newMemory()
+		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
 			s.catchUp(m, source, 3)
 			s.junk("a", 20)
 			s.send(2, 0)
@@ -349,8 +363,7 @@ func TestSourceReportsTrims(t *testing.T) {
 		})
 	})
 	t.Run("Expired", func(t *testing.T) {
-		forEachFilter(t, b, jetstream.StreamConfig{}, func(s *shop, source *nats.Source, filtered bool) {
-			m := newMemory()
+		forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
 			s.catchUp(m, source, 3)
 			s.junk("a", 20)
 			c := s.stream().CachedInfo().Config
@@ -372,13 +385,12 @@ func TestSourceReportsTrims(t *testing.T) {
 		"Purged": func(s *shop) { s.must(s.stream().Purge(s.t.Context(), jetstream.WithPurgeKeep(2))) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachFilter(t, b, jetstream.StreamConfig{}, func(s *shop, source *nats.Source, filtered bool) {
+			forEachSetup(t, b, jetstream.StreamConfig{}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
 				c := jetstream.ConsumerConfig{MaxRequestBatch: 1, AckWait: time.Hour}
 				if filtered {
 					c.FilterSubjects = []string{s.name + ".a", s.name + ".b"}
 				}
 				s.durable(c)
-				m := newMemory()
 				held, release := s.hold()
 				s.send(2, 0)
 				s.connect(m, source)
@@ -397,28 +409,27 @@ func TestSourceReportsTrims(t *testing.T) {
 	t.Run("IdleSubject", func(t *testing.T) {
 		var s *shop
 		var m *memory
-		// A consumer counts as caught up for 15 seconds. If the machine stalls for longer, begin again.
+		// A consumer counts as present for 15 seconds. If the machine stalls for longer, begin again.
 		for began := (time.Time{}); time.Since(began) >= 15*time.Second; {
 			s, m, began = newShop(t, b.Address, jetstream.StreamConfig{}), newMemory(), time.Now()
 			s.catchUp(m, s.filtered(), 3)
 			stop := s.connect(m, s.filtered())
+			s.awaitPull()
 			s.junk("other", 20)
 			s.trim(2)
-			time.Sleep(time.Second) // longer than a source trusts its last look
 			s.send(1, 0)
 			s.awaitAll()
 			s.junk("other", 20)
 			s.trim(2)
 			stop()
 		}
-		// The stream still has a message from before the consumer last caught up.
-		m.past.CaughtUp = time.Now()
+		s.awaitNoPulls()
 		s.junk("other", 1)
 		s.catchUp(m, s.filtered(), 1)
 		s.wantNoLoss(m)
 	})
 	t.Run("YoungerThanMaxAge", func(t *testing.T) {
-		s, m := newShop(t, b.Address, jetstream.StreamConfig{MaxAge: time.Hour}), newMemory()
+		s, m := newShop(t, b.Address, jetstream.StreamConfig{MaxAge: time.Hour}), newUntracked()
 		s.catchUp(m, s.filtered(), 3)
 		s.junk("other", 20)
 		s.send(1, 0)
@@ -429,7 +440,7 @@ func TestSourceReportsTrims(t *testing.T) {
 	t.Run("Denied", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		var log cmdtest.Buffer
-		source := s.source(nats.SourceConfig{Subjects: []string{s.name + ".*"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, natsgo.UserInfo("blind", password))
+		source := s.source(nats.SourceConfig{Subjects: []string{s.name + ".*"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, asBlind)
 		s.catchUp(m, source, 3)
 		s.junk("a", 20)
 		s.send(1, 0)
@@ -445,43 +456,66 @@ func TestSourceRestoresItsDurable(t *testing.T) {
 	b := natstest.New(t, natstest.Config{})
 	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
 		t.Run(retention.String(), func(t *testing.T) {
-			s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: retention}), newMemory()
-			s.junk("other", 1)
-			s.catchUp(m, s.filtered(), 5)
-			s.must(s.js.DeleteConsumer(t.Context(), s.name, numbered.Consumer))
-			s.send(5, 0)
-			clear(m.stored) // the inbox has forgotten them
-			s.Before = func(_ context.Context, batch []receive.Delivery) {
-				if string(batch[0].Body) == "1" {
-					t.Error("a message from before Past.Resume came again")
+			forEachSetup(t, b, jetstream.StreamConfig{Retention: retention}, func(s *shop, m *memory, source *nats.Source, filtered bool) {
+				if filtered {
+					s.junk("other", 1)
 				}
-			}
-			s.catchUp(m, s.filtered(), 1)
-			s.wantLoss(m, 0, "has vanished")
+				s.catchUp(m, source, 5)
+				s.must(s.js.DeleteConsumer(s.t.Context(), s.name, numbered.Consumer))
+				s.send(5, 0)
+				clear(m.stored) // the inbox has forgotten them
+				s.Before = func(_ context.Context, batch []receive.Delivery) {
+					if string(batch[0].Body) == "1" {
+						s.t.Error("an old message came again")
+					}
+				}
+				s.catchUp(m, source, 1)
+				if m.untracked {
+					s.wantLoss(m, 0, "has vanished")
+				} else {
+					s.awaitIntact(m)
+				}
+			})
 		})
 	}
+	t.Run("Interest", func(t *testing.T) {
+		forEachFilter(t, b, jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, func(s *shop, source *nats.Source, _ bool) {
+			m := newMemory()
+			s.catchUp(m, source, 5)
+			s.must(s.js.DeleteConsumer(s.t.Context(), s.name, numbered.Consumer))
+			s.junk("a", 5)
+			s.catchUp(m, source, 1)
+			s.wantLoss(m, 0, "has vanished")
+		})
+	})
 }
 
-// Messages that the consumer's own instances acknowledge are no loss. Those that another program acknowledges are.
+// A copy of the database shares the durable. The consumer that loses messages to the other says so, and reads them too.
 func TestSourceSharesItsDurable(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
-	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{}), newMemory()
-	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
-	stop := s.connect(m, s.source(nats.SourceConfig{}))
-	s.send(5, 0)
-	s.awaitAll()
-	s.awaitMemory(m, "a look at the ack floor", func() bool { return m.asked > 0 })
-	stop()
-	s.wantNoLoss(m)
-
-	s.awaitNoPulls()
-	s.junk("a", 1)
-	taken := s.take(c, 1)[0]
-	s.connect(m, s.source(nats.SourceConfig{}))
-	s.must(taken.DoubleAck(t.Context()))
-	s.awaitMemory(m, "a loss", func() bool { return len(m.losses) > 0 })
-	s.wantLoss(m, 0, "another consumer also uses")
+	for name, database := range databases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{})
+			ours, theirs := database(), database()
+			s.catchUp(ours, s.filtered(), 5)
+			theirs.tables = ours.clone()
+			s.connect(theirs, s.filtered())
+			s.connect(ours, s.filtered())
+			var losses []receive.Loss
+			await.True(t, "a loss", func() bool {
+				s.send(1, 0)
+				ours.with(func() { losses = append(losses, ours.losses...) })
+				theirs.with(func() { losses = append(losses, theirs.losses...) })
+				return len(losses) > 0
+			})
+			if !strings.Contains(losses[0].Reason, "another consumer") {
+				t.Errorf("the loss does not name the other consumer: %s", losses[0].Reason)
+			}
+			s.awaitMemory(ours, "every message", func() bool { return len(ours.bodies) == s.sent })
+		})
+	}
 }
 
 func TestSourceWarnsOfAPause(t *testing.T) {

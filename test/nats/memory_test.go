@@ -3,28 +3,114 @@ package nats_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/receive"
 )
 
-// memory is a consumer's database, as a [receive.Memory].
+// memory is a consumer's database, as a [receive.Memory] and a [position.Keeper].
 type memory struct {
-	mu      sync.Mutex
-	past    receive.Past
-	stored  map[string]bool
-	losses  []receive.Loss
-	asked   int // calls of Has
-	reports int // calls of Waiting
-	warning error
-	refusal error // of Lost
+	mu   sync.Mutex
+	past receive.Past
+	tables
+	untracked bool // the database has no room for positions
+	first     map[position.Key]position.Position
+	losses    []receive.Loss
+	reports   int // calls of Waiting
+	waiting   int64
+	warning   error
+	refusal   error // of Lost
+}
+
+// tables is what a backup holds.
+type tables struct {
+	stored    map[string]bool
+	bodies    []string // in the order in which they were stored
+	positions map[position.Key]position.Position
+}
+
+func (t tables) clone() tables {
+	return tables{maps.Clone(t.stored), slices.Clone(t.bodies), maps.Clone(t.positions)}
+}
+
+func (t *tables) add(batch []receive.Delivery) {
+	for _, d := range batch {
+		if !t.stored[d.ID] {
+			t.stored[d.ID] = true
+			t.bodies = append(t.bodies, strings.TrimSpace(string(d.Body)))
+		}
+	}
 }
 
 func newMemory() *memory {
-	return &memory{past: receive.Past{Recent: time.Now()}, stored: make(map[string]bool)}
+	return &memory{
+		past:   receive.Past{Recent: time.Now()},
+		tables: tables{stored: make(map[string]bool), positions: make(map[position.Key]position.Position)},
+		first:  make(map[position.Key]position.Position),
+	}
+}
+
+func newUntracked() *memory {
+	m := newMemory()
+	m.untracked = true
+	return m
+}
+
+// backUp returns a function that turns the database back to now.
+func (m *memory) backUp() (restore func()) {
+	var saved tables
+	m.with(func() { saved = m.clone() })
+	return func() { m.with(func() { m.tables = saved.clone() }) }
+}
+
+// edit changes every position.
+func (m *memory) edit(change func(*position.Position)) {
+	m.with(func() {
+		for key, p := range m.positions {
+			change(&p)
+			m.positions[key] = p
+		}
+	})
+}
+
+func (*memory) Owner() string { return "" }
+
+func (m *memory) First(key position.Key) (p position.Position, ok bool) {
+	m.with(func() { p, ok = m.first[key] })
+	return p, ok
+}
+
+func (m *memory) Read(context.Context) (all position.Snapshot, _ error) {
+	m.with(func() { all.Positions = maps.Clone(m.positions) })
+	return all, nil
+}
+
+func (m *memory) Move(_ context.Context, moves ...position.Move) error { return m.commit(nil, moves) }
+
+func (m *memory) commit(batch []receive.Delivery, moves []position.Move) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, move := range moves {
+		if m.positions[move.Key].Offset != move.From {
+			return position.ErrElsewhere
+		}
+		p := position.Position{Key: move.Key, Offset: move.To, Note: move.Note, Moved: time.Now()}
+		m.positions[p.Key] = p
+		if move.From == "" {
+			m.first[p.Key] = p
+		}
+		if move.To == "" {
+			delete(m.positions, p.Key)
+			delete(m.first, p.Key)
+		}
+	}
+	m.add(batch)
+	return nil
 }
 
 func (m *memory) with(f func()) {
@@ -39,7 +125,7 @@ func (m *memory) Past() (past receive.Past) {
 }
 
 func (m *memory) Has(_ context.Context, d *receive.Delivery) (has bool, _ error) {
-	m.with(func() { has, m.asked = m.stored[d.ID], m.asked+1 })
+	m.with(func() { has = m.stored[d.ID] })
 	return has, nil
 }
 
@@ -61,6 +147,9 @@ type remembering struct {
 }
 
 func (r remembering) Receive(ctx context.Context, sink receive.Sink) error {
+	if !r.memory.untracked {
+		ctx = position.WithKeeper(ctx, r.memory)
+	}
 	return r.Source.Receive(ctx, memorySink{sink, r.memory})
 }
 
@@ -70,20 +159,21 @@ type memorySink struct {
 }
 
 func (s memorySink) Store(ctx context.Context, batch []receive.Delivery) error {
+	return s.Advance(ctx, batch, nil)
+}
+
+func (s memorySink) Advance(ctx context.Context, batch []receive.Delivery, moves []position.Move) error {
 	if err := s.Sink.Store(ctx, batch); err != nil {
 		return err
 	}
-	s.with(func() {
-		for i := range batch {
-			s.stored[batch[i].ID] = true
-		}
-	})
-	return nil
+	return s.commit(batch, moves)
 }
 
 func (s memorySink) Waiting(n int64) {
 	s.with(func() {
-		if s.reports++; n == 0 {
+		s.reports++
+		s.past.Joined, s.waiting = true, n
+		if n == 0 {
 			s.past.CaughtUp = time.Now()
 			s.past.Resume = s.past.CaughtUp
 		}
@@ -113,6 +203,20 @@ func (s *shop) connect(m *memory, source receive.Source) (stop func()) {
 	stop = s.Run(remembering{source, m})
 	s.awaitMemory(m, "a call of Waiting", func() bool { return m.reports > before })
 	return stop
+}
+
+// awaitIntact waits until the database has every message, and checks that it has each once, in order, and no loss.
+func (s *shop) awaitIntact(m *memory) {
+	s.t.Helper()
+	s.awaitMemory(m, "every message", func() bool { return len(m.bodies) >= s.sent || len(m.losses) > 0 })
+	s.wantNoLoss(m)
+	m.with(func() {
+		for i, body := range m.bodies {
+			if body != fmt.Sprint(i+1) {
+				s.t.Fatalf("message %s is stored in place %d", body, i+1)
+			}
+		}
+	})
 }
 
 // wantLoss checks that there is one loss, with this count and this text in its reason.

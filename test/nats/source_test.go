@@ -453,27 +453,50 @@ func TestSourceInACluster(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
 	nodes, servers := cluster(t, "", "")
-	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
-		t.Run(retention.String(), func(t *testing.T) {
+	for name, c := range map[string]struct {
+		retention           jetstream.RetentionPolicy
+		filtered, untracked bool
+	}{
+		"Limits":             {retention: jetstream.LimitsPolicy},
+		"WorkQueue":          {retention: jetstream.WorkQueuePolicy},
+		"UntrackedWorkQueue": {retention: jetstream.WorkQueuePolicy, untracked: true},
+		"FilteredInterest":   {retention: jetstream.InterestPolicy, filtered: true},
+	} {
+		t.Run(name, func(t *testing.T) {
 			// The stream begins as if older messages were gone. Replicas would apply a real trim at different times.
-			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: retention, FirstSeq: 6}), newMemory()
-			s.send(1, 0)
+			s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Duplicates: time.Hour, Retention: c.retention, FirstSeq: 6}), newMemory()
+			m.untracked = c.untracked
+			var config nats.SourceConfig
+			if c.filtered {
+				config.Subjects = []string{s.name + ".a", s.name + ".b"}
+			} else {
+				s.send(1, 0)
+			}
 			s.Before = func(context.Context, []receive.Delivery) { time.Sleep(20 * time.Millisecond) } // so that faults hit messages in flight
 			for range 3 {
-				s.Run(remembering{s.source(nats.SourceConfig{}), m})
+				s.Run(remembering{s.source(config), m})
+			}
+			s.awaitPull()
+			send := func() {
+				for range 10 {
+					s.send(20, 0)
+					if c.filtered {
+						s.must(s.js.Conn().Publish(s.name+".other", nil))
+					}
+				}
 			}
 			for _, n := range nodes {
-				s.send(200, 0)
+				send()
 				s.Await(s.sent - 100)
 				s.must(s.js.Conn().Publish("$JS.API.CONSUMER.LEADER.STEPDOWN."+s.name+"."+numbered.Consumer, nil))
-				s.send(200, 0)
+				send()
 				s.must(n.Kill(t.Context()))
-				s.send(200, 0)
+				send()
 				s.Await(s.sent)
 				s.must(n.Start(t.Context()))
 			}
 			s.awaitAll()
-			s.wantNoLoss(m)
+			s.awaitIntact(m)
 		})
 	}
 }

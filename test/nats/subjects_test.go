@@ -15,9 +15,7 @@ import (
 
 func TestSourceChecksSubjects(t *testing.T) {
 	t.Parallel()
-	b := natstest.New(t, natstest.Config{
-		Users: `{user: blind, password: ` + password + `, permissions: {publish: {deny: "$JS.API.STREAM.INFO.*"}}}` + "\n",
-	})
+	b := natstest.New(t, natstest.Config{Users: blindUser})
 	receives := func(s *shop, subject string, options ...natsgo.Option) {
 		s.Run(s.source(nats.SourceConfig{Stream: s.name, Subjects: []string{subject}}, options...))
 		s.send(2, 0)
@@ -32,7 +30,7 @@ func TestSourceChecksSubjects(t *testing.T) {
 	})
 	t.Run("denied", func(t *testing.T) {
 		s := newShop(t, b.Address, jetstream.StreamConfig{})
-		receives(s, s.name+".*", natsgo.UserInfo("blind", password))
+		receives(s, s.name+".*", asBlind)
 	})
 	t.Run("uncertain", func(t *testing.T) {
 		s := newShop(t, b.Address, jetstream.StreamConfig{})
