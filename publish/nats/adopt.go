@@ -13,10 +13,7 @@ import (
 
 // adopt returns the mark of a durable that has no position.
 func (r *reader) adopt(ctx context.Context, v view) (mark, error) {
-	// In a cluster, a new durable needs a moment to tell where it begins.
-	isNew := v.Delivered.Stream == 0 && v.TimeStamp.Sub(v.Created) < longestAbsence
-	inCluster := v.Cluster != nil || r.conn.ConnectedClusterName() != ""
-	if isNew && (inCluster || !r.memory.Past().Joined) {
+	if r.isNew(v) {
 		return r.skip(ctx, v)
 	}
 	at, err := r.passAcked(ctx, v, mark{})
@@ -26,9 +23,23 @@ func (r *reader) adopt(ctx context.Context, v view) (mark, error) {
 	return r.passOthers(ctx, v, at)
 }
 
+// isNew reports whether the durable was just created, and has delivered nothing.
+func (r *reader) isNew(v view) bool {
+	if v.Delivered.Consumer > 0 {
+		return false
+	}
+	if r.wasMissing {
+		return true
+	}
+	young := v.TimeStamp.Sub(v.Created) < longestAbsence
+	// In a cluster, a new durable needs a moment to tell where it begins.
+	unsure := v.Delivered.Stream == 0 && (v.Cluster != nil || r.conn.ConnectedClusterName() != "")
+	return young && (unsure || !r.memory.Past().Joined)
+}
+
 // refresh returns the mark that replaces a stale one.
 func (r *reader) refresh(ctx context.Context, v view, at mark) (_ mark, err error) {
-	if v.Delivered.Consumer != at.number { // otherwise no receiver has had a message since
+	if v.AckFloor.Consumer > at.number { // otherwise only a purge can have moved the durable
 		at, err = r.passAcked(ctx, v, at)
 	}
 	if err != nil || r.joined {
@@ -107,10 +118,12 @@ func searchBack(low, high uint64, found func(uint64) (bool, error)) (uint64, err
 // passOthers moves a mark to the front of the stream, because a durable with a filter stays at its last message.
 // It leaves the mark if the receivers' reports show that the stream may have dropped messages that were waiting.
 func (r *reader) passOthers(ctx context.Context, v view, at mark) (mark, error) {
-	if !r.filtered() || at.seq >= v.gone || r.droppedSince(r.memory.Past()) {
+	overtaken := at.seq < v.gone && r.droppedSince(r.memory.Past())
+	if !r.filtered() || overtaken {
 		return at, nil
 	}
-	return r.shift(ctx, at, v.gone)
+	r.presence.begin() // the front moves on
+	return r.shift(ctx, at, max(at.seq, v.gone))
 }
 
 // droppedSince reports whether the stream may have dropped a message that came after the consumer last caught up.

@@ -32,7 +32,7 @@ func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64
 	if first != nil {
 		end = min(end, first.seq-1)
 	}
-	if absent(batch, from, end) == 0 {
+	if absent(batch, from, end) == 0 || r.beginsWith(batch) {
 		return nil
 	}
 	p, err := r.confirm(ctx)
@@ -59,6 +59,15 @@ func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64
 	}
 	return r.lose(ctx, n, fmt.Sprintf("the stream has dropped messages between the sequences %d and %d that the consumer of the durable %q has not stored: %s. %s",
 		from+1, end, r.Durable, trimRemedy, replayAdvice(p)))
+}
+
+// beginsWith reports whether the consumer was to begin with the oldest message, and the batch is
+// its first. A full stream drops old messages while the durable is being created.
+func (r *reader) beginsWith(batch []*message) bool {
+	if r.at.stamp != 0 || len(batch) == 0 {
+		return false
+	}
+	return batch[0].number == 1 && batch[0].time.Before(r.created) && r.presence.unbroken()
 }
 
 // gapMayBeLoss reports whether sequences that have left the stream after the position may have been for the consumer.

@@ -53,12 +53,12 @@
 // The source refuses a durable that pushes, lacks explicit acknowledgements, limits deliveries, omits payloads, skips messages or expires.
 // No other program may use the durable.
 //
-// The source reports a [receive.Loss] if the stream drops unread messages, or if the durable vanishes, is used by another
-// consumer, or has passed messages that are not stored, as after a power failure. It reads passed messages from the
-// stream. It never deletes a durable. docs/publishers/nats.md lists what it cannot see.
+// The consumer's position in the stream is stored with its messages. If the durable is ahead of it, as after a failover of
+// the database, the source reads the missing messages from the stream. It reports a [receive.Loss] if the stream no longer has
+// them, or if another consumer uses the durable. It never deletes a durable. docs/publishers/nats.md lists what it cannot see.
 //
 // JetStream splits messages among instances and redelivers them out of order. But it numbers all
-// deliveries of a durable, so an instance notices each one that it did not get. It then reads the unacknowledged
+// deliveries of a durable, so an instance notices each one that it did not get. It then reads the missing
 // messages straight from the stream, and stores them first. So order depends on no timeout.
 //
 // On NATS 2.11 and later, the source's durable pins one instance and the others stand by. Another
@@ -69,7 +69,8 @@
 // position. Across a leaf node, max_payload must therefore be half again as large as the largest message.
 // Otherwise the server closes the leaf connection at each attempt.
 //
-// An instance holds two batches of at most 4 MiB each, or larger ones if a message needs that. A plain message has no key
+// An instance holds two batches of at most 4 MiB each, or larger ones if a message needs that. While it reads straight from
+// the stream, it holds up to 25 MiB more. A plain message has no key
 // unless a header holds it. Its id is its position and time in the stream; to use Nats-Msg-Id, name that as the id header.
 //
 // The user must be allowed to subscribe to its reply subjects, and to publish to these, where S is the stream and D
@@ -82,7 +83,7 @@
 //	$JS.ACK.>
 //	$JS.API.CONSUMER.CREATE.S.>  if the durable is missing
 //	$JS.API.STREAM.NAMES         if SourceConfig.Stream is empty
-//	$JS.API.STREAM.INFO.S        optional: to refuse a subject that S cannot carry, and to see losses behind a filter
+//	$JS.API.STREAM.INFO.S        optional: to refuse a subject that S cannot carry, and to judge losses better
 package nats
 
 import (

@@ -162,8 +162,12 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 
 // skip returns the mark at which the durable goes on.
 func (r *reader) skip(ctx context.Context, v view) (mark, error) {
-	at := mark{number: v.AckFloor.Consumer}
-	return r.shift(ctx, at, max(floor(v.ConsumerInfo), v.gone))
+	r.presence.begin()
+	at := mark{seq: v.gone, number: v.AckFloor.Consumer}
+	if v.last == 0 && v.NumAckPending == 0 { // an empty stream may not show its bounds
+		at.seq = v.Delivered.Stream
+	}
+	return r.shift(ctx, at, max(at.seq, floor(v.ConsumerInfo)))
 }
 
 // inherit returns the mark of an earlier durable, unless an operator has let this one begin before it.
@@ -180,6 +184,7 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq {
 		return r.skip(ctx, v)
 	}
+	r.presence.end()
 	earlier.at.number = 0
 	return earlier.at, nil
 }

@@ -10,6 +10,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/outbox-suite/outbox/internal/harness/freeport"
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
@@ -324,5 +325,41 @@ func TestSourceAfterRedeliveries(t *testing.T) {
 	s.awaitAll()
 	stop()
 	s.catchUp(m, s.filtered(), 1)
+	s.awaitIntact(m)
+}
+
+// A full stream drops old messages between the durable's creation and its first delivery.
+func TestSourceBeginsInAFullStream(t *testing.T) {
+	t.Parallel()
+	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{MaxMsgs: 5}), newMemory()
+	s.junk("a", 10)
+	s.send(3, 0)
+	d := &interrupter{text: []byte("CONSUMER.MSG.NEXT")}
+	source := s.source(nats.SourceConfig{}, natsgo.SetCustomDialer(d))
+	d.during(t, func() { s.Run(remembering{source, m}) }, func() { s.send(2, 0) })
+	s.awaitIntact(m)
+}
+
+// The consumer fails over to a mirror of the same name, and back.
+func TestSourceMovesToAMirror(t *testing.T) {
+	long.Skip(t)
+	t.Parallel()
+	port := freeport.Address(freeport.For(t))
+	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("leafnodes {listen: %q}", port)})
+	leaf := natstest.New(t, natstest.Config{Domain: "leaf", Options: fmt.Sprintf(`leafnodes {remotes: [{url: "nats://%s:%s@%s", account: shop}]}`, user, password, port)})
+	s, m := newShop(t, hub.Address, jetstream.StreamConfig{}), newMemory()
+	s.catchUp(m, s.source(nats.SourceConfig{}), 5)
+	s.send(5, 0)
+	mirror, err := natstest.Connect(t, leaf.Address).CreateStream(t.Context(), jetstream.StreamConfig{Name: s.name, Mirror: &jetstream.StreamSource{Name: s.name, Domain: "hub"}})
+	s.must(err)
+	await.True(t, "the mirror", func() bool {
+		info, err := mirror.Info(t.Context())
+		return err == nil && info.State.LastSeq == 10
+	})
+	clear(m.stored) // the inbox has forgotten them
+	stop := s.connect(m, s.source(nats.SourceConfig{Domain: "leaf"}))
+	s.awaitIntact(m)
+	stop()
+	s.catchUp(m, s.source(nats.SourceConfig{}), 5)
 	s.awaitIntact(m)
 }
