@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/laneowner"
 )
 
 // Obedience names the relays that do not follow the current [Outbox.Controls]. It covers those that send heartbeats or hold a lane.
@@ -75,8 +75,7 @@ func (o *Outbox) owners(ctx context.Context) (map[string]bool, error) {
 	}
 	lanes, err := viewer.ViewLanes(ctx, o.db)
 	for _, l := range lanes {
-		moves := strings.HasPrefix(l.Owner, dialect.MovingTo) || strings.HasPrefix(l.Owner, dialect.MovedTo) || strings.HasPrefix(l.Owner, dialect.MovingHere)
-		if l.Owner != "" && l.Left > 0 && !moves {
+		if l.Owner != "" && l.Left > 0 && !laneowner.IsMove(l.Owner) {
 			holds[l.Owner] = true
 		}
 	}

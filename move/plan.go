@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/laneowner"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -61,10 +62,13 @@ func (m *mover) stillFenced(ctx context.Context) error {
 		return nil
 	}
 	lanes, err := m.from.lanes(ctx)
-	if err != nil || slices.ContainsFunc(lanes, func(l dialect.LaneState) bool {
-		return strings.HasPrefix(l.Owner, dialect.MovingTo) || strings.HasPrefix(l.Owner, dialect.MovedTo)
-	}) {
+	if err != nil {
 		return err
+	}
+	for _, lane := range lanes {
+		if laneowner.IsMoveAway(lane.Owner) {
+			return nil
+		}
 	}
 	return refuse("the source has lost the fence of its move to %s: if it was restored, drop its table %s_move, and move to an empty target",
 		m.from.Name, m.from.box.Tables().Prefix)

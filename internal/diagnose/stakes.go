@@ -3,9 +3,8 @@ package diagnose
 import (
 	"context"
 	"database/sql"
-	"strings"
 
-	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/laneowner"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -34,7 +33,7 @@ func (f *Facts) PlanIn(ctx context.Context, tx *sql.Tx, moved func(context.Conte
 			return Work{}, err
 		}
 		for _, owner := range owners {
-			if strings.HasPrefix(owner.V, dialect.MovedTo) || strings.HasPrefix(owner.V, dialect.MovingTo) || owner.V == dialect.MovingHere {
+			if laneowner.IsMove(owner.V) {
 				f.Holder = owner.V
 			}
 		}

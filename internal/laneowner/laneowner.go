@@ -1,0 +1,18 @@
+// Package laneowner tells a move from a relay by the name of a lane's owner.
+package laneowner
+
+import (
+	"strings"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// IsMove reports whether the owner is a move, from this outbox or to it.
+func IsMove(owner string) bool {
+	return IsMoveAway(owner) || owner == dialect.MovingHere
+}
+
+// IsMoveAway reports whether the owner is a move from this outbox, finished or not.
+func IsMoveAway(owner string) bool {
+	return strings.HasPrefix(owner, dialect.MovingTo) || strings.HasPrefix(owner, dialect.MovedTo)
+}
