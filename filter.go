@@ -106,17 +106,17 @@ func (f Filter) IsEmpty() bool {
 
 // forChange resolves f for a command that changes parked messages.
 func (f Filter) forChange() (dialect.Filter, error) {
-	if f.IsEmpty() {
-		return dialect.Filter{}, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
-	}
-	if err := f.refuseBounds(); err != nil {
+	if err := f.checkChange(); err != nil {
 		return dialect.Filter{}, err
 	}
 	return f.ForParked().toDialect()
 }
 
-// refuseBounds fails if f has bounds that waiting messages cannot meet. Ignoring them would change too many messages.
-func (f Filter) refuseBounds() error {
+// checkChange fails if f is empty, or has bounds that waiting messages cannot meet. Either would change too many messages.
+func (f Filter) checkChange() error {
+	if f.IsEmpty() {
+		return &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
+	}
 	if f.Since != 0 || f.Until != 0 {
 		return &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out, or use older than"}
 	}
@@ -126,10 +126,10 @@ func (f Filter) refuseBounds() error {
 // forDiscard resolves f for a discard, into one filter for ready messages and one for parked ones. Either
 // is nil if f selects no such messages.
 func (f Filter) forDiscard() (ready, parked *dialect.Filter, err error) {
-	named := slices.Contains(f.States, Ready)
-	if err := f.refuseBounds(); err != nil {
+	if err := f.checkChange(); err != nil {
 		return nil, nil, err
 	}
+	named := slices.Contains(f.States, Ready)
 	if named || len(f.States) == 0 && len(f.IDs) > 0 {
 		d, err := f.withoutStates()
 		if err != nil {
@@ -141,7 +141,7 @@ func (f Filter) forDiscard() (ready, parked *dialect.Filter, err error) {
 	if named && len(f.States) == 0 {
 		return ready, nil, nil
 	}
-	d, err := f.forChange()
+	d, err := f.ForParked().toDialect()
 	return ready, &d, err
 }
 
