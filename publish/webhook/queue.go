@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/outbox-suite/outbox/relay"
 )
 
 // slowAfter is the duration after which a request counts as slow and moves to the slow window.
@@ -27,7 +29,7 @@ type queue struct {
 	waiting []*ticket
 	turns   uint64 // counts admissions
 
-	relays map[any]*share
+	relays map[*relay.Relay]*share
 	flows  map[flowName]*flow
 	swept  time.Time
 }
@@ -47,7 +49,7 @@ func (s *share) compare(other *share, p pace) int {
 func (s *share) stale() bool { return s.tickets == 0 && time.Since(s.left) > forgetAfter }
 
 type flowName struct {
-	relay any
+	relay *relay.Relay
 	topic string
 }
 
@@ -80,25 +82,25 @@ type ticket struct {
 
 func newQueue(least int) queue {
 	w := window{least: least, size: least}
-	return queue{windows: [2]window{w, w}, relays: make(map[any]*share), flows: make(map[flowName]*flow)}
+	return queue{windows: [2]window{w, w}, relays: make(map[*relay.Relay]*share), flows: make(map[flowName]*flow)}
 }
 
 func (q *queue) empty() bool { return q.held == [2]int{} }
 
 // join adds a request to the queue. The caller must pass the ticket to leave.
-func (q *queue) join(relay any, topic string) *ticket {
+func (q *queue) join(r *relay.Relay, topic string) *ticket {
 	if time.Since(q.swept) > forgetAfter {
 		// Delete stale relays before stale flows, so that no remaining flow refers to a deleted relay.
-		maps.DeleteFunc(q.relays, func(_ any, s *share) bool { return s.stale() })
+		maps.DeleteFunc(q.relays, func(_ *relay.Relay, s *share) bool { return s.stale() })
 		maps.DeleteFunc(q.flows, func(_ flowName, f *flow) bool { return f.stale() })
 		q.swept = time.Now()
 	}
-	if q.relays[relay] == nil {
-		q.relays[relay] = new(share)
+	if q.relays[r] == nil {
+		q.relays[r] = new(share)
 	}
-	name := flowName{relay, topic}
+	name := flowName{r, topic}
 	if q.flows[name] == nil {
-		q.flows[name] = &flow{relay: q.relays[relay]}
+		q.flows[name] = &flow{relay: q.relays[r]}
 	}
 	t := &ticket{flow: q.flows[name], turn: make(chan struct{})}
 	t.flow.tickets++
