@@ -5,7 +5,10 @@ package child
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -74,24 +77,44 @@ func TestHearsAllWholeLines(t *testing.T) {
 	}
 }
 
-// A paused process does not read the line, so SIGKILL comes first.
+// The second round shows that a pause works again after Resume.
 func TestPause(t *testing.T) {
 	p, heard := talk(t, `while read n; do echo $n; done`)
-	for _, err := range []error{p.Pause(), p.Resume()} {
+	for round := range 2 {
+		if err := p.Pause(); err != nil {
+			t.Fatal(err)
+		}
+		if !isStopped(t, p) {
+			t.Fatalf("round %d: the process runs after Pause", round)
+		}
+		p.Send(round)
+		if err := p.Resume(); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-heard:
+		case <-time.After(time.Minute):
+			t.Fatalf("round %d: the process does not answer after Resume", round)
+		}
+	}
+}
+
+// isStopped asks the system whether a signal has stopped p. Linux may lack ps, and other systems lack /proc.
+func isStopped(t *testing.T, p *Process) bool {
+	t.Helper()
+	pid := strconv.Itoa(p.cmd.Process.Pid)
+	if runtime.GOOS == "linux" {
+		status, err := os.ReadFile("/proc/" + pid + "/status")
 		if err != nil {
 			t.Fatal(err)
 		}
+		return strings.Contains(string(status), "State:\tT")
 	}
-	p.Send(1)
-	<-heard
-	if err := p.Pause(); err != nil {
+	state, err := exec.CommandContext(t.Context(), "ps", "-o", "state=", "-p", pid).Output()
+	if err != nil {
 		t.Fatal(err)
 	}
-	p.Send(2)
-	time.Sleep(20 * time.Millisecond) // lets a process that is not paused answer
-	if p.Kill(); len(heard) > 0 {
-		t.Error("a paused process has answered")
-	}
+	return strings.Contains(string(state), "T")
 }
 
 func TestLogKeepsBothEnds(t *testing.T) {
