@@ -112,8 +112,12 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	stopCurrent()
 	l.progress(&l.released)
 	// The first release sends no heartbeats, so it shows only while it holds a lane.
-	l.until("an unaware relay", func() bool {
+	obeys := schema >= sqlstore.Controlled
+	l.until("the released relay to obey, or to show as unaware", func() bool {
 		ob, err := current.Obedience(t.Context())
+		if obeys {
+			return err == nil && len(ob.Pending)+len(ob.Unaware) == 0
+		}
 		return err == nil && len(ob.Unaware) == 1
 	})
 	for _, command := range []string{"migrate", "status", "parked"} {
@@ -124,7 +128,12 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 	}
 	stopProducer()
 	l.released.enqueued.Add(3 + controlled)
-	released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/adopting.md
+	if obeys {
+		released.run(t, "", "resume", "--topic", "paused")
+		released.run(t, "", "pace", "--topic", "paced", "--off")
+	} else {
+		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/adopting.md
+	}
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
 	// The released program's migrations have left the routines alone, and its relay publishes their messages.
