@@ -10,7 +10,8 @@
 // prefix cloudEvents_, and its payload is one data section. [Decode] restores the message.
 //
 // The message-id is the message's id, with a suffix for a replay. Service Bus drops duplicates by it, if the
-// entity detects them. Artemis gets the same text in _AMQ_DUPL_ID.
+// entity detects them. Artemis drops none, because the publisher does not set _AMQ_DUPL_ID: Artemis can remember
+// that id for a message that it refuses, and then accepts and drops the retry.
 //
 // The group-id is the key. Service Bus calls it the session id. A key that is empty, has more than 128 bytes or has
 // a control character becomes "sha256-" and its hash in hex. A message without a key has its id there.
@@ -24,7 +25,8 @@
 // # What a broker drops
 //
 // Some brokers accept a message and drop it, and do not tell the sender. Artemis does so if a multicast address has
-// no queue, or if a full address has the policy DROP. Service Bus does so if no subscription of a topic matches.
+// no queue, if a full address has the policy DROP, or if a queue is disabled or purges without consumers.
+// Service Bus does so if no subscription of a topic matches.
 package amqp1
 
 import (

@@ -59,7 +59,7 @@ func (p *Publisher) encode(m *relay.Message) (*amqp.Message, error) {
 		Properties: &amqp.MessageProperties{
 			MessageID: event.DuplicateID(m), GroupID: new(event.OrderingKey(m, isGroup)), CreationTime: new(m.CreatedAt),
 		},
-		ApplicationProperties: make(map[string]any, len(attributes)+1),
+		ApplicationProperties: make(map[string]any, len(attributes)),
 		Data:                  [][]byte{bytes.Clone(m.Payload)},
 	}
 	for _, a := range attributes {

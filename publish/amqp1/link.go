@@ -26,9 +26,8 @@ type link struct {
 	life context.Context //nolint:containedctx // its cause says why the link ended
 	end  context.CancelCauseFunc
 
-	ready   chan struct{} // closed once sender and artemis are set; never, if the attach fails
-	sender  *amqp.Sender
-	artemis bool
+	ready  chan struct{} // closed once sender is set; never, if the attach fails
+	sender *amqp.Sender
 
 	turn    chan struct{}           // held by the call that writes
 	writing atomic.Pointer[pending] // nil between writes
@@ -106,10 +105,11 @@ func (p *Publisher) attach(l *link, session *amqp.Session) (err error) {
 	defer cancel()
 	var options amqp.SenderOptions
 	// Without a capability, Artemis would create a missing address without a queue, and drop its messages.
-	if l.artemis = l.conn.isArtemis(); l.artemis && p.cfg.Multicast {
-		options.TargetCapabilities = []string{"topic"}
-	} else if l.artemis {
+	if l.conn.isArtemis() {
 		options.TargetCapabilities = []string{"queue"}
+		if p.cfg.Multicast {
+			options.TargetCapabilities = []string{"topic"}
+		}
 	}
 	if l.sender, err = session.NewSender(ctx, l.address, &options); err == nil {
 		close(l.ready)

@@ -13,8 +13,6 @@ const (
 	// a write waits for credit or for the network, so it gets this time again for each slowBytes of its payload.
 	creditTimeout = time.Second
 	slowBytes     = 64 << 10
-	// duplicateID is the property that Artemis compares to drop duplicates.
-	duplicateID = "_AMQ_DUPL_ID"
 )
 
 // pending is a write in progress.
@@ -43,9 +41,6 @@ func (l *link) write(ctx context.Context, messages []*amqp.Message, results chan
 	for _, m := range messages {
 		if ctx.Err() != nil {
 			return
-		}
-		if l.artemis {
-			m.ApplicationProperties[duplicateID] = m.Properties.MessageID
 		}
 		l.writing.Store(&pending{due: time.Now().Add(creditTimeout * time.Duration(1+len(m.GetData())/slowBytes))})
 		receipt, err := l.sender.SendWithReceipt(endless, m, nil)

@@ -59,6 +59,25 @@ func (a artemis) holds(t *testing.T, queue string, n int) (all []*amqp.Message) 
 	return all
 }
 
+// holdsDistinct waits until the queue has n different messages, and at most so many repeats.
+func (a artemis) holdsDistinct(t *testing.T, queue string, n, repeats int) {
+	t.Helper()
+	await.NoError(t, "the queue "+queue, func(ctx context.Context) error {
+		all, err := a.Browse(ctx, queue)
+		if err != nil {
+			return err
+		}
+		ids := make(map[any]bool)
+		for _, m := range all {
+			ids[m.Properties.MessageID] = true
+		}
+		if len(ids) != n || len(all) > n+repeats {
+			return fmt.Errorf("it has %d messages with %d ids, want %d ids and at most %d repeats", len(all), len(ids), n, repeats)
+		}
+		return nil
+	})
+}
+
 // limited creates a queue that is full at 20 kB.
 func (a artemis) limited(ctx context.Context, policy string) (queue string, relieve func(context.Context) error, err error) {
 	queue = fresh("full")
@@ -115,8 +134,8 @@ func (a artemis) target(grace time.Duration) publishtest.Target {
 			queue, _, err := a.limited(ctx, "FAIL")
 			return queue, err
 		},
-		Expiring:     a.expiring,
-		Deduplicates: true, KeepsNil: true, Secret: password,
+		Expiring: a.expiring,
+		KeepsNil: true, Secret: password,
 		Patience: await.Patience, // includes the broker's restart
 	}
 }
@@ -139,6 +158,11 @@ func TestArtemis(t *testing.T) {
 	t.Run("FullFails", func(t *testing.T) { a.full(t, "FAIL") })
 	t.Run("FullBlocks", func(t *testing.T) { a.full(t, "BLOCK") })
 	t.Run("FullDropsUnseen", a.fullDropsUnseen)
+	t.Run("FullDivertTarget", a.fullDivertTarget)
+	t.Run("FullDivertSource", a.fullDivertSource)
+	t.Run("RequeuedIsRefusedAgain", a.requeuedIsRefusedAgain)
+	t.Run("DisabledDropsUnseen", func(t *testing.T) { a.queueDropsUnseen(t, `"enabled": false`) })
+	t.Run("PurgingDropsUnseen", func(t *testing.T) { a.queueDropsUnseen(t, `"purge-on-no-consumers": true`) })
 	t.Run("Forbidden", a.forbidden)
 	t.Run("Keys", a.keys)
 	t.Run("Headers", a.headers)
@@ -231,7 +255,9 @@ func (a artemis) full(t *testing.T, policy string) {
 	must(t, a.Manage(t.Context(), &removed, "queue."+queue, "removeMessages", 1, ""))
 	deliver(t, p, refused[0])
 	accept(t, p, refused[1:]...)
-	a.holds(t, queue, 300*sent-removed)
+
+	// One message may have waited for credit. It arrives, and so does its retry.
+	a.holdsDistinct(t, queue, 300*sent-removed, 1)
 }
 
 // The documentation says that a sender cannot see this loss.
@@ -242,6 +268,20 @@ func (a artemis) fullDropsUnseen(t *testing.T) {
 	if kept, err := a.Browse(t.Context(), queue); err != nil || len(kept) == 100 {
 		t.Errorf("the queue kept %d messages (error %v), want fewer than 100", len(kept), err)
 	}
+}
+
+// The documentation says that a queue with this setting drops messages, and that a dead-letter address keeps them.
+func (a artemis) queueDropsUnseen(t *testing.T, setting string) {
+	queue := a.queue(t, "topic")
+	must(t, a.Manage(t.Context(), nil, "broker", "updateQueue", fmt.Sprintf(`{"name": %q, %s}`, queue, setting)))
+	p := connect(t, a.Address, amqp1.Config{})
+	accept(t, p, messages(queue, 3)...)
+	a.holds(t, queue, 0)
+
+	dead := a.queue(t, "dead")
+	must(t, a.Configure(t.Context(), queue, map[string]any{"sendToDLAOnNoRoute": true, "deadLetterAddress": dead}))
+	accept(t, p, messages(queue, 1)...)
+	a.holds(t, dead, 1)
 }
 
 // The right to send is enough, and an address without it does not disturb the others.
