@@ -15,7 +15,10 @@ import (
 	"github.com/outbox-suite/outbox/relay"
 )
 
-var errDisconnected = errors.New("not connected")
+var (
+	errDisconnected = errors.New("not connected")
+	errOnlyID       = errors.New("the stream knows the id, but has not stored the message")
+)
 
 // ended returns the error for a message that was not acknowledged in time.
 func (p *Publisher) ended(ctx context.Context, topic string) error {
@@ -40,6 +43,7 @@ const (
 	codeWorkQueueStart        = 10101
 	codeStreamSealed          = 10109
 	codeStreamOffline         = 10118
+	codeDuplicateInProcess    = 10158
 	codeTooManyRequests       = 10167
 	codeStreamOfflineReason   = 10194
 )
@@ -97,6 +101,8 @@ func explainCode(api *jetstream.APIError, failed error, topic, stream string) er
 		return relay.Permanent(fmt.Errorf("%w: shorten the headers, which are percent-encoded", failed))
 	case codeStreamNotMatch:
 		return relay.Permanent(fmt.Errorf("%w: a stream other than %q takes topic %q: correct the subjects of the streams or the name", failed, stream, topic))
+	case codeDuplicateInProcess:
+		return fmt.Errorf("%w: %w", failed, errOnlyID)
 	case codeStreamSealed:
 		return relay.Permanent(fmt.Errorf("%w: give the topic another stream", failed))
 	case codeAccountLimit, codeStoreFailed, codeTooManyRequests:

@@ -42,6 +42,16 @@ func (p *Publisher) encode(m *relay.Message) (*nats.Msg, error) {
 	return &nats.Msg{Subject: subject, Header: h, Data: bytes.Clone(m.Payload)}, nil
 }
 
+// encodeWithoutID is encode for a message that the stream must not take for a duplicate.
+func (p *Publisher) encodeWithoutID(m *relay.Message) (*nats.Msg, error) {
+	msg, err := p.encode(m)
+	if err != nil {
+		return nil, err
+	}
+	msg.Header.Del(nats.MsgIdHdr)
+	return msg, nil
+}
+
 // reserved reports whether a NATS server or client could mistake h for one of its own headers. The
 // value counts too, because older servers search the whole header block for the names of their headers.
 func reserved(h cloudevents.Attribute) bool {

@@ -36,8 +36,9 @@
 //   - A stream with interest retention acknowledges and drops a message that no
 //     consumer's filter matches. [Publisher.Probe] warns if it has no consumer at all.
 //   - Use NATS 2.11 or later. A 2.10 cluster can acknowledge a retry that it never
-//     stored. The publisher detects that, but the message's attempts may then fail
-//     until the duplicate window has passed. [Publisher.Probe] warns of an older server.
+//     stored. The publisher detects that. [Publisher.Probe] warns of an older server.
+//   - A cluster can know the id of a message that it has refused or not yet stored. The
+//     publisher then sends the message without the id, so it may be stored twice.
 //
 // # Order
 //

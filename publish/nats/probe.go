@@ -19,8 +19,8 @@ func (p *Publisher) Probe(ctx context.Context) (relay.Broker, error) {
 	}
 	found := relay.Broker{Summary: fmt.Sprintf("NATS %s at %s", p.conn.ConnectedServerVersion(), p.conn.ConnectedAddr())}
 	if version := p.conn.ConnectedServerVersion(); outdated(version) {
-		found.Warnings = append(found.Warnings, "NATS "+version+" is older than 2.11, so a cluster can acknowledge a retry that it never stored, "+
-			"and the message then fails until the duplicate window has passed: upgrade to NATS 2.11 or later")
+		found.Warnings = append(found.Warnings, "NATS "+version+" is older than 2.11, so a cluster can acknowledge a retry that it never stored: "+
+			"upgrade to NATS 2.11 or later")
 	}
 	streams, err := p.streams(ctx)
 	switch {

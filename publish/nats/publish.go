@@ -16,10 +16,36 @@ import (
 // Publish sends the messages and waits until they are acknowledged or ctx ends. Unacknowledged
 // messages fail, but may still arrive.
 func (p *Publisher) Publish(ctx context.Context, messages []relay.Message) []error {
+	errs := p.publish(ctx, messages, p.encode)
+
+	// A cluster's leader records an id before it stores the message. Some versions keep the id if they then refuse
+	// the message, and turn its retries away for the whole duplicate window. So such a retry goes again without the id.
+	var places []int
+	var again []relay.Message
+	for i, err := range errs {
+		if errors.Is(err, errOnlyID) {
+			places = append(places, i)
+			again = append(again, messages[i])
+		}
+	}
+	if len(again) == 0 {
+		return errs
+	}
+	for n, err := range p.publish(ctx, again, p.encodeWithoutID) {
+		if err != nil {
+			err = fmt.Errorf("%w (sent again without Nats-Msg-Id, which the stream knows without a sequence)", err)
+		}
+		errs[places[n]] = err
+	}
+	return errs
+}
+
+// publish sends each message once.
+func (p *Publisher) publish(ctx context.Context, messages []relay.Message, encode func(*relay.Message) (*nats.Msg, error)) []error {
 	errs := make([]error, len(messages))
 	ready := make([]prepared, 0, len(messages))
 	for i := range messages {
-		msg, err := p.encode(&messages[i])
+		msg, err := encode(&messages[i])
 		if errs[i] = err; err == nil {
 			ready = append(ready, prepared{i, msg})
 		}
@@ -157,7 +183,7 @@ func (p *Publisher) acknowledged(ack *jetstream.PubAck, topic, subject string) e
 	p.denied.Delete(subject)
 	p.deaf.Store(false)
 	if ack.Sequence == 0 {
-		return fmt.Errorf("nats publisher: topic %q: stream %q acknowledged without a sequence, so it may not have the message: upgrade to NATS 2.11 or later", topic, ack.Stream)
+		return fmt.Errorf("nats publisher: topic %q: %w", topic, errOnlyID)
 	}
 	return nil
 }

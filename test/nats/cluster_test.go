@@ -181,15 +181,22 @@ func TestCluster(t *testing.T) {
 	})
 }
 
+// server210 builds NATS 2.10 and returns its path.
+func server210(t *testing.T) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "server210.exe")
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "testdata/server210", "-race=false", "-buildvcs=false", "-o", program).CombinedOutput()
+	if err != nil {
+		t.Fatalf("build nats-server 2.10: %v: %s", err, out)
+	}
+	return program
+}
+
 // A 2.10 leader without followers cannot store a message, yet it acknowledges the retry.
 func TestAckWithoutSequence(t *testing.T) {
 	long.Skip(t)
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "server210.exe")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "testdata/server210", "-race=false", "-buildvcs=false", "-o", program).CombinedOutput(); err != nil {
-		t.Fatalf("build nats-server 2.10: %v: %s", err, out)
-	}
-	nodes, servers := cluster(t, program, "")
+	nodes, servers := cluster(t, server210(t), "")
 	js := natstest.Connect(t, servers)
 	topic := stream(t, js, jetstream.StreamConfig{Replicas: 3})
 	var leader int
