@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -207,6 +208,15 @@ func TestDeduplicate(t *testing.T) {
 		if err != nil || got != want {
 			t.Fatalf("%s: %d entries (%v), want %d", what, got, err, want)
 		}
+	}
+	// Redis must not remember the ids of messages that it refuses.
+	b.must(t, "xgroup", "create", topic, "group", "$", "mkstream")
+	for _, fault := range []string{"maxmemory", "min-replicas-to-write"} {
+		b.must(t, "config", "set", fault, 1)
+		if slices.Contains(suite.Publish(t, connect(t, b, redis.Config{}), ms...), nil) {
+			t.Fatalf("a message was accepted with %s 1", fault)
+		}
+		b.must(t, "config", "set", fault, 0)
 	}
 	check("first try", redis.Config{}, 1000)
 	check("retry", redis.Config{NoCreate: true, MaxLen: 5000}, 1000)
