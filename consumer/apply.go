@@ -77,12 +77,17 @@ func (c *Consumer) apply(ctx context.Context, messages []relay.Message) ([]Outco
 	if c.outbox.Dialect().Capabilities().SingleWriter {
 		defer c.budget.pacer.begin(ctx)()
 	}
-	t := &transaction{consumer: c, handler: h, messages: messages}
+	t := &transaction{consumer: c, handler: h, messages: messages, step: c.trail(ctx).Next()}
 	if err := t.run(handling.WithTimeout(ctx)); err != nil {
 		if late != nil && errors.Is(context.Cause(ctx), late) && !errors.Is(err, late) {
 			err = fmt.Errorf("%w: %w", late, err)
 		}
 		return nil, t.judge(ctx, err)
+	}
+	if len(t.fresh) > 0 {
+		t.step.Committed(ctx, t.witness())
+	} else {
+		c.trail(ctx).Found(ctx, t.ids...)
 	}
 	outcomes := slices.Repeat([]Outcome{Duplicate}, len(messages))
 	for _, i := range t.fresh {

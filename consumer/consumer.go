@@ -65,6 +65,7 @@ import (
 	"github.com/outbox-suite/outbox/inbox"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -117,6 +118,7 @@ type Consumer struct {
 	cfg        Config
 	outbox     *outbox.Outbox
 	inbox      *inbox.Inbox
+	records    trail.Inbox
 	receiver   *receive.Receiver
 	handlers   map[string]*handler
 	others     handler // for types without a handler
@@ -190,6 +192,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c.budget, c.others.begin = joinBudget(o), untyped(c.begin)
+	c.records = trail.Inbox{Dialect: o.Dialect(), Store: o.Store(), DB: o.DB(), Tables: o.Tables(), Consumer: cfg.Name}
 	c.receipts.init(c)
 	c.deriveRules()
 	return c, nil

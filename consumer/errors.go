@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/relay"
@@ -44,6 +45,8 @@ func (t *transaction) judge(ctx context.Context, err error) error {
 	err = shell.AddressError(pool.Explain(c.outbox.Store(), c.outbox.DB(), err), shell.Selector(c.outbox.Tables()))
 	failure, _ := errors.AsType[*outbox.Error](err)
 	switch {
+	case errors.Is(err, optional.ErrStale):
+		return optional.ErrStale
 	case errors.As(err, new(earlyError)):
 		return Permanent(err) // every message of a batch may have had an effect
 	case t.ran, relay.IsPermanent(err):

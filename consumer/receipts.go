@@ -17,6 +17,7 @@ import (
 // that is missed only takes space until it is purged.
 type receipts struct {
 	consumer *Consumer // nil if the receipts must stay
+	recorder optional.Recorder
 
 	mu       sync.Mutex
 	ids      []string
@@ -32,8 +33,9 @@ const (
 // init decides whether c may delete receipts. All receivers must find the handler's records, and so
 // must a consumer that was given another name. They know only the prefix.
 func (r *receipts) init(c *Consumer) {
-	if _, finds := dialect.As[optional.Recorder](c.outbox.Store()); finds && c.cfg.Name == c.outbox.Tables().Prefix {
-		r.consumer = c
+	recorder, finds := dialect.As[optional.Recorder](c.outbox.Store())
+	if finds && c.cfg.Name == c.outbox.Tables().Prefix {
+		r.consumer, r.recorder = c, recorder
 	}
 }
 
@@ -65,11 +67,26 @@ func (r *receipts) flush(ctx context.Context) {
 	slices.Sort(ids)
 	for part := range slices.Chunk(slices.Compact(ids), optional.MaxRecorded) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
-		if r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error {
-			_, err := r.consumer.forget(ctx, tx, reserved.Receipts, part)
-			return err
-		}) != nil {
+		err := r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error { return r.delete(ctx, tx, part) })
+		if err != nil {
 			return
 		}
 	}
+}
+
+// delete deletes the receipts of the ids that still have a handler's record. The database may have gone back since.
+func (r *receipts) delete(ctx context.Context, tx *sql.Tx, ids []string) error {
+	c := r.consumer
+	recorded, err := r.recorder.RecordedAll(ctx, tx, c.cfg.Name, ids)
+	if err != nil {
+		return err
+	}
+	var handled []string
+	for i, id := range ids {
+		if recorded[i] {
+			handled = append(handled, id)
+		}
+	}
+	_, err = c.forget(ctx, tx, reserved.Receipts, handled)
+	return err
 }

@@ -81,7 +81,7 @@ func (c *Consumer) attemptNoted(ctx context.Context, m relay.Message) error {
 // passDiscarded passes a revision that is not parked, if it has failed here: an operator has then discarded it.
 func (c *Consumer) passDiscarded(ctx context.Context, key string, revision int64) (passed bool, err error) {
 	if passed, err = c.recorded(ctx, failed(key, revision)); passed {
-		_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, noEffect)
+		_, err = c.inbox.HandleNext(ctx, c.outbox.DB(), c.cfg.Name, key, revision, c.unlessStale(ctx))
 	}
 	return passed, err
 }

@@ -10,10 +10,12 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -22,6 +24,7 @@ type transaction struct {
 	consumer *Consumer
 	handler  *handler
 	messages []relay.Message
+	step     *trail.Step
 
 	tx    any      // what the handler gets
 	ids   []string // the messages' ids, sorted and distinct
@@ -92,7 +95,7 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 			advanced = true
 		}
 	}
-	isNew, err := sqlstore.RecordAll(ctx, c.outbox.Store(), tx, c.cfg.Name, slices.Concat(t.ids, c.flags(t.ids)))
+	isNew, err := t.insert(ctx, tx, slices.Concat(t.ids, c.flags(t.ids)))
 	if err != nil {
 		return false, err
 	}
@@ -113,6 +116,17 @@ func (t *transaction) record(ctx context.Context, tx dialect.Tx) (bool, error) {
 	return true, nil
 }
 
+// insert adds ids to the inbox, and reports which are new.
+func (t *transaction) insert(ctx context.Context, tx dialect.Tx, ids []string) ([]bool, error) {
+	first, err := t.step.Begin(ctx, tx, ids[0])
+	if err != nil {
+		return nil, err
+	}
+	c := t.consumer
+	rest, err := sqlstore.RecordAll(ctx, c.outbox.Store(), tx, c.cfg.Name, ids[len(first):])
+	return append(first, rest...), err
+}
+
 // effect calls the handler.
 func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
 	if t.handler.run != nil && len(t.fresh) > 0 {
@@ -129,7 +143,10 @@ func (t *transaction) effect(ctx context.Context, tx dialect.Tx) error {
 			return t.err
 		}
 	}
-	return t.lowerFlags(ctx, tx)
+	if err := t.lowerFlags(ctx, tx); err != nil {
+		return err
+	}
+	return t.step.End(ctx, tx)
 }
 
 // recorded reports whether the inbox has a committed record of the consumer.
@@ -142,11 +159,20 @@ func (c *Consumer) recorded(ctx context.Context, id string) (bool, error) {
 func (c *Consumer) again(ctx context.Context, fact string) bool {
 	ctx, cancel := once.Afterwards(ctx)
 	defer cancel()
-	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, noEffect)
+	fresh, err := c.inbox.Handle(ctx, c.outbox.DB(), c.cfg.Name, fact, c.unlessStale(ctx))
 	return err == nil && !fresh
 }
 
-func noEffect(context.Context, *sql.Tx) error { return nil }
+// trail returns what the relay's call follows, or nil.
+func (c *Consumer) trail(ctx context.Context) *trail.Trail {
+	return handling.CallOf(ctx).Trail.In(&c.records)
+}
+
+// unlessStale returns an effect that does nothing, but fails if the database lacks what the call follows.
+func (c *Consumer) unlessStale(ctx context.Context) func(context.Context, *sql.Tx) error {
+	step := c.trail(ctx).Next()
+	return func(ctx context.Context, tx *sql.Tx) error { return step.Check(ctx, tx) }
+}
 
 // forget deletes records of the inbox in tx, and reports whether any was missing.
 func (c *Consumer) forget(ctx context.Context, tx dialect.Tx, name string, ids []string) (missing bool, err error) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -35,7 +36,7 @@ func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
 			if handled, err := c.recorded(ctx, m.ID.String()); handled || err != nil { // a newer instance was first
 				return Unavailable(err)
 			}
-			return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
+			return c.unreceived(ctx, m)
 		}
 	}
 	// Both the message and this instance wait. An old backlog that meets an old instance thus survives too.
@@ -49,6 +50,25 @@ func (c *Consumer) unknown(ctx context.Context, m *relay.Message) error {
 	}
 	c.notes.add(ctx, "message is skipped, because no handler has its type", m)
 	return nil
+}
+
+// unreceived returns the error for a message that had no receipt. The database may have lost both, and may have
+// received the message again since.
+func (c *Consumer) unreceived(ctx context.Context, m *relay.Message) error {
+	if c.trail(ctx) != nil {
+		_, stored, err := c.outbox.Content(ctx, m.ID, false)
+		if err != nil {
+			return Unavailable(err)
+		}
+		arrived, err := c.inbox.Recorded(ctx, c.outbox.DB(), reserved.Receipts, m.ID.String())
+		if err != nil {
+			return Unavailable(err)
+		}
+		if !stored || arrived {
+			return optional.ErrStale
+		}
+	}
+	return Permanent(fmt.Errorf("the message was enqueued here, not received: give the consumer another prefix than %q, which a producer uses", c.outbox.Tables().Prefix))
 }
 
 // purged reports whether the inbox may have forgotten a message of this time.

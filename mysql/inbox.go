@@ -67,16 +67,24 @@ func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, id
 
 // Forget implements [optional.Forgetter]. Records are missing after a deadlock that the caller has ignored.
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (missing bool, err error) {
-	list := make([][2]string, len(ids))
-	for i, id := range ids {
-		list[i] = [2]string{sqlstore.Hex(consumer), sqlstore.Hex(id)}
-	}
-	result, err := tx.ExecContext(ctx, s.sql.purgeInbox, sqlstore.JSON(list))
+	result, err := s.deleteIDs(ctx, tx, consumer, ids)
 	if err != nil {
 		return false, err
 	}
 	n, err := result.RowsAffected()
 	return n == 0, err
+}
+
+// deleteIDs deletes records. Most handlers delete one flag, which is much cheaper without a list.
+func (s *store) deleteIDs(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (sql.Result, error) {
+	if len(ids) == 1 {
+		return tx.ExecContext(ctx, s.sql.forgetOne, []byte(consumer), []byte(ids[0]))
+	}
+	list := make([][2]string, len(ids))
+	for i, id := range ids {
+		list[i] = [2]string{sqlstore.Hex(consumer), sqlstore.Hex(id)}
+	}
+	return tx.ExecContext(ctx, s.sql.purgeInbox, sqlstore.JSON(list))
 }
 
 // CommitsEarly implements [optional.EarlyCommitter].

@@ -842,6 +842,14 @@ const recordSQL = `
 -- long values.
 INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
 
+const verifySQL = `
+-- Selects 1 if the witness holds. The list of ids follows.
+SELECT (? = 0 OR EXISTS (SELECT 1 FROM {lane} WHERE lane = ? AND owner = ? AND epoch = ?)) AND COUNT(*) = ?
+FROM {inbox} FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN `
+
+const forgetOneSQL = `
+DELETE FROM {inbox} WHERE consumer = ? AND message_id = ?`
+
 const recordedSQL = `
 SELECT COUNT(*) FROM {inbox} WHERE consumer = ? AND message_id = ?`
 
@@ -1183,6 +1191,7 @@ type statements struct {
 	replay, choosePurge, purge, purgeable                      string
 	purgeDue, claimPurge                                       string
 	record, recorded, recordedOf, choosePurgeInbox, purgeInbox string
+	verify, forgetOne                                          string
 	nextRevision, beginRevision, givenRevision                 string
 	giveBack, lastRevision, revised                            string
 	beginProgress, advance, lastProgress                       string
@@ -1227,6 +1236,7 @@ func render(t dialect.Tables) statements {
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), recordedOf: x(recordedOfSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
+		verify: x(verifySQL), forgetOne: x(forgetOneSQL),
 		nextRevision: x(nextRevisionSQL), beginRevision: x(beginRevisionSQL), givenRevision: x(givenRevisionSQL),
 		giveBack: x(giveBackSQL), lastRevision: x(lastRevisionSQL), revised: x(revisedRow),
 		beginProgress: x(beginProgressSQL), advance: x(advanceSQL), lastProgress: x(lastProgressSQL),

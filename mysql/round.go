@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -132,6 +133,9 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	fence := leased(lanes)
 	ok, err := inTx(ctx, db, func(tx *sql.Tx) (_ bool, err error) {
 		if settled, err = sqlstore.Query(ctx, tx, sqlstore.One[int], s.sql.fenceRound.With(fence), fence.After()...); err != nil || len(settled) == 0 {
+			return false, err
+		}
+		if err := optional.GuardOf(ctx).Run(ctx, tx); err != nil {
 			return false, err
 		}
 		micros := sqlstore.Micros(ttl)

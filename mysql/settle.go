@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -42,6 +43,9 @@ func (s *store) settle(ctx context.Context, db dialect.DB, lease dialect.Lease, 
 			if held, err := sqlstore.QueryRow(ctx, tx, []any{&epoch}, s.sql.fence, lease.Lane, []byte(lease.Owner), lease.Epoch); err != nil || !held {
 				return false, err
 			}
+		}
+		if err := optional.GuardOf(ctx).Run(ctx, tx); err != nil {
+			return false, err
 		}
 		return true, settleError(move(tx))
 	})

@@ -652,6 +652,17 @@ WHERE k.consumer = ? AND k.key_hash = ? AND (k.key = ? OR k.key IS NULL AND ? IS
 const recordSQL = `
 INSERT INTO {inbox} (consumer, message_id) VALUES (?, ?)`
 
+// witnessed is the condition that a witness holds. It reads by the primary keys.
+const witnessed = `(? = 0 OR EXISTS (SELECT 1 FROM {lane} l WHERE l.lane = ? AND l.owner = ? AND l.epoch = ?))
+  AND ? = (SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id IN ({list}))`
+
+const verifySQL = `
+SELECT 1 FROM DUAL WHERE ` + witnessed
+
+// recordAfterSQL is like recordSQL, but inserts nothing if the witness fails.
+const recordAfterSQL = `
+INSERT INTO {inbox} (consumer, message_id) SELECT ?, ? FROM DUAL WHERE ` + witnessed
+
 // recordedSQL reads one entry of the primary key.
 const recordedSQL = `
 SELECT COUNT(*) FROM {inbox} i WHERE i.consumer = ? AND i.message_id = ?`
@@ -1025,6 +1036,7 @@ type statements struct {
 	clock, replay, choosePurge, purge                       string
 	purgeDue, claimPurge, purgeable                         string
 	record, recorded, choosePurgeInbox, purgeInbox          string
+	verify, recordAfter                                     listed
 	beginRevision, raiseRevision, lastRevision, revise      string
 	beginProgress, lastProgress, setProgress, progress      string
 	writeAudit, audit, viewLanes, viewDone, viewReasons     string
@@ -1086,6 +1098,7 @@ func render(t dialect.Tables) statements {
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
+		verify: l(verifySQL, 1), recordAfter: l(recordAfterSQL, 1),
 		beginRevision: x(beginRevisionSQL), raiseRevision: x(raiseRevisionSQL), lastRevision: x(lastRevisionSQL), revise: x(reviseSQL),
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),

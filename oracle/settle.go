@@ -8,12 +8,16 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
 	ok, err := s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.settle, micros(ttl), lease.Lane); err != nil {
+			return err
+		}
+		if err := optional.GuardOf(ctx).Run(ctx, tx); err != nil {
 			return err
 		}
 		return s.move(ctx, tx, lease.Lane, t)

@@ -30,8 +30,10 @@ const dueSomeSQL = `((SELECT p.pos FROM {parked} AS p WHERE p.lane = l.lane AND 
           AND p.available_at <= statement_timestamp()
         ORDER BY p.available_at LIMIT 1) IS NOT NULL)`
 
-// startedSQL is the server's start time. It changes with a restart or failover, and so identifies the server.
-const startedSQL = `(date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint`
+// serverSQL identifies the server and its copy of the tables. The start time changes with a restart or failover.
+// A table's file changes when a backup is restored on the same server.
+const serverSQL = `(SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::{lane})::text::regclass)))`
 
 const pollSQL = `
 -- Reads one entry each of ready's primary key and parked_due_at per lane, and locks
@@ -41,7 +43,7 @@ SELECT l.lane, l.epoch, ` + dueSomeSQL + `, l.owner <> ''
 FROM {lane} AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, ` + startedSQL + `) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $4::bigint IN (0, ` + serverSQL + `) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ` + dueSomeSQL + `)
 -- A future time means that the clock was set back.
@@ -55,7 +57,7 @@ SELECT -1, coalesce(sum(number), 0)::bigint, false, false FROM {control} WHERE k
 
 const lastSeqSQL = `
 -- The last seq assigned, committed or not.
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), ` + startedSQL
+SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), ` + serverSQL
 
 const horizonSQL = `
 -- Only writers have transaction ids, so a reader's old snapshot holds nothing back. xmin is
@@ -63,10 +65,10 @@ const horizonSQL = `
 -- only ended transactions, so the next id comes from age, in 32 bits. The successors of the
 -- txid functions need PostgreSQL 13. The last column comes from each lane's oldest row
 -- above its floor, by ready's primary key.
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, ` + startedSQL + `, o.seq
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, ` + serverSQL + `, o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
     (SELECT coalesce(min((SELECT r.seq FROM {ready} AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, ` + startedSQL + `) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $2::bigint IN (0, ` + serverSQL + `) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM {lane} AS l) AS o
 WHERE ` + primarySQL
@@ -315,7 +317,7 @@ const ageSQL = `(date_part('epoch', statement_timestamp() - ready_at) * 1000000)
 
 // readyRangeSQL selects the lane's rows after $2, if that position came from this server.
 const readyRangeSQL = `FROM {ready} AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + startedSQL + `) THEN $2::bigint ELSE 0 END
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, ` + serverSQL + `) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq`
 
 // readyBlockedSQL reports whether the ready row's key is blocked. If the lane has any blocked key, it reads one entry
@@ -855,6 +857,26 @@ const committedSQL = `
 -- It reads no table.
 SELECT 1 WHERE txid_status($1::bigint) = 'committed'`
 
+// leasedSQL is the condition that a witness has no lease, or that its lane still has it.
+const leasedSQL = `($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))`
+
+const verifySQL = `
+-- Selects a row if the witness holds. By the primary key, once for each id, whatever the statistics say.
+SELECT 1 WHERE ` + leasedSQL + ` AND NOT EXISTS (
+    SELECT FROM unnest((SELECT $5::text[])) AS n (id)
+    WHERE (SELECT true FROM {inbox} WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)`
+
+const recordAfterSQL = `
+-- Selects no row if the witness fails, 0 if $6 was recorded before, and otherwise the id of the transaction.
+-- It finds a missing record by inserting it: at SERIALIZABLE, a read would conflict with the inserts of other handlers.
+WITH added AS (
+    INSERT INTO {inbox} (consumer, message_id) SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT CASE WHEN count(*) > 0 THEN txid_current() ELSE 0 END FROM added
+HAVING bool_or(message_id = ANY ($5::text[])) IS NOT TRUE AND ` + leasedSQL
+
 const recordedSQL = `
 -- By the primary key.
 SELECT EXISTS (SELECT FROM {inbox} WHERE consumer = $1::text AND message_id = $2::text)`
@@ -1264,6 +1286,7 @@ type statements struct {
 	stats, lockLane, clock, discardReady        string
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
+	verify, recordAfter                         string
 	recordedAll, forget                         string
 	recordTracked, survives, committed          string
 	revise, reviseGiven, take, lastRevision     string
@@ -1304,6 +1327,7 @@ func render(t dialect.Tables) statements {
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),
 		record: x(recordSQL), recordAll: x(recordAllSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
+		verify: x(verifySQL), recordAfter: x(recordAfterSQL),
 		recordedAll: x(recordedAllSQL), forget: x(forgetSQL),
 		recordTracked: x(recordTrackedSQL), survives: x(survivesSQL), committed: x(committedSQL),
 		revise: x(reviseSQL), reviseGiven: x(reviseGivenSQL), take: x(takeSQL), unseen: x(unseenSQL), doneAhead: x(doneAheadSQL), lastRevision: x(lastRevisionSQL),

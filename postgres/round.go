@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -38,7 +39,7 @@ CROSS JOIN LATERAL (
         SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM {ready} AS m, ` + thousandSQL + `
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, ` + startedSQL + `) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, ` + serverSQL + `) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
@@ -146,7 +147,7 @@ func leading(rows []dialect.Row, match func(*dialect.Row) bool) (n int) {
 	return n
 }
 
-// SettleRound implements [dialect.Rounder] with one statement.
+// SettleRound implements [dialect.Rounder] with one statement, unless it has a guard.
 func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duration, archive bool, lanes []dialect.Delivered) ([]int, error) {
 	var (
 		leased, laneOfRow []int32
@@ -165,11 +166,31 @@ func (s *store) SettleRound(ctx context.Context, db dialect.DB, ttl time.Duratio
 	if archive {
 		text = s.sql.settleRoundArchive
 	}
-	settled, err := byIndex(ctx, s.on(db), text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
+	settled, err := s.settleLanes(ctx, db, text, leased, owners, epochs, sqlstore.Micros(ttl), laneOfRow, named[0], named[1])
 	if err != nil {
 		return nil, settleError(err)
 	}
 	return settled, nil
+}
+
+// settleLanes runs the statement of a round, and its guard.
+func (s *store) settleLanes(ctx context.Context, db dialect.DB, text string, args ...any) (settled []int, err error) {
+	guard := optional.GuardOf(ctx)
+	if guard == nil {
+		return byIndex(ctx, s.on(db), text, args...)
+	}
+	_, err = inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		err := run(ctx, tx, noScanSQL)
+		if err != nil {
+			return false, err
+		}
+		settled, err = query(ctx, tx, sqlstore.One[int], text, args...)
+		if err != nil {
+			return false, err
+		}
+		return true, guard(ctx, tx)
+	})
+	return settled, err
 }
 
 const noScanSQL = `SELECT set_config('enable_seqscan', 'off', true)`

@@ -10,19 +10,25 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
-// Settle takes one statement in the usual case, when the settlement holds only published ready rows. Otherwise it takes
-// a transaction.
+// Settle takes one statement in the usual case, when the settlement holds only published ready rows and has no guard.
+// Otherwise it takes a transaction.
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (_ bool, err error) {
 	defer func() { err = settleError(err) }()
-	if len(t.PublishedParked)+len(t.Hold)+len(t.Failed)+len(t.FailedParked)+len(t.Expired)+len(t.ExpiredParked) == 0 {
+	guard := optional.GuardOf(ctx)
+	others := len(t.PublishedParked) + len(t.Hold) + len(t.Failed) + len(t.FailedParked) + len(t.Expired) + len(t.ExpiredParked)
+	if others == 0 && guard == nil {
 		return s.settlePublished(ctx, s.on(db), lease, ttl, t)
 	}
 	return inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
 		ok, err := s.settlePublished(ctx, tx, lease, ttl, t)
 		if err != nil || !ok {
+			return false, err
+		}
+		if err := guard.Run(ctx, tx); err != nil {
 			return false, err
 		}
 		if len(t.Expired) > 0 {

@@ -139,6 +139,7 @@ type (
 	}
 	// LeaseLost reports that another relay took, or may have taken, one of this relay's
 	// lanes. Accepted counts the unsettled messages that the next owner publishes again.
+	// A consumer's relay also loses a lane if the database has lost what its handlers committed there.
 	LeaseLost struct {
 		Lane     int
 		Epoch    int64

@@ -11,11 +11,12 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
-// This file applies the rules of a consumer's handlers: their own limits, and batches.
+// This file applies the rules of a consumer's handlers: their own limits, their trails, and batches.
 
 // rules returns a class's rules, with the relay's settings for those that it lacks.
 func (c *Config) rules(of *class.Class) (r handling.Rules) {
@@ -28,6 +29,16 @@ func (c *Config) rules(of *class.Class) (r handling.Rules) {
 	return r
 }
 
+// beginTrail gives a lane its trail, at its first message for a consumer of this outbox.
+func (d *driver) beginTrail(h *hold, of *class.Class) {
+	if h.trail != nil || of.Rules == nil {
+		return
+	}
+	if in := of.Rules.Inbox; in != nil && in.Tables == d.relay.outbox.Tables() {
+		h.trail = trail.New(in, h.lease)
+	}
+}
+
 // handlerTimeoutError is [errPublishTimeout] in a consumer's words.
 type handlerTimeoutError struct{}
 
@@ -35,7 +46,7 @@ func (handlerTimeoutError) Error() string { return "handler timeout" }
 func (handlerTimeoutError) Unwrap() error { return errPublishTimeout }
 
 // handle is [Relay.call] for a handler. It gives up waiting for its turn when leased or d.stop ends.
-func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, paused func(string, string) bool, messages []Message) []error {
+func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handling.Rules, call handling.Call, messages []Message) []error {
 	r := d.relay
 	if rules.Enter != nil {
 		waiting, cancel := context.WithCancelCause(leased)
@@ -52,10 +63,11 @@ func (d *driver) handle(leased context.Context, lease dialect.Lease, rules handl
 	}
 	var over atomic.Bool
 	defer over.Store(true)
-	ctx := handling.WithCall(d.publish, handling.Call{Batch: len(messages) > 1, Brief: r.cfg.UntilEmpty, Paused: paused, Owns: func(ctx context.Context) bool {
+	call.Owns = func(ctx context.Context) bool {
 		ok, err := r.store.Extend(ctx, r.db, lease, r.cfg.Lease)
 		return ok && err == nil && !over.Load()
-	}})
+	}
+	ctx := handling.WithCall(d.publish, call)
 	errs := r.call(ctx, rules.Timeout, handlerTimeoutError{}, messages) //nolint:contextcheck // the call outlives the lease
 	if err := errs[0]; len(errs) > 1 && err != nil && !isSplit(err) && !IsPermanent(err) && !IsUnavailable(err) && !errors.Is(err, errRecalled) {
 		return all(len(errs), fmt.Errorf("%w: %w", &handling.SplitError{Cause: "it has no result"}, err)) // it has hung or panicked

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -46,6 +47,7 @@ type hold struct {
 	feed   feed
 	window window.Window
 	calls  []*call
+	trail  *trail.Trail // nil until a message for a handler is read
 
 	doubted time.Time // if set, nothing is read before a poll that begins after this
 	closed  bool      // nothing more is read or sent

@@ -68,6 +68,9 @@ func (d *driver) claim(c dialect.Candidate) {
 			l.rest = d.now.Add(min(d.cfg.PollMin, patienceMost))
 			return
 		}
+		if lease.Epoch <= l.claimedAt { // the database has lost an earlier claim
+			r.failover.Store(true)
+		}
 		h.leasing, h.leased, h.lease, l.changed, l.claimedAt = false, true, lease, true, lease.Epoch
 		h.since, h.turn.behind = began, d.now
 		l.dueLast = lease.Epoch%2 == 1 // a turn may last for only one call, so ready and due messages go first by turns
@@ -142,8 +145,12 @@ func (d *driver) release(h *hold) {
 	h.close()
 	h.leasing, h.leased, h.turn.behind = true, false, time.Time{}
 	d.query(d.work, "release", func(ctx context.Context) error {
+		defer h.trail.Erase(ctx)
 		if h.lost {
 			r.observe(LeaseLost{Lane: lease.Lane, Epoch: lease.Epoch, Accepted: h.unsettled})
+			if h.trail != nil { // the lease may still be ours, if only the trail has failed
+				return r.store.Release(ctx, r.db, lease)
+			}
 			return nil
 		}
 		err := r.store.Release(ctx, r.db, lease)

@@ -224,7 +224,9 @@ func (d *driver) add(r *reading, s *source, full bool, err error) int {
 		it.Flow, it.Due = d.classOf(&it.Row).Flow(it.Parked()), r.began.Add(-it.Row.Overdue)
 		it.Gate = d.relay.gates.Of(it.Row.Topic, it.Row.Type)
 		_, it.Unwanted = r.hidden[it.TopicType()]
-		if d.watch(h, it); h.lane.pins.published(&it.Row) {
+		d.watch(h, it)
+		d.beginTrail(h, it.Flow.Class)
+		if it.Flow.Class.Rules == nil && h.lane.pins.published(&it.Row) { // for a handler, only the inbox can tell
 			it.Outcome = window.Accepted
 		}
 	}

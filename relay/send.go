@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/relay/internal/class"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
@@ -143,7 +144,10 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		delete(h.lane.hidden, q.TopicType) // the next read may bring more
 		h.due.wanted = true
 	}
-	marks, isHandler, rules, paused := d.marks(items), q.Flow.Class.Rules != nil, d.cfg.rules(q.Flow.Class), r.gates.Pauses()
+	marks := d.marks(items)
+	isHandler := q.Flow.Class.Rules != nil
+	rules := d.cfg.rules(q.Flow.Class)
+	about := handling.Call{Batch: len(items) > 1, Brief: d.cfg.UntilEmpty, Paused: r.gates.Pauses(), Trail: h.trail}
 	done := r.paceEntry(&rules, q.Gate, len(items))
 	d.start(func() func() {
 		defer done()
@@ -159,7 +163,7 @@ func (d *driver) publishCall(h *hold, q *window.Queue, items []*window.Item) *ca
 		began := time.Now()
 		var errs []error
 		if isHandler {
-			errs = d.handle(h.publishing, h.lease, rules, paused, messages)
+			errs = d.handle(h.publishing, h.lease, rules, about, messages)
 		} else {
 			errs = r.call(h.publishing, rules.Timeout, errPublishTimeout, messages)
 		}

@@ -8,7 +8,9 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/pool"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -49,6 +51,7 @@ func (h *hold) collect() []*window.Item {
 func (d *driver) settleRound(holds []*hold) {
 	r, began := d.relay, d.now
 	var lanes []dialect.Delivered
+	var trails []*trail.Trail
 	shared := make(map[*hold][]*window.Item)
 	holds = slices.DeleteFunc(holds, func(h *hold) bool {
 		items := h.collect()
@@ -58,6 +61,7 @@ func (d *driver) settleRound(holds []*hold) {
 			return true
 		}
 		lanes, shared[h] = append(lanes, dialect.Delivered{Lease: h.lease, Rows: rows}), items
+		trails = append(trails, h.trail)
 		return false
 	})
 	if len(lanes) == 0 {
@@ -66,8 +70,10 @@ func (d *driver) settleRound(holds []*hold) {
 	d.start(func() func() {
 		ctx, cancel := context.WithTimeout(d.work, d.cfg.settleTimeout(1))
 		defer cancel()
+		ctx = optional.WithGuard(ctx, trail.Guard(trails...))
 		settled, err := r.rounder.SettleRound(ctx, r.db, d.cfg.Lease, d.cfg.Retention != NoRetention, lanes)
-		if err != nil && !batchsize.OverLimit(ctx, r.store, err) { // over the limit is no failure: each lane is settled alone next
+		// A stale lane and the server's limit are no failures: each lane is settled alone next.
+		if err != nil && !errors.Is(err, optional.ErrStale) && !batchsize.OverLimit(ctx, r.store, err) {
 			r.settleFailed(d.work, lanes[0].Lane, 1, err)
 		}
 		return func() {
@@ -84,7 +90,7 @@ func (d *driver) settleRound(holds []*hold) {
 }
 
 func (d *driver) settleLane(h *hold, items []*window.Item) {
-	s := &settler{relay: d.relay, lease: h.lease, unkept: h.lane.unkept}
+	s := &settler{relay: d.relay, lease: h.lease, trail: h.trail, unkept: h.lane.unkept}
 	for _, it := range items {
 		if h.lane.pins.has(&it.Row) {
 			s.pinned = append(s.pinned, it)

@@ -11,6 +11,8 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/trail"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -18,6 +20,7 @@ import (
 type settler struct {
 	relay  *Relay
 	lease  dialect.Lease
+	trail  *trail.Trail
 	began  time.Time
 	pinned []*window.Item // the items that an earlier settle found to be pinned
 
@@ -117,11 +120,26 @@ func (s *settler) once(ctx context.Context, what dialect.Settlement, timeout tim
 	defer cancel()
 	return s.relay.connected(ctx, func(ctx context.Context) error {
 		began := time.Now()
-		ok, err := s.relay.store.Settle(ctx, s.relay.db, s.lease, s.relay.cfg.Lease, what)
+		guard, step := s.guard(what)
+		ok, err := s.relay.store.Settle(optional.WithGuard(ctx, guard), s.relay.db, s.lease, s.relay.cfg.Lease, what)
+		if errors.Is(err, optional.ErrStale) {
+			return errLeaseLost
+		}
 		if err != nil || !ok {
 			return cmp.Or(err, errLeaseLost)
 		}
+		step.Marked()
 		s.renewed = began
 		return nil
 	})
+}
+
+// guard ties a settlement to the lane's trail. One that parks messages also becomes a step of the trail. If the
+// database lost it unnoticed, newer messages of their keys would be parked first, and overtake them.
+func (s *settler) guard(what dialect.Settlement) (optional.Guard, *trail.Step) {
+	if s.trail == nil || len(what.Failed)+len(what.Hold) == 0 {
+		return trail.Guard(s.trail), nil
+	}
+	step := s.trail.Next()
+	return step.Mark, step
 }

@@ -605,6 +605,18 @@ INSERT INTO {inbox} (consumer, message_id) SELECT ?1, value FROM json_each(?2) W
 ON CONFLICT (consumer, message_id) DO NOTHING
 RETURNING message_id`
 
+// witnessed is the condition that a witness holds.
+const witnessed = `(?3 = 0 OR EXISTS (SELECT 1 FROM {lane} WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
+  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN {inbox} WHERE consumer = ?4 AND message_id = value)`
+
+const verifySQL = `
+SELECT ` + witnessed
+
+// recordAfterSQL inserts nothing if the witness fails, or if the id is recorded.
+const recordAfterSQL = `
+INSERT INTO {inbox} (consumer, message_id) SELECT ?4, ?7 WHERE ` + witnessed + `
+ON CONFLICT (consumer, message_id) DO NOTHING`
+
 const recordedSQL = `
 SELECT EXISTS (SELECT 1 FROM {inbox} WHERE consumer = ?1 AND message_id = ?2)`
 
@@ -814,6 +826,7 @@ type statements struct {
 	claimPurgeNeeded, claimPurge                                                  string
 
 	record, recordAll, recorded, purgeInboxNeeded, purgeInbox string
+	verify, recordAfter                                       string
 	recordedAll, forget                                       string
 
 	take, giveBack, lastRevision, revisedValues string
@@ -922,6 +935,8 @@ func newStore(tables dialect.Tables) *store {
 			claimPurge:        render(claimPurgeSQL),
 
 			record:           render(recordSQL),
+			verify:           render(verifySQL),
+			recordAfter:      render(recordAfterSQL),
 			recordAll:        render(recordAllSQL),
 			recorded:         render(recordedSQL),
 			recordedAll:      render(recordedAllSQL),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -159,6 +160,9 @@ func (s *store) settleTogether(ctx context.Context, db dialect.DB, group []*sett
 func (s *store) settleOne(ctx context.Context, tx *sql.Tx, one *settlement) (ok bool, err error) {
 	ok, err = fence(ctx, tx, s.sql.settle, one.lease, one.ttl.Microseconds())
 	if err != nil || !ok {
+		return false, err
+	}
+	if err := optional.GuardOf(one.ctx).Run(ctx, tx); err != nil { //nolint:contextcheck // each call of a group has its own guard
 		return false, err
 	}
 	return true, s.move(ctx, tx, one.lease.Lane, one.outcome)

@@ -32,13 +32,17 @@ var _ optional.EarlyCommitter = (*store)(nil)
 
 // Forget implements [optional.Forgetter].
 func (s *store) Forget(ctx context.Context, tx dialect.Tx, consumer string, ids []string) (bool, error) {
+	var deleted int64
+	err := sqlstore.Exec(ctx, tx, s.sql.forget, asJSON(inboxEntries(consumer, ids)), sql.Named("p2", sql.Out{Dest: &deleted}))
+	return deleted == 0, err
+}
+
+func inboxEntries(consumer string, ids []string) []inboxEntry {
 	list := make([]inboxEntry, len(ids))
 	for i, id := range ids {
 		list[i] = inboxEntry{hex.EncodeToString(hash(consumer)), hex.EncodeToString(hash(id))}
 	}
-	var deleted int64
-	err := sqlstore.Exec(ctx, tx, s.sql.forget, asJSON(list), sql.Named("p2", sql.Out{Dest: &deleted}))
-	return deleted == 0, err
+	return list
 }
 
 // CommitsEarly implements [optional.EarlyCommitter].

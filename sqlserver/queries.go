@@ -77,6 +77,7 @@ func hexBytes(text string) string { return `CONVERT(varbinary(max), ` + text + `
 // The hints.
 const (
 	seekPK    = `WITH (FORCESEEK, INDEX (1))`
+	glancePK  = `WITH (FORCESEEK, INDEX (1), READCOMMITTED)`
 	probePK   = `WITH (FORCESEEK, INDEX (1), READPAST, ROWLOCK, READCOMMITTEDLOCK)`
 	lockOne   = `WITH (FORCESEEK, INDEX (1), UPDLOCK, ROWLOCK, READCOMMITTEDLOCK)`
 	lockPast  = `UPDLOCK, READPAST, ROWLOCK, READCOMMITTEDLOCK`
@@ -774,6 +775,22 @@ const recordSQL = `
 SET XACT_ABORT OFF;
 INSERT INTO {inbox} (consumer_hash, message_hash, consumer, message_id) VALUES (@p1, @p2, @p3, @p4)`
 
+// witnessed is the condition that a witness holds. READCOMMITTED keeps no lock, whatever the handler's level.
+const witnessed = `(@p3 = 0 OR EXISTS (SELECT 1 FROM {lane} AS l ` + glancePK + ` WHERE l.lane = @p1 AND l.owner = @p2 AND l.epoch = @p3))
+  AND @p5 = (SELECT COUNT(*)
+    FROM OPENJSON(@p4) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+    INNER LOOP JOIN {inbox} AS i ` + glancePK + `
+       ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2))`
+
+const verifySQL = `
+SELECT CASE WHEN ` + witnessed + ` THEN 1 ELSE 0 END`
+
+const recordAfterSQL = `
+-- Like record. If the witness fails, the id is NULL, which is error 515. NOCOUNT would hide a count of rows.
+SET XACT_ABORT OFF;
+INSERT INTO {inbox} (consumer_hash, message_hash, consumer, message_id)
+SELECT @p6, @p7, @p8, CASE WHEN ` + witnessed + ` THEN @p9 END`
+
 const recordedSQL = `
 -- By the primary key. Skips uncommitted rows.
 SELECT COUNT(*) FROM {inbox} AS i ` + probePK + `
@@ -1151,6 +1168,7 @@ type statements struct {
 	purgeDue, claimPurge, purgeable                    string
 	forget                                             string
 	record, recorded, choosePurgeInbox, purgeInbox     string
+	verify, recordAfter                                string
 	beginRevision, raiseRevision, lastRevision, revise string
 	beginProgress, lastProgress, setProgress, progress string
 	writeAudit, audit                                  string
@@ -1199,6 +1217,7 @@ func render(t dialect.Tables) statements {
 		purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL), purgeable: x(purgeableSQL),
 		forget: x(forgetSQL),
 		record: x(recordSQL), recorded: x(recordedSQL), choosePurgeInbox: x(choosePurgeInboxSQL), purgeInbox: x(purgeInboxSQL),
+		verify: x(verifySQL), recordAfter: x(recordAfterSQL),
 		beginRevision: x(beginRevisionSQL), raiseRevision: x(raiseRevisionSQL), lastRevision: x(lastRevisionSQL), revise: x(reviseSQL),
 		beginProgress: x(beginProgressSQL), lastProgress: x(lastProgressSQL), setProgress: x(setProgressSQL), progress: x(progressSQL),
 		writeAudit: x(writeAuditSQL), audit: x(auditSQL),

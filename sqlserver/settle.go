@@ -11,12 +11,16 @@ import (
 	mssql "github.com/microsoft/go-mssqldb"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
 func (s *store) Settle(ctx context.Context, db dialect.DB, lease dialect.Lease, ttl time.Duration, t dialect.Settlement) (bool, error) {
 	return s.fenced(ctx, db, lease, func(tx *sql.Tx) error {
 		if err := sqlstore.Exec(ctx, tx, s.sql.settle, sqlstore.Micros(ttl), number(lease.Lane)); err != nil {
+			return err
+		}
+		if err := optional.GuardOf(ctx).Run(ctx, tx); err != nil {
 			return err
 		}
 		return markConstraint(s.move(ctx, tx, lease.Lane, t))

@@ -4,6 +4,8 @@ package handling
 import (
 	"context"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/trail"
 )
 
 // Rules say how a relay calls one handler. A zero field leaves the relay's own setting in force.
@@ -21,6 +23,8 @@ type Rules struct {
 	Wait  time.Duration
 	// Enter, if set, waits until a call may begin. The wait does not count toward the timeout.
 	Enter func(context.Context) (leave func(), err error)
+	// Inbox, if set, is where the handler records its messages. The relay then keeps a trail for each lane.
+	Inbox *trail.Inbox
 }
 
 // Call describes a call under [Rules].
@@ -33,6 +37,8 @@ type Call struct {
 	Paused func(topic, messageType string) bool
 	// Owns, if set, asks the database whether the call is still the only one that its messages can be in.
 	Owns func(context.Context) bool
+	// Trail, if set, is what the call follows in its lane.
+	Trail *trail.Trail
 }
 
 type callKey struct{}

@@ -825,6 +825,14 @@ DELETE i FROM JSON_TABLE(?, '$[*]' COLUMNS (consumer VARCHAR(1024) PATH '$[0]', 
 STRAIGHT_JOIN `Odd "x"`.`order_inbox` AS i FORCE INDEX (PRIMARY)
    ON i.consumer = UNHEX(n.consumer) AND i.message_id = UNHEX(n.message_id)
 
+-- verify --
+-- Selects 1 if the witness holds. The list of ids follows.
+SELECT (? = 0 OR EXISTS (SELECT 1 FROM `Odd "x"`.`order_lane` WHERE lane = ? AND owner = ? AND epoch = ?)) AND COUNT(*) = ?
+FROM `Odd "x"`.`order_inbox` FORCE INDEX (PRIMARY) WHERE consumer = ? AND message_id IN
+
+-- forgetOne --
+DELETE FROM `Odd "x"`.`order_inbox` WHERE consumer = ? AND message_id = ?
+
 -- nextRevision --
 -- Waits for other producers of these keys. Locks rows in list order.
 INSERT INTO `Odd "x"`.`order_revision` (key_hash, `key`, revision)

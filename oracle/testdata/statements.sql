@@ -676,6 +676,14 @@ WHERE ROWNUM <= :2
 -- purgeInbox --
 DELETE /*+ DISABLE_PARALLEL_DML */ FROM "Odd x"."ORDER_INBOX" WHERE consumer = :1 AND message_id = :2
 
+-- verify --
+SELECT 1 FROM DUAL WHERE (:1 = 0 OR EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :2 AND l.owner = :3 AND l.epoch = :4))
+  AND :5 = (SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM "Odd x"."ORDER_INBOX" i WHERE i.consumer = :6 AND i.message_id IN (:7, :8, :9, :10, :11, :12, :13, :14, :15, :16))
+
+-- recordAfter --
+INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_INBOX" (consumer, message_id) SELECT :1, :2 FROM DUAL WHERE (:3 = 0 OR EXISTS (SELECT 1 FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :4 AND l.owner = :5 AND l.epoch = :6))
+  AND :7 = (SELECT /*+ INDEX(i (consumer message_id)) */ COUNT(*) FROM "Odd x"."ORDER_INBOX" i WHERE i.consumer = :8 AND i.message_id IN (:9, :10, :11, :12, :13, :14, :15, :16, :17, :18))
+
 -- beginRevision --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_REVISION" (key_hash, key, revision)
 SELECT :1, :2, 0 FROM DUAL

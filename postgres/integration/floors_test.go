@@ -60,6 +60,18 @@ func TestHorizon(t *testing.T) {
 	})
 }
 
+// A restore on the same server brings back rows below the floors.
+func TestFloorsEndWithARestore(t *testing.T) {
+	onEach(t, func(_ *testing.T, f *fixture) {
+		f.InsertRun(storetest.Key(1), 3)
+		h := enginetest.Horizon(&f.Fixture, dialect.Floors{})
+		f.Exec(`CREATE TABLE {thing} AS TABLE {lane}`)
+		f.Exec(`TRUNCATE {lane}`)
+		f.Exec(`INSERT INTO {lane} TABLE {thing}`)
+		f.Is("rows above an old floor", len(f.Ready(1, h.Newest, dialect.Limit{Rows: 10, Server: h.Server})), 3)
+	})
+}
+
 // A poll above the floor skips dead rows that an open snapshot retains.
 func TestPollAboveTheFloorReadsNoDeadRows(t *testing.T) {
 	onEach(t, func(t *testing.T, f *fixture) {

@@ -332,7 +332,8 @@ SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHER
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()
@@ -344,13 +345,16 @@ ORDER BY CASE WHEN l.served_at <= statement_timestamp() THEN l.served_at ELSE 'e
 LIMIT (SELECT $2::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 
 -- lastSeq --
-SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+SELECT coalesce(pg_sequence_last_value(pg_get_serial_sequence($1::text, 'seq')::regclass), 0), (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))
 
 -- horizon --
-SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint, o.seq
+SELECT s.xmax + ((age('3'::xid)::bigint + 3 - s.xmax) & 4294967295), s.xmin, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass))), o.seq
 FROM (SELECT txid_snapshot_xmin(txid_current_snapshot()) AS xmin, txid_snapshot_xmax(txid_current_snapshot()) AS xmax) AS s,
     (SELECT coalesce(min((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $2::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $2::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($1::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane, r.seq LIMIT 1)), 0) AS seq
      FROM "Odd ""x"""."order_lane" AS l) AS o
 WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL)
@@ -463,7 +467,8 @@ FROM (
         LIMIT 1) IS NOT NULL
     END AS blocked
             FROM (SELECT * FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq LIMIT (SELECT $7::bigint)) AS m
             WHERE (m.key_hash IN (SELECT unnest($6::bigint[]))) IS NOT TRUE
             ORDER BY m.seq
@@ -490,7 +495,8 @@ FROM (
         LIMIT 1) IS NOT NULL
     END AS blocked
     FROM "Odd ""x"""."order" AS m
-    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN $2::bigint ELSE 0 END
+    WHERE m.lane = $1::int AND m.seq > CASE WHEN $5::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN $2::bigint ELSE 0 END
     ORDER BY m.lane, m.seq
     LIMIT (SELECT $3::bigint WHERE (CASE WHEN pg_is_in_recovery() THEN pg_current_wal_lsn() END IS NULL))
 ) AS b
@@ -596,7 +602,8 @@ CROSS JOIN LATERAL (
         SELECT m.*, octet_length(headers) + coalesce(octet_length(payload), 0) <= $7::bigint AS small
         FROM "Odd ""x"""."order" AS m, generate_subscripts('{1}'::int[], 1)
         WHERE m.lane = l.lane
-          AND m.seq > CASE WHEN $3::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
+          AND m.seq > CASE WHEN $3::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($2::bigint[])[l.lane + 1], 0) ELSE 0 END
           AND (m.id = ANY (($5::uuid[])[width_bucket(m.seq - 1, $4::bigint[]) + 1 : width_bucket(m.seq, $4::bigint[])])) IS NOT TRUE
         ORDER BY m.seq LIMIT l.most
     ) AS r
@@ -836,6 +843,20 @@ WHERE ctid = ANY (ARRAY(
     ORDER BY recorded_at
     LIMIT $2::bigint
     FOR UPDATE SKIP LOCKED))
+
+-- verify --
+SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint)) AND NOT EXISTS (
+    SELECT FROM unnest((SELECT $5::text[])) AS n (id)
+    WHERE (SELECT true FROM "Odd ""x"""."order_inbox" WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)
+
+-- recordAfter --
+WITH added AS (
+    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+    ON CONFLICT (consumer, message_id) DO NOTHING
+    RETURNING message_id
+)
+SELECT CASE WHEN count(*) > 0 THEN txid_current() ELSE 0 END FROM added
+HAVING bool_or(message_id = ANY ($5::text[])) IS NOT TRUE AND ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
 
 -- recordedAll --
 SELECT i.message_id FROM unnest($2::text[]) AS n (id),
@@ -1156,7 +1177,8 @@ SELECT l.lane, l.epoch, ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHER
 FROM "Odd ""x"""."order_lane" AS l
 WHERE (l.lease_until <= statement_timestamp() OR l.owner = $1::text OR l.owner = '')
   AND ((SELECT r.seq FROM "Odd ""x"""."order" AS r WHERE r.lane = l.lane AND r.seq >
-            CASE WHEN $4::bigint IN (0, (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
+            CASE WHEN $4::bigint IN (0, (SELECT (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint
+    + hashtext(pg_relation_filepath(pg_typeof(NULL::"Odd ""x"""."order_lane")::text::regclass)))) THEN coalesce(($3::bigint[])[l.lane + 1], 0) ELSE 0 END
         ORDER BY r.lane DESC, r.seq DESC LIMIT 1) IS NOT NULL
     OR ((SELECT p.pos FROM "Odd ""x"""."order_parked" AS p WHERE p.lane = l.lane AND p.state = 'retry'
           AND p.available_at <= statement_timestamp()

@@ -751,6 +751,15 @@ DELETE FROM "order ""x""_inbox" WHERE (consumer, message_id) IN (
   SELECT consumer, message_id FROM "order ""x""_inbox" WHERE recorded_at <= (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000) - ?1
   ORDER BY recorded_at LIMIT ?2);
 
+-- verify
+SELECT (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
+  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" WHERE consumer = ?4 AND message_id = value);
+
+-- recordAfter
+INSERT INTO "order ""x""_inbox" (consumer, message_id) SELECT ?4, ?7 WHERE (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
+  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" WHERE consumer = ?4 AND message_id = value)
+ON CONFLICT (consumer, message_id) DO NOTHING;
+
 -- recordedAll
 SELECT message_id FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));
 

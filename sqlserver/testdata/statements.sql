@@ -979,6 +979,23 @@ FROM OPENJSON(@p1) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') 
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1))
    ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)
 
+-- verify --
+SELECT CASE WHEN (@p3 = 0 OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (FORCESEEK, INDEX (1), READCOMMITTED) WHERE l.lane = @p1 AND l.owner = @p2 AND l.epoch = @p3))
+  AND @p5 = (SELECT COUNT(*)
+    FROM OPENJSON(@p4) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+    INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1), READCOMMITTED)
+       ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)) THEN 1 ELSE 0 END
+
+-- recordAfter --
+-- Like record. If the witness fails, the id is NULL, which is error 515. NOCOUNT would hide a count of rows.
+SET XACT_ABORT OFF;
+INSERT INTO [a]]b[].[]]]]; -- '_inbox] (consumer_hash, message_hash, consumer, message_id)
+SELECT @p6, @p7, @p8, CASE WHEN (@p3 = 0 OR EXISTS (SELECT 1 FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (FORCESEEK, INDEX (1), READCOMMITTED) WHERE l.lane = @p1 AND l.owner = @p2 AND l.epoch = @p3))
+  AND @p5 = (SELECT COUNT(*)
+    FROM OPENJSON(@p4) WITH (consumer varchar(64) '$.c', message varchar(64) '$.m') AS n
+    INNER LOOP JOIN [a]]b[].[]]]]; -- '_inbox] AS i WITH (FORCESEEK, INDEX (1), READCOMMITTED)
+       ON i.consumer_hash = CONVERT(binary(32), n.consumer, 2) AND i.message_hash = CONVERT(binary(32), n.message, 2)) THEN @p9 END
+
 -- beginRevision --
 -- Creates a key's row. If another transaction wins the race, only this statement fails; see
 -- record.

@@ -166,7 +166,7 @@ func (t *translator) hints(m []string) string {
 			}
 		case "TABLOCKX":
 			t.first = "lock table " + table + " in exclusive mode"
-		case "FORCESEEK", "ROWLOCK", "HOLDLOCK", "READCOMMITTEDLOCK", "READUNCOMMITTED", "NOLOCK":
+		case "FORCESEEK", "ROWLOCK", "HOLDLOCK", "READCOMMITTED", "READCOMMITTEDLOCK", "READUNCOMMITTED", "NOLOCK":
 		default:
 			t.refuse("unknown hint %s", hint)
 		}

@@ -1,0 +1,168 @@
+package storetest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/relay"
+)
+
+// testWitness changes one fact of a witness at a time.
+func testWitness(f *Fixture) {
+	lease := f.Claim(1, "me")
+	many := make([]string, optional.MaxRecorded)
+	for i := range many {
+		many[i] = fmt.Sprintf("%03d", i)
+	}
+	tx := f.Begin()
+	_, err := f.recordAll(tx, "me", many...)
+	f.OK(errors.Join(err, tx.Commit()))
+	for name, c := range map[string]struct {
+		change func(*optional.Witness)
+		want   error
+	}{
+		"unchanged":        {func(*optional.Witness) {}, nil},
+		"no records":       {func(w *optional.Witness) { w.IDs = nil }, nil},
+		"many records":     {func(w *optional.Witness) { w.IDs = many }, nil},
+		"no lease":         {func(w *optional.Witness) { w.Lease = dialect.Lease{} }, nil},
+		"a missing record": {func(w *optional.Witness) { w.IDs = []string{"001", "lost"} }, optional.ErrStale},
+		"its own record":   {func(w *optional.Witness) { w.IDs = []string{"new"} }, optional.ErrStale},
+		"another consumer": {func(w *optional.Witness) { w.Consumer = "other" }, optional.ErrStale},
+		"another lane":     {func(w *optional.Witness) { w.Lease.Lane++ }, optional.ErrStale},
+		"another owner":    {func(w *optional.Witness) { w.Lease.Owner = "other" }, optional.ErrStale},
+		"another epoch":    {func(w *optional.Witness) { w.Lease.Epoch++ }, optional.ErrStale},
+	} {
+		w := optional.Witness{Lease: lease, Consumer: "me", IDs: many[:2]}
+		c.change(&w)
+		tx := f.Begin()
+		f.Is(name+": Verify", f.Store.(optional.Verifier).Verify(f.Context(), tx, w), c.want)
+		if recorder, ok := f.Store.(optional.VerifyingRecorder); ok {
+			fresh, err := recorder.RecordAfter(f.Context(), tx, w, "new")
+			f.Is(name+": RecordAfter", []any{fresh, err}, []any{c.want == nil, c.want})
+			if c.want == nil {
+				f.Is(name+": a duplicate", fmt.Sprint(recorder.RecordAfter(f.Context(), tx, w, "new")), "false <nil>")
+			}
+		}
+		f.OK(tx.Rollback())
+	}
+}
+
+// testGuard checks that a settle changes nothing if its guard fails.
+func testGuard(f *Fixture) {
+	f.Insert(Message("m", ""))
+	lease := f.Claim(1, "me")
+	ctx := optional.WithGuard(f.Context(), func(context.Context, dialect.Tx) error { return optional.ErrStale })
+	_, err := f.Store.Settle(ctx, f.DB, lease, time.Hour, dialect.Settlement{Published: f.Refs("m")})
+	f.Is("Settle", err, optional.ErrStale)
+	if rounder, ok := f.Store.(dialect.Rounder); ok {
+		_, err = rounder.SettleRound(ctx, f.DB, time.Hour, true, []dialect.Delivered{{Lease: lease, Rows: f.Refs("m")}})
+		f.Is("SettleRound", err, optional.ErrStale)
+	}
+	f.Is("ready", f.ReadyTopics(), "[m]")
+}
+
+// testLostCommit takes a handler's commit back before the relay learns of it. The lease stays, and no statement fails.
+func testLostCommit(f *Fixture) {
+	for name, c := range map[string]struct {
+		lost     int64
+		unstored bool // the messages from the lost one on must be received again
+	}{
+		"BeforeTheSettle":  {lost: 3},
+		"BeforeTheNext":    {lost: 2},
+		"WithItsReception": {lost: 1, unstored: true},
+	} {
+		f.subtest(name, func(f *Fixture) {
+			l := f.newLedger()
+			l.after = func(m relay.Message) {
+				if m.Revision != c.lost {
+					return
+				}
+				l.after = nil
+				l.effects = l.effects[:len(l.effects)-1]
+				l.forget(l.Name(), m.ID)
+				if c.unstored {
+					l.unstore()
+				}
+			}
+			l.deliver(1, 2, 3)
+			if c.unstored {
+				l.deliver(1, 2, 3)
+			}
+			f.Is("effects", l.effects, "[1 2 3]")
+		})
+	}
+}
+
+// testLostClaim takes back the relay's claim, and what the lane's last owner has handled.
+func testLostClaim(f *Fixture) {
+	l := f.newLedger()
+	l.deliver(1)
+	l.before = func() {
+		l.before, l.effects = nil, nil
+		l.forget(l.Name(), l.ids...)
+		l.unstore()
+		f.Exec(`UPDATE {lane} SET epoch = 0, owner = {nobody}, lease_until = {past}`)
+	}
+	l.deliver(1, 2)
+	l.deliver(1, 2)
+	f.Is("effects", l.effects, "[1 2]")
+}
+
+// A ledger is a consumer that lists the committed effects of one key.
+type ledger struct {
+	*consumer.Consumer
+	f       *Fixture
+	key     string
+	ids     []uuid.UUID // of the last delivery
+	effects []int64
+	before  func()              // if set, it runs before each transaction
+	after   func(relay.Message) // if set, it runs after each commit
+}
+
+func (f *Fixture) newLedger() *ledger {
+	l := &ledger{Consumer: f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{Timeout: time.Hour}}), f: f, key: Random()}
+	consumer.Handle(l.Consumer, Counted, func(context.Context, *sql.Tx, int) error { return nil })
+	l.Use(func(ctx context.Context, m relay.Message, next func(context.Context) (consumer.Outcome, error)) (consumer.Outcome, error) {
+		if l.before != nil {
+			l.before()
+		}
+		outcome, err := next(ctx)
+		if outcome == consumer.Handled {
+			l.effects = append(l.effects, m.Revision)
+			if l.after != nil {
+				l.after(m)
+			}
+		}
+		return outcome, err
+	})
+	return l
+}
+
+func (l *ledger) deliver(numbers ...int) {
+	l.ids = l.f.Receive(l.Consumer, l.key, numbers...)
+	l.f.OK(l.Run(l.f.Context()))
+}
+
+// unstore takes back the last delivery.
+func (l *ledger) unstore() {
+	l.f.Exec(`DELETE FROM {ready}`)
+	l.forget(reserved.Receipts, l.ids...)
+}
+
+func (l *ledger) forget(name string, ids ...uuid.UUID) {
+	texts := uuid.UUIDs(ids).Strings()
+	slices.Sort(texts)
+	tx := l.f.Begin()
+	_, err := l.f.Store.(optional.Forgetter).Forget(l.f.Context(), tx, name, texts)
+	l.f.OK(errors.Join(err, tx.Commit()))
+}

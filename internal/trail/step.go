@@ -1,0 +1,122 @@
+package trail
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+)
+
+// A Step is a transaction that follows a trail. Its checks fail with [optional.ErrStale]. A nil Step checks nothing.
+type Step struct {
+	trail   *Trail
+	follows []string
+	checked bool   // the transaction has seen the lease and those records
+	mark    string // what Mark has written
+}
+
+// Next returns a step that follows all of the trail. Call it before the transaction begins, which may fix its snapshot.
+func (t *Trail) Next() *Step {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return &Step{trail: t, follows: slices.Clone(t.ids)}
+}
+
+// Check checks the trail with a statement of its own.
+func (s *Step) Check(ctx context.Context, tx dialect.Tx) error {
+	if s == nil {
+		return nil
+	}
+	err := s.verify(ctx, tx, s.trail.lease)
+	s.checked = err == nil
+	return err
+}
+
+func (s *Step) verify(ctx context.Context, tx dialect.Tx, lease dialect.Lease) error {
+	rest := s.follows
+	for {
+		n := min(len(rest), optional.MaxRecorded)
+		err := s.trail.verifier.Verify(ctx, tx, optional.Witness{Lease: lease, Consumer: s.trail.inbox.Consumer, IDs: rest[:n]})
+		rest = rest[n:]
+		if err != nil || len(rest) == 0 {
+			return err
+		}
+	}
+}
+
+// Begin starts each try of a handler's transaction. If the engine can, it checks the trail and records the id in one
+// statement. The result then has one element, which reports whether the id was new. Otherwise it is empty.
+func (s *Step) Begin(ctx context.Context, tx dialect.Tx, id string) (fresh []bool, err error) {
+	if s == nil {
+		return nil, nil
+	}
+	s.checked = false
+	in := s.trail.inbox
+	recorder, ok := dialect.As[optional.VerifyingRecorder](in.Store)
+	if !ok || len(s.follows) > optional.MaxRecorded {
+		return nil, nil
+	}
+	isNew, err := recorder.RecordAfter(ctx, tx, optional.Witness{Lease: s.trail.lease, Consumer: in.Consumer, IDs: s.follows}, id)
+	if errors.Is(err, dialect.ErrCannotRead) {
+		return nil, nil
+	}
+	s.checked = isNew
+	return []bool{isNew}, err
+}
+
+// End checks the trail after the handler, if [Step.Begin] could not. A query before the handler would fix its snapshot too early.
+func (s *Step) End(ctx context.Context, tx dialect.Tx) error {
+	if s == nil || s.checked {
+		return nil
+	}
+	err := s.Check(ctx, tx)
+	if errors.Is(err, dialect.ErrCannotRead) {
+		return nil // a library's transaction need not have queries; the settle still checks
+	}
+	if errors.Is(err, sql.ErrTxDone) {
+		return nil // the commit reports it
+	}
+	return err
+}
+
+// Committed adds a record that the transaction has written and committed.
+func (s *Step) Committed(ctx context.Context, id string) {
+	switch {
+	case s == nil:
+	case s.checked:
+		s.trail.replace(s.follows, id)
+	default:
+		s.trail.Found(ctx, id)
+	}
+}
+
+// Mark checks the trail, and writes a record for a transaction that has none of its own. It is an [optional.Guard].
+func (s *Step) Mark(ctx context.Context, tx dialect.Tx) error {
+	in := s.trail.inbox
+	s.mark = "trail " + rand.Text()
+	if _, err := in.Store.Record(ctx, tx, in.Consumer, s.mark); err != nil {
+		return err
+	}
+	return s.Check(ctx, tx)
+}
+
+// Marked adds the record of [Step.Mark], if any, once its transaction has committed.
+func (s *Step) Marked() {
+	if s == nil || s.mark == "" {
+		return
+	}
+	t := s.trail
+	t.replace(s.follows, s.mark)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.marks) < optional.MaxRecorded {
+		t.marks = append(t.marks, s.mark)
+	}
+}

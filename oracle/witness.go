@@ -1,0 +1,49 @@
+package oracle
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var (
+	_ optional.Verifier          = (*store)(nil)
+	_ optional.VerifyingRecorder = (*store)(nil)
+)
+
+// Verify implements [optional.Verifier].
+func (s *store) Verify(ctx context.Context, tx dialect.Tx, w optional.Witness) error {
+	text, args := withWitness(s.sql.verify, w)
+	return sqlstore.Verify(ctx, tx, text, args...)
+}
+
+// RecordAfter implements [optional.VerifyingRecorder].
+func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w optional.Witness, id string) (fresh bool, err error) {
+	text, args := withWitness(s.sql.recordAfter, w, raw(w.Consumer), raw(id))
+	result, err := tx.ExecContext(ctx, text, args...)
+	if isDuplicate(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	n, err := result.RowsAffected()
+	if err == nil && n == 0 {
+		return false, optional.ErrStale
+	}
+	return err == nil, err
+}
+
+// withWitness renders a statement that ends with a witness, and adds the witness to its arguments.
+func withWitness(q listed, w optional.Witness, args ...any) (string, []any) {
+	text, length := q.with(len(w.IDs))
+	args = append(args, w.Lease.Epoch, w.Lease.Lane, raw(w.Lease.Owner), w.Lease.Epoch, len(w.IDs), raw(w.Consumer))
+	ids := make([]string, length) // the padding is NULL, which matches nothing
+	copy(ids, w.IDs)
+	for _, id := range ids {
+		args = append(args, raw(id))
+	}
+	return text, args
+}

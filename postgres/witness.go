@@ -1,0 +1,43 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqltx"
+)
+
+var (
+	_ optional.Verifier          = (*store)(nil)
+	_ optional.VerifyingRecorder = (*store)(nil)
+)
+
+// Verify implements [optional.Verifier].
+func (s *store) Verify(ctx context.Context, tx dialect.Tx, w optional.Witness) error {
+	n, err := exec(ctx, tx, s.sql.verify, witnessArgs(w)...)
+	if err == nil && n == 0 {
+		return optional.ErrStale
+	}
+	return err
+}
+
+// RecordAfter implements [optional.VerifyingRecorder].
+func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w optional.Witness, id string) (fresh bool, err error) {
+	args := append(witnessArgs(w), id)
+	txID, err := lookUp(ctx, tx, toPrimary(s.sql.recordAfter), portable(args)...)
+	if err != nil {
+		return false, ended(ctx, err)
+	}
+	if !txID.Valid {
+		return false, optional.ErrStale
+	}
+	if asked := sqltx.AskedID(ctx); asked != nil && txID.V != 0 {
+		*asked = txID.V
+	}
+	return txID.V != 0, nil
+}
+
+func witnessArgs(w optional.Witness) []any {
+	return []any{w.Lease.Lane, w.Lease.Owner, w.Lease.Epoch, w.Consumer, w.IDs}
+}
