@@ -614,12 +614,18 @@ const deleteEntrySQL = `
 DELETE FROM {control} WHERE kind = $1::text AND name = $2::text AND number = $3::bigint`
 
 const swapAllSQL = `
--- By the primary key. It locks in the order of the list, whatever the plan, so two such statements cannot deadlock.
+-- Locks in the order of the list, so two such statements cannot deadlock. An old snapshot keeps every version of
+-- a row in the primary key, the newest mostly last. So the scan runs backward and stops at the first visible one.
+-- With = in place of BETWEEN, the planner would drop that order. Without the series, it would expect
+-- one row, see no gain in stopping early, and sort all versions.
 UPDATE {control}
 SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
-WHERE kind = $1::text AND name = ANY (ARRAY(
-    SELECT e.name FROM unnest($2::text[], $3::bigint[]) AS n (name, number),
-        LATERAL (SELECT name FROM {control} WHERE kind = $1::text AND name = n.name COLLATE "C" AND number = n.number FOR UPDATE) AS e))`
+WHERE ctid = ANY (ARRAY(
+    SELECT e.ctid FROM unnest($2::text[], $3::bigint[]) AS n (name, number), LATERAL (
+        SELECT ctid, number FROM {control}, generate_series(1, 1000)
+        WHERE kind = $1::text AND name BETWEEN n.name AND n.name
+        ORDER BY name DESC LIMIT 1 FOR UPDATE) AS e
+    WHERE e.number = n.number))`
 
 // These two surround a condition on the state, and count up to $1 parked rows. Without the order, the
 // planner would scan the whole table for a state that has no rows.

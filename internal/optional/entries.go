@@ -13,6 +13,7 @@ type Swapper interface {
 	// SwapAll changes 1 to [MaxSwapped] existing entries in one statement. They have one kind, and are sorted
 	// by their distinct names. It waits for other transactions that have changed them. It reports
 	// whether each had its old number; if not, the caller must roll back. Each swap changes the number or the value.
+	// It may also report false if a transaction that it waited for has changed only a value.
 	SwapAll(ctx context.Context, tx *sql.Tx, swaps []Swap) (ok bool, err error)
 }
 

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"encoding/json"
 	"maps"
 	"os"
 	"regexp"
@@ -88,6 +89,44 @@ func TestPlans(t *testing.T) {
 					if fullScan.MatchString(plan) {
 						t.Errorf("%s scans a whole table with %s, analyzed %t:\n%s", name, mode, analyzed, plan)
 					}
+				}
+			}
+		}
+	})
+}
+
+// TestPositionsUnderOldSnapshot checks that neither a poll nor a batch reads the old versions of a position.
+func TestPositionsUnderOldSnapshot(t *testing.T) {
+	onEach(t, func(t *testing.T, f *fixture) {
+		const mostPages = 100 // the old versions fill about 800
+		f.Exec(`INSERT INTO {control} SELECT 'position', n::text, 1, repeat('x', 250) FROM generate_series(1, 3) AS n`)
+		old := f.Lock(`SET TRANSACTION ISOLATION LEVEL REPEATABLE READ`)
+		_, err := old.ExecContext(t.Context(), `SELECT 1`)
+		f.OK(err)
+		f.Exec(`DO $$ DECLARE place tid := (SELECT ctid FROM {control} WHERE name = '1'); BEGIN
+			SET LOCAL enable_seqscan = off;
+			FOR i IN 1..20000 LOOP UPDATE {control} SET number = 1 WHERE ctid = place RETURNING ctid INTO place; END LOOP; END $$`)
+		f.Exec(`ANALYZE {control}`)
+		for _, mode := range []string{"force_custom_plan", "force_generic_plan"} {
+			db := f.Single("plan_cache_mode", mode)
+			for name, args := range map[string]string{
+				"pollStamped": `'me', 8, '{0, 0, 0, 0}', 1`,
+				"swapAll":     `'position', '{1}', '{1}', '{1}', '{y}'`,
+			} {
+				_, err := db.ExecContext(t.Context(), `PREPARE `+name+` AS `+f.statement(name))
+				f.OK(err)
+				var plan []byte
+				f.OK(db.QueryRowContext(t.Context(), `EXPLAIN (ANALYZE, BUFFERS, FORMAT json) EXECUTE `+name+arguments(args)).Scan(&plan))
+				var runs []struct {
+					Plan struct {
+						Hit  int `json:"Shared Hit Blocks"`
+						Read int `json:"Shared Read Blocks"`
+					}
+				}
+				f.OK(json.Unmarshal(plan, &runs))
+				pages := runs[0].Plan.Hit + runs[0].Plan.Read
+				if pages > mostPages {
+					t.Errorf("%s reads %d pages with %s, want at most %d", name, pages, mode, mostPages)
 				}
 			}
 		}

@@ -1262,9 +1262,12 @@ DELETE FROM "Odd ""x"""."order_control" WHERE kind = $1::text AND name = $2::tex
 -- swapAll --
 UPDATE "Odd ""x"""."order_control"
 SET number = ($4::bigint[])[array_position($2::text[], name)], value = ($5::text[])[array_position($2::text[], name)]
-WHERE kind = $1::text AND name = ANY (ARRAY(
-    SELECT e.name FROM unnest($2::text[], $3::bigint[]) AS n (name, number),
-        LATERAL (SELECT name FROM "Odd ""x"""."order_control" WHERE kind = $1::text AND name = n.name COLLATE "C" AND number = n.number FOR UPDATE) AS e))
+WHERE ctid = ANY (ARRAY(
+    SELECT e.ctid FROM unnest($2::text[], $3::bigint[]) AS n (name, number), LATERAL (
+        SELECT ctid, number FROM "Odd ""x"""."order_control", generate_series(1, 1000)
+        WHERE kind = $1::text AND name BETWEEN n.name AND n.name
+        ORDER BY name DESC LIMIT 1 FOR UPDATE) AS e
+    WHERE e.number = n.number))
 
 -- session --
 SELECT current_setting('server_version_num')::int, current_setting('server_version'),

@@ -55,8 +55,8 @@ func testSwapAll(f *Fixture) {
 	f.onlyEntries("N", "m", "n", "n ", "o")
 	f.swap(0, entry("a", "n", 5))
 	f.swap(0, entry("z", "n", 5))
-	f.swap(0, entry("a", "o", 4))
-	f.swap(0, entry("z", "o", 6))
+	f.swap(0, entry("a", "nn", 5))
+	f.swap(0, entry("z", "nn", 5))
 	values := func() (list []string) {
 		for _, e := range slices.Concat(f.entries("a"), f.entries("k"), f.entries("z")) {
 			list = append(list, fmt.Sprint(e.Number, e.Value))
@@ -75,7 +75,7 @@ func testSwapAll(f *Fixture) {
 	onlyValue := swaps(5, 5, "o")
 	onlyValue[0].Value = "V5"
 	f.Is("swapped only a value", f.swapAll(onlyValue), true)
-	f.Is("entries", values(), "[5v5 4v4 5v5 7v7 3v3 5v5 5V5 5v5 6v6]")
+	f.Is("entries", values(), "[5v5 5v5 5v5 7v7 3v3 5v5 5V5 5v5 5v5]")
 }
 
 // testSwapAllLargest swaps as many entries as allowed, with odd names and the longest values.
