@@ -19,6 +19,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
+	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/sinktest"
@@ -45,17 +46,33 @@ func TestSourcePositions(t *testing.T) {
 func testPositions(t *testing.T, r reader) {
 	t.Helper()
 	for name, test := range map[string]func(*trial){
-		"MirrorResumes":         mirrorResumes,
-		"LateCommitSkipsNone":   lateCommitSkipsNone,
-		"BareMarks":             bareMarks,
-		"TrimWhileRunning":      trimWhileRunning,
-		"LossComesBeforeCommit": lossComesBeforeCommit,
-		"PastTheEndAtResume":    pastTheEndAtResume,
-		"DeletedWhileRunning":   deletedWhileRunning,
-		"VanishedAndTrimmed":    vanishedAndTrimmed,
-		"BackfillIsRead":        backfillIsRead,
-		"OtherOutbox":           otherOutbox,
-		"KeyOutranksSubject":    keyOutranksSubject,
+		"MirrorResumes":            mirrorResumes,
+		"LateCommitSkipsNone":      lateCommitSkipsNone,
+		"BareMarks":                bareMarks,
+		"TrimWhileRunning":         trimWhileRunning,
+		"LossComesBeforeCommit":    lossComesBeforeCommit,
+		"PastTheEndAtResume":       pastTheEndAtResume,
+		"DeletedWhileRunning":      deletedWhileRunning,
+		"VanishedAndTrimmed":       vanishedAndTrimmed,
+		"BackfillIsRead":           backfillIsRead,
+		"OtherOutbox":              otherOutbox,
+		"KeyOutranksSubject":       keyOutranksSubject,
+		"NewPartition":             newPartition,
+		"NewPartitionWhileRunning": newPartitionWhileRunning,
+		"NewPartitionAtUpgrade":    newPartitionAtUpgrade,
+		"CrashWhileAdopting":       crashWhileAdopting,
+
+		"DurableMirrorResumes":            durably(mirrorResumes),
+		"DurableLateCommitSkipsNone":      durably(lateCommitSkipsNone),
+		"DurableTrimWhileRunning":         durably(trimWhileRunning),
+		"DurableNewPartition":             durably(newPartition),
+		"DurableNewPartitionWhileRunning": durably(newPartitionWhileRunning),
+		"DurableNewPartitionAfterRestore": durably(newPartitionAfterRestore),
+		"DurableToolMovesGroup":           durably(toolMovesGroup),
+		"DurableLateCommitIsNoLoss":       durably(lateCommitIsNoLoss),
+		"DurableBrokersGoBack":            durably(brokersGoBack),
+		"DurableCreatedAnewWhileStopped":  durably(createdAnewWhileStopped),
+		"DurablePositionsAreGone":         durably(positionsAreGone),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -72,6 +89,8 @@ type trial struct {
 	k     *kgo.Client
 	topic string
 	sink  *sinktest.Sink
+	db    *database // nil keeps the positions in memory
+	from  time.Time // the consumer's start
 
 	mu      sync.Mutex
 	past    receive.Past
@@ -96,6 +115,10 @@ func (t *trial) Past() (past receive.Past) {
 	return past
 }
 
+func (t *trial) Has(_ context.Context, d *receive.Delivery) (bool, error) {
+	return slices.ContainsFunc(t.sink.Stored(), func(stored receive.Delivery) bool { return stored.ID == d.ID }), nil
+}
+
 func (t *trial) Lost(_ context.Context, loss receive.Loss) (err error) {
 	t.locked(func() {
 		if err = t.refusal; err == nil && !slices.ContainsFunc(t.losses, func(l receive.Loss) bool { return l.ID == loss.ID }) {
@@ -109,16 +132,22 @@ func (t *trial) Lost(_ context.Context, loss receive.Loss) (err error) {
 type remembering struct {
 	receive.Source
 	memory receive.Memory
+	db     *database
 }
 
 func (s remembering) Receive(ctx context.Context, sink receive.Sink) error {
+	if s.db != nil {
+		ctx = position.WithKeeper(ctx, s.db)
+	}
 	return s.Source.Receive(ctx, struct {
 		receive.Sink
 		receive.Memory
 	}{sink, s.memory})
 }
 
-func (t *trial) source() receive.Source { return remembering{t.r.source(t, t.topic), t} }
+func (t *trial) source() receive.Source {
+	return remembering{t.r.source(t, t.topic).StartingAt(t.from), t, t.db}
+}
 
 // stamp is the timestamp of the record with the number n. It is within a broker's default retention.
 func stamp(n int) time.Time { return firstStamp.Add(time.Duration(n) * time.Second) }
@@ -380,6 +409,18 @@ func TestSourceGapsAreNoLoss(test *testing.T) {
 	t.lost()
 }
 
+// endEpochAt makes the leader say that the epoch before its own ends at an offset.
+func endEpochAt(c *kfake.Cluster, topic string, offset int64) {
+	c.ControlKey(kmsg.OffsetForLeaderEpoch.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		answer := request.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+		answer.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{
+			Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: offset}},
+		}}
+		return answer, nil, true
+	})
+}
+
 // A new leader that lacks the newest records tells where its log differs.
 func TestSourceReportsTruncation(test *testing.T) {
 	test.Parallel()
@@ -387,13 +428,8 @@ func TestSourceReportsTruncation(test *testing.T) {
 	t := newTrial(test, r)
 	t.send(0, 5)
 	t.readTo(5)
-	c.ControlKey(kmsg.OffsetForLeaderEpoch.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
-		answer := request.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
-		answer.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{
-			Topic: t.topic, Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: 3}},
-		}}
-		return answer, nil, true
-	})
+	c.ShufflePartitionLeaders()
+	endEpochAt(c, t.topic, 3)
 	t.send(5, 6)
 	in := t.sink.Start(t, t.source())
 	t.finish(in, 6)

@@ -85,8 +85,8 @@ func commit(tb testing.TB, c *kfake.Cluster, r reader, offset int64, metadata st
 	must(tb, kerr.ErrorForCode(answer.Topics[0].Partitions[0].ErrorCode))
 }
 
-// position returns the group's offset and its metadata, or -1.
-func position(c *kfake.Cluster) (int64, string) {
+// groupOffset returns the group's offset and its metadata, or -1.
+func groupOffset(c *kfake.Cluster) (int64, string) {
 	if g := c.GroupInfo("billing"); g != nil {
 		if at, ok := g.Commits["orders"][0]; ok {
 			return at.Offset, at.Metadata
@@ -97,7 +97,7 @@ func position(c *kfake.Cluster) (int64, string) {
 
 func awaitPosition(tb testing.TB, c *kfake.Cluster, in *sinktest.Instance, want int64) {
 	tb.Helper()
-	in.Until(tb, "a commit", func() bool { at, _ := position(c); return at == want })
+	in.Until(tb, "a commit", func() bool { at, _ := groupOffset(c); return at == want })
 }
 
 func TestSourceReadsCommitted(t *testing.T) {
@@ -151,7 +151,7 @@ func TestSourceDoesNotRewind(t *testing.T) {
 	reports := stalled.Reports.Load()
 	stalled.Until(t, "a report", func() bool { return stalled.Reports.Load() > reports })
 	stalled.Stop()
-	if at, _ := position(c); at != 10 {
+	if at, _ := groupOffset(c); at != 10 {
 		t.Errorf("the offset is %d, want 10", at)
 	}
 	sink.Counts(t, 10)
@@ -224,7 +224,7 @@ func TestSourceIgnoresOffsetOfEarlierTopic(t *testing.T) {
 	in := sink.Start(t, r.source(t, "orders"))
 	awaitPosition(t, c, in, 5)
 	in.Stop()
-	offset, metadata := position(c)
+	offset, metadata := groupOffset(c)
 	must(t, c.DeleteTopic("orders"))
 	must(t, c.CreateTopic("orders", 1, nil))
 	commit(t, c, r, offset, metadata)
