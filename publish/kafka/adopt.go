@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -24,6 +25,7 @@ func (m *member) adopt(ctx context.Context) (*survey, error) {
 		err = pl.apply(ctx)
 		switch {
 		case errors.Is(err, position.ErrElsewhere): // another instance does the same
+			backoff.Sleep(ctx, yieldFor)
 		case err != nil, len(pl.moves) == 0:
 			return s, err
 		default:

@@ -11,8 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// rebalanceGrace is how long a rebalance may explain that commits are refused.
-const rebalanceGrace = 15 * time.Second
+// A rebalance explains refused commits until they have passed both of these limits. Time alone would
+// not do, because a member tries no commit while it waits for room in its backlog.
+const (
+	rebalanceTime     = 15 * time.Second
+	rebalanceRefusals = 5
+)
 
 // ackOf returns what the group should have for a cursor.
 func (m *member) ackOf(p partitionOf, c *cursor) ack {
@@ -84,9 +88,10 @@ func (m *member) owesNoCommit() bool {
 
 // commitHealth remembers that commits fail. It outlasts a call of Receive, because a new connection is no sign that they work.
 type commitHealth struct {
-	mu    sync.Mutex
-	err   error
-	since time.Time
+	mu       sync.Mutex
+	since    time.Time // of the first refusal
+	refusals int
+	err      error // set once no rebalance explains them
 }
 
 // note records the result of a commit.
@@ -96,17 +101,22 @@ func (h *commitHealth) note(err error) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.err == nil {
+	if err == nil {
+		h.refusals, h.err = 0, nil
+		return
+	}
+	if h.refusals == 0 {
 		h.since = time.Now()
 	}
-	h.err = err
+	h.refusals++
+	lasts := h.refusals > rebalanceRefusals && time.Since(h.since) > rebalanceTime
+	if lasts || !isPassing(err) {
+		h.err = fmt.Errorf("the group's offsets cannot be committed: check the group's coordinator and the topic __consumer_offsets: %w", err)
+	}
 }
 
 func (h *commitHealth) failure() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.err == nil || isPassing(h.err) && time.Since(h.since) < rebalanceGrace {
-		return nil
-	}
-	return fmt.Errorf("the group's offsets cannot be committed: check the group's coordinator and the topic __consumer_offsets: %w", h.err)
+	return h.err
 }

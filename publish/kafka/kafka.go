@@ -70,15 +70,17 @@
 // permission Read on the topics and on the group. No other kind of consumer may use the group. A new group
 // starts at the oldest record, or at receive.Config.Start.
 //
-// Each partition is read in order from the group's offset, and an offset is committed only after its records
-// are stored. So a partition's next owner may repeat records, but skips none. A key is in order as long as all
+// Each partition is read in order from its position, which the consumer's database stores together with the
+// records. The source commits the group's offset afterwards. So a partition's next owner may repeat records, but
+// skips none, and a database that loses commits gets their records again.
+//
+// A key is in order as long as all
 // its records are in one partition of one topic. Instances share the partitions. Those of a stopped
 // instance move at once, and those of a dead one after about seven seconds. An instance that waits for room
 // in its backlog stays in the group, and does not delay a rebalance.
 //
 // Set the topics' retention above the consumer's longest outage, and do not compact topics whose every
-// record counts. If the group's offset is out of range or has expired, the source starts at the oldest record.
-// The receiver drops the repeats, provided that its inbox retention is longer than the topic's.
+// record counts. If a partition no longer has the position, the source reports a loss and goes on.
 //
 // A source creates no topic. It fails if all its topics are missing. If only some are, it reports that as
 // a failure, reads the others, and adds a topic within seconds of its creation. It reads a topic that

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
+
+// blindLooks is how many looks in a row may fail to get the group's offsets, as while its coordinator changes.
+const blindLooks = 2
 
 // watch looks at the partitions until ctx ends, no broker answers or the topics change. It goes on while Store waits.
 func (m *member) watch(ctx context.Context) error {
+	blind := 0
 	for {
 		var firstCommit chan struct{}
 		if !m.connected {
@@ -22,13 +24,15 @@ func (m *member) watch(ctx context.Context) error {
 		case <-time.After(lookEvery):
 		}
 		s, err := m.survey(ctx)
-		if errors.Is(err, errNoOffsets) && !is(err, kerr.GroupAuthorizationFailed) {
-			m.waiting(ctx, -1) // the group's coordinator is changing
+		if lacksOffsets(err) && blind < blindLooks {
+			blind++
+			m.waiting(ctx, -1)
 			continue
 		}
 		if err != nil {
 			return err
 		}
+		blind = 0
 		m.news.show(s)
 		if err := m.report(ctx, s); err != nil {
 			return err

@@ -20,6 +20,8 @@ const (
 	lookEvery = 5 * time.Second
 	// placeEvery is the time between two tries to place a cursor whose partition has no leader.
 	placeEvery = time.Second
+	// yieldFor is the pause after another instance has moved a position first.
+	yieldFor = 20 * time.Millisecond
 	// answerTimeout bounds a commit, and each step of a look.
 	answerTimeout = 15 * time.Second
 	// leaveTimeout bounds the last commit and leaving the group.
@@ -123,8 +125,8 @@ func (m *member) handle(ctx context.Context, fetches kgo.Fetches) error {
 		return nil
 	}
 	err := m.place(ctx)
-	if isMissing(err) {
-		return nil // a broker has yet to learn of a new partition, or the next try finds the topic deleted
+	if isMissing(err) || lacksOffsets(err) {
+		return nil // the next try or the next look settles it
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/position"
 )
 
@@ -29,7 +30,8 @@ func (m *member) place(ctx context.Context) error {
 		}
 		err = pl.apply(ctx)
 		if errors.Is(err, position.ErrElsewhere) {
-			continue // a partition's last owner has finished its batch
+			backoff.Sleep(ctx, yieldFor) // a partition's last owner has finished its batch
+			continue
 		}
 		if err != nil {
 			return err

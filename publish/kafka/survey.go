@@ -14,6 +14,11 @@ import (
 
 var errNoOffsets = errors.New("fetch the group's offsets")
 
+// lacksOffsets reports whether a survey has failed to get the group's offsets, and may get them later.
+func lacksOffsets(err error) bool {
+	return errors.Is(err, errNoOffsets) && !is(err, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed)
+}
+
 // A survey holds what the brokers and the database say about all partitions, whichever member reads them.
 type survey struct {
 	layout

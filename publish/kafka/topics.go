@@ -95,8 +95,8 @@ func (m *member) begin(ctx context.Context) error {
 		return cmp.Or(l.absent, errNoBroker)
 	}
 	s, err := m.adopt(ctx)
-	if isMissing(err) {
-		return nil // a broker has yet to learn of a new topic, and the member tries again once it has joined
+	if isMissing(err) || lacksOffsets(err) {
+		return nil // a new topic or cluster is not ready yet, so the member tries again once it has joined
 	}
 	if err != nil {
 		return err
