@@ -26,7 +26,8 @@ const (
 	ActionPace       = "pace"
 	ActionExpire     = "expire"
 	// ActionSkip lets a consumer skip ahead. It counts positions, not messages.
-	ActionSkip = "skip"
+	ActionSkip     = "skip"
+	ActionTakeOver = "take over"
 	// ActionDrop drops partitions of the done table. It counts partitions, not messages.
 	ActionDrop = "drop partitions"
 )

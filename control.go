@@ -170,10 +170,10 @@ func (o *Outbox) controller(op string) (dialect.Controller, error) {
 // Controls returns the pauses, paces and longest ages that are in force, sorted by scope. The list is
 // empty before schema version 7, for a user without its grants, and if the Store is not a [dialect.Controller].
 func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
-	rules, now, err := o.rules(ctx)
+	state, now, err := o.rules(ctx)
 	var list []Control
-	for i := range rules {
-		r := &rules[i]
+	for i := range state.Rules {
+		r := &state.Rules[i]
 		if !r.InForce(now) {
 			continue
 		}
@@ -188,19 +188,20 @@ func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
 }
 
 // rules returns the stored rules and, if there are any, the database's time.
-func (o *Outbox) rules(ctx context.Context) (rules []control.Rule, now time.Time, err error) {
+func (o *Outbox) rules(ctx context.Context) (state control.State, now time.Time, err error) {
 	c, ok := dialect.As[dialect.Controller](o.store)
 	if !ok {
-		return nil, now, nil
+		return state, now, nil
 	}
-	if rules, err = control.Rules(ctx, c, o.db); len(rules) > 0 && err == nil {
+	state, err = control.Read(ctx, c, o.db)
+	if len(state.Rules) > 0 && err == nil {
 		now, err = c.Clock(ctx, o.db)
 	}
 	if err == nil {
-		return rules, now, nil
+		return state, now, nil
 	}
 	if o.dialect.Classify(err) == dialect.Missing {
 		err = nil
 	}
-	return nil, now, err
+	return control.State{}, now, err
 }

@@ -32,7 +32,8 @@ func (o *Outbox) Obedience(ctx context.Context) (Obedience, error) {
 
 // obedience also reports whether there are any rules.
 func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err error) {
-	rules, now, err := o.rules(ctx)
+	state, now, err := o.rules(ctx)
+	rules := state.Rules
 	if len(rules) == 0 {
 		return ob, false, o.wrap("obedience", err)
 	}
@@ -50,7 +51,7 @@ func (o *Outbox) obedience(ctx context.Context) (ob Obedience, some bool, err er
 		switch f, ok := followers[owner]; {
 		case !ok:
 			ob.Unaware = append(ob.Unaware, owner)
-		case f.Stamp != control.Stamp(rules) && (holds[owner] || !f.Sleeps):
+		case f.Stamp != state.Stamp() && (holds[owner] || !f.Sleeps):
 			ob.Pending = append(ob.Pending, owner)
 		}
 	}

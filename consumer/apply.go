@@ -19,6 +19,7 @@ var (
 // serve the consumer's outbox.
 func (c *Consumer) Publish(ctx context.Context, messages []relay.Message) []error {
 	c.started.Store(true)
+	c.identity.Reached(ctx)
 	if handling.CallOf(ctx).Batch {
 		return slices.Repeat([]error{c.attempt(ctx, messages...)}, len(messages))
 	}

@@ -13,7 +13,7 @@
 //	return billing.Run(ctx)
 //
 // The stored messages form an ordinary outbox, so `outbox status`, requeue, discard and the web page
-// work on it. Pass the consumer's name as --prefix.
+// work on it. Pass the consumer's name as --prefix. Once the consumer has run, the outbox refuses relays that do not call it.
 //
 // # Failures
 //
@@ -63,6 +63,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/reserved"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/internal/trail"
@@ -116,6 +117,7 @@ const (
 // observers before it gets its first message. All else is safe for concurrent use.
 type Consumer struct {
 	cfg        Config
+	identity   *handling.Consumer
 	outbox     *outbox.Outbox
 	inbox      *inbox.Inbox
 	records    trail.Inbox
@@ -181,6 +183,7 @@ func New(o *outbox.Outbox, cfg Config) (*Consumer, error) {
 	}
 	log := cmp.Or(cfg.Logger, slog.Default()).With("consumer", cfg.Name)
 	c := &Consumer{cfg: cfg.withDefaults(o, log), outbox: o, handlers: map[string]*handler{}, ignored: map[string]bool{}, notes: notes{log: log}}
+	c.identity = &handling.Consumer{Name: cfg.Name}
 	var err error
 	if c.inbox, err = inbox.New(o.Dialect(), inbox.Config{Schema: o.Tables().Schema, Prefix: o.Tables().Prefix, TxOptions: cfg.TxOptions}); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)

@@ -84,6 +84,7 @@ func register[Tx, T any](c *Consumer, begin Begin[Tx], event outbox.Event[T], ba
 		return f(ctx, typed, values)
 	}}
 	c.deriveRules()
+	c.identity.Announce()
 }
 
 func untyped[Tx any](begin Begin[Tx]) Begin[any] {

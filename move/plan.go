@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/laneowner"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
@@ -235,6 +236,7 @@ func (m *mover) checkEmpty(ctx context.Context) error {
 		}
 	}
 	rules, _, err := m.to.rules(ctx)
+	rules = slices.DeleteFunc(rules, control.IsHandlers) // the consumer may have started there already
 	if len(rules) > 0 {
 		return refuse("the target has pauses, paces or longest ages in %s_control: name an empty outbox, or a new schema or prefix", m.to.box.Tables().Prefix)
 	}

@@ -20,7 +20,8 @@ import (
 // ends before the fence, and is carried, or returns the fence's error.
 //
 // The rules are copied after the decision and before the target opens. A canceled move therefore leaves none behind,
-// and no relay on the target can take a rule for obsolete while its shelf is still to come.
+// and no relay on the target can take a rule for obsolete while its shelf is still to come. The mark of
+// a consumer's handlers is stored among the rules, and moves with them.
 
 // rules returns the side's rules. ok is false if it has no table for them.
 func (s *side) rules(ctx context.Context) (rules []dialect.Entry, ok bool, err error) {
@@ -74,7 +75,7 @@ func (m *mover) admitRules(ctx context.Context) error {
 	if _, ok, err := to.rules(ctx); ok || err != nil {
 		return err
 	}
-	return refuse("the source has pauses, paces or longest ages, and the target needs schema version %d for them: "+
+	return refuse("the source has handlers, pauses, paces or longest ages, and the target needs schema version %d for them: "+
 		"run `outbox migrate` on it as the tables' owner, and then run the move again", sqlstore.Controlled)
 }
 
@@ -103,7 +104,7 @@ func (s *side) addRules(ctx context.Context, entries []dialect.Entry) error {
 	}
 	for _, e := range entries {
 		var rule control.Rule
-		readable := json.Unmarshal([]byte(e.Value), &rule) == nil
+		readable := !control.IsHandlers(e) && json.Unmarshal([]byte(e.Value), &rule) == nil
 		if readable && slices.ContainsFunc(own, func(r control.Rule) bool { return r.Scope == rule.Scope && !r.Changed.IsZero() }) {
 			continue
 		}

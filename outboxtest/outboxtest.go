@@ -32,6 +32,8 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/relay"
 	"github.com/outbox-suite/outbox/sqlite"
 )
@@ -79,7 +81,7 @@ func Drain(ctx context.Context, o *outbox.Outbox, p relay.Publisher) error {
 		PollMin: time.Millisecond, PollMax: 10 * time.Millisecond,
 		RetryMin: time.Millisecond, RetryMax: time.Millisecond,
 		BreakerMin: time.Millisecond, BreakerMax: 10 * time.Millisecond,
-		UntilEmpty: true, Observer: &erred,
+		UntilEmpty: true, Observer: &erred, TakeOver: consumerOf(ctx, o),
 	}
 	for {
 		run, err := relay.New(o, p, r)
@@ -105,6 +107,19 @@ func Drain(ctx context.Context, o *outbox.Outbox, p relay.Publisher) error {
 			return fmt.Errorf("drain: %w", err)
 		}
 	}
+}
+
+// consumerOf returns the name of the consumer that has served o, if any. A test may read its outbox all the same.
+func consumerOf(ctx context.Context, o *outbox.Outbox) string {
+	if o == nil {
+		return ""
+	}
+	c, ok := dialect.As[dialect.Controller](o.Store())
+	if !ok {
+		return ""
+	}
+	state, _ := control.Read(ctx, c, o.DB()) // the relay reports what is wrong with the database
+	return state.Handlers.Consumer
 }
 
 // lastError remembers the last error of the relay's database, or of a publisher that is unavailable.

@@ -108,6 +108,10 @@ type Config struct {
 	// WaitForDatabase makes Run wait if the database is slow or away at the start. Each failed try is an [Erred]
 	// event. A wrong password, missing tables and other wrong settings still end Run at once. Default: false.
 	WaitForDatabase bool
+	// TakeOver names a consumer whose handlers this relay replaces. Without it, a relay that calls no handlers
+	// is refused on an outbox that handlers have served. The relay calls [outbox.Operator.TakeOver] at its start,
+	// which needs the operator's grants. Default: none.
+	TakeOver string
 	// Observer receives the relay's events. Default: none.
 	Observer Observer
 }

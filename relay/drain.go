@@ -17,15 +17,14 @@ import (
 // If enough is not nil, Drain calls it between polls. Once it returns true, Drain lets the lanes that it
 // holds finish their turns and claims no more. If ctx ends, Drain stops as Run does.
 //
-// Drain returns an error only if Run was called or another Drain is running.
+// Drain returns an error only if Run was called, another Drain is running, or the relay is refused; see [Relay.Admit].
 func (r *Relay) Drain(ctx context.Context, enough func() bool) error {
 	if r.ran.Swap(true) {
 		return fmt.Errorf("drain: %w: the relay is in use: make another relay", outbox.ErrInvalid)
 	}
 	defer r.ran.Store(false)
 	r.floors.Resume(time.Now())
-	r.serve(ctx, func(context.Context) {}, func() bool { return enough != nil && enough() })
-	return nil
+	return r.serve(ctx, func(context.Context) {}, func() bool { return enough != nil && enough() })
 }
 
 // Purge removes what is past its retention, unless another relay has just done so. Errors

@@ -29,6 +29,7 @@ type driver struct {
 	roundAt  time.Time // the earliest time for the next round's read
 	settleAt time.Time // the earliest time for the next round's settle
 	ending   bool      // the run is ending, so no more lanes are claimed
+	refusal  error     // why the relay may not serve the outbox
 	parts    int       // counts the halves of failed batches
 	polls    poller
 	search   search

@@ -109,7 +109,7 @@ func (d *driver) startPoll() {
 	}
 	floors := r.floors.ForPoll()
 	var found []dialect.Candidate
-	l := &look{rules: r.ruling.rules, readable: r.ruling.readable, survey: d.surveyDue()}
+	l := &look{State: r.ruling.state(), readable: r.ruling.readable, survey: d.surveyDue()}
 	d.query(d.stop, "poll", func(ctx context.Context) (err error) {
 		if r.sweeper != nil {
 			found, err = r.sweeper.PollAbove(ctx, r.db, d.cfg.Owner, floors, len(r.lanes))
@@ -130,6 +130,9 @@ func (d *driver) startPoll() {
 		}
 		p.running, p.offers = false, slices.DeleteFunc(found, func(c dialect.Candidate) bool { return !d.noteCandidate(c) })
 		d.looked(l)
+		if isRefusal(err) {
+			d.refuse(err)
+		}
 		d.reassure(began, err)
 		d.readHorizon(false)
 		if d.enough != nil && d.stop.Err() == nil && !d.ending {

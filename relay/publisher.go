@@ -35,6 +35,9 @@ type Message struct {
 }
 
 // Publisher hands messages to a broker.
+//
+// A publisher that wraps a consumer should have a method Unwrap that returns a Publisher or a []Publisher.
+// The relay then knows from its start that it calls handlers.
 type Publisher interface {
 	// Publish returns one result per message, in the same order. nil means the broker has
 	// durably accepted the message, and a nil slice means it accepted all. Mark errors with

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/pool"
 	"github.com/outbox-suite/outbox/internal/startup"
 	"github.com/outbox-suite/outbox/relay/internal/class"
@@ -35,8 +36,9 @@ type Relay struct {
 	classify   func(error) dialect.Class
 	publisher  Publisher
 	ordered    bool
-	serial     Serial     // nil unless the publisher implements Serial
-	classifier Classifier // likewise
+	serial     Serial             // nil unless the publisher implements Serial
+	classifier Classifier         // likewise
+	consumer   *handling.Consumer // nil unless the publisher shows one
 	cfg        Config
 	observe    func(Event)
 	created    time.Time
@@ -47,6 +49,7 @@ type Relay struct {
 	// Any goroutine may use these.
 	ran                           atomic.Bool
 	listed                        atomic.Bool // the relay could not withdraw from the list of relays
+	admission                     admission
 	news                          news
 	clock                         clock
 	abandoned                     abandoned
@@ -104,6 +107,7 @@ func New(o *outbox.Outbox, p Publisher, cfg Config) (*Relay, error) {
 	}
 	r.serial, _ = p.(Serial)
 	r.classifier, _ = p.(Classifier)
+	r.consumer = consumerIn(p)
 	calls := r.setLimits()
 	destination := func(string) string { return "" }
 	r.gates = gate.New(func(string) string { return cfg.Destination })
@@ -140,15 +144,16 @@ func (r *Relay) setLimits() (calls int) {
 // what was accepted, releases its lanes and returns nil. With
 // Config.UntilEmpty it also returns nil when there is nothing left to do.
 //
-// Run returns an error only at the start: if the database is unreachable (but see Config.WaitForDatabase)
+// Run returns an error at the start: if the database is unreachable (but see Config.WaitForDatabase)
 // or not ready (see [outbox.Outbox.Check]), or if Run was called before. Later errors go to the observer,
-// and the relay carries on.
+// and the relay carries on. The exception is an outbox that a consumer's handlers serve: a relay
+// that does not call them is refused, even if it ran first. See Config.TakeOver.
 func (r *Relay) Run(ctx context.Context) error {
 	if r.ran.Swap(true) {
 		return fmt.Errorf("relay: %w: Run was called before: make another relay", outbox.ErrInvalid)
 	}
 	failed := func(err error) { r.observe(Erred{Op: "check", Err: err}) }
-	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.outbox.Check, failed); err != nil {
+	if err := startup.Try(ctx, r.cfg.WaitForDatabase, r.outbox.Dialect(), r.check, failed); err != nil {
 		if ctx.Err() != nil {
 			return nil // a stop during the check is no error
 		}
@@ -156,16 +161,28 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 	defer r.outbox.OnWakeLanes(r.WakeLanes)()
 	r.observe(Started{Owner: r.cfg.Owner})
-	r.serve(ctx, r.upkeep, nil)
+	refusal := r.serve(ctx, r.upkeep, nil)
 	if !r.listed.Load() { // a listed relay without a confirmation would count as unaware
 		r.leave(ctx)
+	}
+	if refusal != nil {
+		return fmt.Errorf("relay: %w", refusal)
 	}
 	return nil
 }
 
-// serve runs a driver and, concurrently, upkeep. It stops gracefully when ctx ends.
-func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) {
+// check reports why the relay cannot start.
+func (r *Relay) check(ctx context.Context) error {
+	if err := r.outbox.Check(ctx); err != nil {
+		return err
+	}
+	return r.Admit(ctx)
+}
+
+// serve runs a driver and, concurrently, upkeep. It stops gracefully when ctx ends, and fails if the relay is refused.
+func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough func() bool) error {
 	ctx = NewContext(ctx, r)
+	ctx = handling.OnReached(ctx, r.admission.reached.Store)
 	// work outlives ctx, so that what was accepted is settled after a stop.
 	work, cancelWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	// publish ends after the grace period.
@@ -199,6 +216,7 @@ func (r *Relay) serve(ctx context.Context, upkeep func(context.Context), enough 
 	beside.Go(func() { upkeep(side) })
 	d := &driver{relay: r, cfg: &r.cfg, stop: ctx, publish: publish, work: work, enough: enough, results: make(chan func(), 64)}
 	d.run() //nolint:contextcheck // it holds its contexts
+	return d.refusal
 }
 
 // connected calls do, but first waits while too many database operations are under way. That keeps many lanes from
@@ -216,6 +234,9 @@ func (r *Relay) connected(ctx context.Context, do func(context.Context) error) e
 func (r *Relay) erred(ctx context.Context, op string, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, errTooLarge) {
 		return // a stop and a lost lease have their own events
+	}
+	if isRefusal(err) {
+		return // it ends the run
 	}
 	r.observe(Erred{Op: op, Err: pool.Explain(r.store, r.db, err)})
 	if op != "horizon" || !errors.Is(err, context.DeadlineExceeded) { // keep the floors after a slow horizon query: that is when they help most

@@ -19,6 +19,7 @@ import (
 // ruling is what a relay knows about the rules.
 type ruling struct {
 	rules    []control.Rule
+	handlers control.Handlers
 	readable bool // the last poll has brought a stamp
 	halted   atomic.Bool
 	// polled is when the last successful poll began, and followed when the rules last changed here.
@@ -31,32 +32,42 @@ type ruling struct {
 	renewAt    time.Time // when to check that the confirmation is still there
 }
 
+func (c *ruling) state() control.State { return control.State{Rules: c.rules, Handlers: c.handlers} }
+
 // look is the part of a poll that reads rules and shelves.
 type look struct {
-	rules             []control.Rule
-	readable, changed bool
+	control.State
+	readable, changed bool // changed is about the rules
 	// survey reports whether to read the shelves, and afterwards whether that was done.
 	survey  bool
 	shelves []dialect.LaneShelf
 }
 
 // lookAtRules runs after a poll. It fails if the rules have changed and cannot be read, unless a grant is missing.
+// It also fails if the relay is refused.
 func (r *Relay) lookAtRules(ctx context.Context, l *look) error {
 	var stamp int64
 	if r.controller != nil {
 		stamp, l.readable = r.controller.Stamp()
 	}
-	if l.readable && stamp != control.Stamp(l.rules) {
-		rules, err := control.Rules(ctx, r.controller, r.db)
+	if l.readable && stamp != l.Stamp() {
+		state, err := control.Read(ctx, r.controller, r.db)
 		if err == nil {
 			err = r.syncClock(ctx)
 		}
 		switch {
 		case err == nil:
-			l.rules, l.changed, l.survey = rules, true, true
+			l.changed = len(l.Rules) > 0 || len(state.Rules) > 0
+			l.State = state
+			l.survey = true
 		case r.classify(err) == dialect.Missing:
 			r.erred(ctx, "read controls", err)
 		default:
+			return err
+		}
+	}
+	if l.readable {
+		if err := r.admit(ctx, l.Handlers); err != nil {
 			return err
 		}
 	}
@@ -66,8 +77,10 @@ func (r *Relay) lookAtRules(ctx context.Context, l *look) error {
 
 // looked takes the result of a look.
 func (d *driver) looked(l *look) {
-	if d.relay.ruling.readable = l.readable; l.changed {
-		d.follow(l.rules)
+	d.relay.ruling.readable = l.readable
+	d.relay.ruling.handlers = l.Handlers
+	if l.changed {
+		d.follow(l.Rules)
 	}
 	if l.survey {
 		d.surveyed(l.shelves)
@@ -144,10 +157,11 @@ func (d *driver) endPauses() {
 // does not depend on that, so its failures are not [Erred] events.
 func (d *driver) confirm() {
 	r, c := d.relay, &d.relay.ruling
-	stamp := control.Stamp(c.rules)
+	stamp := c.state().Stamp()
+	noRules := len(c.rules) == 0
 	current := c.confirmed != nil && *c.confirmed == stamp
 	switch {
-	case !c.readable, c.confirming, current && (stamp == 0 || d.now.Before(c.renewAt)), d.cfg.UntilEmpty && stamp == 0:
+	case !c.readable, c.confirming, current && (noRules || d.now.Before(c.renewAt)), d.cfg.UntilEmpty && noRules:
 		return
 	case d.stop.Err() != nil, !d.reached(c.confirmAt), slices.ContainsFunc(d.holds, d.publishesPaused):
 		return

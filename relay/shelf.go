@@ -71,15 +71,15 @@ func (d *driver) surveyDue() bool {
 // survey reads the shelves, and reports whether it could. It also deletes the rules that nothing needs any more.
 func (r *Relay) survey(ctx context.Context, l *look) bool {
 	var err error
-	if l.shelves, err = control.Shelves(ctx, r.controller, r.db, r.cfg.Owner); err == nil && len(l.rules) > 0 {
+	if l.shelves, err = control.Shelves(ctx, r.controller, r.db, r.cfg.Owner); err == nil && len(l.Rules) > 0 {
 		err = r.syncClock(ctx)
 	}
 	if err != nil {
 		r.erred(ctx, "read shelves", err)
 		return false
 	}
-	for i := range l.rules {
-		rule := &l.rules[i]
+	for i := range l.Rules {
+		rule := &l.Rules[i]
 		if rule.Shelf >= 0 && rule.Obsolete(r.clock.now()) && !slices.ContainsFunc(l.shelves, func(s dialect.LaneShelf) bool { return s.Shelf == rule.Shelf }) {
 			_ = rule.Delete(ctx, r.controller, r.db) // the next survey tries again
 		}

@@ -284,12 +284,15 @@ func (m *Member) deliver() {
 			var r *relay.Relay
 			m.with(func() { r, m.again = m.binding.relay, false })
 			began := time.Now()
-			_ = r.Drain(m.ctx, func() bool { // only this goroutine uses the relay
+			refusal := r.Drain(m.ctx, func() bool { // only this goroutine uses the relay
 				gaveWay = len(slots) == cap(slots) && time.Since(began) >= m.cfg.Turn
 				_, served := m.bound()
 				return gaveWay || !served
 			})
 			<-slots
+			if refusal != nil {
+				m.setErr(refusal)
+			}
 		}
 		m.with(func() {
 			more = (m.again || gaveWay) && m.err == nil && m.ctx.Err() == nil

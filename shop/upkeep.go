@@ -152,8 +152,12 @@ func (m *Member) check(ctx context.Context, b *binding) {
 			m.with(func() { m.binding = fresh })
 		}
 	}
+	current, served := m.bound()
+	if err == nil && !served { // otherwise its polls do that
+		err = current.relay.Admit(ctx)
+	}
 	// Keep serving an outbox if its check only timed out or hit a lock.
-	if _, served := m.bound(); !served || ctx.Err() == nil && !m.onlySlow(ctx, err) {
+	if !served || ctx.Err() == nil && !m.onlySlow(ctx, err) {
 		m.server.shop.claims.report(m, began, m.inspection.Load(), err)
 	}
 	// A sweep sees neither a migration nor what another process has shelved. A poll does.

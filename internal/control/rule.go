@@ -1,5 +1,6 @@
 // Package control defines what the table PREFIX_control holds. Operators write rules. Relays book their
-// share of a pace, confirm the rules that they follow, and report wrong hashes. See docs/decisions.md, 39 and 48 to 51.
+// share of a pace, confirm the rules that they follow, report wrong hashes, and mark an outbox that handlers serve.
+// See docs/decisions.md, 39 and 48 to 51.
 package control
 
 import (
@@ -85,31 +86,60 @@ func (r *Rule) Delete(ctx context.Context, c dialect.Controller, db dialect.DB) 
 	return err
 }
 
-// Rules returns the rules, by shelf. An entry that is not readable becomes a rule without effect, whose
-// Shelf is -1 if that is not readable either.
-func Rules(ctx context.Context, c dialect.Controller, db dialect.DB) ([]Rule, error) {
-	entries, err := c.Entries(ctx, db, dialect.RuleKind)
-	rules := make([]Rule, len(entries))
-	for i, e := range entries {
-		r := &rules[i]
-		if shelf, err := strconv.Atoi(e.Name); err != nil || shelf < 0 || shelf >= dialect.MaxShelves {
-			r.Shelf = -1
-		} else if r.Shelf = shelf; json.Unmarshal([]byte(e.Value), r) != nil {
-			*r = Rule{Shelf: shelf}
-		}
-		r.Number = e.Number
-	}
-	slices.SortFunc(rules, func(a, b Rule) int { return a.Shelf - b.Shelf })
-	return rules, err
+// State is all that the stamp covers.
+type State struct {
+	Rules    []Rule // by shelf
+	Handlers Handlers
 }
 
-// Stamp returns what [dialect.Controller.Stamp] gives for these rules.
-func Stamp(rules []Rule) (sum int64) {
-	for i := range rules {
-		sum += rules[i].Number
+// Read returns the state.
+func Read(ctx context.Context, c dialect.Controller, db dialect.DB) (State, error) {
+	entries, err := c.Entries(ctx, db, dialect.RuleKind)
+	var s State
+	for _, e := range entries {
+		if IsHandlers(e) {
+			s.Handlers.Number = e.Number
+			_ = json.Unmarshal([]byte(e.Value), &s.Handlers) // the handlers replace an entry that is not readable
+		} else {
+			s.Rules = append(s.Rules, ruleOf(e))
+		}
+	}
+	slices.SortFunc(s.Rules, func(a, b Rule) int { return a.Shelf - b.Shelf })
+	return s, err
+}
+
+// Rules returns the rules, by shelf.
+func Rules(ctx context.Context, c dialect.Controller, db dialect.DB) ([]Rule, error) {
+	s, err := Read(ctx, c, db)
+	return s.Rules, err
+}
+
+// ruleOf decodes an entry. One that is not readable becomes a rule without effect, whose Shelf is -1 if that is not
+// readable either.
+func ruleOf(e dialect.Entry) Rule {
+	shelf, err := strconv.Atoi(e.Name)
+	if err != nil || shelf < 0 || shelf >= dialect.MaxShelves {
+		return Rule{Shelf: -1, Number: e.Number}
+	}
+	blank := Rule{Shelf: shelf, Number: e.Number}
+	r := blank
+	if err := json.Unmarshal([]byte(e.Value), &r); err != nil {
+		return blank
+	}
+	return r
+}
+
+// Stamp returns what [dialect.Controller.Stamp] gives for this state.
+func (s State) Stamp() int64 {
+	sum := s.Handlers.Number
+	for i := range s.Rules {
+		sum += s.Rules[i].Number
 	}
 	return sum
 }
+
+// newNumber returns the number of an entry that the stamp covers.
+func newNumber() int64 { return 1 + rand.Int64N(1<<40) }
 
 // The errors of [Change].
 var (
@@ -143,7 +173,7 @@ func Change(ctx context.Context, c dialect.Controller, db dialect.DB, scope Scop
 		case len(value) > dialect.MaxEntry:
 			return false, ErrTooLong
 		}
-		e := dialect.Entry{Kind: dialect.RuleKind, Name: strconv.Itoa(r.Shelf), Value: string(value), Number: 1 + rand.Int64N(1<<40)}
+		e := dialect.Entry{Kind: dialect.RuleKind, Name: strconv.Itoa(r.Shelf), Value: string(value), Number: newNumber()}
 		if ok, err := c.Swap(ctx, db, r.Number, e); ok || err != nil {
 			return err == nil, err
 		}

@@ -29,10 +29,12 @@ func (w WrongHash) Report(ctx context.Context, c dialect.Controller, db dialect.
 		return err
 	}
 	now, err := c.Clock(ctx, db)
-	if old := number(entries, wrongHashName); err == nil {
-		value, _ := json.Marshal(w) // it cannot fail
-		_, err = c.Swap(ctx, db, old, dialect.Entry{Kind: warningKind, Name: wrongHashName, Value: string(value), Number: max(now.UnixMicro(), old+1)})
+	if err != nil {
+		return err
 	}
+	old := number(entries, wrongHashName)
+	value, _ := json.Marshal(w) // it cannot fail
+	_, err = c.Swap(ctx, db, old, dialect.Entry{Kind: warningKind, Name: wrongHashName, Value: string(value), Number: max(now.UnixMicro(), old+1)})
 	return err
 }
 

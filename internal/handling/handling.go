@@ -13,6 +13,7 @@ import (
 // A call under rules outlives its lane's lease. The handler's transaction may be what keeps the relay from
 // renewing that lease, and the inbox makes the next owner wait for its outcome.
 type Rules struct {
+	Consumer           *Consumer
 	Timeout            time.Duration
 	MaxAttempts        int
 	RetryMin, RetryMax time.Duration

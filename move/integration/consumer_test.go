@@ -16,10 +16,12 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/backoff"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/move"
+	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -153,5 +155,26 @@ func moveConsumer(t *testing.T, from, to *outbox.Outbox, forward time.Duration) 
 	await.True(t, "the broker to repeat everything", drained)
 	if after := next.Receiver().State(); after.Stored != before.Stored || after.Duplicates < before.Duplicates+end {
 		t.Errorf("after %d repeats the receiver has %+v, and before it had %+v", end, after, before)
+	}
+}
+
+// The target knows that handlers serve it, whether or not they have run there.
+func TestHandlersMove(t *testing.T) {
+	t.Parallel()
+	for _, marked := range []int{1, 2} {
+		boxes := []*outbox.Outbox{outboxtest.New(t, outbox.Config{}), outboxtest.New(t, outbox.Config{})}
+		for _, box := range boxes[:marked] {
+			c, err := consumer.New(box, consumer.Config{Name: "billing"})
+			must(t, err)
+			must(t, outboxtest.Drain(t.Context(), box, c))
+		}
+		from, to := boxes[0], boxes[1]
+		_, err := move.Run(t.Context(), from, to, move.Config{})
+		must(t, err)
+		state, err := control.Read(t.Context(), controller(to), to.DB())
+		must(t, err)
+		if state.Handlers.Consumer != "billing" || len(state.Rules) > 0 {
+			t.Errorf("the target has %+v, want only the handlers of billing", state)
+		}
 	}
 }

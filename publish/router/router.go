@@ -175,6 +175,15 @@ func (r *Router) RetryDefaults() (maxAttempts int, retryMax time.Duration) {
 	return maxAttempts, retryMax
 }
 
+// Unwrap returns the routes' publishers, so that a relay finds a consumer among them.
+func (r *Router) Unwrap() []relay.Publisher {
+	publishers := make([]relay.Publisher, len(r.routes))
+	for i, route := range r.routes {
+		publishers[i] = route.Publisher
+	}
+	return publishers
+}
+
 // Close closes the publishers that are io.Closers.
 func (r *Router) Close() error {
 	var errs []error

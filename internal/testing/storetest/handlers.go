@@ -188,3 +188,24 @@ func testReplayNewIDs(f *Fixture) {
 }
 
 func quoted(list []string) string { return fmt.Sprintf("%q", list) }
+
+// testStrayRelay checks that a poll shows a relay the handlers' mark before it takes a message.
+func testStrayRelay(f *Fixture) {
+	box := f.Box(f.DB)
+	c, err := consumer.New(box, consumer.Config{Name: Random()})
+	f.OK(err)
+	newRelay := func(p relay.Publisher, takeOver string) *relay.Relay {
+		r, err := relay.New(box, p, relay.Config{TakeOver: takeOver})
+		f.OK(err)
+		return r
+	}
+	accept := relay.PublisherFunc(func(context.Context, []relay.Message) []error { return nil })
+	stray, own := newRelay(accept, ""), newRelay(c, "")
+	f.OK(stray.Drain(f.Context(), nil))
+	f.OK(own.Drain(f.Context(), nil))
+	f.Receive(c, "k", 1)
+	f.Says(stray.Drain(f.Context(), nil), "serve this outbox")
+	f.Is("ready messages", f.Count(`SELECT COUNT(*) FROM {ready}`), 1)
+	f.OK(newRelay(accept, c.Name()).Drain(f.Context(), nil))
+	f.Is("ready messages after a takeover", f.Count(`SELECT COUNT(*) FROM {ready}`), 0)
+}

@@ -129,6 +129,7 @@ var tests = []struct {
 	{"Guard", testGuard},
 	{"LostCommit", testLostCommit},
 	{"LostClaim", testLostClaim},
+	{"StrayRelay", testStrayRelay},
 	{"ReplayNewIDs", testReplayNewIDs},
 	{"Identity", testIdentity},
 	{"NewerSchema", testNewerSchema},

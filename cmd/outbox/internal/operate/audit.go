@@ -125,7 +125,7 @@ func forAuditJSON(a *outbox.Audited) auditedAction {
 
 // counts reports whether an action changes a number of things. One that sets a control does not.
 func counts(action string) bool {
-	return !slices.Contains([]string{outbox.ActionPause, outbox.ActionResume, outbox.ActionPace, outbox.ActionExpire}, action)
+	return !slices.Contains([]string{outbox.ActionPause, outbox.ActionResume, outbox.ActionPace, outbox.ActionExpire, outbox.ActionTakeOver}, action)
 }
 
 // actor records who runs a command and why, for the audit.

@@ -1,0 +1,36 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// handlersName names the entry of [Handlers]. It has the rules' kind, so it changes the stamp, and a running relay
+// reads it before its next claim. Older releases take it for a rule without effect, and keep it.
+const handlersName = "handlers"
+
+// Handlers says that a consumer's handlers serve the outbox. It is zero if none do.
+type Handlers struct {
+	Consumer string `json:"consumer"`
+	// Wrapper is the Go type of a publisher that calls the consumer without showing it.
+	Wrapper string `json:"wrapper,omitempty"`
+	// Number is random, and changes with the entry.
+	Number int64 `json:"-"`
+}
+
+// IsHandlers reports whether an entry of the rules' kind holds [Handlers], and not a rule.
+func IsHandlers(e dialect.Entry) bool { return e.Name == handlersName }
+
+// Replace stores next in place of h. It does nothing if h has changed since it was read.
+func (h Handlers) Replace(ctx context.Context, c dialect.Controller, db dialect.DB, next Handlers) error {
+	value, _ := json.Marshal(next) // it cannot fail
+	_, err := c.Swap(ctx, db, h.Number, dialect.Entry{Kind: dialect.RuleKind, Name: handlersName, Value: string(value), Number: newNumber()})
+	return err
+}
+
+// Delete deletes h. It does nothing if h has changed since it was read.
+func (h Handlers) Delete(ctx context.Context, c dialect.Controller, db dialect.DB) (ok bool, err error) {
+	return c.Swap(ctx, db, h.Number, dialect.Entry{Kind: dialect.RuleKind, Name: handlersName})
+}

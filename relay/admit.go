@@ -1,0 +1,157 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/handling"
+	"github.com/outbox-suite/outbox/internal/shell"
+)
+
+// This file keeps a consumer's messages for its handlers. A relay that calls handlers marks the outbox. Any other
+// relay that finds the mark is refused, at its start or at its next poll.
+
+// admission is what a relay knows about its right to serve the outbox.
+type admission struct {
+	reached atomic.Pointer[handling.Consumer] // the consumer that a call has reached
+
+	mu       sync.Mutex
+	admitted bool      // the relay was admitted before, so Config.TakeOver is spent
+	marked   bool      // it has written the mark, or found it right
+	markAt   time.Time // the earliest time to try that again
+}
+
+// A refusedError reports that the handlers of the named consumer serve the outbox.
+type refusedError string
+
+func (e refusedError) Error() string {
+	return fmt.Sprintf("the handlers of the consumer %q serve this outbox, and would miss what this relay publishes: "+
+		"check schema and prefix, or give a shop's entry publish: none; "+
+		"to replace the handlers, stop them and start the relay with --take-over %s (Config.TakeOver)", string(e), shell.Quote(string(e)))
+}
+
+func (refusedError) Unwrap() error { return outbox.ErrNotReady }
+
+func isRefusal(err error) bool { return errors.As(err, new(refusedError)) }
+
+// Admit checks that the relay would not take messages from a consumer's handlers, and applies Config.TakeOver. A refusal
+// matches [outbox.ErrNotReady]. [Relay.Run] calls Admit, and each poll repeats the check. So only a caller
+// of [Relay.Drain] needs it, to learn of a refusal before there is work.
+func (r *Relay) Admit(ctx context.Context) error {
+	if r.controller == nil {
+		return nil
+	}
+	state, err := control.Read(ctx, r.controller, r.db)
+	if err != nil {
+		return nil //nolint:nilerr // the first poll decides
+	}
+	return r.admit(ctx, state.Handlers)
+}
+
+// admit decides whether the relay may serve an outbox with the given mark.
+func (r *Relay) admit(ctx context.Context, found control.Handlers) error {
+	a := &r.admission
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch own := r.handlers(); {
+	case own.Consumer != "":
+		r.mark(ctx, found, own)
+	case found.Consumer == "":
+	case found.Consumer == r.cfg.TakeOver && !a.admitted:
+		if err := r.takeOver(ctx); err != nil {
+			return err
+		}
+	case found.Wrapper == r.publisherType(), handling.MayBeWrapped(found.Consumer):
+		// Only a message can show whether the publisher calls the consumer.
+	default:
+		return refusedError(found.Consumer)
+	}
+	a.admitted = true
+	return nil
+}
+
+// handlers returns the mark that describes this relay. It is zero unless the relay is known to call handlers.
+func (r *Relay) handlers() control.Handlers {
+	if r.consumer != nil {
+		r.consumer.Seen()
+		return control.Handlers{Consumer: r.consumer.Name}
+	}
+	if c := r.admission.reached.Load(); c != nil {
+		return control.Handlers{Consumer: c.Name, Wrapper: r.publisherType()}
+	}
+	return control.Handlers{}
+}
+
+func (r *Relay) publisherType() string { return fmt.Sprintf("%T", r.publisher) }
+
+// consumerIn returns the consumer that p is, wraps or routes to, or nil if p shows none.
+func consumerIn(p Publisher) *handling.Consumer {
+	switch p := p.(type) {
+	case interface {
+		Classifier
+		Outbox() *outbox.Outbox
+	}:
+		if rules := p.Classify("", "").Rules; rules != nil {
+			return rules.Consumer
+		}
+	case interface{ Unwrap() Publisher }:
+		return consumerIn(p.Unwrap())
+	case interface{ Unwrap() []Publisher }:
+		for _, inner := range p.Unwrap() {
+			if c := consumerIn(inner); c != nil {
+				return c
+			}
+		}
+	}
+	return nil
+}
+
+// mark stores own whenever the outbox has no mark. It corrects a mark only once, so that instances that
+// differ do not take turns. The handlers run even if it fails.
+func (r *Relay) mark(ctx context.Context, found, own control.Handlers) {
+	a := &r.admission
+	if found.Consumer == own.Consumer && found.Wrapper == own.Wrapper {
+		a.marked = true
+	}
+	done := a.marked && found.Consumer != ""
+	if done || time.Now().Before(a.markAt) {
+		return
+	}
+	err := found.Replace(ctx, r.controller, r.db, own)
+	switch {
+	case err == nil:
+		a.marked = true
+	case r.classify(err) == dialect.Missing: // the user may only read the table
+		a.markAt = time.Now().Add(recheckEvery)
+	default:
+		r.erred(ctx, "mark handlers", err)
+	}
+}
+
+func (r *Relay) takeOver(ctx context.Context) error {
+	operator, err := r.outbox.As(r.cfg.Owner, "a relay replaces the handlers")
+	if err != nil {
+		return err
+	}
+	err = operator.TakeOver(ctx, r.cfg.TakeOver)
+	if r.classify(err) == dialect.Missing {
+		return fmt.Errorf("%w; a relay that takes over also needs the operator's grants", err)
+	}
+	return err
+}
+
+// refuse ends the run. The calls under way are settled, and no others begin.
+func (d *driver) refuse(err error) {
+	d.refusal = err
+	d.ending = true
+	for _, h := range d.holds {
+		h.close()
+	}
+}
