@@ -71,8 +71,11 @@ func (a artemis) holdsDistinct(t *testing.T, queue string, n, repeats int) {
 		for _, m := range all {
 			ids[m.Properties.MessageID] = true
 		}
-		if len(ids) != n || len(all) > n+repeats {
-			return fmt.Errorf("it has %d messages with %d ids, want %d ids and at most %d repeats", len(all), len(ids), n, repeats)
+		if len(ids) < n {
+			return fmt.Errorf("it has %d different messages, want %d", len(ids), n)
+		}
+		if len(ids) > n || len(all) > n+repeats {
+			t.Errorf("queue %s has %d messages with %d ids, want %d ids and at most %d repeats", queue, len(all), len(ids), n, repeats)
 		}
 		return nil
 	})
@@ -250,14 +253,14 @@ func (a artemis) full(t *testing.T, policy string) {
 		}
 	}
 	a.holds(t, other, sent)
+	a.holds(t, queue, 300*sent-len(refused))
 	must(t, relieve(t.Context()))
-	var removed int // a message that leaves makes Artemis look for room
-	must(t, a.Manage(t.Context(), &removed, "queue."+queue, "removeMessages", 1, ""))
+	must(t, a.Manage(t.Context(), nil, "queue."+queue, "removeAllMessages")) // this makes Artemis look for room
 	deliver(t, p, refused[0])
 	accept(t, p, refused[1:]...)
 
 	// One message may have waited for credit. It arrives, and so does its retry.
-	a.holdsDistinct(t, queue, 300*sent-removed, 1)
+	a.holdsDistinct(t, queue, len(refused), 1)
 }
 
 // The documentation says that a sender cannot see this loss.

@@ -149,9 +149,14 @@ func (b *bus) failedRenewal(t *testing.T) {
 	accept(t, p, m)
 	down.Store(true)
 	var err error
-	await.True(t, "the token to expire", func() bool { err = publish(t, p, m)[0]; return err != nil })
+	repeats := 0
+	await.True(t, "the token to expire", func() bool {
+		repeats++
+		err = publish(t, p, m)[0]
+		return err != nil
+	})
 	fails(t, err, relay.IsUnavailable, "the issuer is down")
 	down.Store(false)
 	deliver(t, p, messages(queue, 1)[0])
-	b.holds(t, queue, 2)
+	b.holdsDistinct(t, queue, 2, repeats)
 }
