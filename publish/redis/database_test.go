@@ -90,7 +90,7 @@ func (d *database) Read(context.Context) (position.Snapshot, error) {
 	d.reads++
 	all := maps.Clone(d.positions)
 	for key, p := range all {
-		p.Stale = d.stale
+		p.Stale = p.Stale || d.stale
 		all[key] = p
 	}
 	return position.Snapshot{Positions: all}, nil

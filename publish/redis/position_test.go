@@ -133,7 +133,10 @@ func TestStalePositionFollowsTheGroup(t *testing.T) {
 		b.take(t, 2)
 		b.steal(t, 5)
 		b.must(t, "xtrim", orders, "maxlen", 13)
-		d.stale = true
+		for key, p := range d.positions {
+			p.Stale = true
+			d.positions[key] = p
+		}
 		d.drain(b, 20)
 		d.expect("1-5 9-10 16-20")
 	})

@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -91,7 +90,7 @@ func (r *reader) readAgain(ctx, link context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = r.advance(ctx, e, r.at, batch)
+	err = r.advance(ctx, span{batch, r.at, e})
 	if errors.Is(err, position.ErrElsewhere) {
 		backoff.Sleep(link, patience) // another instance does the same, and a race would slow both
 	}
@@ -110,11 +109,15 @@ func (r *reader) readOn(ctx, link context.Context) error {
 	idle := len(r.held) == 0
 	began := time.Now()
 	for idle || len(r.held) > 0 {
+		next, err := r.locate(link, r.held) // while other instances have their turn
+		if err != nil {
+			return err
+		}
 		batch, err := r.awaitTurn(link, began)
 		if err != nil || len(batch) == 0 {
 			return err
 		}
-		batch, err = r.storePending(ctx, link, batch)
+		batch, err = r.storePending(ctx, link, batch, next)
 		if err != nil {
 			return err
 		}
@@ -148,7 +151,8 @@ func (r *reader) take(ctx context.Context) error {
 
 // release drops the held entries up to an id.
 func (r *reader) release(last entryID) {
-	r.held = slices.DeleteFunc(r.held, func(held record) bool { return !last.before(held.id) })
+	done := until(r.held, func(e record) bool { return last.before(e.id) })
+	r.held = r.held[len(done):]
 }
 
 // awaitTurn returns the start of the pending list, once that is held by this instance or abandoned. It waits only if it holds entries.

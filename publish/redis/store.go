@@ -11,35 +11,57 @@ import (
 // longestWalk is the most entries that a reader passes to find the position. Beyond that, it asks the database.
 const longestWalk = 4 * receive.Batch
 
-// storePending stores the first entries of a batch from the start of the pending list, and returns them.
-func (r *reader) storePending(ctx, link context.Context, batch []record) ([]record, error) {
-	first := batch[0]
-	if !r.at.id.before(first.id) { // after a rewind or a lost acknowledgement
-		if first.id != r.head {
+// A span is a batch that leaves out no entry, with its place in the stream.
+type span struct {
+	batch  []record
+	from   mark   // what the batch follows
+	extent extent // read after the batch
+}
+
+// locate returns the span that entries begin with. That is empty if only the database knows what they follow.
+func (r *reader) locate(ctx context.Context, entries []record) (span, error) {
+	if len(entries) == 0 {
+		return span{}, nil
+	}
+	first := entries[0]
+	alike := until(entries, func(e record) bool { return e.gone != first.gone })
+	batch, err := r.unbroken(ctx, alike)
+	if err != nil {
+		return span{}, err
+	}
+	from, arrived, err := r.walk(ctx, r.at, first.id.previous(), longestWalk) // past the other instances' entries
+	if err != nil || !arrived {
+		return span{}, err
+	}
+	e, err := r.extent(ctx)
+	countedAll := from == r.at || e.intactAfter(r.at.id)
+	if err != nil || !countedAll {
+		return span{}, err
+	}
+	return span{batch, from, e}, nil
+}
+
+// storePending stores the first entries from the start of the pending list, and returns them. It uses s if they begin with that.
+func (r *reader) storePending(ctx, link context.Context, pending []record, s span) (stored []record, err error) {
+	first := pending[0].id
+	if !r.at.id.before(first) { // after a rewind or a lost acknowledgement
+		if first != r.head {
 			return nil, errInDoubt
 		}
-		batch = until(batch, func(e record) bool { return r.at.id.before(e.id) })
-		return batch, r.store(ctx, batch, r.at, r.at)
+		stored = until(pending, func(e record) bool { return r.at.id.before(e.id) })
+		return stored, r.store(ctx, stored, r.at, r.at)
 	}
-	batch = until(batch, func(e record) bool { return e.gone != first.gone })
-	batch, err := r.unbroken(link, batch)
-	if err != nil {
-		return nil, err
+	fits := len(s.batch) > 0 && len(s.batch) <= len(pending) && s.batch[0].id == first
+	if !fits {
+		s, err = r.locate(link, pending)
+		if err != nil {
+			return nil, err
+		}
 	}
-	// The entries before the batch are acknowledged, so other instances should have moved the position past them.
-	from, arrived, err := r.walk(link, r.at, first.id.previous(), longestWalk)
-	if err != nil {
-		return nil, err
-	}
-	e, err := r.extent(link)
-	if err != nil {
-		return nil, err
-	}
-	countsAll := from == r.at || e.intactAfter(r.at.id)
-	if !arrived || !countsAll {
+	if len(s.batch) == 0 {
 		return nil, errInDoubt
 	}
-	return batch, r.advance(ctx, e, from, batch)
+	return s.batch, r.advance(ctx, s)
 }
 
 // until returns the entries before the first one for which stop reports true.
@@ -63,26 +85,26 @@ func (r *reader) walk(ctx context.Context, m mark, last entryID, limit int64) (_
 	return m, false, nil
 }
 
-// advance stores a batch that follows a mark, and reports what is gone in between. The extent must be newer than the batch.
-func (r *reader) advance(ctx context.Context, e extent, from mark, batch []record) error {
-	count := e.countBefore(batch)
+// advance reports the entries that are gone before or in a span, and stores the others.
+func (r *reader) advance(ctx context.Context, s span) error {
+	count := s.extent.countBefore(s.batch)
 	var losses []receive.Loss
-	if e.skips(from, count) {
-		losses = append(losses, r.trimLoss(from, count))
+	if s.extent.skips(s.from, count) {
+		losses = append(losses, r.trimLoss(s.from, count))
 	}
-	if batch[0].gone {
-		losses = append(losses, r.pendingLoss(batch))
+	if s.batch[0].gone {
+		losses = append(losses, r.pendingLoss(s.batch))
 	}
 	for _, lost := range losses {
-		err := r.loseAt(ctx, from, lost)
+		err := r.loseAt(ctx, s.from, lost)
 		if err != nil {
 			return err
 		}
 	}
-	if count != unknown || !e.known {
-		from.count = count
+	if count != unknown || !s.extent.known {
+		s.from.count = count
 	}
-	return r.store(ctx, batch, from, from.past(batch))
+	return r.store(ctx, s.batch, s.from, s.from.past(s.batch))
 }
 
 // store stores a batch and moves the position, in one transaction.
