@@ -103,7 +103,7 @@ func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) err
 	if r.placed || past.Recent.IsZero() || v.delivered.isStart() {
 		return nil
 	}
-	newest, err := r.newest(ctx, later(r.start, startID(past.Recent.Add(time.Millisecond))), v.acknowledged())
+	newest, err := r.newest(ctx, r.start, v.acknowledged())
 	if newest == nil {
 		return err
 	}
@@ -111,10 +111,34 @@ func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) err
 	if has || err != nil {
 		return err
 	}
+	recent, err := r.isRecent(ctx, newest.id, past)
+	if !recent {
+		return err
+	}
 	return r.memory.Lost(ctx, receive.Loss{
 		ID: r.name + " ahead " + newest.id.String(), Topic: r.stream,
 		Reason: "the " + r.String() + " has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID",
 	})
+}
+
+// isRecent reports whether the inbox would still remember an entry. If the id is no time, it
+// looks for an older entry in the inbox, at ever shorter distances.
+func (r *reader) isRecent(ctx context.Context, id entryID, past receive.Past) (bool, error) {
+	if year2000.before(id) {
+		return startID(past.Recent.Add(time.Millisecond)).before(id), nil
+	}
+	var after entryID
+	for {
+		older, err := r.entries(ctx, after, id.previous(), 1)
+		if len(older) == 0 {
+			return false, err
+		}
+		has, err := r.memory.Has(ctx, new(older[0].delivery(r.stream)))
+		if has || err != nil {
+			return has, err
+		}
+		after = halfway(older[0].id, id)
+	}
 }
 
 // checkStranger counts a lead that begins with an entry, and reports if the leads show another consumer.

@@ -206,7 +206,7 @@ func TestStreamVanishesBeforeCatchingUp(t *testing.T) {
 
 func TestBackupWithoutAPositionIsReported(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
-		d.past.Recent = time.UnixMilli(1)
+		d.past.Recent = time.Now()
 		b.add(t, orders, 1, 5, 0)
 		d.drain(b, 5)
 		clear(d.positions)
@@ -219,6 +219,22 @@ func TestBackupWithoutAPositionIsReported(t *testing.T) {
 		b.take(t, 1)
 		d.drain(b, 901)
 		d.expect("1-5 900-901", "XGROUP SETID")
+	})
+}
+
+// The inbox lacks each of these entries. It may have forgotten the first two.
+func TestOnlyARecentEntryMustBeStored(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		d.past.Recent = time.Now()
+		b.must(t, "xgroup", "create", orders, numbered.Consumer, 0, "mkstream")
+		for _, id := range []int64{1, d.past.Recent.UnixMilli() - 1, d.past.Recent.UnixMilli() + 1} {
+			d.expect("")
+			b.must(t, "xadd", orders, id, "data", 1)
+			b.steal(t, 1)
+			clear(d.positions)
+			d.run(b.source(t, "", orders))()
+		}
+		d.expect("", "XGROUP SETID")
 	})
 }
 
