@@ -170,8 +170,8 @@ func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, erro
 			return nil, err
 		}
 		r.release(parseID(pending[0].ID).previous())
-		if own := r.own(pending); len(own) > 0 {
-			return own, nil
+		if own := leading(r.held, pending); len(own) > 0 {
+			return r.fill(ctx, own, pending)
 		}
 		if ids := r.abandoned(pending, began); len(ids) > 0 {
 			return r.gather(func(have []record, count int) ([]record, error) {
@@ -186,13 +186,27 @@ func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, erro
 	}
 }
 
-// own returns the held entries at the start of the pending list.
-func (r *reader) own(pending []redis.XPendingExt) []record {
+// fill extends a batch by the pending entries that follow it. Instances that read at the same time get
+// alternate entries, and would otherwise store them in many small turns.
+func (r *reader) fill(ctx context.Context, own []record, pending []redis.XPendingExt) ([]record, error) {
+	if len(own) == len(pending) {
+		return own, nil
+	}
+	all, err := r.readRange(ctx, own[0].id.previous(), parseID(pending[len(pending)-1].ID))
+	all = leading(all, pending)
+	if len(all) < len(own) {
+		return own, err
+	}
+	return all, nil
+}
+
+// leading returns the first entries, as far as the pending list begins with them.
+func leading(entries []record, pending []redis.XPendingExt) []record {
 	n := 0
-	for n < min(len(pending), len(r.held)) && parseID(pending[n].ID) == r.held[n].id {
+	for n < min(len(pending), len(entries)) && parseID(pending[n].ID) == entries[n].id {
 		n++
 	}
-	return r.held[:n]
+	return entries[:n]
 }
 
 // abandoned returns the ids at the start of the pending list that another instance has held for too long.

@@ -41,7 +41,7 @@ func (r *reader) locate(ctx context.Context, entries []record) (span, error) {
 	return span{batch, from, e}, nil
 }
 
-// storePending stores the first entries from the start of the pending list, and returns them. It uses s if they begin with that.
+// storePending stores the first entries from the start of the pending list, and returns them. It locates them, unless s has done so.
 func (r *reader) storePending(ctx, link context.Context, pending []record, s span) (stored []record, err error) {
 	first := pending[0].id
 	if !r.at.id.before(first) { // after a rewind or a lost acknowledgement
@@ -51,7 +51,7 @@ func (r *reader) storePending(ctx, link context.Context, pending []record, s spa
 		stored = until(pending, func(e record) bool { return r.at.id.before(e.id) })
 		return stored, r.store(ctx, stored, r.at, r.at)
 	}
-	fits := len(s.batch) > 0 && len(s.batch) <= len(pending) && s.batch[0].id == first
+	fits := len(s.batch) == len(pending) && s.batch[0].id == first
 	if !fits {
 		s, err = r.locate(link, pending)
 		if err != nil {
