@@ -114,7 +114,7 @@ func (r *reader) adopt(ctx context.Context, v view, at mark, past receive.Past) 
 		return at, err
 	}
 	if at.id.before(v.acknowledged()) {
-		err = r.checkStored(ctx, v, past)
+		err = r.checkStored(ctx, v, at, past)
 		if err != nil {
 			return at, err
 		}

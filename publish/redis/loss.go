@@ -99,7 +99,7 @@ func (r *reader) checkUnread(ctx context.Context, v view, at mark) error {
 
 // checkStored reports if the database lacks a recent entry that the group acknowledged before the reader
 // connected. That happens when a backup without a binding position is restored.
-func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) error {
+func (r *reader) checkStored(ctx context.Context, v view, at mark, past receive.Past) error {
 	if r.placed || past.Recent.IsZero() || v.delivered.isStart() {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) err
 	if has || err != nil {
 		return err
 	}
-	recent, err := r.isRecent(ctx, newest.id, past)
+	recent, err := r.isRecent(ctx, newest.id, at.id, past)
 	if !recent {
 		return err
 	}
@@ -122,12 +122,11 @@ func (r *reader) checkStored(ctx context.Context, v view, past receive.Past) err
 }
 
 // isRecent reports whether the inbox would still remember an entry. If the id is no time, it
-// looks for an older entry in the inbox, at ever shorter distances.
-func (r *reader) isRecent(ctx context.Context, id entryID, past receive.Past) (bool, error) {
+// looks in the inbox for an older entry that follows after, at ever shorter distances.
+func (r *reader) isRecent(ctx context.Context, id, after entryID, past receive.Past) (bool, error) {
 	if year2000.before(id) {
 		return startID(past.Recent.Add(time.Millisecond)).before(id), nil
 	}
-	var after entryID
 	for {
 		older, err := r.entries(ctx, after, id.previous(), 1)
 		if len(older) == 0 {
