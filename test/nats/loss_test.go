@@ -200,6 +200,17 @@ func TestSourceAfterAPowerFailure(t *testing.T) {
 			s.wantLoss(m, 0, passed)
 		})
 	})
+	// The stream passes the position between two looks, so the next delivery shows no gap.
+	t.Run("RefilledAtOnce", func(t *testing.T) {
+		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
+		s.catchUp(m, s.filtered(), 12)
+		fail(s, 10)
+		s.connect(m, s.filtered())
+		s.awaitPull()
+		s.send(3, 0)
+		s.awaitAll()
+		s.wantLoss(m, 0, passed)
+	})
 	// The durable delivers again while the receiver is busy with the first passed message.
 	t.Run("Overtaken", func(t *testing.T) {
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
