@@ -142,7 +142,8 @@ func (pl *plan) lostPosition(p partitionOf) (first int64, ok bool) {
 		}
 	}
 	c := pl.commits[p]
-	wentBack := pl.unstored[p] || !pl.past.Joined
+	predatesReading := !pl.past.Joined && !pl.regrouped
+	wentBack := pl.unstored[p] || predatesReading
 	if c.owner != "" && pl.isOurs(p) && wentBack {
 		return c.first, true
 	}

@@ -29,6 +29,8 @@ type survey struct {
 	positions map[partitionOf]stored
 	// namesakes holds the group's positions in other topics of the same names.
 	namesakes map[string][]stored
+	// regrouped says that the consumer has read one of the topics in another group.
+	regrouped bool
 	// owners holds the digests of the instances that report to the database.
 	owners map[string]bool
 }
@@ -97,7 +99,11 @@ func (m *member) readPositions(ctx context.Context, s *survey) error {
 		p := partitionOf{key.Topic, key.Partition}
 		own := m.key(p)
 		_, reads := m.topics[p.topic]
-		if !reads || key.Broker != own.Broker || key.Group != own.Group {
+		if !reads || key.Broker != own.Broker {
+			continue
+		}
+		if key.Group != own.Group {
+			s.regrouped = true
 			continue
 		}
 		at, err := parsePosition(found)

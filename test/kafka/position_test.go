@@ -290,6 +290,21 @@ func TestSourceRestoreShowsNoStranger(test *testing.T) {
 	t.lost()
 }
 
+// An operator gives the consumer another group, and copies the offsets with their marks.
+func TestSourceAdoptsCopiedGroup(test *testing.T) {
+	_, t := newFakeTrial(test)
+	t.send(0, 3)
+	t.readTo(3)
+	offset, mark := t.committed()
+	must(t, kafkatest.Commit(t.Context(), t.k, "renamed", t.topic, 0, offset, mark))
+	t.past.Recent = time.Now()
+	t.sink = &sinktest.Sink{Name: "renamed"}
+	t.send(3, 4)
+	t.start()
+	t.sink.Await(t, 1)
+	t.stored("3")
+}
+
 // otherCluster returns a trial of the same consumer, with a topic of the same name on another cluster.
 func (t *trial) otherCluster() *trial {
 	_, r := newCluster(t.T, kfake.NumBrokers(1), kfake.SeedTopics(1, t.topic))
