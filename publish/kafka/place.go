@@ -148,6 +148,17 @@ func (pl *plan) fit(ctx context.Context, p partitionOf, goal point) (point, erro
 	if c.state == doubted && c.offset == goal.offset {
 		return goal, nil // the client watches the point that it is at
 	}
+	intact, err := pl.intactUpTo(ctx, p, goal)
+	if err != nil {
+		return point{}, err
+	}
+	if intact < goal.offset {
+		pl.lose(pl.m.cutBack(p, goal.offset))
+		return goal.movedTo(intact), nil
+	}
+	if c.state != outside || c.offset != goal.offset {
+		return goal, nil // the next fetch shows whether it is in range
+	}
 	start, err := pl.offsetAt(ctx, p, oldest)
 	if err != nil {
 		return point{}, err
@@ -155,17 +166,6 @@ func (pl *plan) fit(ctx context.Context, p partitionOf, goal point) (point, erro
 	if goal.offset < start {
 		pl.lose(pl.m.trimmed(p, goal.offset, start))
 		return goal.movedTo(start), nil
-	}
-	intact, err := pl.intactUpTo(ctx, p, goal)
-	if err != nil {
-		return point{}, err
-	}
-	if intact < goal.offset {
-		pl.lose(pl.m.cutBack(p, goal.offset))
-		return goal.movedTo(max(start, intact)), nil
-	}
-	if c.state != outside || c.offset != goal.offset {
-		return goal, nil
 	}
 	// The leader cannot say where its log differs, so read all that the inbox remembers.
 	again, err := pl.since(ctx, p, pl.resumeTime())
