@@ -87,13 +87,13 @@ func (d *Durable) Read(ctx context.Context) (Snapshot, error) {
 	snapshot := Snapshot{Positions: make(map[Key]Position, len(s.rows)), Owners: s.owners}
 	back := 0
 	for key, r := range s.rows {
+		r.Stale = r.Moved.Before(s.staleUntil)
 		if d.last[key] == before[key] { // otherwise the keeper has learned something newer meanwhile
 			if r.precedes(before[key]) {
 				back++
 			}
 			d.remember(r.record)
 		}
-		r.Stale = r.Moved.Before(s.staleUntil)
 		snapshot.Positions[key] = r.Position
 	}
 	if back > 0 {
@@ -113,7 +113,7 @@ func (r *record) precedes(other record) bool {
 // remember notes what the table holds. The caller holds d.mu.
 func (d *Durable) remember(r record) {
 	_, known := d.first[r.Key]
-	if !known && !r.Skip {
+	if !known && !r.Skip && !r.Stale {
 		d.first[r.Key] = r.Position
 	}
 	d.last[r.Key] = r

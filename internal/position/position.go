@@ -51,6 +51,7 @@ type Position struct {
 	// Moved is when the position was last written, by the database's clock.
 	Moved time.Time `json:"moved"`
 	// Skip reports whether an operator has told the consumer to go on where its group is. The next move clears it.
+	// A restore can bring it back, so it covers only the messages from before Moved.
 	Skip bool `json:"skip,omitempty"`
 	// Stale reports whether a receiver that keeps no positions may have stored later messages. The inbox may
 	// have forgotten those, so the source must go on where the group is. A move clears it, once that receiver has stopped.

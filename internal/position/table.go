@@ -113,13 +113,18 @@ func (t *Table) Skip(ctx context.Context, positions []Position) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	now, err := t.entries.Clock(ctx, t.db)
+	if err != nil {
+		return 0, err
+	}
 	for i, p := range positions {
 		r := c.rows[p.Key]
 		if r.Offset != p.Offset {
 			return i, ErrElsewhere
 		}
 		old := r.number
-		r.Skip, r.number = true, newNumber()
+		r.Skip, r.Moved = true, now.UTC()
+		r.number = newNumber()
 		if err := t.swap(ctx, old, r.entry()); err != nil {
 			return i, err
 		}
