@@ -136,6 +136,13 @@ func (p *Proxy) HalfClose() {
 	p.cuts += len(p.open)
 }
 
+// Redirect sends new connections to another server.
+func (p *Proxy) Redirect(target string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.target = target
+}
+
 // Refuse makes the proxy close new connections at once.
 func (p *Proxy) Refuse(on bool) {
 	p.mu.Lock()
@@ -189,12 +196,13 @@ func (p *Proxy) accept() {
 func (p *Proxy) serve(client net.Conn) {
 	p.mu.Lock()
 	refuse := p.refuse || p.closed
+	target := p.target
 	p.mu.Unlock()
 	if refuse {
 		_ = client.Close()
 		return
 	}
-	server, err := dialer.DialContext(context.Background(), "tcp", p.target)
+	server, err := dialer.DialContext(context.Background(), "tcp", target)
 	if err != nil {
 		_ = client.Close()
 		return
