@@ -863,25 +863,21 @@ const committedSQL = `
 -- It reads no table.
 SELECT 1 WHERE txid_status($1::bigint) = 'committed'`
 
-// leasedSQL is the condition that a witness has no lease, or that its lane still has it.
-const leasedSQL = `($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))`
-
 const verifySQL = `
 -- Selects a row if the witness holds. By the primary key, once for each id, whatever the statistics say.
-SELECT 1 WHERE ` + leasedSQL + ` AND NOT EXISTS (
+SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
+  AND NOT EXISTS (
     SELECT FROM unnest((SELECT $5::text[])) AS n (id)
     WHERE (SELECT true FROM {inbox} WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)`
 
 const recordAfterSQL = `
--- Selects no row if the witness fails, 0 if $6 was recorded before, and otherwise the id of the transaction.
--- It finds a missing record by inserting it: at SERIALIZABLE, a read would conflict with the inserts of other handlers.
-WITH added AS (
-    INSERT INTO {inbox} (consumer, message_id) SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
-    ON CONFLICT (consumer, message_id) DO NOTHING
-    RETURNING message_id
-)
-SELECT CASE WHEN count(*) > 0 THEN txid_current() ELSE 0 END FROM added
-HAVING bool_or(message_id = ANY ($5::text[])) IS NOT TRUE AND ` + leasedSQL
+-- Under the lease, inserts the ids of the witness and then $6. A missing id of the witness returns 0.
+-- At SERIALIZABLE, reading them instead would conflict with the inserts of other handlers.
+INSERT INTO {inbox} (consumer, message_id)
+SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+FROM {lane} WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END`
 
 const recordedSQL = `
 -- By the primary key.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
 	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
@@ -30,12 +31,15 @@ func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w optional.Witne
 		return false, ended(ctx, err)
 	}
 	if !txID.Valid {
+		return false, sqlstore.StaleUnlessRecorded(ctx, s, tx, w.Consumer, id)
+	}
+	if txID.V == 0 {
 		return false, optional.ErrStale
 	}
-	if asked := sqltx.AskedID(ctx); asked != nil && txID.V != 0 {
+	if asked := sqltx.AskedID(ctx); asked != nil {
 		*asked = txID.V
 	}
-	return txID.V != 0, nil
+	return true, nil
 }
 
 func witnessArgs(w optional.Witness) []any {

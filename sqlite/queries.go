@@ -605,17 +605,16 @@ INSERT INTO {inbox} (consumer, message_id) SELECT ?1, value FROM json_each(?2) W
 ON CONFLICT (consumer, message_id) DO NOTHING
 RETURNING message_id`
 
-// witnessed is the condition that a witness holds.
-const witnessed = `(?3 = 0 OR EXISTS (SELECT 1 FROM {lane} WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
+// verifySQL selects 1 if a witness holds.
+const verifySQL = `
+SELECT (?3 = 0 OR EXISTS (SELECT 1 FROM {lane} WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
   AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN {inbox} WHERE consumer = ?4 AND message_id = value)`
 
-const verifySQL = `
-SELECT ` + witnessed
-
-// recordAfterSQL inserts nothing if the witness fails, or if the id is recorded.
+// recordAfterSQL inserts nothing if the id is recorded, or if a witness of one record fails, which makes the id NULL.
 const recordAfterSQL = `
-INSERT INTO {inbox} (consumer, message_id) SELECT ?4, ?7 WHERE ` + witnessed + `
-ON CONFLICT (consumer, message_id) DO NOTHING`
+INSERT OR IGNORE INTO {inbox} (consumer, message_id) VALUES (?4, (
+  SELECT ?6 FROM {lane} CROSS JOIN {inbox}
+  WHERE lane = ?1 AND owner = ?2 AND epoch = ?3 AND consumer = ?4 AND message_id = ?5))`
 
 const recordedSQL = `
 SELECT EXISTS (SELECT 1 FROM {inbox} WHERE consumer = ?1 AND message_id = ?2)`

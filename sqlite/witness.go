@@ -15,7 +15,8 @@ var (
 
 // Verify implements [optional.Verifier].
 func (s *store) Verify(ctx context.Context, tx dialect.Tx, w optional.Witness) error {
-	return sqlstore.Verify(context.WithoutCancel(ctx), tx, s.sql.verify, witnessArgs(w)...)
+	return sqlstore.Verify(context.WithoutCancel(ctx), tx, s.sql.verify,
+		w.Lease.Lane, w.Lease.Owner, w.Lease.Epoch, w.Consumer, sqlstore.JSON(w.IDs), len(w.IDs))
 }
 
 // RecordAfter implements [optional.VerifyingRecorder].
@@ -23,18 +24,16 @@ func (s *store) RecordAfter(ctx context.Context, tx dialect.Tx, w optional.Witne
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
-	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.recordAfter, append(witnessArgs(w), id)...))
+	if len(w.IDs) != 1 { // handlers run one at a time, so that is rare
+		if err := s.Verify(ctx, tx, w); err != nil {
+			return false, err
+		}
+		return s.Record(ctx, tx, w.Consumer, id)
+	}
+	n, err := affected(tx.ExecContext(context.WithoutCancel(ctx), s.sql.recordAfter,
+		w.Lease.Lane, w.Lease.Owner, w.Lease.Epoch, w.Consumer, w.IDs[0], id))
 	if err != nil || n == 1 {
 		return n == 1, err
 	}
-	// If the id is no duplicate, the witness has failed.
-	fresh, err = s.Record(ctx, tx, w.Consumer, id)
-	if fresh {
-		return false, optional.ErrStale
-	}
-	return false, err
-}
-
-func witnessArgs(w optional.Witness) []any {
-	return []any{w.Lease.Lane, w.Lease.Owner, w.Lease.Epoch, w.Consumer, sqlstore.JSON(w.IDs), len(w.IDs)}
+	return false, sqlstore.StaleUnlessRecorded(ctx, s, tx, w.Consumer, id)
 }

@@ -9,7 +9,7 @@ import (
 
 // A Witness names facts that were committed. A database that lacks one has gone back, or has given the lane to another owner.
 type Witness struct {
-	// Lease must be the lane's, expired or not. It is not checked if its epoch is 0.
+	// Lease must be the lane's, expired or not. Verify skips it if its epoch is 0.
 	Lease dialect.Lease
 	// IDs must be in the inbox under Consumer. They are distinct, and there are 0 to [MaxRecorded].
 	Consumer string

@@ -15,3 +15,13 @@ func Verify(ctx context.Context, tx dialect.Tx, query string, args ...any) error
 	}
 	return err
 }
+
+// StaleUnlessRecorded tells why an insert under a witness has added nothing. It returns nil if the id is a
+// duplicate, and otherwise [optional.ErrStale].
+func StaleUnlessRecorded(ctx context.Context, in dialect.Inbox, tx dialect.Tx, consumer, id string) error {
+	fresh, err := in.Record(ctx, tx, consumer, id)
+	if fresh {
+		return optional.ErrStale
+	}
+	return err
+}

@@ -845,18 +845,17 @@ WHERE ctid = ANY (ARRAY(
     FOR UPDATE SKIP LOCKED))
 
 -- verify --
-SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint)) AND NOT EXISTS (
+SELECT 1 WHERE ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
+  AND NOT EXISTS (
     SELECT FROM unnest((SELECT $5::text[])) AS n (id)
     WHERE (SELECT true FROM "Odd ""x"""."order_inbox" WHERE consumer = $4::text AND message_id = n.id COLLATE "C" LIMIT 1) IS NULL)
 
 -- recordAfter --
-WITH added AS (
-    INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id) SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
-    ON CONFLICT (consumer, message_id) DO NOTHING
-    RETURNING message_id
-)
-SELECT CASE WHEN count(*) > 0 THEN txid_current() ELSE 0 END FROM added
-HAVING bool_or(message_id = ANY ($5::text[])) IS NOT TRUE AND ($3::bigint = 0 OR EXISTS (SELECT FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint))
+INSERT INTO "Odd ""x"""."order_inbox" (consumer, message_id)
+SELECT $4::text, unnest((SELECT $5::text[] || $6::text))
+FROM "Odd ""x"""."order_lane" WHERE lane = $1::int AND owner = $2::text AND epoch = $3::bigint
+ON CONFLICT (consumer, message_id) DO NOTHING
+RETURNING CASE WHEN message_id = ANY ($5::text[]) THEN 0 ELSE txid_current() END
 
 -- recordedAll --
 SELECT i.message_id FROM unnest($2::text[]) AS n (id),

@@ -756,9 +756,9 @@ SELECT (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND o
   AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" WHERE consumer = ?4 AND message_id = value);
 
 -- recordAfter
-INSERT INTO "order ""x""_inbox" (consumer, message_id) SELECT ?4, ?7 WHERE (?3 = 0 OR EXISTS (SELECT 1 FROM "order ""x""_lane" WHERE lane = ?1 AND owner = ?2 AND epoch = ?3))
-  AND ?6 = (SELECT count(*) FROM json_each(?5) CROSS JOIN "order ""x""_inbox" WHERE consumer = ?4 AND message_id = value)
-ON CONFLICT (consumer, message_id) DO NOTHING;
+INSERT OR IGNORE INTO "order ""x""_inbox" (consumer, message_id) VALUES (?4, (
+  SELECT ?6 FROM "order ""x""_lane" CROSS JOIN "order ""x""_inbox"
+  WHERE lane = ?1 AND owner = ?2 AND epoch = ?3 AND consumer = ?4 AND message_id = ?5));
 
 -- recordedAll
 SELECT message_id FROM "order ""x""_inbox" WHERE consumer = ?1 AND message_id IN (SELECT value FROM json_each(?2));

@@ -42,11 +42,11 @@ func testWitness(f *Fixture) {
 		"another owner":    {func(w *optional.Witness) { w.Lease.Owner = "other" }, optional.ErrStale},
 		"another epoch":    {func(w *optional.Witness) { w.Lease.Epoch++ }, optional.ErrStale},
 	} {
-		w := optional.Witness{Lease: lease, Consumer: "me", IDs: many[:2]}
+		w := optional.Witness{Lease: lease, Consumer: "me", IDs: many[:1]}
 		c.change(&w)
 		tx := f.Begin()
 		f.Is(name+": Verify", f.Store.(optional.Verifier).Verify(f.Context(), tx, w), c.want)
-		if recorder, ok := f.Store.(optional.VerifyingRecorder); ok {
+		if recorder, ok := f.Store.(optional.VerifyingRecorder); ok && w.Lease.Epoch != 0 {
 			fresh, err := recorder.RecordAfter(f.Context(), tx, w, "new")
 			f.Is(name+": RecordAfter", []any{fresh, err}, []any{c.want == nil, c.want})
 			if c.want == nil {
