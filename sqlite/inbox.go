@@ -38,6 +38,10 @@ func (s *store) RecordAll(ctx context.Context, tx dialect.Tx, consumer string, i
 
 // RecordedAll implements [optional.Recorder].
 func (s *store) RecordedAll(ctx context.Context, tx *sql.Tx, consumer string, ids []string) ([]bool, error) {
+	if len(ids) == 1 { // every handler's transaction asks this, and a list needs a temporary table
+		found, err := dialect.LookUp(context.WithoutCancel(ctx), tx, s.sql.recorded, consumer, ids[0])
+		return []bool{found.V == 1}, err
+	}
 	old, err := sqlstore.Query(context.WithoutCancel(ctx), tx, sqlstore.One[string], s.sql.recordedAll, consumer, sqlstore.JSON(ids))
 	return sqlstore.Among(ids, old), err
 }

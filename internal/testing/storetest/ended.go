@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/inbox"
+	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -68,7 +69,9 @@ func testHiddenRollback(f *Fixture) {
 			c := f.Consumer(f.Box(f.DB), consumer.Config{Handlers: consumer.Settings{MaxAttempts: 1}})
 			consumer.HandleBatch(c, Counted, func(ctx context.Context, tx *sql.Tx, _ []int) error { return rollBack(ctx, tx) })
 			f.Receive(c, Random(), []int{1, 2, 3}[:size]...)
-			f.OK(c.Run(f.Context()))
+			ctx, cancel := context.WithTimeout(f.Context(), await.Patience) // an unnoticed rollback repeats for ever
+			f.OK(errors.Join(c.Run(ctx), ctx.Err()))
+			cancel()
 			f.Is(what+": done messages", f.Count(`SELECT COUNT(*) FROM {done}`), 0)
 			for _, reason := range f.DeadReasons(c) {
 				f.Says(reason, "rolled back")
