@@ -103,9 +103,15 @@ func noFalseAlarm(t *trial) {
 	second.awaitReports(1)
 }
 
+// skip does to a backup what `outbox skip` does to a database.
+func (t *trial) skip(b *backup) {
+	t.watch() // the broker has another clock
+	b.mark(func(p *position.Position) { p.Skip, p.Moved = true, time.Now() })
+}
+
 func positionIsSkipped(t *trial) {
 	b := t.backUpAndGoOn()
-	b.mark(func(p *position.Position) { p.Skip = true })
+	t.skip(b)
 	t.followsGroup(b)
 }
 
