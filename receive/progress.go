@@ -26,6 +26,7 @@ type attempt struct {
 	connected             time.Time
 	firstStore, lastStore time.Time
 	waiting               int64
+	shrank                bool // the broker's backlog has shrunk, or is empty
 }
 
 // counted notes a call of [Sink.Waiting].
@@ -34,10 +35,10 @@ func (p *progress) counted(waiting int64) {
 	if a.connected.IsZero() {
 		a.connected = time.Now()
 	}
-	shrinks := waiting == 0 || waiting > 0 && waiting < a.waiting
+	a.shrank = waiting == 0 || waiting > 0 && waiting < a.waiting
 	// Without a count, only a second failure shows that the batch has come back.
 	unknown := waiting < 0 && p.failures == 1
-	if shrinks || unknown {
+	if a.shrank || unknown {
 		p.unacked = false
 	}
 	a.waiting = waiting
@@ -56,7 +57,7 @@ func (p *progress) stored() {
 func (p *progress) ended(failed bool) {
 	a := p.attempt
 	p.attempt = attempt{}
-	if !failed || a.connected.IsZero() {
+	if !failed {
 		return
 	}
 	step := a.connected
@@ -64,7 +65,7 @@ func (p *progress) ended(failed bool) {
 		step = a.lastStore
 	}
 	took := time.Since(step)
-	if took > slowestFailure {
+	if a.connected.IsZero() || took > slowestFailure { // after an outage, connecting is the step to get past
 		*p = progress{}
 		return
 	}
@@ -80,6 +81,9 @@ func (p *progress) ended(failed bool) {
 func (p *progress) trial() time.Duration {
 	if p.failures == 1 && p.took > longestPause {
 		return 0
+	}
+	if p.attempt.shrank {
+		return longestPause
 	}
 	return p.took + longestPause
 }

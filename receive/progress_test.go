@@ -84,3 +84,38 @@ func TestStandbyRecoversWithoutAMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestPassingFailuresEndSoon(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage, full bool
+		waiting      int64
+	}{
+		"a rolling restart":           {outage: true, waiting: 50},
+		"connections that are closed": {waiting: 0},
+		"a full backlog":              {full: true, waiting: 50},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				f := start(t, receive.Config{MaxBacklog: 2})
+				for n := range 2 {
+					f.idle(time.Second, c.waiting)
+					f.store(step(t, "k", n))
+					f.idle(time.Minute, c.waiting)
+					f.fail()
+					if c.outage {
+						f.fail()
+					}
+				}
+				if c.full {
+					f.calls <- func(ctx context.Context, sink receive.Sink) error {
+						go func() { _ = sink.Store(ctx, []receive.Delivery{step(t, "k", 2)}) }() // it waits until the test ends
+						return nil
+					}
+				}
+				if !f.idle(10*time.Second, c.waiting) {
+					t.Error("the receiver still fails")
+				}
+			})
+		})
+	}
+}

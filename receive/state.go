@@ -67,7 +67,8 @@ func (r *Receiver) failed(ctx context.Context, err error) {
 // works notes the end of a failure. The source's warning stays.
 func (r *Receiver) works() {
 	r.change(func(s *outbox.ReceiverState) {
-		if !r.progress.proven() || r.insisting.Load() > 0 {
+		proven := r.progress.proven() || s.Full // a full receiver has nothing to acknowledge
+		if !proven || r.insisting.Load() > 0 {
 			return
 		}
 		if s.Failure != "" && r.warning == "" {
