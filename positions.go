@@ -56,7 +56,7 @@ func (o *Outbox) positions(ctx context.Context, topic string) ([]position.Positi
 	return list, nil
 }
 
-// Skip tells a consumer to go on where its group is at the broker, and records the action. The consumer never gets the
+// Skip tells a consumer to go on where its group is at the broker, and records the action. The consumer does not get the
 // messages between its position and the group's. An empty topic means all. Skip returns the number of positions.
 //
 // Stop the receivers, move the group with the broker's tools, call Skip, and start the receivers. Skip fails while one
@@ -72,7 +72,7 @@ func (p *Operator) Skip(ctx context.Context, topic string) (int, error) {
 	}
 	for _, r := range receivers {
 		if r.Running {
-			return 0, fmt.Errorf("%s: the receiver %q is running: stop all receivers, and then move the group; one that was killed counts for 30 seconds", ActionSkip, r.Owner)
+			return 0, fmt.Errorf("the receiver %q is running: stop all receivers, and then move the group; one that was killed counts for 30 seconds", r.Owner)
 		}
 	}
 	return p.record(ctx, ActionSkip, skipSelection(topic, list), func() (int, error) {

@@ -185,7 +185,7 @@ func (r *Receiver) reportGone(ctx context.Context, all []commit) ([]commit, erro
 func (c commit) loss(oldest bool) Loss {
 	text := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 	reason := fmt.Sprintf("the database has lost what this receiver stored from %s to %s, as in a failover or a restore. "+
-		"To get it back, run this on each producer's outbox: outbox replay --since %s", text(c.first), text(c.last), text(c.sent.Add(-skew)))
+		"To get it back, run outbox replay --since %s on each producer's outbox, not on this one", text(c.first), text(c.last), text(c.sent.Add(-skew)))
 	if oldest {
 		reason += " (the receiver knows no earlier commit: if the database went back further, replay from before that time)"
 	}

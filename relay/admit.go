@@ -29,12 +29,21 @@ type admission struct {
 }
 
 // A refusedError reports that the handlers of the named consumer serve the outbox.
-type refusedError string
+type refusedError struct {
+	consumer string
+	takeOver string // Config.TakeOver
+}
 
 func (e refusedError) Error() string {
-	return fmt.Sprintf("the handlers of the consumer %q serve this outbox, and would miss what this relay publishes: "+
-		"check schema and prefix, or give a shop's entry publish: none; "+
-		"to replace the handlers, stop them and start the relay with --take-over %s (Config.TakeOver)", string(e), shell.Quote(string(e)))
+	cause := fmt.Sprintf("the handlers of the consumer %q serve this outbox, and would miss what this relay publishes", e.consumer)
+	remedy := fmt.Sprintf("to replace the handlers, stop them and start the relay with --take-over %s (Config.TakeOver)", shell.Quote(e.consumer))
+	switch e.takeOver {
+	case "":
+		return fmt.Sprintf("%s: check schema and prefix, or set publish: none if this is a shop's entry; %s", cause, remedy)
+	case e.consumer:
+		return cause + ": the consumer is running, and has taken its outbox back: stop all its instances before you use --take-over"
+	}
+	return fmt.Sprintf("%s: the takeover names %q, so check schema and prefix; %s", cause, e.takeOver, remedy)
 }
 
 func (refusedError) Unwrap() error { return outbox.ErrNotReady }
@@ -71,7 +80,7 @@ func (r *Relay) admit(ctx context.Context, found control.Handlers) error {
 	case found.Wrapper == r.publisherType(), handling.MayBeWrapped(found.Consumer):
 		// Only a message can show whether the publisher calls the consumer.
 	default:
-		return refusedError(found.Consumer)
+		return refusedError{found.Consumer, r.cfg.TakeOver}
 	}
 	a.admitted = true
 	return nil

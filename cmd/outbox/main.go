@@ -23,7 +23,7 @@ var program = cli.Program{
 	Commands: []cli.Command{
 		operate.Schema, operate.Migrate, operate.Move,
 		operate.Enqueue, serve.Relay, serve.Receive, shopfile.Command,
-		operate.Status, operate.Health, operate.Parked, operate.Find, operate.Show,
+		operate.Status, operate.Health, operate.Parked, operate.Find, operate.Show, operate.Positions,
 		operate.Pause, operate.Resume, operate.Pace, operate.Expire,
 		operate.Requeue, operate.Discard, operate.Replay, operate.Skip, operate.Purge, operate.Erase, operate.Audit, serve.UI,
 		prove.Conformance, prove.Bench, prove.Demo,

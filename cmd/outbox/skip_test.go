@@ -42,7 +42,7 @@ func TestSkip(t *testing.T) {
 	}
 	s.Fails(cli.ExitFailed, "", strings.Fields("skip --topic order"), "no position matches")
 	s.Says(cli.ExitOK, "skip --all --dry-run", "orders", "refunds", "4711")
-	s.Says(cli.ExitOK, "skip --topic orders --reason test", "where the group is")
+	s.Says(cli.ExitOK, "skip --topic orders --reason test", "the group's offset")
 	s.OK("", "skip", "--topic", odd)
 	s.Says(cli.ExitOK, "skip --topic refunds --dry-run --json", `"skipping": false`)
 	s.Says(cli.ExitOK, "audit", "skip", "orders/2 at 4711")
@@ -56,5 +56,5 @@ func TestMoveCarriesPositions(t *testing.T) {
 	s.OK("", "migrate", "--dsn", to)
 	s.OK("", "move", "--from", from, "--to", to)
 	s.Env["OUTBOX_DSN"] = to
-	s.Says(cli.ExitOK, "skip --all --dry-run", "orders", "4711")
+	s.Says(cli.ExitOK, "positions", "orders", "4711")
 }

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
-	"strings"
-	"time"
 
-	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
@@ -19,13 +15,12 @@ var Skip = cli.Command{
 	Name: "skip", Summary: "let a consumer skip ahead to where its group is at the broker",
 	Help: `
 A consumer of Kafka, NATS or Redis keeps its position in its database. If its group
-is further ahead, it reads the messages in between again. To skip those for good:
+is further ahead, it reads the messages in between again. To skip those:
 stop the receivers, move the group with the broker's tools, run this command, and
-start the receivers. The audit records the old positions. --dry-run only lists the
-positions, and works while receivers run.
+start the receivers. The audit records the old positions. Messages that are already
+stored stay; discard drops those.
 
 Example:
-  outbox skip --prefix billing --all --dry-run
   outbox skip --prefix billing --topic orders --reason 'load test, ticket 412'` + scope.ChangeHelp,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -44,52 +39,25 @@ Example:
 				return cli.Usagef("give one --topic, or --all")
 			}
 			j := scope.Job{Changes: !*dryRun, AsJSON: *asJSON}
-			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
-				if !*dryRun {
-					if err := skip(ctx, o, &by, topic.text); err != nil {
-						return scope.Reply{}, err
-					}
+			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+				reply, err := positions(ctx, o, topic.text)
+				if err == nil && reply.Weight == 0 {
+					return scope.Reply{}, errors.New("no position matches: `outbox positions` lists them")
 				}
-				list, err := o.Positions(ctx, topic.text)
+				if err != nil || *dryRun {
+					return reply, err
+				}
+				operator, err := by.as(o)
 				if err != nil {
 					return scope.Reply{}, err
 				}
-				return positionsReply(list)
+				if _, err := operator.Skip(ctx, topic.text); err != nil {
+					return scope.Reply{}, err
+				}
+				p.Tell("start the receivers now; they skip nothing unless the group is ahead\n")
+				return positions(ctx, o, topic.text)
 			}
 			return s.Run(ctx, p, j)
 		}
 	},
-}
-
-const noPosition = "no position matches: only consumers of Kafka, NATS and Redis have any, and --all --dry-run lists them"
-
-func skip(ctx context.Context, o *database.Opened, by *actor, topic string) error {
-	operator, err := by.as(o)
-	if err != nil {
-		return err
-	}
-	n, err := operator.Skip(ctx, topic)
-	if err == nil && n == 0 {
-		return errors.New(noPosition)
-	}
-	return err
-}
-
-func positionsReply(list []outbox.Position) (scope.Reply, error) {
-	reply := scope.Reply{JSON: map[string]any{"positions": list}, Text: noPosition + "\n", Weight: len(list)}
-	if len(list) == 0 {
-		return reply, nil
-	}
-	rows := [][]string{{"BROKER", "GROUP", "TOPIC", "PARTITION", "OFFSET", "MOVED", "GOES ON"}}
-	for _, p := range list {
-		next := "here"
-		if p.Skipping {
-			next = "where the group is"
-		}
-		rows = append(rows, []string{p.Broker, p.Group, p.Topic, fmt.Sprint(p.Partition), p.Offset, p.Moved.UTC().Format(time.RFC3339), next})
-	}
-	var text strings.Builder
-	err := cli.Table(&text, rows)
-	reply.Text = text.String()
-	return reply, err
 }
