@@ -41,7 +41,7 @@ func (r *reader) tryAlign(ctx context.Context) error {
 	if !v.hasGroup {
 		return r.createGroup(ctx, v, o, past)
 	}
-	at, err := r.place(ctx, v, o.Position, past)
+	at, err := r.place(ctx, v, o, past)
 	if err != nil {
 		return err
 	}
@@ -64,22 +64,35 @@ func (r *reader) tryAlign(ctx context.Context) error {
 }
 
 // place returns where the position belongs, and reports the losses on the way there.
-func (r *reader) place(ctx context.Context, v view, p position.Position, past receive.Past) (mark, error) {
-	if p.Skip {
-		return v.mark(), nil
+func (r *reader) place(ctx context.Context, v view, o origin, past receive.Past) (at mark, err error) {
+	at = markOf(o.Position)
+	if o.Skip {
+		at, err = r.skip(ctx, v, o.Position)
+		if err != nil || at.id == v.delivered {
+			return at, err
+		}
 	}
-	at := markOf(p)
+	if o.recalled {
+		wasStored := at.hash != ""
+		err = r.checkStored(ctx, entryID{}, at.id, wasStored, past)
+		if err != nil {
+			return at, err
+		}
+	}
 	if v.delivered.before(at.id) && !v.trimmed(at.id) {
 		return r.followBack(ctx, at)
 	}
-	if !binding(p) {
+	if o.Offset == "" {
 		return r.adopt(ctx, v, at, past)
+	}
+	if o.Stale {
+		return r.refresh(ctx, v, at, past)
 	}
 	if v.skips(at, v.removed) {
 		if v.pending > 0 { // an instance may hold what is gone, so the next batch decides
 			return at, nil
 		}
-		err := r.memory.Lost(ctx, r.trimLoss(at, v.removed))
+		err = r.memory.Lost(ctx, r.trimLoss(at, v.removed))
 		if err != nil {
 			return at, err
 		}
@@ -100,32 +113,15 @@ func (r *reader) followBack(ctx context.Context, at mark) (mark, error) {
 	case !v.delivered.before(at.id):
 		return at, nil
 	}
+	back := v.mark()
+	at = at.furthest()
 	if v.endsBefore(at.id) {
 		r.log.WarnContext(ctx, "Redis has lost a stream's newest entries, as in a failover: have the producers replay any that were not read yet",
 			"stream", r.stream, "read", at.id.String(), "end", v.last.String())
+		return back, nil
 	}
-	return v.mark(), nil
-}
-
-// adopt returns a mark past all that the group has acknowledged, since the inbox may have forgotten that.
-func (r *reader) adopt(ctx context.Context, v view, at mark, past receive.Past) (mark, error) {
-	err := r.checkUnread(ctx, v, at)
-	if err != nil {
-		return at, err
-	}
-	if at.id.before(v.acknowledged()) {
-		err = r.checkStored(ctx, v, at, past)
-		if err != nil {
-			return at, err
-		}
-		at = mark{id: v.acknowledged(), count: max(v.read-v.pending, unknown)}
-	}
-	_, allPending, err := r.walk(ctx, at, v.delivered, v.pending)
-	if !allPending {
-		return v.mark(), err
-	}
-	at.count = v.count(at.id, at.count)
-	return at, err
+	back.peak, back.peakCount = at.id, at.count
+	return back, nil
 }
 
 // save moves a position to a mark, unless that would change nothing. It also deletes the superseded positions.
@@ -162,10 +158,11 @@ func (r *reader) findLead(ctx context.Context, v view) error {
 		return r.checkLead(ctx, v)
 	case v.pending == 0 && r.at.id.before(lead): // nothing is left to read again
 		err = r.checkLead(ctx, v)
-		if err != nil {
+		end := earlier(lead, v.last) // entries may still come between the stream's end and the group
+		if err != nil || !r.at.id.before(end) {
 			return err
 		}
-		return r.store(ctx, nil, r.at, mark{id: lead, count: r.at.count})
+		return r.store(ctx, nil, r.at, mark{id: end, count: r.at.count})
 	}
 	return nil
 }

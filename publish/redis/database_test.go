@@ -58,6 +58,14 @@ func (d *database) backup() (b tables) {
 
 func (d *database) restore(b tables) { d.with(func() { d.tables = b }) }
 
+// skip does what an operator's skip does at a time.
+func (d *database) skip(at time.Time) {
+	for key, p := range d.positions {
+		p.Skip, p.Moved = true, at
+		d.positions[key] = p
+	}
+}
+
 func (*database) Consumer() string                       { return numbered.Consumer }
 func (*database) Owner() string                          { return "" }
 func (*database) Warn(error)                             {}

@@ -76,6 +76,7 @@ func (e extent) countBefore(batch []record) int64 {
 
 // skips reports whether a reader at m misses trimmed entries, or may, if count entries were added before the next that it gets.
 func (e extent) skips(m mark, count int64) bool {
+	m = m.furthest()
 	if !e.trimmed(m.id) || m.id == e.last {
 		return false
 	}

@@ -135,18 +135,17 @@ func (g *group) recount(ctx context.Context, v view) error {
 	return g.overlook(err)
 }
 
-// usedByOthers reports whether a consumer with another name has used the group since a time.
-func (g *group) usedByOthers(ctx context.Context, since time.Time) (bool, error) {
+// members returns the names of the group's consumers, and whether each has used the group since a time.
+func (g *group) members(ctx context.Context, since time.Time) (map[string]bool, error) {
 	span := time.Since(since).Milliseconds()
 	answer, err := send(ctx, g.client, 2, "xinfo", "consumers", g.stream, g.name).Result()
+	active := make(map[string]bool)
 	for _, consumer := range list(answer) {
 		info := fields(consumer)
-		ours := info["name"] == g.member || info["name"] == anonymous
-		if !ours && number(info["idle"]) < span {
-			return true, nil
-		}
+		name, _ := info["name"].(string)
+		active[name] = number(info["idle"]) < span
 	}
-	return false, g.overlook(err)
+	return active, g.overlook(err)
 }
 
 func (g *group) xrange(ctx context.Context, to processor, first, last entryID, count int) *redis.Cmd {

@@ -36,6 +36,18 @@ func startID(t time.Time) entryID {
 	return entryID{}
 }
 
+// endID returns the last id in the millisecond of a time.
+func endID(t time.Time) entryID { return startID(t.Add(time.Millisecond)) }
+
+// isTime reports whether id looks like the time of an entry. Producers may choose lower and higher numbers.
+func (id entryID) isTime() bool {
+	tomorrow := startID(time.Now().AddDate(0, 0, 1))
+	return year2000.before(id) && id.before(tomorrow)
+}
+
+// isAfter reports whether id is a time, and later than t.
+func (id entryID) isAfter(t time.Time) bool { return id.isTime() && endID(t).before(id) }
+
 // isStart reports whether [startID] may have returned id.
 func (id entryID) isStart() bool { return id == entryID{} || id.seq == math.MaxUint64 }
 
@@ -62,6 +74,13 @@ func (id entryID) previous() entryID {
 		return entryID{id.ms - 1, math.MaxUint64}
 	}
 	return entryID{id.ms, id.seq - 1}
+}
+
+func earlier(a, b entryID) entryID {
+	if a.before(b) {
+		return a
+	}
+	return b
 }
 
 func later(a, b entryID) entryID {

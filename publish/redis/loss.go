@@ -12,6 +12,7 @@ import (
 
 // trimLoss is the loss of the entries after a mark, up to a count.
 func (r *reader) trimLoss(from mark, count int64) receive.Loss {
+	from = from.furthest()
 	id := fmt.Sprint("after ", from.id, " ", count)
 	if from.count == unknown {
 		return r.entriesLoss(id, 0, fmt.Sprint("up to the consumer's position, the id ", from.id, ", and perhaps beyond it"))
@@ -36,6 +37,14 @@ func (r *reader) streamLoss(old position.Position) receive.Loss {
 	return receive.Loss{
 		ID: r.name + " " + old.Incarnation + " replaced at " + old.Offset, Topic: r.stream,
 		Reason: "the stream has vanished or was replaced. If it had entries after the id " + old.Offset + ", send them again",
+	}
+}
+
+// passedLoss is the loss of acknowledged entries up to an id, if no position says where they begin.
+func (r *reader) passedLoss(last entryID) receive.Loss {
+	return receive.Loss{
+		ID: r.name + " ahead " + last.String(), Topic: r.stream,
+		Reason: "the " + r.String() + " has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID",
 	}
 }
 
@@ -97,52 +106,9 @@ func (r *reader) checkUnread(ctx context.Context, v view, at mark) error {
 	return r.recount(ctx, v)
 }
 
-// checkStored reports if the database lacks a recent entry that the group acknowledged before the reader
-// connected. That happens when a backup without a binding position is restored.
-func (r *reader) checkStored(ctx context.Context, v view, at mark, past receive.Past) error {
-	if r.placed || past.Recent.IsZero() || v.delivered.isStart() {
-		return nil
-	}
-	newest, err := r.newest(ctx, r.start, v.acknowledged())
-	if newest == nil {
-		return err
-	}
-	has, err := r.memory.Has(ctx, new(newest.delivery(r.stream)))
-	if has || err != nil {
-		return err
-	}
-	recent, err := r.isRecent(ctx, newest.id, at.id, past)
-	if !recent {
-		return err
-	}
-	return r.memory.Lost(ctx, receive.Loss{
-		ID: r.name + " ahead " + newest.id.String(), Topic: r.stream,
-		Reason: "the " + r.String() + " has passed entries that are not stored, as after a restore of the database: move it back with XGROUP SETID",
-	})
-}
-
-// isRecent reports whether the inbox would still remember an entry. If the id is no time, it
-// looks in the inbox for an older entry that follows after, at ever shorter distances.
-func (r *reader) isRecent(ctx context.Context, id, after entryID, past receive.Past) (bool, error) {
-	if year2000.before(id) {
-		return startID(past.Recent.Add(time.Millisecond)).before(id), nil
-	}
-	for {
-		older, err := r.entries(ctx, after, id.previous(), 1)
-		if len(older) == 0 {
-			return false, err
-		}
-		has, err := r.memory.Has(ctx, new(older[0].delivery(r.stream)))
-		if has || err != nil {
-			return has, err
-		}
-		after = halfway(older[0].id, id)
-	}
-}
-
 // checkStranger counts a lead that begins with an entry, and reports if the leads show another consumer.
 func (r *reader) checkStranger(ctx context.Context, first *record) error {
-	has, err := r.memory.Has(ctx, new(first.delivery(r.stream)))
+	has, err := r.has(ctx, first)
 	if has || err != nil {
 		return err
 	}
@@ -155,9 +121,11 @@ func (r *reader) checkStranger(ctx context.Context, first *record) error {
 
 // checkMembers reports another consumer that Redis knows by its name. That needs no position, but misses a clone.
 func (r *reader) checkMembers(ctx context.Context, since time.Time) error {
-	shared, err := r.usedByOthers(ctx, since)
-	if !shared {
-		return err
+	members, err := r.members(ctx, since)
+	for name, active := range members {
+		if active && name != r.member && name != anonymous {
+			return r.memory.Lost(ctx, loss.Shared(r.stream, r.String()))
+		}
 	}
-	return r.memory.Lost(ctx, loss.Shared(r.stream, r.String()))
+	return err
 }

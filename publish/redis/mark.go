@@ -18,16 +18,28 @@ type mark struct {
 	count int64
 	// hash is that of the entry at id, if it is known.
 	hash string
+	// peak and peakCount are the id and the count from before a rewind.
+	peak      entryID
+	peakCount int64
 }
 
 // markOf returns the mark in a position.
 func markOf(p position.Position) mark {
 	note, _ := url.ParseQuery(p.Note)
-	count, err := strconv.ParseInt(note.Get("count"), 10, 64)
-	if err != nil {
-		count = unknown
+	m := mark{id: parseID(p.Offset), count: parseCount(note.Get("count")), hash: note.Get("entry")}
+	if note.Has("peak") {
+		m.peak = parseID(note.Get("peak"))
+		m.peakCount = parseCount(note.Get("peakcount"))
 	}
-	return mark{id: parseID(p.Offset), count: count, hash: note.Get("entry")}
+	return m
+}
+
+func parseCount(text string) int64 {
+	count, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return unknown
+	}
+	return count
 }
 
 // serverOf returns the server that [mark.note] has put in a position.
@@ -38,7 +50,20 @@ func serverOf(p position.Position) string {
 
 // note returns what a position holds besides the id.
 func (m mark) note(server string) string {
-	return url.Values{"count": {strconv.FormatInt(m.count, 10)}, "entry": {m.hash}, "server": {server}}.Encode()
+	note := url.Values{"count": {strconv.FormatInt(m.count, 10)}, "entry": {m.hash}, "server": {server}}
+	if m.peak != (entryID{}) {
+		note.Set("peak", m.peak.String())
+		note.Set("peakcount", strconv.FormatInt(m.peakCount, 10))
+	}
+	return note.Encode()
+}
+
+// furthest returns how far the consumer has ever got. Only later entries can be lost.
+func (m mark) furthest() mark {
+	if m.id.before(m.peak) {
+		return mark{id: m.peak, count: max(m.count, m.peakCount)}
+	}
+	return m
 }
 
 // past returns the mark at the end of entries, which must follow m.

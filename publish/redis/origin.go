@@ -14,6 +14,7 @@ import (
 type origin struct {
 	position.Position
 	superseded []position.Position // those of earlier streams with this name and address
+	recalled   bool                // the database has lost the position, and this is the first one that the process knew
 	reported   bool                // the earlier stream is reported as lost
 }
 
@@ -23,11 +24,11 @@ func (r *reader) origin(ctx context.Context, v view, stored position.Snapshot) (
 		return origin{Position: p}, nil
 	}
 	first, known := r.tracker.First(r.key)
-	o := origin{Position: first}
+	o := origin{Position: first, recalled: known}
 	for key, p := range stored.Positions {
 		key.Incarnation = r.key.Incarnation
-		earlier := !known || p.Moved.Before(first.Moved) // two live servers may have one address, such as localhost
-		if key == r.key && serverOf(p) == r.server && earlier {
+		older := !known || p.Moved.Before(first.Moved) // two live servers may have one address, such as localhost
+		if key == r.key && serverOf(p) == r.server && older {
 			o.superseded = append(o.superseded, p)
 		}
 	}
@@ -41,8 +42,9 @@ func (r *reader) origin(ctx context.Context, v view, stored position.Snapshot) (
 		return o, err
 	case same, old.Skip && v.hasGroup:
 		at := markOf(old)
-		at.count = unknown // a copy has its own count
+		at.count, at.peakCount = unknown, unknown // a copy has its own count
 		o.Position = old
+		o.recalled = false
 		o.Note = at.note(r.server)
 	case binding(old):
 		o.reported = true

@@ -3,6 +3,7 @@ package redis_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/long"
@@ -115,10 +116,7 @@ func TestSkipKeepsOnlyPendingEntries(t *testing.T) {
 		b.add(t, orders, 6, 20, 0)
 		b.take(t, 2)
 		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 15)
-		for key, p := range d.positions {
-			p.Skip = true
-			d.positions[key] = p
-		}
+		d.skip(time.Now())
 		d.drain(b, 20)
 		d.expect("1-7 16-20")
 	})
@@ -217,4 +215,63 @@ func TestLabelHoldsBackNoTrim(t *testing.T) {
 	if got := b.must(t, "xtrim", orders, "maxlen", 0, "acked"); got != "5" {
 		t.Errorf("trimmed %s entries, want 5", got)
 	}
+}
+
+func TestGroupBeyondTheEndSkipsNothing(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 5, 0)
+		d.drain(b, 5)
+		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 8)
+		d.run(b.source(t, "", orders))()
+		b.add(t, orders, 6, 10, 0)
+		d.drain(b, 10)
+		d.expect("1-10")
+	})
+}
+
+func TestTrimAfterARewindLosesOnlyNewEntries(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		b.add(t, orders, 1, 20, 0)
+		d.drain(b, 20)
+		rewindAndTrim := func(oldest, last int) {
+			b.must(t, "xgroup", "setid", orders, numbered.Consumer, 0)
+			d.gate.Lock()
+			stop := d.run(b.source(t, "", orders))
+			rewound := d.backup()
+			d.gate.Unlock()
+			stop()
+			d.restore(rewound)
+			b.must(t, "xgroup", "setid", orders, numbered.Consumer, 0)
+			b.take(t, 3)
+			b.add(t, orders, last-9, last, 0)
+			b.must(t, "xtrim", orders, "minid", oldest)
+			d.drain(b, last)
+		}
+		rewindAndTrim(11, 30)
+		d.expect("1-30")
+		rewindAndTrim(35, 40)
+		d.expect("1-30 35-40", "4: entries")
+	})
+}
+
+func TestFailoversAreNoStrangerToAnIdleInstance(t *testing.T) {
+	onBoth(t, func(t *testing.T, b *broker, d *database) {
+		long.Skip(t)
+		d.run(b.source(t, "", orders))
+		for n := 1; n <= 3; n++ {
+			backup := d.backup()
+			d.with(func() { // another instance stores the entry
+				b.atomically(t, fmt.Sprint("xadd orders ", n, " data ", n), "xreadgroup group billing outbox noack streams orders >")
+				for key, p := range d.positions {
+					p.Offset, p.Note = fmt.Sprint(n, "-0"), fmt.Sprint("count=", n)
+					d.positions[key] = p
+				}
+				d.waiting = nil
+			})
+			d.await("two looks", func() bool { return len(d.waiting) >= 2 })
+			d.restore(backup)
+			d.awaitNumber(n)
+		}
+		d.expect("1-3")
+	})
 }

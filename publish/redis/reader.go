@@ -36,6 +36,7 @@ type reader struct {
 	progress
 	inDoubt atomic.Bool // the reader must align
 	stale   atomic.Bool // a receiver without positions may share the group
+	looked  string      // the position at the last look; only the watcher uses it
 	step    int         // how many entries to ask for at once
 }
 

@@ -92,8 +92,9 @@ func (r *reader) advance(ctx context.Context, s span) error {
 	if s.extent.skips(s.from, count) {
 		losses = append(losses, r.trimLoss(s.from, count))
 	}
-	if s.batch[0].gone {
-		losses = append(losses, r.pendingLoss(s.batch))
+	fresh := slices.IndexFunc(s.batch, func(e record) bool { return s.from.peak.before(e.id) })
+	if s.batch[0].gone && fresh >= 0 {
+		losses = append(losses, r.pendingLoss(s.batch[fresh:]))
 	}
 	for _, lost := range losses {
 		err := r.loseAt(ctx, s.from, lost)

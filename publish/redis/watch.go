@@ -35,7 +35,7 @@ func (c *consumer) watch(ctx context.Context, readers []*reader, sink receive.Si
 	}
 }
 
-// look tells each reader whose position and group differ to align them. It returns how many entries wait, or unknown.
+// look tells each reader to align whose position has moved or differs from its group. It returns how many entries wait, or unknown.
 func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
 	views := make([]view, len(readers))
 	for i, r := range readers {
@@ -54,7 +54,9 @@ func (c *consumer) look(ctx context.Context, readers []*reader) (int64, error) {
 		v := views[i]
 		p := stored.Positions[v.key]
 		r.stale.Store(p.Stale)
-		if !aligned(v, p) {
+		moved := p.Offset != r.looked // an idle reader must follow the position, to notice when it goes back
+		r.looked = p.Offset
+		if moved || !aligned(v, p) {
 			r.inDoubt.Store(true)
 		}
 		n, err := r.waiting(ctx, v, p)
