@@ -11,16 +11,35 @@ import (
 // Older receivers keep no position, and an older schema has no room for one. The durable's
 // own position then counts, unless the inbox contradicts it.
 
-// adopt returns the mark of a durable that has no position.
-func (r *reader) adopt(ctx context.Context, v view) (mark, error) {
+// adopt returns the mark of a durable that has no position. Messages from before since may
+// belong to an earlier user of the durable, or the inbox may have forgotten them.
+func (r *reader) adopt(ctx context.Context, v view, since time.Time) (mark, error) {
+	first, ok, err := r.firstMark(ctx, v, since)
+	if ok || err != nil {
+		return first, err
+	}
 	if r.isNew(v) {
 		return r.skip(ctx, v)
 	}
-	at, err := r.passAcked(ctx, v, mark{})
+	at, err := r.passAcked(ctx, v, mark{}, since)
 	if err != nil {
 		return at, err
 	}
 	return r.passOthers(ctx, v, at)
+}
+
+// firstMark returns the first position that this process has known, unless the database has gone back even further.
+func (r *reader) firstMark(ctx context.Context, v view, since time.Time) (at mark, ok bool, err error) {
+	first, known := r.tracker.First(r.key())
+	if !known {
+		return at, false, nil
+	}
+	at, err = markOf(first)
+	if err != nil {
+		return at, false, err
+	}
+	_, lacks, err := r.findUnstored(ctx, beforeStart(v.ConsumerInfo), at.seq, since)
+	return at, !lacks, err
 }
 
 // isNew reports whether the durable was just created, and has delivered nothing.
@@ -40,7 +59,7 @@ func (r *reader) isNew(v view) bool {
 // refresh returns the mark that replaces a stale one.
 func (r *reader) refresh(ctx context.Context, v view, at mark) (_ mark, err error) {
 	if v.AckFloor.Consumer > at.number { // otherwise only a purge can have moved the durable
-		at, err = r.passAcked(ctx, v, at)
+		at, err = r.passAcked(ctx, v, at, r.memory.Past().Recent)
 	}
 	if err != nil || r.joined {
 		return at, err
@@ -49,13 +68,18 @@ func (r *reader) refresh(ctx context.Context, v view, at mark) (_ mark, err erro
 }
 
 // passAcked moves a mark past the acknowledged messages. If the inbox lacks the last of them, it stops before those and reports that.
-func (r *reader) passAcked(ctx context.Context, v view, at mark) (mark, error) {
+func (r *reader) passAcked(ctx context.Context, v view, at mark, since time.Time) (mark, error) {
 	low := max(at.seq, beforeStart(v.ConsumerInfo), min(v.gone, lent(v.ConsumerInfo)))
 	if v.last == 0 && v.NumAckPending == 0 { // an empty stream may not show its bounds
 		low = max(low, lent(v.ConsumerInfo))
 	}
 	at.number = max(at.number, v.AckFloor.Consumer)
-	stored, lacks, err := r.findUnstored(ctx, v, low)
+	resume := r.memory.Past().Resume
+	isCut := r.settings != nil && v.last < v.AckFloor.Stream && v.AckFloor.Last == nil
+	if isCut && resume.Before(since) {
+		since = resume
+	}
+	stored, lacks, err := r.findUnstored(ctx, low, v.acked(), since)
 	if err != nil {
 		return at, err
 	}
@@ -73,17 +97,12 @@ func (r *reader) passAcked(ctx context.Context, v view, at mark) (mark, error) {
 	return r.shift(ctx, at, stored)
 }
 
-// findUnstored reports whether the inbox lacks the last acknowledged messages after low. If so, it returns the sequence before them.
-func (r *reader) findUnstored(ctx context.Context, v view, low uint64) (stored uint64, lacks bool, err error) {
-	past := r.memory.Past()
-	since := past.Recent // older messages may belong to an earlier user of the durable
-	isCut := r.settings != nil && v.last < v.AckFloor.Stream && v.AckFloor.Last == nil
-	if isCut && past.Resume.Before(since) {
-		since = past.Resume
-	}
-	stored, err = searchBack(low, v.acked(), func(seq uint64) (bool, error) {
+// findUnstored reports whether the inbox lacks the last messages after low and up to high. If so, it returns
+// the sequence before them. Messages from before since count as stored.
+func (r *reader) findUnstored(ctx context.Context, low, high uint64, since time.Time) (stored uint64, lacks bool, err error) {
+	stored, err = searchBack(low, high, func(seq uint64) (bool, error) {
 		m, err := r.after(ctx, seq, r.filters, heads{})
-		if m == nil || m.seq > v.acked() {
+		if m == nil || m.seq > high {
 			return false, err
 		}
 		if m.time.Before(since) {

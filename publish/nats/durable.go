@@ -20,6 +20,9 @@ const (
 	pinTTL  = 3 * time.Second
 )
 
+// creatorKey names the metadata that holds the identity of the outbox that has created a durable.
+const creatorKey = "outbox.creator"
+
 // durable is a consumer on the server, as one connection sees it.
 type durable struct {
 	SourceConfig // with Stream and Durable set
@@ -27,6 +30,7 @@ type durable struct {
 	js           jetstream.JetStream
 	created      time.Time
 	start        uint64 // the sequence at which a durable with a start time begins, or 0
+	creator      string // the value of creatorKey for a new durable, or ""
 	// settings is the stream as it was at the start of the connection. It is nil if the user may not ask for it.
 	settings *jetstream.StreamInfo
 }
@@ -82,6 +86,9 @@ func (d *durable) create(ctx context.Context, start uint64) error {
 	}
 	if !outdated(d.conn.ConnectedServerVersion()) {
 		cfg.PriorityPolicy, cfg.PriorityGroups, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"outbox"}, pinTTL
+	}
+	if d.creator != "" {
+		cfg.Metadata = map[string]string{creatorKey: d.creator}
 	}
 	if start > 0 {
 		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, start

@@ -68,6 +68,11 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 	if err != nil {
 		return v, err
 	}
+	// A pinned durable serves one instance. If that is one of ours, the leads came from failovers that this one has missed.
+	servesSibling := at.pulled != r.at.pulled && v.Config.PriorityPolicy == jetstream.PriorityPolicyPinned
+	if servesSibling {
+		r.leads.Reset()
+	}
 	othersRead := at.seq > r.at.seq && r.joined
 	switch {
 	case at.seq < r.at.seq:
@@ -86,7 +91,7 @@ func (r *reader) locate(ctx context.Context) (v view, err error) {
 // correct returns the mark of a position. It first moves a position that no longer tells what is stored.
 func (r *reader) correct(ctx context.Context, v view, p position.Position) (mark, error) {
 	if p.Skip {
-		at, err := r.skip(ctx, v)
+		at, err := r.obey(ctx, v, p)
 		if err != nil {
 			return at, err
 		}

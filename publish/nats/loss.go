@@ -21,7 +21,7 @@ const (
 // reportDropped reports the messages after the position and up to end that have
 // left the front of the stream, unless the sorted batch has them.
 func (r *reader) reportDropped(ctx context.Context, batch []*message, end uint64) error {
-	from := r.at.seq
+	from := r.at.reached()
 	if absent(batch, from, end) == 0 || !r.gapMayBeLoss() {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (r *reader) countMissing(ctx context.Context, v view, batch []*message) (ui
 		return 0, nil
 	}
 	if r.retains(jetstream.LimitsPolicy) {
-		dropped := absent(batch, r.at.seq, min(v.gone, end))
+		dropped := absent(batch, r.at.reached(), min(v.gone, end))
 		if dropped == 0 || !r.filtered() {
 			return dropped, nil
 		}
@@ -107,7 +107,7 @@ func (r *reader) countMissing(ctx context.Context, v view, batch []*message) (ui
 
 // reportLead reports what it means if the durable is ahead of the position: missing messages, or a stranger.
 func (r *reader) reportLead(ctx context.Context, v view, missing uint64) error {
-	if r.at.unseen(v.ConsumerInfo) == 0 {
+	if r.at.unseen(v.ConsumerInfo) == 0 || v.AckFloor.Stream <= r.at.peak {
 		return nil
 	}
 	// In a whole stream that keeps acknowledged messages, reportDropped gives a better count.
@@ -147,6 +147,7 @@ func (r *reader) reportCut(ctx context.Context, v view, at mark) (mark, error) {
 	if err != nil {
 		return at, err
 	}
+	at.peak = 0
 	return r.shift(ctx, at, max(kept, v.gone))
 }
 

@@ -17,13 +17,15 @@ type mark struct {
 	number uint64 // and so is each of the durable's deliveries up to this number
 	stamp  int64  // the time of the message at seq; if that was gone, a time that no earlier message exceeds
 	stream int64  // when the stream was created
+	pulled uint64 // the last sequence that the durable has delivered to one of the consumer's instances
+	peak   uint64 // the sequence from which an operator has rewound the consumer
 }
 
-const noteFormat = "delivery=%d time=%d stream=%d"
+const noteFormat = "delivery=%d time=%d stream=%d pulled=%d peak=%d"
 
 func markOf(p position.Position) (mark, error) {
 	var m mark
-	_, err := fmt.Sscanf(p.Offset+" "+p.Note, "%d "+noteFormat, &m.seq, &m.number, &m.stamp, &m.stream)
+	_, err := fmt.Sscanf(p.Offset+" "+p.Note, "%d "+noteFormat, &m.seq, &m.number, &m.stamp, &m.stream, &m.pulled, &m.peak)
 	if err != nil {
 		return m, fmt.Errorf("the position in stream %q is damaged: %w: stop the receivers, and run `outbox skip`", p.Topic, err)
 	}
@@ -31,6 +33,9 @@ func markOf(p position.Position) (mark, error) {
 }
 
 func (m mark) offset() string { return strconv.FormatUint(m.seq, 10) }
+
+// reached returns the sequence up to which the stream may drop messages without a loss.
+func (m mark) reached() uint64 { return max(m.seq, m.peak) }
 
 // past returns m, moved to the last of the sorted messages if that is later.
 func (m mark) past(batch []*message) mark {
@@ -40,6 +45,9 @@ func (m mark) past(batch []*message) mark {
 	last := batch[len(batch)-1]
 	if last.seq > m.seq {
 		m.seq, m.stamp = last.seq, last.time.UnixNano()
+	}
+	if last.number > 0 {
+		m.pulled = last.seq
 	}
 	return m
 }
@@ -64,7 +72,8 @@ func (d *durable) move(from string, to mark) position.Move {
 	if d.settings != nil {
 		to.stream = d.settings.Created.UnixNano()
 	}
-	return position.Move{Key: d.key(), From: from, To: to.offset(), Note: fmt.Sprintf(noteFormat, to.number, to.stamp, to.stream)}
+	note := fmt.Sprintf(noteFormat, to.number, to.stamp, to.stream, to.pulled, to.peak)
+	return position.Move{Key: d.key(), From: from, To: to.offset(), Note: note}
 }
 
 // shift returns m at another sequence.

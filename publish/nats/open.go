@@ -77,6 +77,9 @@ func (r *reader) createMissing(ctx context.Context, start time.Time, past receiv
 	if err != nil {
 		return err
 	}
+	if r.tracker.Lasts() {
+		r.creator = past.Identity
+	}
 	create := r.create // a start time would have to be searched at each connect, so it takes a sequence
 	switch {
 	case len(here) > 0 && !here[0].Stale:
@@ -139,16 +142,15 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 			return at, err
 		}
 	}
-	first, hadPosition := r.tracker.First(r.key())
 	switch {
-	case len(here) > 0 && !here[0].Stale && !here[0].Skip:
-		at, err = r.inherit(ctx, v, here[0])
-	case hadPosition:
-		at, err = markOf(first)
 	case len(here) > 0 && here[0].Skip:
-		at, err = r.skip(ctx, v)
+		at, err = r.obey(ctx, v, here[0].Position)
+	case len(here) > 0 && !here[0].Stale:
+		at, err = r.inherit(ctx, v, here[0])
+	case len(here)+len(others) == 0 && r.inboxCovers(v):
+		at, err = r.adopt(ctx, v, time.Time{})
 	default:
-		at, err = r.adopt(ctx, v)
+		at, err = r.adopt(ctx, v, r.memory.Past().Recent)
 	}
 	if err != nil {
 		return at, err
@@ -160,14 +162,12 @@ func (r *reader) enter(ctx context.Context, v view, all position.Snapshot) (at m
 	return at, r.tracker.Move(ctx, moves...)
 }
 
-// skip returns the mark at which the durable goes on.
-func (r *reader) skip(ctx context.Context, v view) (mark, error) {
-	r.presence.begin()
-	at := mark{seq: v.gone, number: v.AckFloor.Consumer}
-	if v.last == 0 && v.NumAckPending == 0 { // an empty stream may not show its bounds
-		at.seq = v.Delivered.Stream
-	}
-	return r.shift(ctx, at, max(at.seq, floor(v.ConsumerInfo)))
+// inboxCovers reports whether all that the durable has acknowledged belongs in the inbox: this outbox has
+// created the durable, and cannot have forgotten a message since.
+func (r *reader) inboxCovers(v view) bool {
+	past := r.memory.Past()
+	isOurs := past.Identity != "" && v.Config.Metadata[creatorKey] == past.Identity
+	return isOurs && r.created.After(past.Resume)
 }
 
 // inherit returns the mark of an earlier durable, unless an operator has let this one begin before it.
@@ -182,7 +182,9 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 		}
 	}
 	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq {
-		return r.skip(ctx, v)
+		at, err := r.skip(ctx, v)
+		at.peak = earlier.at.reached()
+		return at, err
 	}
 	r.presence.end()
 	earlier.at.number = 0

@@ -78,6 +78,11 @@ func (m *memory) edit(change func(*position.Position)) {
 	})
 }
 
+// skip does what `outbox skip` does.
+func (m *memory) skip() {
+	m.edit(func(p *position.Position) { p.Skip, p.Moved = true, time.Now() })
+}
+
 func (*memory) Owner() string { return "" }
 
 func (m *memory) First(key position.Key) (p position.Position, ok bool) {

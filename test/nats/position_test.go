@@ -247,7 +247,7 @@ func TestOperatorReplacesTheDurable(t *testing.T) {
 		s.catchUp(m, s.source(nats.SourceConfig{}), 5)
 		s.junk("a", 5)
 		s.replaceDurable(11)
-		m.edit(func(p *position.Position) { p.Skip = true })
+		m.skip()
 		s.catchUp(m, s.source(nats.SourceConfig{}), 1)
 		s.awaitIntact(m)
 	})

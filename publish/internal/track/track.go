@@ -52,6 +52,12 @@ func (t *Tracker) Store(ctx context.Context, deliveries []receive.Delivery, move
 	return t.Move(ctx, moves...)
 }
 
+// Lasts reports whether the positions are in a database. Call Read first.
+func (t *Tracker) Lasts() bool {
+	memory, ok := t.Keeper.(volatile)
+	return !ok || !memory.InMemory()
+}
+
 // A volatile keeper may hold its positions in memory, where no transaction can check them.
 type volatile interface {
 	InMemory() bool
