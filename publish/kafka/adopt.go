@@ -105,9 +105,11 @@ func (s *survey) siblings(topic string) (found []stored) {
 	return found
 }
 
-// yieldsToGroup reports whether a topic has a position that is not binding.
+// yieldsToGroup reports whether a topic has a position that gives way to the group's offset.
 func (s *survey) yieldsToGroup(topic string) bool {
-	return slices.ContainsFunc(s.siblings(topic), func(at stored) bool { return !at.isBinding() })
+	return slices.ContainsFunc(s.siblings(topic), func(at stored) bool {
+		return !at.isBinding() && !s.hasObeyed(partitionOf{topic, at.Partition})
+	})
 }
 
 // originalPartitions returns how many partitions a topic had when the consumer first read it.

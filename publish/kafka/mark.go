@@ -31,7 +31,7 @@ type ack struct {
 }
 
 func (c ack) mark() string {
-	return fmt.Sprintf("%s%x %d %s %s %d %d %d", markPrefix, c.topic, c.newest, c.identity, c.owner, c.first, c.partitions, c.generation)
+	return fmt.Sprintf("%s%x %d %s %s %d %d %d %d", markPrefix, c.topic, c.newest, c.identity, c.owner, c.first, c.partitions, c.generation, c.skipped)
 }
 
 // parseAck ignores other programs' metadata, and fields that it does not know.
@@ -54,7 +54,7 @@ func parseAck(offset int64, epoch int32, metadata *string) ack {
 		point:      point{offset: offset, epoch: epoch, newest: mark.int64(1)},
 		identity:   mark.text(2),
 		owner:      mark.text(3),
-		origin:     origin{first: mark.int64(4), partitions: mark.int32(5, 0)},
+		origin:     origin{first: mark.int64(4), partitions: mark.int32(5, 0), skipped: mark.int64(7)},
 		generation: mark.int32(6, 0),
 	}
 }

@@ -80,6 +80,9 @@ func (pl *plan) place(ctx context.Context) (map[partitionOf]*cursor, error) {
 			return nil, err
 		}
 		at := pl.positions[p]
+		if at.Skip {
+			at.first, at.skipped = goal.offset, at.skipTime()
+		}
 		goals[p] = placedAt(goal, at.origin, !at.Stale)
 		if goal != at.point || !at.isBinding() {
 			pl.moves = append(pl.moves, pl.m.move(p, at.offset, goals[p]))
@@ -92,6 +95,10 @@ func (pl *plan) place(ctx context.Context) (map[partitionOf]*cursor, error) {
 func (pl *plan) choose(ctx context.Context, p partitionOf) (point, error) {
 	at, group := pl.positions[p], pl.commits[p]
 	switch {
+	case pl.hasObeyed(p) && group.skipped == at.skipTime() && group.first > at.offset:
+		return at.movedTo(group.first), nil
+	case pl.hasObeyed(p) && !at.Stale: // the skip has passed nothing, or a later one hides where it led
+		return at.point, nil
 	case pl.unstored[p] && at.newest > pl.past.Recent.UnixMilli(): // the inbox remembers all that follows the position
 		return at.point, nil
 	case pl.unstored[p]:
@@ -132,13 +139,18 @@ func (pl *plan) rewind(ctx context.Context, p partitionOf) (point, error) {
 	if err != nil {
 		return point{}, err
 	}
-	if min(end, intact) < at.offset && !at.Skip {
+	isCut := min(end, intact) < at.offset
+	if isCut && !at.Skip {
 		pl.lose(pl.m.cutBack(p, at.offset))
 	}
+	goal := group.point
 	if group.offset < start {
-		return group.movedTo(min(start, at.offset)), nil
+		goal = group.movedTo(min(start, at.offset))
 	}
-	return group.point, nil
+	if !isCut {
+		goal.peak = max(at.offset, at.peak)
+	}
+	return goal, nil
 }
 
 // fit returns the goal if the partition still has it. Otherwise it plans a loss, and returns a point that exists.
@@ -164,8 +176,12 @@ func (pl *plan) fit(ctx context.Context, p partitionOf, goal point) (point, erro
 		return point{}, err
 	}
 	if goal.offset < start {
-		pl.lose(pl.m.trimmed(p, goal.offset, start))
-		return goal.movedTo(start), nil
+		unread := max(goal.offset, goal.peak)
+		if unread < start {
+			pl.lose(pl.m.trimmed(p, unread, start))
+		}
+		goal.offset, goal.epoch = start, noEpoch
+		return goal, nil
 	}
 	// The leader cannot say where its log differs, so read all that the inbox remembers.
 	again, err := pl.since(ctx, p, pl.resumeTime())

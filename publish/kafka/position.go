@@ -19,6 +19,8 @@ type point struct {
 	epoch int32
 	// newest is the latest timestamp before the offset, in Unix milliseconds, or 0 if that is unknown.
 	newest int64
+	// peak is the offset from which the consumer was rewound. The records before it may expire without a loss.
+	peak int64
 }
 
 // movedTo returns the point at an offset that the member has not reached by reading.
@@ -29,10 +31,12 @@ func (at point) movedTo(offset int64) point {
 // An origin says how the consumer began to read a partition. Both the position and
 // the group's offset carry it, so that either can restore the other.
 type origin struct {
-	// first is the offset from which the position has been trusted.
+	// first is the offset from which the position has been trusted, and has skipped nothing.
 	first int64
 	// partitions is how many partitions the topic had when the consumer first read it, or 0 if that is unknown.
 	partitions int32
+	// skipped is the [stored.skipTime] of the last skip that the consumer has obeyed, or 0.
+	skipped int64
 }
 
 // A stored is a partition's position in the consumer's database.
@@ -47,6 +51,9 @@ type stored struct {
 // isBinding reports whether the position counts for more than a group that is ahead of it.
 func (s stored) isBinding() bool { return !s.Stale && !s.Skip }
 
+// skipTime identifies the skip of a position that has one.
+func (s stored) skipTime() int64 { return s.Moved.UnixMicro() }
+
 func parsePosition(p position.Position) (stored, error) {
 	offset, err := strconv.ParseInt(p.Offset, 10, 64)
 	if err != nil || offset < 0 {
@@ -55,8 +62,8 @@ func parsePosition(p position.Position) (stored, error) {
 	note := fields(strings.Split(p.Note, " "))
 	return stored{
 		Position: p,
-		point:    point{offset: offset, epoch: note.int32(0, noEpoch), newest: note.int64(1)},
-		origin:   origin{first: note.int64(2), partitions: note.int32(3, 0)},
+		point:    point{offset: offset, epoch: note.int32(0, noEpoch), newest: note.int64(1), peak: note.int64(6)},
+		origin:   origin{first: note.int64(2), partitions: note.int32(3, 0), skipped: note.int64(5)},
 		site:     note.text(4),
 	}, nil
 }
@@ -76,7 +83,7 @@ func (m *member) creation(p partitionOf, at point, o origin) position.Move {
 	return position.Move{
 		Key:  m.key(p),
 		To:   strconv.FormatInt(at.offset, 10),
-		Note: fmt.Sprintf("%d %d %d %d %s", at.epoch, at.newest, o.first, o.partitions, m.site()),
+		Note: fmt.Sprintf("%d %d %d %d %s %d %d", at.epoch, at.newest, o.first, o.partitions, m.site(), o.skipped, at.peak),
 	}
 }
 

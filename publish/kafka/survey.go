@@ -161,6 +161,13 @@ func (s *survey) isUnlisted(p partitionOf) bool {
 	return owner != "" && len(s.owners) > 0 && !s.owners[owner]
 }
 
+// hasObeyed reports whether a restore has brought back a skip that the consumer has obeyed before.
+// An offset that a tool has set since has no mark, so the skip applies to it.
+func (s *survey) hasObeyed(p partitionOf) bool {
+	at := s.positions[p]
+	return at.Skip && s.hasOffset(p) && s.commits[p].skipped >= at.skipTime()
+}
+
 // followsGroup reports whether a partition that has a position goes on at the group's offset when a member gets it.
 func (s *survey) followsGroup(p partitionOf) bool {
 	at := s.positions[p]

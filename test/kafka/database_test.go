@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/outbox-suite/outbox/internal/position"
 )
@@ -28,6 +29,14 @@ func newDatabase(owner string) *database {
 func (d *database) clone(owner string) *database {
 	now, _ := d.Read(context.Background())
 	return &database{owner: owner, owners: append(now.Owners, owner), positions: now.Positions}
+}
+
+// skip does what `outbox skip` does. No instance may run.
+func (d *database) skip() {
+	for key, p := range d.positions {
+		p.Skip, p.Moved = true, time.Now()
+		d.positions[key] = p
+	}
 }
 
 func (d *database) Owner() string { return d.owner }

@@ -68,6 +68,8 @@ func testPositions(t *testing.T, r reader) {
 		"DurableNewPartition":             durably(newPartition),
 		"DurableNewPartitionWhileRunning": durably(newPartitionWhileRunning),
 		"DurableNewPartitionAfterRestore": durably(newPartitionAfterRestore),
+		"DurableSkipComesBack":            durably(skipComesBack),
+		"DurableRewindIsOvertaken":        durably(rewindIsOvertaken),
 		"DurableToolMovesGroup":           durably(toolMovesGroup),
 		"DurableLateCommitIsNoLoss":       durably(lateCommitIsNoLoss),
 		"DurableBrokersGoBack":            durably(brokersGoBack),

@@ -163,6 +163,45 @@ func toolMovesGroup(t *trial) {
 	t.lost()
 }
 
+// A restored skip leads to where it led before, although all records are older than it. A new skip still works.
+func skipComesBack(t *trial) {
+	t.send(0, 2)
+	t.readTo(2)
+	t.send(2, 6)
+	t.commit(4, "")
+	t.db.skip()
+	backup := t.db.clone("restored")
+	t.readTo(6)
+	restoreAndRead := func(next int, want string) {
+		t.db = backup.clone("restored")
+		t.forget()
+		t.send(next, next+1)
+		t.drain(t.start())
+		t.stored(want)
+	}
+	restoreAndRead(6, "4 5 6")
+	restoreAndRead(7, "4 5 6 7")
+	backup.skip()
+	restoreAndRead(8, "8")
+	t.lost()
+}
+
+// Stored records expire before a rewound consumer has read them again.
+func rewindIsOvertaken(t *trial) {
+	t.send(0, 5)
+	t.readTo(5)
+	t.commit(0, "")
+	in := t.sink.StartBlocked(t, t.source())
+	in.Until(t, "the rewind", func() bool {
+		_, mark := t.committed()
+		return mark != ""
+	})
+	in.Stop()
+	must(t, kafkatest.Trim(t.Context(), t.k, t.topic))
+	t.readTo(5)
+	t.lost()
+}
+
 // An instance was killed before its commit, and the records that it had stored have expired.
 func lateCommitIsNoLoss(t *trial) {
 	t.send(0, 5)
