@@ -38,6 +38,11 @@ var restoreChecks = []check{
 		run:     restoreWithoutPositions,
 	},
 	{
+		name:    "Restore/BringsBackASkip",
+		promise: "when a backup holds a skip that the source has obeyed since, it reads again what came after the skip",
+		run:     restoreWithSkip,
+	},
+	{
 		name:    "Restore/BeyondRetention",
 		promise: "when the database goes back to a position that the broker no longer has, the source reports a loss, and goes on",
 		run:     restoreBeyondRetention,
@@ -133,6 +138,19 @@ func restoreWithoutPositions(t *trial) {
 	t.await("a repair, or a loss to be reported", func() bool {
 		return len(t.withBody(bodyAfterBackup)) > before || len(t.memory.lost()) > 0
 	})
+}
+
+func restoreWithSkip(t *trial) {
+	t.catchUpWith(t.startTracking(), "before the skip", 1)
+	b := t.memory.backUp()
+	t.skip(b)
+	t.memory.restore(b)
+	t.watch() // the broker has another clock
+	t.start(nil, nil)
+	t.storeMore("after the skip")
+	t.watch()
+	t.memory.restore(b)
+	t.awaitRepair()
 }
 
 func restoreBeyondRetention(t *trial) {

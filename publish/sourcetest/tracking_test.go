@@ -117,7 +117,8 @@ func (r *reading) begin(p position.Position) int {
 		return at
 	}
 	r.rewinds++
-	followsGroup := p.Skip || p.Stale
+	skips := p.Skip && r.log.times[r.log.acked-1].Before(p.Moved)
+	followsGroup := skips || p.Stale
 	switch r.flaw {
 	case "trusts its group":
 		followsGroup = true
