@@ -88,9 +88,9 @@ func (g *group) fetch(ctx context.Context, ids ...entryID) ([]record, error) {
 	}
 	_, err := pipe.Exec(ctx)
 	all := make([]record, len(ids))
-	for i, cmd := range cmds {
-		all[i] = record{id: ids[i], gone: true}
-		if found := records(cmd.Val()); len(found) > 0 {
+	for i, id := range ids {
+		all[i] = record{id: id, gone: true}
+		if found := records(cmds[i].Val()); len(found) > 0 {
 			all[i] = found[0]
 		}
 	}

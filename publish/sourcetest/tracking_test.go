@@ -16,7 +16,7 @@ import (
 )
 
 // wrapsItsSink is no mistake. A user's source may wrap one of this module, and its sink too.
-const wrapsItsSink flaw = "wraps its sink"
+const wrapsItsSink = "wraps its sink"
 
 // trackingTargetWith is like targetWith, but its source keeps a position.
 func trackingTargetWith(t *testing.T, f flaw) Target {
