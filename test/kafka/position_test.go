@@ -267,14 +267,14 @@ func (t *trial) ranked(name string, db *database) receive.Source {
 	return remembering{reader{t.r.addr, options}.source(t, t.topic), t, db}
 }
 
-func newFakeTrial(test *testing.T) (*kfake.Cluster, *trial) {
-	test.Helper()
-	test.Parallel()
-	c, r := newCluster(test, kfake.NumBrokers(1))
-	t := newTrial(test, r)
-	t.past.Identity = "ours"
-	t.db = newDatabase("production")
-	return c, t
+func newFakeTrial(t *testing.T) (*kfake.Cluster, *trial) {
+	t.Helper()
+	t.Parallel()
+	c, r := newCluster(t, kfake.NumBrokers(1))
+	fake := newTrial(t, r)
+	fake.past.Identity = "ours"
+	fake.db = newDatabase("production")
+	return c, fake
 }
 
 // A clone took records while the original was stopped. No more arrive.

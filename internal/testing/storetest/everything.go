@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
@@ -73,6 +74,7 @@ func (f *Fixture) Everything() {
 	})
 	f.Is("parked", f.Parked(), []string{"empty:retry*", "big:dead", "single:held", "later:scheduled"})
 	f.Settle(lease, dialect.Settlement{})
+	f.checkWitness(lease)
 	f.OK(f.Store.Release(ctx, f.DB, lease))
 	work, held, err := f.Store.Pending(ctx, f.DB, "me")
 	f.OK(err)
@@ -151,6 +153,26 @@ func (f *Fixture) Everything() {
 	f.CheckRoster()
 	f.CheckReports()
 	f.checkCurrent()
+}
+
+// checkWitness runs the statements of a handler's transaction, and rolls them back.
+func (f *Fixture) checkWitness(lease dialect.Lease) {
+	verifier, ok := f.Store.(optional.Verifier)
+	if !ok {
+		return
+	}
+	ctx := f.Context()
+	tx := f.Begin()
+	w := optional.Witness{Lease: lease, Consumer: "me", IDs: []string{"first"}}
+	_, err := f.Store.Record(ctx, tx, "me", "first")
+	f.OK(err)
+	f.OK(verifier.Verify(ctx, tx, w))
+	if recorder, ok := f.Store.(optional.VerifyingRecorder); ok {
+		f.Is("recorded after the witness", fmt.Sprint(recorder.RecordAfter(ctx, tx, w, "second")), "true <nil>")
+	}
+	f.Is("missing", fmt.Sprint(verifier.Forget(ctx, tx, "me", w.IDs)), "false <nil>")
+	f.Is("the forgotten witness", verifier.Verify(ctx, tx, w), optional.ErrStale)
+	f.OK(tx.Rollback())
 }
 
 func (f *Fixture) checkInbox() {
