@@ -21,7 +21,7 @@ Makes dead messages due now and resets their attempts. With --state or --id it a
 applies to scheduled messages and to retries, which keep their attempts. Held
 messages follow automatically, and shelved ones wait for their pause or pace. Messages
 keep their order, ahead of newer ones of their key. Erased messages are skipped. It is
-safe while relays run. Give a filter, or --all.
+safe while relays run. Give a filter, or --all.` + editHelp + `
 
 Example:
   outbox requeue --topic orders --dry-run
@@ -66,12 +66,14 @@ func changeSetup(
 		var s scope.Scope
 		var f filterFlags
 		var by actor
+		var edit editFlags
 		s.ChangeFlags(fs)
 		f.flags(fs)
 		by.flags(fs)
 		f.olderThan(fs)
 		if done == "requeued" {
 			f.explained = outbox.Shelved
+			edit.flags(fs)
 		}
 		useful := slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == f.explained })
 		f.states(fs, "messages in this `state`: "+oneOf(useful)+"; may be repeated; default: dead, and any with --id", useful...)
@@ -79,6 +81,9 @@ func changeSetup(
 		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
+			if edit.given {
+				return edit.run(ctx, p, editRequest{scope: &s, filter: f.Filter, limit: *limit, by: by, dryRun: *dryRun, asJSON: *asJSON})
+			}
 			if *limit < 0 {
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			}
