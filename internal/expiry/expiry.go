@@ -3,8 +3,9 @@ package expiry
 
 import (
 	"maps"
-	"strings"
 	"time"
+
+	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
 // Header has the name of the CloudEvents attribute, so it travels as that attribute.
@@ -21,19 +22,11 @@ func With(headers map[string]string, deadline time.Time) map[string]string {
 	return all
 }
 
-// Parse returns the deadline in the header's value. It accepts RFC 3339, and the variants that databases
-// print. For anything else, including a time without a zone, it returns the zero time.
+// Parse returns the deadline in the header's value, or the zero time if [timestamp.Parse] refuses it.
 func Parse(value string) time.Time {
-	if value = strings.ToUpper(value); len(value) < len("2006-01-02T15:04:05Z") {
+	if value == "" { // most messages have none
 		return time.Time{}
 	}
-	if value[10] == ' ' {
-		value = value[:10] + "T" + value[11:]
-	}
-	for _, zone := range []string{"Z07:00", "Z07", "Z0700", " Z07:00"} {
-		if t, err := time.Parse("2006-01-02T15:04:05"+zone, value); err == nil {
-			return t.UTC()
-		}
-	}
-	return time.Time{}
+	deadline, _ := timestamp.Parse(value)
+	return deadline
 }

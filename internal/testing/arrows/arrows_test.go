@@ -88,7 +88,7 @@ var rules = []rule{
 		own:    []string{".", "relay", "receive", "publish", "shop", "telemetry", "internal", room + "cli", room + "awsconfig", room + "database"},
 		others: []string{"*"},
 	},
-	{folder: room + "relayflags", own: []string{".", "relay", "receive", "publish/cloudevents", room + "cli", room + "database"}},
+	{folder: room + "relayflags", own: []string{".", "relay", "receive", "publish/cloudevents", "internal/timestamp", room + "cli", room + "database"}},
 	{
 		folder: room + "shopfile",
 		own:    []string{".", "relay", "receive", "shop", "publish/cloudevents", "internal", room + "cli", room + "database", room + "broker", room + "relayflags"},

@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	textpkg "github.com/outbox-suite/outbox/internal/text"
+	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
 // Parse turns a JSON object into a message. given reports whether it has an id.
@@ -107,7 +108,7 @@ func set(m *outbox.Message, name string, raw json.RawMessage) error {
 	case "expires_in":
 		m.Deadline, err = fromNow(raw)
 	case "expires_at":
-		m.Deadline, err = timestamp(raw)
+		m.Deadline, err = deadline(raw)
 	case "revision":
 		if json.Unmarshal(raw, &m.Revision) != nil || string(raw) == "null" {
 			err = errors.New("revision is not a whole number")
@@ -199,9 +200,14 @@ func fromNow(raw json.RawMessage) (time.Time, error) {
 	return time.Now().Add(d), err
 }
 
-func timestamp(raw json.RawMessage) (at time.Time, _ error) {
-	if at.UnmarshalJSON(raw) != nil || at.IsZero() {
-		return at, errors.New(`expires_at is not a timestamp with a zone: give one such as "2026-01-31T15:04:05Z"`)
+func deadline(raw json.RawMessage) (time.Time, error) {
+	s, _ := text("expires_at", raw) // what is not a string is not a time either
+	at, err := timestamp.Parse(s)
+	if err != nil {
+		return at, fmt.Errorf("expires_at %w", err)
+	}
+	if at.IsZero() {
+		return at, errors.New("expires_at is the zero time: leave it out if there is no deadline")
 	}
 	return at, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
 // filterFlags holds the flags that select messages.
@@ -108,7 +109,7 @@ func (s *since) Set(text string) error {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		var at time.Time
-		if at, err = time.Parse(time.RFC3339, text); err == nil {
+		if at, err = timestamp.Parse(text); err == nil {
 			d = time.Since(at)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
+	"github.com/outbox-suite/outbox/internal/timestamp"
 	"github.com/outbox-suite/outbox/publish/cloudevents"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -156,10 +157,10 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 		case "now":
 			r.Start = launched
 		default:
-			if r.Start, err = time.Parse(time.RFC3339, s); err != nil {
+			r.Start, err = timestamp.Parse(s)
+			if err != nil {
 				return errors.New("give oldest, now or a time with its zone, such as 2026-01-31T15:04:05Z")
 			}
-			r.Start = r.Start.UTC()
 		}
 		return nil
 	})
