@@ -37,9 +37,10 @@ func TestSkip(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	odd := strings.Repeat("<\xff\"", 500)
 	putPositions(t, s.Env["OUTBOX_DSN"], "orders", "refunds", odd)
-	for _, args := range []string{"skip", "skip --topic=", "skip --all --topic orders", "skip --topic orders --topic refunds"} {
+	for _, args := range []string{"skip", "skip --topic=", "skip --all --topic orders"} {
 		s.Fails(cli.ExitUsage, "", strings.Fields(args), "one --topic, or --all")
 	}
+	s.Says(cli.ExitUsage, "skip --topic orders --topic refunds", "--topic is given twice")
 	s.Fails(cli.ExitFailed, "", strings.Fields("skip --topic order"), "no position matches")
 	s.Says(cli.ExitOK, "skip --all --dry-run", "orders", "refunds", "4711")
 	s.Says(cli.ExitOK, "skip --topic orders --reason test", "the group's offset")

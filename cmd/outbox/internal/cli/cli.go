@@ -65,6 +65,8 @@ type Command struct {
 	Words []string
 	// Bare names a flag that each bare argument sets, before or after the other flags. Default: none.
 	Bare string
+	// Overridable means that all flags are settings, so a later value may replace an earlier one.
+	Overridable bool
 	// Setup defines the flags and returns the action that uses them.
 	Setup func(fs *flag.FlagSet) Action
 }
@@ -107,6 +109,9 @@ func (g *Program) Run(ctx context.Context, p *Process, args []string) int {
 // run parses the flags and runs the command.
 func (c Command) run(ctx context.Context, p *Process, args []string) error {
 	fs, do := c.Flags()
+	if !c.Overridable {
+		recordSelecting(fs)
+	}
 	if len(args) > 1 && slices.Contains(c.Words, args[0]) { // flags may follow the word
 		args = append(slices.Clone(args[1:]), args[0])
 	}
@@ -129,6 +134,9 @@ func (c Command) run(ctx context.Context, p *Process, args []string) error {
 		return Usagef("takes one argument: %s; give the file as --config FILE", strings.Join(c.Words, ", "))
 	case c.Words != nil && (fs.NArg() != 1 || !slices.Contains(c.Words, fs.Arg(0))):
 		return Usagef("takes one argument: %s", strings.Join(c.Words, ", "))
+	}
+	if err := refuseRepeats(fs); err != nil {
+		return err
 	}
 	return do(ctx, p)
 }

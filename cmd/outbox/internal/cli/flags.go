@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,6 +22,12 @@ func ParseID(s string) (uuid.UUID, error) {
 		return uuid.UUID{}, errors.New("give a UUID, for example 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11")
 	}
 	return id, nil
+}
+
+// Given reports whether the command line has one of the named flags.
+func Given(fs *flag.FlagSet, names ...string) (given bool) {
+	fs.Visit(func(f *flag.Flag) { given = given || slices.Contains(names, f.Name) })
+	return given
 }
 
 // flagError rewrites err to spell flags as the help does and to suggest a similar flag.

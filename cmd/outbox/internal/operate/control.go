@@ -49,14 +49,11 @@ func (c *controlFlags) flags(fs *flag.FlagSet) {
 	fs.BoolVar(&c.asJSON, "json", false, "print a JSON object: controls, warnings, unaware_relays, pending_relays")
 }
 
-// scopePart refuses an empty value, which would widen the scope, and a second one, which would replace the first.
+// scopePart refuses an empty value, which would widen the scope.
 func scopePart(value *string) func(string) error {
 	return func(s string) error {
-		switch {
-		case s == "":
+		if s == "" {
 			return errors.New("is empty: give a name, or --all for the whole outbox")
-		case *value != "":
-			return errors.New("is given twice: run the command once for each")
 		}
 		*value = s
 		return nil

@@ -30,21 +30,20 @@ Example:
   outbox erase --key customer-42 --reason 'request 1187'` + scope.ChangeHelp,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
-		var key keyFlag
 		var by actor
 		s.ChangeFlags(fs)
 		by.flags(fs)
-		fs.Var(&key, "key", "the exact `key`; '' is the empty key; required")
+		key := fs.String("key", "", "the exact `key`; '' is the empty key; required")
 		dryRun := fs.Bool("dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the numbers")
 		return func(ctx context.Context, p *cli.Process) error {
-			if key.given != 1 {
+			if !cli.Given(fs, "key") {
 				return cli.Usagef("give --key once")
 			}
 			j := scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, End: eraseAdvice}
 			j.Do = func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
 				if *dryRun {
-					n, err := o.Erasable(ctx, key.text)
+					n, err := o.Erasable(ctx, *key)
 					if err != nil {
 						return scope.Reply{}, err
 					}
@@ -54,7 +53,7 @@ Example:
 				if err != nil {
 					return scope.Reply{}, err
 				}
-				n, err := operator.Erase(ctx, key.text)
+				n, err := operator.Erase(ctx, *key)
 				if err != nil {
 					return scope.Reply{}, fmt.Errorf("%w (the erasure is incomplete; changed before: %s)", err, cli.Messages(n.Erased))
 				}

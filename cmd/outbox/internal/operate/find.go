@@ -46,11 +46,10 @@ Example:
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
-		var key keyFlag
 		var from since
 		s.ReadFlags(fs)
 		f.ids(fs)
-		fs.Var(&key, "key", "the messages of this `key`; '' is the empty key")
+		key := fs.String("key", "", "the messages of this `key`; '' is the empty key")
 		f.states(fs, "list the messages in this `state`, which must be expired", outbox.Expired)
 		fs.Func("topic", "with --state: messages of this `topic`", notEmpty(&f.Topic))
 		fs.Func("type", "with --state: messages of this `type`", notEmpty(&f.Type))
@@ -60,39 +59,30 @@ Example:
 		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key or --state also total; for a consumer's ids also consumer, absent")
 		return func(ctx context.Context, p *cli.Process) error {
 			f.Since = from.age
-			switch expired := len(f.States) > 0; {
-			case expired && key.given+len(f.IDs) > 0:
+			expired := len(f.States) > 0
+			byKey := cli.Given(fs, "key")
+			byID := len(f.IDs) > 0
+			switch {
+			case expired && (byKey || byID):
 				return cli.Usagef("state is not for --key or ids: give only one of them")
 			case !expired && (f.Topic != "" || f.Type != "" || f.Since > 0):
 				return cli.Usagef("topic, type and since are for --state expired: add it, or see `outbox parked`")
-			case key.given > 1 || key.given == 1 && len(f.IDs) > 0:
+			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
+			case byID && cli.Given(fs, "limit"):
+				return cli.Usagef("limit is not for ids: leave it out")
 			case *limit < 0:
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			case expired:
 				return s.Run(ctx, p, findExpiredJob(f.Filter, *limit, *payload, *asJSON))
-			case key.given == 1:
-				return s.Run(ctx, p, findKeyJob(key.text, *limit, *payload, *asJSON))
-			case len(f.IDs) == 0:
+			case byKey:
+				return s.Run(ctx, p, findKeyJob(*key, *limit, *payload, *asJSON))
+			case !byID:
 				return cli.Usagef("nothing is selected: give --id or --key, or --state expired")
 			}
 			return s.Run(ctx, p, findJob(f.IDs, *payload, *asJSON))
 		}
 	},
-}
-
-// keyFlag holds a key. It accepts any value, because package flag would quote the key in its error.
-type keyFlag struct {
-	text  string
-	given int
-}
-
-func (k *keyFlag) String() string { return "" }
-
-func (k *keyFlag) Set(text string) error {
-	k.text = text
-	k.given++
-	return nil
 }
 
 type foundMessage struct {

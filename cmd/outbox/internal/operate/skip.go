@@ -24,23 +24,22 @@ Example:
   outbox skip --prefix billing --topic orders --reason 'load test, ticket 412'` + scope.ChangeHelp,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
-		var topic keyFlag
 		var by actor
 		s.ChangeFlags(fs)
 		by.flags(fs)
-		fs.Var(&topic, "topic", "the `name` of the topic or stream at the broker")
+		topic := fs.String("topic", "", "the `name` of the topic or stream at the broker")
 		all := fs.Bool("all", false, "all of the consumer's topics and streams")
 		dryRun := fs.Bool("dry-run", false, "list the positions without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the positions")
 		return func(ctx context.Context, p *cli.Process) error {
-			onlyTopic := topic.given == 1 && topic.text != "" && !*all
-			onlyAll := topic.given == 0 && *all
+			onlyTopic := *topic != "" && !*all
+			onlyAll := !cli.Given(fs, "topic") && *all
 			if !onlyTopic && !onlyAll {
 				return cli.Usagef("give one --topic, or --all")
 			}
 			j := scope.Job{Changes: !*dryRun, AsJSON: *asJSON}
 			j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-				reply, err := positions(ctx, o, topic.text)
+				reply, err := positions(ctx, o, *topic)
 				if err == nil && reply.Weight == 0 {
 					return scope.Reply{}, errors.New("no position matches: `outbox positions` lists them")
 				}
@@ -51,11 +50,11 @@ Example:
 				if err != nil {
 					return scope.Reply{}, err
 				}
-				if _, err := operator.Skip(ctx, topic.text); err != nil {
+				if _, err := operator.Skip(ctx, *topic); err != nil {
 					return scope.Reply{}, err
 				}
 				p.Tell("start the receivers now; they skip nothing unless the group is ahead\n")
-				return positions(ctx, o, topic.text)
+				return positions(ctx, o, *topic)
 			}
 			return s.Run(ctx, p, j)
 		}

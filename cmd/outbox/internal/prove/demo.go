@@ -22,6 +22,7 @@ import (
 // Demo is the command outbox demo.
 var Demo = cli.Command{
 	Name: "demo", Summary: "run an example shop and kill a relay midway",
+	Overridable: true,
 	Help: `
 Runs a small shop from end to end. Writers change orders and enqueue messages in the
 same transactions; some roll back and some commit late. Two relay processes publish

@@ -20,6 +20,7 @@ import (
 // Receive is the command outbox receive.
 var Receive = cli.Command{
 	Name: "receive", Summary: "store a broker's messages in a consumer's outbox",
+	Overridable: true,
 	Help: `
 Takes messages from a broker, stores each once in a consumer's own outbox, and only
 then acknowledges them. A relay on that outbox calls the service, in order per key,

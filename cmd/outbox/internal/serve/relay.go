@@ -13,6 +13,7 @@ import (
 // Relay is the command outbox relay.
 var Relay = cli.Command{
 	Name: "relay", Summary: "publish messages, until stopped or until there are none",
+	Overridable: true,
 	Help: `
 Claims lanes, publishes their messages in order per key and settles them. Any
 number of relays may run on any number of machines; they share the lanes, and one

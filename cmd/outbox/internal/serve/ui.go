@@ -16,6 +16,7 @@ import (
 // UI is the command outbox ui.
 var UI = cli.Command{
 	Name: "ui", Summary: "serve the operator's web page",
+	Overridable: true,
 	Help: `
 Serves a page that shows waiting and stuck messages, lane owners, parked messages
 with their reasons, and the audit. It loads nothing from other sites.
