@@ -4,43 +4,58 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/selection"
 )
 
 // FindExpired lists the ids of the expired messages that match f, in the order in which they expired. It ignores
 // f.States, and the zero Filter selects all. The list holds the last limit ids (0 means all), and total counts
-// them all. [Outbox.Find] describes each.
+// them all. [Outbox.Find] describes each. Like a replay, it skips messages that are recovered or erased.
 //
 // It reads all done messages between f.Since and f.Until, without their payloads, in short transactions. After an
 // error it returns no ids. For an engine from another module, the error matches [errors.ErrUnsupported].
 func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
 	f.States = []string{Expired}
 	d, err := f.forReplay()
-	search, ok := sqlkey.New(o.store, o.db, "")
+	source := o.source()
 	switch {
 	case err != nil:
 		return nil, 0, fmt.Errorf("find: %w", err)
 	case limit < 0:
 		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
-	case !ok:
+	case !source.Full():
 		return nil, 0, fmt.Errorf("find expired messages (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
 	}
-	_, at, err := o.store.Replayable(ctx, o.db, d, nil, 0)
-	for at != nil && err == nil {
-		var list []sqlkey.Done
-		list, at, err = search.NextDone(ctx, d, *at, sqlkey.StepRows)
-		for i := range list {
-			ids = append(ids, list[i].ID)
-		}
-		if total += len(list); limit > 0 {
-			ids = ids[max(0, len(ids)-limit):]
-		}
+	at, err := o.firstCursor(ctx, d)
+	if err == nil {
+		err = source.WalkDone(ctx, selection.Request{Filter: d, Cursor: *at}, func(r *selection.Row) bool {
+			total++
+			ids = append(ids, r.ID)
+			if limit > 0 && len(ids) > limit {
+				ids = ids[1:]
+			}
+			return true
+		})
 	}
 	if err != nil {
 		return nil, 0, o.wrap("find", err)
 	}
 	return ids, total, nil
+}
+
+// Expirable counts the waiting messages that would expire if the scope had this longest age. Only relays know a
+// message's destination, so the count includes all destinations.
+func (o *Outbox) Expirable(ctx context.Context, scope Scope, age time.Duration) (int, error) {
+	d, err := o.discardOf(Filter{Topic: scope.Topic, Type: scope.Type, OlderThan: age, States: []string{Ready}})
+	if err != nil {
+		return 0, err
+	}
+	set, err := o.source().ForExpiry(ctx, d)
+	if err != nil {
+		return 0, o.wrap(ActionExpire, err)
+	}
+	return set.Len, set.Close()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
 	"github.com/outbox-suite/outbox/internal/text"
 )
@@ -30,21 +31,37 @@ type Filter struct {
 	// Discard also takes Ready, and includes it by default when IDs is set.
 	States []string
 	// Since and Until select done messages that were settled less than Since ago and at least
-	// Until ago, by the database's clock. Zero means no bound. Requeue and Discard refuse them.
+	// Until ago, by the database's clock. Zero means no bound. Parked, Requeue and Discard refuse them.
 	Since, Until time.Duration
 	// OlderThan selects the ready and parked messages that were enqueued at least this long ago, by the
 	// database's clock. Zero means no bound.
 	OlderThan time.Duration
+	// EnqueuedSince selects the messages that were enqueued at or after a time, and EnqueuedWithin those that were
+	// enqueued less than a duration ago, by the database's clock. Zero means no bound.
+	EnqueuedSince  time.Time
+	EnqueuedWithin time.Duration
+	// Error selects the messages whose last error contains this text. Case matters. With ExactError, the last
+	// error must equal the text, which may then be empty.
+	Error      string
+	ExactError bool
 }
 
-func (f Filter) toDialect() (dialect.Filter, error) {
+// forWaiting resolves f for parked messages, and for ready ones if they are allowed. It fails if f is empty, or has
+// bounds that waiting messages cannot meet. Either would select too many.
+func (f Filter) forWaiting(allowReady bool) (selection.Filter, error) {
 	d, err := f.withoutStates()
 	d.States = f.States
+	if f.IsEmpty() {
+		return d, &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
+	}
+	if f.Since != 0 || f.Until != 0 {
+		return d, &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out, or use older than or enqueued since"}
+	}
 	for _, s := range f.States {
-		if s == Ready {
+		if s == Ready && !allowReady {
 			return d, &InvalidError{Field: "state", Reason: `"ready" is only for discard: use scheduled, retry, shelved, held or dead`}
 		}
-		if !slices.Contains([]string{Scheduled, Retry, Shelved, Held, Dead}, s) {
+		if !slices.Contains([]string{Ready, Scheduled, Retry, Shelved, Held, Dead}, s) {
 			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, shelved, held or dead", text.Clip(s, longestShown))}
 		}
 	}
@@ -52,7 +69,7 @@ func (f Filter) toDialect() (dialect.Filter, error) {
 }
 
 // forReplay resolves f for a replay. It includes discarded messages only on request.
-func (f Filter) forReplay() (dialect.Filter, error) {
+func (f Filter) forReplay() (selection.Filter, error) {
 	d, err := f.withoutStates()
 	for _, s := range f.States {
 		if s != Published && s != Discarded && s != Expired {
@@ -62,7 +79,7 @@ func (f Filter) forReplay() (dialect.Filter, error) {
 	if f.OlderThan != 0 {
 		return d, &InvalidError{Field: "older than", Reason: "selects only waiting messages: use until"}
 	}
-	d.All = d.All || len(f.States) > 0 // an outcome alone selects nothing
+	d.All = d.All || len(f.States) > 0 || !d.Plain() // an outcome alone selects nothing
 	switch published, discarded := slices.Contains(f.States, Published), slices.Contains(f.States, Discarded); {
 	case published && discarded, len(f.States) == 0 && len(f.IDs) > 0:
 	case discarded:
@@ -78,8 +95,9 @@ func (f Filter) forReplay() (dialect.Filter, error) {
 }
 
 // withoutStates converts all fields of f except States.
-func (f Filter) withoutStates() (dialect.Filter, error) {
-	d := dialect.Filter{
+func (f Filter) withoutStates() (selection.Filter, error) {
+	d := selection.Filter{Error: f.Error, ExactError: f.ExactError, EnqueuedSince: f.EnqueuedSince, EnqueuedWithin: f.EnqueuedWithin}
+	d.Filter = dialect.Filter{
 		All: f.All, Topic: f.Topic, Type: f.Type,
 		DoneWithin: f.Since, DoneBefore: f.Until, OlderThan: f.OlderThan,
 	}
@@ -92,6 +110,9 @@ func (f Filter) withoutStates() (dialect.Filter, error) {
 	if f.Since < 0 || f.Until < 0 {
 		return d, &InvalidError{Field: "since and until", Reason: "are ages: give durations of 0 or more"}
 	}
+	if f.EnqueuedWithin < 0 {
+		return d, &InvalidError{Field: "enqueued within", Reason: fmt.Sprintf("is %v: give an age above 0", f.EnqueuedWithin)}
+	}
 	if f.OlderThan < 0 {
 		return d, &InvalidError{Field: "older than", Reason: fmt.Sprintf("is %v: give an age above 0", f.OlderThan)}
 	}
@@ -100,49 +121,10 @@ func (f Filter) withoutStates() (dialect.Filter, error) {
 
 // IsEmpty reports whether f selects nothing. Requeue, Discard and Replay refuse such a filter.
 func (f Filter) IsEmpty() bool {
-	return !f.All && len(f.IDs) == 0 && f.Key == "" && !f.EmptyKey && f.Topic == "" && f.Type == "" &&
-		len(f.States) == 0 && f.Since <= 0 && f.Until <= 0 && f.OlderThan == 0
-}
-
-// forChange resolves f for a command that changes parked messages.
-func (f Filter) forChange() (dialect.Filter, error) {
-	if err := f.checkChange(); err != nil {
-		return dialect.Filter{}, err
-	}
-	return f.ForParked().toDialect()
-}
-
-// checkChange fails if f is empty, or has bounds that waiting messages cannot meet. Either would change too many messages.
-func (f Filter) checkChange() error {
-	if f.IsEmpty() {
-		return &InvalidError{Field: "filter", Reason: "is empty: select messages by id, key, topic, type or state, or say all"}
-	}
-	if f.Since != 0 || f.Until != 0 {
-		return &InvalidError{Field: "since and until", Reason: "select only done messages: leave them out, or use older than"}
-	}
-	return nil
-}
-
-// forDiscard resolves f for a discard, into one filter for ready messages and one for parked ones. Either
-// is nil if f selects no such messages.
-func (f Filter) forDiscard() (ready, parked *dialect.Filter, err error) {
-	if err := f.checkChange(); err != nil {
-		return nil, nil, err
-	}
-	named := slices.Contains(f.States, Ready)
-	if named || len(f.States) == 0 && len(f.IDs) > 0 {
-		d, err := f.withoutStates()
-		if err != nil {
-			return nil, nil, err
-		}
-		d.All, ready = true, &d
-	}
-	f.States = slices.DeleteFunc(slices.Clone(f.States), func(s string) bool { return s == Ready })
-	if named && len(f.States) == 0 {
-		return ready, nil, nil
-	}
-	d, err := f.ForParked().toDialect()
-	return ready, &d, err
+	byContent := len(f.IDs) > 0 || f.Key != "" || f.EmptyKey || f.Topic != "" || f.Type != ""
+	byFate := len(f.States) > 0 || f.Error != "" || f.ExactError
+	byTime := f.Since > 0 || f.Until > 0 || f.OlderThan != 0 || f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero()
+	return !f.All && !byContent && !byFate && !byTime
 }
 
 // ForParked returns f as Requeue and Discard apply it: without States or IDs, it selects
@@ -191,6 +173,17 @@ func (f Filter) String() string {
 	}
 	if f.OlderThan > 0 {
 		add("older-than", f.OlderThan.String())
+	}
+	if !f.EnqueuedSince.IsZero() {
+		add("enqueued-since", f.EnqueuedSince.UTC().Format(time.RFC3339Nano))
+	}
+	if f.EnqueuedWithin > 0 {
+		add("enqueued-since", f.EnqueuedWithin.String())
+	}
+	if f.ExactError {
+		add("exact-error", shell.Quote(f.Error))
+	} else if f.Error != "" {
+		add("error", shell.Quote(f.Error))
 	}
 	return b.String()
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Operator changes messages on behalf of a person or program, and records each action
@@ -58,7 +57,7 @@ func (p *Operator) Requeue(ctx context.Context, f Filter, limit int) (int, error
 
 // Discard calls [Outbox.Discard] and records the action.
 func (p *Operator) Discard(ctx context.Context, f Filter, limit int) (int, error) {
-	if _, _, err := p.o.discardOf(f); err != nil {
+	if _, err := p.o.discardOf(f); err != nil {
 		return 0, err
 	}
 	return p.change(ctx, ActionDiscard, f, limit, p.o.Discard)
@@ -82,14 +81,7 @@ func (p *Operator) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions)
 	if opts.DryRun {
 		return p.o.ReplayWith(ctx, f, opts)
 	}
-	selection := limited(f.String(), opts.Limit)
-	if opts.NewIDs {
-		selection += " --new-ids"
-	}
-	if opts.Resume != "" {
-		selection += " --resume " + shell.Quote(opts.Resume)
-	}
-	return p.record(ctx, ActionReplay, selection, func() (int, error) { return p.o.ReplayWith(ctx, f, opts) })
+	return p.record(ctx, ActionReplay, replayFlags(f, opts), func() (int, error) { return p.o.ReplayWith(ctx, f, opts) })
 }
 
 // KeepPartitions calls [Outbox.KeepPartitions] and records how many partitions it

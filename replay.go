@@ -1,23 +1,23 @@
 package outbox
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/binary"
+	"errors"
 	"fmt"
-	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
-	"github.com/outbox-suite/outbox/internal/backoff"
-	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/selection"
+	"github.com/outbox-suite/outbox/internal/shell"
 )
 
 // Replay publishes done messages again, oldest first. Each returns to ready with the same id,
 // marked as a replay so that it passes a broker's duplicate window. Replay skips ids that are
 // ready, parked or erased, and skips discarded and expired messages unless f names them by id or state. A replay has no deadline. The
 // limit and result work as in [Outbox.Requeue].
+//
+// A replay of only discarded or expired messages is an undo: each returns to its place in its key, ahead of newer messages
+// that still wait. In any replay, a message that was discarded while scheduled gets its due time back, and a discarded
+// message is recovered only once. An engine from another module just makes the messages ready.
 func (o *Outbox) Replay(ctx context.Context, f Filter, limit int) (int, error) {
 	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit})
 }
@@ -30,7 +30,7 @@ type ReplayOptions struct {
 	// lower rate uses smaller steps. Zero means no limit.
 	Rate int
 	// NewIDs gives each message a new id and no revision, so that consumers handle it again. The header "replayof" holds
-	// its original id. Messages that have this header are replayed only by id. Replay a consumer's own
+	// its original id. Published messages that have this header are replayed only by id. Replay a consumer's own
 	// outbox to reach only that consumer.
 	NewIDs bool
 	// DryRun counts what would be replayed, and changes nothing.
@@ -58,8 +58,8 @@ func (e *ReplayError) Error() string { return e.Err.Error() }
 // Unwrap returns the underlying error.
 func (e *ReplayError) Unwrap() error { return e.Err }
 
-// ReplayWith is like [Outbox.Replay] but takes options. It works in steps of one transaction
-// each and returns how many messages it replayed, or would replay. If ctx ends, it finishes the
+// ReplayWith is like [Outbox.Replay] but takes options. It works in short steps,
+// and returns how many messages it replayed, or would replay. If ctx ends, it finishes the
 // current step.
 //
 // Once the steps have begun, any error is a [*ReplayError]. Resuming from any position, even the first, replays no
@@ -67,130 +67,111 @@ func (e *ReplayError) Unwrap() error { return e.Err }
 // their new rows in the done table. So if relays keep no published messages, everything after the position is replayed
 // again.
 func (o *Outbox) ReplayWith(ctx context.Context, f Filter, opts ReplayOptions) (int, error) {
-	d, cursor, err := o.replayOf(f, opts)
+	q, err := o.replayRequest(ctx, f, opts)
 	if err != nil {
 		return 0, err
 	}
-	do := o.store.Replay
-	if opts.DryRun {
-		do = o.store.Replayable
+	if o.storeReplays(q) {
+		return o.runReplay(ctx, q, opts, o.storeStep(q.Filter, opts.DryRun))
 	}
-	if opts.NewIDs {
-		c, err := o.newCopier(opts.DryRun)
-		if err != nil {
-			return 0, err
-		}
-		do = c.step
+	s := new(Selection)
+	if err := o.listReplay(ctx, s, q, opts); err != nil {
+		return 0, &ReplayError{Resume: o.encodeCursor(q.Filter, q.NewIDs, q.Cursor), Err: err}
 	}
-	if cursor == nil {
-		if _, cursor, err = o.store.Replayable(ctx, o.db, d, nil, 0); err != nil || cursor == nil {
-			return 0, o.wrap("replay", err)
-		}
-	}
-	r := replay{limit: opts.Limit, rate: opts.Rate, began: time.Now()} //nolint:forbidigo // pacing uses the local clock
-	if opts.DryRun {
-		r.rate = 0
-	}
-	defer func() { //nolint:contextcheck // the signal outlives the call
-		if r.done > 0 && !opts.DryRun {
-			o.Wake()
-		}
-	}()
-	for {
-		place := o.encodeCursor(d, opts.NewIDs, *cursor)
-		if opts.Progress != nil {
-			opts.Progress(r.done, place)
-		}
-		n := r.next()
-		if n == 0 {
-			return r.done, nil
-		}
-		err := r.wait(ctx)
-		if err == nil {
-			err = r.size.Do(ctx, o.store, n, func(n int) error {
-				return batchsize.Insist(ctx, o.dialect, func() error {
-					did, next, err := r.step(ctx, func(ctx context.Context) (int, *dialect.Cursor, error) {
-						return do(ctx, o.db, d, cursor, n)
-					})
-					if r.done += did; err == nil {
-						cursor = next
-					}
-					return err
-				})
-			})
-		}
-		if err != nil {
-			return r.done, &ReplayError{Replayed: r.done, Resume: place, Err: o.wrap("replay", err)}
-		}
-		if cursor == nil {
-			return r.done, nil
-		}
-	}
+	defer s.Close() //nolint:errcheck // the result matters more than a temporary file
+	return s.apply(ctx)
 }
 
-// replay tracks the progress and pace of a replay.
-type replay struct {
-	limit, rate, done int
-	began             time.Time
-	size              batchsize.Size
+// SelectReplay returns the messages that [Outbox.ReplayWith] would replay. It ignores opts.DryRun. Rate and Progress
+// take effect in [Operator.Apply].
+func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions) (*Selection, error) {
+	opts.DryRun = false
+	q, err := o.replayRequest(ctx, f, opts)
+	if err != nil {
+		return nil, err
+	}
+	s := &Selection{o: o, action: ActionReplay, flags: replayFlags(f, opts)}
+	// With a limit, only a list keeps later messages from taking the place of those that are gone.
+	if o.source().Full() && (opts.Limit > 0 || !o.storeReplays(q)) {
+		err = o.listReplay(ctx, s, q, opts)
+	} else {
+		err = o.countReplay(ctx, s, q, opts)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
-// next returns the size of the next step. With a rate, a step holds the messages of a tenth of a second.
-func (r *replay) next() int {
-	n := adminBatch
-	if r.rate > 0 {
-		n = min(n, max(1, r.rate/10))
-	}
-	if r.limit > 0 {
-		n = min(n, r.limit-r.done)
-	}
-	return n
+// storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor
+// fixes them, and they are in order.
+func (o *Outbox) storeReplays(q selection.Request) bool {
+	simple := q.Outcome == Published && q.Plain() && !q.NewIDs
+	return simple || !o.source().Full()
 }
 
-// wait waits until the rate allows the next step.
-func (r *replay) wait(ctx context.Context) error {
-	if r.rate == 0 || ctx.Err() != nil {
-		return ctx.Err()
+// listReplay fills s with a list of the messages.
+func (o *Outbox) listReplay(ctx context.Context, s *Selection, q selection.Request, opts ReplayOptions) error {
+	source := o.source()
+	set, err := source.ForReplay(ctx, q, opts.Limit)
+	if err != nil {
+		return o.wrap(ActionReplay, err)
 	}
-	due := r.began.Add(time.Duration(float64(r.done) / float64(r.rate) * float64(time.Second)))
-	if late := time.Since(due); late > replayLate { //nolint:forbidigo // pacing uses the local clock
-		r.began = r.began.Add(late) // do not catch up after a stall
-	}
-	if !backoff.Sleep(ctx, time.Until(due)) { //nolint:forbidigo // pacing uses the local clock
-		return ctx.Err()
+	s.set, s.counts = set, set.Counts
+	s.apply = func(ctx context.Context) (int, error) {
+		steps := source.Replay(q, set)
+		defer steps.Close()
+		steps.DryRun = opts.DryRun
+		n, err := o.runReplay(ctx, q, opts, steps.Step)
+		s.displaced = steps.Displaced
+		return n, err
 	}
 	return nil
 }
 
-// replayLate is how late a step may be before pacing restarts.
-const replayLate = 100 * time.Millisecond
-
-// replayGrace is how long a step may outlive the caller's context.
-const replayGrace = 10 * time.Second
-
-// step runs one step to completion, so that its outcome is known.
-func (r *replay) step(ctx context.Context, do func(context.Context) (int, *dialect.Cursor, error)) (int, *dialect.Cursor, error) {
-	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	defer context.AfterFunc(ctx, func() {
-		if backoff.Sleep(own, replayGrace) {
-			cancel()
+// countReplay fills s for a replay that the store runs.
+func (o *Outbox) countReplay(ctx context.Context, s *Selection, q selection.Request, opts ReplayOptions) error {
+	n, err := o.runReplay(ctx, q, ReplayOptions{Limit: opts.Limit, DryRun: true}, o.storeStep(q.Filter, true))
+	s.counts.Len = n
+	if n > 0 && q.Outcome != "" {
+		s.counts.States = map[string]int{q.Outcome: n}
+	}
+	opts.Limit = n
+	s.apply = func(ctx context.Context) (int, error) {
+		if n == 0 {
+			return 0, nil
 		}
-	})()
-	return do(own)
+		return o.runReplay(ctx, q, opts, o.storeStep(q.Filter, false))
+	}
+	return err
 }
 
-// encodeCursor returns c as text, with a checksum of the tables and the filter.
-func (o *Outbox) encodeCursor(f dialect.Filter, newIDs bool, c dialect.Cursor) string {
-	b := make([]byte, 0, 44)
-	for _, n := range []int64{c.DoneAt, c.Pos, c.From, c.Until, c.Begun} {
-		b = binary.BigEndian.AppendUint64(b, uint64(n)) //nolint:gosec // the same 64 bits
+// replayFlags formats a replay for the audit log.
+func replayFlags(f Filter, opts ReplayOptions) string {
+	flags := limited(f.String(), opts.Limit)
+	if opts.NewIDs {
+		flags += " --new-ids"
 	}
-	return base64.RawURLEncoding.EncodeToString(append(b, o.checksum(f, newIDs)...))
+	if opts.Resume != "" {
+		flags += " --resume " + shell.Quote(opts.Resume)
+	}
+	return flags
+}
+
+// replayRequest validates a replay and fixes its times.
+func (o *Outbox) replayRequest(ctx context.Context, f Filter, opts ReplayOptions) (selection.Request, error) {
+	d, cursor, err := o.replayOf(f, opts)
+	if err != nil {
+		return selection.Request{}, err
+	}
+	if cursor == nil {
+		cursor, err = o.firstCursor(ctx, d)
+	}
+	return selection.Request{Filter: d, Cursor: *cursor, NewIDs: opts.NewIDs}, o.wrap(ActionReplay, err)
 }
 
 // replayOf validates a replay. It returns the resolved filter and, when resuming, the cursor.
-func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d dialect.Filter, from *dialect.Cursor, err error) {
+func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d selection.Filter, from *dialect.Cursor, err error) {
 	invalid := func(field, reason string) error { return &InvalidError{Field: field, Reason: reason} }
 	switch {
 	case f.IsEmpty():
@@ -200,6 +181,9 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d dialect.Filter, from 
 	default:
 		d, err = f.forReplay()
 	}
+	if err == nil && !o.source().Full() && (opts.NewIDs || !d.Plain()) {
+		err = fmt.Errorf("%s cannot give messages new ids, or select done ones by their error or enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
+	}
 	if err == nil && opts.Resume != "" {
 		from = new(dialect.Cursor)
 		*from, err = o.decodeCursor(d, opts.NewIDs, opts.Resume)
@@ -208,32 +192,6 @@ func (o *Outbox) replayOf(f Filter, opts ReplayOptions) (d dialect.Filter, from 
 		return d, nil, fmt.Errorf("replay: %w", err)
 	}
 	return d, from, nil
-}
-
-// decodeCursor is the inverse of encodeCursor.
-func (o *Outbox) decodeCursor(f dialect.Filter, newIDs bool, place string) (dialect.Cursor, error) {
-	b, err := base64.RawURLEncoding.DecodeString(place)
-	switch {
-	case err != nil || len(b) != 44:
-		return dialect.Cursor{}, &InvalidError{Field: "resume", Reason: "is not a replay position: give it exactly as reported"}
-	case !bytes.Equal(b[40:], o.checksum(f, newIDs)):
-		return dialect.Cursor{}, &InvalidError{Field: "resume", Reason: "belongs to a replay of other messages: give the same outbox and selection again"}
-	}
-	var n [5]int64
-	for i := range n {
-		n[i] = int64(binary.BigEndian.Uint64(b[8*i:])) //nolint:gosec // the same 64 bits
-	}
-	return dialect.Cursor{DoneAt: n[0], Pos: n[1], From: n[2], Until: n[3], Begun: n[4]}, nil
-}
-
-// checksum hashes the tables, the filter and the kind of replay. It omits the times, which the cursor holds.
-func (o *Outbox) checksum(f dialect.Filter, newIDs bool) []byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x %q %q %q %q",
-		o.tables.Schema, o.tables.Prefix, fmt.Sprint(f.Key), f.IDs, f.Topic, f.Type, fmt.Sprint(f.All), f.Outcome))
-	if newIDs {
-		return sum[4:8]
-	}
-	return sum[:4]
 }
 
 // Replayable counts the messages that [Outbox.Replay] would replay, up to limit (0

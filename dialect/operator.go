@@ -42,6 +42,8 @@ type Filter struct {
 	// OlderThan selects the ready and parked messages whose created_at is at least this long ago. It is 0 unless the
 	// Store is a [Controller]. The methods that ignore the time bounds above do apply it.
 	OlderThan time.Duration
+	// Pos, if not 0, selects one of several parked rows with the same id. A store that ignores it may change another of them.
+	Pos int64
 }
 
 // Parked is a parked message as an operator sees it.

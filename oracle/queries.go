@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/donereason"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -515,7 +516,9 @@ UPDATE {parked} SET state = 3, blocking = 0, available_at = NULL, attempts = 0 W
 // discardSQL runs under the lane row's lock, by parked's primary key.
 const discardSQL = `
 INSERT INTO {done} (seq, attempts, outcome, reason, ` + content + `)
-SELECT p.seq, p.attempts, 'discarded', p.reason, ` + parkedContent + `
+SELECT p.seq, p.attempts, 'discarded',
+  CASE WHEN p.state = 1 THEN UTL_RAW.CAST_TO_RAW('` + donereason.DueMark + `' || {micros p.available_at - ` + epoch + `}) ELSE p.reason END,
+  ` + parkedContent + `
 FROM {parked} p
 WHERE p.pos = ?`
 

@@ -33,8 +33,13 @@ func (s *store) Keys() optional.Keys {
 }
 
 func keyTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return withSettings(ctx, db, keySettingsSQL, do)
+}
+
+// withSettings runs do in a transaction, after a statement that changes its settings.
+func withSettings(ctx context.Context, db dialect.DB, settings string, do func(*sql.Tx) error) error {
 	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
-		if err := run(ctx, tx, keySettingsSQL); err != nil {
+		if err := run(ctx, tx, settings); err != nil {
 			return false, err
 		}
 		return true, hint(do(tx))

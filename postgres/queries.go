@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/donereason"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -727,7 +728,8 @@ WITH gone AS (
     RETURNING *
 ), kept AS (
     INSERT INTO {done} (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', reason
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '` + donereason.DueMark + `' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
     FROM gone ORDER BY seq, pos
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash`

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/reserved"
-	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
 // remembered is how long every inbox keeps a record, with a day to spare.
@@ -65,14 +65,14 @@ func (r *Receiver) reportMixed(ctx context.Context, lately time.Duration) error 
 
 // settledWithin returns the first few messages that were published within the last d.
 func (r *Receiver) settledWithin(ctx context.Context, d time.Duration) (ids []uuid.UUID, _ error) {
-	search, ok := sqlkey.New(r.outbox.Store(), r.outbox.DB(), "")
-	if !ok {
+	tables := sqlrepair.New(r.outbox.Store(), r.outbox.DB())
+	if tables == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	now := time.Now()
-	list, _, err := search.NextDone(ctx, dialect.Filter{Outcome: dialect.Published}, dialect.Cursor{DoneAt: now.Add(-d).UnixMicro(), Until: now.Add(remembered).UnixMicro()}, page)
+	list, err := tables.Done(ctx, dialect.Filter{Outcome: dialect.Published}, dialect.Cursor{DoneAt: now.Add(-d).UnixMicro(), Until: now.Add(remembered).UnixMicro()}, page)
 	for i := range list {
 		ids = append(ids, list[i].ID)
 	}

@@ -51,10 +51,12 @@ func (s *store) waiting(filter dialect.Filter) (c condition, set bool) {
 	return c, set || c.text != ""
 }
 
-// ofParked returns the conditions on parked messages. ok is false if the filter is empty or
-// sets a field that only done messages have.
+// ofParked returns the conditions on parked messages. It ignores the time bounds. ok is false if the filter is empty.
 func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
 	c, ok = s.waiting(filter)
+	if filter.Pos != 0 {
+		c.and(hasPosSQL, filter.Pos)
+	}
 	states := filter.States
 	switch retry, shelved := slices.Contains(states, dialect.Retry), slices.Contains(states, dialect.Shelved); {
 	case retry && !shelved:
@@ -67,7 +69,7 @@ func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
 		c.and(hasStateSQL, sqlstore.JSON(states))
 		ok = true
 	}
-	return c, ok && filter.DoneWithin == 0 && filter.DoneBefore == 0
+	return c, ok
 }
 
 // ofDone returns the conditions on done messages, without the time bounds. ok is false if

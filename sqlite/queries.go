@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/donereason"
 	"github.com/outbox-suite/outbox/internal/sqlstore"
 )
 
@@ -454,6 +455,7 @@ FROM {lane} AS l`
 const (
 	hasIDSQL       = ` AND id IN (SELECT unhex(value) FROM json_each(?))`
 	hasKeySQL      = ` AND lane = ? AND key_hash = ? AND key = ?`
+	hasPosSQL      = ` AND pos = ?`
 	hasTopicSQL    = ` AND topic = ?`
 	hasTypeSQL     = ` AND type = ?`
 	hasStateSQL    = ` AND state IN (SELECT value FROM json_each(?))`
@@ -516,7 +518,8 @@ RETURNING key_hash`
 
 const discardSQL = `
 INSERT INTO {done} (` + content + `, attempts, outcome, reason)
-SELECT ` + content + `, attempts, 'discarded', reason
+SELECT ` + content + `, attempts, 'discarded',
+  iif(state = 'scheduled', '` + donereason.DueMark + `' || available_at, reason)
 FROM {parked}
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq, pos`

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/donereason"
 )
 
 // ShelfReason is the reason of a shelved message that has never failed.
@@ -42,6 +43,9 @@ func Shelves(ctx context.Context, c dialect.Controller, db dialect.DB, owner str
 
 // Show turns a stored state into the one that users see: a retry may be shelved, and a discarded message expired.
 func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
+	if *state == dialect.Discarded {
+		*reason = donereason.Parse(*reason).Text
+	}
 	switch {
 	case *state == dialect.Retry && dueIn.V > dialect.MaxDelay:
 		*state, *dueIn = dialect.Shelved, sql.Null[time.Duration]{}

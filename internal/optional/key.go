@@ -7,7 +7,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// A KeySearcher is a store that can find and erase messages by key, and list done messages. Package
+// A KeySearcher is a store that can find and erase messages by key. Package
 // sqlkey does the work.
 type KeySearcher interface {
 	// Keys describes the store. It does no I/O.

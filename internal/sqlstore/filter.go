@@ -47,7 +47,7 @@ func (w *Where) After(own ...any) []any { return w.Between(own) }
 type Filters struct {
 	Lanes int
 	// Match adds the condition that a column, such as "p.topic", has a value. The value is a string, a lane (int), a
-	// key hash (int64), or a list of ids ([][16]byte) or states ([]string). Any element of a list may match.
+	// key hash or pos (int64), or a list of ids ([][16]byte) or states ([]string). Any element of a list may match.
 	Match func(w *Where, column string, value any)
 	// NotErased is the condition that a row has its content.
 	NotErased Condition
@@ -57,6 +57,18 @@ type Filters struct {
 	FirstShelf string
 	// Retry is a literal for that state, if the engine does not store it as text.
 	Retry string
+}
+
+// Of returns the conditions on a table of messages.
+func (e Filters) Of(table dialect.Table, f dialect.Filter) *Where {
+	switch table {
+	case dialect.ReadyTable:
+		return e.Ready(f)
+	case dialect.ParkedTable:
+		return e.Parked(f)
+	default:
+		return e.Done(f)
+	}
 }
 
 // Parked returns the conditions on parked messages. It ignores the time bounds.
@@ -69,6 +81,9 @@ func (e Filters) Parked(f dialect.Filter) *Where {
 	}
 	if len(states) > 0 {
 		e.Match(w, "p.state", states)
+	}
+	if f.Pos != 0 {
+		e.Match(w, "p.pos", f.Pos)
 	}
 	other := "(p.state <> " + cmp.Or(e.Retry, "'retry'")
 	switch retry, shelved := slices.Contains(f.States, dialect.Retry), slices.Contains(f.States, dialect.Shelved); {

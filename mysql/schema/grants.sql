@@ -31,7 +31,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_relay;
 -- operator: status, parked, requeue, discard, replay, purge, erase, pause, pace, audit, ui.
 GRANT SELECT ON {meta} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_operator;
-GRANT SELECT, UPDATE, DELETE ON {parked} TO outbox_operator;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE, UPDATE (reason, headers, payload) ON {done} TO outbox_operator;
 GRANT SELECT, UPDATE (owner) ON {lane} TO outbox_operator;
 GRANT SELECT ON {relay} TO outbox_operator;

@@ -43,7 +43,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_relay;
 -- operator: status, parked, requeue, discard, replay, purge, pause, pace, audit, ui.
 GRANT SELECT ON {meta} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {ready} TO outbox_operator;
-GRANT SELECT, UPDATE, DELETE ON {parked} TO outbox_operator;
+GRANT SELECT, INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON {done} TO outbox_operator;
 -- Only for erase.
 GRANT UPDATE (reason, headers, payload, payload_empty) ON {done} TO outbox_operator;

@@ -41,7 +41,7 @@ GRANT SELECT ON {relay}, {receiver} TO outbox_operator;
 GRANT SELECT ON {inbox} TO outbox_operator;
 GRANT SELECT ON SEQUENCE {sequence:seq_seq}, {sequence:parked_pos_seq}, {sequence:audit_pos_seq} TO outbox_operator;
 GRANT INSERT, DELETE ON {ready} TO outbox_operator;
-GRANT UPDATE, DELETE ON {parked} TO outbox_operator;
+GRANT INSERT, UPDATE, DELETE ON {parked} TO outbox_operator;
 GRANT INSERT, UPDATE (reason, headers, payload), DELETE ON {done} TO outbox_operator;
 GRANT UPDATE (owner) ON {lane} TO outbox_operator;
 GRANT SELECT, INSERT, UPDATE, DELETE ON {control} TO outbox_operator;

@@ -47,7 +47,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{control} TO outbox_relay;
 -- operator: status, parked, requeue, discard, replay, purge, pause, pace, audit, ui.
 GRANT SELECT ON OBJECT::{meta} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{ready} TO outbox_operator;
-GRANT SELECT, UPDATE, DELETE ON OBJECT::{parked} TO outbox_operator;
+GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::{parked} TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::{done} TO outbox_operator;
 -- Needed only for erase.
 GRANT UPDATE (reason, headers, payload) ON OBJECT::{done} TO outbox_operator;

@@ -1,4 +1,4 @@
-// Package sqlkey finds and erases the messages of a key in SQL databases, and lists done messages.
+// Package sqlkey finds and erases the messages of a key in SQL databases.
 //
 // An index on the key would slow every enqueue and settle, so the package scans each table in its
 // existing order, in short transactions. It sends the server only the key's hash and compares the key

@@ -44,6 +44,7 @@ var rules = []rule{
 	{folder: "internal/harness/child"},
 	{folder: "internal/harness/delivery"},
 	{folder: "internal/harness/bench", own: []string{".", "dialect", "relay", "internal"}, others: []string{"github.com/google/uuid"}},
+	{folder: "internal/selection", own: []string{"dialect", "internal"}, others: []string{"github.com/google/uuid"}},
 	{folder: "internal/optional", own: []string{"dialect"}},
 	{folder: "internal", own: []string{"dialect", "internal"}},
 

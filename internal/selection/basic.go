@@ -1,0 +1,71 @@
+package selection
+
+import (
+	"context"
+	"math"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/sqlstore/sqlkey"
+)
+
+// basic is the lister for an engine from another module. It uses only package dialect.
+type basic struct {
+	store dialect.Store
+	db    dialect.DB
+	lanes int
+}
+
+// basicPage is the number of parked messages that basic reads at a time. It is small because the payloads are read too.
+const basicPage = 20
+
+// Now returns the end of time, so that only the store judges a message's age.
+func (basic) Now(context.Context) (int64, error) { return math.MaxInt64, nil }
+
+func (b basic) Ready(ctx context.Context, f dialect.Filter, lane int, after int64, limit int) (rows []Row, err error) {
+	discarder, ok := dialect.As[dialect.ReadyDiscarder](b.store)
+	if !ok {
+		return nil, nil
+	}
+	f.All = true
+	refs, err := discarder.FindReady(ctx, b.db, f, lane, after, limit)
+	for _, ref := range refs {
+		rows = append(rows, Row{ID: ref.ID, Lane: lane, Seq: ref.Place, State: dialect.Ready})
+	}
+	return rows, err
+}
+
+func (b basic) Parked(ctx context.Context, f dialect.Filter, after int64, limit int) (rows []Row, err error) {
+	f.All = true
+	_, err = new(batchsize.Size).All(ctx, b.store, basicPage, limit, func(n int) (int, error) {
+		page, err := b.store.Parked(ctx, b.db, f, after, n)
+		if err != nil {
+			return 0, err
+		}
+		for i := range page {
+			p := &page[i]
+			rows = append(rows, Row{
+				ID: p.ID, Lane: p.Lane, Replay: p.Replay, Seq: p.Seq, Pos: p.Pos, Revision: p.Revision, Key: p.Key,
+				State: p.State, Reason: p.Reason, Erased: p.Headers == sqlkey.Erased,
+				Created: p.CreatedAt.UnixMicro(), At: p.ParkedAt.UnixMicro(), Due: p.DueIn.V.Microseconds(), // Now is 0
+			})
+			after = p.Pos
+		}
+		return len(page), nil
+	})
+	return rows, err
+}
+
+func (b basic) ByID(ctx context.Context, table dialect.Table, f dialect.Filter) (all []Row, err error) {
+	if table == dialect.ParkedTable {
+		return b.Parked(ctx, f, 0, math.MaxInt)
+	}
+	for lane := range b.lanes {
+		rows, err := b.Ready(ctx, f, lane, 0, len(f.IDs))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rows...)
+	}
+	return all, nil
+}

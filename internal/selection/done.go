@@ -1,0 +1,140 @@
+package selection
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// A Request says what to replay.
+type Request struct {
+	Filter
+	// Cursor fixes the times. Its DoneAt and Pos are the rank of the last message that was replayed.
+	Cursor dialect.Cursor
+	NewIDs bool
+}
+
+// rank returns a done row's rank. Published messages are replayed in the order in which they were done. Others became
+// done in any order, so they are sorted by seq, with scheduled ones last. Those ranks are negative, unlike any time.
+func (q *Request) rank(r *Row) rank {
+	switch {
+	case q.Outcome == dialect.Published:
+		return rank{r.At, r.Pos}
+	case r.Seq == 0:
+		return rank{-1, r.Pos}
+	default:
+		return rank{math.MinInt64 + r.Seq, r.Pos}
+	}
+}
+
+// ForReplay selects up to limit done messages (0 means all). The source must be full.
+func (s *Source) ForReplay(ctx context.Context, q Request, limit int) (*Set, error) {
+	after := rank{math.MinInt64}
+	if q.Cursor.DoneAt < 0 && q.Cursor.DoneAt != q.Cursor.From {
+		after = rank{q.Cursor.DoneAt, q.Cursor.Pos}
+		q.Cursor.DoneAt, q.Cursor.Pos = q.Cursor.From, 0
+	}
+	return collect(limit, func(set *Set) error {
+		return s.WalkDone(ctx, q, func(r *Row) bool {
+			if q.rank(r).compare(after) > 0 {
+				set.add(r, q.rank(r))
+			}
+			return !set.full() || q.Outcome != dialect.Published
+		})
+	})
+}
+
+// windowRows is the most done rows that one read examines.
+const windowRows = 10 * pageRows
+
+// WalkDone passes the rows that q would replay to visit, in the order in which they were done, until visit
+// returns false. The source must be full.
+func (s *Source) WalkDone(ctx context.Context, q Request, visit func(*Row) bool) error {
+	each := func(page []Row) error {
+		page = slices.DeleteFunc(page, func(r Row) bool { return !q.accepts(&r, q.Cursor.Begun) })
+		page, err := s.replayable(ctx, &q, page)
+		if err == nil && q.NewIDs {
+			page, err = s.copyable(ctx, &q, page)
+		}
+		if err != nil {
+			return err
+		}
+		for i := range page {
+			if !visit(&page[i]) {
+				return errEnough
+			}
+		}
+		return nil
+	}
+	if len(q.IDs) == 0 {
+		return stopped(s.windows(ctx, q.Filter.Filter, q.Cursor, each))
+	}
+	rows, err := s.byID(ctx, dialect.DoneTable, q.Filter.Filter, q.IDs)
+	if err != nil {
+		return err
+	}
+	start := Row{At: q.Cursor.DoneAt, Pos: q.Cursor.Pos}
+	return stopped(each(slices.DeleteFunc(rows, func(r Row) bool { return compareDone(r, start) <= 0 || r.At >= q.Cursor.Until })))
+}
+
+// windows reads the matching done rows after a cursor, a window of time after the other. So each read is short,
+// even if few rows match.
+func (s *Source) windows(ctx context.Context, f dialect.Filter, at dialect.Cursor, each func([]Row) error) error {
+	for at.DoneAt < at.Until {
+		var edge int64
+		err := s.try(ctx, &s.reads, windowRows, func(n int) (err error) {
+			edge, err = s.tables.DoneEdge(ctx, at, n)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		err = s.pages(ctx, Row{At: at.DoneAt, Pos: at.Pos}, func(last Row, n int) ([]Row, error) {
+			return s.tables.Done(ctx, f, dialect.Cursor{DoneAt: last.At, Pos: last.Pos, Until: edge}, n)
+		}, each)
+		if err != nil {
+			return err
+		}
+		at.DoneAt, at.Pos = edge, 0
+	}
+	return nil
+}
+
+// replayable returns the done rows without those whose message is waiting, has a later row, or was recovered or copied.
+func (s *Source) replayable(ctx context.Context, q *Request, rows []Row) ([]Row, error) {
+	rows = slices.DeleteFunc(rows, func(r Row) bool { return r.Recovered })
+	ids := idsOf(rows)
+	for i := range rows {
+		ids = append(ids, q.copyIDs(&rows[i])...)
+	}
+	history := make(map[[16]byte][]Row)
+	for _, table := range []dialect.Table{dialect.ReadyTable, dialect.ParkedTable, dialect.DoneTable} { // as messages move
+		found, err := s.byID(ctx, table, dialect.Filter{}, ids)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range found {
+			history[r.ID] = append(history[r.ID], r)
+		}
+	}
+	return slices.DeleteFunc(rows, func(r Row) bool {
+		copied := slices.ContainsFunc(q.copyIDs(&r), func(id [16]byte) bool { return len(history[id]) > 0 })
+		return copied || slices.ContainsFunc(history[r.ID], func(other Row) bool { return q.supersedes(other, r) })
+	}), nil
+}
+
+// supersedes reports whether another row of the same id keeps the done row r from a replay.
+func (q *Request) supersedes(other, r Row) bool {
+	switch {
+	case other.State != dialect.Published && other.State != dialect.Discarded:
+		return true
+	case compareDone(other, r) <= 0:
+		return false
+	case r.State == dialect.Discarded:
+		return true
+	default: // a past range of published messages can be replayed many times
+		return other.At < q.Cursor.Until || other.At >= q.Cursor.Begun
+	}
+}

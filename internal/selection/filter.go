@@ -1,0 +1,51 @@
+package selection
+
+import (
+	"database/sql"
+	"strings"
+	"time"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+)
+
+// A Filter adds conditions that are checked here, so that no engine's collation or clock arithmetic has a say.
+type Filter struct {
+	dialect.Filter
+	Error          string
+	ExactError     bool
+	EnqueuedWithin time.Duration
+	EnqueuedSince  time.Time
+}
+
+// Plain reports whether a store can apply all of f.
+func (f *Filter) Plain() bool { return f.Error == "" && !f.ExactError && !f.Recent() }
+
+// Recent reports whether f selects messages that were enqueued since some time.
+func (f *Filter) Recent() bool { return f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero() }
+
+// accepts reports whether r meets the added conditions. Ages count back from begun.
+func (f *Filter) accepts(r *Row, begun int64) bool {
+	age := begun - r.Created
+	switch {
+	case f.OlderThan > 0 && age < f.OlderThan.Microseconds():
+		return false
+	case f.EnqueuedWithin > 0 && age >= f.EnqueuedWithin.Microseconds():
+		return false
+	case r.Created < f.EnqueuedSince.UnixMicro():
+		return false
+	}
+	_, reason := shown(r)
+	if f.ExactError {
+		return reason == f.Error
+	}
+	return strings.Contains(reason, f.Error)
+}
+
+// shown returns a row's state and reason as an operator sees them.
+func shown(r *Row) (state, reason string) {
+	state, reason = r.State, r.Reason
+	dueIn := sql.Null[time.Duration]{V: time.UnixMicro(r.Due).Sub(time.UnixMicro(r.Now)), Valid: true}
+	control.Show(&state, &dueIn, &reason)
+	return state, reason
+}

@@ -1,0 +1,129 @@
+// Package spool sorts any number of records in bounded memory.
+package spool
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"slices"
+)
+
+// runLength is the number of records that are sorted in memory at a time.
+const runLength = 1 << 15
+
+// A Spool collects records, and returns them in order. T must have a fixed size, as package binary defines it.
+//
+// Full runs of records go to a temporary file. Where none can be written, as in a read-only container, they stay in memory.
+type Spool[T any] struct {
+	compare func(a, b T) int
+	pending []T
+	runs    []*io.SectionReader
+	file    *os.File
+	size    int64
+}
+
+// New returns an empty spool. The caller must close it.
+func New[T any](compare func(a, b T) int) *Spool[T] { return &Spool[T]{compare: compare} }
+
+// Add adds a record.
+func (s *Spool[T]) Add(record T) {
+	s.pending = append(s.pending, record)
+	if len(s.pending) < runLength {
+		return
+	}
+	data := s.encode()
+	run, err := s.write(data)
+	if err != nil {
+		run = io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data)))
+	}
+	s.runs = append(s.runs, run)
+	s.pending = s.pending[:0]
+}
+
+// encode sorts the pending records and returns their bytes.
+func (s *Spool[T]) encode() []byte {
+	slices.SortFunc(s.pending, s.compare)
+	data, err := binary.Append(nil, binary.NativeEndian, s.pending)
+	if err != nil {
+		panic(err) // T has no fixed size
+	}
+	return data
+}
+
+// write appends a run to the temporary file.
+func (s *Spool[T]) write(data []byte) (*io.SectionReader, error) {
+	if s.file == nil {
+		file, err := os.CreateTemp("", "outbox-selection-")
+		if err != nil {
+			return nil, err
+		}
+		s.file = file
+		_ = os.Remove(file.Name()) // so that a kill leaves nothing; on Windows, Close removes it
+	}
+	if _, err := s.file.WriteAt(data, s.size); err != nil {
+		return nil, err
+	}
+	run := io.NewSectionReader(s.file, s.size, int64(len(data)))
+	s.size += run.Size()
+	return run, nil
+}
+
+// A head is the next record of a run.
+type head[T any] struct {
+	record T
+	rest   io.Reader
+}
+
+// All yields the records in order. Of those that compare equal, it yields one. It ends after an error.
+func (s *Spool[T]) All() iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		heads, err := s.advance(nil, bytes.NewReader(s.encode()))
+		for i := 0; i < len(s.runs) && err == nil; i++ {
+			heads, err = s.advance(heads, bufio.NewReader(io.NewSectionReader(s.runs[i], 0, s.runs[i].Size())))
+		}
+		var record T
+		for len(heads) > 0 && err == nil {
+			first := heads[0]
+			record = first.record
+			heads, err = s.advance(slices.Delete(heads, 0, 1), first.rest)
+			repeats := len(heads) > 0 && s.compare(record, heads[0].record) == 0
+			if !repeats && !yield(record, nil) {
+				return
+			}
+		}
+		if err != nil {
+			yield(record, fmt.Errorf("read the temporary file: %w", err))
+		}
+	}
+}
+
+// advance reads a run's next record, if any, and inserts it into the sorted heads.
+func (s *Spool[T]) advance(heads []head[T], run io.Reader) ([]head[T], error) {
+	next := head[T]{rest: run}
+	err := binary.Read(run, binary.NativeEndian, &next.record)
+	if errors.Is(err, io.EOF) {
+		return heads, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	i, _ := slices.BinarySearchFunc(heads, next, func(a, b head[T]) int { return s.compare(a.record, b.record) })
+	return slices.Insert(heads, i, next), nil
+}
+
+// Close empties the spool and removes its file.
+func (s *Spool[T]) Close() error {
+	file := s.file
+	*s = Spool[T]{compare: s.compare}
+	if file == nil {
+		return nil
+	}
+	err := file.Close()
+	_ = os.Remove(file.Name()) // write has usually removed it
+	return err
+}

@@ -1,0 +1,21 @@
+package oracle
+
+import (
+	"strconv"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+)
+
+// Repairs implements [optional.Repairer].
+func (s *store) Repairs() optional.Repairs {
+	return optional.Repairs{
+		Keys: s.Keys(), Promote: s.promote, Denied: isDenied, BinaryReason: true,
+		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload, payload_empty",
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return filtered{}.with(w), w.After()
+		},
+		Held: func(insert func(columns, values string) error) error { return insert("state", strconv.Itoa(held)) },
+	}
+}

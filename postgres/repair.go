@@ -1,0 +1,34 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+// Repairs implements [optional.Repairer].
+func (s *store) Repairs() optional.Repairs {
+	keys := s.Keys()
+	keys.Read, keys.Write = repairTx, repairTx
+	return optional.Repairs{
+		Keys: keys, Promote: s.promote,
+		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload",
+		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
+			w := s.filters().Of(table, f)
+			return sqlstore.Filtered{}.Numbered(w, "$", 0), w.After()
+		},
+		Held:   func(insert func(columns, values string) error) error { return insert("state", "'held'") },
+		Denied: func(err error) bool { return serverError(err).Code == "42501" }, // insufficient_privilege
+	}
+}
+
+// repairSettingsSQL makes a repair use indexes, whatever the table statistics say. It may sort, unlike a search by key.
+const repairSettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
+    set_config('idle_in_transaction_session_timeout', '30s', true)`
+
+func repairTx(ctx context.Context, db dialect.DB, do func(*sql.Tx) error) error {
+	return withSettings(ctx, db, repairSettingsSQL, do)
+}
