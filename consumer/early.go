@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/handling"
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // This file keeps a message from passing as handled when its transaction ended before its handler had finished.
@@ -154,7 +155,7 @@ func (t *transaction) checkEarlyCommit(ctx context.Context, job *once.Job, err e
 		if flags == nil {
 			return true, nil
 		}
-		return true, c.write(ctx, nil, func(tx *sql.Tx) error {
+		return true, sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
 			_, err := c.forget(ctx, tx, c.cfg.Name, flags)
 			return err
 		})
@@ -203,7 +204,7 @@ func (t *transaction) unrecord(ctx context.Context, flags []string) error {
 		slices.Sort(ids)
 	}
 	reviser, _ := dialect.As[dialect.Reviser](c.outbox.Store())
-	return c.write(ctx, nil, func(tx *sql.Tx) error {
+	return sqltx.Run(ctx, c.outbox.Dialect(), c.outbox.DB(), nil, func(tx *sql.Tx) error {
 		_, err := c.forget(ctx, tx, c.cfg.Name, slices.Concat(ids, flags))
 		for _, m := range slices.Backward(t.messages) {
 			if err == nil && c.revised(&m) {

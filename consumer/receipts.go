@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/once"
 	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // receipts deletes the receiver's record of each handled message, since the handler's record then does its job. One
@@ -67,7 +68,7 @@ func (r *receipts) flush(ctx context.Context) {
 	slices.Sort(ids)
 	for part := range slices.Chunk(slices.Compact(ids), optional.MaxRecorded) {
 		// A stricter level would lock the gaps of missing receipts, and block the receiver.
-		err := r.consumer.write(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error { return r.delete(ctx, tx, part) })
+		err := sqltx.Run(ctx, r.consumer.outbox.Dialect(), r.consumer.outbox.DB(), &sql.TxOptions{Isolation: sql.LevelReadCommitted}, func(tx *sql.Tx) error { return r.delete(ctx, tx, part) })
 		if err != nil {
 			return
 		}

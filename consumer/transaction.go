@@ -189,16 +189,3 @@ func (c *Consumer) forget(ctx context.Context, tx dialect.Tx, name string, ids [
 	}
 	return missing, nil
 }
-
-// write runs f in a transaction. Unlike [outbox.Outbox.InTx], it wakes no relay.
-func (c *Consumer) write(ctx context.Context, opts *sql.TxOptions, f func(*sql.Tx) error) error {
-	tx, own, err := c.begin(ctx, c.outbox.DB(), opts)
-	if err != nil {
-		return err
-	}
-	defer own.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	if err := f(tx); err != nil {
-		return err
-	}
-	return own.Commit()
-}

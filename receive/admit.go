@@ -2,7 +2,6 @@ package receive
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -102,10 +101,7 @@ func fit(s string, n int) string {
 	if !utf8.ValidString(s) || strings.ContainsRune(s, 0) {
 		s = cloudevents.Escape(s)
 	}
-	if len(s) > n {
-		s = fmt.Sprintf("%s#%x", strings.ToValidUTF8(s[:n-1-2*sha256.Size], ""), sha256.Sum256([]byte(s)))
-	}
-	return s
+	return text.Fit(s, n)
 }
 
 // fitHeaders returns a copy of headers, with the names and values percent-encoded that Enqueue would refuse.

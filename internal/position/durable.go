@@ -2,12 +2,14 @@ package position
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"maps"
 	"sync"
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // firstKept is how long a first position is safe to go back to. Every inbox remembers that long.
@@ -142,20 +144,9 @@ func (d *Durable) Move(ctx context.Context, moves ...Move) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return d.Passage(changes).Step(ctx, true, func(write Write) error { return d.commit(ctx, write) })
-}
-
-// commit runs write in a transaction of its own.
-func (d *Durable) commit(ctx context.Context, write Write) error {
-	tx, end, err := dialect.Begin(ctx, d.table.dialect, d.table.db, nil)
-	if err != nil {
-		return err
-	}
-	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	if err := write(ctx, tx); err != nil {
-		return err
-	}
-	return end.Commit()
+	return d.Passage(changes).Step(ctx, true, func(write Write) error {
+		return sqltx.Run(ctx, d.table.dialect, d.table.db, nil, func(tx *sql.Tx) error { return write(ctx, tx) })
+	})
 }
 
 func (d *Durable) create(ctx context.Context, m Move) error {

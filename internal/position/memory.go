@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"sync"
-	"time"
 )
 
 // Memory is the [Keeper] of a consumer whose database cannot hold positions. It does not see what other instances
@@ -27,7 +26,12 @@ func (*Memory) First(Key) (Position, bool) { return Position{}, false }
 func (m *Memory) Read(context.Context) (Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return Snapshot{Positions: maps.Clone(m.positions)}, nil
+	all := maps.Clone(m.positions)
+	for key, p := range all {
+		p.Stale = true
+		all[key] = p
+	}
+	return Snapshot{Positions: all}, nil
 }
 
 // Check fails with [ErrElsewhere] unless the positions are where the moves begin.
@@ -50,13 +54,8 @@ func (m *Memory) Move(_ context.Context, moves ...Move) error {
 		m.positions = make(map[Key]Position)
 	}
 	for _, move := range moves {
-		switch {
-		case m.positions[move.Key].Offset != move.From:
-			return ErrElsewhere
-		case move.To == "":
-			delete(m.positions, move.Key)
-		default:
-			m.positions[move.Key] = Position{Key: move.Key, Offset: move.To, Note: move.Note, Moved: time.Now(), Stale: true}
+		if err := move.Apply(m.positions); err != nil {
+			return err
 		}
 	}
 	return nil

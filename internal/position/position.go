@@ -4,13 +4,13 @@ package position
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"net/url"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/outbox-suite/outbox/internal/text"
 )
 
 // A Key names one log and its reader. Pass each text that a user has chosen through [Name].
@@ -34,11 +34,7 @@ func Name(s string) string {
 	if strings.ContainsFunc(s, needsEscape) {
 		s = url.QueryEscape(s)
 	}
-	if len(s) <= maxName {
-		return s
-	}
-	head := strings.ToValidUTF8(s[:maxName-1-2*sha256.Size], "")
-	return fmt.Sprintf("%s#%x", head, sha256.Sum256([]byte(s)))
+	return text.Fit(s, maxName)
 }
 
 // A Position says that every message of a log up to an offset is stored, reported as lost, or skipped on purpose.
@@ -64,6 +60,19 @@ type Move struct {
 	Key
 	From, To string
 	Note     string
+}
+
+// Apply makes the move in a map of positions, or fails with [ErrElsewhere].
+func (m Move) Apply(positions map[Key]Position) error {
+	switch {
+	case positions[m.Key].Offset != m.From:
+		return ErrElsewhere
+	case m.To == "":
+		delete(positions, m.Key)
+	default:
+		positions[m.Key] = Position{Key: m.Key, Offset: m.To, Note: m.Note, Moved: time.Now()}
+	}
+	return nil
 }
 
 // ErrElsewhere is the error of a [Move] whose position is not at From. Another instance has moved it, or

@@ -1,7 +1,12 @@
-// Package text shortens and formats values for people.
+// Package text shortens and formats values.
 package text
 
-import "math"
+import (
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"strings"
+)
 
 // Clip shortens s to at most n characters. A shortened string ends in an ellipsis.
 func Clip(s string, n int) string {
@@ -9,6 +14,16 @@ func Clip(s string, n int) string {
 		return string(r[:n-1]) + "…"
 	}
 	return s
+}
+
+// Fit shortens s to at most n bytes, where n exceeds 64. A shortened string ends in a hash, so different strings stay
+// different. Databases hold the results, so they must never change.
+func Fit(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	head := strings.ToValidUTF8(s[:n-1-2*sha256.Size], "")
+	return fmt.Sprintf("%s#%x", head, sha256.Sum256([]byte(s)))
 }
 
 // Group puts thousands separators into the digits of a whole number, which may have a minus sign.

@@ -10,11 +10,13 @@ package trail
 
 import (
 	"context"
+	"database/sql"
 	"slices"
 	"sync"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // longest is the number of records above which duplicates are replaced by a mark.
@@ -67,7 +69,7 @@ func (t *Trail) Found(ctx context.Context, ids ...string) {
 		return
 	}
 	step := t.Next()
-	err := t.write(ctx, step.Mark)
+	err := sqltx.Run(ctx, t.inbox.Dialect, t.inbox.DB, nil, func(tx *sql.Tx) error { return step.Mark(ctx, tx) })
 	if err == nil { // otherwise the trail stays long, which is safe
 		step.Marked()
 	}
@@ -84,7 +86,7 @@ func (t *Trail) Erase(ctx context.Context) {
 	if len(marks) == 0 {
 		return
 	}
-	_ = t.write(ctx, func(ctx context.Context, tx dialect.Tx) error {
+	_ = sqltx.Run(ctx, t.inbox.Dialect, t.inbox.DB, nil, func(tx *sql.Tx) error {
 		_, err := t.verifier.Forget(ctx, tx, t.inbox.Consumer, marks)
 		return err
 	})
@@ -133,17 +135,4 @@ func union(a, b []string) []string {
 	all := slices.Concat(a, b)
 	slices.Sort(all)
 	return slices.Compact(all)
-}
-
-// write runs f in a transaction.
-func (t *Trail) write(ctx context.Context, f func(context.Context, dialect.Tx) error) error {
-	tx, end, err := dialect.Begin(ctx, t.inbox.Dialect, t.inbox.DB, nil)
-	if err != nil {
-		return err
-	}
-	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	if err := f(ctx, tx); err != nil {
-		return err
-	}
-	return end.Commit()
 }

@@ -8,8 +8,8 @@ import (
 // longestAbsence is how long a source may go without a pull and still count as present. It covers an election or a takeover.
 const longestAbsence = 15 * time.Second
 
-// presence tells whether the consumer has taken each message as it came. If so, whatever the stream has
-// dropped meanwhile had other subjects. The server keeps no record of that.
+// presence records whether the consumer has kept up with its messages. If it has, the messages that the stream has
+// dropped were for other subjects, and are no loss. The server cannot say which subjects they had.
 type presence struct {
 	mu    sync.Mutex
 	until time.Time

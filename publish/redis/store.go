@@ -64,7 +64,7 @@ func (r *reader) storePending(ctx, link context.Context, pending []record, s spa
 	return s.batch, r.advance(ctx, s)
 }
 
-// until returns the entries before the first one for which stop reports true.
+// until cuts the batch at the first entry that matches stop, and returns the part before it.
 func until(batch []record, stop func(record) bool) []record {
 	if i := slices.IndexFunc(batch, stop); i >= 0 {
 		return batch[:i]

@@ -53,13 +53,8 @@ func (d *database) Move(_ context.Context, moves ...position.Move) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, m := range moves {
-		switch {
-		case d.positions[m.Key].Offset != m.From:
-			return position.ErrElsewhere
-		case m.To == "":
-			delete(d.positions, m.Key)
-		default:
-			d.positions[m.Key] = position.Position{Key: m.Key, Offset: m.To, Note: m.Note}
+		if err := m.Apply(d.positions); err != nil {
+			return err
 		}
 		if d.crashes {
 			d.crashes = false

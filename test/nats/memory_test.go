@@ -101,17 +101,14 @@ func (m *memory) commit(batch []receive.Delivery, moves []position.Move) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, move := range moves {
-		if m.positions[move.Key].Offset != move.From {
-			return position.ErrElsewhere
+		if err := move.Apply(m.positions); err != nil {
+			return err
 		}
-		p := position.Position{Key: move.Key, Offset: move.To, Note: move.Note, Moved: time.Now()}
-		m.positions[p.Key] = p
 		if move.From == "" {
-			m.first[p.Key] = p
+			m.first[move.Key] = m.positions[move.Key]
 		}
 		if move.To == "" {
-			delete(m.positions, p.Key)
-			delete(m.first, p.Key)
+			delete(m.first, move.Key)
 		}
 	}
 	m.add(batch)

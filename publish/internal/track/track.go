@@ -33,10 +33,10 @@ func (t *Tracker) Store(ctx context.Context, deliveries []receive.Delivery, move
 	if len(deliveries) == 0 {
 		return t.Move(ctx, moves...)
 	}
-	memory, ok := t.Keeper.(volatile)
 	sink, advances := t.sink.(Advancer)
 	switch {
-	case ok && memory.InMemory():
+	case !t.Lasts():
+		memory, _ := t.Keeper.(volatile)
 		if err := memory.Check(moves); err != nil {
 			return err
 		}
