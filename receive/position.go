@@ -21,13 +21,17 @@ func (k keeper) Read(ctx context.Context) (position.Snapshot, error) {
 	defer cancel()
 	snapshot, err := k.Durable.Read(ctx)
 	if err == nil && k.InMemory() {
-		k.r.untracked.Do(func() {
-			const line = "receiver cannot keep its position in the database, so it cannot repair a failover or a restore: " +
-				"run `outbox migrate`, and apply `outbox schema --grants` again"
-			k.r.log.WarnContext(ctx, shell.Address(line, shell.Selector(k.r.outbox.Tables())))
-		})
+		k.r.untracked.Do(func() { k.warnUntracked(ctx) })
 	}
 	return snapshot, k.r.storeError(ctx, "read the position", err)
+}
+
+func (k keeper) warnUntracked(ctx context.Context) {
+	advice := "only the built-in engines keep positions, so move the group back after either"
+	if k.Supported() {
+		advice = shell.Address("run `outbox migrate`, and apply `outbox schema --grants` again", shell.Selector(k.r.outbox.Tables()))
+	}
+	k.r.log.WarnContext(ctx, "receiver cannot keep its position in the database, so it cannot repair a failover or a restore: "+advice)
 }
 
 func (k keeper) Move(ctx context.Context, moves ...position.Move) error {

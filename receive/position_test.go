@@ -132,6 +132,51 @@ func TestRefusedBatchDoesNotPassLostCommits(t *testing.T) {
 	}
 }
 
+// A wrapped sink stores a batch and moves its position in two transactions. The database may lose one or both.
+func TestWrappedSinkRepairsWithoutALoss(t *testing.T) {
+	f := positioned(t)
+	restore := f.backUp()
+	second := func(between func()) error {
+		return f.call(func(ctx context.Context, sink receive.Sink) error {
+			moves := []position.Move{{Key: stepLog, From: "1", To: "2"}}
+			ctx = position.WithPending(ctx, moves)
+			if err := sink.Store(ctx, []receive.Delivery{step(t, "k", 2)}); err != nil {
+				return err
+			}
+			between()
+			return position.KeeperOf(ctx).Move(ctx, moves...)
+		})
+	}
+	f.wantElsewhere(second(restore), "1")
+	f.must(second(func() {}))
+	restore()
+	f.stop()
+	if losses := f.losses(); len(losses) > 0 {
+		t.Errorf("got the losses %v, though the position brings the message back", losses)
+	}
+}
+
+// outsideEngine hides an engine's optional interfaces.
+type outsideEngine struct{ dialect.Dialect }
+
+func (e outsideEngine) Bind(tables dialect.Tables) (dialect.Store, error) {
+	store, err := e.Dialect.Bind(tables)
+	return struct{ dialect.Store }{store}, err
+}
+
+func TestOutsideEngineIsNotToldToMigrate(t *testing.T) {
+	builtIn := outboxtest.New(t, outbox.Config{})
+	o, err := outbox.New(builtIn.DB(), outsideEngine{builtIn.Dialect()}, outbox.Config{Lanes: builtIn.Tables().Lanes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := startOn(t, o, receive.Config{})
+	f.position()
+	if log := f.log.String(); !strings.Contains(log, "only the built-in engines") || strings.Contains(log, "migrate") {
+		t.Errorf("got the log %s", log)
+	}
+}
+
 func TestLargeBatchNoticesThatItsFirstPartIsLost(t *testing.T) {
 	const end = receive.Batch + 20
 	f := positioned(t)

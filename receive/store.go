@@ -51,19 +51,19 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 	if err := r.reserve(ctx, len(b.messages)); err != nil {
 		return err
 	}
-	passage := r.positions.Passage(b.moves)
-	comesBack := b.complete && r.positions.Trusted()
+	var passage *position.Passage
+	if len(b.moves) > 0 {
+		passage = r.positions.Passage(ctx, b.moves)
+	}
+	comesBack := passage != nil && r.positions.Trusted()
 	for rest := b.messages; len(rest) > 0; {
 		var part []message
 		var fresh []outbox.Message
-		err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, optional.MaxRecorded), func(most int) error {
+		err := r.batches.Do(ctx, r.outbox.Store(), min(Batch, optional.MaxRecorded), func(most int) (err error) {
 			part = firstPart(rest, most)
-			reading, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			return passage.Step(reading, b.complete && len(part) == len(rest), func(move position.Write) (err error) {
-				fresh, err = r.writeAgain(ctx, part, move)
-				return err
-			})
+			last := b.complete && len(part) == len(rest)
+			fresh, err = r.storePart(ctx, part, passage, last)
+			return err
 		})
 		if err != nil {
 			return r.storeError(ctx, "store", err)
@@ -75,6 +75,20 @@ func (r *Receiver) store(ctx context.Context, b batch) error {
 		rest = rest[len(part):]
 	}
 	return nil
+}
+
+// storePart stores messages in one transaction, and returns those that were new. The passage may be nil.
+func (r *Receiver) storePart(ctx context.Context, part []message, passage *position.Passage, last bool) (fresh []outbox.Message, err error) {
+	if passage == nil {
+		return r.writeAgain(ctx, part, nil)
+	}
+	reading, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err = passage.Step(reading, last, func(move position.Write) (err error) {
+		fresh, err = r.writeAgain(ctx, part, move)
+		return err
+	})
+	return fresh, err
 }
 
 // firstPart returns the messages that go into one transaction.

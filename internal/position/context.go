@@ -1,6 +1,9 @@
 package position
 
-import "context"
+import (
+	"context"
+	"sync/atomic"
+)
 
 type keeperKey struct{}
 
@@ -19,14 +22,23 @@ func KeeperOf(ctx context.Context) Keeper {
 
 type pendingKey struct{}
 
+// pending is a batch that passes through a wrapper of the sink.
+type pending struct {
+	moves   []Move
+	passage atomic.Pointer[Passage]
+}
+
 // WithPending returns a context for storing some messages of the moves. A receiver stores them only while the positions
-// are where the moves begin, and leaves the positions there.
+// are where the moves begin, and leaves the positions there. Then make the moves with the same context, so that they
+// fail if the database has lost any of the messages.
 func WithPending(ctx context.Context, moves []Move) context.Context {
-	return context.WithValue(ctx, pendingKey{}, moves)
+	return context.WithValue(ctx, pendingKey{}, &pending{moves: moves})
 }
 
 // Pending returns what [WithPending] has set.
 func Pending(ctx context.Context) []Move {
-	moves, _ := ctx.Value(pendingKey{}).([]Move)
-	return moves
+	if p, ok := ctx.Value(pendingKey{}).(*pending); ok {
+		return p.moves
+	}
+	return nil
 }

@@ -38,6 +38,9 @@ func NewDurable(table *Table, owner string, log *slog.Logger) *Durable {
 // Owner implements [Keeper].
 func (d *Durable) Owner() string { return d.owner }
 
+// Supported reports whether the engine can keep positions.
+func (d *Durable) Supported() bool { return d.table != nil }
+
 // InMemory reports whether the keeper has not found its table yet.
 func (d *Durable) InMemory() bool {
 	d.mu.Lock()
@@ -144,7 +147,7 @@ func (d *Durable) Move(ctx context.Context, moves ...Move) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return d.Passage(changes).Step(ctx, true, func(write Write) error {
+	return d.Passage(ctx, changes).Step(ctx, true, func(write Write) error {
 		return sqltx.Run(ctx, d.table.dialect, d.table.db, nil, func(tx *sql.Tx) error { return write(ctx, tx) })
 	})
 }
@@ -159,7 +162,7 @@ func (d *Durable) create(ctx context.Context, m Move) error {
 }
 
 func (d *Durable) delete(ctx context.Context, m Move) error {
-	p := d.Passage([]Move{m})
+	p := d.newPassage([]Move{m})
 	if err := p.load(ctx); err != nil {
 		return err
 	}

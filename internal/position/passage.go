@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/outbox-suite/outbox/internal/optional"
 )
@@ -15,16 +16,28 @@ import (
 type Passage struct {
 	keeper *Durable
 	moves  []Move
-	rows   []row // what the table holds for each move; only the numbers are set until loaded is true
+
+	mu     sync.Mutex // a wrapper of the sink may store parts concurrently
+	rows   []row      // what the table holds for each move; only the numbers are set until loaded is true
 	loaded bool
 }
 
 // A Write changes positions in a transaction. After an error, the caller must roll back.
 type Write func(context.Context, *sql.Tx) error
 
-// Passage returns a passage for moves of existing positions. If the keeper is in memory, there must be none.
-func (d *Durable) Passage(moves []Move) *Passage {
-	p := &Passage{keeper: d, moves: moves, rows: make([]row, len(moves)), loaded: len(moves) == 0}
+// Passage returns a passage for moves of existing positions. The keeper must not be in memory.
+// All calls with one context from [WithPending] get the same passage.
+func (d *Durable) Passage(ctx context.Context, moves []Move) *Passage {
+	batch, ok := ctx.Value(pendingKey{}).(*pending)
+	if !ok {
+		return d.newPassage(moves)
+	}
+	batch.passage.CompareAndSwap(nil, d.newPassage(moves))
+	return batch.passage.Load()
+}
+
+func (d *Durable) newPassage(moves []Move) *Passage {
+	p := &Passage{keeper: d, moves: moves, rows: make([]row, len(moves))}
 	for i, m := range moves {
 		p.rows[i].number = numberOf(m.From)
 	}
@@ -33,6 +46,8 @@ func (d *Durable) Passage(moves []Move) *Passage {
 
 // Step calls commit, which must call write in one transaction of the batch. The last step moves the positions.
 func (p *Passage) Step(ctx context.Context, last bool, commit func(write Write) error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if last && !p.loaded { // the usual batch needs no read
 		if err := p.step(last, commit); !errors.Is(err, ErrElsewhere) {
 			return err
