@@ -3,6 +3,7 @@ package receive
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/pool"
@@ -15,6 +16,9 @@ type keeper struct {
 	*position.Durable
 	r *Receiver
 }
+
+// Logger returns the logger for the source's repairs, rewinds and takeovers.
+func (k keeper) Logger() *slog.Logger { return k.r.log }
 
 func (k keeper) Read(ctx context.Context) (position.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -108,6 +108,9 @@ func (m *member) poll(ctx context.Context) kgo.Fetches {
 func (m *member) handle(ctx context.Context, fetches kgo.Fetches) error {
 	// This follows the poll, so that no record of a new assignment passes for one that follows an old cursor.
 	partitions, look := m.news.take()
+	if len(partitions) > 0 {
+		m.tracker.LogTakeover(ctx, "partitions", len(partitions))
+	}
 	for _, p := range partitions {
 		m.cursors[p] = &cursor{state: assigned}
 	}

@@ -42,6 +42,7 @@ func (m *member) place(ctx context.Context) error {
 			stays := before.state == doubted && before.offset == goal.offset
 			if !stays {
 				moved = append(moved, p)
+				pl.logGoal(ctx, p, goal.offset)
 			}
 			goal.committed = stays && before.committed
 			goal.confirmed = time.Now()
@@ -49,6 +50,21 @@ func (m *member) place(ctx context.Context) error {
 		}
 		m.seek(moved)
 		return nil
+	}
+}
+
+// logGoal logs a repair or a rewind, if a partition that goes on at goal has one.
+func (pl *plan) logGoal(ctx context.Context, p partitionOf, goal int64) {
+	if !pl.hasOffset(p) {
+		return
+	}
+	at, group := pl.positions[p].offset, pl.commits[p].offset
+	args := []any{"topic", p.topic, "partition", p.number, "position", at, "group", group}
+	switch {
+	case at <= goal && goal < group:
+		pl.m.tracker.LogRepair(ctx, args...)
+	case group <= goal && goal < at:
+		pl.m.tracker.LogRewind(ctx, args...)
 	}
 }
 

@@ -150,10 +150,14 @@ func (r *reader) catchUp(ctx, link context.Context, v view, batch []*message) er
 // read stores the stream's messages up to end, together with the sorted messages that the reader holds.
 func (r *reader) read(ctx, link context.Context, v view, end uint64, held []*message) error {
 	scan := r.scan(max(r.at.seq, v.gone), end, held)
-	for {
+	for first := true; ; first = false {
 		batch, err := scan.next(link)
 		if err != nil {
 			return err
+		}
+		repairs := first && between(batch, r.at.seq, v.acked()) > 0
+		if repairs {
+			r.tracker.LogRepair(ctx, "stream", r.Stream, "position", r.at.seq, "group", v.acked())
 		}
 		to := r.at.past(batch)
 		if scan.done() {

@@ -182,6 +182,7 @@ func (r *reader) inherit(ctx context.Context, v view, earlier namesake) (mark, e
 		}
 	}
 	if max(floor(v.ConsumerInfo), v.gone) < earlier.at.seq {
+		r.tracker.LogRewind(ctx, "stream", r.Stream, "position", earlier.at.seq, "group", floor(v.ConsumerInfo))
 		at, err := r.skip(ctx, v)
 		at.peak = earlier.at.reached()
 		return at, err

@@ -65,7 +65,11 @@ func (r *reader) run(ctx, link context.Context) error {
 	var batch []*message
 	err := r.look(ctx, link, nil)
 	for err == nil {
+		oldPin := r.puller.pin
 		batch, err = r.puller.next(link)
+		if r.puller.pin != oldPin && r.puller.pin != "" {
+			r.tracker.LogTakeover(ctx, "stream", r.Stream)
+		}
 		if err == nil {
 			err = r.take(ctx, link, batch)
 		}

@@ -120,6 +120,7 @@ func (r *reader) followBack(ctx context.Context, at mark) (mark, error) {
 			"stream", r.stream, "read", at.id.String(), "end", v.last.String())
 		return back, nil
 	}
+	r.tracker.LogRewind(ctx, "stream", r.stream, "position", at.id.String(), "group", back.id.String())
 	back.peak, back.peakCount = at.id, at.count
 	return back, nil
 }
@@ -151,6 +152,7 @@ func (r *reader) findLead(ctx context.Context, v view) error {
 		if !isNew {
 			return nil
 		}
+		r.tracker.LogRepair(ctx, "stream", r.stream, "position", r.at.id.String(), "group", lead.String())
 		err = r.checkStranger(ctx, &next[0])
 		if err != nil {
 			return err

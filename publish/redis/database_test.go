@@ -14,11 +14,13 @@ import (
 	"github.com/outbox-suite/outbox/internal/position"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/numbered"
+	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/receive"
 )
 
 // database plays the receiver of numbered entries, with a database that can go back.
 type database struct {
+	sinktest.Log
 	t    *testing.T
 	past receive.Past
 	gate sync.RWMutex // batches wait while it is locked

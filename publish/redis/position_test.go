@@ -43,6 +43,7 @@ func TestWaitingIncludesTheRepair(t *testing.T) {
 			}
 		})
 		d.gate.Unlock()
+		d.Logged(t, "reads again", true)
 		d.awaitNumber(20)
 		d.expect("1-20")
 	})
@@ -58,6 +59,8 @@ func TestInstancesRarelyReadThePosition(t *testing.T) {
 			d.awaitNumber(n)
 		}
 		d.expect("1-200")
+		d.Logged(t, "reads again", false)
+		d.Logged(t, "goes back", false)
 		d.with(func() {
 			forLooks := 2 * len(d.waiting)
 			if d.reads-forLooks > d.batches/4 {
@@ -106,6 +109,7 @@ func TestRewindDeliversAgain(t *testing.T) {
 		b.must(t, "xgroup", "setid", orders, numbered.Consumer, 0)
 		d.await("the repeats", func() bool { return d.repeats >= 100 })
 		d.expect("1101-1200 11-1100")
+		d.Logged(t, "goes back", true)
 	})
 }
 
@@ -119,6 +123,7 @@ func TestSkipKeepsOnlyPendingEntries(t *testing.T) {
 		d.skip(time.Now())
 		d.drain(b, 20)
 		d.expect("1-7 16-20")
+		d.Logged(t, "takes over", true)
 	})
 }
 

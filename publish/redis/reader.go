@@ -175,6 +175,7 @@ func (r *reader) awaitTurn(ctx context.Context, began time.Time) ([]record, erro
 			return r.fill(ctx, own, pending)
 		}
 		if ids := r.abandoned(pending, began); len(ids) > 0 {
+			r.tracker.LogTakeover(ctx, "stream", r.stream, "entries", len(ids))
 			return r.gather(func(have []record, count int) ([]record, error) {
 				rest := ids[len(have):]
 				return r.fetch(ctx, rest[:min(count, len(rest))]...)

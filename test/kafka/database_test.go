@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 )
 
 // database is a [position.Keeper] whose positions a test can change.
 type database struct {
+	sinktest.Log
 	owner string
 
 	mu        sync.Mutex

@@ -329,6 +329,28 @@ func TestSourceRestoreShowsNoStranger(test *testing.T) {
 	t.lost()
 }
 
+func TestSourceLogsItsCourse(test *testing.T) {
+	_, t := newFakeTrial(test)
+	t.readTo(0)
+	backup := t.db.clone("restored")
+	t.send(0, 3)
+	t.readTo(3)
+	t.db.Logged(t, "takes over", true)
+	t.db.Logged(t, "reads again", false)
+
+	t.db = backup
+	t.send(3, 4)
+	t.readTo(4)
+	t.db.Logged(t, "reads again", true)
+	t.db.Logged(t, "goes back", false)
+
+	var rewound kadm.Offsets
+	rewound.AddOffset(t.topic, 0, 1, -1)
+	must(t, kadm.NewClient(t.k).CommitAllOffsets(t.Context(), t.topic, rewound))
+	t.readTo(4)
+	t.db.Logged(t, "goes back", true)
+}
+
 // An operator gives the consumer another group, and copies the offsets with their marks.
 func TestSourceAdoptsCopiedGroup(test *testing.T) {
 	_, t := newFakeTrial(test)

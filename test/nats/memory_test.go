@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/internal/position"
+	"github.com/outbox-suite/outbox/internal/testing/sinktest"
 	"github.com/outbox-suite/outbox/receive"
 )
 
 // memory is a consumer's database, as a [receive.Memory] and a [position.Keeper].
 type memory struct {
+	sinktest.Log
 	mu   sync.Mutex
 	past receive.Past
 	tables

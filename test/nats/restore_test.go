@@ -25,6 +25,21 @@ func (s *shop) wantBodies(m *memory, want ...string) {
 	})
 }
 
+func TestRepairIsLogged(t *testing.T) {
+	t.Parallel()
+	forEachFilter(t, natstest.New(t, natstest.Config{}), jetstream.StreamConfig{}, func(s *shop, source *nats.Source, _ bool) {
+		m := newMemory()
+		s.catchUp(m, source, 1)
+		restore := m.backUp()
+		s.catchUp(m, source, 2)
+		m.Logged(s.t, "takes over", true)
+		m.Logged(s.t, "reads again", false)
+		restore()
+		s.catchUp(m, source, 1)
+		m.Logged(s.t, "reads again", true)
+	})
+}
+
 func TestRestoreBringsBackASkip(t *testing.T) {
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
@@ -120,6 +135,7 @@ func TestRewindInACappedStream(t *testing.T) {
 		stop()
 		release()
 		s.catchUp(m, source, 1)
+		m.Logged(s.t, "goes back", true)
 		s.awaitIntact(m)
 	})
 }
