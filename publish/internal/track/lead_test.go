@@ -14,6 +14,7 @@ func TestLeads(t *testing.T) {
 		stranger bool
 	}{
 		"a group that keeps advancing":    {"123", 5 * time.Second, true},
+		"a failover and its late answers": {"12", 5 * time.Second, false},
 		"a long repair":                   {"11111", 5 * time.Second, false},
 		"late acknowledgements":           {"12345", time.Millisecond, false},
 		"failovers that others have seen": {"12345", 24 * time.Hour, false},
