@@ -34,9 +34,10 @@ messages, in short steps and without a time limit.
 With --state expired it lists the messages that expired last, oldest first. That
 reads all done messages in the same way, or those of the time that --since gives.
 
-In a shop, an id leads from its producer to each consumer, where published means
-handled. A consumer that lacks the message says "not received", or "received" if it
-no longer keeps it. An outbox counts as a consumer's once a receiver has reported.
+In a shop, an id leads from its producer to each consumer. There a finished message
+is "handled" or "ignored", or "done" if the inbox does not tell; --json calls all
+three published. A consumer that lacks the message says "not received", or "received"
+if it no longer keeps it. That needs a receiver that has reported.
 
 Example:
   outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
@@ -103,6 +104,7 @@ type foundMessage struct {
 	EarlierFailure string `json:"earlier_failure"`
 	content
 
+	id       uuid.UUID
 	standing outbox.Standing
 }
 
@@ -146,7 +148,7 @@ func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
 			}
 			found[i] = foundOf(m.ID, m.Standing, own)
 		}
-		return lastOf(p, o, found, total, payload), nil
+		return lastOf(ctx, p, o, found, total, payload), nil
 	}
 	j.End = func(all []scope.Outcome) (string, error) {
 		switch {
@@ -161,8 +163,8 @@ func findKeyJob(key string, limit int, payload, asJSON bool) scope.Job {
 }
 
 // lastOf returns the reply of a [listJob] that has found the last of total messages.
-func lastOf(p *cli.Process, o *database.Opened, found []foundMessage, total int, payload bool) scope.Reply {
-	r := scope.Reply{JSON: map[string]any{"messages": found, "total": total}, Rows: foundRows(p, found, payload), Weight: total}
+func lastOf(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, total int, payload bool) scope.Reply {
+	r := scope.Reply{JSON: map[string]any{"messages": found, "total": total}, Rows: foundRows(ctx, p, o, found, payload), Weight: total}
 	if total > len(found) {
 		r.Text = fmt.Sprintf("\nthese are the last %d of %s: %s--limit 0 lists all\n", len(found), cli.Messages(total), o.Selector())
 	}
@@ -189,7 +191,7 @@ func findExpiredJob(f outbox.Filter, limit int, payload, asJSON bool) scope.Job 
 				total-- // it was purged meanwhile
 			}
 		}
-		return lastOf(p, o, found, total, payload), nil
+		return lastOf(ctx, p, o, found, total, payload), nil
 	}
 	return j
 }
@@ -229,7 +231,7 @@ func findMessages(ctx context.Context, p *cli.Process, o *database.Opened, ids [
 		found = append(found, list...)
 	}
 	result := map[string]any{"messages": found}
-	r := scope.Reply{JSON: result, Rows: foundRows(p, found, payload), Weight: len(found)}
+	r := scope.Reply{JSON: result, Rows: foundRows(ctx, p, o, found, payload), Weight: len(found)}
 	if receipts.Consumer == "" {
 		return r, nil
 	}
@@ -253,11 +255,16 @@ func absentRow(a statusreport.Absence, payload bool) []string {
 }
 
 // foundRows returns the rows of a [listJob].
-func foundRows(p *cli.Process, found []foundMessage, payload bool) (rows [][]string) {
+func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []foundMessage, payload bool) (rows [][]string) {
+	if len(found) == 0 {
+		return nil
+	}
+	outcomes := statusreport.ReadOutcomes(ctx, o.Outbox)
 	short := cli.ClipFor(p.Stdout)
 	for _, m := range found {
 		row := []string{
-			m.ID, m.State, cli.Age(m.standing.Since), cli.Age(m.standing.Age), short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
+			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
+			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
 			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn), short(cmp.Or(m.Reason, "-"), 80), short(m.headerText(), 80),
 		}
 		if payload {
@@ -289,7 +296,7 @@ func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
 	found := foundMessage{
 		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
 		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason,
-		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, standing: m,
+		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
 	}
 	if m.State == outbox.Published {
 		if found.Reason = ""; !c.Erased {

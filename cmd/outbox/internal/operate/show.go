@@ -12,6 +12,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Show is the command outbox show.
@@ -53,7 +54,8 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 		}
 		r := scope.Reply{JSON: found[0], Weight: 1}
 		if !raw {
-			r.Rows = found[0].details()
+			state := statusreport.ReadOutcomes(ctx, o.Outbox).Word(ctx, id, found[0].State)
+			r.Rows = found[0].details(state)
 		}
 		return r, nil
 	}
@@ -80,10 +82,10 @@ func showJob(id uuid.UUID, payload, raw, asJSON bool) scope.Job {
 }
 
 // details returns a row for each fact of the message.
-func (m *foundMessage) details() [][]string {
+func (m *foundMessage) details(state string) [][]string {
 	rows := [][]string{
 		{"id", m.ID},
-		{"state", m.State + " for " + cli.Age(m.standing.Since)},
+		{"state", state + " for " + cli.Age(m.standing.Since)},
 		{"enqueued", cli.Age(m.standing.Age) + " ago"},
 		{"topic", m.Topic},
 		{"key", keyText(m.standing.Key)},

@@ -1,0 +1,51 @@
+package statusreport
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
+	"github.com/outbox-suite/outbox/internal/reserved"
+)
+
+// Outcomes names the messages that an outbox stores as published. A consumer has handled or ignored those.
+type Outcomes struct {
+	box         *outbox.Outbox
+	consumer    string // empty for a producer
+	hasHandlers bool
+}
+
+// ReadOutcomes learns whether o is a consumer's. It ignores errors, which older grants cause.
+func ReadOutcomes(ctx context.Context, o *outbox.Outbox) Outcomes {
+	if controller, ok := dialect.As[dialect.Controller](o.Store()); ok {
+		state, _ := control.Read(ctx, controller, o.DB())
+		if state.Handlers.Consumer != "" {
+			return Outcomes{box: o, consumer: state.Handlers.Consumer, hasHandlers: true}
+		}
+	}
+	c, _ := ReadConsumer(ctx, o)
+	return Outcomes{box: o, consumer: c.Name}
+}
+
+// Word returns a message's state for people. A consumer's published message is "handled" or "ignored", or "done"
+// if the inbox does not tell.
+func (o Outcomes) Word(ctx context.Context, id uuid.UUID, state string) string {
+	if o.consumer == "" || state != outbox.Published {
+		return state
+	}
+	handled, err := o.box.Store().Recorded(ctx, o.box.DB(), o.consumer, id.String())
+	if handled {
+		return "handled"
+	}
+	// An ignored message has only its receipt, but so has one that a relay without handlers has passed on.
+	if err == nil && o.hasHandlers {
+		received, _ := o.box.Store().Recorded(ctx, o.box.DB(), reserved.Receipts, id.String())
+		if received {
+			return "ignored"
+		}
+	}
+	return "done"
+}
