@@ -266,7 +266,7 @@ func TestOperatorsMistakes(t *testing.T) {
 		{"discard --type=", "is empty"},
 		{"requeue --state done", "use scheduled, retry, held or dead"},
 		{"requeue --state ready", "use scheduled, retry, held or dead"},
-		{"discard --state done", "use ready, scheduled, retry, shelved, held, dead or any"},
+		{"discard --state done", "use ready, scheduled, retry, shelved, held, dead, unscheduled or any"},
 		{"parked --limit 0", "limit is 0"},
 		{"parked --limit 1000000", "limit is 1000000"},
 		{"replay --since tomorrow", "give an age such as"},

@@ -44,6 +44,10 @@ func flagError(err error, fs *flag.FlagSet) error {
 			}
 			meant = "; choose one outbox with " + dsn + ", --schema and --prefix"
 		}
+		selectsWaiting := fs.Lookup("enqueued-since") != nil && fs.Lookup("since") == nil
+		if selectsWaiting && (name == "since" || name == "until") {
+			meant = "; select waiting messages by time with --enqueued-since and --older-than"
+		}
 		if name == "from" && fs.Name() == "relay" || name == "config" && fs.Name() == "receive" {
 			meant = "; `outbox receive --from` receives for one outbox, and `outbox relay --config` for those of a shop file"
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"flag"
-	"fmt"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -35,7 +34,7 @@ Example:
 		c.flags(fs)
 		fs.Func("after", "messages expire at this `age`, which is at least 1s", aboveZero(&age, "--off lifts a longest age, and outbox discard gives up on messages now"))
 		off := fs.Bool("off", false, "lift the longest age of exactly this scope")
-		dryRun := fs.Bool("dry-run", false, "count the waiting messages that are older than --after, and change nothing")
+		dryRun := fs.Bool("dry-run", false, "count the waiting messages that would expire now, and change nothing")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {
 			case *off == (age > 0):
@@ -57,18 +56,23 @@ Example:
 	},
 }
 
-// countTooOld prints how many waiting messages have reached an age. That is an upper bound of those that
-// would expire, since only a relay knows their destination, and it spares some.
+// countTooOld prints how many waiting messages would expire. With a destination that is an upper bound, since
+// only a relay knows where a message goes.
 func countTooOld(ctx context.Context, p *cli.Process, c *controlFlags, age time.Duration) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	f := outbox.Filter{Topic: c.Topic, Type: c.Type, OlderThan: age, States: []string{outbox.Ready, outbox.Scheduled, outbox.Retry, outbox.Shelved, outbox.Held}}
-	return c.outboxes.Run(ctx, p, scope.Job{Long: true, AsJSON: c.asJSON, Do: func(ctx context.Context, _ *cli.Process, o *database.Opened) (scope.Reply, error) {
-		n, err := o.Discardable(ctx, f, 0)
+	return c.outboxes.Run(ctx, p, scope.Job{Long: true, AsJSON: c.asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+		n, err := o.Expirable(ctx, c.Scope, age)
 		if err != nil {
 			return scope.Reply{}, err
 		}
-		return scope.Reply{JSON: map[string]int{"would_expire": n}, Text: fmt.Sprintf("at most %s would expire; paused ones do so at the resume\n", cli.Messages(n)), Weight: n}, nil
+		text := cli.Messages(n) + " would expire; paused ones do so at the resume\n"
+		result := map[string]any{"would_expire": n}
+		if c.Destination != "" {
+			text = "at most " + text
+			result["notes"] = tell(p, o, []string{"this counts the messages to all destinations, because only relays know where each goes"})
+		}
+		return scope.Reply{JSON: result, Text: text, Weight: n}, nil
 	}})
 }

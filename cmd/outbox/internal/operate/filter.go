@@ -26,7 +26,33 @@ func (f *filterFlags) flags(fs *flag.FlagSet) {
 	})
 	fs.Func("topic", "messages of this `topic`", notEmpty(&f.Topic))
 	fs.Func("type", "messages of this `type`", notEmpty(&f.Type))
+	f.incident(fs, "")
 	fs.BoolVar(&f.All, "all", false, "all messages; required to change messages without another filter")
+}
+
+// incident defines the flags that select by the error and by the time of the enqueue. Each usage begins with condition.
+func (f *filterFlags) incident(fs *flag.FlagSet, condition string) {
+	errBoth := errors.New("give either --error or --exact-error")
+	fs.Func("error", condition+"messages whose last error contains this `text`; case matters", func(s string) error {
+		if f.ExactError {
+			return errBoth
+		}
+		return notEmpty(&f.Error)(s)
+	})
+	fs.Func("exact-error", condition+"messages whose last error is exactly this `text`; '' selects those without one", func(s string) error {
+		if cli.Given(fs, "error") {
+			return errBoth
+		}
+		f.Error = s
+		f.ExactError = true
+		return nil
+	})
+	fs.Func("enqueued-since", condition+"messages that were enqueued since that `time`: 2h or '2026-01-31 15:04:05+00'", func(s string) error {
+		b, err := parseTimeBound(s)
+		f.EnqueuedWithin = b.ago
+		f.EnqueuedSince = b.at
+		return err
+	})
 }
 
 func (f *filterFlags) ids(fs *flag.FlagSet) {
@@ -44,8 +70,19 @@ func (f *filterFlags) addID(s string) error {
 // parkedStates lists the states of parked messages.
 var parkedStates = []string{outbox.Scheduled, outbox.Retry, outbox.Shelved, outbox.Held, outbox.Dead}
 
-// anyState is the value of --state that stands for all the others.
-const anyState = "any"
+// waitingStates lists the values of --state for messages that are not done.
+var waitingStates = slices.Concat([]string{outbox.Ready}, parkedStates, []string{"unscheduled", "any"})
+
+// statesOf returns the states that a value of --state stands for.
+func statesOf(value string) []string {
+	switch value {
+	case "any":
+		return append([]string{outbox.Ready}, parkedStates...)
+	case "unscheduled":
+		return []string{outbox.Ready, outbox.Retry, outbox.Shelved, outbox.Held, outbox.Dead}
+	}
+	return []string{value}
+}
 
 // oneOf formats one or more words as "a, b or c".
 func oneOf(words []string) string {
@@ -61,8 +98,10 @@ func (f *filterFlags) states(fs *flag.FlagSet, usage string, states ...string) {
 		if !slices.Contains(states, s) && (s == "" || s != f.explained) {
 			return errors.New("use " + oneOf(states))
 		}
-		if f.States = append(f.States, s); s == anyState {
-			f.States = slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == anyState })
+		for _, state := range statesOf(s) {
+			if !slices.Contains(f.States, state) {
+				f.States = append(f.States, state)
+			}
 		}
 		return nil
 	})
@@ -100,25 +139,45 @@ func limitFlag(fs *flag.FlagSet) *int {
 	return fs.Int("limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
 }
 
-// since is a flag that takes an age, or a timestamp by the local clock.
-type since struct{ age time.Duration }
+// A timeBound is a time that was given as an age or as a timestamp. At most one field is set.
+type timeBound struct {
+	ago time.Duration
+	at  time.Time
+}
 
-func (s *since) String() string { return "" }
+var errNotPast = errors.New("is not in the past")
 
-func (s *since) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		var at time.Time
-		if at, err = timestamp.Parse(text); err == nil {
-			d = time.Since(at)
+func parseTimeBound(text string) (timeBound, error) {
+	ago, err := time.ParseDuration(text)
+	if err == nil {
+		if ago <= 0 {
+			return timeBound{}, errNotPast
 		}
+		return timeBound{ago: ago}, nil
 	}
-	switch {
-	case err != nil:
-		return errors.New("give an age such as 2h30m (a day is 24h), or a timestamp such as 2026-01-31T15:04:05Z")
-	case d <= 0:
-		return errors.New("is not in the past")
+	at, err := timestamp.Parse(text)
+	if errors.Is(err, timestamp.ErrNoZone) {
+		return timeBound{}, err
 	}
-	s.age = d
-	return nil
+	if err != nil || at.IsZero() {
+		return timeBound{}, errors.New("give an age such as 2h30m (a day is 24h), or a timestamp such as 2026-01-31T15:04:05Z")
+	}
+	return timeBound{at: at}, nil
+}
+
+// setPast parses a flag whose timestamp will become an age.
+func (b *timeBound) setPast(text string) (err error) {
+	*b, err = parseTimeBound(text)
+	if err == nil && b.age() <= 0 {
+		return errNotPast
+	}
+	return err
+}
+
+// age returns the time since b by the local clock, or 0 if b is not set. Call it just before the query, or the bound drifts.
+func (b *timeBound) age() time.Duration {
+	if b.at.IsZero() {
+		return b.ago
+	}
+	return time.Since(b.at)
 }

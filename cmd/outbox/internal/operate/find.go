@@ -33,6 +33,7 @@ messages, in short steps and without a time limit.
 
 With --state expired it lists the messages that expired last, oldest first. That
 reads all done messages in the same way, or those of the time that --since gives.
+Like a replay, it leaves out those that are recovered or erased.
 
 In a shop, an id leads from its producer to each consumer. There a finished message
 is "handled" or "ignored", or "done" if the inbox does not tell; --json calls all
@@ -47,27 +48,27 @@ Example:
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
-		var from since
+		var from timeBound
 		s.ReadFlags(fs)
 		f.ids(fs)
 		key := fs.String("key", "", "the messages of this `key`; '' is the empty key")
 		f.states(fs, "list the messages in this `state`, which must be expired", outbox.Expired)
 		fs.Func("topic", "with --state: messages of this `topic`", notEmpty(&f.Topic))
 		fs.Func("type", "with --state: messages of this `type`", notEmpty(&f.Type))
-		fs.Var(&from, "since", "with --state: messages that expired since that `time`: 2h or 2026-01-31T15:04:05Z")
+		f.incident(fs, "with --state: ")
+		fs.Func("since", "with --state: messages that expired since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
 		limit := fs.Int("limit", 100, "with --key or --state: list the last `number` of messages per outbox; 0: all")
 		payload := payloadFlag(fs)
 		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key or --state also total; for a consumer's ids also consumer, absent")
 		return func(ctx context.Context, p *cli.Process) error {
-			f.Since = from.age
 			expired := len(f.States) > 0
 			byKey := cli.Given(fs, "key")
 			byID := len(f.IDs) > 0
 			switch {
 			case expired && (byKey || byID):
 				return cli.Usagef("state is not for --key or ids: give only one of them")
-			case !expired && (f.Topic != "" || f.Type != "" || f.Since > 0):
-				return cli.Usagef("topic, type and since are for --state expired: add it, or see `outbox parked`")
+			case !expired && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "enqueued-since"):
+				return cli.Usagef("filters by topic, type, error and time are for --state expired: add it, or see `outbox parked`")
 			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
 			case byID && cli.Given(fs, "limit"):
@@ -75,7 +76,7 @@ Example:
 			case *limit < 0:
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			case expired:
-				return s.Run(ctx, p, findExpiredJob(f.Filter, *limit, *payload, *asJSON))
+				return s.Run(ctx, p, findExpiredJob(f.Filter, from, *limit, *payload, *asJSON))
 			case byKey:
 				return s.Run(ctx, p, findKeyJob(*key, *limit, *payload, *asJSON))
 			case !byID:
@@ -171,10 +172,12 @@ func lastOf(ctx context.Context, p *cli.Process, o *database.Opened, found []fou
 	return r
 }
 
-func findExpiredJob(f outbox.Filter, limit int, payload, asJSON bool) scope.Job {
+func findExpiredJob(filter outbox.Filter, from timeBound, limit int, payload, asJSON bool) scope.Job {
 	j := listJob(payload, asJSON)
 	j.Long, j.End = true, scope.IfNoRows("no expired message matches")
 	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
+		f := filter
+		f.Since = from.age()
 		ids, total, err := o.FindExpired(ctx, f, limit)
 		if err != nil {
 			return scope.Reply{}, err

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -25,15 +26,21 @@ time. All filters must match; without any, it lists everything. Long keys and
 reasons are shortened on a terminal, but not in a pipe. --json includes the headers,
 and with --payload the payloads.
 
+It takes the filters of discard. Ready messages are not parked, so --state any and
+--state unscheduled leave them out, and say so.
+
 Example:
-  outbox parked --state dead --topic orders --limit 20` + scope.Help,
+  outbox parked --state dead --topic orders --limit 20
+  outbox parked --error 'timeout' --enqueued-since '2026-01-31 15:04:05+00'` + scope.Help,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
 		s.ReadFlags(fs)
 		f.flags(fs)
 		f.olderThan(fs)
-		f.states(fs, "messages in this `state`: "+oneOf(parkedStates)+"; may be repeated", parkedStates...)
+		f.explained = outbox.Ready
+		states := withoutReady(waitingStates)
+		f.states(fs, "messages in this `state`: "+oneOf(states)+"; may be repeated", states...)
 		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
 		after := fs.Int64("after", 0, "list the page after this `pos`")
 		payload := payloadFlag(fs)
@@ -44,6 +51,9 @@ Example:
 			}
 			if *payload && !*asJSON {
 				return cli.Usagef("payload needs --json: give both, or use `outbox show` for one message")
+			}
+			if slices.Equal(f.States, []string{outbox.Ready}) {
+				return cli.Usagef("%s", readyNote)
 			}
 			j := scope.Job{
 				List:   []string{"POS", "ID", "STATE", "KEY", "TOPIC", "TYPE", "ATTEMPTS", "DUE IN", "PARKED AT", "REASON"},
@@ -58,6 +68,12 @@ Example:
 			return s.Run(ctx, p, j)
 		}
 	},
+}
+
+const readyNote = "ready messages are not parked, so they are not listed: `outbox discard --dry-run` with the same filter counts them"
+
+func withoutReady(states []string) []string {
+	return slices.DeleteFunc(slices.Clone(states), func(s string) bool { return s == outbox.Ready })
 }
 
 // maxListed bounds what one page keeps in memory.
@@ -83,6 +99,8 @@ type parkedMessage struct {
 }
 
 func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, after int64, limit int, payload bool) (scope.Reply, error) {
+	namesReady := slices.Contains(f.States, outbox.Ready)
+	f.States = withoutReady(f.States)
 	list, err := o.Parked(ctx, f, after, limit+1) // an extra row reveals a next page
 	if err != nil {
 		return scope.Reply{}, err
@@ -92,7 +110,11 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 		list = list[:limit]
 		next = &list[limit-1].Pos
 	}
-	r := scope.Reply{JSON: map[string]any{"messages": forJSON(list, payload), "next_after": next}}
+	result := map[string]any{"messages": forJSON(list, payload), "next_after": next}
+	if namesReady {
+		result["notes"] = tell(p, o, []string{readyNote})
+	}
+	r := scope.Reply{JSON: result}
 	if o.Name != "" && len(list) > 0 { // the counts rank the outbox within its shop
 		if r.Condition.Stats, err = o.Stats(ctx); err != nil {
 			return scope.Reply{}, err
@@ -105,7 +127,7 @@ func parked(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Fi
 			fmt.Sprint(m.Attempts), dueText(m.DueIn), m.ParkedAt.UTC().Format(time.RFC3339), short(m.Reason, 80),
 		})
 	}
-	if len(list) == 0 && after == 0 && len(f.States) == 0 && f.Topic+f.Type != "" {
+	if len(list) == 0 && after == 0 && len(f.States) == 0 && !f.IsEmpty() {
 		tellReady(ctx, p, o, f)
 	}
 	if next != nil {

@@ -93,8 +93,11 @@ func purge(ctx context.Context, p *cli.Process, box *database.Opened, o *outbox.
 		p.Tell("%s\n", box.Address("the partitions of done are left alone: this user may not change the table; run `outbox purge` as its owner, once a day"))
 	}
 	n, err := o.Purge(ctx, olderThan, limit)
-	if err != nil || !kept.Partitioned {
-		return changed("purged", n, err, "")
+	if err != nil {
+		return scope.Reply{}, fmt.Errorf("%w (%s purged before)", err, cli.Messages(n))
+	}
+	if !kept.Partitioned {
+		return scope.Reply{JSON: map[string]int{"purged": n}, Text: cli.Messages(n) + " purged\n", Weight: n}, nil
 	}
 	return scope.Reply{
 		JSON:   map[string]any{"purged": n, "partitions_dropped": kept.Dropped, "partitions_made": kept.Made, "partitions_denied": kept.Denied},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,12 +23,16 @@ replay. Consumers that remove duplicates by id will skip them. Discarded message
 are replayed only with --id or --state discarded, which includes the expired ones.
 --state expired selects only those. A replay has no deadline. Give a filter, or --all.
 
+A replay of only discarded or expired messages is an undo: each returns to its old
+place in its key, and is not selected again. A scheduled one keeps its due time.
+
 With --new-ids, consumers handle the messages again: each gets a new id, and the
 header replayof with its old one. To reach only one consumer, replay that consumer's
 own outbox, with its name as --prefix.
 
 --since and --until select by the time a message was done. Give an age, measured by
 the database's clock, or a timestamp, which the local clock converts to an age.
+--enqueued-since selects by the time it was enqueued.
 
 A replay runs in small transactions. If interrupted, it prints how to continue: the
 same command with --resume replays no message twice. --limit applies to each run.
@@ -37,11 +40,12 @@ same command with --resume replays no message twice. --limit applies to each run
 Example:
   outbox replay --topic orders --since 2h --until 30m --dry-run
   outbox replay --topic orders --since 2h --until 30m --rate 200
+  outbox replay --state discarded --topic orders --since 10m
   outbox replay --prefix billing --type order.placed --since 2h --new-ids` + scope.ChangeHelp,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
-		var from, to since
+		var from, to timeBound
 		var by actor
 		var opts outbox.ReplayOptions
 		s.ChangeFlags(fs)
@@ -49,8 +53,8 @@ Example:
 		f.flags(fs)
 		f.states(fs, "messages with this `outcome`: published, discarded or expired; may be repeated; default: published, and any with --id",
 			outbox.Published, outbox.Discarded, outbox.Expired)
-		fs.Var(&from, "since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z")
-		fs.Var(&to, "until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z")
+		fs.Func("since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
+		fs.Func("until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z", to.setPast)
 		fs.IntVar(&opts.Limit, "limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
 		fs.IntVar(&opts.Rate, "rate", 0, "replay at most this `number` of messages per second and outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
@@ -58,7 +62,7 @@ Example:
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")
 		asJSON := fs.Bool("json", false, "print a JSON object with the number")
 		return func(ctx context.Context, p *cli.Process) error {
-			f.Since, f.Until = from.age, to.age
+			f.Since, f.Until = from.age(), to.age()
 			switch {
 			case opts.Limit < 0:
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", opts.Limit)
@@ -67,17 +71,18 @@ Example:
 			case f.Since > 0 && f.Until >= f.Since:
 				return cli.Usagef("since is not before until: nothing could match")
 			case f.IsEmpty():
-				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --since or --until, or --all")
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state, --error, --enqueued-since, --since or --until, or --all")
 			}
 			j := scope.Job{Changes: !opts.DryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
-				operator, err := by.as(o)
-				if err != nil {
-					return scope.Reply{}, err
-				}
-				return replay(ctx, p, operator, f.Filter, opts, o.Selector())
+				filter := f.Filter
+				filter.Since, filter.Until = from.age(), to.age()
+				return replay(ctx, p, o, by, filter, opts)
 			}}
 			if opts.Resume != "" {
 				j.Position = "resume"
+			}
+			if opts.Resume != "" && cli.Given(fs, "since", "until") {
+				p.Tell("a resumed replay keeps the times that --since and --until gave its first run\n")
 			}
 			return s.Run(ctx, p, j)
 		}
@@ -86,53 +91,47 @@ Example:
 
 // replay runs a replay and shows its progress on a terminal. After the first step it prints how
 // to resume, in case the process is killed.
-func replay(ctx context.Context, p *cli.Process, o *outbox.Operator, f outbox.Filter, opts outbox.ReplayOptions, selector string) (scope.Reply, error) {
-	line, total := p.Progress(), 0
-	if line.Visible() && !opts.DryRun {
-		count := opts
-		count.DryRun = true
-		count.Progress = func(n int, _ string) { line.Show("counting: %s …", cli.Messages(n)) }
-		var err error
-		if total, err = o.ReplayWith(ctx, f, count); err != nil {
-			line.Clear()
-			return scope.Reply{}, err
-		}
-	}
+func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f outbox.Filter, opts outbox.ReplayOptions) (scope.Reply, error) {
+	line := p.Progress()
+	var selection *outbox.Selection
 	first, steps, shown := "", 0, time.Time{}
 	opts.Progress = func(n int, resume string) {
 		switch steps++; {
 		case steps == 1:
 			first = resume
-		case steps == 2 && !opts.DryRun:
+		case steps == 2:
 			line.Clear()
-			p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", selector, first)
+			p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", o.Selector(), first)
 		}
 		if time.Since(shown) > 200*time.Millisecond {
 			shown = time.Now()
-			line.Show("%s", bar(n, total))
+			line.Show("%s", bar(n, selection.Len()))
 		}
 	}
-	n, err := o.ReplayWith(ctx, f, opts)
+	line.Show("selecting …")
+	selection, err := o.SelectReplay(ctx, f, opts)
 	line.Clear()
-	done := "replayed"
-	if opts.DryRun {
-		done = "would be replayed"
+	if err != nil {
+		return scope.Reply{}, err
 	}
-	if broken := (*outbox.ReplayError)(nil); errors.As(err, &broken) && !opts.DryRun {
-		rest := selector
-		if opts.Limit > 0 {
-			rest += fmt.Sprintf("--limit %d ", opts.Limit-n)
-		}
-		return scope.Reply{}, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", err, cli.Messages(n), rest, broken.Resume)
-	}
-	if n > 0 && !opts.NewIDs && !slices.Equal(f.States, []string{outbox.Expired}) {
+	defer selection.Close() //nolint:errcheck // it only removes a temporary file
+	if selection.States()[outbox.Published] > 0 && !opts.NewIDs {
 		p.Tell("consumers skip the messages that they have handled; --new-ids makes them handle those again\n")
 	}
-	why := ""
-	if n == 0 && len(f.States)+len(f.IDs) == 0 && !f.All && opts.Resume == "" {
-		why = ": without --state only published ones are selected; see also --state discarded and --state expired"
+	r := repair{selection: selection, by: by, dryRun: opts.DryRun, done: "replayed", split: len(f.States) > 1}
+	if len(f.States)+len(f.IDs) == 0 && !f.All && opts.Resume == "" {
+		r.whyNone = ": without --state only published ones are selected; see also --state discarded and --state expired"
 	}
-	return changed(done, n, err, why)
+	reply, err := r.run(ctx, p, o)
+	broken, resumable := errors.AsType[*outbox.ReplayError](err)
+	if !resumable {
+		return reply, err
+	}
+	rest := o.Selector()
+	if opts.Limit > 0 {
+		rest += fmt.Sprintf("--limit %d ", opts.Limit-broken.Replayed)
+	}
+	return reply, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
 }
 
 // bar returns a progress bar, or just the count if total is 0.

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
@@ -25,9 +24,9 @@ safe while relays run. Give a filter, or --all.` + editHelp + `
 
 Example:
   outbox requeue --topic orders --dry-run
-  outbox requeue --topic orders
+  outbox requeue --topic orders --error 'timeout' --enqueued-since 2h
   outbox requeue --config shop.yaml --outbox billing --all` + scope.ChangeHelp,
-	Setup: changeSetup("requeued", parkedStates, (*outbox.Operator).Requeue, (*outbox.Outbox).Requeueable),
+	Setup: changeSetup("requeued", parkedStates, (*outbox.Outbox).SelectRequeue),
 }
 
 // Discard is the command outbox discard.
@@ -41,26 +40,26 @@ message that a relay has already read may still be published. Give a filter, or
 --all. Consumers that track revisions will wait for the discarded one; see
 docs/runbook.md. If discarding a ready message is denied, apply the grants again.
 
-A released message shows as a retry, without a reason, until a relay tries it. A
-second discard of retries would take it too, so check outbox parked first.
+It selects the messages first, and then discards only those. A held message that this
+releases becomes a retry, or is shelved. A second run selects anew, and may take it.
 
 To get rid of a topic's bad messages, pause it with --wait, and discard with --state
-any. That takes them whether they are ready, shelved or held, or in another state.
+unscheduled. That means every state but scheduled, so it spares reminders until they
+are due; add --type to spare those too. --state any also takes scheduled messages.
+outbox replay --state discarded undoes a discard.
 
 Example:
   outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
-  outbox discard --state ready --topic orders --dry-run
-  outbox discard --state any --topic orders --older-than 1h` + scope.ChangeHelp,
-	Setup: changeSetup("discarded", slices.Concat([]string{outbox.Ready}, parkedStates, []string{anyState}), (*outbox.Operator).Discard, (*outbox.Outbox).Discardable),
+  outbox discard --topic orders --error 'unknown customer' --dry-run
+  outbox discard --state unscheduled --type order.placed --enqueued-since 2h` + scope.ChangeHelp,
+	Setup: changeSetup("discarded", waitingStates, (*outbox.Outbox).SelectDiscard),
 }
 
-// changeSetup returns the setup for a command that changes messages in the given states. A dry run
-// calls count instead of change.
+// changeSetup returns the setup for a command that changes messages in the given states.
 func changeSetup(
 	done string,
 	states []string,
-	change func(*outbox.Operator, context.Context, outbox.Filter, int) (int, error),
-	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error),
+	choose func(*outbox.Outbox, context.Context, outbox.Filter, int) (*outbox.Selection, error),
 ) func(*flag.FlagSet) cli.Action {
 	return func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
@@ -88,51 +87,35 @@ func changeSetup(
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			}
 			if f.IsEmpty() {
-				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state or --older-than, or --all")
+				return cli.Usagef("nothing is selected: give --id, --key, --topic, --type, --state, --error, --enqueued-since or --older-than, or --all")
 			}
 			return s.Run(ctx, p, scope.Job{Changes: !*dryRun, Long: true, AsJSON: *asJSON, Do: func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 				if done == "requeued" {
 					tellRetries(ctx, p, o, f.Filter)
 					tellShelved(ctx, p, o, f.Filter)
 				}
-				if *dryRun {
-					n, split, err := countByState(f.Filter, *limit, func(f outbox.Filter) (int, error) { return count(o.Outbox, ctx, f, *limit) })
-					if err != nil {
-						return scope.Reply{}, err
-					}
-					return changed("would be "+done, n, nil, o.Address(whyNone(n, f.Filter, done))+split)
-				}
-				operator, err := by.as(o)
+				selection, err := choose(o.Outbox, ctx, f.Filter, *limit)
 				if err != nil {
 					return scope.Reply{}, err
 				}
-				n, err := change(operator, ctx, f.Filter, *limit)
-				return changed(done, n, err, o.Address(whyNone(n, f.Filter, done)))
+				defer selection.Close() //nolint:errcheck // it only removes a temporary file
+				r := repair{selection: selection, by: by, dryRun: *dryRun, done: done, split: len(f.States) > 1, whyNone: o.Address(whyNone(f.Filter, done))}
+				if done == "discarded" && r.split {
+					r.notes = scheduledNotes(selection)
+				}
+				return r.run(ctx, p, o)
 			}})
 		}
 	}
 }
 
-// countByState counts the messages of f. If f names several states and there is no limit, split gives the count of each.
-func countByState(f outbox.Filter, limit int, count func(outbox.Filter) (int, error)) (total int, split string, err error) {
-	if total, err = count(f); err != nil || total == 0 || len(f.States) < 2 || limit > 0 {
-		return total, "", err
+// scheduledNotes warns of the scheduled messages in a discard, which are often healthy reminders.
+func scheduledNotes(s *outbox.Selection) []string {
+	n := s.States()[outbox.Scheduled]
+	if n == 0 {
+		return nil
 	}
-	var parts []string
-	for _, state := range slices.Compact(slices.Sorted(slices.Values(f.States))) {
-		f.States = []string{state}
-		n, err := count(f)
-		if err != nil {
-			return 0, "", err
-		}
-		if n > 0 {
-			parts = append(parts, fmt.Sprint(n, " ", state))
-		}
-	}
-	if parts != nil {
-		split = ": " + strings.Join(parts, ", ")
-	}
-	return total, split, nil
+	return []string{fmt.Sprintf("this takes %s scheduled for later: --state unscheduled spares those", cli.Messages(n))}
 }
 
 // mostRetries bounds the count of tellRetries, since an outage may leave millions.
@@ -164,10 +147,8 @@ func tellShelved(ctx context.Context, p *cli.Process, o *database.Opened, f outb
 }
 
 // whyNone explains why nothing matched, if the filter is narrower than it looks.
-func whyNone(n int, f outbox.Filter, done string) string {
+func whyNone(f outbox.Filter, done string) string {
 	switch {
-	case n > 0:
-		return ""
 	case len(f.IDs) > 0 && done == "discarded":
 		return ": `outbox find --id ID` shows a message's state"
 	case len(f.IDs) > 0:
@@ -175,18 +156,9 @@ func whyNone(n int, f outbox.Filter, done string) string {
 	case len(f.States) == 0 && done == "requeued":
 		return ": without --state only dead ones are selected, and never erased ones"
 	case len(f.States) == 0:
-		return ": without --state only dead ones are selected; --state any selects all"
+		return ": without --state only dead ones are selected; see also --state unscheduled and --state any"
 	case !slices.ContainsFunc(f.States, func(s string) bool { return s != outbox.Held }):
 		return ": a held one follows when its key is unblocked; `outbox parked --state dead --state retry --state shelved` lists the blockers"
 	}
 	return ""
-}
-
-// changed reports how many messages were changed, even after an error. Text output ends with the argument why.
-func changed(done string, n int, err error, why string) (scope.Reply, error) {
-	if err != nil {
-		return scope.Reply{}, fmt.Errorf("%w (%s %s before)", err, cli.Messages(n), done)
-	}
-	text := cli.Messages(n) + " " + done
-	return scope.Reply{JSON: map[string]any{strings.ReplaceAll(done, " ", "_"): n}, Text: text + why + "\n", Cells: []string{text + why}, Weight: n}, nil
 }

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+)
+
+// Each step of the discard releases held messages, which then match its filter.
+func TestDiscardTakesWhatItsDryRunCounted(t *testing.T) {
+	t.Parallel()
+	s := cmdtest.Migrated(t)
+	keys := make([]string, 1200)
+	for i := range keys {
+		keys[i] = strconv.Itoa(i)
+	}
+	s.OK("", "pause", "--topic", "payments")
+	s.EnqueueKeys("payments", 3, keys...)
+	relay := s.Go("relay", "--publish", "discard:", "--poll-max", "10ms", "--poll-min", "1ms")
+	relay.Await("all are parked", func() bool { return s.Status("held") == 2400 })
+	const discard = "discard --topic payments --state shelved --state retry"
+	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":1200,"states":{"shelved":1200}}`)
+	prints(s, discard+" --dry-run --limit 7", "7 messages would be discarded: 7 shelved")
+	printsJSON(s, discard, `{"discarded":1200}`)
+	relay.Stop()
+	s.Says(cli.ExitOK, "discard --state any --dry-run", "2400 messages")
+}
+
+func TestUndoneReminderKeepsItsTime(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"orders","key":"a","type":"overdue","available_in":"72h"}`, "enqueue")
+	s.EnqueueKeys("orders", 1, "b")
+	prints(s, "discard --state unscheduled --dry-run", "1 message would be discarded: 1 ready")
+	prints(s, "discard --state scheduled --state unscheduled --dry-run", "2 messages would be discarded: 1 ready, 1 scheduled")
+	s.Says(cli.ExitOK, "parked --state unscheduled", "nothing is parked", "ready messages are not parked")
+	for _, step := range []struct{ command, note string }{
+		{"discard --state any", "this takes 1 message scheduled for later"},
+		{"replay --state discarded --dry-run", "scheduled"},
+		{"replay --state discarded", "scheduled"},
+	} {
+		r := s.Run(nil, strings.Fields(step.command+" --json")...)
+		shows(t, r.Err, step.note)
+		shows(t, r.Out, `"notes"`, step.note)
+	}
+	if got := s.Deliver(); len(got) != 1 || got[0].Subject != "b" {
+		t.Errorf("the relay published %+v, want only the message without a delay", got)
+	}
+	s.Says(cli.ExitOK, "parked --state scheduled", "overdue 0 2d2")
+	prints(s, "replay --state discarded", "0 messages replayed")
+}
+
+func TestUndoneDiscardKeepsOrder(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	enqueue := func(numbers ...int) {
+		for _, n := range numbers {
+			s.OK(fmt.Sprintf(`{"topic":"payments","key":"a","type":"t","data":%d}`, n), "enqueue")
+		}
+	}
+	enqueue(1, 2, 3)
+	s.Refuse()
+	enqueue(4, 5, 6)
+	prints(s, "discard --state any", "6 messages discarded")
+	enqueue(7)
+	prints(s, "replay --state discarded", "6 messages replayed")
+	var order []byte
+	for _, e := range s.Deliver() {
+		order = append(order, e.Data...)
+	}
+	if string(order) != "1234567" {
+		t.Errorf("the key arrived as %s, want 1234567", order)
+	}
+}
+
+// onWrite is a writer that calls a function.
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
+}
+
+// The note comes between the selection and the change, so a relay that runs then takes a selected message away.
+func TestFewerChangedThanSelected(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.OK(`{"topic":"orders","type":"overdue","available_in":"72h"}`, "enqueue")
+	s.EnqueueKeys("orders", 1, "a")
+	var out cmdtest.Buffer
+	p := &cli.Process{Stdout: &out, Stderr: onWrite(func() { s.Deliver() }), Getenv: s.Getenv}
+	program.Run(t.Context(), p, strings.Fields("discard --state any"))
+	shows(t, out.String(), "1 message discarded of 2 selected")
+}
