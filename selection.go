@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -76,6 +77,9 @@ func (o *Outbox) waitingSelection(action string, f Filter, limit int, set *selec
 		n, err := change(ctx, set)
 		if n > 0 {
 			o.Wake() //nolint:contextcheck // the signal outlives the call
+		}
+		if failed, ok := errors.AsType[selection.ReadyError](err); ok {
+			return n, o.wrap("discard ready messages", failed.Err)
 		}
 		return n, o.wrap(action, err)
 	}

@@ -22,8 +22,11 @@ func (s *Source) Discard(ctx context.Context, set *Set) (int, error) {
 		for pass := 0; pass < 2 && total < len(step); pass++ {
 			ready, err := s.discardReady(ctx, step)
 			total += ready
-			if err != nil || total == len(step) {
-				return total, err
+			if err != nil {
+				return total, ReadyError{err}
+			}
+			if total == len(step) {
+				break
 			}
 			parked, err := s.changeParked(ctx, step, entry.discardable, s.store.Discard)
 			total += parked
@@ -34,6 +37,12 @@ func (s *Source) Discard(ctx context.Context, set *Set) (int, error) {
 		return total, nil
 	})
 }
+
+// A ReadyError is a failure to discard ready messages, which takes a privilege of its own.
+type ReadyError struct{ Err error }
+
+func (e ReadyError) Error() string { return e.Err.Error() }
+func (e ReadyError) Unwrap() error { return e.Err }
 
 // is reports whether r is the selected message, wherever it waits now. Other messages may have the same id.
 func (e entry) is(r *Row) bool {

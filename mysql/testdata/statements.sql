@@ -746,7 +746,8 @@ SET p.state = 'held', p.blocking = 0, p.available_at = NULL, p.attempts = 0
 -- Runs under the lane row's lock.
 INSERT INTO `Odd "x"`.`order_done` (lane, seq, id, topic, `key`, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
 SELECT p.lane, p.seq, p.id, p.topic, p.`key`, p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay,
-    p.attempts, 'discarded', p.reason
+    p.attempts, 'discarded',
+    CASE WHEN p.state = 'scheduled' THEN CONCAT('[outbox due] ', TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', p.available_at)) ELSE p.reason END
 FROM JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos
 WHERE p.lane = ?

@@ -613,7 +613,9 @@ UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET state = 3, blockin
 
 -- discard --
 INSERT /*+ DISABLE_PARALLEL_DML */ INTO "Odd x"."ORDER_DONE" (seq, attempts, outcome, reason, lane, id, topic, key, key_hash, type, content_type, created_at, revision, replay, payload_empty, headers, payload)
-SELECT p.seq, p.attempts, 'discarded', p.reason, p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
+SELECT p.seq, p.attempts, 'discarded',
+  CASE WHEN p.state = 1 THEN UTL_RAW.CAST_TO_RAW('[outbox due] ' || (EXTRACT(DAY FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 86400000000 + EXTRACT(HOUR FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 3600000000 + EXTRACT(MINUTE FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 60000000 + TRUNC(EXTRACT(SECOND FROM (p.available_at - TIMESTAMP '1970-01-01 00:00:00')) * 1000000))) ELSE p.reason END,
+  p.lane, p.id, p.topic, p.key, p.key_hash, p.type, p.content_type, p.created_at, p.revision, p.replay, p.payload_empty, p.headers, p.payload
 FROM "Odd x"."ORDER_PARKED" p
 WHERE p.pos = :1
 

@@ -1431,7 +1431,8 @@ WITH gone AS (
     RETURNING *
 ), kept AS (
     INSERT INTO "Odd ""x"""."order_done" (lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded', reason
+    SELECT lane, seq, id, topic, key, key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, 'discarded',
+        CASE WHEN state = 'scheduled' THEN '[outbox due] ' || (extract(epoch FROM available_at) * 1000000)::bigint ELSE reason END
     FROM gone ORDER BY seq, pos
 )
 SELECT key_hash, count(*) FROM gone GROUP BY key_hash

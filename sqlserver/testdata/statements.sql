@@ -390,7 +390,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_control] TO 
 -- operator: status, parked, requeue, discard, replay, purge, pause, pace, audit, ui.
 GRANT SELECT ON OBJECT::[a]]b[].[]]]]; -- '_meta] TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '] TO outbox_operator;
-GRANT SELECT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_parked] TO outbox_operator;
+GRANT SELECT, INSERT, UPDATE, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_parked] TO outbox_operator;
 GRANT SELECT, INSERT, DELETE ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
 -- Needed only for erase.
 GRANT UPDATE (reason, headers, payload) ON OBJECT::[a]]b[].[]]]]; -- '_done] TO outbox_operator;
@@ -875,7 +875,8 @@ INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
 -- discard --
 -- By parked's primary key, under the lane row's lock.
 INSERT INTO [a]]b[].[]]]]; -- '_done] (seq, lane, id, topic, [key], key_hash, type, content_type, payload, headers, created_at, revision, replay, attempts, outcome, reason)
-SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts, 'discarded', p.reason
+SELECT p.seq, p.lane, p.id, p.topic, p.[key], p.key_hash, p.type, p.content_type, p.payload, p.headers, p.created_at, p.revision, p.replay, p.attempts, 'discarded', 
+    CASE WHEN p.state = 'scheduled' THEN CAST(CONCAT('[outbox due] ', DATEDIFF_BIG(microsecond, CAST('1970-01-01T00:00:00' AS datetime2(6)), p.available_at)) AS varbinary(2000)) ELSE p.reason END
 FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
 INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
    ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2

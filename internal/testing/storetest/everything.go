@@ -149,6 +149,7 @@ func (f *Fixture) Everything() {
 
 	f.checkInbox()
 	f.checkControls()
+	f.checkUndo()
 	f.checkRevisions()
 	f.CheckRoster()
 	f.CheckReports()

@@ -21,7 +21,7 @@ import (
 // As opens a pool for a user that has only the privileges that schema/grants.sql gives to roles.
 type As = func(ctx context.Context, tables dialect.Tables, roles ...conformance.Role) (*sql.DB, error)
 
-// These are roles as earlier releases granted them: nothing on the table of controls, and no DELETE on ready
+// These are roles as earlier releases granted them: nothing on the table of controls, and no DELETE on ready or INSERT on parked
 // for the operator. Grants may add up, so use these before any other role of a fixture.
 const (
 	earlierOperator conformance.Role = "earlier"
@@ -29,6 +29,9 @@ const (
 )
 
 var earlier = map[conformance.Role]conformance.Role{earlierOperator: conformance.Operator, earlierRelay: conformance.Relay}
+
+// parkedGrant matches the operator's INSERT on the parked table.
+var parkedGrant = regexp.MustCompile(`(?i)INSERT, (UPDATE, DELETE ON \S*parked\S* TO outbox_operator)`)
 
 // Users says how an engine creates users.
 type Users struct {
@@ -98,6 +101,7 @@ func (u Users) As(t *testing.T, e *Engine, dsn string) As {
 		if i := slices.IndexFunc(roles, func(r conformance.Role) bool { return earlier[r] != "" }); i >= 0 {
 			m := readyGrant.FindStringSubmatch(script)
 			script = controlGrant.ReplaceAllString(strings.Replace(script, m[0], "INSERT"+m[1], 1), "")
+			script = parkedGrant.ReplaceAllString(script, "$1")
 			roles = []conformance.Role{earlier[roles[i]]}
 		}
 		if err := run(ctx, user, u.grants(script, roles)...); err != nil {
@@ -158,7 +162,9 @@ func (f *Fixture) Role(as As, roles ...conformance.Role) *Fixture {
 // nothing to do. The relay must be able to find a floor, and together with the consumer to receive and handle.
 func (f *Fixture) CheckRoles(as As) {
 	f.subtest("earlier relay", func(f *Fixture) { f.checkEarlierRelay(as) })
+	f.subtest("earlier undo", func(f *Fixture) { f.checkEarlierUndo(as) })
 	f.subtest("discard", func(f *Fixture) { f.checkDiscardGrants(as) })
+	f.subtest("undo", func(f *Fixture) { f.checkUndoGrants(as) })
 	f.subtest("controls", func(f *Fixture) { f.checkControlGrants(as) })
 	f.subtest("receiver", func(f *Fixture) { f.checkConsumer(as) })
 	f.subtest("erase", func(f *Fixture) { f.Role(as, conformance.Operator).checkErase(f) })
@@ -203,7 +209,7 @@ var privileges = map[string]string{
 	"relay lane": "SELECT UPDATE", "relay meta": "SELECT UPDATE(purge_at)", "relay relay": "SELECT INSERT UPDATE DELETE", "relay receiver": "SELECT",
 	"relay control": "SELECT INSERT UPDATE DELETE",
 
-	"operator ready": "SELECT INSERT DELETE", "operator parked": "SELECT UPDATE DELETE", "operator audit": "SELECT INSERT",
+	"operator ready": "SELECT INSERT DELETE", "operator parked": "SELECT INSERT UPDATE DELETE", "operator audit": "SELECT INSERT",
 	"operator done": "SELECT INSERT UPDATE(headers payload reason) DELETE",
 	"operator lane": "SELECT UPDATE(owner)", "operator meta": "SELECT", "operator relay": "SELECT",
 	"operator receiver": "SELECT", "operator inbox": "SELECT", "operator control": "SELECT INSERT UPDATE DELETE",

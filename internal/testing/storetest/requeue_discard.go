@@ -176,7 +176,7 @@ func testDiscard(f *Fixture) {
 	f.Is("parked", f.Parked(), "[b3:retry*]")
 	f.Is("done without a reason", f.List(`SELECT topic, outcome, attempts FROM {done} WHERE reason IS NULL AND seq IS NOT NULL ORDER BY seq`),
 		[]string{a + ".2 discarded 0", a + ".3 discarded 0", a + ".4 discarded 0", "b2 discarded 0"})
-	f.Is("done with a reason", f.List(`SELECT topic, seq, attempts, reason FROM {done} WHERE reason IS NOT NULL ORDER BY seq`),
+	f.Is("done with a reason", f.List(`SELECT topic, seq, attempts, reason FROM {done} WHERE reason IS NOT NULL AND seq IS NOT NULL ORDER BY seq`),
 		[]string{a + ".1 1 3 no", "b1 6 3 no"})
 	f.Is("done without a seq", f.List(`SELECT topic, outcome, attempts FROM {done} WHERE seq IS NULL`), "[later discarded 0]")
 }

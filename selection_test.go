@@ -1,0 +1,136 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
+
+// withDead returns an outbox with n dead messages.
+func withDead(t *testing.T, n int) *outbox.Outbox {
+	t.Helper()
+	o := migrated(t, outbox.Config{Lanes: 2})
+	_, err := o.DB().ExecContext(t.Context(), `WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < ?)
+		INSERT INTO outbox_parked (lane, seq, id, topic, type, state) SELECT n % 2, n, unhex(printf('%032x', n)), 'a', 't', 'dead' FROM s`, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// fatal is a dialect whose store lets each requeued message die again at once.
+type fatal struct{ dialect.Dialect }
+
+type fatalStore struct{ dialect.Store }
+
+func (d fatal) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return fatalStore{s}, err
+}
+
+func (s fatalStore) Unwrap() dialect.Store { return s.Store }
+
+func (s fatalStore) Requeue(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
+	n, err := s.Store.Requeue(ctx, db, f, limit)
+	_, died := db.ExecContext(ctx, "UPDATE outbox_parked SET state = 'dead', available_at = NULL, type = type || '+' WHERE state = 'retry'")
+	return n, errors.Join(err, died)
+}
+
+func TestRequeueTakesEachMessageOnce(t *testing.T) {
+	const dead = 2100 // more than a page
+	for _, builtIn := range []bool{true, false} {
+		full := withDead(t, dead)
+		d := fatal{full.Dialect()}
+		if !builtIn {
+			d.Dialect = plain{full.Dialect()}
+		}
+		o, err := outbox.New(full.DB(), d, outbox.Config{Lanes: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 2*dead)
+		once, _ := o.Requeueable(t.Context(), outbox.Filter{Type: "t+"}, 0)
+		if n != dead || once != dead || err != nil {
+			t.Errorf("built in %t: Requeue = %d, %v, and took %d messages once; want %d", builtIn, n, err, once, dead)
+		}
+	}
+}
+
+func TestSelectionTakesLittleMemory(t *testing.T) {
+	long.Skip(t)
+	const dead = 200_000
+	o := withDead(t, dead)
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := heap()
+	s, err := o.SelectDiscard(t.Context(), outbox.Filter{All: true}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if grown := heap() - before; s.Len() != dead || grown > 4<<20 {
+		t.Errorf("a selection of %d messages takes %d bytes, want %d in at most 4 MiB", s.Len(), grown, dead)
+	}
+}
+
+func TestApplyRefusesOtherSelections(t *testing.T) {
+	o := withDead(t, 3)
+	operator, err := o.As("me", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	selected := func(o *outbox.Outbox) *outbox.Selection {
+		s, err := o.SelectDiscard(t.Context(), outbox.Filter{All: true}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	used, closed := selected(o), selected(o)
+	if n, err := operator.Apply(t.Context(), used); n != 1 || errors.Join(err, closed.Close()) != nil {
+		t.Fatalf("Apply = %d, %v, want 1", n, err)
+	}
+	for name, s := range map[string]*outbox.Selection{"used": used, "closed": closed, "foreign": selected(withDead(t, 1)), "nil": nil} {
+		if n, err := operator.Apply(t.Context(), s); n != 0 || !errors.Is(err, outbox.ErrInvalid) {
+			t.Errorf("Apply of a %s selection = %d, %v, want ErrInvalid", name, n, err)
+		}
+	}
+	if log, err := o.Audit(t.Context(), 0, 10); err != nil || len(log) != 1 || log[0].Selection != "--all --state dead --limit 1" {
+		t.Errorf("Audit = %+v, %v, want the one discard", log, err)
+	}
+}
+
+func TestSelectionAfterTheClockWentBack(t *testing.T) {
+	o := withDead(t, 3)
+	future := time.Now().Add(time.Hour).UnixMicro()
+	if _, err := o.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET created_at = ?1, parked_at = ?1", future); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := o.Requeue(t.Context(), outbox.Filter{All: true}, 0); n != 3 || err != nil {
+		t.Errorf("Requeue = %d, %v, want 3", n, err)
+	}
+}
+
+func TestExpirable(t *testing.T) {
+	o, _ := backlog(t)
+	_, err := o.DB().ExecContext(t.Context(), "UPDATE outbox SET created_at = 1, replay = seq <= 100, revision = 1 WHERE seq > 10")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Of topic a, 10 messages are young and 90 are replays. Of topic b, one is young and one has a key with a revision.
+	for topic, want := range map[string]int{"a": 1100, "b": 0} {
+		if n, err := o.Expirable(t.Context(), outbox.Scope{Topic: topic}, time.Hour); n != want || err != nil {
+			t.Errorf("Expirable of %s = %d, %v, want %d", topic, n, err, want)
+		}
+	}
+}
