@@ -13,6 +13,8 @@ import (
 func (s *store) Repairs() optional.Repairs {
 	keys := s.Keys()
 	keys.Read, keys.Write = repairTx, repairTx
+	// With a known limit and old statistics, the planner would sort the rest of the table for each page.
+	keys.Limit = "SELECT %s LIMIT (SELECT %d)"
 	return optional.Repairs{
 		Keys: keys, Promote: s.promote,
 		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload",
