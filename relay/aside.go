@@ -27,7 +27,7 @@ func untried(err error) bool { return errors.Is(err, errSetAside) || errors.Is(e
 func (d *driver) moveAside(h *hold, q *window.Queue) {
 	c := q.Flow.Class
 	if q.Len() > 0 && q.Kind != window.Unsent && !q.Gate.Paused() {
-		d.noteTrouble(h, c)
+		d.noteTrouble(h, c, 0)
 	}
 	for q.Len() > 0 {
 		switch it := q.Front(); {

@@ -88,7 +88,7 @@ func (d *driver) skipHidden(r *reading, limit *dialect.Limit) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Type, b.Type))
 	}
 	for _, what := range slices.SortedFunc(maps.Keys(hidden), byName) {
-		switch d.noteTrouble(r.hold, hidden[what].flow.Class); {
+		switch d.noteTrouble(r.hold, hidden[what].flow.Class, 0); {
 		case len(limit.Paused)+len(limit.PausedTypes) == dialect.MaxPaused:
 		case what.Type == "":
 			limit.Paused = append(limit.Paused, what.Topic)

@@ -95,7 +95,7 @@ func (d *driver) fail(h *hold, c *call, it *window.Item, err error) {
 		f.Class.Answered(d.now)
 		d.spend(h, it, err)
 	}
-	d.noteTrouble(h, f.Class)
+	d.noteTrouble(h, f.Class, it.Delay)
 }
 
 // spend counts a failed attempt, and schedules a retry or makes the message dead.

@@ -19,6 +19,7 @@ type turn struct {
 	behind   time.Time     // when its backlog began, or zero
 	trouble  *class.Class  // the class that this relay last could not publish in the lane
 	troubled time.Time     // when that began
+	lasts    time.Time     // until when the lane is known to have a message of a failing class
 	called   bool          // a call has begun, so the turn counts
 	took     time.Duration // the duration of the last call that succeeded
 }
@@ -45,7 +46,7 @@ func (d *driver) handOver() {
 		}
 		switch {
 		case d.inTrouble(h) && !d.alone():
-			h.lane.yielded = d.now.Add(2 * d.cfg.offer()) // even a busy relay takes the lane in this time
+			h.lane.yielded = d.yieldEnd(h)
 		case h.lastRead.IsZero() && h.active.IsZero() && !d.now.Before(h.lane.rest):
 			// The poll saw work that cannot be done yet, such as a scheduled message that
 			// waits for an open transaction.
@@ -63,11 +64,25 @@ func (d *driver) behindForTurn(h *hold) bool {
 	return !t.behind.IsZero() && !h.lastRead.IsZero() && (t.called || h.window.Waiting == 0) && d.reached(t.behind.Add(d.cfg.Turn))
 }
 
-// noteTrouble records that the lane has a message of the class, in case this relay cannot publish that class.
-func (d *driver) noteTrouble(h *hold, c *class.Class) {
-	if !d.inTrouble(h) && c.Failing(d.now) {
+// noteTrouble records that the lane has a message of the class for at least the time wait, in case this relay cannot publish that class.
+func (d *driver) noteTrouble(h *hold, c *class.Class, wait time.Duration) {
+	if !c.Failing(d.now) {
+		return
+	}
+	if !d.inTrouble(h) {
 		h.turn.trouble, h.turn.troubled = c, d.now
 	}
+	end := d.now.Add(wait)
+	if end.After(h.turn.lasts) {
+		h.turn.lasts = end
+	}
+}
+
+// yieldEnd returns until when to leave a failing lane to other relays: long enough for a busy one to take it. A class
+// counts as failing even after its last message has died, so the time since then is deducted.
+func (d *driver) yieldEnd(h *hold) time.Time {
+	gone := max(0, d.now.Sub(h.turn.lasts)-d.cfg.keep()) // a waiting message is noted only once per poll
+	return d.now.Add(2*d.cfg.offer() - gone)
 }
 
 func (d *driver) inTrouble(h *hold) bool {

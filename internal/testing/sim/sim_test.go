@@ -36,6 +36,7 @@ func TestFixedSeeds(t *testing.T) {
 		716322082724,  // probes that fail without a call, since earlier calls never return
 		722632511029,  // a sweep that voids a lane's first read, while a round is under way
 		1298534569257, // a call that outlasts a pause of the whole outbox
+		429743367269,  // a lane that is released long after its failing messages have died
 	} {
 		run(t, seed)
 	}
