@@ -33,6 +33,8 @@ func (d *driver) moveAside(h *hold, q *window.Queue) {
 		switch it := q.Front(); {
 		case h.closed && it.Part != 0: // or the lane's next owner would form the same batch
 			d.park(h, q.Take(1)[0], it.Err, 0)
+		case h.closed && it.Marked: // or the lane's next owner would suspect it
+			d.park(h, q.Take(1)[0], errUnreleased, 0)
 		case h.closed:
 			h.window.Finish(q.Take(1)[0], window.Left)
 		case q.Kind == window.Unsent && untried(it.Err):
@@ -74,10 +76,10 @@ func (d *driver) inWay(h *hold, it *window.Item) bool {
 }
 
 // skipRetry leaves a paused retry in its table, and makes the lane's reads skip its class until the next probe. If
-// they cannot, and other retries may be behind it, it parks the retry again.
+// they cannot, and other retries may be behind it, it parks the retry again. It also does to replace a mark.
 func (d *driver) skipRetry(h *hold, q *window.Queue) {
 	it, roll := q.Take(1)[0], d.relay.dice
-	if it.Unwanted && h.due.more {
+	if it.Marked || it.Unwanted && h.due.more {
 		d.park(h, it, d.setAside(q.Flow.Class), roll.Jitter(d.cfg.BreakerMax))
 		return
 	}

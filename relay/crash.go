@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/relay/internal/window"
 )
 
@@ -17,11 +19,11 @@ import (
 //  1. After a lease has expired, the lane's first messages are parked and watched.
 //  2. A watched message is marked before its call, and its outcome replaces the mark. That costs no attempt.
 //  3. A message that still has the mark is a suspect. It is tried alone, and its attempt is stored beforehand.
+//     Only this step blames a crash, since a reason stays with a message that is published or discarded.
 
-// Relays of other releases read the texts of these errors, so do not change them.
 var (
-	errUnreleased = errors.New("its lane was not released")
-	errCrashed    = errors.New("the process ended while it was being published or handled")
+	errUnreleased = errors.New(control.UnreleasedReason)
+	errCrashed    = errors.New(control.CrashReason)
 )
 
 // watch prepares a message that was just read for the step that it has reached.
@@ -32,8 +34,8 @@ func (d *driver) watch(h *hold, it *window.Item) {
 		if h.ready.inherited {
 			it.Kind, it.Err = window.Unsent, errUnreleased
 		}
-	case last != errCrashed.Error():
-		it.Watched = h.due.inherited || last == errUnreleased.Error()
+	case last != control.BegunReason && last != control.CrashReason:
+		it.Watched = h.due.inherited || last == control.UnreleasedReason
 	case it.Row.Attempts < d.cfg.rules(it.Flow.Class).MaxAttempts:
 		it.Kind, it.Watched = window.Suspect, true
 	default:
@@ -98,21 +100,33 @@ func (d *driver) clearSuspect(settled []*window.Item) {
 	}
 }
 
-// marks returns what to store before a call, in case the process does not survive it.
+// marks returns what to store before a call, in case the process does not survive it. It flags those items.
 func (d *driver) marks(items []*window.Item) (marks []dialect.Failure) {
 	for _, it := range items {
 		if !it.Watched {
 			continue
 		}
-		f := dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Blocking: it.Row.KeyHash.Valid, Reason: errCrashed.Error()}
+		f := withReason(it, control.BegunReason)
 		if it.Kind == window.Suspect {
+			f.Reason = control.CrashReason
 			f.Attempts++
 			rules := d.cfg.rules(it.Flow.Class)
 			f.Delay = d.relay.dice.Retry(f.Attempts, rules.RetryMin, rules.RetryMax)
 		}
+		it.Marked = true
 		marks = append(marks, f)
 	}
 	return marks
+}
+
+// withReason returns what gives a parked message a reason, and costs it nothing.
+func withReason(it *window.Item, reason string) dialect.Failure {
+	return dialect.Failure{Ref: it.Row.Ref(), Attempts: it.Row.Attempts, Blocking: it.Row.KeyHash.Valid, Reason: reason}
+}
+
+// unmark returns what takes back the mark of a message that is held again. It would be a suspect otherwise.
+func unmark(it *window.Item) dialect.Failure {
+	return withReason(it, cmp.Or(it.Row.LastReason, control.UnreleasedReason))
 }
 
 // storeMarks reports whether the marks are stored. The call must not begin otherwise.

@@ -217,3 +217,31 @@ func TestManySuspectsPassQuickly(t *testing.T) {
 		b.wantAccepted(t, ids...)
 	})
 }
+
+// The process never ends here, so no reason may say so: not during a call, and not after a failure earlier in the key.
+func TestWatchedMessagesBlameNoCrash(t *testing.T) {
+	for _, ordered := range []bool{false, true} {
+		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
+			ids := m.enqueue(t, o, outbox.Message{Key: "k"}, outbox.Message{Key: "k"}, outbox.Message{Key: "k"})
+			drain(t, o, &broker{answer: always(relay.RetryAfter(errors.New("not now"), time.Second))}, relay.Config{})
+			time.Sleep(time.Minute)
+			m.Lanes[0] = engine.Lane{Owner: "crashed", Epoch: 7}
+			ids = append(ids, m.enqueue(t, o, outbox.Message{Key: "new"}, outbox.Message{})...)
+			b := &broker{ordered: ordered, answer: func(_ context.Context, msg relay.Message) error {
+				for i, id := range ids {
+					state, row := m.State(id)
+					if strings.Contains(row.Reason, "the process ended") {
+						t.Errorf("ordered %v: message %d is %s with the reason %q", ordered, i, state, row.Reason)
+					}
+				}
+				if msg.ID == ids[0] && msg.Attempt == 2 {
+					return errors.New("not yet")
+				}
+				return nil
+			}}
+			defer run(t, o, b, relay.Config{})()
+			time.Sleep(time.Minute)
+			m.wantState(t, "done", ids...)
+		})
+	}
+}

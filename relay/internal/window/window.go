@@ -53,6 +53,8 @@ type Item struct {
 	Outcome Outcome
 	// Watched reports whether the row is marked before its call, and Unwanted whether its read asked to skip it.
 	Watched, Unwanted bool
+	// Marked reports whether its mark may have been stored.
+	Marked bool
 	// Part numbers the half of a failed batch that the item is in, or is 0.
 	Part int
 	// Deadline is by the database's clock, or zero.
@@ -218,7 +220,7 @@ func (w *Window) Collect() []*Item {
 func (w *Window) Settled() { w.remove(func(it *Item) bool { return it.settling }) }
 
 // Trim gives waiting items the outcome Left until the remaining load is below most. It starts at the end of the keys
-// with the most items, and drops heads last, only those of the given kinds. It never drops taken items, nor the heads of a failed batch.
+// with the most items, and drops heads last, only those of the given kinds. It never drops taken or marked items, nor the heads of a failed batch.
 func (w *Window) Trim(most Load, kinds ...Kind) {
 	var spare []*Item
 	for _, it := range w.items {
@@ -231,7 +233,7 @@ func (w *Window) Trim(most Load, kinds ...Kind) {
 		if it.next != nil {
 			it.next.depth = it.depth + 1
 		}
-		if !it.taken && (!it.head || it.Part == 0 && slices.Contains(kinds, it.Kind)) {
+		if !it.taken && !it.Marked && (!it.head || it.Part == 0 && slices.Contains(kinds, it.Kind)) {
 			spare = append(spare, it)
 		}
 	}
