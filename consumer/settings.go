@@ -99,7 +99,7 @@ func (c *Consumer) deriveRules() {
 		h.timeout, longest = s.Timeout, max(longest, s.Timeout)
 		h.rules = handling.Rules{
 			Timeout: s.Timeout, MaxAttempts: s.MaxAttempts, RetryMin: s.RetryMin, RetryMax: s.RetryMax, Calls: s.Concurrency,
-			Inbox: &c.records, Consumer: c.identity,
+			Inbox: &c.records, Consumer: c.identity, Registered: h.run != nil,
 			Enter: func(ctx context.Context) (func(), error) { return c.budget.enter(ctx, h, c.notes.log) },
 		}
 		if h.batches {

@@ -31,7 +31,7 @@ func WatchConsumer(c *consumer.Consumer, cfg Config) (stop func() error, err err
 		return nil, fmt.Errorf("watch consumer: %w: consumer is required", outbox.ErrInvalid)
 	}
 	cfg.Outbox = cmp.Or(cfg.Outbox, c.Name())
-	h, err := newConsumerMeter(c.Name(), cfg)
+	h, err := newConsumerMeter(c, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("watch consumer: %w", err)
 	}
@@ -50,29 +50,32 @@ func WatchConsumer(c *consumer.Consumer, cfg Config) (stop func() error, err err
 
 // consumerMeter measures a consumer's relay and handlers.
 type consumerMeter struct {
+	consumer      *consumer.Consumer
 	relay         *Observer
 	group         attribute.KeyValue
 	common        []attribute.KeyValue // of spans and durations
 	messages      metric.Int64Counter
 	duration, lag metric.Float64Histogram
+	byType        metric.Float64Histogram
 	outcomes      map[consumer.Outcome]metric.MeasurementOption
 }
 
 // failed is the outcome of an attempt that returned an error.
 const failed consumer.Outcome = "failed"
 
-func newConsumerMeter(name string, cfg Config) (*consumerMeter, error) {
+func newConsumerMeter(c *consumer.Consumer, cfg Config) (*consumerMeter, error) {
 	o, err := newObserver(cfg)
 	if err != nil {
 		return nil, err
 	}
-	m, group := o.cfg.meter(), semconv.MessagingConsumerGroupName(name)
+	m, group := o.cfg.meter(), semconv.MessagingConsumerGroupName(c.Name())
 	h := &consumerMeter{
-		relay: o, group: group, outcomes: make(map[consumer.Outcome]metric.MeasurementOption),
+		consumer: c, relay: o, group: group, outcomes: make(map[consumer.Outcome]metric.MeasurementOption),
 		common: []attribute.KeyValue{group, semconv.MessagingSystemKey.String(o.cfg.System), semconv.MessagingOperationName("process")},
 
 		messages: m.counter("outbox.consumer.messages", "{message}", "Attempts to handle a message, by outcome."),
 		duration: m.histogram("messaging.process.duration", "Attempts to handle a message, with their transactions.", callBounds...),
+		byType:   m.histogram("outbox.consumer.handler.duration", "Attempts to handle a message, by registered type. Each message of a batch counts with the batch's time.", callBounds...),
 		lag:      m.histogram("outbox.consumer.lag", "From the producer's enqueue of a message to the commit of its handler.", latencyBounds...),
 	}
 	if m.err != nil {
@@ -98,6 +101,11 @@ func (h *consumerMeter) attempt(ctx context.Context, m relay.Message, next func(
 	defer span.End()
 	began := time.Now()
 	outcome, err := next(ctx)
+	took := time.Since(began).Seconds()
+	registered := h.consumer.Classify(m.Topic, m.Type).Rules.Registered
+	if registered && outcome != consumer.Duplicate { // a duplicate calls no handler
+		h.byType.Record(ctx, took, with(h.group, attribute.String("type", m.Type)))
+	}
 	attributes := append(h.relay.destinationOf(h.relay.topic(m.Topic)), h.common...)
 	result := outcome
 	if errors.As(err, new(*handling.SplitError)) { // only the attempt that follows shows whether this message is at fault
@@ -110,7 +118,7 @@ func (h *consumerMeter) attempt(ctx context.Context, m relay.Message, next func(
 		fail(span, kind, err)
 	}
 	span.SetAttributes(attribute.String("outbox.outcome", string(result)))
-	h.duration.Record(ctx, time.Since(began).Seconds(), with(attributes...))
+	h.duration.Record(ctx, took, with(attributes...))
 	if known, ok := h.outcomes[result]; ok { // other middleware may return anything
 		h.messages.Add(ctx, 1, known)
 	}

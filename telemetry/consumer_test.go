@@ -88,6 +88,35 @@ func TestBatchMetrics(t *testing.T) {
 	})
 }
 
+// Only a type with a handler gets a series, even if the handler is added after the telemetry.
+func TestDurationByType(t *testing.T) {
+	const nap = 20 * time.Millisecond
+	m := newMetrics(t)
+	c, stop := watched(t, outboxtest.New(t, outbox.Config{}).DB(), telemetry.Config{MeterProvider: m.provider}, time.Hour, func(context.Context, *sql.Tx, struct{}) error {
+		return consumer.Permanent(errors.New("no"))
+	})
+	defer stop() //nolint:errcheck // the test is over
+	consumer.HandleBatch(c, outbox.Event[struct{}]{Type: "batched"}, func(context.Context, *sql.Tx, []struct{}) error {
+		time.Sleep(nap)
+		return nil
+	})
+	c.Ignore("ignored")
+	var messages []relay.Message
+	for _, name := range []string{"order.placed", "batched", "batched", "ignored", "unknown"} {
+		one := message("orders", name, nil)
+		one.Type = name
+		messages = append(messages, one)
+	}
+	hand(t.Context(), t, c, func() bool { return true }, messages...)
+
+	const series = "outbox.consumer.handler.duration{" + billing + ",type="
+	m.want(map[string]float64{series + "order.placed} count": 1, series + "batched} count": 2})
+	absent(t, m, series+"ignored", series+"unknown")
+	if sum := m.all()[series+"batched} sum"]; sum < 2*nap.Seconds() {
+		t.Errorf("two messages took %v seconds, want at least %v each", sum, nap)
+	}
+}
+
 func TestConsumerMetrics(t *testing.T) {
 	m := newMetrics(t)
 	var handled atomic.Bool

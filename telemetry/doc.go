@@ -60,6 +60,7 @@
 //	outbox.receiver.full                1 while it waits for a smaller backlog
 //	outbox.consumer.messages            attempts: handled, duplicate, skipped, failed
 //	messaging.process.duration          attempts, by error.type
+//	outbox.consumer.handler.duration    attempts, by type, if that has a handler
 //	outbox.consumer.lag                 from the producer's enqueue to the handler's commit
 //
 // The lag compares the clock of the producer's database with the consumer's own, and includes

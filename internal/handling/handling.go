@@ -17,6 +17,8 @@ type Rules struct {
 	Timeout            time.Duration
 	MaxAttempts        int
 	RetryMin, RetryMax time.Duration
+	// Registered reports whether the type has a handler. Only the number of such types is bounded.
+	Registered bool
 	// Calls is the most calls at a time.
 	Calls int
 	// Batch is the most messages in a call, and Wait how long a message waits for others to join it.
