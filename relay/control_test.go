@@ -380,6 +380,28 @@ func TestPaceAfterAnOutage(t *testing.T) {
 	})
 }
 
+// Health checks see only retries, so a slow pace must not shelve all the messages that fail.
+func TestPaceLeavesAFailureInSight(t *testing.T) {
+	for _, failure := range []error{errAway, errors.New("declined")} {
+		withControls(t, 4, func(t *testing.T, c *controlled) {
+			c.must(c.op.Pace(t.Context(), payments, 0.05))
+			ids := c.enqueue(t, c.o, keyed("payments", 20)...)
+			defer run(t, c.o, &broker{answer: always(failure)}, relay.Config{})()
+			for second := range 300 {
+				time.Sleep(time.Second)
+				seen := false
+				for _, id := range ids {
+					state, row := c.State(id)
+					seen = seen || state == outbox.Retry && row.Reason == failure.Error()
+				}
+				if !seen {
+					t.Fatalf("after %d seconds, no retry shows the failure %q", second+1, failure)
+				}
+			}
+		})
+	}
+}
+
 func TestShelvingKeepsAttemptsAndReason(t *testing.T) {
 	withControls(t, 1, func(t *testing.T, c *controlled) {
 		ids := c.enqueue(t, c.o, outbox.Message{Topic: "payments", Key: "k"})

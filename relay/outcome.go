@@ -115,6 +115,9 @@ func (d *driver) spend(h *hold, it *window.Item, err error) {
 
 // park schedules a retry of a message. It is due by its deadline, so that it frees its key then.
 func (d *driver) park(h *hold, it *window.Item, err error, delay time.Duration) {
+	if !untried(err) {
+		delay = max(delay, d.pacedDelay(it))
+	}
 	if end := deadline(it); !end.IsZero() {
 		delay = max(0, min(delay, d.relay.clock.local(end).Sub(d.now)))
 	}

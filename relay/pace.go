@@ -67,6 +67,12 @@ func (d *driver) bookLot(p *gate.Pace) {
 	})
 }
 
+// pacedDelay returns the least delay after a failure: until the pace's next try is over. A message that came due
+// sooner would be shelved, and an outage would then look like a backlog.
+func (d *driver) pacedDelay(it *window.Item) time.Duration {
+	return min(2*it.Gate.Interval(), d.cfg.rules(it.Flow.Class).RetryMax)
+}
+
 // paceEntry keeps a paced call's n tokens on the books while it waits for its handler's turn. Call done when the call has ended.
 func (r *Relay) paceEntry(rules *handling.Rules, g *gate.Gate, n int) (done func()) {
 	enter := rules.Enter

@@ -129,6 +129,7 @@ func (m *Member) status() Status {
 	if s.Err == nil && m.stats != nil {
 		s.Stats, s.Waits = new(*m.stats), slices.Clone(m.waits)
 		s.Controls, s.Obedience = slices.Clone(m.controls), m.obedience
+		s.Explained = slices.Clone(m.explained)
 	}
 	return s
 }

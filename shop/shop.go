@@ -196,6 +196,8 @@ type Status struct {
 	// Controls and Obedience are from the same time; see [outbox.Outbox.Controls].
 	Controls  []outbox.Control
 	Obedience outbox.Obedience
+	// Explained lists the topics whose retries in Waits show no fault, because they wait only for a pause or a pace.
+	Explained []string
 }
 
 // Status lists the outboxes by name, without I/O. If the shop finds no outbox for a pattern, the

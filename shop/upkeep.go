@@ -7,6 +7,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // upkeep is the state of a member's background jobs.
@@ -16,6 +17,7 @@ type upkeep struct {
 	erred     bool // the database failed since the last check
 	stats     *outbox.Stats
 	waits     []outbox.Wait
+	explained []string
 	controls  []outbox.Control
 	obedience outbox.Obedience
 	countSize batchsize.Size
@@ -181,10 +183,13 @@ func (m *Member) count(ctx context.Context, b *binding) {
 		controls, err = b.Controls(ctx)
 	}
 	var obedience outbox.Obedience
+	var explained []string
 	if err == nil && len(controls) > 0 {
 		obedience, err = b.Obedience(ctx)
+		explained = statusreport.ExplainedRetries(ctx, b.Outbox, controls, stats, waits)
 	}
 	m.with(func() {
+		m.explained = explained
 		if m.stats, m.waits, m.controls, m.obedience = &stats, waits, controls, obedience; err != nil {
 			m.stats = nil
 		}

@@ -36,10 +36,7 @@ func (g controlGauges) observe(observer metric.Observer, r *reading, name metric
 	observer.ObserveInt64(g.unaware, int64(len(r.obedience.Unaware)), name)
 }
 
-// intended reports whether a control of w's topic explains the wait. A message comes off its shelf as a retry with
-// its full age. The alerts deal with the controls that name no topic.
+// intended reports whether w is a retry that the controls explain. A message comes off its shelf as a retry with its full age.
 func (r *reading) intended(w outbox.Wait) bool {
-	return w.Topic != "" && w.State == outbox.Retry && slices.ContainsFunc(r.controls, func(c outbox.Control) bool {
-		return c.Paused && c.Scope == outbox.Scope{Topic: w.Topic} || c.Rate > 0 && c.Topic == w.Topic && r.stats.Shelved > 0
-	})
+	return w.State == outbox.Retry && slices.Contains(r.explained, w.Topic)
 }

@@ -3,6 +3,7 @@ package telemetry_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/outboxtest"
@@ -61,6 +63,8 @@ func TestControls(t *testing.T) {
 
 func TestShopControls(t *testing.T) {
 	m, ob := newMetrics(t), uitest.NewBox(t, 2)
+	uitest.Put(t, ob, outbox.Message{Topic: "invoices", Type: "x"})
+	uitest.Drain(t, ob, func(relay.Message) error { return errors.New("no") })
 	uitest.Control(t, ob, nil)
 	if err := ob.Store().(dialect.Roster).Announce(t.Context(), ob.DB(), "old", time.Hour); err != nil {
 		t.Fatal(err)
@@ -84,6 +88,7 @@ func TestShopControls(t *testing.T) {
 	await.True(t, "the pause, its messages and the old relay", func() bool {
 		all, _ := m.read()
 		return all["outbox.pause.age{destination=,ends=false,outbox=a,topic=invoices,type=}"] > 0 &&
+			all["outbox.undelivered.age{outbox=a,state=retry,topic=_OTHER}"] == 0 &&
 			all["outbox.messages{outbox=a,state=shelved}"] == 3 && all["outbox.relays.unaware{outbox=a}"] == 1
 	})
 }
@@ -96,7 +101,7 @@ func TestNoControlsHaveNoSeries(t *testing.T) {
 	}
 }
 
-// A control hides only the retries of its own topic, and a pace does so only while messages are shelved.
+// A pause hides only the retries of its own topic. A pace hides no failure, even while messages are shelved.
 func TestControlledRetriesHaveNoAge(t *testing.T) {
 	ob := uitest.NewBox(t, 1)
 	topics := []string{"paused", "paced", "partly", "other"}
@@ -127,5 +132,27 @@ func TestControlledRetriesHaveNoAge(t *testing.T) {
 	}
 	aged("paced partly other")
 	uitest.Control(t, ob, nil)
-	aged("partly other")
+	aged("paced partly other")
+}
+
+// A retry that is due has failed in an outage, or has just left its shelf.
+func TestPaceHidesOnlyItsBacklog(t *testing.T) {
+	for _, scope := range []outbox.Scope{{}, {Topic: "paid"}, {Type: "x"}, {Destination: "bank"}} {
+		ob := uitest.NewBox(t, 1)
+		uitest.Put(t, ob, outbox.Message{Topic: "paid", Type: "x"})
+		uitest.Drain(t, ob, func(relay.Message) error { return errors.New("no") })
+		if err := uitest.Operator(t, ob, "").Pace(t.Context(), scope, 50); err != nil {
+			t.Fatal(err)
+		}
+		for reason, wantAge := range map[string]bool{"503": true, control.ShelfReason: false} {
+			await.True(t, fmt.Sprintf("an age (%v) with the reason %q and the pace %s", wantAge, reason, scope), func() bool {
+				_, err := ob.DB().ExecContext(t.Context(), "UPDATE outbox_parked SET reason = ?, available_at = ?", reason, time.Now().Add(-time.Second).UnixMicro())
+				if err != nil {
+					t.Fatal(err)
+				}
+				hasAge := count(t, ob)["outbox.undelivered.age{state=retry,topic=_OTHER}"] > 0
+				return hasAge == wantAge
+			})
+		}
+	}
 }

@@ -46,7 +46,7 @@ func Attach(ctx context.Context, m *shop.Member, cfg Config) (*Observer, error) 
 	}
 	stop, err := watchStats(o.cfg, func(context.Context) (reading, error) {
 		s := m.Status()
-		return reading{s.Stats, s.Waits, s.Controls, s.Obedience}, nil
+		return reading{s.Stats, s.Waits, s.Controls, s.Obedience, s.Explained}, nil
 	})
 	if err != nil {
 		return nil, err

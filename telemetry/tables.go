@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/batchsize"
+	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // WatchTables reports table metrics until stop is called. It queries the tables when
@@ -39,6 +40,7 @@ type reading struct {
 	waits     []outbox.Wait
 	controls  []outbox.Control
 	obedience outbox.Obedience
+	explained []string // the topics whose retries the controls explain
 }
 
 // watchStats reports what read returns, unless the counts are unknown.
@@ -159,6 +161,7 @@ func (t *tables) count(ctx context.Context) (r reading, err error) {
 	}
 	if err == nil && len(r.controls) > 0 {
 		r.obedience, err = t.outbox.Obedience(ctx)
+		r.explained = statusreport.ExplainedRetries(ctx, t.outbox, r.controls, s, r.waits)
 	}
 	return r, err
 }

@@ -12,13 +12,14 @@ groups:
     rules:
       - alert: OutboxOldestMessage
         # Topics outside --metric-topics are _OTHER. outbox_oldest_age_seconds covers relays that lack the first metric.
-        # A message comes off its shelf as an old retry. That is no fault as long as nothing fails.
+        # A message comes off its shelf as an old retry. That is no fault as long as messages leave and nothing fails.
         expr: |
           (
               max by (job, outbox, topic, state) (outbox_undelivered_age_seconds) > 60
               unless on (job, outbox, state) (
                   outbox_undelivered_age_seconds{state="retry"}
                   and on (job, outbox) (outbox_messages{state="shelved"} > 0 or outbox_pace_rate)
+                  and on (job, outbox) increase(outbox_relay_messages_total{outcome=~"published|expired"}[15m]) > 0
                   unless on (job, outbox) increase(outbox_relay_messages_total{outcome="retry"}[15m]) > 0
               )
             or on (job, outbox)
@@ -44,6 +45,7 @@ groups:
               unless on (job, outbox, state) (
                   outbox_undelivered_age_seconds{state="retry"}
                   and on (job, outbox) (outbox_messages{state="shelved"} > 0 or outbox_pace_rate)
+                  and on (job, outbox) increase(outbox_relay_messages_total{outcome=~"published|expired"}[15m]) > 0
                   unless on (job, outbox) increase(outbox_relay_messages_total{outcome="retry"}[15m]) > 0
               )
             or on (job, outbox)

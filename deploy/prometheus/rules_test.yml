@@ -453,6 +453,15 @@ tests:
       - { series: 'outbox_undelivered_age_seconds{job="resumed",instance="a",topic="_OTHER",state="retry"}', values: '300x10' }
       - { series: 'outbox_messages{job="resumed",instance="a",state="shelved"}', values: '9000-50x10' }
       - { series: 'outbox_relay_messages_total{job="resumed",instance="a",outcome="retry"}', values: '7x10' }
+      - { series: 'outbox_relay_messages_total{job="paced",instance="a",outcome="published"}', values: '0+50x10' }
+      - { series: 'outbox_relay_messages_total{job="resumed",instance="a",outcome="published"}', values: '0+50x10' }
+      - { series: 'outbox_relay_messages_total{job="fails",instance="a",outcome="published"}', values: '0+50x10' }
+      - { series: 'outbox_relay_messages_total{job="overdue",instance="a",outcome="published"}', values: '0+50x10' }
+      # The broker has asked for a long pause, so nothing is tried.
+      - { series: 'outbox_undelivered_age_seconds{job="away",instance="a",topic="_OTHER",state="retry"}', values: '300x10' }
+      - { series: 'outbox_pace_rate{job="away",instance="a"}', values: '50x10' }
+      - { series: 'outbox_relay_messages_total{job="away",instance="a",outcome="retry"}', values: '7x10' }
+      - { series: 'outbox_relay_messages_total{job="away",instance="a",outcome="published"}', values: '9x10' }
       # Another topic fails meanwhile.
       - { series: 'outbox_undelivered_age_seconds{job="fails",instance="a",topic="_OTHER",state="retry"}', values: '300x10' }
       - { series: 'outbox_messages{job="fails",instance="a",state="shelved"}', values: '9000-50x10' }
@@ -466,6 +475,7 @@ tests:
       - expr: ALERTS{alertstate="firing",alertname="OutboxOldestMessage"}
         eval_time: 9m
         exp_samples:
+          - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="away",severity="warning",topic="_OTHER",state="retry"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="fails",severity="warning",topic="_OTHER",state="retry"}', value: 1 }
           - { labels: 'ALERTS{alertname="OutboxOldestMessage",alertstate="firing",job="overdue",severity="warning"}', value: 1 }
 

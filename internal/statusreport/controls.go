@@ -34,13 +34,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 	}
 	served := isServed(ctx, o, c.Unaware)
 	c.Stranded = s.Shelved > 0 && (!served || !HasRelay(ctx, o)) && c.leavesShelved(ctx, o)
-	ctx, cancel := context.WithTimeout(ctx, glance)
-	defer cancel()
-	c.explain(s, waits, served, func(topic string) ([]outbox.Parked, error) {
-		return Within(ctx, glance, func(ctx context.Context) ([]outbox.Parked, error) {
-			return o.Parked(ctx, outbox.Filter{Topic: topic, States: []string{outbox.Retry}}, 0, sampled)
-		})
-	})
+	c.explainIn(ctx, o, s, waits, served)
 	return c, nil
 }
 

@@ -40,36 +40,43 @@ func TestControlsExplainOnlyTheirOwnWaits(t *testing.T) {
 		retry  *outbox.Parked // nil if the search fails
 		want   string
 	}{
-		"all paused":                   {all, many, append(readyA, retryB...), false, nil, Paused},
-		"all paused, some dead":        {all, stats{Dead: 1}, nil, true, nil, Stuck},
-		"held behind shelved":          {paused, stats{Shelved: 1, Held: 9, BlockedKeys: 1}, nil, true, nil, Paused},
-		"paused and ready":             {paused, few, readyA, false, nil, Paused},
-		"being shelved":                {paused, many, readyA, true, nil, Paused},
-		"may hide others":              {paused, many, readyA, false, nil, Late},
-		"another topic is late":        {paused, few, append(readyA, readyB...), true, nil, Late},
-		"failed before the pause":      {paused, draining, retryA, true, retry("down", time.Minute), Paused},
-		"failed before a type's pause": {pausedType, draining, retryA, true, retry("down", time.Minute), Paused},
-		"fails beside a route's pause": {pausedRoute, draining, retryA, true, retry("down", time.Minute), Late},
-		"another topic fails":          {paused, draining, retryB, true, retry("down", 0), Late},
-		"another topic may fail":       {paced, draining, retryB, true, nil, Late},
-		"paced and just unshelved":     {paced, draining, retryA, true, retry("down", 0), OK},
-		"paced and gone at once":       {paced, draining, nil, true, nil, OK},
-		"the last of a pace":           {paced, stats{Retry: 1, Held: 9}, nil, true, nil, OK},
-		"left another shelf":           {paced, draining, retryB, true, retry(control.ShelfReason, 0), OK},
-		"paced, too many to search":    {paced, draining, retryA, true, nil, OK},
-		"was held behind a paced one":  {paced, draining, retryB, true, retry("", 0), OK},
-		"paced and failing":            {paced, draining, retryA, true, retry("down", time.Second), Late},
-		"paced and overdue":            {paced, draining, retryA, true, retry("", -10*time.Second), Late},
-		"paced without a relay":        {paced, few, readyA, false, nil, Late},
-		"a longest age explains none":  {list{{MaxAge: time.Hour}}, draining, retryA, true, retry("", 0), Late},
-		"forgotten":                    {list{{Paused: true, Since: 2 * time.Hour}}, few, readyA, true, nil, Warning},
+		"all paused":                    {all, many, append(readyA, retryB...), false, nil, Paused},
+		"all paused, some dead":         {all, stats{Dead: 1}, nil, true, nil, Stuck},
+		"held behind shelved":           {paused, stats{Shelved: 1, Held: 9, BlockedKeys: 1}, nil, true, nil, Paused},
+		"paused and ready":              {paused, few, readyA, false, nil, Paused},
+		"being shelved":                 {paused, many, readyA, true, nil, Paused},
+		"may hide others":               {paused, many, readyA, false, nil, Late},
+		"another topic is late":         {paused, few, append(readyA, readyB...), true, nil, Late},
+		"failed before the pause":       {paused, draining, retryA, true, retry("down", time.Minute), Paused},
+		"failed before a type's pause":  {pausedType, draining, retryA, true, retry("down", time.Minute), Paused},
+		"fails beside a route's pause":  {pausedRoute, draining, retryA, true, retry("down", time.Minute), Late},
+		"another topic fails":           {paused, draining, retryB, true, retry("down", 0), Late},
+		"another topic may fail":        {paced, draining, retryB, true, nil, Late},
+		"paced and just unshelved":      {paced, draining, retryA, true, retry("down", 0), OK},
+		"paced and gone at once":        {paced, draining, nil, true, nil, OK},
+		"the last of a pace":            {paced, stats{Retry: 1, Held: 9}, nil, true, nil, OK},
+		"left another shelf":            {paced, draining, retryB, true, retry(control.ShelfReason, 0), OK},
+		"paced, too many to search":     {paced, draining, retryA, true, nil, OK},
+		"was held behind a paced one":   {paced, draining, retryB, true, retry("", 0), OK},
+		"paced and failing":             {paced, draining, retryA, true, retry("down", time.Second), Late},
+		"an outage below the pace":      {paced, stats{Retry: 1, Held: 9}, retryA, true, retry("down", 0), Late},
+		"an outage beside a backlog":    {list{{Rate: 1}}, draining, retryB, true, retry("down", 0), Late},
+		"an outage, too many to search": {paced, stats{Retry: 1, Shelved: 9, OldestReady: time.Minute}, retryA, true, nil, Late},
+		"paced and watched":             {paced, stats{Retry: 1}, retryA, true, retry(control.BegunReason, 0), OK},
+		"paced and overdue":             {paced, draining, retryA, true, retry("", -10*time.Second), Late},
+		"paced without a relay":         {paced, few, readyA, false, nil, Late},
+		"a longest age explains none":   {list{{MaxAge: time.Hour}}, draining, retryA, true, retry("", 0), Late},
+		"forgotten":                     {list{{Paused: true, Since: 2 * time.Hour}}, few, readyA, true, nil, Warning},
 	} {
 		c := Condition{Stats: test.stats, Waits: test.waits, Controls: Controls{List: test.list}}
-		c.Controls.explain(c.Stats, c.Waits, test.served, func(topic string) ([]outbox.Parked, error) {
+		c.Controls.explain(c.Stats, c.Waits, test.served, func(f outbox.Filter, _ int) ([]outbox.Parked, error) {
+			if f.States[0] == outbox.Shelved && f.Topic != "a" { // only that topic has shelved messages
+				return nil, nil
+			}
 			if test.retry == nil {
 				return nil, errors.New("too slow")
 			}
-			test.retry.Topic = topic
+			test.retry.Topic = f.Topic
 			return []outbox.Parked{*test.retry}, nil
 		})
 		if got := c.State(); got != test.want {

@@ -41,9 +41,32 @@ func (c Controls) Unexplained(s outbox.Stats, waits Waits) (outbox.Stats, Waits)
 	return s, left
 }
 
-// explain notes the waits that the controls explain. served reports whether a running relay obeys them, and
-// retries returns some retries of a topic.
-func (c *Controls) explain(s outbox.Stats, waits Waits, served bool, retries func(topic string) ([]outbox.Parked, error)) {
+// ExplainedRetries returns the topics whose retries wait only because of the controls.
+func ExplainedRetries(ctx context.Context, o *outbox.Outbox, list []outbox.Control, s outbox.Stats, waits Waits) (topics []string) {
+	c := Controls{List: list}
+	c.explainIn(ctx, o, s, waits, true)
+	for _, w := range waits {
+		if w.State == outbox.Retry && c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] {
+			topics = append(topics, w.Topic)
+		}
+	}
+	return topics
+}
+
+// A search returns the first parked messages that match a filter.
+type search func(f outbox.Filter, limit int) ([]outbox.Parked, error)
+
+// explainIn calls explain, and gives its searches of o a glance in all.
+func (c *Controls) explainIn(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits Waits, served bool) {
+	ctx, cancel := context.WithTimeout(ctx, glance)
+	defer cancel()
+	c.explain(s, waits, served, func(f outbox.Filter, limit int) ([]outbox.Parked, error) {
+		return Within(ctx, glance, func(ctx context.Context) ([]outbox.Parked, error) { return o.Parked(ctx, f, 0, limit) })
+	})
+}
+
+// explain notes the waits that the controls explain. served reports whether a running relay obeys them.
+func (c *Controls) explain(s outbox.Stats, waits Waits, served bool, find search) {
 	if !slices.ContainsFunc(c.List, func(one outbox.Control) bool { return one.Paused || one.Rate > 0 }) {
 		return
 	}
@@ -57,21 +80,52 @@ func (c *Controls) explain(s outbox.Stats, waits Waits, served bool, retries fun
 			// A relay soon shelves these. Without one, they may hide the late messages of other topics.
 			explained = paused && (served || s.Ready <= seenByWaits) || served && s.Shelved > 0 && c.paces(w.Topic)
 		default:
-			if some, err := retries(w.Topic); err != nil {
-				explained = c.paces(w.Topic)
-			} else {
-				explained = !slices.ContainsFunc(some, c.fails)
-			}
+			explained = c.explainsRetries(w.Topic, s, waits, find)
 		}
 		c.explained[outbox.Wait{Topic: w.Topic, State: w.State}] = explained
 	}
 }
 
-// fails reports whether a retry shows a fault. A message that leaves its shelf, or was held behind one that
-// does, is also a retry. It is due at once, and as old as its wait.
-func (c Controls) fails(m outbox.Parked) bool {
-	failed := m.Reason != "" && m.Reason != control.ShelfReason // an outage spends no attempts
-	return !c.pauses(m.Topic, m.Type) && (m.DueIn.V < -overdue || failed && (m.DueIn.V > 0 || !c.paces(m.Topic)))
+// explainsRetries reports whether no retry of a topic shows a fault. A message that leaves its shelf, or was held behind one that
+// does, is also a retry. It is due at once, as old as its wait, and may have the reason of a failure that is long over.
+func (c Controls) explainsRetries(topic string, s outbox.Stats, waits Waits, find search) bool {
+	mayBeUnshelved := c.paces(topic) && s.Shelved > 0
+	some, err := find(outbox.Filter{Topic: topic, States: []string{outbox.Retry}}, sampled)
+	if err != nil {
+		return c.paces(topic) && !hasOverdue(s, waits)
+	}
+	failedTypes := make(map[string]bool)
+	for _, m := range some {
+		switch {
+		case c.pauses(m.Topic, m.Type):
+		case m.DueIn.V < -overdue:
+			return false
+		case !control.IsFailure(m.Reason): // the attempts cannot tell, since an outage spends none
+		case m.DueIn.V > 0, !mayBeUnshelved:
+			return false
+		default:
+			failedTypes[m.Type] = true
+		}
+	}
+	// A failure may be old only if the pace keeps such messages back. If they still fail, some are not due or overdue.
+	for failed := range failedTypes {
+		shelved, err := find(outbox.Filter{Topic: topic, Type: failed, States: []string{outbox.Shelved}}, 1)
+		if err == nil && len(shelved) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// hasOverdue reports whether a retry of any topic is sure to be overdue: no ready message accounts for s.OldestReady.
+func hasOverdue(s outbox.Stats, waits Waits) bool {
+	var ready time.Duration
+	for _, w := range waits {
+		if w.State == outbox.Ready {
+			ready = max(ready, w.Age)
+		}
+	}
+	return s.OldestReady > ready+overdue
 }
 
 // pauses reports whether a pause is sure to cover the messages of a topic and type. Only relays know destinations.

@@ -39,6 +39,15 @@ func (g *Gate) Paces() []*Pace {
 	return g.paces
 }
 
+// Interval returns the time between two tries at the slowest pace, or 0.
+func (g *Gate) Interval() time.Duration {
+	paces := g.Paces()
+	if len(paces) == 0 {
+		return 0
+	}
+	return time.Duration(float64(time.Second) / paces[0].rate)
+}
+
 // Allows returns how many messages may go now. New messages get only the tokens that parked ones leave.
 func (g *Gate) Allows(parked bool) int {
 	if g.Paused() {

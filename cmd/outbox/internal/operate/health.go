@@ -35,7 +35,8 @@ The numbers of dead, held and retrying messages count only with --max-dead,
 --max-held and --max-retry; without them, it lists what it left out.
 
 A pause or a pace is no finding. Health names it, and leaves out the messages that wait
-because of it. Shelved messages are a finding if nothing is paused and no relay runs.
+because of it. Paced messages that fail count as usual. Shelved messages are a finding
+if nothing is paused and no relay runs.
 
 For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
 consumer has had a source, and no receiver runs and works now. A killed receiver
