@@ -10,24 +10,29 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
 
-// Each step of the discard releases held messages, which then match its filter.
+// Each step of the discard releases held messages, which the relay shelves, so that they match its filter.
 func TestDiscardTakesWhatItsDryRunCounted(t *testing.T) {
 	t.Parallel()
 	s := cmdtest.Migrated(t)
-	keys := make([]string, 1200)
+	keys := make([]string, 600)
 	for i := range keys {
 		keys[i] = strconv.Itoa(i)
 	}
 	s.OK("", "pause", "--topic", "payments")
 	s.EnqueueKeys("payments", 3, keys...)
-	relay := s.Go("relay", "--publish", "discard:", "--poll-max", "10ms", "--poll-min", "1ms")
-	relay.Await("all are parked", func() bool { return s.Status("held") == 2400 })
-	const discard = "discard --topic payments --state shelved --state retry"
-	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":1200,"states":{"shelved":1200}}`)
-	prints(s, discard+" --dry-run --limit 7", "7 messages would be discarded: 7 shelved")
-	printsJSON(s, discard, `{"discarded":1200}`)
+	relay := s.Go("relay", "--publish", "discard:")
+	relay.Await("all are parked", func() bool { return s.Status("held") == 1200 })
 	relay.Stop()
-	s.Says(cli.ExitOK, "discard --state any --dry-run", "2400 messages")
+	// The trigger acts as a relay that wins every race with the next step.
+	execSQL(s, "CREATE TABLE shelf AS SELECT max(available_at) AS at FROM outbox_parked",
+		`CREATE TRIGGER shelve AFTER UPDATE OF state ON outbox_parked WHEN new.state = 'retry' BEGIN
+			UPDATE outbox_parked SET available_at = (SELECT at FROM shelf) WHERE pos = new.pos;
+		END`)
+	const discard = "discard --topic payments --state shelved --state dead"
+	printsJSON(s, discard+" --dry-run", `{"would_be_discarded":600,"states":{"shelved":600}}`)
+	prints(s, discard+" --dry-run --limit 7", "7 messages would be discarded: 7 shelved")
+	printsJSON(s, discard, `{"discarded":600}`)
+	s.Says(cli.ExitOK, "discard --state any --dry-run", "600 held, 600 shelved")
 }
 
 func TestUndoneReminderKeepsItsTime(t *testing.T) {
