@@ -51,7 +51,9 @@ func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
 		*state, *dueIn = dialect.Shelved, sql.Null[time.Duration]{}
 	case *state == dialect.Discarded && *reason == dialect.ExpiredReason:
 		*state = dialect.Expired
-	case (*state == dialect.Published || *state == dialect.Discarded) && *reason == ShelfReason:
-		*reason = "" // it waits no more
+	case *state == dialect.Published && *reason == CrashReason:
+		*reason = "" // older relays store it before any watched call
+	case (*state == dialect.Published || *state == dialect.Discarded) && !IsFailure(*reason):
+		*reason = "" // a relay's note no longer applies
 	}
 }
