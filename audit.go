@@ -16,6 +16,7 @@ type Audited = dialect.Audited
 // The names of an [Operator]'s actions in the audit log.
 const (
 	ActionRequeue    = "requeue"
+	ActionEdit       = "edit"
 	ActionDiscard    = "discard"
 	ActionReplay     = "replay"
 	ActionPurge      = "purge"

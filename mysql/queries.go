@@ -723,6 +723,10 @@ WHERE p.lane = ?{filter}
 ORDER BY p.seq IS NULL, p.seq, p.pos
 LIMIT ?`
 
+const editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE {parked} SET headers = ?, payload = ? WHERE pos = ?`
+
 // The steps of Requeue run under the lane row's lock, by parked's primary key.
 
 const requeueWaitingSQL = `
@@ -1188,6 +1192,7 @@ type statements struct {
 	fail, failParked, hold                                     string
 	deleteReady, deleteOne, demote, promote                    string
 	stats, lockLane, keepOwner                                 string
+	edit                                                       string
 	requeueWaiting, requeueUnplaced                            string
 	requeueKeyless, requeueKeyed, discard, discardReady        string
 	replay, choosePurge, purge, purgeable                      string
@@ -1234,6 +1239,7 @@ func render(t dialect.Tables) statements {
 		lockRange: x(lockRangeSQL), archiveRange: x(archiveRangeSQL), deleteRange: x(deleteRangeSQL),
 		deleteReady: x(deleteReadySQL), deleteOne: x(deleteOneSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(strings.ReplaceAll(statsSQL, "{each lane}", sqlstore.LaneList(t.Lanes))), lockLane: x(lockLaneSQL), keepOwner: x(keepOwnerSQL),
+		edit:           x(editSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), purgeDue: x(purgeDueSQL), claimPurge: x(claimPurgeSQL),

@@ -35,6 +35,10 @@ func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter
 
 func (s *store) Requeue(ctx context.Context, db dialect.DB, filter dialect.Filter, limit int) (int, error) {
 	change := s.change(s.filters().Requeue(filter), s.sql.requeueLanes, s.sql.chooseRequeue)
+	return s.requeue(ctx, db, change, limit)
+}
+
+func (s *store) requeue(ctx context.Context, db dialect.DB, change *sqlstore.Change, limit int) (int, error) {
 	return change.Requeue(ctx, db, limit, func(tx *sql.Tx, _ int, groups [4][]dialect.Ref) error {
 		for i, text := range [...]string{s.sql.requeueWaiting, s.sql.requeueUnplaced, s.sql.requeueKeyless, s.sql.requeueKeyed} {
 			if err := array(ctx, tx, text, sqlstore.Places(groups[i])); err != nil {

@@ -497,6 +497,10 @@ SELECT c.pos, c.id, c.key_hash, c.placed, c.dead FROM (
 ) c
 WHERE ROWNUM <= ?`
 
+// editSQL runs under the lane row's lock, by parked's primary key.
+const editSQL = `
+UPDATE {parked} SET payload_empty = 0, headers = ?, payload = ? WHERE pos = ?`
+
 // The steps of Requeue run under the lane row's lock, by parked's primary key.
 
 // requeueWaitingSQL also serves Unshelve.
@@ -1034,6 +1038,7 @@ type statements struct {
 	expireReady, expireParked                               string
 	deleteReady, demote, promote                            string
 	stats, lockLane                                         string
+	edit                                                    string
 	requeueWaiting, requeueUnplaced                         string
 	requeueKeyless, requeueKeyed, discard, discardReady     string
 	clock, replay, choosePurge, purge                       string
@@ -1096,6 +1101,7 @@ func render(t dialect.Tables) statements {
 		expireReady: x(expireReadySQL), expireParked: x(expireParkedSQL),
 		deleteReady: x(deleteReadySQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL),
+		edit:           x(editSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL), discardReady: x(discardReadySQL),
 		clock: x(clockSQL), replay: x(replaySQL), choosePurge: x(choosePurgeSQL), purge: x(purgeSQL),

@@ -16,11 +16,15 @@ func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats di
 }
 
 func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
+	return s.parked(ctx, s.on(db), filter, after, limit)
+}
+
+func (s *store) parked(ctx context.Context, db querier, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
 	f := s.filters().Parked(filter)
 	if f.Empty() {
 		return nil, nil
 	}
-	return query(ctx, s.on(db), func(p *dialect.Parked) []any {
+	return query(ctx, db, func(p *dialect.Parked) []any {
 		return append(parkedColumns(&p.Row), &p.Lane, &p.State, &p.Blocking, &p.Reason, sqlstore.NullDuration(&p.DueIn), utcColumn{&p.ParkedAt})
 	}, s.sql.parked.Numbered(f, "$", 2), f.After(after, limit)...)
 }
@@ -75,22 +79,28 @@ func (s *store) change(ctx context.Context, db dialect.DB, f *sqlstore.Where, li
 			if _, err := exec(ctx, tx, s.sql.lockLane, lane); err != nil {
 				return false, err
 			}
-			counts, err := query(ctx, tx, func(k *keyCount) []any { return []any{&k.key, &k.rows} },
-				statement.Numbered(f, "$", 2), f.After(lane, most)...)
-			if err != nil {
-				return false, err
-			}
-			var keys []int64
-			for _, k := range counts {
-				n += k.rows
-				if k.key.Valid {
-					keys = append(keys, k.key.V)
-				}
-			}
-			return true, s.promote(ctx, tx, lane, keys)
+			n, err = s.changeLane(ctx, tx, statement, f, lane, most)
+			return true, err
 		})
 		return n, err
 	})
+}
+
+// changeLane runs a statement in a locked lane, and gives each changed key its head.
+func (s *store) changeLane(ctx context.Context, tx *sql.Tx, statement sqlstore.Filtered, f *sqlstore.Where, lane, most int) (n int, err error) {
+	counts, err := query(ctx, tx, func(k *keyCount) []any { return []any{&k.key, &k.rows} },
+		statement.Numbered(f, "$", 2), f.After(lane, most)...)
+	if err != nil {
+		return 0, err
+	}
+	var keys []int64
+	for _, k := range counts {
+		n += k.rows
+		if k.key.Valid {
+			keys = append(keys, k.key.V)
+		}
+	}
+	return n, s.promote(ctx, tx, lane, keys)
 }
 
 // keyCount is how many rows of a key were changed.

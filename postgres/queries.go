@@ -691,6 +691,10 @@ const lockLaneSQL = `
 -- Waits for the lane row's lock.
 SELECT lane FROM {lane} WHERE lane = $1::int FOR UPDATE`
 
+const editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE {parked} SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint`
+
 const requeueSQL = `
 -- Runs under the lane row's lock. A dead row with a key becomes held, and promote then
 -- chooses the head. Skips rows that are already due, so repeated calls terminate.
@@ -1288,6 +1292,7 @@ type statements struct {
 	publishParked, publishParkedArchive         string
 	fail, failParked, hold, promote             string
 	stats, lockLane, clock, discardReady        string
+	edit                                        string
 	purge, purgeable, claimPurge                string
 	record, recordAll, recorded, purgeInbox     string
 	verify, recordAfter                         string
@@ -1330,6 +1335,7 @@ func render(t dialect.Tables) statements {
 		publishParked: x(publishParkedSQL), publishParkedArchive: x(publishParkedArchiveSQL),
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), clock: x(clockSQL), purge: x(purgeSQL), purgeable: x(purgeableSQL), claimPurge: x(claimPurgeSQL),
+		edit:   x(editSQL),
 		record: x(recordSQL), recordAll: x(recordAllSQL), recorded: x(recordedSQL), purgeInbox: x(purgeInboxSQL),
 		verify: x(verifySQL), recordAfter: x(recordAfterSQL),
 		recordedAll: x(recordedAllSQL), forget: x(forgetSQL),

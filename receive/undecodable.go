@@ -110,7 +110,10 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 	for i := range list {
 		var headers map[string]string
 		if m := &list[i]; json.Unmarshal([]byte(m.Headers), &headers) == nil && reserved.Redecodes(headers) {
-			messages, old = append(messages, r.decode(restore(m, headers), uuid.NewSHA1(m.ID, []byte("again")))...), append(old, m.ID)
+			decoded := r.decode(restore(m, headers), uuid.NewSHA1(m.ID, []byte("again")))
+			markEdited(decoded, headers[reserved.Edited])
+			messages = append(messages, decoded...)
+			old = append(old, m.ID)
 		}
 	}
 	if len(old) == 0 {
@@ -123,6 +126,20 @@ func (r *Receiver) replace(ctx context.Context, ids []uuid.UUID) error {
 	defer cancel()
 	_, err = r.outbox.Discard(ctx, outbox.Filter{IDs: old, States: []string{outbox.Retry, outbox.Dead}}, 0)
 	return err
+}
+
+// markEdited passes an undecodable message's count of edits on to what was decoded from it, if there is room.
+func markEdited(decoded []message, edits string) {
+	if edits == "" {
+		return
+	}
+	for i := range decoded {
+		headers := decoded[i].Headers
+		headers[reserved.Edited] = edits
+		if !headersFit(headers) {
+			delete(headers, reserved.Edited)
+		}
+	}
 }
 
 func (r *Receiver) parked(ctx context.Context, f outbox.Filter, after int64) ([]outbox.Parked, error) {

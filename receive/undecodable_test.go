@@ -107,3 +107,17 @@ func TestRequeueKeepsTheIDBesideLargeHeaders(t *testing.T) {
 		t.Errorf("got %d messages, want one with its header", len(got))
 	}
 }
+
+func TestEditedMessageIsDecodedAgain(t *testing.T) {
+	const event = `{"specversion":"1.0","id":"1","source":"/shop","type":"t","data":1}`
+	f := start(t, receive.Config{})
+	f.store(receive.Delivery{ID: "1", Topic: "t", Headers: pairs("a", "b"), Body: []byte(event[1:])})
+	f.wantSteps(0)
+	operator, err := f.o.As("ann", "a brace is missing")
+	f.must(err)
+	f.must(operator.RequeueEdited(t.Context(), outbox.Edit{ID: f.dead()[0].ID, Payload: []byte(event)}))
+	got := f.requeue(receive.Config{}).drain()
+	if len(got) != 1 || string(got[0].Payload) != "1" || got[0].Headers[outbox.HeaderEdited] != "1" {
+		t.Errorf("got %+v, want the event with the mark of one edit", got)
+	}
+}

@@ -20,6 +20,10 @@ func (s *store) Stats(ctx context.Context, db dialect.DB, limit int64) (stats di
 
 // Parked implements [dialect.Operator].
 func (s *store) Parked(ctx context.Context, db dialect.DB, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
+	return s.parked(ctx, db, filter, after, limit)
+}
+
+func (s *store) parked(ctx context.Context, db sqlstore.Querier, filter dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
 	where, ok := s.ofParked(filter)
 	if !ok {
 		return nil, nil

@@ -498,6 +498,10 @@ SELECT pos FROM {parked} WHERE lane = ?`
 const selectOrderSQL = `
 ORDER BY seq IS NULL, seq, pos LIMIT ?`
 
+// editSQL runs under the lane row's lock, by parked's primary key.
+const editSQL = `
+UPDATE {parked} SET headers = ?1, payload = ?2 WHERE pos = ?3`
+
 // The steps of Requeue. A row without a seq becomes scheduled again, but stays dead if its
 // id has been scheduled since.
 const requeueUnplacedSQL = `
@@ -822,6 +826,7 @@ type statements struct {
 	parkFailed, failParked, hold, demote, promote                 string
 
 	stats, parked, lanesOfIDs, lanesOf, lockLane, selectParkedOfIDs, selectParked string
+	edit                                                                          string
 	requeueUnplaced, requeueKeyless, requeueKeyed, discard                        string
 	findReadyOfIDs, findReady, discardReady                                       string
 	now, selectDoneOfIDs, selectDone, replay, purgeNeeded, purgeDone, purgeable   string
@@ -917,6 +922,7 @@ func newStore(tables dialect.Tables) *store {
 			lanesOfIDs:        render(lanesOfIDsSQL),
 			lanesOf:           render(lanesOfSQL),
 			lockLane:          render(lockLaneSQL),
+			edit:              render(editSQL),
 			selectParkedOfIDs: render(selectParkedOfIDsSQL),
 			selectParked:      render(selectParkedSQL),
 			requeueUnplaced:   render(requeueUnplacedSQL),

@@ -594,6 +594,13 @@ FROM {parked} AS p
 WHERE p.lane = @p1{filter}
 ORDER BY CASE WHEN p.seq IS NULL THEN 1 ELSE 0 END, p.seq, p.pos`
 
+var editSQL = `
+-- By parked's primary key, under the lane row's lock.
+UPDATE p
+SET headers = @p3, payload = @p4
+FROM ` + refList + ` AS n
+` + parkedOf
+
 // The steps of Requeue run under the lane row's lock, by parked's primary key.
 
 var requeueWaitingSQL = `
@@ -1163,6 +1170,7 @@ type statements struct {
 	fail, failParked, hold, deleteReady                string
 	firstRows, demote, promote                         string
 	stats, lockLane, updateability                     string
+	edit                                               string
 	requeueWaiting, requeueUnplaced                    string
 	requeueKeyless, requeueKeyed, discard              string
 	countReady, discardReady                           string
@@ -1212,6 +1220,7 @@ func render(t dialect.Tables) statements {
 		fail: x(failSQL), failParked: x(failParkedSQL), hold: x(holdSQL), deleteReady: x(deleteReadySQL),
 		firstRows: x(firstRowsSQL), demote: x(demoteSQL), promote: x(promoteSQL),
 		stats: x(statsSQL), lockLane: x(lockLaneSQL), updateability: updateabilitySQL,
+		edit:           x(editSQL),
 		requeueWaiting: x(requeueWaitingSQL), requeueUnplaced: x(requeueUnplacedSQL),
 		requeueKeyless: x(requeueKeylessSQL), requeueKeyed: x(requeueKeyedSQL), discard: x(discardSQL),
 		findReady: f(findReadySQL), countReady: x(countReadySQL), discardReady: x(discardReadySQL),

@@ -35,5 +35,8 @@ func Redecodes(headers map[string]string) bool {
 // ReplayOf is the header of a message that an operator has replayed under a new id. It holds the original id.
 const ReplayOf = "replayof"
 
+// Edited is the header that counts how often operators have replaced a message's payload.
+const Edited = "outboxedited"
+
 // Via is the header that has a mark for each outbox that has received a message.
 const Via = "originvia"

@@ -721,6 +721,10 @@ UPDATE `Odd "x"`.`order_lane` SET owner = CONCAT('+', owner) WHERE lane = ?
 -- Undoes the change of lockLane. The row stays locked and written.
 UPDATE `Odd "x"`.`order_lane` SET owner = SUBSTRING(owner, 2) WHERE lane = ?
 
+-- edit --
+-- By parked's primary key, under the lane row's lock.
+UPDATE `Odd "x"`.`order_parked` SET headers = ?, payload = ? WHERE pos = ?
+
 -- requeueWaiting --
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS (nth FOR ORDINALITY, pos BIGINT PATH '$')) AS n
 STRAIGHT_JOIN `Odd "x"`.`order_parked` AS p FORCE INDEX (PRIMARY) ON p.pos = n.pos

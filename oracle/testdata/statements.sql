@@ -599,6 +599,9 @@ FROM DUAL
 SELECT l.lane FROM "Odd x"."ORDER_LANE" l WHERE l.lane = :1
 FOR UPDATE WAIT 10
 
+-- edit --
+UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET payload_empty = 0, headers = :1, payload = :2 WHERE pos = :3
+
 -- requeueWaiting --
 UPDATE /*+ DISABLE_PARALLEL_DML */ "Odd x"."ORDER_PARKED" SET available_at = SYS_EXTRACT_UTC(SYSTIMESTAMP) WHERE pos = :1
 

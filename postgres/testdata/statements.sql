@@ -800,6 +800,9 @@ WITH gone AS (
 )
 SELECT count(*) FROM gone
 
+-- edit --
+UPDATE "Odd ""x"""."order_parked" SET headers = $1::text, payload = $2::bytea WHERE pos = $3::bigint
+
 -- purge --
 WITH old AS MATERIALIZED (
     SELECT ctid, done_at, pos FROM "Odd ""x"""."order_done"

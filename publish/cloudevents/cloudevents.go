@@ -56,7 +56,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"mime"
 	"net/url"
 	"slices"
 	"strconv"
@@ -65,6 +64,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/outbox-suite/outbox/internal/media"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -203,7 +203,7 @@ func appendData(dst []byte, contentType string, payload []byte) []byte {
 	switch {
 	case payload == nil:
 		return dst
-	case isJSON(contentType) && utf8.Valid(payload) && json.Valid(payload):
+	case media.IsJSON(contentType) && utf8.Valid(payload) && json.Valid(payload):
 		dst = append(dst, `,"data":`...)
 		if !bytes.ContainsAny(payload, "\r\n") {
 			return append(dst, payload...)
@@ -216,19 +216,6 @@ func appendData(dst []byte, contentType string, payload []byte) []byte {
 		dst = base64.StdEncoding.AppendEncode(dst, payload)
 		return append(dst, '"')
 	}
-}
-
-// isJSON reports whether the media type declares JSON.
-func isJSON(contentType string) bool {
-	if contentType == "application/json" {
-		return true
-	}
-	mediaType, _, err := mime.ParseMediaType(contentType)
-	if err != nil {
-		return false
-	}
-	_, subtype, _ := strings.Cut(mediaType, "/")
-	return subtype == "json" || strings.HasSuffix(subtype, "+json")
 }
 
 // appendText appends a comma and a JSON object member with a string value.

@@ -657,6 +657,9 @@ SELECT pos FROM "order ""x""_parked" WHERE +lane = ?;
 -- selectParked
 SELECT pos FROM "order ""x""_parked" WHERE lane = ?;
 
+-- edit
+UPDATE "order ""x""_parked" SET headers = ?1, payload = ?2 WHERE pos = ?3;
+
 -- requeueUnplaced
 UPDATE OR IGNORE "order ""x""_parked" SET state = 'scheduled', available_at = (CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000), attempts = 0
 WHERE pos IN (SELECT value FROM json_each(?1)) AND seq IS NULL;

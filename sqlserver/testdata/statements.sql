@@ -843,6 +843,14 @@ SELECT l.lane FROM [a]]b[].[]]]]; -- '_lane] AS l WITH (FORCESEEK, INDEX (1), UP
 -- READ_ONLY on a secondary.
 SELECT CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128))
 
+-- edit --
+-- By parked's primary key, under the lane row's lock.
+UPDATE p
+SET headers = @p3, payload = @p4
+FROM OPENJSON(@p1) WITH (nth int '$.n', place bigint '$.p', id varchar(32) '$.i') AS n
+INNER LOOP JOIN [a]]b[].[]]]]; -- '_parked] AS p WITH (FORCESEEK, INDEX (1))
+   ON p.pos = n.place AND p.id = CONVERT(binary(16), n.id, 2) AND p.lane = @p2
+
 -- requeueWaiting --
 UPDATE p
 SET available_at = CAST(SYSUTCDATETIME() AS datetime2(6))

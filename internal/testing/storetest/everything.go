@@ -150,6 +150,7 @@ func (f *Fixture) Everything() {
 	f.checkInbox()
 	f.checkControls()
 	f.checkUndo()
+	f.checkEdit(f)
 	f.checkRevisions()
 	f.CheckRoster()
 	f.CheckReports()

@@ -163,6 +163,11 @@ func (f *Fixture) Role(as As, roles ...conformance.Role) *Fixture {
 func (f *Fixture) CheckRoles(as As) {
 	f.subtest("earlier relay", func(f *Fixture) { f.checkEarlierRelay(as) })
 	f.subtest("earlier undo", func(f *Fixture) { f.checkEarlierUndo(as) })
+	f.subtest("edit", func(f *Fixture) {
+		operator := f.Role(as, earlierOperator)
+		operator.checkEdit(f)
+		operator.checkEditAudit(f)
+	})
 	f.subtest("discard", func(f *Fixture) { f.checkDiscardGrants(as) })
 	f.subtest("undo", func(f *Fixture) { f.checkUndoGrants(as) })
 	f.subtest("controls", func(f *Fixture) { f.checkControlGrants(as) })

@@ -1,4 +1,4 @@
-// Package input reads the JSON messages of outbox enqueue.
+// Package input reads the JSON messages of outbox enqueue, and the payload of outbox requeue.
 package input
 
 import (

@@ -65,6 +65,9 @@ var ChunkMessages = 1000 // smaller in tests
 
 const chunkBytes = 4 << 20
 
+// defaultMaxPayload is the default of --max-payload.
+const defaultMaxPayload = 1 << 20
+
 // chunk is a part of a transaction.
 type chunk struct {
 	messages []outbox.Message
@@ -136,7 +139,7 @@ func (e *enqueuer) kept() string {
 // read parses the input into chunks of up to most messages, until the input or ctx ends.
 func (e *enqueuer) read(ctx context.Context, in io.Reader, most int, chunks chan<- chunk) {
 	defer close(chunks)
-	payload := cmp.Or(e.target.Limits.Payload, 1<<20)
+	payload := cmp.Or(e.target.Limits.Payload, defaultMaxPayload)
 	var c chunk
 	size, inTx := 0, 0
 	send := func(end bool) bool {

@@ -1,0 +1,30 @@
+package optional
+
+import (
+	"context"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+)
+
+// An Editor is a store that can replace a dead message's content.
+type Editor interface {
+	// Edit replaces the content and requeues the row, in one transaction that holds the lane row's lock.
+	// It returns [ErrChanged] unless e.Old still has its content and is the only dead row of its id.
+	Edit(ctx context.Context, db dialect.DB, e *Edit) error
+}
+
+// An Edit is a dead row as it was read, and its new content.
+type Edit struct {
+	Old     *dialect.Parked
+	Headers string
+	Payload []byte // never empty
+}
+
+// ErrChanged means that an [Edit] came too late, and changed nothing.
+var ErrChanged = errors.New("the message has changed")
+
+// DeadWithID returns the filter for an id's dead rows.
+func DeadWithID(id [16]byte) dialect.Filter {
+	return dialect.Filter{IDs: [][16]byte{id}, States: []string{dialect.Dead}}
+}

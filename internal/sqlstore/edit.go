@@ -1,0 +1,72 @@
+package sqlstore
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+)
+
+// EditSteps holds an engine's steps of [optional.Editor]. They all run in one transaction.
+type EditSteps struct {
+	LockLane func() error
+	// Dead lists up to two dead rows of the message's id.
+	Dead func() ([]dialect.Parked, error)
+	// Replace stores the new content.
+	Replace func() error
+	Requeue func() (int, error)
+}
+
+// Run takes the steps. After an error, the caller must roll back.
+//
+// It reads the result of each write, because a policy or a trigger can skip an update without an error.
+func (s EditSteps) Run(e *optional.Edit) error {
+	onlyDead := func(headers string, payload []byte, otherwise error) error {
+		dead, err := s.Dead()
+		switch {
+		case err != nil:
+			return err
+		case len(dead) != 1 || dead[0].Pos != e.Old.Pos:
+			return optional.ErrChanged
+		case dead[0].Headers != headers || !bytes.Equal(dead[0].Payload, payload):
+			return otherwise
+		}
+		return nil
+	}
+	if err := s.LockLane(); err != nil {
+		return err
+	}
+	if err := onlyDead(e.Old.Headers, e.Old.Payload, optional.ErrChanged); err != nil {
+		return err
+	}
+	if err := s.Replace(); err != nil {
+		return err
+	}
+	if err := onlyDead(e.Headers, e.Payload, errNotStored); err != nil {
+		return err
+	}
+	if _, err := s.Requeue(); err != nil {
+		return err
+	}
+	dead, err := s.Dead()
+	if len(dead) > 0 {
+		return errStaysDead
+	}
+	return err
+}
+
+var (
+	errNotStored = errors.New("the server did not store the new payload: let this user update parked messages, in row security, rules and triggers")
+	errStaysDead = errors.New("the message cannot be requeued: if its id is scheduled again, discard one of the two")
+)
+
+// Within returns a copy of c that works in tx, and leaves the commit to its caller.
+func (c *Change) Within(tx *sql.Tx) *Change {
+	within := *c
+	within.Read = func(_ context.Context, _ dialect.DB, do func(*sql.Tx) error) error { return do(tx) }
+	within.InTx = func(_ context.Context, _ dialect.DB, do func(*sql.Tx) (bool, error)) (bool, error) { return do(tx) }
+	return &within
+}

@@ -1,0 +1,30 @@
+package oracle
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ optional.Editor = (*store)(nil)
+
+// Edit implements [optional.Editor].
+func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
+	f := s.filters().Parked(optional.DeadWithID(e.Old.ID))
+	change := s.change(f, s.sql.requeueLanes, s.sql.chooseRequeue)
+	return s.write(ctx, db, func(tx *sql.Tx) error {
+		return sqlstore.EditSteps{
+			LockLane: func() error { return s.lockLane(ctx, tx, e.Old.Lane) },
+			Dead: func() ([]dialect.Parked, error) {
+				return sqlstore.Query(ctx, tx, parkedOf, s.sql.parked.with(f), f.Between([]any{0}, 2)...)
+			},
+			Replace: func() error {
+				return array(ctx, tx, s.sql.edit, blobs([][]byte{raw(e.Headers)}), blobs([][]byte{e.Payload}), []int64{e.Old.Pos})
+			},
+			Requeue: func() (int, error) { return s.requeue(ctx, db, change.Within(tx), 1) },
+		}.Run(e)
+	})
+}

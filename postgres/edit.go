@@ -1,0 +1,27 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ optional.Editor = (*store)(nil)
+
+// Edit implements [optional.Editor].
+func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
+	dead := optional.DeadWithID(e.Old.ID)
+	f := s.filters().Parked(dead)
+	_, err := inTx(ctx, db, func(tx *sql.Tx) (bool, error) {
+		return true, sqlstore.EditSteps{
+			LockLane: func() error { return run(ctx, tx, s.sql.lockLane, e.Old.Lane) },
+			Dead:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, dead, 0, 2) },
+			Replace:  func() error { return run(ctx, tx, s.sql.edit, e.Headers, e.Payload, e.Old.Pos) },
+			Requeue:  func() (int, error) { return s.changeLane(ctx, tx, s.sql.requeue, f, e.Old.Lane, 1) },
+		}.Run(e)
+	})
+	return err
+}

@@ -1,0 +1,25 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
+	"github.com/outbox-suite/outbox/internal/sqlstore"
+)
+
+var _ optional.Editor = (*store)(nil)
+
+// Edit implements [optional.Editor].
+func (s *store) Edit(ctx context.Context, db dialect.DB, e *optional.Edit) error {
+	dead := optional.DeadWithID(e.Old.ID)
+	return s.write(ctx, db, func(tx *sql.Tx) error {
+		return sqlstore.EditSteps{
+			LockLane: func() error { return sqlstore.Exec(ctx, tx, s.sql.lockLane, e.Old.Lane) },
+			Dead:     func() ([]dialect.Parked, error) { return s.parked(ctx, tx, dead, 0, 2) },
+			Replace:  func() error { return sqlstore.Exec(ctx, tx, s.sql.edit, e.Headers, e.Payload, e.Old.Pos) },
+			Requeue:  func() (int, error) { return s.requeue(ctx, tx, e.Old.Lane, list([]int64{e.Old.Pos})) },
+		}.Run(e)
+	})
+}
