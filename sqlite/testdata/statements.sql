@@ -677,7 +677,8 @@ RETURNING key_hash;
 
 -- discard
 INSERT INTO "order ""x""_done" (lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, outcome, reason)
-SELECT lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, 'discarded', reason
+SELECT lane, seq, id, topic, key, key_hash, type, content_type, headers, created_at, revision, replay, payload, attempts, 'discarded',
+  iif(state = 'scheduled', '[outbox due] ' || available_at, reason)
 FROM "order ""x""_parked"
 WHERE +lane = ?1 AND pos IN (SELECT value FROM json_each(?2))
 ORDER BY seq, pos;

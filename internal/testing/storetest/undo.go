@@ -51,6 +51,7 @@ func (f *Fixture) checkUndo() {
 	f.Exec(`DELETE FROM {ready}`)
 	f.Is("offered again", f.number(box.Replayable(ctx, discarded, 0)), 0)
 	f.Is("restored by a rival", f.apply(box, rival), 0)
+	f.Exec(`DELETE FROM {audit}`)
 	f.Clear()
 }
 
