@@ -129,13 +129,20 @@ func perSecond(v float64) string {
 
 func seconds(v float64) string { return age(time.Duration(v * float64(time.Second))) }
 
+func secondsOrNone(v float64) string {
+	if v < time.Microsecond.Seconds() {
+		return "none"
+	}
+	return seconds(v)
+}
+
 // charts returns the charts for the samples.
 func charts(all []sample, viewable bool) []chart {
-	var waiting, oldest, settled, median, slow []point
+	var counts, oldest, settled, median, slow []point
 	for i, s := range all {
 		at := func(v float64, ok bool) point { return point{s.at, v, ok} }
-		waiting = append(waiting, at(float64(s.stats.Ready+s.stats.Retry+s.stats.Shelved+s.stats.Held), true))
-		oldest = append(oldest, at(s.waits.Oldest().Age.Seconds(), true))
+		counts = append(counts, at(float64(waiting(s.stats)), true))
+		oldest = append(oldest, at(s.oldest.Age.Seconds(), s.oldest.Age > 0 || waiting(s.stats) == 0))
 		if !viewable {
 			continue
 		}
@@ -149,13 +156,13 @@ func charts(all []sample, viewable bool) []chart {
 		slow = append(slow, at(s.slow.Seconds(), s.timed))
 	}
 	list := []chart{
-		draw("Waiting: ready, retry, shelved, held", "no sample yet", wholes, series{points: waiting}),
-		draw("Age of the oldest undelivered", "no sample yet", seconds, series{points: oldest}),
+		draw("Waiting: ready, retry, shelved, held", "no sample yet", wholes, series{points: counts}),
+		draw("Age of the oldest waiting", "not known", secondsOrNone, series{points: oldest}),
 	}
 	if viewable {
 		list = append(list,
 			draw("Settled into done", "one more sample is needed", perSecond, series{points: settled}),
-			draw("From enqueue to done", "nothing was settled lately, or published messages are not kept", seconds,
+			draw("From enqueue to done", "nothing was settled lately, or done messages are not kept", seconds,
 				series{"median", median}, series{"95th percentile", slow}),
 		)
 	}

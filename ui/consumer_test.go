@@ -67,7 +67,7 @@ func TestFindFollowsID(t *testing.T) {
 	for _, m := range foundAt.FindAllStringSubmatch(text, -1) {
 		got = append(got, m[1]+" "+m[2])
 	}
-	if want := "producer published, dead dead, purged received, handled published, lacks not received"; strings.Join(got, ", ") != want {
+	if want := "producer published, dead dead, purged received, handled done, lacks not received"; strings.Join(got, ", ") != want {
 		t.Errorf("the search lists %q, want %s", got, want)
 	}
 	c.sees(text, "Found in 4 of 6 outboxes", `Not in <a href="/outboxes/other/">`)

@@ -8,14 +8,14 @@
 //
 // # What it shows
 //
-// The page shows message counts by state, the age of the oldest message that is ready or in
-// retry, pauses, paces and longest ages, lanes with their owners and leases, charts of the last
+// The page shows message counts by state, the age of the oldest waiting
+// message, pauses, paces and longest ages, lanes with their owners and leases, charts of the last
 // hour, parked messages with their reasons, single messages in full, and the audit. Only a search
 // by key reads all done messages, so the rest stays fast with millions of them.
 // Counts stop at [CountLimit].
 //
 // The page takes a sample for the charts every Config.Sample and keeps the last [Samples]. A
-// sample holds [outbox.Outbox.Stats], the oldest age from [outbox.Outbox.Waits], the number of messages
+// sample holds [outbox.Outbox.Stats], the oldest age, the number of messages
 // settled (from the done table's row numbers), and the latency from insert to settle of the
 // [Newest] done messages, excluding replayed and discarded ones. The charts begin when the page
 // starts, and show published messages only if relays retain them.

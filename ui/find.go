@@ -93,6 +93,7 @@ func (p *Page) lookUp(ctx context.Context, s search, limit int) (matches, error)
 	for _, m := range list {
 		found.Places = append(found.Places, placed{m.ID, m.Standing, m.Erased})
 	}
+	p.nameOutcomes(ctx, found.Places)
 	return found, err
 }
 

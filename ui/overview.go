@@ -34,6 +34,7 @@ type overviewData struct {
 	RelaysError string
 	LaneAdvice  string
 	Consumer    statusreport.Consumer
+	Consumes    bool // the outbox has receivers or handlers
 	Controls    controlsData
 	// Paused reports whether any scope is paused, and PausedAll whether the whole outbox is.
 	Paused, PausedAll bool
@@ -95,12 +96,13 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	shown, oldest := p.controlsOf(controls), now.waits.Oldest()
+	shown := p.controlsOf(controls)
 	_, now.waits = controls.Unexplained(now.stats, now.waits)
 	data := overviewData{
-		Stats: now.stats, Oldest: oldest, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
+		Stats: now.stats, Oldest: now.oldest, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
+		Consumes: consumer.Exists() || p.handlers(ctx) != "",
 	}
 	if p.viewer != nil {
 		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())

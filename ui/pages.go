@@ -201,6 +201,7 @@ func (p *Page) elsewhere(ctx context.Context, ids []uuid.UUID) (list []placed, e
 			list = append(list, placed{ID: id, Standing: f})
 		}
 	}
+	p.nameOutcomes(ctx, list)
 	return list, nil
 }
 
@@ -379,7 +380,7 @@ func (p *Page) message(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if len(list) == 0 || list[0].Pos != pos {
-		return failure{http.StatusNotFound, "This message is not parked any more", "It has since been published, discarded or moved. Done messages can be replayed while they are kept."}
+		return failure{http.StatusNotFound, "This message is not parked any more", "It has since been delivered, discarded or moved. Done messages can be replayed while they are kept."}
 	}
 	m := list[0]
 	data := messageData{

@@ -24,6 +24,8 @@ type sample struct {
 	stats outbox.Stats
 	waits statusreport.Waits
 	limit int64 // where the counts stopped
+	// oldest is the oldest message that is ready, in retry, shelved or held. It is zero if none is known.
+	oldest outbox.Wait
 	// settled is the highest row number in the done table, or 0.
 	settled int64
 	// median and slow are the 50th and 95th percentiles of latency. timed is set if any message
@@ -137,6 +139,7 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 	if taken.waits, err = p.box.Waits(ctx); err != nil {
 		return sample{}, err
 	}
+	taken.oldest = p.oldest(ctx, taken)
 	if p.viewer != nil {
 		done, err := p.viewer.ViewDone(ctx, p.box.DB(), Newest)
 		if err != nil {
@@ -147,6 +150,36 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 	taken.at = time.Now()
 	return taken, nil
 }
+
+// firstParked is how many held and shelved messages a sample reads, with their payloads.
+const firstParked = 10
+
+// oldest compares the waits of s with the held and shelved messages that were parked first.
+// It returns zero if the search for these would be long, or fails.
+func (p *Page) oldest(ctx context.Context, s sample) outbox.Wait {
+	oldest := s.waits.Oldest()
+	if s.stats.Held+s.stats.Shelved == 0 {
+		return oldest
+	}
+	if s.stats.Scheduled+s.stats.Retry+s.stats.Dead >= s.limit {
+		return outbox.Wait{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience/3)
+	defer cancel()
+	list, err := p.box.Parked(ctx, outbox.Filter{States: []string{outbox.Held, outbox.Shelved}}, 0, firstParked)
+	if err != nil {
+		return outbox.Wait{}
+	}
+	for _, m := range list {
+		if m.Age > oldest.Age {
+			oldest = outbox.Wait{Topic: m.Topic, State: m.State, Age: m.Age}
+		}
+	}
+	return oldest
+}
+
+// waiting counts the messages that are ready, in retry, shelved or held.
+func waiting(s outbox.Stats) int64 { return s.Ready + s.Retry + s.Shelved + s.Held }
 
 // timesOf returns the highest row number and the latencies of the recently settled rows.
 func timesOf(done []dialect.Settled, within time.Duration) (settled int64, median, slow time.Duration, timed bool) {

@@ -131,7 +131,7 @@ func (d *shopData) add(r reading) {
 	d.Sum.Held += r.Held
 	d.Sum.Dead += r.Dead
 	d.Sum.BlockedKeys += r.BlockedKeys
-	d.Oldest = max(d.Oldest, r.Age())
+	d.Oldest = max(d.Oldest, r.Oldest)
 	if r.Err != nil {
 		d.Unread++
 	} else {

@@ -25,7 +25,8 @@ const (
 type reading struct {
 	statusreport.Condition
 	Server string
-	Limit  int64 // where the counts stopped
+	Oldest time.Duration // the age of the oldest waiting message, even if a pause explains it
+	Limit  int64         // where the counts stopped
 	// Reason is the most frequent reason of failed messages.
 	Reason string
 	at     time.Time
@@ -96,7 +97,11 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 	r := reading{Condition: statusreport.Condition{Stats: now.stats, Waits: now.waits, Problems: problems, Warnings: warnings, Consumer: p.consumer(ctx)}, Server: found.Server, Limit: now.limit, flags: p.flags()}
 	if r.State() == statusreport.Moved {
 		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, statusreport.Consumer{}
-	} else if r.Controls, err = statusreport.ReadControls(ctx, p.box, now.stats, now.waits); err != nil {
+		return r, nil
+	}
+	r.Oldest = cmp.Or(now.oldest.Age, now.waits.Oldest().Age)
+	r.Controls, err = statusreport.ReadControls(ctx, p.box, now.stats, now.waits)
+	if err != nil {
 		return reading{}, err
 	}
 	if p.viewer != nil && r.Dead+r.Retry > 0 {
