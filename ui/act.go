@@ -3,9 +3,8 @@ package ui
 import (
 	"context"
 	"errors"
-	"html/template"
 	"net/http"
-	"slices"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -22,50 +21,55 @@ type action struct {
 	Word, Effect string
 	Danger       bool
 	past         string // the verb in the past tense
-	// done is set if the action applies to done messages.
-	done bool
-	// scoped is set if the action is a [change]. It then has only a Word.
+	// scoped is set if the action is a [change]. It then has only a Word and fields.
 	scoped bool
-	// also lists the states that it accepts besides those of parked messages.
-	also  []string
-	count func(*outbox.Outbox, context.Context, outbox.Filter, int) (int, error)
-	do    func(*outbox.Operator, context.Context, outbox.Filter, int) (int, error)
+	// fields and states list what its query may hold.
+	fields, states []string
+	choose         func(*outbox.Outbox, context.Context, outbox.Filter, int) (*outbox.Selection, error)
 }
 
 var actions = map[string]action{
 	outbox.ActionRequeue: {
 		Word: "Requeue", past: "requeued",
 		Effect: "The messages become due now, and dead ones start over with no failed attempts. They keep their order, ahead of newer messages of their key.",
-		count:  (*outbox.Outbox).Requeueable, do: (*outbox.Operator).Requeue,
+		fields: filterFields("older", "all", "limit"), states: states,
+		choose: (*outbox.Outbox).SelectRequeue,
 	},
 	outbox.ActionDiscard: {
 		Word: "Discard", past: "discarded",
-		Effect: "The messages will not be published, unless a relay has already read them. Those they held back are released. You can replay them until the retention ends.",
-		Danger: true, also: []string{outbox.Ready},
-		count: (*outbox.Outbox).Discardable, do: (*outbox.Operator).Discard,
+		Effect: "The messages will not be delivered, unless a relay has already read them. Those they held back are released. You can replay them until the retention ends.",
+		Danger: true,
+		fields: filterFields("older", "all", "limit"), states: append([]string{outbox.Ready}, states...),
+		choose: (*outbox.Outbox).SelectDiscard,
 	},
 	outbox.ActionReplay: {
 		Word: "Replay", past: "replayed",
-		Effect: "The messages are published again with the same ids, oldest first, marked as a replay. Consumers skip those they have already handled.",
-		done:   true, also: []string{outbox.Expired},
-		count: (*outbox.Outbox).Replayable, do: (*outbox.Operator).Replay,
+		Effect: "The messages are delivered with the same ids, marked as a replay. Consumers skip those they have already handled.",
+		fields: filterFields("since", "until", "all", "limit"), states: []string{outbox.Published, outbox.Discarded, outbox.Expired},
+		choose: func(box *outbox.Outbox, ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
+			return box.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit})
+		},
 	},
-	outbox.ActionPause:  {Word: "Pause", scoped: true},
-	outbox.ActionResume: {Word: "Resume", scoped: true},
-	outbox.ActionPace:   {Word: "Pace", scoped: true},
-	outbox.ActionExpire: {Word: "Expire", scoped: true},
+	outbox.ActionEdit: {
+		Word: "Edit and retry", Danger: true,
+		Effect: "The message is tried again with this payload. It keeps its id, its revision and its place in its key, and is marked as edited. The old payload is not kept.",
+	},
+	outbox.ActionPause:  {Word: "Pause", scoped: true, fields: scopeFields("for")},
+	outbox.ActionResume: {Word: "Resume", scoped: true, fields: scopeFields("rate")},
+	outbox.ActionPace:   {Word: "Pace", scoped: true, fields: scopeFields("rate", "off")},
+	outbox.ActionExpire: {Word: "Expire", scoped: true, fields: scopeFields("after", "off")},
 }
 
-// buttonRow is the data of the buttons beside a dead, ready or expired message.
+// buttonRow is the data of the buttons beside a dead, ready or recoverable message.
 type buttonRow struct {
-	Root   string
-	ID     uuid.UUID
-	State  string
-	Erased bool
+	Root                string
+	ID                  uuid.UUID
+	State               string
+	Erased, Recoverable bool
 }
 
-func buttonRowOf(root string, id [16]byte, state string, erased bool) buttonRow {
-	return buttonRow{root, id, state, erased}
+func buttonRowOf(root string, id [16]byte, state string, erased, recoverable bool) buttonRow {
+	return buttonRow{root, id, state, erased, recoverable}
 }
 
 // confirmData is the data of the confirmation page.
@@ -73,30 +77,24 @@ type confirmData struct {
 	Name string
 	action
 	Count   int
-	AtLeast bool // the count stopped at its limit, so more may match
-	AtMost  int  // the most messages to change; 0 for all that match
+	States  map[string]int
+	Notes   []string
 	Command string
 	Order   string
 	Why     string
-	MostWhy int
 	Problem string
-	Back    template.URL
+	Back    string
 	Change  *change
+	Edit    *draft
 }
 
-// confirmation returns the page that asks to confirm a pending order.
-func (p *Page) confirmation(a action, o order, token string) confirmData {
-	data := confirmData{Name: o.action, action: a, Order: token, MostWhy: dialect.MaxWhy, Back: template.URL(p.path)} //nolint:gosec // a plain path
-	if c := o.change; c != nil {
-		data.Change, data.Command, data.Back = c, p.command(o.action, c.scope.String()+c.flags, 0), data.Back+"controls"
-		data.Danger = !c.lifts() && (c.action == outbox.ActionExpire || c.scope == outbox.Scope{})
-		return data
-	}
-	data.Count, data.AtMost, data.Command = o.limit, o.limit, p.command(o.action, o.filter.String(), o.limit)
-	if o.limit == 0 {
-		data.Count, data.AtLeast = ConfirmLimit, true
-	}
-	return data
+// MostWhy returns the greatest length of a reason.
+func (confirmData) MostWhy() int { return dialect.MaxWhy }
+
+// ask keeps o, and shows its confirmation page.
+func (p *Page) ask(w http.ResponseWriter, r *http.Request, o *order) {
+	p.keep(r, o)
+	p.render(w, r, http.StatusOK, "confirm", o.shown.Word, o.shown)
 }
 
 // actionOf returns the action that r names. It fails if the page is read-only.
@@ -121,69 +119,64 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) error {
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
 		return failure{http.StatusForbidden, "Another site asked for this", "Begin on this page."}
 	}
-	if a.scoped {
-		return p.confirmChange(w, r, name, a)
+	if name == outbox.ActionEdit { // it begins with a form
+		return errNotFound
 	}
-	s, err := searchOf(r.URL.Query(), a.also...)
+	q, err := queryOf(r, a.fields...)
 	if err != nil {
 		return err
 	}
-	if a.done {
-		if slices.ContainsFunc(states, s.Has) {
-			return failure{http.StatusBadRequest, "A replay applies to published or expired messages", "They are not parked, so leave the state out, or choose expired."}
-		}
-	} else {
-		s.filter.Since, s.filter.Until = 0, 0
-		s.filter = s.filter.ForParked()
+	data := confirmData{Name: name, action: a}
+	if a.scoped {
+		return p.confirmChange(w, r, q, data)
 	}
-	if s.filter.IsEmpty() {
+	return p.confirmSelection(w, r, q, data)
+}
+
+// confirmSelection selects the messages that q names. The confirmed action changes no others.
+func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Values, data confirmData) error {
+	s, err := searchOf(q, data.states)
+	if err != nil {
+		return err
+	}
+	if s.IsEmpty() {
 		return failure{http.StatusBadRequest, "Nothing is selected", "Fill in at least one field, or select all."}
 	}
-	bound := ConfirmLimit
-	if s.limit > 0 {
-		bound = min(bound, s.limit)
+	filter := s.Filter
+	if data.Name != outbox.ActionReplay {
+		filter = filter.ForParked()
 	}
-	n, resume, err := p.count(r.Context(), a, s.filter, bound)
+	selection, err := data.choose(p.box, r.Context(), filter, s.limit)
 	if err != nil {
 		return err
 	}
-	data := confirmData{
-		Name: name, action: a, Count: n, AtLeast: n >= ConfirmLimit && s.limit != n, MostWhy: dialect.MaxWhy,
-		Back: template.URL(p.path+"parked?") + s.Encode(), //nolint:gosec // a plain path
+	data.Count = selection.Len()
+	data.States = selection.States()
+	if n := data.States[outbox.Published]; n > 0 {
+		delete(data.States, outbox.Published)
+		data.States[p.doneWord(r.Context())] = n
 	}
-	if a.done {
-		data.Back = template.URL(p.path + "replay") //nolint:gosec // a plain path
-	} else if s.Has(outbox.Ready) { // the list of parked messages has no such state
-		data.Back = template.URL(p.path+"find?") + s.Encode() //nolint:gosec // a plain path
-	}
-	if n == 0 {
-		p.render(w, r, http.StatusOK, "confirm", a.Word, data)
+	data.Notes = selection.Notes()
+	data.Command = p.command(data.Name, filter.String(), data.Count)
+	data.Back = p.path + origin(data.Name, s)
+	if data.Count == 0 {
+		_ = selection.Close() // it holds nothing
+		p.render(w, r, http.StatusOK, "confirm", data.Word, data)
 		return nil
 	}
-	// Change no more than was counted. If counting stopped early, use the requested limit.
-	data.AtMost = n
-	if data.AtLeast {
-		data.AtMost = s.limit
-	}
-	data.Order = p.pending.add(order{who: whoOf(r), action: name, filter: s.filter, limit: data.AtMost, resume: resume})
-	data.Command = p.command(name, s.filter.String(), data.AtMost)
-	p.render(w, r, http.StatusOK, "confirm", a.Word, data)
+	p.ask(w, r, &order{shown: data, selection: selection})
 	return nil
 }
 
-// count returns how many messages an action would change. For a replay, resume is a position that
-// fixes the time bounds.
-func (p *Page) count(ctx context.Context, a action, f outbox.Filter, most int) (n int, resume string, err error) {
-	if !a.done {
-		n, err = a.count(p.box, ctx, f, most)
-		return n, "", err
+// origin returns the page that an operator returns to from a confirmation.
+func origin(action string, s search) string {
+	switch {
+	case action == outbox.ActionReplay:
+		return "replay"
+	case s.Has(outbox.Ready): // the list of parked messages has no such state
+		return "find?" + url.Values{"id": s.fields["id"]}.Encode()
 	}
-	n, err = p.box.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: most, DryRun: true, Progress: func(_ int, place string) {
-		if resume == "" {
-			resume = place
-		}
-	}})
-	return n, resume, err
+	return "parked?" + s.fields.Encode()
 }
 
 // command returns the equivalent command line. It relies on OUTBOX_DSN, or in a shop on
@@ -206,7 +199,7 @@ func (p *Page) command(name, flags string, limit int) string {
 const maxForm = 16 << 10
 
 var errNoOrder = failure{
-	http.StatusConflict, "There is nothing to confirm", "The action has already run or has expired, or the program was restarted. Check the audit, then start again.",
+	http.StatusConflict, "There is nothing to confirm", "The action has already run, has expired or has made room for newer ones, or the program was restarted. Check the audit, then start again.",
 }
 
 func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
@@ -218,7 +211,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 	if err := r.ParseForm(); err != nil {
 		return failure{http.StatusBadRequest, "The form cannot be read", "Begin again, with a shorter reason."}
 	}
-	who, token := whoOf(r), r.PostForm.Get("order")
+	t := p.ticket(r, name, r.PostForm.Get("order"))
 	why := strings.TrimSpace(strings.ReplaceAll(r.PostForm.Get("why"), "\r\n", "\n"))
 	problem := ""
 	switch {
@@ -228,39 +221,55 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) error {
 		problem = "The reason has " + plural(len(why), "byte") + ": shorten it to " + grouped(dialect.MaxWhy) + "."
 	}
 	if problem != "" {
-		o, ok := p.pending.get(token, who, name)
+		data, ok := p.pending.shown(t)
 		if !ok {
 			return errNoOrder
 		}
-		data := p.confirmation(a, o, token)
 		data.Why, data.Problem = why, problem
 		p.render(w, r, http.StatusUnprocessableEntity, "confirm", a.Word, data)
 		return nil
 	}
-	operator, err := p.box.As(who, why)
+	operator, err := p.box.As(t.who, why)
 	if err != nil {
 		return err
 	}
-	o, ok := p.pending.take(token, who, name)
+	o, ok := p.pending.take(t)
 	if !ok {
 		return errNoOrder
 	}
-	if o.change != nil {
-		return p.actOnScope(w, r, operator, o.change)
+	defer o.close()
+	switch {
+	case o.shown.Change != nil:
+		return p.actOnScope(w, r, operator, o.shown.Change)
+	case o.shown.Edit != nil:
+		p.actOnPayload(w, r, operator, *o.shown.Edit)
+		return nil
 	}
-	var n int
-	if o.resume != "" {
-		n, err = operator.ReplayWith(r.Context(), o.filter, outbox.ReplayOptions{Limit: o.limit, Resume: o.resume})
-	} else {
-		n, err = a.do(operator, r.Context(), o.filter, o.limit)
+	return p.actOnSelection(w, r, operator, o)
+}
+
+// actionDone names an order that only carries an action's notes to the next page.
+const actionDone = "done"
+
+func (p *Page) actOnSelection(w http.ResponseWriter, r *http.Request, operator *outbox.Operator, o *order) error {
+	n, err := operator.Apply(r.Context(), o.selection)
+	p.log.InfoContext(r.Context(), "ui: "+o.shown.Name, "who", whoOf(r), "messages", n, "failed", err != nil)
+	if errors.Is(err, outbox.ErrInvalid) {
+		return err
 	}
-	p.log.InfoContext(r.Context(), "ui: "+name, "who", who, "messages", n, "failed", err != nil)
 	if err != nil {
-		if errors.Is(err, outbox.ErrInvalid) {
-			return err
-		}
-		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + a.past + " before: " + err.Error()}
+		return failure{http.StatusServiceUnavailable, "The action failed", plural(n, "message") + " " + o.shown.past + " before: " + err.Error()}
 	}
-	http.Redirect(w, r, p.path+"audit?done", http.StatusSeeOther)
+	notes := o.selection.Notes()[len(o.shown.Notes):]
+	if n < o.shown.Count {
+		notes = append(notes, o.shown.past+" "+grouped(int64(n))+" of "+plural(o.shown.Count, "message")+": the rest had changed since the count")
+	}
+	next := p.path + "audit?done"
+	if len(notes) > 0 {
+		result := &order{shown: confirmData{Name: actionDone, Notes: notes}}
+		p.keep(r, result)
+		next += "=" + result.shown.Order
+	}
+	http.Redirect(w, r, next, http.StatusSeeOther)
 	return nil
 }

@@ -26,11 +26,16 @@ type change struct {
 	flags         string // of the equivalent command, besides the scope
 }
 
+// scopeFields returns the fields that select a scope, and more.
+func scopeFields(more ...string) []string {
+	return append([]string{"topic", "type", "destination", "all"}, more...)
+}
+
 // changeOf parses the query of a form.
 func changeOf(action string, q url.Values) (c *change, err error) {
 	c = &change{action: action, scope: outbox.Scope{Topic: q.Get("topic"), Type: q.Get("type"), Destination: q.Get("destination")}}
-	if err := checkTexts(q, "topic", "type", "destination"); err != nil {
-		return nil, err
+	if q.Has("off") && (q.Has("rate") || q.Has("after")) {
+		return nil, failure{http.StatusBadRequest, "A limit is both set and lifted", "Choose one of them."}
 	}
 	switch whole, all := c.scope == (outbox.Scope{}), q.Get("all") != ""; {
 	case whole && !all:
@@ -110,29 +115,36 @@ func (p *Page) review(ctx context.Context, c *change) (warnings []string, _ erro
 	return warnings, err
 }
 
-// alreadyOlder warns of the messages that a longest age would expire at once, if they can be counted in time.
+// alreadyOlder warns of the messages that a longest age would expire at once.
 func (p *Page) alreadyOlder(ctx context.Context, c *change) []string {
 	if c.action != outbox.ActionExpire || c.scope.Destination != "" {
 		return nil
 	}
-	f := outbox.Filter{Topic: c.scope.Topic, Type: c.scope.Type, OlderThan: c.span, States: []string{outbox.Ready, outbox.Retry, outbox.Shelved, outbox.Held}}
-	n, _ := statusreport.Within(ctx, patience/3, func(ctx context.Context) (int, error) { return p.box.Discardable(ctx, f, ConfirmLimit) })
+	n, err := statusreport.Within(ctx, patience/3, func(ctx context.Context) (int, error) { return p.box.Expirable(ctx, c.scope, c.span) })
+	if err != nil {
+		return []string{"the waiting messages that are already older could not be counted: " + err.Error()}
+	}
 	if n == 0 {
 		return nil
 	}
-	return []string{"waiting messages that are already older: " + count(int64(n), ConfirmLimit)}
+	return []string{"waiting messages that are already older: " + grouped(int64(n))}
 }
 
-func (p *Page) confirmChange(w http.ResponseWriter, r *http.Request, name string, a action) error {
-	c, err := changeOf(name, r.URL.Query())
+func (p *Page) confirmChange(w http.ResponseWriter, r *http.Request, q url.Values, data confirmData) error {
+	ctx, cancel := context.WithTimeoutCause(r.Context(), patience, errSlow)
+	defer cancel()
+	c, err := changeOf(data.Name, q)
 	if err == nil {
-		c.Warnings, err = p.review(r.Context(), c)
+		c.Warnings, err = p.review(ctx, c)
 	}
 	if err != nil {
 		return err
 	}
-	o := order{who: whoOf(r), action: name, change: c}
-	p.render(w, r, http.StatusOK, "confirm", a.Word, p.confirmation(a, o, p.pending.add(o)))
+	data.Change = c
+	data.Command = p.command(c.action, c.scope.String()+c.flags, 0)
+	data.Back = p.path + "controls"
+	data.Danger = !c.lifts() && (c.action == outbox.ActionExpire || c.scope == outbox.Scope{})
+	p.ask(w, r, &order{shown: data})
 	return nil
 }
 

@@ -36,7 +36,7 @@ func TestConsumerOverview(t *testing.T) {
 func TestLossIsShown(t *testing.T) {
 	box := uitest.NewBox(t, 2)
 	uitest.Receive(t, box, "east", uitest.Source{Loss: &receive.Loss{ID: "1", Topic: "orders", Messages: 80, Reason: "<b>trimmed"}})
-	client{t, uitest.NewPage(t, box, ui.Config{}), ""}.awaits("/", "80 lost: &lt;b&gt;trimmed", `href="/parked?state=scheduled"`)
+	client{t, uitest.NewPage(t, box, ui.Config{}), ""}.awaits("/", "80 lost: &lt;b&gt;trimmed", `href="/parked?id=`)
 	shop := client{t, uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: uitest.NewBox(t, 2)}, ui.Member{Name: "b", Outbox: box}), ""}
 	shop.sees(shop.lists("/", "b lost, a ok"), "80 lost: &lt;b&gt;trimmed")
 }

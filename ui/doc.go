@@ -31,8 +31,9 @@
 // the server must listen on loopback only; see [Loopback]. With one, every request needs HTTP
 // basic authentication, and the user name identifies the operator.
 //
-// Requeue, discard and replay first count the affected messages and ask for a reason. So do
-// changes to pauses, paces and longest ages, without the count. The operator must confirm
+// Requeue, discard and replay first select their messages, and change no others; see [outbox.Selection].
+// With Config.AllowEdit, an operator can replace a dead message's payload. Every action asks for a
+// reason, as do changes to pauses, paces and longest ages. The operator must confirm
 // within [ConfirmWithin]. The confirmed action runs once and is recorded in the
 // audit; see [outbox.Operator].
 //

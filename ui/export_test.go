@@ -3,18 +3,31 @@ package ui
 import (
 	"time"
 
+	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 )
 
-// Expire expires all pending orders.
+// Expire makes the timers of all pending orders fire now.
 func Expire(p *Page) {
 	p.pending.mu.Lock()
 	defer p.pending.mu.Unlock()
-	for name, o := range p.pending.orders {
-		o.until = time.Now()
-		p.pending.orders[name] = o
+	for _, o := range p.pending.orders {
+		o.expiry.Reset(0)
 	}
 }
+
+// Selections returns the selections of the pending orders, oldest first.
+func (s *site) Selections() (list []*outbox.Selection) {
+	s.pending.mu.Lock()
+	defer s.pending.mu.Unlock()
+	for _, o := range s.pending.orders {
+		list = append(list, o.selection)
+	}
+	return list
+}
+
+// MaxPending is the most orders that a page keeps.
+const MaxPending = maxPending
 
 // Kept returns the number of kept samples.
 func Kept(p *Page) int { return len(p.samples()) }

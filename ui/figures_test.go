@@ -56,12 +56,12 @@ func TestConsumersDoNotPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		c := client{T: t, page: uitest.NewShop(t, ui.Config{}, ui.Member{Name: "a", Outbox: box})}
+		c := client{T: t, who: "jo", page: uitest.NewShop(t, ui.Config{Token: token}, ui.Member{Name: "a", Outbox: box})}
 		ids := "?id=" + handled.String() + "+" + ignored.String()
 		if got := statesOn(c.get("/find" + ids)); !slices.Equal(got, []string{"handled", "ignored"}) {
 			t.Errorf("the states are %q, want handled and ignored", got)
 		}
-		for _, path := range []string{"/", "/find?key=k", "/outboxes/a/", "/outboxes/a/parked" + ids} {
+		for _, path := range []string{"/", "/find?key=k", "/outboxes/a/", "/outboxes/a/act/replay?all=1", "/outboxes/a/parked" + ids} {
 			c.misses(c.get(path), "published")
 		}
 		execute(t, box, "DELETE FROM outbox_inbox")

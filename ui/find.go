@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -56,10 +55,13 @@ func (m matches) hasTrace() bool {
 }
 
 func findOf(r *http.Request) (findData, error) {
-	q := r.URL.Query()
-	s, err := searchOf(url.Values{"id": q["id"], "key": q["key"], "emptykey": q["emptykey"]})
+	q, err := queryOf(r, "id", "key", "emptykey")
+	if err != nil {
+		return findData{}, err
+	}
+	s, err := searchOf(q, nil)
 	d := findData{search: s}
-	switch n := len(s.filter.IDs); {
+	switch n := len(s.IDs); {
 	case n > maxSought:
 		err = failure{http.StatusBadRequest, "There are too many ids", fmt.Sprintf("Give at most %d, or use outbox find.", maxSought)}
 	case n > 0 && d.ByKey():
@@ -81,20 +83,23 @@ func (d *findData) timeout() time.Duration {
 // lookUp searches the outbox. It returns at most limit messages of a key.
 func (p *Page) lookUp(ctx context.Context, s search, limit int) (matches, error) {
 	if !s.ByKey() {
-		receipts := statusreport.ReadReceipts(ctx, p.box, s.filter.IDs)
-		places, err := p.elsewhere(ctx, s.filter.IDs)
+		receipts := statusreport.ReadReceipts(ctx, p.box, s.IDs)
+		places, err := p.elsewhere(ctx, s.IDs)
 		absent := receipts.Absent(func(id uuid.UUID) bool {
 			return slices.ContainsFunc(places, func(p placed) bool { return p.ID == id })
 		})
 		return matches{places, len(places), receipts.Consumer, absent}, err
 	}
 	list, total, err := p.box.FindKey(ctx, s.Key, limit)
+	if err != nil {
+		return matches{}, err
+	}
 	found := matches{Total: total}
 	for _, m := range list {
-		found.Places = append(found.Places, placed{m.ID, m.Standing, m.Erased})
+		found.Places = append(found.Places, placed{ID: m.ID, Standing: m.Standing, Erased: m.Erased})
 	}
 	p.nameOutcomes(ctx, found.Places)
-	return found, err
+	return found, p.markRecoverable(ctx, found.Places)
 }
 
 // add sorts the results into d. Producers come before consumers, and among each, outboxes with dead or held messages come first.

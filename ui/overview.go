@@ -102,7 +102,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) error {
 		Stats: now.stats, Oldest: now.oldest, Limit: now.limit, Charts: charts(p.samples(), p.viewer != nil), At: time.Now(),
 		Findings: p.findings(problems, now, consumer), Warnings: append(warnings, shown.Warnings...), Database: found, Consumer: consumer,
 		Controls: shown, Paused: controls.Paused(), PausedAll: controls.PausedAll(),
-		Consumes: consumer.Exists() || p.handlers(ctx) != "",
+		Consumes: consumer.Exists() || p.doneWord(ctx) != outbox.Published,
 	}
 	if p.viewer != nil {
 		lanes, err := p.viewer.ViewLanes(ctx, p.box.DB())
@@ -165,7 +165,7 @@ func (p *Page) findings(problems []string, now sample, c statusreport.Consumer) 
 		list = append(list, finding{Text: "Stalled: " + visible(c.Stall)})
 	}
 	for _, loss := range c.Losses {
-		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?state=scheduled", "Look at the notice"})
+		list = append(list, finding{"Lost: " + visible(shell.Address(loss.Finding(), p.flags())) + ".", "parked?id=" + loss.ID.String(), "Look at the notice"})
 	}
 	if s.Dead > 0 {
 		what := " messages are dead and need a person."

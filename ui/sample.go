@@ -155,20 +155,20 @@ func (p *Page) take(ctx context.Context) (sample, error) {
 const firstParked = 10
 
 // oldest compares the waits of s with the held and shelved messages that were parked first.
-// It returns zero if the search for these would be long, or fails.
+// It leaves these out if the search for them would be long, or fails.
 func (p *Page) oldest(ctx context.Context, s sample) outbox.Wait {
 	oldest := s.waits.Oldest()
 	if s.stats.Held+s.stats.Shelved == 0 {
 		return oldest
 	}
 	if s.stats.Scheduled+s.stats.Retry+s.stats.Dead >= s.limit {
-		return outbox.Wait{}
+		return oldest
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience/3)
 	defer cancel()
 	list, err := p.box.Parked(ctx, outbox.Filter{States: []string{outbox.Held, outbox.Shelved}}, 0, firstParked)
 	if err != nil {
-		return outbox.Wait{}
+		return oldest
 	}
 	for _, m := range list {
 		if m.Age > oldest.Age {

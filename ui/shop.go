@@ -137,6 +137,7 @@ func (s *Shop) open(ctx context.Context, m *member) (*Page, error) {
 		return nil, err
 	}
 	p := s.page(box)
+	p.given = m.Outbox
 	p.path, p.name, p.log = m.Root, m.Name, s.log.With("outbox", m.Name)
 	m.page.CompareAndSwap(nil, p)
 	return m.page.Load(), nil

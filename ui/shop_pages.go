@@ -82,7 +82,14 @@ func (r shopRow) ControlNotes() (notes []string) {
 }
 
 func (s *Shop) overview(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
+	q, err := queryOf(r, "name", "state", "after")
+	if len(q["state"]) > 1 {
+		err = unreadable("state", "Give one at a time.")
+	}
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
 	after, err := place(q.Get("after"))
 	if err != nil {
 		s.fail(w, r, err)

@@ -99,20 +99,20 @@ func (p *Page) read(ctx context.Context) (reading, error) {
 		r.Stats, r.Waits, r.Consumer = outbox.Stats{}, nil, statusreport.Consumer{}
 		return r, nil
 	}
-	r.Oldest = cmp.Or(now.oldest.Age, now.waits.Oldest().Age)
+	r.Oldest = now.oldest.Age
 	r.Controls, err = statusreport.ReadControls(ctx, p.box, now.stats, now.waits)
 	if err != nil {
 		return reading{}, err
 	}
 	if p.viewer != nil && r.Dead+r.Retry > 0 {
-		all, err := p.viewReasons(ctx)
+		newest, err := p.viewReasons(ctx)
 		if err != nil {
 			return reading{}, err
 		}
 		minor := func(a dialect.ParkedReason) bool {
 			return a.State == outbox.Shelved || r.Dead > 0 && a.State != outbox.Dead
 		}
-		if rows := reasons(slices.DeleteFunc(all, minor)); len(rows) > 0 {
+		if rows := reasons(slices.DeleteFunc(newest.All, minor)); len(rows) > 0 {
 			r.Reason = rows[0].Reason
 		}
 	}

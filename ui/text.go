@@ -23,20 +23,22 @@ import (
 
 // functions holds the template functions.
 var functions = template.FuncMap{
-	"visible": visible,
-	"clip":    func(n int, s string) string { return text.Clip(s, n) },
-	"age":     age,
-	"count":   count,
-	"grouped": grouped,
-	"utc":     utc,
-	"id":      func(id [16]byte) string { return uuid.UUID(id).String() },
-	"plural":  plural,
-	"erased":  outbox.IsErased,
-	"failure": failureOf,
-	"scoped":  func(action string) bool { return actions[action].scoped },
-	"row":     buttonRowOf,
-	"short":   short,
-	"rfc3339": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+	"visible":  visible,
+	"clip":     func(n int, s string) string { return text.Clip(s, n) },
+	"age":      age,
+	"count":    count,
+	"grouped":  grouped,
+	"utc":      utc,
+	"id":       func(id [16]byte) string { return uuid.UUID(id).String() },
+	"plural":   plural,
+	"erased":   outbox.IsErased,
+	"failure":  failureOf,
+	"scoped":   func(action string) bool { return actions[action].scoped },
+	"row":      buttonRowOf,
+	"field":    field,
+	"keyQuery": keyQuery,
+	"short":    short,
+	"rfc3339":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 }
 
 // failureOf returns a message's reason, unless it only says that the message was shelved or has expired.

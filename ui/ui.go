@@ -34,6 +34,9 @@ type Config struct {
 	// User and Password grant access together. The password must have at least [LeastPassword]
 	// bytes. Default: none.
 	User, Password string
+	// AllowEdit lets operators replace the payload of a dead message. It needs a token or a
+	// password. Default: false.
+	AllowEdit bool
 	// Hosts lists the page's host names, besides localhost and IP addresses. Other names are
 	// refused, to prevent DNS rebinding. Default: none.
 	Hosts []string
@@ -55,7 +58,9 @@ const (
 	// CountLimit is the number at which counts stop. They stop sooner if they would exceed the
 	// server's statement timeout.
 	CountLimit = 100_000
-	// ConfirmLimit is where the count before an action stops.
+	// ConfirmLimit is not used.
+	//
+	// Deprecated: A confirmation counts all its messages.
 	ConfirmLimit = 1000
 	// patience is the timeout for the database queries of one page.
 	patience = 10 * time.Second
@@ -65,10 +70,10 @@ const (
 type Page struct {
 	site
 	box     *outbox.Outbox
+	given   *outbox.Outbox // has the caller's limits, even if a shop has replaced box to correct its lanes
 	viewer  dialect.Viewer // nil where the engine has none
 	handler http.Handler
 	sampler sampler
-	pending pending
 }
 
 var _ http.Handler = (*Page)(nil)
@@ -93,11 +98,13 @@ func New(box *outbox.Outbox, cfg Config) (*Page, error) {
 
 // site is what a [Page] and a [Shop] have in common: access, routing and the layout.
 type site struct {
-	path  string
-	hosts []string
-	auth  auth
-	log   *slog.Logger
-	every time.Duration // the time between samples
+	path    string
+	hosts   []string
+	auth    auth
+	edits   bool
+	pending *pending
+	log     *slog.Logger
+	every   time.Duration // the time between samples
 	// shop is the path of the shop's page, if there is one.
 	shop string
 	// name and engine describe the outbox. They are empty on the shop's own pages.
@@ -107,7 +114,7 @@ type site struct {
 // newSite checks cfg.
 func newSite(cfg Config) (site, error) {
 	s := site{
-		path: cmp.Or(cfg.Path, "/"), auth: newAuth(cfg),
+		path: cmp.Or(cfg.Path, "/"), auth: newAuth(cfg), edits: cfg.AllowEdit, pending: new(pending),
 		log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), every: cmp.Or(cfg.Sample, 10*time.Second),
 	}
 	var errs []error
@@ -127,6 +134,9 @@ func newSite(cfg Config) (site, error) {
 	case len(cfg.User) > dialect.MaxWho:
 		errs = append(errs, fmt.Errorf("user has %d bytes: the audit keeps at most %d", len(cfg.User), dialect.MaxWho))
 	}
+	if cfg.AllowEdit && !s.auth.on() {
+		errs = append(errs, errors.New("editing needs a login: give a token, or a user and a password"))
+	}
 	for _, h := range cfg.Hosts {
 		name := strings.ToLower(strings.TrimSuffix(h, "."))
 		if name == "" || strings.ContainsAny(name, ":/@ ") {
@@ -142,7 +152,7 @@ func newSite(cfg Config) (site, error) {
 
 // page returns the page of box, without a handler.
 func (s *site) page(box *outbox.Outbox) *Page {
-	page := &Page{site: *s, box: box, sampler: sampler{every: s.every}}
+	page := &Page{site: *s, box: box, given: box, sampler: sampler{every: s.every}}
 	page.viewer, _ = dialect.As[dialect.Viewer](box.Store())
 	page.name, page.engine = box.Tables().Prefix, box.Dialect().Name()
 	if schema := box.Tables().Schema; schema != "" {
@@ -181,9 +191,9 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 				return
 			}
 			ctx := r.Context()
-			// An action has no timeout: it uses small transactions and ends with the request.
+			// An action and its selection have no timeout: they use small transactions and end with the request.
 			// A search sets its own timeout.
-			if method == http.MethodGet && path != "find" {
+			if path != "act/{action}" && path != "find" {
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, patience, errSlow)
 				defer cancel()
@@ -196,6 +206,8 @@ func (s *site) routes(mux *http.ServeMux, below string, pageOf func(*http.Reques
 	at("GET", "{$}", (*Page).overview)
 	at("GET", "parked", (*Page).parked)
 	at("GET", "parked/{pos}", (*Page).message)
+	at("GET", "parked/{pos}/edit", (*Page).editForm)
+	at("POST", "parked/{pos}/edit", (*Page).confirmEdit)
 	at("GET", "find", (*Page).find)
 	at("GET", "replay", (*Page).replay)
 	at("GET", "controls", (*Page).controls)
@@ -280,7 +292,7 @@ func (s *site) fail(w http.ResponseWriter, r *http.Request, err error) {
 	f := failure{http.StatusServiceUnavailable, "The database request failed", ""}
 	switch {
 	case errors.As(err, &f):
-	case errors.Is(err, outbox.ErrInvalid):
+	case errors.Is(err, outbox.ErrInvalid), errors.Is(err, errors.ErrUnsupported):
 		f = failure{http.StatusBadRequest, "That cannot be done", err.Error()}
 	case r.Context().Err() != nil:
 		return // the client is gone

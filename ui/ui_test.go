@@ -116,6 +116,7 @@ func TestNewRefuses(t *testing.T) {
 		"UserAlone": {ui.Config{User: "a"}, "go together"},
 		"Colon":     {ui.Config{User: "a:b", Password: token}, "colon"},
 		"Host":      {ui.Config{Hosts: []string{"https://x"}}, "the name alone"},
+		"Edit":      {ui.Config{AllowEdit: true}, "needs a login"},
 		"Sample":    {ui.Config{Sample: -1}, "above 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -285,8 +286,8 @@ func TestCrossSite(t *testing.T) {
 	if status, _, _ := c.confirm("discard", "guessed", "why"); status != http.StatusConflict {
 		t.Errorf("confirming a guessed order: status %d, want 409", status)
 	}
-	if status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1&order="+order+"&why=x", ""); status != http.StatusOK || dead(t, box) != 1 {
-		t.Errorf("a GET with an order returned status %d, want 200 and no change to the dead message", status)
+	if status, _, _ := c.ask(http.MethodGet, "/act/discard?all=1&order="+order+"&why=x", ""); status != http.StatusBadRequest || dead(t, box) != 1 {
+		t.Errorf("a GET with an order returned status %d, want 400 and no change to the dead message", status)
 	}
 	if n := dead(t, box); n != 1 {
 		t.Errorf("%d messages are dead after the refused requests, want 1", n)
@@ -355,6 +356,7 @@ func TestConfirm(t *testing.T) {
 	}
 	order, _ = c.order("discard", "all=1")
 	ui.Expire(page)
+	await.True(t, "the order to expire", func() bool { return len(page.Selections()) == 0 })
 	if status, _, _ := c.confirm("discard", order, "late"); status != http.StatusConflict || dead(t, box) != 1 {
 		t.Errorf("an expired confirmation returned status %d, want 409", status)
 	}
@@ -363,7 +365,7 @@ func TestConfirm(t *testing.T) {
 		t.Fatalf("Audit returned %d actions and the error %v, want 1 action", len(list), err)
 	}
 	if a := list[0]; a.Who != "jo" || a.Action != outbox.ActionRequeue || a.Changed != 3 || a.Why != "the queue is there <now>" ||
-		a.Selection != "--topic orders --state dead --limit 3" || !a.Ended || a.Failure != "" {
+		a.Selection != "--topic orders --state dead" || !a.Ended || a.Failure != "" {
 		t.Errorf("the audited action is %+v, want jo's finished requeue of 3 messages, with its selection and reason", a)
 	}
 	if text := c.get("/act/discard?topic=nothing"); !strings.Contains(text, "nothing matches") || orderField.MatchString(text) {
@@ -433,7 +435,7 @@ func TestHostileText(t *testing.T) {
 	}
 	one := fmt.Sprintf("/parked/%d", list[0].Pos)
 	query := url.Values{"topic": {attack + turned}, "key": {attack + turned}, "type": {attack}}.Encode()
-	for _, path := range []string{"/", "/parked", "/parked?" + query, one, one + "?payload=1", "/audit", "/find?" + query, "/act/requeue?" + query, "/act/discard?" + query} {
+	for _, path := range []string{"/", "/parked", "/parked?" + query, one, one + "?payload=1", "/audit", "/find?key=" + url.QueryEscape(attack+turned), "/act/requeue?" + query, "/act/discard?" + query} {
 		text := c.get(path)
 		for _, bad := range []string{"<script>alert", "<img src=x", "\u202e", "\x1b", "</pre></textarea>{{"} {
 			// The search field shows the text as it was typed.

@@ -45,6 +45,29 @@ func TestUI(t *testing.T) {
 	}
 }
 
+// The server lets the largest edit through to the page.
+func TestUIAllowEdit(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.Env["OUTBOX_UI_TOKEN"] = "a-token-of-24-characters"
+	p := s.Go("ui", "--listen", "127.0.0.1:0", "--allow-edit")
+	defer p.Stop()
+	form := strings.NewReader("payload=" + strings.Repeat("%0D%0A", 64<<10))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, pageURL(p)+"parked/1/edit", form)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.SetBasicAuth("jo", s.Env["OUTBOX_UI_TOKEN"])
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body)
+	if !strings.Contains(string(text), "not parked") {
+		t.Errorf("the page does not look for the message:\n%s", text)
+	}
+}
+
 // The command refuses invalid settings and those that would expose messages.
 func TestUIRefuses(t *testing.T) {
 	s := cmdtest.Migrated(t)
@@ -53,6 +76,7 @@ func TestUIRefuses(t *testing.T) {
 	s.Fails(cli.ExitUsage, "", []string{"ui", "--cert", "x"}, "go together")
 	s.Fails(cli.ExitFailed, "", []string{"ui", "--token-file", filepath.Join(t.TempDir(), "none")}, "token-file")
 	s.Fails(cli.ExitUsage, "", []string{"ui", "--path", "x"}, "slash")
+	s.Says(cli.ExitUsage, "ui --allow-edit", "needs a login")
 	s.Env["OUTBOX_UI_TOKEN"] = "hunter2"
 	hides(t, s.Fails(cli.ExitUsage, "", []string{"ui"}, "at least 16"), "hunter2")
 }

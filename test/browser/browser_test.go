@@ -306,29 +306,36 @@ func (b *browser) accessible(paths ...string) {
 	b.Helper()
 	for _, path := range paths {
 		b.open(path)
-		for _, scheme := range []string{"light", "dark"} {
-			for _, width := range []int64{1280, 980, 390, 360} {
-				b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}),
-					emulation.SetDeviceMetricsOverride(width, 900, 1, false))
-				for _, w := range js[[]string](b, unnamed) {
-					b.Errorf("%s, %s, %d wide: %s", path, scheme, width, w)
-				}
+		b.checkAccessible(path)
+	}
+}
+
+// checkAccessible checks the current page. Errors name it as path.
+func (b *browser) checkAccessible(path string) {
+	b.Helper()
+	for _, scheme := range []string{"light", "dark"} {
+		for _, width := range []int64{1280, 980, 390, 360} {
+			b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}),
+				emulation.SetDeviceMetricsOverride(width, 900, 1, false))
+			for _, w := range js[[]string](b, unnamed) {
+				b.Errorf("%s, %s, %d wide: %s", path, scheme, width, w)
 			}
 		}
-		var nodes []*accessibility.Node
-		b.do(chromedp.ActionFunc(func(ctx context.Context) (err error) {
-			nodes, err = accessibility.GetFullAXTree().Do(ctx)
-			return err
-		}))
-		for _, n := range nodes {
-			if n.Ignored || n.Role == nil {
-				continue
-			}
-			role := strings.Trim(string(n.Role.Value), `"`)
-			if slices.Contains([]string{"button", "link", "textbox", "checkbox", "region", "navigation", "search", "form", "image"}, role) &&
-				(n.Name == nil || strings.Trim(string(n.Name.Value), `" `) == "") {
-				b.Errorf("%s: a %s has no name", path, role)
-			}
+	}
+	b.do(emulation.ClearDeviceMetricsOverride())
+	var nodes []*accessibility.Node
+	b.do(chromedp.ActionFunc(func(ctx context.Context) (err error) {
+		nodes, err = accessibility.GetFullAXTree().Do(ctx)
+		return err
+	}))
+	for _, n := range nodes {
+		if n.Ignored || n.Role == nil {
+			continue
+		}
+		role := strings.Trim(string(n.Role.Value), `"`)
+		if slices.Contains([]string{"button", "link", "textbox", "checkbox", "region", "navigation", "search", "form", "image"}, role) &&
+			(n.Name == nil || strings.Trim(string(n.Name.Value), `" `) == "") {
+			b.Errorf("%s: a %s has no name", path, role)
 		}
 	}
 }

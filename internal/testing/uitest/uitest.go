@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -162,4 +164,30 @@ func StuckBox(t *testing.T) (*outbox.Outbox, uuid.UUID) {
 	ids := Put(t, box, outbox.Message{Topic: "orders", Type: "placed"})
 	Drain(t, box, Refuse("no <b>such</b> queue"))
 	return box, ids[0]
+}
+
+// Kill adds a dead message of the topic "orders" for each reason, and returns their ids. The reason is also the payload.
+func Kill(t *testing.T, box *outbox.Outbox, reasons ...string) []uuid.UUID {
+	t.Helper()
+	var all []outbox.Message
+	for _, reason := range reasons {
+		all = append(all, outbox.Message{Topic: "orders", Type: "placed", Payload: []byte(reason)})
+	}
+	ids := Put(t, box, all...)
+	Drain(t, box, func(m relay.Message) error { return relay.Permanent(errors.New(string(m.Payload))) })
+	return ids
+}
+
+// Deliver runs a relay that accepts all messages, and returns their payloads, sorted.
+func Deliver(t *testing.T, box *outbox.Outbox) (payloads []string) {
+	t.Helper()
+	var mu sync.Mutex
+	Drain(t, box, func(m relay.Message) error {
+		mu.Lock()
+		defer mu.Unlock()
+		payloads = append(payloads, string(m.Payload))
+		return nil
+	})
+	slices.Sort(payloads)
+	return payloads
 }

@@ -70,7 +70,7 @@ func (s *webServer) shutdown() error {
 
 const (
 	// maxBody exceeds the size of any form on the page.
-	maxBody = 64 << 10
+	maxBody = 400 << 10
 	// bodyTimeout limits the time to read a request body.
 	bodyTimeout = 5 * time.Second
 )

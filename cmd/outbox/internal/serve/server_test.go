@@ -33,7 +33,7 @@ func TestWithBody(t *testing.T) {
 		"missing":   {"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\n", " 400 "},
 		"cut short": {"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\nwhy", " 400 "},
 		"chunked":   {"POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nwhy\r\n", " 400 "},
-		"too large": {"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 99999\r\n\r\n" + strings.Repeat("x", maxBody+1), " 400 "},
+		"too large": {"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 999999\r\n\r\n" + strings.Repeat("x", maxBody+1), " 400 "},
 		"whole":     {"POST / HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 3\r\n\r\nwhy", " 200 "},
 	} {
 		t.Run(name, func(t *testing.T) {

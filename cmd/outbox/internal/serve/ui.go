@@ -24,7 +24,8 @@ with their reasons, and the audit. It loads nothing from other sites.
 Without credentials the page is read-only and available only on this machine. Set
 OUTBOX_UI_TOKEN, or OUTBOX_UI_USER and OUTBOX_UI_PASSWORD, or name a file, to
 require a login. The page can then requeue, discard and replay. Each action shows a
-count first, asks for a reason, and is recorded in the audit.
+count first, asks for a reason, and is recorded in the audit. With --allow-edit it can
+also replace a dead message's payload.
 
 With --config the page lists the outboxes of a shop file, worst first, and finds an id
 in all of them.
@@ -38,6 +39,7 @@ Example:
 		s.scope.Flags(fs)
 		fs.StringVar(&s.listen, "listen", "127.0.0.1:8464", "the `address` to listen on, host:port; any but loopback requires a token or a password")
 		s.access.flags(fs)
+		fs.BoolVar(&s.allowEdit, "allow-edit", false, "let operators replace a dead message's payload; requires a token or a password")
 		fs.StringVar(&s.path, "path", "/", "the `path` of the page, behind a proxy that keeps it")
 		fs.StringVar(&s.cert, "cert", "", "a `file` with the certificate, for TLS")
 		fs.StringVar(&s.key, "key", "", "a `file` with the certificate's key")
@@ -105,6 +107,7 @@ func sample(ctx context.Context, page webPage) {
 type uiServer struct {
 	scope     scope.Scope
 	access    uiAccess
+	allowEdit bool
 	listen    string
 	path      string
 	cert, key string
@@ -135,6 +138,7 @@ func (s *uiServer) run(ctx context.Context, p *cli.Process) error {
 		secure = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
 	}
 	cfg.Path, cfg.Log = s.path, log
+	cfg.AllowEdit = s.allowEdit
 	page, closePools, err := s.page(ctx, p, cfg)
 	if err != nil {
 		return err

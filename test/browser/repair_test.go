@@ -1,0 +1,86 @@
+package browser_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/ui"
+)
+
+// press activates a link or a button with the keyboard, and waits for the next page.
+func (b *browser) press(text string) {
+	b.Helper()
+	b.tabTo(text)
+	b.do(chromedp.Evaluate("window.left = true", nil), chromedp.KeyEvent(kb.Enter))
+	b.await("!window.left")
+}
+
+// confirm checks a confirmation page, gives a reason, and presses its button.
+func (b *browser) confirm(title string) {
+	b.Helper()
+	b.await(fmt.Sprintf("document.querySelector('h1').innerText == %q && document.activeElement.id == 'why'", title+"?"))
+	b.checkAccessible(title)
+	b.do(chromedp.KeyEvent("an incident"))
+	b.press(title)
+	b.await("document.title.startsWith('Audit')")
+}
+
+// An edit changes only what the operator types.
+func TestBrowserEdit(t *testing.T) {
+	long.Skip(t)
+	box := uitest.NewBox(t, 1)
+	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token, AllowEdit: true}))
+	for payload, added := range map[string]string{
+		"\n\n\t</textarea> &amp; + ä😀 \u00a0\u0085\u2028\ufeff\x1b\f \n": "x\ny",
+		"\r\na,b\r\n": "x\r\ny",
+	} {
+		uitest.Put(t, box, outbox.Message{Topic: "orders", Key: "42", Type: "placed", Payload: []byte(payload)})
+		uitest.Drain(t, box, uitest.Refuse("no"))
+		b.open("/parked")
+		b.press("0") // the message's id
+		b.press("Show the payload")
+		b.checkAccessible("the payload")
+		b.press("Edit and retry")
+		b.await("document.activeElement.id == 'payload'")
+		b.checkAccessible("the form")
+		b.do(chromedp.Evaluate("document.activeElement.setSelectionRange(999, 999)", nil), chromedp.KeyEvent("x"+kb.Enter+"y"))
+		b.press("Review")
+		b.confirm("Edit and retry 1 message")
+		b.checkAccessible("the audit")
+		if got := uitest.Deliver(t, box); !slices.Equal(got, []string{payload + added}) {
+			t.Errorf("delivered %q, want %q", got, payload+added)
+		}
+	}
+}
+
+// An operator narrows a group of reasons, discards it, and undoes that.
+func TestBrowserDiscardAndUndo(t *testing.T) {
+	long.Skip(t)
+	const reason = "unknown currency\r\n\tin \"C:\\new\"\n"
+	box := uitest.NewBox(t, 2)
+	uitest.Kill(t, box, reason, reason, reason+"again", "unknown currency")
+	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token}))
+	b.open("/parked")
+	b.press("2")
+	b.do(chromedp.SendKeys("[name=enqueued-since]", "2020-01-31 15:04:05+00"))
+	b.press("Search")
+	b.checkAccessible("the search")
+	b.press("Discard what matches")
+	b.confirm("Discard 2 messages")
+
+	b.open("/replay")
+	b.do(chromedp.Click("[value=discarded]"), chromedp.SendKeys("[name=error]", "currency"), chromedp.SendKeys("[name=enqueued-since]", "20h"))
+	b.checkAccessible("the replay")
+	b.press("Count them")
+	b.confirm("Replay 2 messages")
+	if got := uitest.Deliver(t, box); !slices.Equal(got, []string{reason, reason}) {
+		t.Errorf("delivered %q, want the group's two messages", got)
+	}
+}

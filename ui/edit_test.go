@@ -1,0 +1,145 @@
+package ui_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/testing/uitest"
+	"github.com/outbox-suite/outbox/ui"
+)
+
+const editPath = "/parked/1/edit"
+
+var editing = ui.Config{Token: token, AllowEdit: true}
+
+// editor returns a page with one dead message.
+func editor(t *testing.T, cfg ui.Config, payload string) (client, *outbox.Outbox) {
+	t.Helper()
+	box := uitest.NewBox(t, 1)
+	uitest.Put(t, box, outbox.Message{Topic: "orders", Key: "k", Type: "placed", Payload: []byte(payload)})
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	return client{t, uitest.NewPage(t, box, cfg), "jo"}, box
+}
+
+var hiddenField = regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`)
+
+// draft opens the form at path, and returns it filled in.
+func (c client) draft(path, payload string) string {
+	c.Helper()
+	form := url.Values{"payload": {payload}}
+	for _, m := range hiddenField.FindAllStringSubmatch(c.get(path), -1) {
+		form.Set(m[1], m[2])
+	}
+	return form.Encode()
+}
+
+// posts sends a form, checks the status, and returns the page.
+func (c client) posts(path, form string, want int, edit ...func(*http.Request)) string {
+	c.Helper()
+	status, _, text := c.ask(http.MethodPost, path, form, edit...)
+	if status != want {
+		c.Fatalf("POST %s: status %d, want %d\n%.3000s", path, status, want, text)
+	}
+	return text
+}
+
+// review sends a draft, and returns the form that confirms it.
+func (c client) review(draft string) string {
+	c.Helper()
+	return "why=typo&order=" + orderField.FindStringSubmatch(c.posts(editPath, draft, http.StatusOK))[1]
+}
+
+func TestEdit(t *testing.T) {
+	for _, p := range []struct{ old, sent, want string }{
+		{"\nvisa\n", "\r\namex\r\n", "\namex\n"},
+		{"visa\r\n", "amex\r\n\r\n", "amex\r\n\r\n"},
+		{"", " amex ", " amex "},
+		{"visa", strings.Repeat("\r\n", 64<<10), strings.Repeat("\n", 64<<10)},
+	} {
+		var log bytes.Buffer
+		cfg := editing
+		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		c, box := editor(t, cfg, p.old)
+		form := c.review(c.draft(c.link(c.get("/parked/1?payload=1"), "Edit and retry"), p.sent))
+		c.posts("/act/edit", form, http.StatusSeeOther)
+		if got := uitest.Deliver(t, box); !slices.Equal(got, []string{p.want}) {
+			t.Errorf("delivered %.40q, want %.40q", got, p.want)
+		}
+		audit := c.get("/audit")
+		c.sees(audit, "typo", fmt.Sprintf("%x", sha256.Sum256([]byte(p.old))), fmt.Sprintf("%x", sha256.Sum256([]byte(p.want))))
+		c.misses(audit+log.String(), "visa", "amex")
+	}
+}
+
+func TestEditIsGuarded(t *testing.T) {
+	c, box := editor(t, editing, "visa")
+	c.misses(c.get("/parked/1"), "/edit")
+	draft := c.draft(editPath, "amex")
+	form := c.review(draft)
+	for _, cfg := range []ui.Config{{}, {Token: token}} {
+		off := client{t, uitest.NewPage(t, box, cfg), "jo"}
+		off.misses(off.get("/parked/1?payload=1"), "/edit", "--payload-file")
+		off.posts(editPath, draft, http.StatusForbidden)
+	}
+	for path, body := range map[string]string{editPath: draft, "/act/edit": form} {
+		c.posts(path, body, http.StatusForbidden, func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") })
+		client{t, c.page, ""}.posts(path, body, http.StatusUnauthorized)
+	}
+	client{t, c.page, "ann"}.posts("/act/edit", form, http.StatusConflict)
+	c.posts("/act/requeue", form, http.StatusConflict)
+	c.sees(c.posts("/act/edit", strings.Replace(form, "typo", "", 1), http.StatusUnprocessableEntity), "Say why", "amex")
+	if dead(t, box) != 1 {
+		t.Error("a refused edit requeued the message")
+	}
+}
+
+func TestEditRefusesWhatAFormWouldDamage(t *testing.T) {
+	for _, payload := range []string{"\xff", "a\x00", "a\rb", "a\r\nb\n", strings.Repeat("x", 64<<10+1), "erased"} {
+		c, box := editor(t, editing, payload)
+		if payload != "erased" {
+			c.sees(c.get("/parked/1?payload=1"), "--payload-file")
+		} else if _, err := box.Erase(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+		c.misses(c.get("/parked/1?payload=1"), "/edit")
+		c.posts(editPath, "payload=x", http.StatusConflict)
+	}
+}
+
+func TestEditRefusesBadPayloads(t *testing.T) {
+	c, box := editor(t, editing, "{}")
+	for _, payload := range []string{"", "{}", "{oops", strings.Repeat("1", 64<<10+1)} {
+		c.sees(c.posts(editPath, c.draft(editPath, payload), http.StatusUnprocessableEntity), `role="alert"`, "\n"+payload+"</textarea>")
+	}
+	for _, form := range []string{"payload=1", c.draft(editPath, "1") + "&payload=2", c.draft(editPath, "\xff"), c.draft(editPath, strings.Repeat("1", 1<<20))} {
+		c.posts(editPath, form, http.StatusBadRequest)
+	}
+	c.page = uitest.NewShop(t, editing, ui.Member{Name: "a", Outbox: rebound(t, box, outbox.Config{Limits: outbox.Limits{Payload: 3}})})
+	const path = "/outboxes/a" + editPath
+	c.sees(c.posts(path, c.draft(path, "1234"), http.StatusUnprocessableEntity), "the limit is 3")
+}
+
+func TestStaleEditChangesNothing(t *testing.T) {
+	c, box := editor(t, editing, "visa")
+	draft := c.draft(editPath, "stale")
+	first := c.review(draft)
+	second := c.review(draft)
+
+	c.posts("/act/edit", c.review(c.draft(editPath, "amex")), http.StatusSeeOther)
+	c.posts(editPath, draft, http.StatusConflict)
+	c.sees(c.posts("/act/edit", first, http.StatusConflict), "not dead", "stale</textarea>")
+
+	uitest.Drain(t, box, uitest.Refuse("no"))
+	c.sees(c.posts(editPath, draft, http.StatusUnprocessableEntity), "has changed")
+	c.sees(c.posts("/act/edit", second, http.StatusUnprocessableEntity), "has changed")
+	c.sees(c.get("/parked/1?payload=1"), "amex", "badge dead")
+}

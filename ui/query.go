@@ -1,0 +1,103 @@
+package ui
+
+import (
+	"html/template"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/outbox-suite/outbox/internal/text"
+)
+
+// queryOf returns the fields of r's query that are filled in. It refuses whatever the page would otherwise drop: a
+// broken query, a field that is not among the known ones, and a second value of any field but id and state.
+func queryOf(r *http.Request, known ...string) (url.Values, error) {
+	given, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return nil, unreadable("address", "Use the page's forms, or write ; as %3B and % as %25.")
+	}
+	q := url.Values{}
+	for name, values := range given {
+		name, escaped := strings.CutPrefix(name, escapedPrefix)
+		for _, value := range values {
+			if escaped {
+				value = unescapeLines.Replace(value)
+			}
+			if value != "" {
+				q.Add(name, value)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(q)) {
+		if !slices.Contains(known, name) {
+			title := "The field " + strconv.Quote(text.Clip(name, 40)) + " does not apply here"
+			return nil, failure{http.StatusBadRequest, title, "Leave it out. This page takes " + strings.Join(known, ", ") + "."}
+		}
+		if err := checkField(name, q[name]); err != nil {
+			return nil, err
+		}
+	}
+	return q, nil
+}
+
+func checkField(name string, values []string) error {
+	isList := name == "id" || name == "state"
+	isCheckbox := slices.Contains([]string{"all", "emptykey", "exact", "off"}, name)
+	value := values[0]
+	switch {
+	case len(values) > 1 && !isList:
+		return failure{http.StatusBadRequest, "The field " + strconv.Quote(name) + " is repeated", "Give it once."}
+	case isCheckbox && !slices.Contains([]string{"1", "on", "true", "yes"}, value):
+		return unreadable("field "+strconv.Quote(name), "Give 1, or leave it out.")
+	case !isText(value):
+		return unreadable(name, "It has characters that Enqueue does not allow. Select by another field.")
+	}
+	return nil
+}
+
+func isText(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s, 0) }
+
+// Browsers change the line breaks in an input. So a form escapes such a value, and marks the field's name with this prefix.
+const escapedPrefix = "escaped-"
+
+var (
+	escapeLines   = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
+	unescapeLines = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r")
+)
+
+// field returns the attributes of an input that a browser sends back unchanged.
+func field(name, value string) template.HTMLAttr {
+	if strings.ContainsAny(value, "\r\n") {
+		name = escapedPrefix + name
+		value = escapeLines.Replace(value)
+	}
+	return template.HTMLAttr(`name="` + name + `" value="` + template.HTMLEscapeString(value) + `"`) //nolint:gosec // the name is a constant, and the value is escaped
+}
+
+// encoded returns q in a form that templates do not escape again.
+func encoded(q url.Values) template.URL {
+	query := strings.ReplaceAll(q.Encode(), "+", "%20") // a template would write + as an entity
+	return template.URL(query)                          //nolint:gosec // Encode escapes all special characters
+}
+
+// unreadable returns the error for a field of a form.
+func unreadable(field, advice string) error {
+	return failure{http.StatusBadRequest, "The " + field + " cannot be read", advice}
+}
+
+// durationOf parses a field that holds a duration above 0. An empty field gives 0.
+func durationOf(field, text string) (time.Duration, error) {
+	if text = strings.ReplaceAll(text, " ", ""); text == "" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, unreadable(field, "Give a time above 0 in hours, minutes or seconds, for example 2h30m.")
+	}
+	return d, nil
+}

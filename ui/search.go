@@ -1,0 +1,168 @@
+package ui
+
+import (
+	"html/template"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/google/uuid"
+
+	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/timestamp"
+)
+
+// filterFields returns the fields that select messages in any state, and more.
+func filterFields(more ...string) []string {
+	return append([]string{"state", "id", "key", "emptykey", "topic", "type", "error", "exact", "enqueued-since"}, more...)
+}
+
+// search is a filter, and the fields that it was read from.
+type search struct {
+	outbox.Filter
+	limit  int
+	fields url.Values
+}
+
+// searchOf parses the result of [queryOf]. It accepts the given states.
+func searchOf(q url.Values, states []string) (s search, err error) {
+	s.fields = maps.Clone(q)
+	for _, name := range []string{"all", "limit", "in", "after"} { // these narrow no list
+		s.fields.Del(name)
+	}
+	s.Filter = outbox.Filter{
+		All: q.Has("all"), States: q["state"], Key: q.Get("key"), EmptyKey: q.Has("emptykey"),
+		Topic: q.Get("topic"), Type: q.Get("type"), Error: q.Get("error"), ExactError: q.Has("exact"),
+	}
+	if s.Key != "" && s.EmptyKey {
+		return s, failure{http.StatusBadRequest, "Both a key and the empty key are selected", "Choose one of them."}
+	}
+	for _, state := range s.States {
+		if !slices.Contains(states, state) {
+			return s, unreadable("state", "Use one of these here: "+strings.Join(states, ", ")+".")
+		}
+	}
+	if q.Has("id") {
+		s.IDs, err = idsOf(s.Typed("id"))
+		if err != nil {
+			return s, err
+		}
+	}
+	if q.Has("limit") {
+		s.limit, err = strconv.Atoi(strings.TrimSpace(q.Get("limit")))
+		if err != nil || s.limit < 1 {
+			return s, unreadable("limit", "Give a number above 0, or nothing for all.")
+		}
+	}
+	err = setTimes(&s.Filter, q)
+	return s, err
+}
+
+var errID = unreadable("id", "Give a UUID, for example 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11.")
+
+// idsOf parses one or more ids.
+func idsOf(list string) (ids []uuid.UUID, _ error) {
+	for _, text := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		id, err := uuid.Parse(text)
+		if err != nil || len(text) != 36 {
+			return nil, errID
+		}
+		ids = append(ids, id)
+	}
+	if len(ids) == 0 {
+		return nil, errID
+	}
+	return ids, nil
+}
+
+// setTimes reads the time bounds of f from q.
+func setTimes(f *outbox.Filter, q url.Values) (err error) {
+	for _, bound := range []struct {
+		field, name string
+		into        *time.Duration
+	}{{"since", "beginning", &f.Since}, {"until", "end", &f.Until}, {"older", "age", &f.OlderThan}} {
+		*bound.into, err = durationOf(bound.name, q.Get(bound.field))
+		if err != nil {
+			return err
+		}
+	}
+	if f.Since > 0 && f.Until >= f.Since {
+		return unreadable("time", "The beginning is not before the end, so nothing could match: the larger age is the earlier one.")
+	}
+	since := q.Get("enqueued-since")
+	f.EnqueuedWithin, err = durationOf("time", since)
+	if err == nil {
+		return nil
+	}
+	f.EnqueuedSince, err = timestamp.Parse(since)
+	if err != nil {
+		return unreadable("time", "Enqueued since "+err.Error()+". Or give an age above 0, such as 2h30m.")
+	}
+	return nil
+}
+
+// Typed returns a field as it was given.
+func (s search) Typed(field string) string { return strings.Join(s.fields[field], " ") }
+
+// Has reports whether a state is selected.
+func (s search) Has(state string) bool { return slices.Contains(s.States, state) }
+
+// Narrow reports whether the search excludes any message.
+func (s search) Narrow() bool { return !s.IsEmpty() }
+
+// ofContent reports whether the search filters by more than the state.
+func (s search) ofContent() bool {
+	f := s.Filter
+	f.States = nil
+	return !f.IsEmpty()
+}
+
+// Encode returns the search as a query string.
+func (s search) Encode() template.URL { return encoded(s.fields) }
+
+// After returns the query for the page after m.
+func (s search) After(m *outbox.Parked) template.URL {
+	q := maps.Clone(s.fields)
+	q.Set("in", m.State)
+	q.Set("after", strconv.FormatInt(m.Pos, 10))
+	return encoded(q)
+}
+
+// OnlyDead reports whether an action takes only the dead ones of the listed messages.
+func (s search) OnlyDead() bool { return len(s.States) == 0 && len(s.IDs) == 0 }
+
+// Target says which messages an action takes.
+func (s search) Target() string {
+	switch {
+	case !s.Narrow():
+		return "all dead"
+	case s.OnlyDead():
+		return "the dead that match"
+	}
+	return "what matches"
+}
+
+// For returns the query for an action on the [search.Target].
+func (s search) For(action string) template.URL {
+	q := maps.Clone(s.fields)
+	switch {
+	case s.OnlyDead():
+		q.Set("state", outbox.Dead)
+	case len(s.States) == 0 && action == outbox.ActionDiscard:
+		q["state"] = states // ids alone would also take ready messages, which are not listed
+	}
+	return encoded(q)
+}
+
+// keyQuery returns the query for the messages of a key.
+func keyQuery(key string) template.URL {
+	if key == "" {
+		return "emptykey=1"
+	}
+	return encoded(url.Values{"key": {key}})
+}
