@@ -15,6 +15,9 @@ var everything = outbox.Filter{All: true}
 // withIDs selects messages by id.
 func withIDs(ids ...uuid.UUID) outbox.Filter { return outbox.Filter{IDs: ids} }
 
+// inStates selects messages by state.
+func inStates(states ...string) outbox.Filter { return outbox.Filter{States: states} }
+
 var allStates = []string{dialect.Scheduled, dialect.Retry, dialect.Held, dialect.Dead}
 
 // requeue, discard and replay run an operator's command without a limit, and return how many

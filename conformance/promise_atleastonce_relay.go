@@ -9,6 +9,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/optional"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -158,7 +159,12 @@ var discardIsRecorded = Scenario{
 		// Keep no published messages, so a replay finds only discarded ones.
 		config := func(c *relay.Config) { c.Retention = relay.NoRetention }
 		behind := t.messages("k", 3)
-		heldOne, later, bad := t.message("k"), t.message("k"), t.message("k") // numbered in the order of their replays
+		replayed := t.messages("k", 3) // numbered in the order in which they will be published
+		bad, heldOne, later := replayed[0], replayed[1], replayed[2]
+		undoes := implements[optional.KeySearcher](t.store())
+		if !undoes {
+			heldOne, later, bad = replayed[0], replayed[1], replayed[2]
+		}
 		later.Delay = time.Hour
 		no := t.broker.when(ofID(bad.ID, heldOne.ID), refuse(relay.Permanent(errRefused)))
 		t.enqueueAll(bad, heldOne, behind[0], behind[1], behind[2], later)
@@ -177,6 +183,9 @@ var discardIsRecorded = Scenario{
 		t.expect("discarded messages replayed without being asked for", t.replay(everything), 0)
 		t.expect("discarded messages replayed by id", t.replay(withIDs(heldOne.ID)), 1)
 		t.expect("discarded messages replayed by state", t.replay(outbox.Filter{Key: "k", States: []string{outbox.Discarded}}), 2)
+		if undoes {
+			t.expect("messages that have their due time back", t.requeue(outbox.Filter{States: []string{outbox.Scheduled}}), 1)
+		}
 		t.start(config)
 		t.finish()
 		for _, m := range []outbox.Message{bad, later, heldOne} {

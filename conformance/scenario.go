@@ -40,6 +40,7 @@ func Scenarios() []Scenario {
 		slowPublish, killedBesideSlow,
 		fenceHoldsTheLane,
 		requeueKeepsOrder, replaySameID, replayResumes, discardIsRecorded, invariantUnderRaces,
+		repairsMatchModel, largeRepairs,
 		auditKeeps, viewsShow, findsEvery,
 		idleRelaysAreListed, showsContent,
 		manyLongReasons, relaysFailNoCommit,

@@ -34,6 +34,8 @@ const (
 	expiredIsPublished
 	// ignoresAge discards messages of any age.
 	ignoresAge
+	// ignoresIDs discards any messages of the given states.
+	ignoresIDs
 	// stampApart reads the rules in a statement of its own after each poll.
 	stampApart
 )
@@ -132,6 +134,9 @@ func (s *controls) Settle(ctx context.Context, db dialect.DB, lease dialect.Leas
 func (s *controls) Discard(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
 	if s.bug == ignoresAge {
 		f.OlderThan = 0
+	}
+	if s.bug == ignoresIDs {
+		f.All, f.IDs = true, nil
 	}
 	return s.Store.Discard(ctx, db, f, limit)
 }

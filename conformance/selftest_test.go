@@ -233,7 +233,7 @@ var breaches = map[string]breach{
 	"claims twice": {
 		claimsTwice: true,
 		fails:       []string{"Relay/StaleOwnerChangesNothing", "Relay/PublishedOnceWithoutFaults", "Relay/OrderPerKeyWithManyRelays", "Relay/ClockSkew", "Relay/NoTransactionWhilePublishing"},
-		touched:     "Relay/.*|Consumer/EffectsOnceInOrder|Revision/GapFree|Purge/OneRelayOfMany|Enqueue/CommitIsFound|Operator/InvariantHoldsUnderRaces",
+		touched:     "Relay/.*|Consumer/EffectsOnceInOrder|Revision/GapFree|Purge/OneRelayOfMany|Enqueue/CommitIsFound|Operator/(InvariantHoldsUnderRaces|.*Repairs.*)",
 	},
 	"overstays": {
 		overstays: true, area: "Relay/KilledRelayIsTakenOver",
@@ -348,6 +348,10 @@ var breaches = map[string]breach{
 	"ignores age": {
 		control: ignoresAge, area: "Expiry/DiscardByAge",
 		fails: []string{"Expiry/DiscardByAge"},
+	},
+	"discards others": {
+		control: ignoresIDs, area: "Operator/RepairsMatchAModel",
+		fails: []string{"Operator/RepairsMatchAModel", "Operator/LargeRepairsAreExact"},
 	},
 	"stamp apart": {
 		control: stampApart, area: "Control/",

@@ -1,0 +1,167 @@
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/outbox-suite/outbox"
+)
+
+// A repair is a requeue, a discard or a replay, for both the outbox and the model.
+type repair struct {
+	name   string
+	filter outbox.Filter
+	limit  int
+
+	choose      func(context.Context, outbox.Filter, int) (*outbox.Selection, error)
+	dryRun, act func(context.Context, outbox.Filter, int) (int, error)
+
+	// matches holds the model's messages, in the order in which a limit takes them.
+	matches []*item
+	// still reports whether the repair takes a message that was selected earlier.
+	still  func(now, then *item) bool
+	change func(*item)
+}
+
+func unchanged(now, then *item) bool { return now.changed == then.changed }
+
+// waiting returns the messages that f selects for a requeue or a discard.
+func (d *drill) waiting(f outbox.Filter) []*item {
+	states := f.States
+	if len(states) == 0 {
+		states = []string{outbox.Dead}
+		if len(f.IDs) > 0 {
+			states = waitingStates
+		}
+	}
+	return asListed(d.model.find(f, states...))
+}
+
+func (d *drill) requeueOf(f outbox.Filter, limit int) repair {
+	spared := func(it *item) bool { return it.due || it.in(outbox.Ready, outbox.Held) }
+	return repair{
+		name: "requeue", filter: f, limit: limit,
+		choose: d.operator.SelectRequeue, dryRun: d.operator.Requeueable, act: d.operator.Requeue,
+		matches: slices.DeleteFunc(d.waiting(f), spared), change: d.model.requeue,
+		still: func(now, then *item) bool {
+			if then.in(outbox.Dead) {
+				return unchanged(now, then)
+			}
+			return now.state == then.state && !now.due
+		},
+	}
+}
+
+func (d *drill) discardOf(f outbox.Filter, limit int) repair {
+	matches := d.waiting(f)
+	if slices.ContainsFunc(matches, func(it *item) bool { return it.in(outbox.Ready) }) {
+		limit = 0 // no listing gives their order
+	}
+	return repair{
+		name: "discard", filter: f, limit: limit,
+		choose: d.operator.SelectDiscard, dryRun: d.operator.Discardable, act: d.operator.Discard,
+		matches: matches, change: d.model.discard,
+		still: func(now, then *item) bool {
+			if then.in(outbox.Dead) {
+				return unchanged(now, then)
+			}
+			return now.in(waitingStates...)
+		},
+	}
+}
+
+// replayOf returns a replay of the messages in f's only state.
+func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
+	run := func(dry bool) func(context.Context, outbox.Filter, int) (int, error) {
+		return func(ctx context.Context, f outbox.Filter, limit int) (int, error) {
+			return d.operator.ReplayWith(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs, DryRun: dry})
+		}
+	}
+	r := repair{
+		name: "replay", filter: f, dryRun: run(true), act: run(false), still: unchanged, change: d.model.replay,
+		choose: func(ctx context.Context, f outbox.Filter, limit int) (*outbox.Selection, error) {
+			return d.operator.SelectReplay(ctx, f, outbox.ReplayOptions{Limit: limit, NewIDs: newIDs})
+		},
+	}
+	state := f.States[0]
+	if state == outbox.Published {
+		r.matches = d.model.find(f, state)
+		slices.SortFunc(r.matches, func(a, b *item) int { return cmp.Compare(a.changed, b.changed) })
+	} else {
+		r.matches = d.model.find(f, state, outbox.Expired)
+		slices.SortStableFunc(r.matches, func(a, b *item) int { return cmp.Compare(a.Delay, b.Delay) })
+	}
+	if f.Key != "" { // only a key's messages have an order
+		r.limit = limit
+	}
+	switch {
+	case newIDs:
+		r.name, r.change = "replay --new-ids", d.model.copy
+		r.matches = slices.DeleteFunc(r.matches, func(it *item) bool {
+			return it.in(outbox.Published) && it.Headers[replayOf] != "" && len(f.IDs) == 0
+		})
+	case state != outbox.Published && d.builtIn:
+		r.change = d.model.undo
+	}
+	return r
+}
+
+// count checks a repair's dry run, and returns the messages that it has counted.
+func (d *drill) count(r repair) []*item {
+	if r.limit > 0 {
+		r.matches = r.matches[:min(r.limit, len(r.matches))]
+	}
+	d.log("%s %v --limit %d (%d messages)", r.name, r.filter, r.limit, len(r.matches))
+	n, err := r.dryRun(d.ctx, r.filter, r.limit)
+	d.must(err, "count for a %s", r.name)
+	d.same("the dry run of a "+r.name, n, len(r.matches))
+	return r.matches
+}
+
+// atOnce runs a repair in one call.
+func (d *drill) atOnce(r repair) {
+	selected := d.count(r)
+	d.predict(func() {
+		for _, it := range selected {
+			r.change(it)
+		}
+	})
+	n, err := r.act(d.ctx, r.filter, r.limit)
+	d.must(err, "%s", r.name)
+	d.same("the result of a "+r.name, n, len(selected))
+	d.agree()
+}
+
+// confirmed selects a repair's messages, calls meanwhile, and applies the selection while a producer writes.
+func (d *drill) confirmed(r repair, meanwhile func()) {
+	selected := d.count(r)
+	s, err := r.choose(d.ctx, r.filter, r.limit)
+	d.must(err, "select for a %s", r.name)
+	defer s.Close()
+	then := make(map[*item]*item)
+	for _, it := range selected {
+		then[it] = new(*it)
+	}
+	d.same("the selection of a "+r.name, s.Len(), len(selected))
+
+	d.pass(0) // the database's clock must tell what follows from what was selected
+	meanwhile()
+
+	d.log("apply the %s", r.name)
+	selected = slices.DeleteFunc(selected, func(it *item) bool { return !r.still(it, then[it]) })
+	fresh := d.newKey()
+	d.predict(func() {
+		for _, it := range selected {
+			r.change(it)
+		}
+		d.add(fresh)
+	})
+	written := make(chan error, 1)
+	go func() { written <- commitTo(d.ctx, d.producer, fresh...) }()
+	n, err := d.operatorOf(d.operator).Apply(d.ctx, s)
+	d.must(<-written, "enqueue during a %s", r.name)
+	d.must(err, "apply a %s", r.name)
+	d.same("the result of a confirmed "+r.name, n, len(selected))
+	d.agree()
+}
