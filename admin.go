@@ -72,7 +72,7 @@ func (o *Outbox) Parked(ctx context.Context, f Filter, after int64, limit int) (
 
 // supports returns an error if the store would ignore a part of f.
 func (o *Outbox) supports(f selection.Filter) error {
-	if f.Recent() && !o.source().Full() {
+	if f.Timed() && !o.source().Full() {
 		return fmt.Errorf("%s cannot select messages by the time of their enqueue: %w", o.dialect.Name(), errors.ErrUnsupported)
 	}
 	if _, ok := dialect.As[dialect.Controller](o.store); !ok && f.OlderThan != 0 {

@@ -36,6 +36,8 @@ type Filter struct {
 	// OlderThan selects the ready and parked messages that were enqueued at least this long ago, by the
 	// database's clock. Zero means no bound.
 	OlderThan time.Duration
+	// EnqueuedBefore is like OlderThan, with a time in place of an age.
+	EnqueuedBefore time.Time
 	// EnqueuedSince selects the messages that were enqueued at or after a time, and EnqueuedWithin those that were
 	// enqueued less than a duration ago, by the database's clock. Zero means no bound.
 	EnqueuedSince  time.Time
@@ -76,7 +78,7 @@ func (f Filter) forReplay() (selection.Filter, error) {
 			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is not a state of a done message: use published, discarded or expired, and Requeue for parked ones", text.Clip(s, longestShown))}
 		}
 	}
-	if f.OlderThan != 0 {
+	if f.OlderThan != 0 || !f.EnqueuedBefore.IsZero() {
 		return d, &InvalidError{Field: "older than", Reason: "selects only waiting messages: use until"}
 	}
 	d.All = d.All || len(f.States) > 0 || !d.Plain() // an outcome alone selects nothing
@@ -96,7 +98,10 @@ func (f Filter) forReplay() (selection.Filter, error) {
 
 // withoutStates converts all fields of f except States.
 func (f Filter) withoutStates() (selection.Filter, error) {
-	d := selection.Filter{Error: f.Error, ExactError: f.ExactError, EnqueuedSince: f.EnqueuedSince, EnqueuedWithin: f.EnqueuedWithin}
+	d := selection.Filter{
+		Error: f.Error, ExactError: f.ExactError,
+		EnqueuedSince: f.EnqueuedSince, EnqueuedBefore: f.EnqueuedBefore, EnqueuedWithin: f.EnqueuedWithin,
+	}
 	d.Filter = dialect.Filter{
 		All: f.All, Topic: f.Topic, Type: f.Type,
 		DoneWithin: f.Since, DoneBefore: f.Until, OlderThan: f.OlderThan,
@@ -123,8 +128,9 @@ func (f Filter) withoutStates() (selection.Filter, error) {
 func (f Filter) IsEmpty() bool {
 	byContent := len(f.IDs) > 0 || f.Key != "" || f.EmptyKey || f.Topic != "" || f.Type != ""
 	byFate := len(f.States) > 0 || f.Error != "" || f.ExactError
-	byTime := f.Since > 0 || f.Until > 0 || f.OlderThan != 0 || f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero()
-	return !f.All && !byContent && !byFate && !byTime
+	byAge := f.Since > 0 || f.Until > 0 || f.OlderThan != 0 || f.EnqueuedWithin != 0
+	byTime := !f.EnqueuedSince.IsZero() || !f.EnqueuedBefore.IsZero()
+	return !f.All && !byContent && !byFate && !byAge && !byTime
 }
 
 // ForParked returns f as Requeue and Discard apply it: without States or IDs, it selects
@@ -175,7 +181,10 @@ func (f Filter) String() string {
 		add("older-than", f.OlderThan.String())
 	}
 	if !f.EnqueuedSince.IsZero() {
-		add("enqueued-since", f.EnqueuedSince.UTC().Format(time.RFC3339Nano))
+		add("enqueued-since", formatBound(f.EnqueuedSince))
+	}
+	if !f.EnqueuedBefore.IsZero() {
+		add("older-than", formatBound(f.EnqueuedBefore))
 	}
 	if f.EnqueuedWithin > 0 {
 		add("enqueued-since", f.EnqueuedWithin.String())
@@ -186,4 +195,8 @@ func (f Filter) String() string {
 		add("error", shell.Quote(f.Error))
 	}
 	return b.String()
+}
+
+func formatBound(t time.Time) string {
+	return t.UTC().Format(time.RFC3339Nano) //nolint:forbidigo // the operator gave this time
 }

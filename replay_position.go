@@ -51,7 +51,7 @@ func (o *Outbox) checksum(f selection.Filter, newIDs bool) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x %q %q %q %q",
 		o.tables.Schema, o.tables.Prefix, fmt.Sprint(f.Key), f.IDs, f.Topic, f.Type, fmt.Sprint(f.All), f.Outcome))
 	if !f.Plain() {
-		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q %t %d %d", f.Error, f.ExactError, f.EnqueuedWithin, f.EnqueuedSince.UnixMicro()))
+		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q %t %d %s", f.Error, f.ExactError, f.EnqueuedWithin, formatBound(f.EnqueuedSince)))
 	}
 	if newIDs {
 		return sum[4:8]

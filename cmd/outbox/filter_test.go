@@ -14,7 +14,7 @@ import (
 // A new flag of these commands fails this test until it refuses a second value, or is named here.
 func TestRepeatedFilterIsRefused(t *testing.T) {
 	s := cmdtest.Migrated(t)
-	settings := strings.Fields("by reason timeout lanes rate for max-wait max-payload")
+	settings := strings.Fields("dsn schema prefix config by reason timeout lanes rate for max-wait max-payload")
 	lists := strings.Fields("id state outbox")
 	for name := range strings.FieldsSeq("parked find requeue discard replay purge erase skip audit positions status pause resume pace expire") {
 		c, _ := program.Find(name)
@@ -38,8 +38,8 @@ func TestRepeatedFilterIsRefused(t *testing.T) {
 	s.EnqueueKeys("refunds", 1, "b")
 	s.Says(cli.ExitUsage, "discard --state any --topic payments --topic refunds", "is given twice")
 	s.Says(cli.ExitUsage, "discard --state any --key= --key b", "is given twice")
-	s.Says(cli.ExitUsage, "show --prefix a "+someID+" --prefix b", "is given twice")
-	prints(s, "discard --state any --topic refunds --topic refunds --reason a --reason b", "1 message discarded")
+	prints(s, "discard --state any --older-than 2020-01-31T15:04:05+0100 --prefix other --prefix outbox", "0 messages discarded")
+	prints(s, "discard --state any --topic refunds --topic refunds --older-than 2100-01-31T15:04:05+01 --reason a --reason b", "1 message discarded")
 	if got := s.Deliver("--prefix", "other", "--prefix", "outbox", "--batch", "1", "--batch", "2"); len(got) != 2 {
 		t.Errorf("a relay with overridden settings published %v, want the 2 payments", got)
 	}

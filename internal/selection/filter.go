@@ -16,13 +16,16 @@ type Filter struct {
 	ExactError     bool
 	EnqueuedWithin time.Duration
 	EnqueuedSince  time.Time
+	EnqueuedBefore time.Time
 }
 
 // Plain reports whether a store can apply all of f.
-func (f *Filter) Plain() bool { return f.Error == "" && !f.ExactError && !f.Recent() }
+func (f *Filter) Plain() bool { return f.Error == "" && !f.ExactError && !f.Timed() }
 
-// Recent reports whether f selects messages that were enqueued since some time.
-func (f *Filter) Recent() bool { return f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero() }
+// Timed reports whether f adds a bound on the time of the enqueue.
+func (f *Filter) Timed() bool {
+	return f.EnqueuedWithin != 0 || !f.EnqueuedSince.IsZero() || !f.EnqueuedBefore.IsZero()
+}
 
 // accepts reports whether r meets the added conditions. Ages count back from begun.
 func (f *Filter) accepts(r *Row, begun int64) bool {
@@ -31,6 +34,8 @@ func (f *Filter) accepts(r *Row, begun int64) bool {
 	case f.OlderThan > 0 && age < f.OlderThan.Microseconds():
 		return false
 	case f.EnqueuedWithin > 0 && age >= f.EnqueuedWithin.Microseconds():
+		return false
+	case !f.EnqueuedBefore.IsZero() && r.Created >= f.EnqueuedBefore.UnixMicro():
 		return false
 	case r.Created < f.EnqueuedSince.UnixMicro():
 		return false

@@ -69,7 +69,7 @@ func (b *binds) done(rows []Row) string {
 // prepares few different statements.
 func join[T any](list []T, separator string, format func(T) string) string {
 	last := len(list) - 1
-	parts := make([]string, 1<<bits.Len(uint(last))) //nolint:gosec // the list is not empty
+	parts := make([]string, 1<<bits.Len(uint(last)))
 	for i := range parts {
 		parts[i] = format(list[min(i, last)])
 	}

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/outbox-suite/outbox"
@@ -94,14 +95,15 @@ func testSelectionFilters(f *Fixture) {
 	for want, filter := range filters {
 		list, err := box.Parked(ctx, filter, 0, 10)
 		f.OK(err)
-		got := ""
+		var got strings.Builder
 		for i := range list {
-			got += list[i].Topic
+			got.WriteString(list[i].Topic)
 		}
-		f.Is("list of "+filter.String(), got, want)
+		f.Is("list of "+filter.String(), got.String(), want)
 		f.Is("requeue of "+filter.String(), f.number(box.Requeueable(ctx, filter, 0)), len(want))
 		f.Is("discard of "+filter.String(), f.number(box.Discardable(ctx, filter, 0)), len(want))
 	}
+	f.Is("enqueued before the third", f.number(box.Discardable(ctx, outbox.Filter{EnqueuedBefore: all[2].CreatedAt}, 0)), 2)
 	_, err = box.Parked(ctx, outbox.Filter{Topic: "v", Since: time.Hour}, 0, 10)
 	f.Is("a list refuses Since", errors.Is(err, outbox.ErrInvalid), true)
 

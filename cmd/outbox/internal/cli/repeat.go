@@ -6,13 +6,12 @@ import (
 )
 
 // selecting lists the flags that take one value and choose what a command acts on. Package flag would keep
-// only the last of two values.
+// only the last of two values. Flags such as --dsn are settings instead: scripts override them by repeating them.
 var selecting = []string{
 	"key", "topic", "type", "destination", "error", "exact-error", "payload-file", // messages
 	"since", "until", "enqueued-since", "older-than", "done", // times
 	"limit", "after", "before", "resume", // parts of a list
-	"dsn", "schema", "prefix", "config", "from", "to", "to-schema", "to-prefix", // outboxes
-	"engine", "scenario", "only",
+	"scenario", "only",
 }
 
 // recorded is a flag that remembers the different values that it was given.
@@ -37,7 +36,7 @@ func recordSelecting(fs *flag.FlagSet) {
 	})
 }
 
-// refuseRepeats fails if a recorded flag has two values. It shows neither, since a key or a DSN may be secret.
+// refuseRepeats fails if a recorded flag has two values. It shows neither, since a key may be secret.
 func refuseRepeats(fs *flag.FlagSet) (err error) {
 	fs.Visit(func(f *flag.Flag) {
 		if r, ok := f.Value.(*recorded); ok && len(r.values) > 1 {

@@ -108,7 +108,15 @@ func (f *filterFlags) states(fs *flag.FlagSet, usage string, states ...string) {
 }
 
 func (f *filterFlags) olderThan(fs *flag.FlagSet) {
-	fs.Func("older-than", "messages that were enqueued at least this `duration` ago", aboveZero(&f.OlderThan, "leave the flag out to select any age"))
+	age := aboveZero(&f.OlderThan, "leave the flag out to select any age")
+	fs.Func("older-than", "messages that were enqueued before that `time`: 1h or '2026-01-31 15:34:05+00'", func(s string) error {
+		if !strings.Contains(s, ":") {
+			return age(s)
+		}
+		b, err := parseTimeBound(s)
+		f.EnqueuedBefore = b.at
+		return err
+	})
 }
 
 // aboveZero parses a duration. It refuses one of 0 or less, and says what to do instead.

@@ -96,10 +96,11 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 	var selection *outbox.Selection
 	first, steps, shown := "", 0, time.Time{}
 	opts.Progress = func(n int, resume string) {
-		switch steps++; {
-		case steps == 1:
+		steps++
+		switch steps {
+		case 1:
 			first = resume
-		case steps == 2:
+		case 2:
 			line.Clear()
 			p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", o.Selector(), first)
 		}
