@@ -32,7 +32,7 @@ const (
 	clockLags
 	// expiredIsPublished records an expired message as published.
 	expiredIsPublished
-	// ignoresAge discards messages of any age.
+	// ignoresAge lists messages of any age.
 	ignoresAge
 	// ignoresIDs discards any messages of the given states.
 	ignoresIDs
@@ -52,7 +52,18 @@ type controls struct {
 }
 
 // Unwrap keeps the optional interfaces; see [dialect.As].
-func (s *controls) Unwrap() dialect.Store { return s.Store }
+func (s *controls) Unwrap() dialect.Store {
+	if s.bug != ignoresAge {
+		return s.Store
+	}
+	// Pose as an engine from another module, because only there does the store judge ages.
+	return struct {
+		dialect.Store
+		dialect.ReadyDiscarder
+		dialect.Viewer
+		dialect.Roster
+	}{s.Store, s.Store.(dialect.ReadyDiscarder), s.Store.(dialect.Viewer), s.Store.(dialect.Roster)}
+}
 
 // Poll implements [dialect.Lanes].
 func (s *controls) Poll(ctx context.Context, db dialect.DB, owner string, limit int) ([]dialect.Candidate, error) {
@@ -130,11 +141,16 @@ func (s *controls) Settle(ctx context.Context, db dialect.DB, lease dialect.Leas
 	return s.Store.Settle(ctx, db, lease, ttl, what)
 }
 
-// Discard implements [dialect.Operator].
-func (s *controls) Discard(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
+// Parked implements [dialect.Operator].
+func (s *controls) Parked(ctx context.Context, db dialect.DB, f dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
 	if s.bug == ignoresAge {
 		f.OlderThan = 0
 	}
+	return s.Store.Parked(ctx, db, f, after, limit)
+}
+
+// Discard implements [dialect.Operator].
+func (s *controls) Discard(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
 	if s.bug == ignoresIDs {
 		f.All, f.IDs = true, nil
 	}
