@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,7 +125,7 @@ func (o *Outbox) listReplay(ctx context.Context, s *Selection, q selection.Reque
 		steps.DryRun = opts.DryRun
 		n, err := o.runReplay(ctx, q, opts, steps.Step)
 		s.displaced = steps.Displaced
-		return n, err
+		return n, cmp.Or(err, o.wrap(ActionReplay, steps.Err()))
 	}
 	return nil
 }

@@ -134,3 +134,20 @@ func TestExpirable(t *testing.T) {
 		}
 	}
 }
+
+// An engine from another module replays in the order of its done table.
+func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
+	full := withDead(t, 1200)
+	o, err := outbox.New(full.DB(), plain{full.Dialect()}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := o.Discard(t.Context(), outbox.Filter{All: true}, 0); n != 1200 || err != nil {
+		t.Fatalf("Discard = %d, %v, want 1200", n, err)
+	}
+	const query = "SELECT count(*) FROM outbox_done a JOIN outbox_done b ON b.pos = a.pos + 1 AND b.lane = a.lane AND b.seq < a.seq"
+	var late int
+	if err := o.DB().QueryRowContext(t.Context(), query).Scan(&late); late != 0 || err != nil {
+		t.Errorf("%d done rows follow a newer one (%v), want none", late, err)
+	}
+}

@@ -21,7 +21,7 @@ type Repairs struct {
 	// Where returns a filter's conditions, each after an AND, with placeholders numbered from 1. A table's alias
 	// is the first letter of its name.
 	Where func(table dialect.Table, f dialect.Filter) (text string, args []any)
-	// Hint follows a table's alias in a SELECT. It may be nil.
+	// Hint follows a table's alias in a SELECT, and the done table's name in an UPDATE. It may be nil.
 	Hint func(table dialect.Table, byID bool) string
 	// Content lists the columns that all three tables of messages have, except seq and replay.
 	Content string

@@ -110,7 +110,7 @@ func (s *Source) discardReady(ctx context.Context, step []entry) (total int, err
 	}
 	var rows []Row
 	var scheduled []entry
-	for _, e := range slices.Backward(step) {
+	for _, e := range step {
 		switch states[e.State] {
 		case dialect.Ready:
 			rows = append(rows, Row{ID: e.ID, Lane: int(e.Rank[0]), Seq: e.Seq})
@@ -123,6 +123,7 @@ func (s *Source) discardReady(ctx context.Context, step []entry) (total int, err
 		return 0, err
 	}
 	for _, lane := range byLane(append(rows, surfaced...)) {
+		slices.SortFunc(lane, compareWaiting)
 		refs := make([]dialect.Ref, len(lane))
 		for i := range lane {
 			refs[i] = dialect.Ref{Place: lane[i].Seq, ID: lane[i].ID}

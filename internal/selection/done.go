@@ -17,13 +17,14 @@ type Request struct {
 }
 
 // rank returns a done row's rank. Published messages are replayed in the order in which they were done. Others became
-// done in any order, so they are sorted by seq, with scheduled ones last. Those ranks are negative, unlike any time.
+// done in any order, so they are sorted by seq, and scheduled ones follow by due time.
+// Those ranks are negative, unlike any time.
 func (q *Request) rank(r *Row) rank {
 	switch {
 	case q.Outcome == dialect.Published:
 		return rank{r.At, r.Pos}
 	case r.Seq == 0:
-		return rank{-1, r.Pos}
+		return rank{math.MinInt64/2 + r.Due, r.Pos}
 	default:
 		return rank{math.MinInt64 + r.Seq, r.Pos}
 	}
@@ -128,6 +129,10 @@ func (s *Source) replayable(ctx context.Context, q *Request, rows []Row) ([]Row,
 // supersedes reports whether another row of the same id keeps the done row r from a replay.
 func (q *Request) supersedes(other, r Row) bool {
 	switch {
+	case q.NewIDs && q.selectsPublished(&other) && compareDone(other, r) < 0:
+		return true // the first row has the message's true place in its key
+	case q.NewIDs && r.State == dialect.Published:
+		return false // consumers drop a plain replay, so it does not stand in for a copy
 	case other.State != dialect.Published && other.State != dialect.Discarded:
 		return true
 	case compareDone(other, r) <= 0:
@@ -137,4 +142,10 @@ func (q *Request) supersedes(other, r Row) bool {
 	default: // a past range of published messages can be replayed many times
 		return other.At < q.Cursor.Until || other.At >= q.Cursor.Begun
 	}
+}
+
+// selectsPublished reports whether r is a published row that q selects, given that q selects a later row of its id.
+func (q *Request) selectsPublished(r *Row) bool {
+	wanted := r.State == dialect.Published && (q.Outcome == "" || q.Outcome == dialect.Published)
+	return wanted && r.At >= q.Cursor.From && q.accepts(r, q.Cursor.Begun)
 }

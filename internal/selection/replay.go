@@ -2,7 +2,7 @@ package selection
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -20,6 +20,7 @@ type Replay struct {
 	s       *Source
 	q       Request
 	undo    bool
+	refused error
 	left    int
 	pending []entry
 	next    func() ([]entry, error, bool)
@@ -31,11 +32,20 @@ type Replay struct {
 // If no message was published, the replay is an undo, and returns each to its place in its key. Otherwise all go to
 // the end, so that they stay in order with each other.
 func (s *Source) Replay(q Request, set *Set) *Replay {
-	mixed := q.Outcome == "" && len(q.IDs) == 0 // an earlier part of the replay may have had published messages
-	r := &Replay{s: s, q: q, left: set.Len, undo: set.States[dialect.Published] == 0 && !mixed}
+	// In these cases, an earlier part of the replay may have gone to the end.
+	mixed := q.Outcome == "" && len(q.IDs) == 0
+	begunByOlderRelease := q.Cursor.DoneAt > 0 && q.Cursor.Pos != 0
+	r := &Replay{s: s, q: q, left: set.Len}
+	r.undo = set.States[dialect.Published] == 0 && !mixed && !begunByOlderRelease
 	r.next, r.stop = iter.Pull2(set.steps())
 	return r
 }
+
+var errNoDueTime = errors.New("scheduled messages stay discarded, because this user may not give them their due time back: " +
+	"apply `outbox schema --grants` again, and repeat the replay")
+
+// Err returns an error if the steps had to leave messages out.
+func (r *Replay) Err() error { return r.refused }
 
 // Close ends the replay.
 func (r *Replay) Close() { r.stop() }
@@ -50,7 +60,16 @@ func (r *Replay) Step(ctx context.Context, at *dialect.Cursor, limit int) (n int
 		return 0, nil, err
 	}
 	step := r.pending[:min(limit, len(r.pending))]
-	if n, err = r.replay(ctx, step); err != nil {
+	// A duplicate means that another operator was faster with a message. The next try skips that one.
+	for range len(step) + 1 {
+		var more int
+		more, err = r.replay(ctx, step)
+		n += more
+		if r.s.dialect.Classify(err) != dialect.Duplicate {
+			break
+		}
+	}
+	if err != nil {
 		return n, nil, err
 	}
 	r.pending = r.pending[len(step):]
@@ -92,20 +111,21 @@ func (r *Replay) replay(ctx context.Context, step []entry) (total int, err error
 func (r *Replay) replayLane(ctx context.Context, rows []Row) (int, error) {
 	var park, others []Row
 	for _, row := range rows {
-		if r.parks(&row) {
+		switch {
+		case r.Displaced && row.Due > row.Now:
+			r.refused = errNoDueTime
+		case r.parks(&row):
 			park = append(park, row)
-		} else {
+		default:
 			others = append(others, row)
 		}
 	}
 	parked, err := r.s.restore(ctx, park)
-	switch {
-	case r.s.tables.Denied(err) && r.Displaced:
-		return 0, fmt.Errorf("a scheduled message cannot get its due time back: apply `outbox schema --grants` again: %w", err)
-	case r.s.tables.Denied(err):
+	if r.s.tables.Denied(err) {
 		r.Displaced = true
 		return r.replayLane(ctx, rows)
-	case err != nil:
+	}
+	if err != nil {
 		return 0, err
 	}
 	appended, err := r.s.append(ctx, r.q.Cursor, others)
@@ -115,7 +135,7 @@ func (r *Replay) replayLane(ctx context.Context, rows []Row) (int, error) {
 // parks reports whether a done row returns to the parked table.
 func (r *Replay) parks(row *Row) bool {
 	if r.Displaced {
-		return row.Due > row.Now
+		return false
 	}
 	placed := row.Key.Valid && row.Seq != 0
 	return row.Due != 0 || r.undo && placed

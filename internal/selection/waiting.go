@@ -27,7 +27,11 @@ func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, err
 		}
 		f.States = []string{dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}
 	}
-	return s.waiting(ctx, f, limit, newestFirst, func(r *Row) bool { return r.State != dialect.Ready || !parked[r.ID] })
+	order := newestFirst
+	if !s.Full() {
+		order = oldestFirst // the engine's own replay follows the order of the discard
+	}
+	return s.waiting(ctx, f, limit, order, func(r *Row) bool { return r.State != dialect.Ready || !parked[r.ID] })
 }
 
 // ForExpiry selects the messages that a relay may expire.

@@ -78,7 +78,7 @@ func (t *Tables) unrecovered(ctx context.Context, tx *sql.Tx, rows []Row) ([]Row
 	open := make(map[[16]byte]bool)
 	for part := range slices.Chunk(rows, statementRows) {
 		b := t.binds()
-		found, err := t.rows(ctx, tx, dialect.DoneTable, t.from(dialect.DoneTable)+" WHERE "+b.done(part), b, statementRows)
+		found, err := t.rows(ctx, tx, dialect.DoneTable, t.hinted(dialect.DoneTable, false)+" WHERE "+b.done(part), b, statementRows)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,8 @@ func (t *Tables) unrecovered(ctx context.Context, tx *sql.Tx, rows []Row) ([]Row
 func (t *Tables) mark(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	for _, part := range group(rows, func(r Row) string { return r.Reason }) {
 		b := t.binds()
-		update := "UPDATE {done} SET reason = " + b.reason(donereason.Recovered(part[0].Reason)) + " WHERE " + b.done(part)
+		update := "UPDATE {done}" + t.hint(dialect.DoneTable, false)
+		update += " SET reason = " + b.reason(donereason.Recovered(part[0].Reason)) + " WHERE " + b.done(part)
 		if err := sqlstore.Exec(ctx, tx, t.e.Expand(update), b.args...); err != nil {
 			return err
 		}
@@ -102,9 +103,9 @@ func (t *Tables) mark(ctx context.Context, tx *sql.Tx, rows []Row) error {
 
 // restore copies done rows with the same due time to the parked table.
 func (t *Tables) restore(ctx context.Context, tx *sql.Tx, rows []Row) error {
-	replay := "1 + (SELECT MAX(o.replay) FROM {done} " + t.e.As + "o WHERE o.id = d.id)"
+	replay := "1 + (SELECT MAX(o.replay) FROM {done} " + t.e.As + "o" + t.hint(dialect.DoneTable, true) + " WHERE o.id = d.id)"
 	insert := func(b *binds, columns, values string) error {
-		rest := t.from(dialect.DoneTable) + " WHERE " + b.done(rows) + " ORDER BY d.seq, d.pos"
+		rest := t.hinted(dialect.DoneTable, false) + " WHERE " + b.done(rows) + " ORDER BY d.seq, d.pos"
 		return t.park(ctx, tx, "replay, "+columns, replay+", "+values, rest, b)
 	}
 	if rows[0].Due != 0 {

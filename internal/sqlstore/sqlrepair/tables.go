@@ -86,8 +86,12 @@ func (t *Tables) from(table dialect.Table) string {
 
 // hinted is like from, and adds the engine's hint.
 func (t *Tables) hinted(table dialect.Table, byID bool) string {
+	return t.from(table) + t.hint(table, byID)
+}
+
+func (t *Tables) hint(table dialect.Table, byID bool) string {
 	if t.e.Hint == nil {
-		return t.from(table)
+		return ""
 	}
-	return t.from(table) + t.e.Hint(table, byID)
+	return t.e.Hint(table, byID)
 }

@@ -85,6 +85,7 @@ var tests = []struct {
 	{"UndoInParts", testUndoInParts},
 	{"UndoWithoutDueTime", testUndoWithoutDueTime},
 	{"ReplayOrdersDiscarded", testReplayOrdersDiscarded},
+	{"NewIDsAfterAReplay", testNewIDsAfterAReplay},
 	{"Undo", (*Fixture).checkUndo},
 	{"OperatorWaitsForTheLane", testOperatorWaitsForTheLane},
 	{"Waits", testWaits},

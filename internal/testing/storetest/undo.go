@@ -93,6 +93,23 @@ func testReplayOrdersDiscarded(f *Fixture) {
 	}
 }
 
+// Consumers drop plain replays, so those neither hide nor move a message that is copied.
+func testNewIDsAfterAReplay(f *Fixture) {
+	ctx, box := f.Context(), f.bound()
+	lease := f.Claim(1, "me")
+	f.Insert(lettered("a1 a2 a3 a4")...)
+	for _, ref := range f.Refs("a1", "a2", "a3", "a4") {
+		f.Settle(lease, dialect.Settlement{Archive: true, Published: []dialect.Ref{ref}})
+	}
+	f.Is("replayed", f.number(box.Replay(ctx, outbox.Filter{All: true}, 3)), 3)
+	f.Settle(lease, dialect.Settlement{Archive: true, Published: f.Refs("a1")})
+	f.discardEach("a2")
+	both := outbox.Filter{States: []string{outbox.Published, outbox.Discarded}}
+	f.Is("counted", f.number(box.ReplayWith(ctx, both, outbox.ReplayOptions{NewIDs: true, DryRun: true})), 4)
+	f.Is("copied", f.number(box.ReplayWith(ctx, outbox.Filter{All: true}, outbox.ReplayOptions{NewIDs: true})), 4)
+	f.Is("ready", f.ReadyTopics(), "[a3 a1 a2 a3 a4]")
+}
+
 // Released versions kept no due time.
 func testUndoWithoutDueTime(f *Fixture) {
 	box := f.bound()
@@ -118,8 +135,8 @@ func (f *Fixture) checkEarlierUndo(as As) {
 	f.Is("ready", f.ReadyTopics(), "[a3 a1 a2]")
 
 	f.Insert(delayed(time.Hour, Message("later", "")))
-	f.discardEach("later")
-	f.Says(fmt.Sprint(earlier.Replay(ctx, discarded, 0)), "due time", "`outbox schema --grants")
+	f.discardEach("later a3")
+	f.Says(fmt.Sprint(earlier.Replay(ctx, discarded, 0)), "1 replay", "due time", "`outbox schema --grants")
 	f.Clear()
 }
 

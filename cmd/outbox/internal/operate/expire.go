@@ -34,7 +34,7 @@ Example:
 		c.flags(fs)
 		fs.Func("after", "messages expire at this `age`, which is at least 1s", aboveZero(&age, "--off lifts a longest age, and outbox discard gives up on messages now"))
 		off := fs.Bool("off", false, "lift the longest age of exactly this scope")
-		dryRun := fs.Bool("dry-run", false, "count the waiting messages that would expire now, and change nothing")
+		dryRun := fs.Bool("dry-run", false, "count the waiting messages that are old enough to expire, and change nothing")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {
 			case *off == (age > 0):
@@ -67,7 +67,7 @@ func countTooOld(ctx context.Context, p *cli.Process, c *controlFlags, age time.
 		if err != nil {
 			return scope.Reply{}, err
 		}
-		text := cli.Messages(n) + " would expire; paused ones do so at the resume\n"
+		text := cli.Messages(n) + " would expire; paused ones do so at the resume, and held or scheduled ones at their turn\n"
 		result := map[string]any{"would_expire": n}
 		if c.Destination != "" {
 			text = "at most " + text
