@@ -64,7 +64,7 @@ func (f Filter) forWaiting(allowReady bool) (selection.Filter, error) {
 			return d, &InvalidError{Field: "state", Reason: `"ready" is only for discard: use scheduled, retry, shelved, held or dead`}
 		}
 		if !slices.Contains([]string{Ready, Scheduled, Retry, Shelved, Held, Dead}, s) {
-			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, shelved, held or dead", text.Clip(s, longestShown))}
+			return d, &InvalidError{Field: "state", Reason: fmt.Sprintf("%q is unknown: use scheduled, retry, shelved, held or dead; a discard also takes ready", text.Clip(s, longestShown))}
 		}
 	}
 	return d, err

@@ -86,6 +86,8 @@ type confirmData struct {
 	Back    string
 	Change  *change
 	Edit    *draft
+	// LeavesReady is set if a discard takes shelved messages, but not those that are about to be shelved.
+	LeavesReady bool
 }
 
 // MostWhy returns the greatest length of a reason.
@@ -157,6 +159,7 @@ func (p *Page) confirmSelection(w http.ResponseWriter, r *http.Request, q url.Va
 		data.States[p.doneWord(r.Context())] = n
 	}
 	data.Notes = selection.Notes()
+	data.LeavesReady = data.Name == outbox.ActionDiscard && s.Has(outbox.Shelved) && !s.Has(outbox.Ready)
 	data.Command = p.command(data.Name, filter.String(), data.Count)
 	data.Back = p.path + origin(data.Name, s)
 	if data.Count == 0 {

@@ -82,28 +82,48 @@ func idsOf(list string) (ids []uuid.UUID, _ error) {
 
 // setTimes reads the time bounds of f from q.
 func setTimes(f *outbox.Filter, q url.Values) (err error) {
+	var since, until time.Time
 	for _, bound := range []struct {
 		field, name string
-		into        *time.Duration
-	}{{"since", "beginning", &f.Since}, {"until", "end", &f.Until}, {"older", "age", &f.OlderThan}} {
-		*bound.into, err = durationOf(bound.name, q.Get(bound.field))
+		age         *time.Duration
+		at          *time.Time
+	}{
+		{"since", "beginning", &f.Since, &since},
+		{"until", "end", &f.Until, &until},
+		{"older", "age", &f.OlderThan, &f.EnqueuedBefore},
+		{"enqueued-since", "time", &f.EnqueuedWithin, &f.EnqueuedSince},
+	} {
+		*bound.age, *bound.at, err = boundOf(bound.name, q.Get(bound.field))
 		if err != nil {
 			return err
 		}
 	}
+	if !since.IsZero() {
+		f.Since = time.Since(since)
+	}
+	if !until.IsZero() {
+		f.Until = time.Since(until)
+	}
+	if f.Since < 0 || f.Until < 0 {
+		return unreadable("time", "Give one in the past.")
+	}
 	if f.Since > 0 && f.Until >= f.Since {
 		return unreadable("time", "The beginning is not before the end, so nothing could match: the larger age is the earlier one.")
 	}
-	since := q.Get("enqueued-since")
-	f.EnqueuedWithin, err = durationOf("time", since)
-	if err == nil {
-		return nil
-	}
-	f.EnqueuedSince, err = timestamp.Parse(since)
-	if err != nil {
-		return unreadable("time", "Enqueued since "+err.Error()+". Or give an age above 0, such as 2h30m.")
-	}
 	return nil
+}
+
+// boundOf parses a field that holds an age or a timestamp, or is empty.
+func boundOf(field, value string) (age time.Duration, at time.Time, err error) {
+	if !strings.Contains(value, ":") {
+		age, err = durationOf(field, value)
+		return age, at, err
+	}
+	at, err = timestamp.Parse(value)
+	if err != nil {
+		return 0, at, unreadable(field, "It "+err.Error()+".")
+	}
+	return 0, at, nil
 }
 
 // Typed returns a field as it was given.

@@ -55,6 +55,7 @@ func TestNoFieldIsDropped(t *testing.T) {
 		}
 	}
 	for _, path := range []string{
+		"act/replay?since=2100-01-31T15:04:05Z", "act/replay?since=2020-02-01T00:00:00Z&until=2020-01-01T00:00:00Z",
 		"parked?since=1h", "parked?limit=1", "act/discard?all=1&since=1h", "act/requeue?all=1&until=1h", "act/replay?all=1&older=1h",
 		"act/discard?all=1&after=3", "find?key=a&key=b", "find?key=a&state=dead", "audit?who=jo",
 		"act/pause?topic=a&topic=b", "act/pause?topic=a&key=k", "act/pause?topic=a&off=1", "act/pace?topic=a&rate=5&off=1",
@@ -84,6 +85,9 @@ func TestListAndButtonsShareTheSearch(t *testing.T) {
 	c.selects("/parked?error=%25", 1)
 	c.selects("/parked?error=route&enqueued-since=20h", 30)
 	c.selects("/parked?enqueued-since="+url.QueryEscape(deploy.Format("2006-01-02 15:04:05-07")), 60)
+	at := url.QueryEscape(deploy.Format("2006-01-02 15:04:05-0700"))
+	c.selects("/parked?older="+at, 4)
+	c.sees(c.get("/act/discard?state=dead&state=shelved"), "leaves out ready messages")
 	c.selects("/parked?id="+old[0].String()+"&id="+old[1].String()+"&id="+ready.String(), 2)
 	c.sees(c.get(c.link(c.get("/parked?key=k&topic=other"), "This key")), "Found 1 message")
 }

@@ -20,7 +20,7 @@ import (
 // Find is the command outbox find.
 var Find = cli.Command{
 	Name: "find", Summary: "look up the state of messages by id or key, or list expired ones",
-	Args: "[ID ...]", Bare: "id",
+	Args: " [ID ...]", Bare: "id",
 	Help: `
 Looks up messages among the ready, parked and done ones, and prints each state and
 its age. A replayed message has an entry for each time it was done. A message that

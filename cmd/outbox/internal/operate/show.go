@@ -18,7 +18,7 @@ import (
 // Show is the command outbox show.
 var Show = cli.Command{
 	Name: "show", Summary: "print one message with its headers and, on request, its payload",
-	Args: "[ID]", Bare: "id",
+	Args: " [ID]", Bare: "id",
 	Help: `
 Prints a ready, parked or done message. It exits with 1 if there is no such message.
 
