@@ -2,6 +2,7 @@ package selection
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/expiry"
 	"github.com/outbox-suite/outbox/internal/reserved"
+	"github.com/outbox-suite/outbox/internal/sqltx"
 )
 
 // copyIDs returns the ids that a copy of a done row may have. A replay with new ids uses the first. A discarded
@@ -110,13 +112,5 @@ func (s *Source) insert(ctx context.Context, copies []dialect.Message) error {
 	if len(copies) == 0 {
 		return nil
 	}
-	tx, end, err := dialect.Begin(ctx, s.dialect, s.db, nil)
-	if err != nil {
-		return err
-	}
-	defer end.Rollback() //nolint:errcheck // it does nothing after a commit, and an earlier error matters more
-	if err := s.store.Insert(ctx, tx, copies); err != nil {
-		return err
-	}
-	return end.Commit()
+	return sqltx.Run(ctx, s.dialect, s.db, nil, func(tx *sql.Tx) error { return s.store.Insert(ctx, tx, copies) })
 }
