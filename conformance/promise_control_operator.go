@@ -74,12 +74,12 @@ func (s unhurried) Unwrap() dialect.Store { return s.Store }
 
 // Requeue implements [dialect.Operator].
 func (s unhurried) Requeue(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
-	return s.linger(s.Store.Requeue(ctx, db, f, limit))
+	return s.linger(s.Store.Requeue(ctx, db, f, limit)) //nolint:contextcheck // the wait uses the trial's context
 }
 
 // Discard implements [dialect.Operator].
 func (s unhurried) Discard(ctx context.Context, db dialect.DB, f dialect.Filter, limit int) (int, error) {
-	return s.linger(s.Store.Discard(ctx, db, f, limit))
+	return s.linger(s.Store.Discard(ctx, db, f, limit)) //nolint:contextcheck // the wait uses the trial's context
 }
 
 func (s unhurried) linger(n int, err error) (int, error) {

@@ -13,6 +13,7 @@ import (
 func (s *store) Repairs() optional.Repairs {
 	keys := s.Keys()
 	keys.Read, keys.Write = repairTx, repairTx
+	keys.Expand = func(text string) string { return toPrimary(statement(text, s.tables)) }
 	// With a known limit and old statistics, the planner would sort the rest of the table for each page.
 	keys.Limit = "SELECT %s LIMIT (SELECT %d)"
 	return optional.Repairs{
@@ -20,7 +21,7 @@ func (s *store) Repairs() optional.Repairs {
 		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload",
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)
-			return sqlstore.Filtered{}.Numbered(w, "$", 0), w.After()
+			return sqlstore.Filtered{}.Numbered(w, "$", 0), portable(w.After())
 		},
 		Held:   func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 		Denied: func(err error) bool { return serverError(err).Code == "42501" }, // insufficient_privilege

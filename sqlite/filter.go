@@ -51,7 +51,8 @@ func (s *store) waiting(filter dialect.Filter) (c condition, set bool) {
 	return c, set || c.text != ""
 }
 
-// ofParked returns the conditions on parked messages. It ignores the time bounds. ok is false if the filter is empty.
+// ofParked returns the conditions on parked messages. ok is false if the filter is empty or
+// sets a field that only done messages have.
 func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
 	c, ok = s.waiting(filter)
 	if filter.Pos != 0 {
@@ -69,7 +70,7 @@ func (s *store) ofParked(filter dialect.Filter) (c condition, ok bool) {
 		c.and(hasStateSQL, sqlstore.JSON(states))
 		ok = true
 	}
-	return c, ok
+	return c, ok && filter.DoneWithin == 0 && filter.DoneBefore == 0
 }
 
 // ofDone returns the conditions on done messages, without the time bounds. ok is false if

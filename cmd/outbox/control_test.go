@@ -277,7 +277,7 @@ func TestExpire(t *testing.T) {
 	s.OK(`{"topic":"codes","type":"t","key":"new"}
 		{"topic":"orders","type":"t","key":"past","expires_at":"2020-01-01T02:00:00+02:00"}
 		{"topic":"orders","type":"t","key":"future","expires_in":"1h"}`, "enqueue")
-	prints(s, "expire --topic codes --after 1h --dry-run", "1 message would expire; paused ones do so at the resume")
+	prints(s, "expire --topic codes --after 1h --dry-run", "at most 1 message would expire; paused ones do so at the resume")
 	s.Says(cli.ExitOK, "expire --topic codes --destination d --after 1h --dry-run", "at most 1 message would expire", "to all destinations")
 	s.Says(cli.ExitOK, "status --json", `"controls": []`)
 	s.Says(cli.ExitOK, "expire --topic codes --after 1h", `topic "codes": messages expire after 1h`)

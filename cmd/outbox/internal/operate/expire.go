@@ -56,8 +56,8 @@ Example:
 	},
 }
 
-// countTooOld prints how many waiting messages would expire. With a destination that is an upper bound, since
-// only a relay knows where a message goes.
+// countTooOld prints how many waiting messages would expire. That is an upper bound: held and scheduled ones expire
+// only at their turn, and only a relay knows where a message goes.
 func countTooOld(ctx context.Context, p *cli.Process, c *controlFlags, age time.Duration) error {
 	if err := c.check(); err != nil {
 		return err
@@ -67,10 +67,9 @@ func countTooOld(ctx context.Context, p *cli.Process, c *controlFlags, age time.
 		if err != nil {
 			return scope.Reply{}, err
 		}
-		text := cli.Messages(n) + " would expire; paused ones do so at the resume, and held or scheduled ones at their turn\n"
+		text := "at most " + cli.Messages(n) + " would expire; paused ones do so at the resume\n"
 		result := map[string]any{"would_expire": n}
 		if c.Destination != "" {
-			text = "at most " + text
 			result["notes"] = tell(p, o, []string{"this counts the messages to all destinations, because only relays know where each goes"})
 		}
 		return scope.Reply{JSON: result, Text: text, Weight: n}, nil
