@@ -18,7 +18,7 @@ const keySettingsSQL = `SELECT set_config('enable_seqscan', 'off', true), set_co
 // Keys implements [optional.KeySearcher].
 func (s *store) Keys() optional.Keys {
 	return optional.Keys{
-		Expand:   func(text string) string { return toPrimary(s.name(text)) },
+		Expand:   func(text string) string { return toPrimary(statement(text, s.tables)) },
 		Classify: engine{}.Classify, Read: keyTx, Write: keyTx,
 		LockLane: func(ctx context.Context, tx *sql.Tx, lane int) error { return run(ctx, tx, s.sql.lockLane, lane) },
 		Mark:     "$", ID: "uuid_send(t.id)", Key: "t.key", State: "t.state",

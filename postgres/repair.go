@@ -13,7 +13,6 @@ import (
 func (s *store) Repairs() optional.Repairs {
 	keys := s.Keys()
 	keys.Read, keys.Write = repairTx, repairTx
-	keys.Expand = func(text string) string { return toPrimary(statement(text, s.tables)) }
 	// With a known limit and old statistics, the planner would sort the rest of the table for each page.
 	keys.Limit = "SELECT %s LIMIT (SELECT %d)"
 	return optional.Repairs{

@@ -28,8 +28,8 @@ func (s *Source) ForDiscard(ctx context.Context, f Filter, limit int) (*Set, err
 		f.States = []string{dialect.Ready, dialect.Scheduled, dialect.Retry, dialect.Shelved, dialect.Held, dialect.Dead}
 	}
 	order := newestFirst
-	if !s.Full() {
-		order = oldestFirst // the engine's own replay follows the order of the discard
+	if !s.Full() && !slices.Contains(f.States, dialect.Held) {
+		order = oldestFirst // no selected message is released, and the engine's own replay follows the order of the discard
 	}
 	return s.waiting(ctx, f, limit, order, func(r *Row) bool { return r.State != dialect.Ready || !parked[r.ID] })
 }
