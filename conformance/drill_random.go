@@ -62,8 +62,10 @@ func (d *drill) randomFilter(states ...string) outbox.Filter {
 		case 3:
 			f.Type = like.Type
 		case 4:
-			f.Error = like.reason
-			f.ExactError = like.reason != "" && d.oneIn(2)
+			if !slices.Contains(states, outbox.Published) { // the model forgets the errors before a success
+				f.Error = like.reason
+				f.ExactError = like.reason != "" && d.oneIn(2)
+			}
 		case 5:
 			f.EnqueuedSince = d.deployed
 		}

@@ -96,11 +96,12 @@ func (d *drill) replayOf(f outbox.Filter, limit int, newIDs bool) repair {
 		r.limit = limit
 	}
 	switch {
-	case newIDs:
+	case newIDs && state == outbox.Published:
 		r.name, r.change = "replay --new-ids", d.model.copy
-		r.matches = slices.DeleteFunc(r.matches, func(it *item) bool {
-			return it.in(outbox.Published) && it.Headers[replayOf] != "" && len(f.IDs) == 0
-		})
+		r.matches = d.model.copyable(f)
+		r.still = func(_, _ *item) bool { return true }
+	case newIDs:
+		r.name, r.change = "replay --new-ids", d.model.recoverAsCopy
 	case state != outbox.Published && d.builtIn:
 		r.change = d.model.undo
 	}

@@ -30,6 +30,7 @@ type item struct {
 	outbox.Message
 	state, reason string
 	changed       int // the number of the change that led to the state
+	published     int // the number of the change that first published it, or 0
 	replays       int
 	due           bool // a retry or a scheduled message may go now
 	recent        bool // it was enqueued since the "bad deploy"
@@ -90,6 +91,9 @@ func (m *model) set(it *item, state string) {
 	it.state = state
 	it.changed = m.changes
 	it.due = false
+	if state == outbox.Published && it.published == 0 {
+		it.published = m.changes
+	}
 }
 
 // enqueue puts a message at the end of its key.
@@ -146,9 +150,22 @@ func (m *model) copy(it *item) {
 	c.Headers = maps.Clone(it.Headers)
 	c.Headers[replayOf] = it.ID.String()
 	m.enqueue(c)
-	if !it.in(outbox.Published) {
-		m.set(it, copied)
-	}
+}
+
+// recoverAsCopy copies a discarded or expired message.
+func (m *model) recoverAsCopy(it *item) {
+	m.copy(it)
+	m.set(it, copied)
+}
+
+// copyable returns the published messages that f selects for new ids, in their first order. Plain replays make no difference.
+func (m *model) copyable(f outbox.Filter) []*item {
+	found := slices.DeleteFunc(slices.Clone(m.items), func(it *item) bool {
+		unnamedCopy := it.Headers[replayOf] != "" && len(f.IDs) == 0
+		return it.published == 0 || unnamedCopy || !it.matches(f)
+	})
+	slices.SortFunc(found, func(a, b *item) int { return a.published - b.published })
+	return found
 }
 
 // settle moves the messages until they are at rest.
