@@ -1,4 +1,4 @@
-// Package media tells whether content types and payloads are JSON.
+// Package media reports whether content types and payloads are JSON.
 package media
 
 import (
