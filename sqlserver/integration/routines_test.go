@@ -69,7 +69,7 @@ func TestRoutinesReadZones(t *testing.T) {
 		} {
 			tx := f.Begin()
 			_, err := e.Enqueue(t.Context(), tx, optional.RoutineCall{Topic: text, Type: text, Headers: `{"expirytime": "` + value + `"}`})
-			_ = tx.Rollback() // a refusal may have ended it
+			_ = tx.Rollback()                                    // a refusal may have ended it
 			readable := want || value == "2099-01-31T12:00:00Z " // a relay ignores the space
 			f.Is("accepted and readable: "+value, []bool{err == nil, !expiry.Parse(value).IsZero()}, []bool{want, readable})
 			if err != nil {
