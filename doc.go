@@ -67,5 +67,5 @@
 //
 // The [manual] has a tutorial, the guarantees and a runbook.
 //
-// [manual]: https://github.com/outbox-suite/outbox#documentation
+// [manual]: https://github.com/outbox-suite/outbox/blob/main/docs/README.md
 package outbox

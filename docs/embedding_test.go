@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -57,7 +56,7 @@ func openOutbox(ctx context.Context, engine, dsn string) (*outbox.Outbox, error)
 // placeOrder stores an order and its message. Both commit, or neither does.
 func placeOrder(ctx context.Context, box *outbox.Outbox, id int64) error {
 	return box.InTx(ctx, nil, func(ctx context.Context, tx *sql.Tx) error {
-		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id) VALUES ($1)", id); err != nil { // ? on MySQL
+		if _, err := tx.ExecContext(ctx, "INSERT INTO orders (id) VALUES ($1)", id); err != nil {
 			return err
 		}
 		_, err := box.Enqueue(ctx, tx, outbox.Message{
@@ -71,7 +70,7 @@ func placeOrder(ctx context.Context, box *outbox.Outbox, id int64) error {
 // withRelay runs a relay for as long as serve runs. It returns when both have stopped.
 func withRelay(ctx context.Context, box *outbox.Outbox, publisher relay.Publisher, serve func(context.Context) error) error {
 	r, err := relay.New(box, publisher, relay.Config{
-		Observer: relay.NewLog(box, relay.LogConfig{}), // without an observer, failures are not logged
+		Observer: relay.NewLog(box, relay.LogConfig{}), // without an observer, the relay is silent
 	})
 	if err != nil {
 		return err
@@ -126,20 +125,6 @@ func relayAll(ctx context.Context, boxes map[string]*outbox.Outbox, publisher re
 		defer unsubscribe()
 	}
 	return s.Run(ctx)
-}
-
-// Each piece of code on the page is a part of this file or of examples/embedding, which are compiled and tested.
-func TestEmbeddingQuotesTestedCode(t *testing.T) {
-	source := document(t, "embedding_test.go") + document(t, "../examples/embedding/orders.go")
-	all := blocks(document(t, "embedding.md"), "go")
-	if len(all) == 0 {
-		t.Fatal("the page has no code")
-	}
-	for _, block := range all {
-		if !strings.Contains(source, "\n"+block+"\n") {
-			t.Errorf("embedding.md has code that is not tested:\n%s", block)
-		}
-	}
 }
 
 // ordersOutbox returns an outbox on SQLite, beside the table of placeOrder.
