@@ -235,7 +235,7 @@ func TestDeadlineInSQL(t *testing.T) {
 			return // it has no routines
 		}
 		o := migrated(t, db, d, outbox.Config{})
-		execute(t, db, statements(t, "Deadlines", d)[0])
+		execute(t, db, statements(t, "Expiry (TTL)", d)[0])
 		var headers string
 		var created time.Time
 		for lane := range o.Tables().Lanes {

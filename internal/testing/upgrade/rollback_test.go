@@ -132,7 +132,7 @@ func (e engine) rollback(t *testing.T, server, path string, schema int) {
 		released.run(t, "", "resume", "--topic", "paused")
 		released.run(t, "", "pace", "--topic", "paced", "--off")
 	} else {
-		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/adopting.md
+		released.run(t, "", "requeue", "--state", "retry") // frees shelved messages; see docs/upgrading.md
 	}
 	released.run(t, "", "requeue", "--state", "dead")
 	released.run(t, "", "requeue", "--state", "scheduled")
