@@ -18,7 +18,17 @@ import (
 // It reads all done messages between f.Since and f.Until, without their payloads, in short transactions. After an
 // error it returns no ids. For an engine from another module, the error matches [errors.ErrUnsupported].
 func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
-	f.States = []string{Expired}
+	return o.findUnsent(ctx, Expired, f, limit)
+}
+
+// FindDiscarded is like [Outbox.FindExpired] for discarded messages, which include the expired ones.
+// It lists what a replay of the state [Discarded] would recover.
+func (o *Outbox) FindDiscarded(ctx context.Context, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	return o.findUnsent(ctx, Discarded, f, limit)
+}
+
+func (o *Outbox) findUnsent(ctx context.Context, state string, f Filter, limit int) (ids []uuid.UUID, total int, err error) {
+	f.States = []string{state}
 	d, err := f.forReplay()
 	source := o.source()
 	switch {
@@ -27,7 +37,7 @@ func (o *Outbox) FindExpired(ctx context.Context, f Filter, limit int) (ids []uu
 	case limit < 0:
 		return nil, 0, fmt.Errorf("find: %w", &InvalidError{Field: "limit", Reason: fmt.Sprintf("is %d: give a number above 0, or 0 for all", limit)})
 	case !source.Full():
-		return nil, 0, fmt.Errorf("find expired messages (%s): %w", o.dialect.Name(), errors.ErrUnsupported)
+		return nil, 0, fmt.Errorf("find %s messages (%s): %w", state, o.dialect.Name(), errors.ErrUnsupported)
 	}
 	at, err := o.firstCursor(ctx, d)
 	if err == nil {

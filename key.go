@@ -38,7 +38,7 @@ func (o *Outbox) FindKey(ctx context.Context, key string, limit int) (list []Key
 	}
 	rows, total, err := search.Find(ctx, limit)
 	for i := range rows {
-		control.Show(&rows[i].State, &rows[i].DueIn, &rows[i].Reason)
+		control.ShowStanding(&rows[i].Standing)
 		list = append(list, KeyMessage{ID: rows[i].ID, Standing: rows[i].Standing, Erased: rows[i].Erased})
 	}
 	return list, total, o.wrap("find", err)

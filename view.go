@@ -108,7 +108,7 @@ func (o *Outbox) Find(ctx context.Context, id uuid.UUID) ([]Standing, error) {
 	}
 	list, err := viewer.ViewMessage(ctx, o.db, id)
 	for i := range list {
-		control.Show(&list[i].State, &list[i].DueIn, &list[i].Reason)
+		control.ShowStanding(&list[i])
 	}
 	slices.SortStableFunc(list, func(a, b Standing) int { return cmp.Compare(a.Since, b.Since) })
 	return list, o.wrap("find", err)

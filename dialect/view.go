@@ -40,6 +40,9 @@ type Standing struct {
 	// DueIn is how long until the message is due, negative when overdue; valid for
 	// scheduled and retry.
 	DueIn sql.Null[time.Duration]
+	// Recovered reports whether a replay has marked this discarded or expired row as taken back.
+	// Package outbox sets it; a store leaves it false.
+	Recovered bool
 }
 
 // LaneState is a lane as an operator sees it.

@@ -84,6 +84,8 @@ func TestUndoIsOfferedOnce(t *testing.T) {
 			}
 			uitest.Deliver(t, box)
 		}
+		c.sees(c.get("/find?key=k"), ">recovered<")
+		c.sees(c.get("/parked?id="+ids[1].String()), ", recovered")
 	}
 }
 

@@ -105,6 +105,7 @@ func TestFiltersByErrorAndTime(t *testing.T) {
 	check("discard --dry-run")
 	s.OK("", "discard", "--all")
 	check("replay --state discarded --dry-run")
+	check("find --state discarded")
 
 	s.OK(`{"topic":"codes","type":"t","expires_at":"2020-01-31 15:04:05+00"}`, "enqueue")
 	ageAll(s)

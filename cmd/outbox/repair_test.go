@@ -98,3 +98,21 @@ func TestFewerChangedThanSelected(t *testing.T) {
 	program.Run(t.Context(), p, strings.Fields("discard --state any"))
 	shows(t, out.String(), "1 message discarded of 2 selected")
 }
+
+func TestFindDiscarded(t *testing.T) {
+	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
+		s.OK(`{"topic":"codes","type":"t","expires_at":"2020-01-01T00:00:00Z"}`, "enqueue")
+		s.OK(`{"id":"`+someID+`","topic":"orders","key":"a","type":"t"}`, "enqueue")
+		s.Refuse()
+		prints(s, "discard --all", "1 message discarded")
+		hides(t, s.Says(cli.ExitOK, "find --state discarded", "codes", someID+" discarded"), "recovered")
+		s.Says(cli.ExitOK, "find --state expired --state discarded --limit 1", someID, "the last 1 of 2")
+
+		prints(s, "replay --state discarded --topic orders --new-ids", "1 message replayed")
+		s.Says(cli.ExitOK, "find --state discarded --topic orders", "no discarded message matches")
+		for _, command := range []string{"find --key a", "find " + someID, "show " + someID} {
+			s.Says(cli.ExitOK, command, "(recovered)")
+			s.Says(cli.ExitOK, command+" --json", `"recovered": true`)
+		}
+	})
+}

@@ -57,3 +57,9 @@ func Show(state *string, dueIn *sql.Null[time.Duration], reason *string) {
 		*reason = "" // a relay's note no longer applies
 	}
 }
+
+// ShowStanding applies [Show] to s, and notes a recovery.
+func ShowStanding(s *dialect.Standing) {
+	s.Recovered = s.State == dialect.Discarded && donereason.Parse(s.Reason).Recovered
+	Show(&s.State, &s.DueIn, &s.Reason)
+}

@@ -19,7 +19,7 @@ import (
 
 // Find is the command outbox find.
 var Find = cli.Command{
-	Name: "find", Summary: "look up the state of messages by id or key, or list expired ones",
+	Name: "find", Summary: "look up the state of messages by id or key, or list discarded ones",
 	Args: " [ID ...]", Bare: "id",
 	Help: `
 Looks up messages among the ready, parked and done ones, and prints each state and
@@ -33,7 +33,9 @@ messages, in short steps and without a time limit.
 
 With --state expired it lists the messages that expired last, oldest first. That
 reads all done messages in the same way, or those of the time that --since gives.
-Like a replay, it leaves out those that are recovered or erased.
+Like a replay, it leaves out those that are recovered or erased. --state
+discarded lists the discarded ones too. By id or key, a message that a replay has
+taken back is marked as recovered.
 
 In a shop, an id leads from its producer to each consumer. There a finished message
 is "handled" or "ignored", or "done" if the inbox does not tell; --json calls all
@@ -52,35 +54,35 @@ Example:
 		s.ReadFlags(fs)
 		f.ids(fs)
 		key := fs.String("key", "", "the messages of this `key`; '' is the empty key")
-		f.states(fs, "list the messages in this `state`, which must be expired", outbox.Expired)
+		f.states(fs, "list the messages in this `state`: expired, or discarded, which includes expired", outbox.Expired, outbox.Discarded)
 		fs.Func("topic", "with --state: messages of this `topic`", notEmpty(&f.Topic))
 		fs.Func("type", "with --state: messages of this `type`", notEmpty(&f.Type))
 		f.incident(fs, "with --state: ")
-		fs.Func("since", "with --state: messages that expired since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
+		fs.Func("since", "with --state: messages done since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
 		limit := fs.Int("limit", 100, "with --key or --state: list the last `number` of messages per outbox; 0: all")
 		payload := payloadFlag(fs)
 		asJSON := fs.Bool("json", false, "print a JSON object: messages, with an entry for each state; with --key or --state also total; for a consumer's ids also consumer, absent")
 		return func(ctx context.Context, p *cli.Process) error {
-			expired := len(f.States) > 0
+			byState := len(f.States) > 0
 			byKey := cli.Given(fs, "key")
 			byID := len(f.IDs) > 0
 			switch {
-			case expired && (byKey || byID):
+			case byState && (byKey || byID):
 				return cli.Usagef("state is not for --key or ids: give only one of them")
-			case !expired && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "enqueued-since"):
-				return cli.Usagef("filters by topic, type, error and time are for --state expired: add it, or see `outbox parked`")
+			case !byState && cli.Given(fs, "topic", "type", "error", "exact-error", "since", "enqueued-since"):
+				return cli.Usagef("filters by topic, type, error and time are for --state expired or discarded: add it, or see `outbox parked`")
 			case byKey && byID:
 				return cli.Usagef("give one --key, or ids")
 			case byID && cli.Given(fs, "limit"):
 				return cli.Usagef("limit is not for ids: leave it out")
 			case *limit < 0:
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
-			case expired:
-				return s.Run(ctx, p, findExpiredJob(f.Filter, from, *limit, *payload, *asJSON))
+			case byState:
+				return s.Run(ctx, p, findStateJob(f.Filter, from, *limit, *payload, *asJSON))
 			case byKey:
 				return s.Run(ctx, p, findKeyJob(*key, *limit, *payload, *asJSON))
 			case !byID:
-				return cli.Usagef("nothing is selected: give --id or --key, or --state expired")
+				return cli.Usagef("nothing is selected: give --id or --key, or --state expired or discarded")
 			}
 			return s.Run(ctx, p, findJob(f.IDs, *payload, *asJSON))
 		}
@@ -103,10 +105,19 @@ type foundMessage struct {
 	Reason       string   `json:"reason"`
 	// EarlierFailure is the last error of a message that was eventually published.
 	EarlierFailure string `json:"earlier_failure"`
+	Recovered      bool   `json:"recovered"`
 	content
 
 	id       uuid.UUID
 	standing outbox.Standing
+}
+
+// reasonText returns the reason for a table. The mark of a recovery stands here, because scripts compare the state.
+func (m *foundMessage) reasonText() string {
+	if m.Recovered {
+		return strings.TrimSpace("(recovered) " + m.Reason)
+	}
+	return m.Reason
 }
 
 // nowhere explains why a message was not found.
@@ -172,13 +183,18 @@ func lastOf(ctx context.Context, p *cli.Process, o *database.Opened, found []fou
 	return r
 }
 
-func findExpiredJob(filter outbox.Filter, from timeBound, limit int, payload, asJSON bool) scope.Job {
+func findStateJob(filter outbox.Filter, from timeBound, limit int, payload, asJSON bool) scope.Job {
 	j := listJob(payload, asJSON)
-	j.Long, j.End = true, scope.IfNoRows("no expired message matches")
+	state, find := outbox.Expired, (*outbox.Outbox).FindExpired
+	if slices.Contains(filter.States, outbox.Discarded) {
+		state, find = outbox.Discarded, (*outbox.Outbox).FindDiscarded
+	}
+	j.Long = true
+	j.End = scope.IfNoRows("no " + state + " message matches")
 	j.Do = func(ctx context.Context, p *cli.Process, o *database.Opened) (scope.Reply, error) {
 		f := filter
 		f.Since = from.age()
-		ids, total, err := o.FindExpired(ctx, f, limit)
+		ids, total, err := find(o.Outbox, ctx, f, limit)
 		if err != nil {
 			return scope.Reply{}, err
 		}
@@ -188,7 +204,8 @@ func findExpiredJob(filter outbox.Filter, from timeBound, limit int, payload, as
 			if err != nil {
 				return scope.Reply{}, err
 			}
-			if i := slices.IndexFunc(states, func(m foundMessage) bool { return m.State == outbox.Expired }); i >= 0 {
+			i := slices.IndexFunc(states, func(m foundMessage) bool { return m.State == state || m.State == outbox.Expired })
+			if i >= 0 {
 				found = append(found, states[i])
 			} else {
 				total-- // it was purged meanwhile
@@ -268,7 +285,7 @@ func foundRows(ctx context.Context, p *cli.Process, o *database.Opened, found []
 		row := []string{
 			m.ID, outcomes.Word(ctx, m.id, m.State), cli.Age(m.standing.Since), cli.Age(m.standing.Age),
 			short(keyText(m.standing.Key), 40), short(m.Topic, 40), short(m.Type, 40),
-			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn), short(cmp.Or(m.Reason, "-"), 80), short(m.headerText(), 80),
+			fmt.Sprint(m.Attempts), fmt.Sprint(m.Replay), dueText(m.standing.DueIn), short(cmp.Or(m.reasonText(), "-"), 80), short(m.headerText(), 80),
 		}
 		if payload {
 			row = append(row, short(m.payloadText(), 80))
@@ -298,7 +315,7 @@ func lookUp(ctx context.Context, o *database.Opened, id uuid.UUID, payload bool)
 func foundOf(id uuid.UUID, m outbox.Standing, c content) foundMessage {
 	found := foundMessage{
 		ID: id.String(), State: m.State, SinceSeconds: m.Since.Seconds(), AgeSeconds: m.Age.Seconds(), Topic: m.Topic, Type: m.Type,
-		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason,
+		Lane: m.Lane, Seq: m.Seq, Attempts: m.Attempts, Replay: m.Replay, Reason: m.Reason, Recovered: m.Recovered,
 		Key: keyJSON(m.Key), DueInSeconds: secondsJSON(m.DueIn), content: c, id: id, standing: m,
 	}
 	if m.State == outbox.Published {

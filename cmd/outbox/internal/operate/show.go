@@ -97,7 +97,7 @@ func (m *foundMessage) details(state string) [][]string {
 	if m.standing.DueIn.Valid {
 		rows = append(rows, []string{"due in", dueText(m.standing.DueIn)})
 	}
-	for _, row := range [][]string{{"reason", m.Reason}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
+	for _, row := range [][]string{{"reason", m.reasonText()}, {"earlier failure", m.EarlierFailure}, {"malformed headers", m.RawHeaders}} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}
