@@ -195,7 +195,7 @@ func (p *Page) command(name, flags string, limit int) string {
 	if limit > 0 {
 		text += " --limit " + strconv.Itoa(limit)
 	}
-	return text
+	return shell.Visible(text)
 }
 
 // maxForm limits the size of a form, which holds a percent-encoded reason and the name of a pending action.

@@ -1,6 +1,7 @@
 package ui_test
 
 import (
+	"html"
 	"net/http"
 	"slices"
 	"testing"
@@ -98,4 +99,11 @@ func TestConfirmationShowsNotes(t *testing.T) {
 	c.sees(c.does("discard", "state=scheduled"), ">1 scheduled<")
 	c.sees(c.does("replay", "state=discarded"), "<li>Note: ")
 	c.sees(c.get("/parked"), "badge scheduled", "in 2 d 23 h")
+}
+
+func TestCommandCanBePasted(t *testing.T) {
+	box := uitest.NewBox(t, 1)
+	uitest.Kill(t, box, "bäd\ninput")
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
+	c.sees(html.UnescapeString(c.get("/act/discard?error=b%C3%A4d%0Ainput")), `--error 'bäd'$'\n''input' --limit 1<`)
 }
