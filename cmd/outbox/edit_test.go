@@ -41,6 +41,7 @@ func TestEditRefusesMistakes(t *testing.T) {
 	}
 	s.Says(cli.ExitUsage, "requeue --all --reason typo --payload-file "+file, "--id once")
 	s.Says(cli.ExitUsage, "requeue --all --payload-file=", "one file")
+	s.Says(cli.ExitUsage, "requeue --all --max-payload 9", "is for --payload-file")
 	s.Says(cli.ExitFailed, editRefused+file+".missing", "payload-file: open")
 	s.Says(cli.ExitFailed, editRefused+file+" --max-payload 2", "raise --max-payload")
 	s.Says(cli.ExitUsage, editRefused+cmdtest.File(t, ""), "is empty")

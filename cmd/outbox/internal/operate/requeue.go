@@ -83,6 +83,9 @@ func changeSetup(
 			if edit.given {
 				return edit.run(ctx, p, editRequest{scope: &s, filter: f.Filter, limit: *limit, by: by, dryRun: *dryRun, asJSON: *asJSON})
 			}
+			if edit.maxPayload != 0 {
+				return cli.Usagef("max-payload is for --payload-file: name the file, or leave the flag out")
+			}
 			if *limit < 0 {
 				return cli.Usagef("limit is %d: give a number above 0, or 0 for all", *limit)
 			}
