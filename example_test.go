@@ -243,6 +243,64 @@ func ExampleOutbox_Discard() {
 	// published: order-1
 }
 
+// Apply changes the messages that were selected, and none that came later.
+func ExampleOperator_Apply() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "order-1", "order-2")
+	selection, err := o.SelectDiscard(ctx, outbox.Filter{Topic: "orders", States: []string{outbox.Ready}}, 0)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer selection.Close()
+	fmt.Println("selected:", selection.Len())
+
+	place(ctx, o, "order-3") // while a person decides
+
+	operator, err := o.As("on-call", "test orders")
+	if err != nil {
+		log.Fatal(err)
+	}
+	n, err := operator.Apply(ctx, selection)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("discarded:", n)
+	// Output:
+	// selected: 2
+	// discarded: 2
+}
+
+// RequeueEdited corrects the payload of a dead message, and tries it again.
+func ExampleOperator_RequeueEdited() {
+	ctx := context.Background()
+	o := shop(ctx)
+	place(ctx, o, "order-1")
+	publish := func(m relay.Message) error {
+		if len(m.Payload) == 0 {
+			return relay.Permanent(errors.New("no currency"))
+		}
+		fmt.Printf("published: %s, edits: %s\n", m.Payload, m.Headers[outbox.HeaderEdited])
+		return nil
+	}
+	deliver(ctx, o, publish)
+	dead, err := o.Parked(ctx, outbox.Filter{States: []string{outbox.Dead}}, 0, 1)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	operator, err := o.As("on-call", "the currency was missing")
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = operator.RequeueEdited(ctx, outbox.Edit{ID: dead[0].ID, Payload: []byte(`{"currency":"EUR"}`)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	deliver(ctx, o, publish)
+	// Output: published: {"currency":"EUR"}, edits: 1
+}
+
 // Replay publishes messages again under the same ids, for example for a consumer that
 // lost its data.
 func ExampleOutbox_Replay() {
