@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/shell"
 )
@@ -19,6 +21,8 @@ import (
 // A replay of only discarded or expired messages is an undo: each returns to its place in its key, ahead of newer messages
 // that still wait. In any replay, a message that was discarded while scheduled gets its due time back, and a discarded
 // message is recovered only once. An engine from another module just makes the messages ready.
+//
+// Pause the messages before an undo. Otherwise relays may send a key's newer messages first, and its older ones twice.
 func (o *Outbox) Replay(ctx context.Context, f Filter, limit int) (int, error) {
 	return o.ReplayWith(ctx, f, ReplayOptions{Limit: limit})
 }
@@ -101,7 +105,19 @@ func (o *Outbox) SelectReplay(ctx context.Context, f Filter, opts ReplayOptions)
 	if err != nil {
 		return nil, err
 	}
+	isUndo := s.set != nil && s.Len() > 0 && q.Undoes(s.set)
+	s.unpaused = isUndo && o.delivers(ctx, f)
 	return s, nil
+}
+
+// delivers reports whether a relay runs, and no pause can apply to the messages of f. After an error it assumes so.
+func (o *Outbox) delivers(ctx context.Context, f Filter) bool {
+	overlap := func(a, b string) bool { return a == "" || b == "" || a == b }
+	controls, _ := o.Controls(ctx)
+	paused := slices.ContainsFunc(controls, func(c Control) bool {
+		return c.Paused && overlap(c.Topic, f.Topic) && overlap(c.Type, f.Type)
+	})
+	return !paused && control.HasRelay(ctx, o.store, o.db)
 }
 
 // storeReplays reports whether the store runs a replay without a list. Published messages need none: the cursor

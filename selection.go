@@ -18,6 +18,7 @@ type Selection struct {
 	o             *Outbox
 	action, flags string // for the audit log
 	counts        selection.Counts
+	unpaused      bool                               // it is an undo that races with relays
 	displaced     bool                               // see [selection.Replay]
 	set           *selection.Set                     // nil if a replay's cursor fixes the messages
 	apply         func(context.Context) (int, error) // nil once applied or closed
@@ -32,6 +33,10 @@ func (s *Selection) States() map[string]int { return maps.Clone(s.counts.States)
 
 // Notes returns what a person should know before the action. [Operator.Apply] may append to them.
 func (s *Selection) Notes() (notes []string) {
+	if s.unpaused {
+		notes = append(notes, "these messages are not paused, so relays may send newer ones of their keys first, and older ones twice: "+
+			"`outbox pause` prevents that")
+	}
 	if s.counts.Delayed > 0 {
 		notes = append(notes, fmt.Sprintf("%d of the messages will be scheduled again, for the original due time", s.counts.Delayed))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/uitest"
 	"github.com/outbox-suite/outbox/ui"
@@ -106,4 +107,18 @@ func TestCommandCanBePasted(t *testing.T) {
 	uitest.Kill(t, box, "bäd\ninput")
 	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
 	c.sees(html.UnescapeString(c.get("/act/discard?error=b%C3%A4d%0Ainput")), `--error 'bäd'$'\n''input' --limit 1<`)
+}
+
+func TestUnpausedUndoWarns(t *testing.T) {
+	box, _ := uitest.StuckBox(t)
+	roster, _ := dialect.As[dialect.Roster](box.Store())
+	err := roster.Announce(t.Context(), box.DB(), "relay", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := client{t, uitest.NewPage(t, box, ui.Config{Token: token}), "jo"}
+	c.does("discard", "all=1")
+	c.sees(c.get("/act/replay?state=discarded"), "not paused")
+	c.does("pause", "all=1")
+	c.misses(c.get("/act/replay?state=discarded"), "not paused")
 }

@@ -116,3 +116,35 @@ func TestFindDiscarded(t *testing.T) {
 		}
 	})
 }
+
+func TestUnpausedUndoWarns(t *testing.T) {
+	s := cmdtest.Migrated(t)
+	s.EnqueueKeys("orders", 1, "a")
+	s.Deliver()
+	s.EnqueueKeys("orders", 1, "a")
+	s.OK("", "discard", "--state", "ready")
+	warns := func(flags string, want bool) {
+		t.Helper()
+		said := s.Says(cli.ExitOK, "replay --dry-run --json --state discarded "+flags)
+		if strings.Contains(said, "not paused") != want {
+			t.Errorf("with %q, want a warning: %t; got %s", flags, want, said)
+		}
+	}
+	execSQL(s, "DELETE FROM outbox_relay")
+	warns("", false)
+
+	relay := s.Go("relay", "--publish", "discard:", "--owner", "running-relay")
+	defer relay.Stop()
+	relay.Await("the relay is listed", func() bool { return strings.Contains(s.OK("", "status", "--json"), "running-relay") })
+	warns("", true)
+	warns("--new-ids", false)
+	warns("--state published", false)
+	warns("--topic none", false)
+
+	s.OK("", "pause", "--topic", "other")
+	s.OK("", "pace", "--topic", "orders", "--rate", "5")
+	warns("--topic orders", true)
+	s.OK("", "pause", "--topic", "orders")
+	warns("--topic orders", false)
+	warns("", false)
+}

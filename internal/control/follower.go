@@ -40,6 +40,22 @@ func Followers(ctx context.Context, c dialect.Controller, db dialect.DB) (map[st
 	return all, err
 }
 
+// HasRelay reports whether a relay is listed, or has confirmed the controls and not left. It reports true if it cannot tell.
+func HasRelay(ctx context.Context, store dialect.Store, db dialect.DB) bool {
+	roster, lists := dialect.As[dialect.Roster](store)
+	controller, controls := dialect.As[dialect.Controller](store)
+	if !lists || !controls {
+		return true
+	}
+	relays, err := roster.Relays(ctx, db)
+	relays = slices.DeleteFunc(relays, IsOldReport)
+	if err != nil || len(relays) > 0 {
+		return true
+	}
+	followers, err := Followers(ctx, controller, db) // a relay need not send heartbeats
+	return err != nil || len(followers) > 0
+}
+
 // Confirm stores a relay's confirmation, and deletes those of relays that have gone. roster may be nil.
 func Confirm(ctx context.Context, c dialect.Controller, roster dialect.Roster, db dialect.DB, owner string, f Follower) error {
 	all, err := Followers(ctx, c, db)

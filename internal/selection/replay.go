@@ -28,17 +28,22 @@ type Replay struct {
 }
 
 // Replay prepares to replay the set that ForReplay returned for q. The caller must close the result.
-//
-// If no message was published, the replay is an undo, and returns each to its place in its key. Otherwise all go to
-// the end, so that they stay in order with each other.
 func (s *Source) Replay(q Request, set *Set) *Replay {
+	r := &Replay{s: s, q: q, undo: q.Undoes(set), left: set.Len}
+	r.next, r.stop = iter.Pull2(set.steps())
+	return r
+}
+
+// Undoes reports whether the replay of a set is an undo, which returns each message to its place in its key.
+// In any other replay all go to the end, so that they stay in order with each other.
+func (q *Request) Undoes(set *Set) bool {
+	if q.NewIDs || set.States[dialect.Published] > 0 {
+		return false
+	}
 	// In these cases, an earlier part of the replay may have gone to the end.
 	mixed := q.Outcome == "" && len(q.IDs) == 0
 	begunByOlderRelease := q.Cursor.DoneAt > 0 && q.Cursor.Pos != 0
-	r := &Replay{s: s, q: q, left: set.Len}
-	r.undo = set.States[dialect.Published] == 0 && !mixed && !begunByOlderRelease
-	r.next, r.stop = iter.Pull2(set.steps())
-	return r
+	return !mixed && !begunByOlderRelease
 }
 
 var errNoDueTime = errors.New("scheduled messages stay discarded, because this user may not give them their due time back: " +

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/outbox-suite/outbox"
+	"github.com/outbox-suite/outbox/internal/control"
 )
 
 // Controls holds the pauses, paces and longest ages of an outbox, and what they explain. The zero value has none.
@@ -33,7 +34,7 @@ func ReadControls(ctx context.Context, o *outbox.Outbox, s outbox.Stats, waits W
 		return c, err
 	}
 	served := isServed(ctx, o, c.Unaware)
-	c.Stranded = s.Shelved > 0 && (!served || !HasRelay(ctx, o)) && c.leavesShelved(ctx, o)
+	c.Stranded = s.Shelved > 0 && (!served || !control.HasRelay(ctx, o.Store(), o.DB())) && c.leavesShelved(ctx, o)
 	c.explainIn(ctx, o, s, waits, served)
 	return c, nil
 }

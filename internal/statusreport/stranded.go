@@ -9,17 +9,6 @@ import (
 	"github.com/outbox-suite/outbox/internal/control"
 )
 
-// HasRelay reports whether a relay is listed, or has confirmed the controls and not left. It reports true if it cannot tell.
-func HasRelay(ctx context.Context, o *outbox.Outbox) bool {
-	relays, err := o.Relays(ctx)
-	controller, ok := dialect.As[dialect.Controller](o.Store())
-	if err != nil || !ok || len(relays) > 0 {
-		return true
-	}
-	followers, err := control.Followers(ctx, controller, o.DB()) // a relay need not send heartbeats
-	return err != nil || len(followers) > 0
-}
-
 // leavesShelved reports whether the pauses leave out a shelved message. Call it only if some are shelved.
 // It reports false if there is a pause and the shelves cannot be read in a moment.
 func (c Controls) leavesShelved(ctx context.Context, o *outbox.Outbox) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
+	"github.com/outbox-suite/outbox/internal/control"
 	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
@@ -124,7 +125,7 @@ func (c *controlFlags) report(ctx context.Context, p *cli.Process, o *database.O
 	case c.wait:
 		if now.Obedience, err = awaitRelays(ctx, p, o, at, c.maxWait); err == nil {
 			line := "all running relays obey"
-			if !statusreport.HasRelay(ctx, o.Outbox) {
+			if !control.HasRelay(ctx, o.Store(), o.Outbox.DB()) {
 				line = "no relay is running; one of this release obeys from its start"
 			}
 			lines = append(lines, line)

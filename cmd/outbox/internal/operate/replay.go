@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/database"
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/scope"
-	"github.com/outbox-suite/outbox/internal/statusreport"
 )
 
 // Replay is the command outbox replay.
@@ -122,9 +120,6 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 		p.Tell("consumers skip the messages that they have handled; --new-ids makes them handle those again\n")
 	}
 	r := repair{selection: selection, by: by, dryRun: opts.DryRun, done: "replayed", split: len(f.States) > 1 || len(selection.States()) > 1}
-	if !opts.NewIDs {
-		r.notes = undoNotes(ctx, o, selection)
-	}
 	if len(f.IDs) > 0 {
 		r.whyNone = ": a replay skips messages that are waiting, recovered or erased"
 	}
@@ -141,19 +136,6 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 		rest += fmt.Sprintf("--limit %d ", opts.Limit-broken.Replayed)
 	}
 	return reply, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
-}
-
-// undoNotes warns of an undo that would race with relays. It ignores errors.
-func undoNotes(ctx context.Context, o *database.Opened, s *outbox.Selection) []string {
-	isUndo := s.Len() > 0 && s.States()[outbox.Published] == 0
-	if !isUndo || !statusreport.HasRelay(ctx, o.Outbox) {
-		return nil
-	}
-	controls, _ := o.Controls(ctx)
-	if slices.ContainsFunc(controls, func(c outbox.Control) bool { return c.Paused }) {
-		return nil
-	}
-	return []string{"nothing is paused, so relays may send newer messages of these keys first, and older ones twice: `outbox pause` prevents that"}
 }
 
 // bar returns a progress bar, or just the count if total is 0.
