@@ -24,15 +24,29 @@ func withDead(t *testing.T, n int) *outbox.Outbox {
 	return o
 }
 
-// fatal is a dialect whose store lets each requeued message die again at once.
-type fatal struct{ dialect.Dialect }
-
-type fatalStore struct{ dialect.Store }
-
-func (d fatal) Bind(tables dialect.Tables) (dialect.Store, error) {
-	s, err := d.Dialect.Bind(tables)
-	return fatalStore{s}, err
+// wrapped is a dialect that wraps its store.
+type wrapped struct {
+	dialect.Dialect
+	wrap func(dialect.Store) dialect.Store
 }
+
+func (d wrapped) Bind(tables dialect.Tables) (dialect.Store, error) {
+	s, err := d.Dialect.Bind(tables)
+	return d.wrap(s), err
+}
+
+// withStore returns an outbox on the tables of o, whose store is wrapped.
+func withStore(t *testing.T, o *outbox.Outbox, wrap func(dialect.Store) dialect.Store) *outbox.Outbox {
+	t.Helper()
+	o, err := outbox.New(o.DB(), wrapped{o.Dialect(), wrap}, outbox.Config{Lanes: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// fatalStore lets each requeued message die again at once.
+type fatalStore struct{ dialect.Store }
 
 func (s fatalStore) Unwrap() dialect.Store { return s.Store }
 
@@ -46,7 +60,7 @@ func TestRequeueTakesEachMessageOnce(t *testing.T) {
 	const dead = 2100 // more than a page
 	for _, builtIn := range []bool{true, false} {
 		full := withDead(t, dead)
-		d := fatal{full.Dialect()}
+		d := wrapped{full.Dialect(), func(s dialect.Store) dialect.Store { return fatalStore{s} }}
 		if !builtIn {
 			d.Dialect = plain{full.Dialect()}
 		}
@@ -149,5 +163,34 @@ func TestDiscardKeepsOrderForOtherEngines(t *testing.T) {
 	var late int
 	if err := o.DB().QueryRowContext(t.Context(), query).Scan(&late); late != 0 || err != nil {
 		t.Errorf("%d done rows follow a newer one (%v), want none", late, err)
+	}
+}
+
+// rivalStore loses a race in each replay of several messages: another operator replays the first, so its own insert fails.
+type rivalStore struct{ dialect.Store }
+
+func (s rivalStore) Unwrap() dialect.Store { return s.Store }
+
+func (s rivalStore) Replay(ctx context.Context, db dialect.DB, f dialect.Filter, at *dialect.Cursor, limit int) (int, *dialect.Cursor, error) {
+	n, next, err := s.Store.Replay(ctx, db, f, at, 1)
+	if limit == 1 || err != nil {
+		return n, next, err
+	}
+	_, err = db.ExecContext(ctx, "INSERT INTO outbox (lane, id, topic, type) SELECT lane, id, topic, type FROM outbox")
+	return 0, nil, err
+}
+
+func TestUndoSkipsWhatARivalReplayed(t *testing.T) {
+	o := withStore(t, withDead(t, 6), func(s dialect.Store) dialect.Store { return rivalStore{s} })
+	for range 6 { // one by one, so that they are done in order
+		_, err := o.Discard(t.Context(), outbox.Filter{All: true}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	n, err := o.Replay(t.Context(), outbox.Filter{States: []string{outbox.Discarded}}, 0)
+	stats, _ := o.Stats(t.Context())
+	if n != 2 || err != nil || stats.Ready != 6 {
+		t.Errorf("Replay = %d, %v, and %d are ready; want the last of each lane, and 6", n, err, stats.Ready)
 	}
 }

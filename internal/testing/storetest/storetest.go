@@ -83,6 +83,7 @@ var tests = []struct {
 	{"SelectionSparesTwins", testSelectionSparesTwins},
 	{"SelectionFilters", testSelectionFilters},
 	{"UndoInParts", testUndoInParts},
+	{"UndoBegunByOlderRelease", testUndoBegunByOlderRelease},
 	{"UndoWithoutDueTime", testUndoWithoutDueTime},
 	{"ReplayOrdersDiscarded", testReplayOrdersDiscarded},
 	{"NewIDsAfterAReplay", testNewIDsAfterAReplay},

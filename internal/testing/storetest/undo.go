@@ -8,6 +8,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
+	"github.com/outbox-suite/outbox/internal/selection"
 	"github.com/outbox-suite/outbox/internal/sqlstore/sqlrepair"
 )
 
@@ -71,6 +72,28 @@ func testUndoInParts(f *Fixture) {
 	f.Is("restored", f.number(box.Replay(ctx, discarded, 0)), 2)
 	f.Is("parked", f.Parked(), "[a1:retry* a2:held a3:held a4:held]")
 	f.Invariant()
+}
+
+// An older release appended the first messages, so the others must follow them. Its position is the store's own cursor.
+func testUndoBegunByOlderRelease(f *Fixture) {
+	ctx := f.Context()
+	f.Insert(lettered("a1 a2 a3 a4")...)
+	f.discardEach("a1 a2 a3")
+	var q selection.Request
+	q.Filter.Filter = dialect.Filter{All: true, Outcome: dialect.Discarded}
+	_, at, err := f.Store.Replay(ctx, f.DB, q.Filter.Filter, nil, 1)
+	f.OK(err)
+	q.Cursor = *at
+
+	source := selection.New(f.Engine.Dialect, f.Store, f.DB, f.Tables.Lanes)
+	set, err := source.ForReplay(ctx, q, 0)
+	f.OK(err)
+	defer set.Close()
+	steps := source.Replay(q, set)
+	defer steps.Close()
+	_, _, err = steps.Step(ctx, at, selection.Step)
+	f.OK(err)
+	f.Is("ready", f.ReadyTopics(), "[a4 a1 a2 a3]")
 }
 
 // A replay that is no undo appends the messages in the order of their enqueue.
