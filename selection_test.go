@@ -194,3 +194,28 @@ func TestUndoSkipsWhatARivalReplayed(t *testing.T) {
 		t.Errorf("Replay = %d, %v, and %d are ready; want the last of each lane, and 6", n, err, stats.Ready)
 	}
 }
+
+// listingStore counts the reads of whole parked messages.
+type listingStore struct {
+	dialect.Store
+	reads *int
+}
+
+func (s listingStore) Unwrap() dialect.Store { return s.Store }
+
+func (s listingStore) Parked(ctx context.Context, db dialect.DB, f dialect.Filter, after int64, limit int) ([]dialect.Parked, error) {
+	*s.reads++
+	return s.Store.Parked(ctx, db, f, after, limit)
+}
+
+func TestListReadsItsMatchesTogether(t *testing.T) {
+	var reads int
+	o := withStore(t, withDead(t, 700), func(s dialect.Store) dialect.Store { return listingStore{s, &reads} })
+	for limit, want := range map[int]int{600: 600, 900: 700} {
+		reads = 0
+		list, err := o.Parked(t.Context(), outbox.Filter{ExactError: true}, 0, limit)
+		if len(list) != want || err != nil || reads != 2 {
+			t.Errorf("Parked listed %d messages in %d reads (%v), want %d in 2", len(list), reads, err, want)
+		}
+	}
+}

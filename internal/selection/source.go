@@ -101,8 +101,7 @@ func (s *Source) pages(ctx context.Context, last Row, read func(last Row, n int)
 
 // byID returns a table's rows that match f and have one of the ids, in the table's order.
 func (s *Source) byID(ctx context.Context, table dialect.Table, f dialect.Filter, ids [][16]byte) (all []Row, err error) {
-	ids = slices.Compact(slices.SortedFunc(slices.Values(ids), compareIDs))
-	err = inParts(ctx, s, &s.lookups, ids, func(part [][16]byte) error {
+	err = inParts(ctx, s, &s.lookups, distinct(ids), func(part [][16]byte) error {
 		f.IDs = part
 		rows, err := s.lister.ByID(ctx, table, f)
 		if err == nil {
@@ -116,6 +115,10 @@ func (s *Source) byID(ctx context.Context, table dialect.Table, f dialect.Filter
 		slices.SortFunc(all, compareWaiting)
 	}
 	return all, err
+}
+
+func distinct(ids [][16]byte) [][16]byte {
+	return slices.Compact(slices.SortedFunc(slices.Values(ids), compareIDs))
 }
 
 func compareIDs(a, b [16]byte) int { return slices.Compare(a[:], b[:]) }

@@ -70,27 +70,6 @@ func (s *Source) waiting(ctx context.Context, f Filter, limit int, order directi
 	})
 }
 
-// ListParked returns the next parked messages that match f, as [dialect.Operator.Parked] does.
-func (s *Source) ListParked(ctx context.Context, f Filter, after int64, limit int) (list []dialect.Parked, err error) {
-	if f.Plain() {
-		return s.store.Parked(ctx, s.db, f.Filter, after, limit)
-	}
-	var readErr error
-	err = s.walk(ctx, f, after, func(r *Row) bool {
-		one := f.Filter
-		one.IDs = [][16]byte{r.ID}
-		one.Pos = r.Pos
-		var found []dialect.Parked
-		found, readErr = s.store.Parked(ctx, s.db, one, r.Pos-1, 1)
-		list = append(list, found...)
-		return readErr == nil && len(list) < limit
-	})
-	if readErr != nil {
-		return nil, readErr
-	}
-	return list, stopped(err)
-}
-
 // walk passes the waiting rows that match f to visit, until that returns false. It skips parked rows up to the
 // pos after. Messages move from ready to parked, so it reads the tables in that order. It may find a message in both.
 func (s *Source) walk(ctx context.Context, f Filter, after int64, visit func(*Row) bool) error {

@@ -65,10 +65,18 @@ func testSelectionSparesTwins(f *Fixture) {
 	ctx, box := f.Context(), f.bound()
 	lease := f.Claim(1, "me")
 	first := Message("x", "")
+	reasons := map[string]string{"x": "bad", "y": "busy", "z": "bad"}
 	for _, m := range []dialect.Message{first, withID(first.ID, Message("y", "")), withID(first.ID, Message("z", ""))} {
 		f.Insert(m)
-		f.park(lease, m.Topic+":dead")
+		f.Settle(lease, dialect.Settlement{Failed: []dialect.Failure{{Ref: f.Ref(m.Topic), Attempts: 1, Dead: true, Reason: reasons[m.Topic]}}})
 	}
+	list, err := box.Parked(ctx, outbox.Filter{Error: "bad"}, 0, 2)
+	f.OK(err)
+	var topics []string
+	for i := range list {
+		topics = append(topics, list[i].Topic)
+	}
+	f.Is("listed", topics, "[x z]")
 	f.Is("requeued", f.number(box.Requeue(ctx, outbox.Filter{Topic: "z"}, 0)), 1)
 	f.Is("discarded", f.number(box.Discard(ctx, outbox.Filter{Topic: "y"}, 0)), 1)
 	f.Is("parked", f.Parked(), "[x:dead z:retry]")
