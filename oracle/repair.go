@@ -11,7 +11,7 @@ import (
 func (s *store) Repairs() optional.Repairs {
 	return optional.Repairs{
 		Keys: s.Keys(), Promote: s.promote, Denied: isDenied, BinaryReason: true,
-		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload, payload_empty",
+		Content: content,
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)
 			return filtered{}.with(w), w.After()

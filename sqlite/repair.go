@@ -12,7 +12,7 @@ import (
 func (s *store) Repairs() optional.Repairs {
 	return optional.Repairs{
 		Keys: s.Keys(), Where: s.where,
-		Content: "lane, id, topic, key, key_hash, type, content_type, headers, created_at, revision, payload",
+		Content: content,
 		Held:    func(insert func(columns, values string) error) error { return insert("state", "'held'") },
 		Denied:  func(error) bool { return false },
 		Promote: func(ctx context.Context, tx *sql.Tx, lane int, hashes []int64) error {

@@ -11,7 +11,7 @@ func (s *store) Repairs() optional.Repairs {
 	return optional.Repairs{
 		Keys: s.Keys(), Promote: s.promote, Denied: isDenied, BinaryReason: true,
 		Hint:    repairHint,
-		Content: "lane, id, topic, [key], key_hash, type, content_type, headers, created_at, revision, payload",
+		Content: content,
 		Where: func(table dialect.Table, f dialect.Filter) (string, []any) {
 			w := s.filters().Of(table, f)
 			return sqlstore.Filtered{}.Numbered(w, "@p", 0), w.After()

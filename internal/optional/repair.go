@@ -23,7 +23,7 @@ type Repairs struct {
 	Where func(table dialect.Table, f dialect.Filter) (text string, args []any)
 	// Hint follows a table's alias in a SELECT, and the done table's name in an UPDATE. It may be nil.
 	Hint func(table dialect.Table, byID bool) string
-	// Content lists the columns that all three tables of messages have, except seq and replay.
+	// Content lists the columns that all three tables of messages have, separated by ", ". It may leave out seq and replay.
 	Content string
 	// Held calls insert with the columns and values that make a new parked row held.
 	Held func(insert func(columns, values string) error) error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"strings"
 
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/donereason"
@@ -117,7 +118,10 @@ func (t *Tables) restore(ctx context.Context, tx *sql.Tx, rows []Row) error {
 
 // park copies the content of some rows to the parked table, and sets further columns.
 func (t *Tables) park(ctx context.Context, tx *sql.Tx, columns, values, rest string, b *binds) error {
-	insert := "INSERT INTO {parked} (" + t.e.Content + ", " + columns + ") SELECT " + t.e.Content + ", " + values + rest
+	setByCaller := func(column string) bool { return column == "seq" || column == "replay" }
+	copied := slices.DeleteFunc(strings.Split(t.e.Content, ", "), setByCaller)
+	content := strings.Join(copied, ", ")
+	insert := "INSERT INTO {parked} (" + content + ", " + columns + ") SELECT " + content + ", " + values + rest
 	return sqlstore.Exec(ctx, tx, t.e.Expand(insert), b.args...)
 }
 
