@@ -20,6 +20,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/consumer"
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/bubble"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
@@ -89,8 +90,10 @@ func TestBatchMetrics(t *testing.T) {
 }
 
 // Only a type with a handler gets a series, even if the handler is added after the telemetry.
-func TestDurationByType(t *testing.T) {
-	const nap = 20 * time.Millisecond
+func TestDurationByType(t *testing.T) { bubble.Test(t, testDurationByType) }
+
+func testDurationByType(t *testing.T) {
+	const nap = time.Second
 	m := newMetrics(t)
 	c, stop := watched(t, outboxtest.New(t, outbox.Config{}).DB(), telemetry.Config{MeterProvider: m.provider}, time.Hour, func(context.Context, *sql.Tx, struct{}) error {
 		return consumer.Permanent(errors.New("no"))
@@ -112,9 +115,7 @@ func TestDurationByType(t *testing.T) {
 	const series = "outbox.consumer.handler.duration{" + billing + ",type="
 	m.want(map[string]float64{series + "order.placed} count": 1, series + "batched} count": 2})
 	absent(t, m, series+"ignored", series+"unknown")
-	if sum := m.all()[series+"batched} sum"]; sum < 2*nap.Seconds() {
-		t.Errorf("two messages took %v seconds, want at least %v each", sum, nap)
-	}
+	m.want(map[string]float64{series + "batched} sum": 2 * nap.Seconds()})
 }
 
 func TestConsumerMetrics(t *testing.T) {
