@@ -106,13 +106,7 @@ func (l *Log) Observe(e Event) {
 	case Surfaced:
 		log(slog.LevelDebug, "scheduled messages are due", "lane", e.Lane, "messages", e.Messages)
 	case Attempted:
-		log(slog.LevelDebug, "published", "lane", e.Lane, "messages", len(e.Messages), "took", e.Took)
-		for _, err := range e.Errors { // log a panic once per call
-			if p, ok := errors.AsType[*PanicError](err); ok {
-				l.repeats.add(lineKind{slog.LevelError, "publisher panicked", ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
-				break
-			}
-		}
+		l.attempted(e)
 	case WrongHash:
 		args := append(l.message(e.Message), "type", e.Type, "remedy", l.remedy)
 		if l.keys { // a producer's own hash may reveal the key
@@ -167,6 +161,27 @@ func (l *Log) Observe(e Event) {
 		log(slog.LevelInfo, "relay is stopping")
 	}
 	l.repeats.report(e)
+}
+
+// attempted logs a call to the publisher. It logs a panic once per call.
+func (l *Log) attempted(e Attempted) {
+	failed := 0
+	for _, err := range e.Errors {
+		if err != nil {
+			failed++
+		}
+	}
+	if failed == 0 {
+		l.log.Debug("published", "lane", e.Lane, "messages", len(e.Messages), "took", e.Took)
+		return
+	}
+	l.log.Debug("publish failed", "lane", e.Lane, "messages", len(e.Messages), "failed", failed, "took", e.Took)
+	for _, err := range e.Errors {
+		if p, ok := errors.AsType[*PanicError](err); ok {
+			l.repeats.add(lineKind{slog.LevelError, "publisher panicked", ""}, "lane", e.Lane, "messages", len(e.Messages), "error", err, "stack", string(p.Stack))
+			return
+		}
+	}
 }
 
 // controlled logs the controls that are in force.

@@ -36,6 +36,9 @@ func TestLog(t *testing.T) {
 		{relay.Claimed{Lane: 3, Epoch: 7}, slog.LevelDebug, map[string]any{"lane": 3.0, "epoch": 7.0}},
 		{relay.Surfaced{Lane: 3, Messages: 4}, slog.LevelDebug, map[string]any{"messages": 4.0}},
 		{relay.Attempted{Lane: 3, Messages: []relay.Message{m, m}}, slog.LevelDebug, map[string]any{"msg": "published", "messages": 2.0}},
+		{relay.Attempted{Messages: []relay.Message{m, m}, Errors: []error{nil, other}}, slog.LevelDebug, map[string]any{
+			"msg": "publish failed", "messages": 2.0, "failed": 1.0,
+		}},
 		{relay.Failed{Message: m, Err: other}, slog.LevelWarn, map[string]any{
 			"topic": "orders", "lane": 3.0, "epoch": 7.0, "seq": 11.0, "attempt": 2.0, "traceparent": "00-trace",
 			"correlation-id": strings.Repeat("c", 127) + "…", "key_hash": float64(dialect.KeyHash("key-of-ann")), "error": "no",
