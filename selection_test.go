@@ -77,7 +77,7 @@ func TestRequeueTakesEachMessageOnce(t *testing.T) {
 }
 
 func TestSelectionTakesLittleMemory(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "writes 200,000 messages")
 	const dead = 200_000
 	o := withDead(t, dead)
 	heap := func() int64 {

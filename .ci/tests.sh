@@ -1,15 +1,15 @@
 # The commands that the steps of .ci/run and .ci/long are made of.
 
-# race PACKAGES FLAG...: runs all tests of the packages, slow ones too, under the race detector.
-# plain does so without it.
-# Both fail if they run no test in a package that they name in full.
+# race PACKAGE|FLAG...: runs the packages' tests under the race detector, with OUTBOX_LONG=$LONG.
+# plain does so without it. Both fail if no test passed in one of the packages.
+# With VERBOSE=1 they list every test, and why it skipped.
 race() {
-	local out=$tmp/$BASHPID.out
-	make --silent --assume-old=compile test-all PACKAGES="$1" TESTFLAGS="${*:2}" | tee "$out" || return
-	if [[ $1 != *...* ]] && grep --quiet --extended-regexp 'no test files|^ok.*no tests to run' "$out"; then
-		echo "no tests ran in a package of $1"
-		return 1
-	fi
+	local word packages=() flags=()
+	for word; do
+		if [[ $word == -* ]]; then flags+=("$word"); else packages+=("$word"); fi
+	done
+	make --silent --assume-old=compile test-all JSON=1 LONG="$LONG" PACKAGES="${packages[*]}" TESTFLAGS="${flags[*]}" |
+		go run ./internal/testing/tally ${VERBOSE:+-v}
 }
 plain() { RACE='' race "$@"; }
 
@@ -18,6 +18,11 @@ requiring() { OUTBOX_REQUIRE=$OUTBOX_REQUIRE,$1 "${@:2}"; }
 
 # with_containers VERSIONS COMMAND...: lets the tests start these servers, and requires them.
 with_containers() { OUTBOX_TEST_CONTAINERS=$1 requiring "$@"; }
+
+# with_pubsub COMMAND...: runs the command if the machine has Pub/Sub's emulator, which the scripts cannot install.
+with_pubsub() {
+	if [[ $OUTBOX_REQUIRE == *pubsub-emulator* ]]; then "$@"; else echo "NOT RUN: Pub/Sub's emulator is missing"; fi
+}
 
 # build RACED IMAGE...: gets the images and other programs. Meanwhile it compiles all packages and tests, and
 # the packages RACED with the race detector, so that no two steps build the same.

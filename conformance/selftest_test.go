@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 // TestBrokenStoresAreFound runs the suite against stores that break a promise on purpose. Exactly the
 // scenarios of that promise must fail. The race detector is slow, so under it only those scenarios run.
 func TestBrokenStoresAreFound(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs the suite on each broken store")
 	conformance.Small()
 	conformance.Hurry()
 	for name, b := range breaches {

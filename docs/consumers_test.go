@@ -25,7 +25,7 @@ import (
 // TestConsumerTakesABacklog runs examples/consumer with the relay of its package comment.
 // Only the port and the time limits differ.
 func TestConsumerTakesABacklog(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "builds programs")
 	const orders = 3000
 	check := func(err error) {
 		t.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -254,6 +255,7 @@ func TestKeptLaneIsLost(t *testing.T) {
 
 // An overloaded relay shares its lanes with a new one.
 func TestOverloadedRelayShares(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	bubble.Test(t, func(t *testing.T) {
 		// Each relay has four workers, and a message takes 20 ms: 200 a second.
 		const lanes, rate = 16, 330
@@ -420,6 +422,7 @@ func TestDueIsAsked(t *testing.T) {
 
 // Lanes with little traffic share their reads and settles. Losing one lane does not affect the others.
 func TestTrickleSharesRounds(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	bubble.Test(t, func(t *testing.T) {
 		m, e := newMemory(8), &events{}
 		m.Full = true

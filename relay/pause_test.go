@@ -11,6 +11,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -41,6 +42,7 @@ func eachPublisher(t *testing.T, f func(t *testing.T, b *broker, p relay.Publish
 }
 
 func TestBackpressurePausesItsTopic(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(2)
 		m.Full = true
@@ -98,6 +100,7 @@ func TestBackpressureNeverBlamesTheMessage(t *testing.T) {
 
 // A pause that the broker asks for is not cut short by RetryMax, BreakerMax, or answers to earlier calls.
 func TestRetryAfterPausesTheDestination(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(1)
 		o := m.open(t)

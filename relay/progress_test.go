@@ -15,12 +15,14 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
 
 // An unavailable topic costs no attempts even under light load, where it first looks like an outage of the broker.
 func TestQuietTopicUnavailableAlone(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var sick atomic.Bool
@@ -88,6 +90,7 @@ func trickle(t *testing.T, m *memory, o *outbox.Outbox, b *broker, n int, gap, m
 
 // Parked messages that stay unavailable do not stop the ready ones, however many they are.
 func TestParkedUnavailableStopNothing(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	const (
 		sick = 60
 		busy = 400 * time.Millisecond
@@ -216,6 +219,7 @@ func TestBurstOfSickMessages(t *testing.T) {
 
 // A backlog of a slow topic does not hold up a quick one.
 func TestSlowBacklogIsPassed(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	inMemory(t, 2, func(t *testing.T, m *memory, o *outbox.Outbox) {
 		b := &broker{answer: slowTopic(4 * time.Second)}
 		defer run(t, o, serial{b}, relay.Config{Batch: 100})()
@@ -232,6 +236,7 @@ func TestSlowBacklogIsPassed(t *testing.T) {
 
 // During a topic's outage, each of its messages is parked about once, and other topics are not delayed.
 func TestTopicOutageWritesLittle(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	bubble.Test(t, func(t *testing.T) {
 		m := newMemory(8)
 		m.Full = true
@@ -248,6 +253,7 @@ func TestTopicOutageWritesLittle(t *testing.T) {
 
 // A destination that takes 20 messages a second gets all of them in the end.
 func TestOverloadedBroker(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	eachPublisher(t, func(t *testing.T, b *broker, p relay.Publisher) {
 		m := newMemory(8)
 		o := m.open(t)
@@ -275,6 +281,7 @@ func TestOverloadedBroker(t *testing.T) {
 
 // The number of publish calls that never return is limited. A few messages that cause them do not stop the others.
 func TestAbandonedCallsAreBounded(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, stuck := range []int{3, 500} {
 		inMemory(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var calls atomic.Int64
@@ -333,6 +340,7 @@ func TestLeaseLostCountsAllAccepted(t *testing.T) {
 
 // A key's first message is retried even while new messages of that key keep arriving.
 func TestBusyKeyIsRetried(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, failure := range []error{errors.New("no"), relay.Unavailable(errors.New("away"))} {
 		for _, rounds := range []bool{false, true} {
 			bubble.Test(t, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	engine "github.com/outbox-suite/outbox/internal/testing/memory"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -451,6 +452,7 @@ func TestProbeIsOneMessage(t *testing.T) {
 // One unavailable topic stops no other and costs few calls. A whole outage pauses all
 // topics.
 func TestTopicUnavailableAlone(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, ordered := range []bool{false, true} {
 		inMemory(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			var away, sick atomic.Bool
@@ -1064,6 +1066,7 @@ func TestUnreadableLaneRests(t *testing.T) {
 
 // A message that always gets Unavailable spends no attempt, whatever else succeeds, and is retried after each longest pause.
 func TestUnavailableForOneMessage(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, ordered := range []bool{false, true} {
 		listed(t, 1, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			id := m.enqueue(t, o, outbox.Message{Key: "poison", Topic: "well"})[0]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/testing/bubble"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/relay"
 )
 
@@ -46,6 +47,7 @@ func TestQuietTopicBesideManyThatHang(t *testing.T) {
 
 // Relays add up until there are as many as lanes, since each may use all its calls in one lane.
 func TestRelaysAddUp(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, c := range []struct{ lanes, relays int }{{1, 1}, {8, 4}, {8, 8}} {
 		listed(t, c.lanes, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			m.enqueue(t, o, keyed("a", 1000*c.relays)...)
@@ -71,6 +73,7 @@ func TestRelaysAddUp(t *testing.T) {
 
 // A slow call does not hold up the other keys of its lane, during a burst or after it.
 func TestSlowCallClosesNoLane(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for _, relays := range []int{1, 2} {
 		listed(t, 8, func(t *testing.T, m *memory, o *outbox.Outbox) {
 			b, cfg := &broker{}, sixteen
@@ -97,6 +100,7 @@ func TestSlowCallClosesNoLane(t *testing.T) {
 
 // A relay that cannot publish a topic leaves it to one that can, even if that one is busy. Other topics go on.
 func TestSickRelayHandsOver(t *testing.T) {
+	long.NightlyUnderRace(t, "simulates a long load")
 	for name, a := range map[string]answer{"hangs": hang, "unavailable": always(errAway), "refused": always(errors.New("wrong password"))} {
 		for _, load := range []int{0, 4000} {
 			t.Run(fmt.Sprint(name, " ", load), func(t *testing.T) {

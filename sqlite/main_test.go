@@ -5,12 +5,10 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/conformance"
 	"github.com/outbox-suite/outbox/dialect"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 	"github.com/outbox-suite/outbox/sqlite"
@@ -197,17 +195,6 @@ func dead(row dialect.Ref) dialect.Failure {
 	f := retry(row)
 	f.Dead = true
 	return f
-}
-
-func TestMain(m *testing.M) {
-	conformance.Child(reopen)
-	os.Exit(m.Run())
-}
-
-// reopen opens the file in a child process of the suite.
-func reopen(path string) (dialect.Dialect, *sql.DB, error) {
-	db, err := sqlite.Open(path)
-	return sqlite.New(), db, err
 }
 
 // messageIn returns a message without a key in a lane.

@@ -84,7 +84,7 @@ func TestPagesWarnOfAWrongHash(t *testing.T) {
 }
 
 func TestOverviewBesideALongWriter(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "waits for a lock to time out")
 	box := uitest.NewBox(t, 2)
 	tx, err := box.DB().BeginTx(t.Context(), nil)
 	if err != nil {

@@ -45,7 +45,7 @@ func BenchmarkMeasures(b *testing.B) {
 
 // Every measure runs end to end, at a size too small for meaningful figures.
 func TestBenchMeasuresEverything(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs every measure")
 	t.Setenv(cmdtest.MainVariable, "1") // lets the test binary act as a relay process
 	s := cmdtest.New(t)
 	dir := t.TempDir()

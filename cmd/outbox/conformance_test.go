@@ -121,7 +121,7 @@ func TestConformanceMistakes(t *testing.T) {
 }
 
 func TestConformanceNamesWhereItMoves(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs scenarios of the conformance suite")
 	dir := t.TempDir()
 	report := filepath.Join(dir, "report.md")
 	cmdtest.New(t).OK("", "conformance", "--short", "--scenario", "^Move/CarriesEverything$", "--move-to", "sqlite:"+filepath.Join(dir, "new.db"), "--report", report)

@@ -19,7 +19,7 @@ import (
 
 // TestImage builds the Dockerfile and runs the image with a numeric user and a read-only root.
 func TestImage(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "builds an image")
 	if testing.Short() {
 		t.Skip("builds the program once more")
 	}

@@ -162,7 +162,7 @@ func killLines(t *testing.T) int {
 // Four relay processes share the lanes and an output file. Twice, two of them are killed with
 // SIGKILL and replaced.
 func TestKilledRelaysLoseNothing(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "kills relays under load")
 	onEveryEngine(t, func(t *testing.T, s *cmdtest.Shell) {
 		const relays, workers, lease = 4, 2, "2s"
 		n := killLines(t)

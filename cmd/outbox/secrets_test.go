@@ -144,7 +144,7 @@ func TestNoPayloadIsLogged(t *testing.T) {
 
 // TestProcessListShowsNoSecret checks the process list while a command runs child relays.
 func TestProcessListShowsNoSecret(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs scenarios of the conformance suite")
 	if runtime.GOOS != "linux" {
 		t.Skip("there is no /proc")
 	}

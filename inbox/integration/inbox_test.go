@@ -356,7 +356,7 @@ func TestDeadlockRunsAgain(t *testing.T) {
 }
 
 func TestCommitOutcomeUnknown(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "waits for the inbox's retries")
 	for _, c := range []struct {
 		name string
 		plan []fate

@@ -78,7 +78,7 @@ func TestConsumer(t *testing.T) {
 		for _, forward := range []time.Duration{0, time.Millisecond} {
 			t.Run(fmt.Sprint(source, "-", target, "/forward=", forward > 0), func(t *testing.T) {
 				if i > 0 || forward > 0 {
-					long.Skip(t)
+					long.Nightly(t, "moves between pairs of engines")
 				}
 				t.Parallel()
 				moveConsumer(t, newBox(t, source), newBox(t, target), forward)

@@ -27,7 +27,7 @@ func target(t *testing.T, engine string) conformance.Target {
 // forwarding and routine scenarios use each engine once as source and once as target. One pair runs every scenario.
 // With OUTBOX_FULL=1, all pairs run all scenarios, and every step is interrupted.
 func TestPairs(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "moves between pairs of engines")
 	full := os.Getenv("OUTBOX_FULL") != ""
 	for i, from := range engines {
 		for distance := 1; distance < len(engines); distance++ {

@@ -19,13 +19,18 @@ import (
 
 func TestConformance(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
+		long.NightlyScenarios(t, "takes minutes, and the gate runs it on PostgreSQL and SQLite", "Relay")
+		long.NightlyScenarios(t, "runs a long load",
+			"Soak", "Operator/LargeRepairsAreExact", "Poll/IdleCostFlat", "Poll/OldSnapshotOpen")
+		long.NightlyScenarios(t, "repeats a call for each of its steps",
+			"Consumer/CutAtEveryStep", "Enqueue/CutAtEveryStep", "Inbox/CutAtEveryStep", "Lease/CutAtEveryStep", "Operator/CutAtEveryStep", "Settle/CutAtEveryStep")
 		conformance.Run(t, target(t, server.DSN, server))
 	})
 }
 
 // TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs scenarios on broken stores")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		costtest.Run(t, target(t, server.DSN, server), quote)
 	})
@@ -44,6 +49,7 @@ func newest(t *testing.T, engine string, test func(t *testing.T, server *contain
 
 // TestConformanceOddNames runs the suite where every name must be quoted.
 func TestConformanceOddNames(t *testing.T) {
+	long.Nightly(t, "repeats the conformance suite")
 	newest(t, "mariadb", func(t *testing.T, server *containers.Server) {
 		odd := target(t, server.DSN, server)
 		odd.Short, odd.Skip = true, storetest.SkipForNames()
@@ -60,6 +66,7 @@ func TestConformanceOddNames(t *testing.T) {
 // TestConformanceOddOptions runs the suite with the least favourable session and driver
 // settings.
 func TestConformanceOddOptions(t *testing.T) {
+	long.Nightly(t, "repeats the conformance suite")
 	newest(t, "mysql", func(t *testing.T, server *containers.Server) {
 		dsn := with(server.DSN,
 			"loc", "Asia/Tokyo", "clientFoundRows", "true", "parseTime", "true", "interpolateParams", "false",
@@ -113,7 +120,7 @@ func zones(t *testing.T, dsn string) []string {
 
 // TestMove adds this engine's other versions, roles and odd sessions to the tests of package move.
 func TestMove(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "moves whole outboxes")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		dsn := with(server.DSN, "parseTime", "true", "interpolateParams", "false", "time_zone", "'+05:30'",
 			"autocommit", "0", isolation(server), "'SERIALIZABLE'", "charset", "latin1")

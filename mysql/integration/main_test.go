@@ -15,6 +15,7 @@ import (
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
 	"github.com/outbox-suite/outbox/internal/testing/enginetest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/storetest"
 )
 
@@ -38,9 +39,11 @@ func onEach(t *testing.T, test func(t *testing.T, f *fixture)) {
 // onEachServer runs test on every MySQL and MariaDB server.
 func onEachServer(t *testing.T, test func(t *testing.T, server *containers.Server)) {
 	t.Helper()
-	for _, engine := range []string{"mysql", "mariadb"} {
-		t.Run(engine, func(t *testing.T) { enginetest.EachServer(t, engine, test) })
-	}
+	t.Run("mysql", func(t *testing.T) { enginetest.EachServer(t, "mysql", test) })
+	t.Run("mariadb", func(t *testing.T) {
+		long.Nightly(t, "repeats the test on MariaDB")
+		enginetest.EachServer(t, "mariadb", test)
+	})
 }
 
 const lanes = storetest.Lanes

@@ -15,7 +15,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		conformance.Run(t, target(t, server))
 	})
@@ -24,7 +24,7 @@ func TestConformance(t *testing.T) {
 // TestConformanceOddNames runs the suite with names that need quoting. Oracle allows no double
 // quote in a name.
 func TestConformanceOddNames(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		needsOracle(t, server.DSN, "it does not parse quoted names, so this would show no more than TestSchema/Names")
 		odd := target(t, server)
@@ -60,7 +60,7 @@ var oddSession = []string{
 
 // TestConformanceOddOptions runs the suite with oddSession.
 func TestConformanceOddOptions(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the conformance suite")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		needsOracle(t, server.DSN, "it has no NLS settings")
 		odd := target(t, server)
@@ -87,6 +87,6 @@ func target(t *testing.T, server *containers.Server) conformance.Target {
 }
 
 func TestMove(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "moves whole outboxes")
 	onEachServer(t, func(t *testing.T, server *containers.Server) { movetest.Run(t, target(t, server), "Carries|Fences") })
 }

@@ -56,7 +56,7 @@ func TestSchema(t *testing.T) {
 
 // TestMigrateInterrupted stops the first step after each statement.
 func TestMigrateInterrupted(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "migrates once for each statement")
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		all := unmade(t, server.DSN).step(1)
 		for n := 1; n < len(all)-2; n++ {

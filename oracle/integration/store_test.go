@@ -42,7 +42,7 @@ func TestStore(t *testing.T) {
 	onEachServer(t, func(t *testing.T, server *containers.Server) {
 		storetest.Run(t, func(t *testing.T) *storetest.Fixture {
 			if strings.HasSuffix(t.Name(), "/SettleMany") {
-				long.Skip(t)
+				long.Nightly(t, "settles many rows")
 			}
 			return &unmigrated(t, server.DSN).Fixture
 		})

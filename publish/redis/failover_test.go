@@ -56,7 +56,7 @@ func newSentinel(t *testing.T, master *broker) *broker {
 }
 
 func TestCluster(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	low, high, replica := newCluster(t)
 	lowID, highID := low.must(t, "cluster", "myid"), high.must(t, "cluster", "myid")
@@ -104,7 +104,7 @@ func TestCluster(t *testing.T) {
 }
 
 func TestSentinel(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for a failover")
 	t.Parallel()
 	master := newBroker(t)
 	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))

@@ -84,7 +84,7 @@ func TestHoleInThePendingListIsReadAgain(t *testing.T) {
 
 func TestCloneIsReportedAndTakesNothing(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
-		long.Skip(t)
+		long.Slow(t, "waits for the source's periodic checks")
 		d.run(b.source(t, "", orders))
 		n := 0
 		await.True(t, "a loss", func() bool {
@@ -261,7 +261,7 @@ func TestTrimAfterARewindLosesOnlyNewEntries(t *testing.T) {
 
 func TestFailoversAreNoStrangerToAnIdleInstance(t *testing.T) {
 	onBoth(t, func(t *testing.T, b *broker, d *database) {
-		long.Skip(t)
+		long.Nightly(t, "waits for the source to notice each of several failovers")
 		d.run(b.source(t, "", orders))
 		for n := 1; n <= 3; n++ {
 			backup := d.backup()

@@ -28,7 +28,7 @@ func open(addr string, c redis.Config) (relay.Publisher, error) {
 }
 
 func TestPublisher(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the publishers' suite")
 	t.Parallel()
 	b := newBroker(t)
 	cfg := redis.Config{NoCreate: true, MissingGrace: time.Hour}

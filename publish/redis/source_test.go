@@ -23,13 +23,13 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the sources' suite")
 	t.Parallel()
 	sourcetest.Run(t, sourceTarget(newBroker(t)))
 }
 
 func TestSourceOnRedis8(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the sources' suite")
 	t.Parallel()
 	sourcetest.Run(t, sourceTarget(launch(t, recent(t), "")))
 }
@@ -274,7 +274,7 @@ func TestSourceErrors(t *testing.T) {
 }
 
 func TestSourceInACluster(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	low, high, replica := newCluster(t)
 	const onLow, onHigh = "b", "a"
@@ -334,7 +334,7 @@ func (b *broker) has(t *testing.T, stream string, n int64) bool {
 }
 
 func TestSourceWithSentinel(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for a failover")
 	t.Parallel()
 	master := newBroker(t)
 	replica := newBroker(t, "--replicaof", fmt.Sprintf("127.0.0.1 %d", master.port))

@@ -28,7 +28,7 @@ func TestSoundTrackingSourcePasses(t *testing.T) {
 }
 
 func TestWrappedSinkPasses(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "repeats scenarios of the suite")
 	t.Parallel()
 	target := trackingTargetWith(t, wrapsItsSink)
 	target.Watch, target.Patience = 50*time.Millisecond, 3*time.Minute
@@ -125,7 +125,7 @@ func named(name string) check {
 }
 
 func TestBrokenSourcesFail(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs scenarios on each broken source")
 	t.Parallel()
 	testCatches(t, catches, targetWith)
 	testCatches(t, trackingCatches, trackingTargetWith)

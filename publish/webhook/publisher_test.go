@@ -12,7 +12,7 @@ import (
 )
 
 func TestPublisher(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the publishers' suite")
 	t.Parallel()
 	for name, mode := range map[string]webhook.Mode{"structured": webhook.Structured, "binary": webhook.Binary} {
 		t.Run(name, func(t *testing.T) {

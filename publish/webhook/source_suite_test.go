@@ -25,7 +25,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the sources' suite")
 	t.Parallel()
 	instances := http.NewServeMux()
 	address := serve(t, instances.ServeHTTP).Listener.Addr().String()

@@ -19,7 +19,7 @@ import (
 
 // TestServers shares three tenants among its cases, because they are slow to create.
 func TestServers(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "creates tenants on each server")
 	onServers(t, func(t *testing.T, s *site) {
 		t.Parallel()
 		boxes := []*outbox.Outbox{s.tenant("a"), s.tenant("b"), s.tenant("c")}

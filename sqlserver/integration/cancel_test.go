@@ -39,7 +39,7 @@ func TestCancelledTransactionsLeaveNothing(t *testing.T) {
 // The server may stop answering at any message, from the login to the rollback. The call must return, and the next call
 // must not wait for that connection.
 func TestSilenceAtEveryStep(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "waits for a timeout at each step")
 	onEach(t, func(t *testing.T, f *fixture) {
 		var steps sync.WaitGroup
 		defer steps.Wait()

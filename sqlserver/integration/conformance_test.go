@@ -17,7 +17,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
 		conformance.Run(t, target(t, d))
 	})
@@ -25,7 +25,7 @@ func TestConformance(t *testing.T) {
 
 // TestConformanceOddNames runs the suite where every name must be quoted.
 func TestConformanceOddNames(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
 		d.needsServer(t, "rules for names beyond those that TestSchema/Names covers")
 		odd := target(t, d)
@@ -51,7 +51,7 @@ func TestConformanceOddNames(t *testing.T) {
 // TestConformanceOddSessions runs the suite with the least favourable settings: SNAPSHOT
 // refuses READPAST, NOCOUNT hides row counts, and XACT_ABORT rolls back on any error.
 func TestConformanceOddSessions(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the conformance suite")
 	onEachDatabase(t, func(t *testing.T, d database) {
 		d.needsServer(t, "range locks, languages or ANSI options")
 		for name, settings := range map[string]string{
@@ -93,6 +93,6 @@ func target(t *testing.T, d database) conformance.Target {
 }
 
 func TestMove(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "moves whole outboxes")
 	onEachDatabase(t, func(t *testing.T, d database) { movetest.Run(t, target(t, d), "Carries|Fences") })
 }

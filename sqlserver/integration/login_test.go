@@ -57,7 +57,7 @@ func TestNegativeSerial(t *testing.T) {
 }
 
 func TestCommandTakesNegativeSerial(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "builds the command")
 	f := unmigrated(t, standIn(t))
 	program := filepath.Join(t.TempDir(), "outbox.exe")
 	t.Setenv("GODEBUG", "")

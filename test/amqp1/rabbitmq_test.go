@@ -14,6 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/outbox-suite/outbox/internal/testing/await"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/internal/testing/rabbittest"
 	"github.com/outbox-suite/outbox/internal/testing/suite"
 	"github.com/outbox-suite/outbox/publish/amqp1"
@@ -32,6 +33,7 @@ type rabbit struct {
 
 func newRabbit(t *testing.T) *rabbit {
 	t.Helper()
+	long.Nightly(t, "starts RabbitMQ")
 	return &rabbit{Server: rabbittest.New(t, nil), read: make(map[string][]publishtest.Received)}
 }
 

@@ -12,6 +12,7 @@ import (
 	sqsapi "github.com/aws/aws-sdk-go-v2/service/sqs"
 
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/publish/publishtest"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
 	"github.com/outbox-suite/outbox/publish/sqs"
@@ -21,7 +22,14 @@ import (
 )
 
 func TestPublisher(t *testing.T) {
-	on(t, func(t *testing.T, r route) { publishtest.Run(t, r.publishTarget()) }, "SQS", "SQSStandard", "SNS", "SNSStandard")
+	on(t, func(t *testing.T, r route) {
+		if r.standard {
+			long.Nightly(t, "repeats the suite without FIFO")
+		}
+		long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
+			"Concurrent", "Network", "Order", "Outage", "Slow")
+		publishtest.Run(t, r.publishTarget())
+	}, "SQS", "SQSStandard", "SNS", "SNSStandard")
 }
 
 func (r route) publishTarget() publishtest.Target {
@@ -100,7 +108,14 @@ func (r route) publishTarget() publishtest.Target {
 }
 
 func TestSource(t *testing.T) {
-	on(t, func(t *testing.T, r route) { sourcetest.Run(t, r.sourceTarget()) }, "SQS", "SNS", "SNSWrapped")
+	on(t, func(t *testing.T, r route) {
+		if r.sns {
+			long.Nightly(t, "repeats the suite behind a topic")
+		}
+		long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
+			"Instances", "Network", "Order", "Outage", "Receiver", "Store", "Waiting")
+		sourcetest.Run(t, r.sourceTarget())
+	}, "SQS", "SNS", "SNSWrapped")
 }
 
 func (r route) sourceTarget() sourcetest.Target {

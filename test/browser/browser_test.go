@@ -159,7 +159,7 @@ func (b *browser) tabTo(text string) {
 // TestBrowserRequeue finds a dead message, requeues it with a reason and sees it in the
 // audit, with the keyboard alone.
 func TestBrowserRequeue(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 4)
 	uitest.Put(t, box, outbox.Message{Topic: "orders", Key: "42", Type: "placed", Payload: []byte(`{"a":1}`)})
 	uitest.Drain(t, box, uitest.Refuse("no <b>such</b> queue"))
@@ -202,7 +202,7 @@ func TestBrowserRequeue(t *testing.T) {
 
 // The overview refreshes itself until the user turns refreshing off.
 func TestBrowserLive(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 4)
 	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token}))
 	b.open("/")
@@ -265,7 +265,7 @@ const unnamed = `(() => {
 
 // TestBrowserAccessible checks every page in the light and dark themes, on a wide and a narrow screen.
 func TestBrowserAccessible(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 16)
 	uitest.Fill(t, box)
 	page := uitest.NewPage(t, box, ui.Config{Token: uitest.Token})

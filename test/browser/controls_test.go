@@ -17,7 +17,7 @@ import (
 
 // An operator pauses a topic on a phone, resumes it at a rate, and lifts that.
 func TestBrowserPause(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 2)
 	uitest.Put(t, box, outbox.Message{Topic: "orders", Type: "placed"})
 	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token}))
@@ -52,7 +52,7 @@ func TestBrowserPause(t *testing.T) {
 }
 
 func TestBrowserControlsAccessible(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 4)
 	expired := uitest.Control(t, box, nil)
 	wide := strings.Repeat("t", 200)

@@ -34,7 +34,7 @@ func (b *browser) confirm(title string) {
 
 // An edit changes only what the operator types.
 func TestBrowserEdit(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	box := uitest.NewBox(t, 1)
 	b := browse(t, uitest.NewPage(t, box, ui.Config{Token: uitest.Token, AllowEdit: true}))
 	for payload, added := range map[string]string{
@@ -62,7 +62,7 @@ func TestBrowserEdit(t *testing.T) {
 
 // An operator narrows a group of reasons, discards it, and undoes that.
 func TestBrowserDiscardAndUndo(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	const reason = "unknown currency\r\n\tin \"C:\\new\"\n"
 	box := uitest.NewBox(t, 2)
 	uitest.Kill(t, box, reason, reason, reason+"again", "unknown currency")

@@ -26,7 +26,7 @@ import (
 
 // The shop's pages are accessible, and a refresh keeps the filter.
 func TestBrowserShop(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a browser")
 	stuck, id := uitest.StuckBox(t)
 	fine := uitest.NewBox(t, 2)
 	key, reason := strings.Repeat("k", 300), strings.Repeat("r", 300)+" and its remedy"

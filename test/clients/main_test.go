@@ -69,7 +69,7 @@ var classPath = sync.OnceValues(func() (string, error) {
 // python returns the program that runs a script of testdata/python.
 func python(t *testing.T, script string) program {
 	t.Helper()
-	long.Skip(t)
+	long.Nightly(t, "installs Python packages")
 	var p program
 	if _, err := p.Run(t.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)"); err != nil {
 		long.Missing(t, "python", err)

@@ -92,7 +92,7 @@ func TestReceiveFromNATS(t *testing.T) {
 }
 
 func TestReceiveFromKafka(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs a broker, a relay and a receiver")
 	t.Parallel()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "orders"), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "app", "hunter2"))
 	if err != nil {
@@ -104,7 +104,7 @@ func TestReceiveFromKafka(t *testing.T) {
 }
 
 func TestReceiveFromRedis(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs a broker, a relay and a receiver")
 	t.Parallel()
 	url := "redis://" + redisServer(t, "") + "/2?password_file=" + cmdtest.PasswordFile(t)
 	consumes(t, url, url+"&streams=orders", nil)

@@ -64,7 +64,7 @@ func TestRelayToRedis(t *testing.T) {
 }
 
 func TestRelayToRedisClusterAndSentinel(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	node, master := redisServer(t, "cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ncluster-port "+strconv.Itoa(freeport.For(t))), redisServer(t, "")
 	sentinel := redisServer(t, fmt.Sprintf("sentinel monitor shop %s 1\nsentinel auth-pass shop hunter2", strings.Replace(master, ":", " ", 1)), "--sentinel")
 	s := cmdtest.Migrated(t)

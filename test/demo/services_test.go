@@ -10,7 +10,7 @@ import (
 )
 
 func TestShop(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs the demo's services")
 	for engine, outboxes := range map[string]int{"sqlite": 3, "postgres": 4} {
 		t.Run(engine, func(t *testing.T) {
 			cmd, folder := command(t, nil, "--shop", "--orders", "12", "--writers", "2", "--seed", "42", "--json")

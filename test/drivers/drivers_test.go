@@ -97,7 +97,7 @@ func TestDriverIsRefusedByName(t *testing.T) {
 }
 
 func TestConformanceDrivers(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats the conformance suite")
 	server := containers.Servers(t, "postgres")[0]
 	for _, driver := range []string{"pq", "pgdriver"} {
 		t.Run(driver, func(t *testing.T) {

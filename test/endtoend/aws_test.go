@@ -38,7 +38,7 @@ var amazonSNS = broker{
 
 // TestHandlersOnAmazon kills every part in every way, on a FIFO queue and on a FIFO topic that fills one.
 func TestHandlersOnAmazon(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "kills every part in every way")
 	for _, b := range []broker{amazonSQS, amazonSNS} {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()

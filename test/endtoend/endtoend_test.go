@@ -73,7 +73,7 @@ func sizeOf(restarts bool) scale {
 
 // TestPairs tests every engine with every broker, end to end.
 func TestPairs(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs every engine with every broker")
 	for _, e := range engines {
 		t.Run(e.name, func(t *testing.T) {
 			for _, b := range brokers {

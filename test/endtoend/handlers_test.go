@@ -40,9 +40,13 @@ func runFlow(t *testing.T, from, to engine, b broker, s scale) int {
 
 // TestHandlersBriefly kills each part once, on each broker and without one.
 func TestHandlersBriefly(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "starts brokers and kills processes")
 	for _, b := range append(carriers(), direct) {
 		t.Run(b.name, func(t *testing.T) {
+			switch b.name {
+			case "rabbitmq", "redis", webhooks.name:
+				long.Nightly(t, "repeats the flow on one more broker")
+			}
 			t.Parallel()
 			faults := []fault{producerDies, relayDies, receiverDies}
 			if b.name != "rabbitmq" { // it takes long to start
@@ -55,7 +59,7 @@ func TestHandlersBriefly(t *testing.T) {
 
 // TestHandlersWithoutBroker kills every part in every way, between every ordered pair of engines.
 func TestHandlersWithoutBroker(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "kills every part in every way")
 	for _, from := range engines {
 		for _, to := range engines {
 			t.Run(from.name+"-"+to.name, func(t *testing.T) {
@@ -68,7 +72,7 @@ func TestHandlersWithoutBroker(t *testing.T) {
 
 // TestManyMessages has the brokers carry 100,000 messages together, and kills every part twice on each.
 func TestManyMessages(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "sends 100,000 messages")
 	const each = 20_000
 	for _, b := range carriers() {
 		t.Run(b.name, func(t *testing.T) {
@@ -83,7 +87,7 @@ func TestManyMessages(t *testing.T) {
 
 // TestBrokenServices breaks the service on purpose. The flow must name the bug.
 func TestBrokenServices(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs a flow for each broken service")
 	for _, c := range []struct {
 		name, broken string
 		want         delivery.Kind

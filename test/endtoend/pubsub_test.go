@@ -33,7 +33,7 @@ var googlePubSub = broker{
 
 // TestHandlersOnPubSub kills every part in every way, with Google Pub/Sub between them.
 func TestHandlersOnPubSub(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "kills every part in every way")
 	t.Parallel()
 	runFlow(t, engineNamed("postgres"), engineNamed("postgres"), googlePubSub, scale{orders: 40, calm: 40, storm: 100, burst: 3, faults: everyDeath})
 }

@@ -39,6 +39,7 @@ import (
 // TestRewind turns the database back twice under two busy consumers of Apache Kafka. A short way back keeps their
 // leases, and a long one does not.
 func TestRewind(t *testing.T) {
+	long.Nightly(t, "promotes standbys and restores backups under load")
 	broker := kafkatest.Start(t).Address
 	waysBack := []int{20, 1000} // the least number of effects to lose
 

@@ -9,13 +9,12 @@ import (
 
 	"github.com/outbox-suite/outbox"
 	"github.com/outbox-suite/outbox/internal/harness/delivery"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 )
 
 // TestBreakages breaks each stage on purpose. The suite must detect and name the bug.
 func TestBreakages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers and kills processes: left out by -short")
-	}
+	long.Slow(t, "starts brokers and kills processes")
 	for _, c := range []struct {
 		broken, name string
 		broker       string

@@ -32,7 +32,7 @@ func TestTransactionalPublisher(t *testing.T) {
 
 func testPublisher(t *testing.T, c kafka.Config) {
 	t.Helper()
-	long.Skip(t)
+	long.Nightly(t, "repeats on a simulated broker what TestKafka runs on Kafka")
 	t.Parallel()
 	b := kafkatest.New(t)
 	r := reader{b.Address, []kgo.Opt{kafkatest.Auth()}}
@@ -60,7 +60,7 @@ func TestUnknownTopics(t *testing.T) { eachWay(t, testUnknownTopics) }
 
 func testUnknownTopics(t *testing.T, c kafka.Config, options ...kfake.Opt) {
 	t.Helper()
-	long.Skip(t)
+	long.Slow(t, "waits for missing topics")
 	c.MissingGrace = time.Millisecond
 	_, r := newCluster(t, append(options, kfake.NumBrokers(2))...)
 	suite.Run(t, publishtest.Target{

@@ -308,7 +308,7 @@ func pastTheEndAtResume(t *trial) {
 }
 
 func deletedWhileRunning(t *trial) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	t.send(0, 2)
 	in := t.sink.Start(t, t.source())
 	in.Until(t, "a commit", func() bool { at, _ := t.committed(); return at == 2 })
@@ -329,7 +329,7 @@ func vanishedAndTrimmed(t *trial) {
 
 // An empty partition gets an offset before the consumer counts as caught up, so old timestamps are not taken for history.
 func backfillIsRead(t *trial) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	in := t.sink.Start(t, t.source())
 	in.Lags(t, 0)
 	if at, _ := t.committed(); at != 0 {
@@ -443,7 +443,7 @@ func TestSourceReportsTruncation(test *testing.T) {
 
 // A topic that is created anew between two looks is never seen to be missing.
 func TestSourceReportsNewTopic(test *testing.T) {
-	long.Skip(test)
+	long.Slow(test, "waits for the source's periodic checks")
 	test.Parallel()
 	c, r := newCluster(test, kfake.NumBrokers(1))
 	t := newTrial(test, r)

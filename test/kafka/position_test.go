@@ -94,7 +94,7 @@ func newPartition(t *trial) {
 }
 
 func newPartitionWhileRunning(t *trial) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	t.from = stamp(10)
 	in := t.start()
 	in.Lags(t, 0)
@@ -279,7 +279,7 @@ func newFakeTrial(t *testing.T) (*kfake.Cluster, *trial) {
 
 // A clone took records while the original was stopped. No more arrive.
 func TestSourceSeesIdleClone(test *testing.T) {
-	long.Skip(test)
+	long.Slow(test, "waits for the source's periodic checks")
 	_, t := newFakeTrial(test)
 	t.readTo(0)
 	staging := &sinktest.Sink{Name: t.topic}
@@ -309,7 +309,7 @@ func TestSourceIsNotRewoundByClone(test *testing.T) {
 
 // After a restore, the group's last commit is by an unlisted instance. It stays while the new one cannot join.
 func TestSourceRestoreShowsNoStranger(test *testing.T) {
-	long.Skip(test)
+	long.Slow(test, "waits for the source's periodic checks")
 	c, t := newFakeTrial(test)
 	t.readTo(0)
 	backup := t.db.clone("restored")
@@ -448,7 +448,7 @@ func refuseCommits(c *kfake.Cluster, refusal *kerr.Error) (allow func()) {
 }
 
 func TestSourceWarnsWhileCommitsFail(test *testing.T) {
-	long.Skip(test)
+	long.Slow(test, "waits for the source's periodic checks")
 	test.Parallel()
 	for _, refusal := range []*kerr.Error{kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownServerError} {
 		test.Run(refusal.Message, func(test *testing.T) {

@@ -82,6 +82,7 @@ func runSuites(t *testing.T, address string, b process) {
 			return kafka.Connect(addr, c, via(addr))
 		}
 		t.Run(name, func(t *testing.T) {
+			long.NightlyScenarios(t, "restarts the broker", "Outage", "Accept/AckedIsDurable", "Order/AcrossOutage")
 			publishtest.Run(t, publishtest.Target{
 				New:     func(ctx context.Context) (relay.Publisher, error) { return through(ctx, address) },
 				Topic:   func(ctx context.Context) (string, error) { return r.newTopic(ctx, 2, nil) },
@@ -102,6 +103,7 @@ func runSuites(t *testing.T, address string, b process) {
 		if server, ok := b.(*kafkatest.Server); ok {
 			target.CutBack = server.CutBack
 		}
+		long.NightlyScenarios(t, "restarts the broker", "Outage")
 		sourcetest.Run(t, target)
 	})
 	t.Run("positions", func(t *testing.T) { testPositions(t, r) })

@@ -24,7 +24,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "repeats on a simulated broker what TestKafka runs on Kafka")
 	t.Parallel()
 	b := kafkatest.New(t)
 	target := sourceTarget(b.Address, kafkatest.Auth())
@@ -118,7 +118,7 @@ func TestSourceReadsCommitted(t *testing.T) {
 
 // An instance that waits for room in its backlog commits nothing, and does not hold up a rebalance.
 func TestSourceBlocks(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for a rebalance")
 	c, r, sink := orders(t)
 	count(t, r.open(t), "orders", 0, 10)
 	first := sink.StartBlocked(t, r.source(t, "orders"))
@@ -136,7 +136,7 @@ func TestSourceBlocks(t *testing.T) {
 
 // An instance that has lost its partition while it stored must not turn the group's offset back.
 func TestSourceDoesNotRewind(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for a rebalance")
 	c, r, sink := orders(t)
 	k := r.open(t)
 	count(t, k, "orders", 0, 5)
@@ -199,7 +199,7 @@ func TestSourceOffsets(t *testing.T) {
 }
 
 func TestSourceTopicIsCreatedAnew(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	t.Parallel()
 	for name, versions := range map[string]*kversion.Versions{"newest": kversion.Stable(), "3.8": kversion.V3_8_0(), "2.8": kversion.V2_8_0()} {
 		t.Run(name, func(t *testing.T) {
@@ -237,7 +237,7 @@ func TestSourceIgnoresOffsetOfEarlierTopic(t *testing.T) {
 }
 
 func TestSourceTopicComesLater(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	c, r, sink := orders(t)
 	sink.Start(t, r.source(t, "refunds")).Fails(t, `"refunds" does not exist`, "--create --topic refunds")
 	in := sink.Start(t, r.source(t, "orders", "refunds"))
@@ -252,7 +252,7 @@ func TestSourceTopicComesLater(t *testing.T) {
 }
 
 func TestSourceFindsNewPartitions(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	c, r, sink := orders(t)
 	count(t, r.open(t), "orders", 0, 1)
 	awaitPosition(t, c, sink.Start(t, r.source(t, "orders")), 1)

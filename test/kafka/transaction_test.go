@@ -96,7 +96,7 @@ func fenced(t *testing.T, errs []error) {
 // client then commits nothing and reports success. This race hits about once in 2,400 tries, so
 // the test catches it in about one run of four.
 func TestFirstMessageOfTopicIsCommitted(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "keeps all cores busy")
 	const lanes, each = 16, 40
 	// More threads than processors make the system preempt the client between its steps.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(64))

@@ -37,7 +37,7 @@ func documentedKeys(t *testing.T) (keys []string) {
 }
 
 func TestHashInNode(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "starts Node.js")
 	t.Parallel()
 	node.require(t)
 	const program = `
@@ -61,7 +61,7 @@ func TestHashInNode(t *testing.T) {
 }
 
 func TestSQLiteFromPython(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "starts Python")
 	t.Parallel()
 	python.require(t)
 	term, keys := python.terminal(t), documentedKeys(t)

@@ -42,7 +42,7 @@ type database struct {
 
 // everywhere runs test for each language on each server.
 func everywhere(t *testing.T, test func(*testing.T, *language, database)) {
-	long.Skip(t)
+	long.Slow(t, "runs the examples' programs")
 	t.Parallel()
 	for _, l := range []*language{python, node} {
 		for _, engine := range []string{"postgres", "mysql", "mariadb"} {

@@ -98,7 +98,7 @@ func answers(ctx context.Context, js jetstream.JetStream, topic string) error {
 // The scenarios hold when the stream's leader is killed and restarted. A single remaining node
 // accepts nothing.
 func TestCluster(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	nodes, servers := cluster(t, "", "")
 	js := natstest.Connect(t, servers)
@@ -194,7 +194,7 @@ func server210(t *testing.T) string {
 
 // A 2.10 leader without followers cannot store a message, yet it acknowledges the retry.
 func TestAckWithoutSequence(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	nodes, servers := cluster(t, server210(t), "")
 	js := natstest.Connect(t, servers)
@@ -230,7 +230,7 @@ func TestAckWithoutSequence(t *testing.T) {
 
 // The server finds no stream for a mapped subject, whether the stream is missing or down.
 func TestMappedSubject(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	nodes, _ := cluster(t, "", `mappings {"alias.*": "topic.{{wildcard(1)}}"}`)
 	name := streamOf(stream(t, natstest.Connect(t, nodes[0].Address), jetstream.StreamConfig{Placement: &jetstream.Placement{Tags: []string{nodes[2].Name}}}))

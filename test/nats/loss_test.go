@@ -166,7 +166,7 @@ var databases = map[string]func() *memory{"tracked": newMemory, "untracked": new
 
 // New messages reuse sequences that the durable has passed. None is skipped.
 func TestSourceAfterAPowerFailure(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "restarts the broker")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	const passed = "has passed messages"
@@ -503,7 +503,7 @@ func TestSourceRestoresItsDurable(t *testing.T) {
 
 // A copy of the database shares the durable. The consumer that loses messages to the other says so, and reads them too.
 func TestSourceSharesItsDurable(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	t.Parallel()
 	for name, database := range databases {
 		t.Run(name, func(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 )
 
 func TestPublisher(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the publishers' suite")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	js := natstest.Connect(t, b.Address)

@@ -54,7 +54,7 @@ func TestSourceRepairsItsDatabase(t *testing.T) {
 		})
 	})
 	t.Run("Idle", func(t *testing.T) {
-		long.Skip(t)
+		long.Slow(t, "waits for the source's periodic checks")
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{}), newMemory()
 		s.connect(m, s.filtered())
 		s.loseCommits(m, s.filtered())
@@ -149,7 +149,7 @@ func TestSourceCannotReadAgain(t *testing.T) {
 		})
 	}
 	t.Run("IdleAndBlind", func(t *testing.T) {
-		long.Skip(t)
+		long.Slow(t, "waits for the source's periodic checks")
 		s, m := newShop(t, b.Address, jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}), newMemory()
 		s.loseCommits(m, s.filtered(asBlind))
 		s.awaitMemory(m, "a loss", func() bool { return len(m.losses) > 0 })
@@ -205,7 +205,7 @@ func TestSourceAfterAnUpgrade(t *testing.T) {
 
 // The position of a quiet subject follows a stream that is shorter than the time between two looks.
 func TestSourceFollowsAFastStream(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for the source's periodic checks")
 	t.Parallel()
 	s, m := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{MaxMsgs: 5}), newMemory()
 	for range 3 {
@@ -309,7 +309,7 @@ func TestSourcesWithEqualNames(t *testing.T) {
 
 // In a cluster, other subjects raise a durable's sequence, and redeliveries raise its number. Together they are no loss.
 func TestSourceAfterRedeliveries(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	_, servers := cluster(t, "", "")
 	s, m := newShop(t, servers, jetstream.StreamConfig{Replicas: 3, Retention: jetstream.WorkQueuePolicy}), newMemory()
@@ -342,7 +342,7 @@ func TestSourceBeginsInAFullStream(t *testing.T) {
 
 // The consumer fails over to a mirror of the same name, and back.
 func TestSourceMovesToAMirror(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "waits for a mirror")
 	t.Parallel()
 	port := freeport.Address(freeport.For(t))
 	hub := natstest.New(t, natstest.Config{Domain: "hub", Options: fmt.Sprintf("leafnodes {listen: %q}", port)})

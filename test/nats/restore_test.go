@@ -142,7 +142,7 @@ func TestRewindInACappedStream(t *testing.T) {
 
 // A standby repairs each failover, and never sees the position go back.
 func TestStandbySeesNoStrangerInFailovers(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "waits for several of the source's periodic checks")
 	t.Parallel()
 	s := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{})
 	active, standby := newMemory(), newMemory()
@@ -163,7 +163,7 @@ func TestStandbySeesNoStrangerInFailovers(t *testing.T) {
 
 // The instances of one database move the position for each other while a clone has the durable.
 func TestTwoStandbysSeeAClone(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "waits for several of the source's periodic checks")
 	t.Parallel()
 	s := newShop(t, natstest.New(t, natstest.Config{}).Address, jetstream.StreamConfig{})
 	ours, theirs := newMemory(), newMemory()

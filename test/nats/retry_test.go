@@ -22,7 +22,7 @@ func TestRetryAfterRefusal(t *testing.T) {
 
 // A cluster's leader can remember the id of a message that it has refused.
 func TestClusterRetryAfterRefusal(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	for name, program := range map[string]string{"current": "", "2.10": server210(t)} {
 		t.Run(name, func(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 )
 
 func TestSource(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the sources' suite")
 	t.Parallel()
 	b := natstest.New(t, natstest.Config{})
 	js := natstest.Connect(t, b.Address)
@@ -362,7 +362,7 @@ func TestSourcePermissions(t *testing.T) {
 
 // Batches stay small when messages are large, whether they are delivered or read from the stream.
 func TestSourceLimitsBytes(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "sends large messages")
 	t.Parallel()
 	s := newShop(t, natstest.New(t, natstest.Config{Options: "max_payload: 8MB"}).Address, jetstream.StreamConfig{})
 	c := s.durable(jetstream.ConsumerConfig{AckWait: time.Hour})
@@ -450,7 +450,7 @@ func TestSourceReadsHeaders(t *testing.T) {
 
 // Three instances keep order, and invent no loss, while leaders step down and servers are killed.
 func TestSourceInACluster(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	t.Parallel()
 	nodes, servers := cluster(t, "", "")
 	for name, c := range map[string]struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/testing/await"
 	"github.com/outbox-suite/outbox/internal/testing/backuptest"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
 	"github.com/outbox-suite/outbox/outboxtest"
 	"github.com/outbox-suite/outbox/publish/pubsub"
 	"github.com/outbox-suite/outbox/publish/sourcetest"
@@ -31,6 +32,8 @@ func (c *cloud) sourceAt(addr string) (*pubsub.Source, error) {
 // SharesPosition is left out because Pub/Sub does not show who else pulls.
 func testSource(t *testing.T, c *cloud) {
 	at := func(_ context.Context, addr, _ string) (receive.Source, error) { return c.sourceAt(addr) }
+	long.NightlyScenarios(t, "waits for timeouts, or sends much through a slow emulator",
+		"Ack", "Instances", "Loss", "Network", "Order", "Outage", "Position", "Receiver", "Restore", "Start", "Stop", "Store", "Waiting")
 	sourcetest.Run(t, sourcetest.Target{
 		Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 		New: func(ctx context.Context, topic string) (receive.Source, error) {

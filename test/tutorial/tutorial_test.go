@@ -24,7 +24,7 @@ const root = "../.."
 // TestTutorial types the page's commands and awaits its output. Only the port differs, and
 // our own programs come from this checkout.
 func TestTutorial(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "builds and runs the tutorial's programs")
 	bin, dir := t.TempDir(), t.TempDir()
 	t.Setenv("GOBIN", bin)
 	t.Setenv("GOFLAGS", "") // as a reader builds them: without the race detector

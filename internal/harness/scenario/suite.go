@@ -88,9 +88,17 @@ func (s Suite[S]) Test(t *testing.T, run func(t *testing.T, one S)) {
 		}
 		byArea[area] = append(byArea[area], one)
 	}
+	before := s.takeHooks(t)
 	subtest := func(t *testing.T, one S) {
 		_, what, _ := strings.Cut(s.Name(one), "/")
-		t.Run(what, func(t *testing.T) { run(t, one) })
+		t.Run(what, func(t *testing.T) {
+			for _, h := range before {
+				if h.covers(s.Name(one)) {
+					h.run(t)
+				}
+			}
+			run(t, one)
+		})
 	}
 	if s.Parallel > 1 {
 		s.testInParallel(t, areas, byArea, subtest)

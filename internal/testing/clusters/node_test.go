@@ -33,7 +33,7 @@ type node struct {
 // newNodes starts three containers of the image that an environment variable names. They
 // run no server yet, because servers need each other's addresses.
 func newNodes(t *testing.T, variable string) []*node {
-	long.Skip(t)
+	long.Nightly(t, "starts a cluster")
 	image := os.Getenv(variable)
 	if image == "" {
 		long.Missing(t, "clusters", variable+" names no image; see the package documentation")

@@ -1,24 +1,64 @@
-// Package long decides which tests run. It keeps slow ones out of an everyday go test run, and
-// skips those that lack a server or a program.
+// Package long decides which tests run. A slow test says so itself, with its reason, and
+// OUTBOX_LONG chooses a level:
+//
+//	unset  everyday tests: those without a mark
+//	gate   also those marked [Slow], as in .ci/run
+//	1      all tests, as in .ci/long
+//
+// OUTBOX_FULL=1 runs all tests too, and the suites at full size.
+//
+// The package also skips tests that lack a server or a program.
 package long
 
 import (
 	"os"
 	"testing"
+
+	"github.com/outbox-suite/outbox/internal/harness/race"
+	"github.com/outbox-suite/outbox/internal/harness/scenario"
 )
 
-// Enabled reports whether slow tests run. CI sets OUTBOX_LONG=1. OUTBOX_FULL=1, which
-// runs the conformance suite at full size, implies it.
-func Enabled() bool {
+// all reports whether all tests run. No mark may skip a test then.
+func all() bool {
 	return os.Getenv("OUTBOX_LONG") == "1" || os.Getenv("OUTBOX_FULL") == "1"
 }
 
-// Skip skips a slow test unless slow tests are enabled.
-func Skip(tb testing.TB) {
+// Enabled reports whether the tests marked [Slow] run.
+func Enabled() bool {
+	return all() || os.Getenv("OUTBOX_LONG") == "gate"
+}
+
+const remedy = "; set OUTBOX_LONG=1 to run it"
+
+// Slow keeps a test out of an everyday run. The gate runs it if a step names its package.
+func Slow(tb testing.TB, why string) {
 	tb.Helper()
 	if !Enabled() {
-		tb.Skip("slow test: set OUTBOX_LONG=1 to run it")
+		tb.Skip("slow test: " + why + remedy)
 	}
+}
+
+// Nightly keeps a test out of an everyday run and out of the gate.
+func Nightly(tb testing.TB, why string) {
+	tb.Helper()
+	if !all() {
+		tb.Skip("nightly test: " + why + remedy)
+	}
+}
+
+// NightlyUnderRace is [Nightly] under the race detector, and does nothing without it.
+func NightlyUnderRace(tb testing.TB, why string) {
+	tb.Helper()
+	if race.Enabled {
+		Nightly(tb, why+", which is slow under the race detector")
+	}
+}
+
+// NightlyScenarios is [Nightly] for scenarios of conformance, publishtest or sourcetest. Call it before
+// the suite's Run, with the same t. Each name is Area/WhatHolds or a whole Area. An unknown name fails the test.
+func NightlyScenarios(t *testing.T, why string, names ...string) {
+	t.Helper()
+	scenario.Before(t, names, func(t *testing.T) { Nightly(t, why) })
 }
 
 // Size returns full with OUTBOX_FULL=1, and usual otherwise.

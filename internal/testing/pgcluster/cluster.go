@@ -37,7 +37,7 @@ func Follower(t *testing.T, primary string) string {
 
 func start(t *testing.T, standby bool, primary string) string {
 	t.Helper()
-	long.Skip(t)
+	long.Slow(t, "starts a PostgreSQL of its own")
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)

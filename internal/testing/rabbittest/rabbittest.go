@@ -31,7 +31,7 @@ type Server struct{ *dockertest.Container }
 // /etc/rabbitmq, by name. The caller must remove the server.
 func Launch(tb testing.TB, files map[string]string) *Server {
 	tb.Helper()
-	long.Skip(tb)
+	long.Slow(tb, "starts RabbitMQ")
 	const env = "OUTBOX_IMAGE_RABBITMQ_4"
 	image := os.Getenv(env)
 	if image == "" {

@@ -98,7 +98,7 @@ func testReadyPaths(f *Fixture) {
 // rows before the read's start, do not count.
 func testReadyReach(f *Fixture) {
 	if f.change == nil {
-		long.Skip(f)
+		long.Slow(f, "fills a lane with excepted rows")
 	}
 	busy, large := Message("busy", Key(0)), in(1, "large")
 	large.Payload = make([]byte, 5000)

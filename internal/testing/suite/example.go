@@ -16,7 +16,7 @@ import (
 // Example replaces the broker's default address in the example with the actual address.
 func Example(t *testing.T, folder, usual, actual string) {
 	t.Helper()
-	long.Skip(t)
+	long.Slow(t, "builds the example")
 	source, err := filepath.Abs(filepath.Join(folder, "example_test.go"))
 	if err != nil {
 		t.Fatal(err)

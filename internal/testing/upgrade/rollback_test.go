@@ -30,11 +30,19 @@ import (
 // applied, restarts it on that schema, and finally leaves it to work alone among pauses,
 // paces, and shelved and expired messages.
 func TestRollback(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "builds released programs")
 	for _, release := range releases.All() {
 		t.Run(release.Commit[:7], func(t *testing.T) {
+			if release.Commit != releases.Last().Commit {
+				long.Nightly(t, "builds an older release")
+			}
 			path := buildReleased(t, release.Commit)
-			onEach(t, func(t *testing.T, e engine, server string) { e.rollback(t, server, path, release.Schema) })
+			onEach(t, func(t *testing.T, e engine, server string) {
+				if e.name == "mysql" {
+					long.Nightly(t, "migrates many times, which is slow on MySQL")
+				}
+				e.rollback(t, server, path, release.Schema)
+			})
 			if release.Schema > 3 { // the first release cannot move
 				t.Run("move", func(t *testing.T) { engines[len(engines)-1].finishMove(t, path) })
 			}

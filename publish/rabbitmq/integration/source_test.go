@@ -42,6 +42,8 @@ func testSuite(t *testing.T, b *broker) {
 			if kind == amqp.QueueTypeClassic && long.Size(1, 0) == 0 {
 				t.Skip("set OUTBOX_FULL=1 to run it")
 			}
+			long.NightlyScenarios(t, "restarts the broker", "Outage")
+			long.NightlyScenarios(t, "waits for the source's periodic checks", "Position/Shared")
 			sourcetest.Run(t, sourcetest.Target{
 				Outbox: backuptest.Outbox, Backup: backuptest.Backup,
 				New: func(_ context.Context, queue string) (receive.Source, error) { return open(b.Address, queue) },

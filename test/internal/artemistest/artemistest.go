@@ -49,7 +49,7 @@ var script = ciscript.New("artemis", "jars")
 // Start skips the test without a JDK and Maven, and unless slow tests run.
 func Start(tb testing.TB, properties ...string) *Server {
 	tb.Helper()
-	long.Skip(tb)
+	long.Slow(tb, "starts Artemis")
 	for _, name := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(name); err != nil {
 			long.Missing(tb, "artemis", err)

@@ -124,7 +124,7 @@ type Server struct {
 // Start starts a server, which ends with the test. It skips the test without Python, and unless slow tests run.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
-	long.Skip(tb)
+	long.Slow(tb, "starts moto")
 	if err := exec.CommandContext(tb.Context(), "python3", "-c", "import pip, sys; assert sys.version_info >= (3, 11)").Run(); err != nil {
 		long.Missing(tb, "moto", fmt.Errorf("it needs Python 3.11 with pip: %w", err))
 	}

@@ -19,7 +19,7 @@ const patience = 15 * time.Minute
 // Require skips the test unless slow tests run, and Maven and a JDK are installed.
 func Require(tb testing.TB) {
 	tb.Helper()
-	long.Skip(tb)
+	long.Slow(tb, "starts Java")
 	for _, name := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(name); err != nil {
 			long.Missing(tb, "java", err)

@@ -107,7 +107,7 @@ func TestAlertsHaveRunbook(t *testing.T) {
 
 // TestRules checks the alerts and runs their tests with promtool.
 func TestRules(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs promtool")
 	promtool := long.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "rules.yml"}, {"test", "rules", "rules_test.yml"}} {
 		cmd := exec.CommandContext(t.Context(), promtool, args...)

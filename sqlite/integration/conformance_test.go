@@ -1,4 +1,5 @@
-package sqlite_test
+// These tests run the conformance suite on SQLite.
+package integration_test
 
 import (
 	"context"
@@ -15,8 +16,19 @@ import (
 	"github.com/outbox-suite/outbox/sqlite"
 )
 
+func TestMain(m *testing.M) {
+	conformance.Child(reopen)
+	os.Exit(m.Run())
+}
+
+// reopen opens the file in a child process of the suite.
+func reopen(path string) (dialect.Dialect, *sql.DB, error) {
+	db, err := sqlite.Open(path)
+	return sqlite.New(), db, err
+}
+
 func TestConformance(t *testing.T) {
-	long.Skip(t)
+	long.Slow(t, "runs the conformance suite")
 	folder := t.TempDir()
 	at := func(target *conformance.Target, path string) {
 		target.Open = func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }
@@ -48,8 +60,8 @@ func TestConformance(t *testing.T) {
 
 // TestWasteIsFound checks that the cost scenarios fail on a store that reads too many rows.
 func TestWasteIsFound(t *testing.T) {
-	long.Skip(t)
+	long.Nightly(t, "runs scenarios on broken stores")
 	path := filepath.Join(t.TempDir(), "outbox.db")
 	target := conformance.Target{Dialect: sqlite.New(), Open: func(context.Context) (*sql.DB, error) { return sqlite.Open(path) }}
-	costtest.Run(t, target, sqlite.Quote)
+	costtest.Run(t, target, func(name string) string { return `"` + name + `"` })
 }

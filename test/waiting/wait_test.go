@@ -1,28 +1,50 @@
-package main
+package waiting
 
 import (
 	"fmt"
-	"maps"
+	"net"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/conformance/containers"
 	"github.com/outbox-suite/outbox/internal/harness/proxy"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 	"github.com/outbox-suite/outbox/internal/testing/dsns"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+	"github.com/outbox-suite/outbox/internal/testing/storetest"
+	"github.com/outbox-suite/outbox/test/internal/dbtest"
 )
 
-const waitLine = "waiting for the database"
+const (
+	waitLine = "waiting for the database"
+	password = "hunter2-m4rk3r"
+
+	exitOK     = 0
+	exitFailed = 1
+)
 
 // waiters are the commands that check one database at their start.
 var waiters = []string{
 	"relay --publish discard:",
 	"relay --publish discard: --sleep 1h",
 	"receive --name billing --from http://127.0.0.1:0#unsigned=true",
+}
+
+// hangsUp returns the address of a listener that closes every connection.
+func hangsUp(t *testing.T) string { return storetest.Listen(t, func(net.Conn) {}) }
+
+// statusOf returns the status with which url answers.
+func statusOf(t *testing.T, url string) int {
+	t.Helper()
+	response, err := http.Get(url) //nolint:noctx // the test's timeout bounds it
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	return response.StatusCode
 }
 
 // startWaiting starts a command, and checks that it is alive but not ready while its database is away.
@@ -32,8 +54,9 @@ func startWaiting(t *testing.T, s *cmdtest.Shell, line string) (p *cmdtest.Runni
 	p.Logs(waitLine)
 	base = "http://" + regexp.MustCompile(`address=(\S+)`).FindStringSubmatch(p.Err.String())[1]
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/metrics": http.StatusServiceUnavailable} {
-		if status, body := get(t, base+path); status != want {
-			t.Errorf("%s: %s answers %d during the wait, want %d: %s", line, path, status, want, body)
+		status := statusOf(t, base+path)
+		if status != want {
+			t.Errorf("%s: %s answers %d during the wait, want %d", line, path, status, want)
 		}
 	}
 	return p, base
@@ -44,30 +67,32 @@ func endsAtOnce(t *testing.T, s *cmdtest.Shell, line, want string) {
 	t.Helper()
 	p := s.Go(strings.Fields(line + " --wait-for-database")...)
 	p.Await("the command to end or wait", func() bool { return p.Ended() || strings.Contains(p.Err.String(), waitLine) })
-	if r := p.Stop(); r.Code == cli.ExitOK || strings.Contains(r.Err, waitLine) || !strings.Contains(r.Err, want) {
+	if r := p.Stop(); r.Code == exitOK || strings.Contains(r.Err, waitLine) || !strings.Contains(r.Err, want) {
 		t.Errorf("%s ended with %v, want a failure with %q and no wait", line, r, want)
 	}
 }
 
 func TestWaitOnEveryDriver(t *testing.T) {
+	long.Slow(t, "builds the command")
 	address := hangsUp(t)
 	for _, scheme := range []string{"postgres", "mysql", "sqlserver", "oracle"} {
 		t.Run(scheme, func(t *testing.T) {
-			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": fmt.Sprintf("%s://app:%s@%s/shop", scheme, marker, address)})
+			s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": fmt.Sprintf("%s://app:%s@%s/shop", scheme, password, address)})
 			for _, line := range waiters {
-				s.Says(cli.ExitFailed, line)
+				s.Says(exitFailed, line)
 				p, _ := startWaiting(t, s, line)
-				if r := p.Stop(); r.Code != cli.ExitOK || !strings.Contains(r.Err, "stopped") || strings.Contains(r.Err, marker) {
+				if r := p.Stop(); r.Code != exitOK || !strings.Contains(r.Err, "stopped") || strings.Contains(r.Err, password) {
 					t.Errorf("%s: a stop during the wait ended with %v, want exit code 0, a last line and no password", line, r)
 				}
 			}
-			s.Says(cli.ExitFailed, waiters[0]+" --wait-for-database --until-empty --timeout 50ms", "no answer from the database within 50ms")
+			s.Says(exitFailed, waiters[0]+" --wait-for-database --until-empty --timeout 50ms", "no answer from the database within 50ms")
 		})
 	}
 }
 
 // A wrong flag does not wait for the database.
 func TestWaitRefusesWrongFlags(t *testing.T) {
+	long.Slow(t, "builds the command")
 	s := cmdtest.With(t, map[string]string{"OUTBOX_DSN": "mysql://app:secret@" + hangsUp(t) + "/shop"})
 	for line, want := range map[string]string{
 		"relay --publish nonsense:":                          "publisher is unknown",
@@ -89,40 +114,40 @@ func TestWaitRefusesWrongFlags(t *testing.T) {
 }
 
 func TestWaitOnServers(t *testing.T) {
+	long.Slow(t, "builds the command")
 	for _, engine := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(engine, func(t *testing.T) {
-			server := containers.Servers(t, engine)[0]
-			direct := onServer(t, server)
+			db := dbtest.New(t, engine, containers.Servers(t, engine)[0].DSN)
 			with := func(dsn string) *cmdtest.Shell {
-				env := maps.Clone(direct.Env)
-				env["OUTBOX_DSN"] = dsn
-				return cmdtest.With(t, env)
+				return cmdtest.With(t, map[string]string{"OUTBOX_DSN": dsn})
 			}
-			network, err := proxy.Listen(t.Context(), serverURL(t, server).Host)
+			direct := with(db.DSN)
+			direct.OK("", "migrate")
+			network, err := proxy.Listen(t.Context(), dsns.Parse(db.DSN).Host)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer network.Close()
 			for _, line := range slices.Backward(waiters) { // the receiver comes first, since it refuses a producer's outbox
 				if strings.HasPrefix(line, "relay") {
-					execSQL(direct, "DELETE FROM "+direct.Env["OUTBOX_PREFIX"]+"_receiver")
-					direct.OK(order, "enqueue")
+					db.Do(t, "DELETE FROM outbox_receiver")
+					direct.OK(`{"topic":"orders","type":"order.placed","data":{}}`, "enqueue")
 				}
 				network.Refuse(true)
-				p, base := startWaiting(t, with(dsns.WithHost(server.DSN, network.Addr())), line)
+				p, base := startWaiting(t, with(dsns.WithHost(db.DSN, network.Addr())), line)
 				network.Refuse(false)
-				awaitStatus(t, base+"/readyz", http.StatusOK)
+				p.Await("readiness", func() bool { return statusOf(t, base+"/readyz") == http.StatusOK })
 				if strings.HasPrefix(line, "relay") {
 					p.Await("the message", func() bool { return direct.Status("ready") == 0 })
 				}
-				if r := p.Stop(); r.Code != cli.ExitOK {
+				if r := p.Stop(); r.Code != exitOK {
 					t.Errorf("%s ended with %v, want exit code 0", line, r)
 				}
 
 				endsAtOnce(t, direct, line+" --prefix missing", "outbox migrate")
-				endsAtOnce(t, with(dsns.WithUser(server.DSN, "nobody", "wrong")), line, "nobody")
-				endsAtOnce(t, with(dsns.WithDatabase(server.DSN, "nowhere")), line, "nowhere")
-				endsAtOnce(t, with(dsns.With(server.DSN, "no_such_setting", "1")), line, "no_such_setting")
+				endsAtOnce(t, with(dsns.WithUser(db.DSN, "nobody", "wrong")), line, "nobody")
+				endsAtOnce(t, with(dsns.WithDatabase(db.DSN, "nowhere")), line, "nowhere")
+				endsAtOnce(t, with(dsns.With(db.DSN, "no_such_setting", "1")), line, "no_such_setting")
 			}
 			// The server has no TLS, or a certificate that it made itself.
 			options := [][]string{{"tls", "true"}}
@@ -130,13 +155,13 @@ func TestWaitOnServers(t *testing.T) {
 				options = [][]string{{"sslmode", "verify-full"}, {"channel_binding", "require"}, {"client_encoding", "MULE_INTERNAL"}}
 			}
 			for _, option := range options {
-				endsAtOnce(t, with(dsns.With(server.DSN, option...)), waiters[0], "")
+				endsAtOnce(t, with(dsns.With(db.DSN, option...)), waiters[0], "")
 			}
 
 			// A connection may break at any step of the login and the check.
 			for step := 1; step <= 6; step++ {
 				network.CutAt(step, step%2 == 0)
-				with(dsns.WithHost(server.DSN, network.Addr())).Says(cli.ExitOK, waiters[0]+" --wait-for-database --until-empty")
+				with(dsns.WithHost(db.DSN, network.Addr())).Says(exitOK, waiters[0]+" --wait-for-database --until-empty")
 			}
 		})
 	}

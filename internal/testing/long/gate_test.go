@@ -1,0 +1,23 @@
+package long_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestGateNamesNoTests(t *testing.T) {
+	choice := regexp.MustCompile(`\B--?(test\.)?(run|skip)\b|\bTest[A-Z(]`)
+	for _, file := range []string{".ci/run", ".ci/tests.sh", ".ci/goflags"} {
+		script, err := os.ReadFile("../../../" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(script)) {
+			if choice.MatchString(line) {
+				t.Errorf("%s chooses tests by name; mark them with package long instead:\n%s", file, line)
+			}
+		}
+	}
+}

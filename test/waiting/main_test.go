@@ -1,0 +1,25 @@
+// Package waiting tests the built outbox command with --wait-for-database.
+package waiting
+
+import (
+	"log"
+	"os"
+	"testing"
+
+	"github.com/outbox-suite/outbox/conformance/containers"
+	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
+	"github.com/outbox-suite/outbox/internal/testing/long"
+)
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "outbox")
+	if err == nil && long.Enabled() {
+		err = cmdtest.Build(dir)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	status := containers.Main(m)
+	_ = os.RemoveAll(dir)
+	os.Exit(status)
+}
