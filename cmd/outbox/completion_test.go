@@ -45,7 +45,7 @@ func asked(t *testing.T) (lines []string, want [][]string) {
 		add(c.Name+" --", flags...)
 	}
 	add("", append(all, "help")...)
-	add("help ", all...)
+	add("help ", append(slices.Clone(all), "environment")...)
 	add("completion ", "bash", "zsh", "fish")
 	return lines, want
 }

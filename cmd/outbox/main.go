@@ -20,13 +20,25 @@ import (
 )
 
 var program = cli.Program{
-	Commands: []cli.Command{
-		operate.Schema, operate.Migrate, operate.Move,
-		operate.Enqueue, serve.Relay, serve.Receive, shopfile.Command,
-		operate.Status, operate.Health, operate.Parked, operate.Find, operate.Show, operate.Positions,
-		operate.Pause, operate.Resume, operate.Pace, operate.Expire,
-		operate.Requeue, operate.Discard, operate.Replay, operate.Skip, operate.Purge, operate.Erase, operate.Audit, serve.UI,
-		prove.Conformance, prove.Bench, prove.Demo,
+	Groups: []cli.Group{
+		{Title: "Common commands", Commands: []cli.Command{
+			operate.Migrate, operate.Enqueue, serve.Relay, serve.Receive, operate.Status, serve.UI,
+		}},
+		{Title: "Inspect and monitor", Commands: []cli.Command{
+			operate.Parked, operate.Find, operate.Show, operate.Health, operate.Positions, operate.Audit,
+		}},
+		{Title: "Repair", Commands: []cli.Command{
+			operate.Requeue, operate.Discard, operate.Replay, operate.Skip,
+		}},
+		{Title: "Control delivery", Commands: []cli.Command{
+			operate.Pause, operate.Resume, operate.Pace, operate.Expire,
+		}},
+		{Title: "Set up and maintain", Commands: []cli.Command{
+			operate.Schema, shopfile.Command, operate.Purge, operate.Erase, operate.Move,
+		}},
+		{Title: "Try and test", Commands: []cli.Command{
+			prove.Demo, prove.Conformance, prove.Bench,
+		}},
 	},
 	DSNForms: database.DSNForms(),
 	TrimDSN:  database.TrimDSN,

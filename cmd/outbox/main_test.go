@@ -5,42 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/internal/testing/cmdtest"
 )
-
-func TestHelp(t *testing.T) {
-	s := cmdtest.With(t, nil)
-	overview := s.OK("", "help")
-	for _, args := range [][]string{{"--help"}, {"-h"}} {
-		if s.OK("", args...) != overview {
-			t.Errorf("outbox %v differs from outbox help", args)
-		}
-	}
-	if r := s.Run(nil); r.Code != cli.ExitUsage || r.Err != overview || r.Out != "" {
-		t.Errorf("without a command, outbox ended with %v, want a usage error and the help on standard error", r)
-	}
-	shows(t, overview, "OUTBOX_DSN", "Exit codes:", "postgres://", "sqlite:", "oracle://")
-	shows(t, overview, regexp.MustCompile(`OUTBOX_[A-Z_]+`).FindAllString(cmdtest.ReadFile(t, "../../docs/cli.md"), -1)...)
-	for _, c := range program.All() {
-		shows(t, overview, "\n  "+c.Name+" ")
-		text := s.OK("", c.Name, "--help")
-		shows(t, text, "outbox "+c.Name+": ", "Usage:\n  outbox "+c.Name, "Example:\n  ", "outbox "+c.Name+" ")
-		for line := range strings.Lines(text) {
-			if len(line) > 100 {
-				t.Errorf("help of %s has a line of %d bytes: %s", c.Name, len(line), line)
-			}
-		}
-		if text != s.OK("", "help", c.Name) || text != s.OK("", c.Name, "-h") {
-			t.Errorf("--help, -h and help differ for %s", c.Name)
-		}
-	}
-	s.Fails(cli.ExitUsage, "", []string{"help", "nothing"}, `unknown command "nothing"`)
-}
 
 func TestMistakes(t *testing.T) {
 	s := cmdtest.New(t)

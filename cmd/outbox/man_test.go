@@ -29,12 +29,17 @@ func TestMan(t *testing.T) {
 	plain := func(text string) string { return blank.ReplaceAllString(text, " ") }
 	set := plain(regexp.MustCompile(`.\x08`).ReplaceAllString(mandoc("-T", "utf8"), ""))
 	s := cmdtest.With(t, nil)
-	_, help, _ := strings.Cut(s.OK("", "help"), "DSNs:")
-	help, _, _ = strings.Cut(help, "`outbox COMMAND --help`")
+	_, help, _ := strings.Cut(s.OK("", "help"), "Examples:")
+	help, _, _ = strings.Cut(help, "Learn more:")
+	help += s.OK("", "help", "environment")
 	var want []string
+	for _, group := range program.Groups {
+		want = append(want, strings.ToUpper(group.Title)+" outbox "+group.Commands[0].Name)
+	}
 	for _, c := range program.All() {
 		_, text, _ := strings.Cut(s.OK("", c.Name, "--help"), "Usage:")
-		help, want = help+strings.Replace(text, "\nFlags:", "", 1), append(want, c.Summary[1:]+".")
+		help += text
+		want = append(want, c.Summary[1:]+".")
 	}
 	want = append(want, strings.Split(help, "\n")...)
 	for _, text := range want {

@@ -1,4 +1,4 @@
-# The form of the two secrets: every key is a variable that `outbox help` lists or
+# The form of the two secrets: every key is a variable that `outbox help environment` lists or
 # the docs name. Keep the real ones where you keep secrets.
 apiVersion: v1
 kind: Secret

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/outbox-suite/outbox/cmd/outbox/internal/cli"
 	"github.com/outbox-suite/outbox/receive"
 	"github.com/outbox-suite/outbox/relay"
 )
@@ -32,7 +33,7 @@ type kind struct {
 	destination func(options url.Values, topic string) string
 }
 
-// A form is an entry of the help: an example of a URL, and the lines that explain it.
+// A form is an entry of the help: an example of a URL, and the text that explains it.
 type form struct{ url, text string }
 
 // kindOf returns the kind with a URL's scheme, or the zero kind.
@@ -61,7 +62,8 @@ func SourceForms() string { return listForms(func(k kind) form { return k.source
 
 func listForms(of func(kind) form) string {
 	const width = 20
-	indent := "\n" + strings.Repeat(" ", width+3)
+	const margin = width + 3
+	indent := "\n" + strings.Repeat(" ", margin)
 	var list strings.Builder
 	for _, k := range kinds {
 		f, gap := of(k), " "
@@ -69,7 +71,8 @@ func listForms(of func(kind) form) string {
 			gap = indent
 		}
 		if f.url != "" {
-			fmt.Fprintf(&list, "  %-*s%s%s\n", width, f.url, gap, strings.ReplaceAll(f.text, "\n", indent))
+			lines := cli.Wrap(f.text, cli.Width-margin)
+			fmt.Fprintf(&list, "  %-*s%s%s\n", width, f.url, gap, strings.Join(lines, indent))
 		}
 	}
 	return list.String()

@@ -21,7 +21,7 @@ var webhookKind = kind{
 options follow a #, as in #mode=binary&allow=10.0.0.0/8`},
 	sourceForm: form{"http://127.0.0.1:8081/path", `listens for webhooks, signed with OUTBOX_WEBHOOK_SECRETS or the
 secrets_file as it is at startup; options follow a #: binary=true
-and unsigned=true accept such requests, max_body (8388608),
+accepts binary mode, unsigned=true unsigned requests; also max_body (8388608),
 tolerance (5m), topic, and for https:// cert and key`},
 }
 

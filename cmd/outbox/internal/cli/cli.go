@@ -17,9 +17,15 @@ import (
 
 // A Program is a set of commands. It adds help, completion, man and version.
 type Program struct {
-	Commands []Command           // in the order of the help
+	Groups   []Group             // in the order of the help
 	DSNForms string              // the syntax of DSNs, shown in the help
 	TrimDSN  func(string) string // cleans the value of OUTBOX_DSN
+}
+
+// A Group holds the commands for one task, common ones first.
+type Group struct {
+	Title    string
+	Commands []Command
 }
 
 // Main runs the process's command line and exits.
@@ -60,7 +66,13 @@ type Command struct {
 	Name    string
 	Summary string // one line
 	Args    string // follows the flags in the usage line
-	Help    string // what it does, and an example
+	Help    string // what it does; paragraphs are filled, and indented lines stay as they are
+	// Examples holds indented command lines.
+	Examples string
+	// Keywords holds other people's names for the task, separated by spaces. They suggest the command, and never run it.
+	Keywords string
+	// FlagGroups orders the flags in the help. It may leave out those of sharedGroups.
+	FlagGroups []FlagGroup
 	// Words lists the valid values of the positional argument; nil if there is none.
 	Words []string
 	// Bare names a flag that each bare argument sets, before or after the other flags. Default: none.
@@ -74,9 +86,19 @@ type Command struct {
 // An Action does the work of a command.
 type Action func(ctx context.Context, p *Process) error
 
+// groups returns the program's groups and that of the built-in commands.
+func (g *Program) groups() []Group {
+	builtIn := Group{"Other commands", []Command{g.completionCommand(), g.manCommand(), versionCommand}}
+	return append(slices.Clip(g.Groups), builtIn)
+}
+
 // All returns the program's commands and the built-in ones.
 func (g *Program) All() []Command {
-	return append(slices.Clip(g.Commands), g.completionCommand(), g.manCommand(), versionCommand)
+	var all []Command
+	for _, group := range g.groups() {
+		all = append(all, group.Commands...)
+	}
+	return all
 }
 
 // Run runs a command line and returns the exit code.
@@ -87,15 +109,16 @@ func (g *Program) Run(ctx context.Context, p *Process, args []string) int {
 	}
 	p = g.trimmed(p)
 	name, args := args[0], args[1:]
-	switch name {
-	case "help", "-h", "-help", "--help":
+	if asksForHelp(name) {
 		return g.help(ctx, p, args)
+	}
+	switch name {
 	case "-v", "-version", "--version":
 		name = "version"
 	}
 	c, ok := g.Find(name)
 	if !ok {
-		hint := Suggestion(name, g.commandNames())
+		hint := g.suggestCommand(name)
 		if strings.HasPrefix(name, "-") {
 			hint = ": flags go after the command"
 		}

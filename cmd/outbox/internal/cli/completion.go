@@ -13,12 +13,12 @@ func (g *Program) completionCommand() Command {
 	scripts := map[string]func(io.Writer) error{"bash": g.completeBash, "zsh": g.completeZsh, "fish": g.completeFish}
 	shells := []string{"bash", "zsh", "fish"}
 	return Command{
-		Name: "completion", Summary: "print a shell completion script", Args: " " + strings.Join(shells, "|"), Words: shells,
+		Name: "completion", Summary: "print a shell completion script",
+		Args: " " + strings.Join(shells, "|"), Words: shells,
 		Help: `
 Prints a completion script for the named shell. Source it at startup, or save it in
-the shell's completion directory.
-
-Example:
+the shell's completion directory.`,
+		Examples: `
   source <(outbox completion bash)
   outbox completion zsh > "${fpath[1]}/_outbox"
   outbox completion fish > ~/.config/fish/completions/outbox.fish`,
@@ -38,6 +38,11 @@ func (g *Program) commandNames() []string {
 	return all
 }
 
+// helpTopics returns the arguments of help, separated by spaces.
+func (g *Program) helpTopics() string {
+	return strings.Join(append(g.commandNames(), environmentTopic), " ")
+}
+
 // completeBash writes a script that needs no completion package and works in macOS's bash 3.2.
 func (g *Program) completeBash(w io.Writer) error {
 	var b strings.Builder
@@ -49,7 +54,7 @@ _outbox() {
     else
         case ${COMP_WORDS[1]} in
         help) words='%s' ;;
-`, strings.Join(g.commandNames(), " "), strings.Join(g.commandNames(), " "))
+`, strings.Join(g.commandNames(), " "), g.helpTopics())
 	for _, c := range g.All() {
 		words := slices.Clone(c.Words)
 		fs, _ := c.Flags()
@@ -90,7 +95,7 @@ _outbox() {
     ((CURRENT -= 1))
     case $words[1] in
     help) compadd -- %s ;;
-`, strings.Join(g.commandNames(), " "))
+`, g.helpTopics())
 	escape := strings.NewReplacer("[", `\[`, "]", `\]`, ":", `\:`)
 	for _, c := range g.All() {
 		fmt.Fprintf(&b, "    %s)\n        _arguments \\\n", c.Name)
@@ -127,7 +132,7 @@ func (g *Program) completeFish(w io.Writer) error {
 	}
 	first := "complete -c outbox -n __fish_use_subcommand -f -a %s -d %s\n"
 	fmt.Fprintf(&b, first, "help", quote("explain the program, or a command"))
-	fmt.Fprintf(&b, "complete -c outbox -n '__fish_seen_subcommand_from help' -f -a %s\n", quote(strings.Join(g.commandNames(), " ")))
+	fmt.Fprintf(&b, "complete -c outbox -n '__fish_seen_subcommand_from help' -f -a %s\n", quote(g.helpTopics()))
 	for _, c := range g.All() {
 		fmt.Fprintf(&b, first, c.Name, quote(c.Summary))
 		of := "complete -c outbox -n '__fish_seen_subcommand_from " + c.Name + "'"

@@ -85,44 +85,6 @@ func Shown(arg string) string {
 	return fmt.Sprintf("%q", text.Clip(arg, 65))
 }
 
-// Suggestion proposes the entry of names that is closest to name.
-func Suggestion(name string, names []string) string {
-	best, least := "", 3
-	for _, n := range names {
-		if d := distance(name, n); d < least || (len(strings.Trim(name, "-")) >= 3 && strings.HasPrefix(n, name)) {
-			best, least = n, d
-		}
-	}
-	if best == "" {
-		return ""
-	}
-	return fmt.Sprintf(", did you mean %q?", best)
-}
-
-// distance returns the edit distance between a and b.
-func distance(a, b string) int {
-	if len(a) > 32 {
-		return len(a)
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
-}
-
 // NumberFlag defines a flag that takes a number above 0.
 func NumberFlag(fs *flag.FlagSet, p *int, name, usage string) {
 	fs.Func(name, usage, func(s string) error {

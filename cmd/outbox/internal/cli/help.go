@@ -4,17 +4,45 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 )
+
+// Width is the most columns that a line of the help takes.
+const Width = 80
+
+const about = `outbox operates a transactional outbox. Your service writes messages in its own
+transactions, and a relay delivers them at least once, in order per key.`
+
+const examples = `
+  # Create an outbox, write a message and publish it
+  export OUTBOX_DSN=sqlite:orders.db
+  outbox migrate
+  echo '{"topic":"orders","key":"42","type":"order.placed"}' | outbox enqueue
+  outbox relay --publish stdout: --until-empty
+
+  # List the dead letters, and retry them
+  outbox parked --state dead
+  outbox requeue --all`
+
+const learnMore = `Learn more:
+  outbox help COMMAND      a command's examples and flags
+  outbox help environment  the environment variables, with the brokers' logins
+  outbox man | man -l -    all of the help on one page
+  docs/README.md           the manual, in the source tree
+`
+
+// environmentTopic is the only argument of help that is not a command.
+const environmentTopic = "environment"
 
 const exitCodes = `Exit codes:
   0    done
   1    failed; the reason is on standard error
   2    usage error: an unknown command or flag, a bad value
-  3    a check failed: a limit of health was exceeded, or a promise was broken
+  3    a check failed: health found a limit exceeded, or a promise was broken
   4    conformance was inconclusive: a scenario has no verdict, and none failed
   130  interrupted by SIGINT (Ctrl-C) before it was done, 143 by SIGTERM;
-       relay and receive stop with 0 at the first signal, and at once at the second
+       relay and receive stop cleanly with 0, or at once at a second signal
 `
 
 const environment = `Environment, used if the flag is not given:
@@ -22,14 +50,15 @@ const environment = `Environment, used if the flag is not given:
   OUTBOX_SCHEMA   --schema
   OUTBOX_PREFIX   --prefix
   OUTBOX_LANES    --lanes
-  OUTBOX_CONFIG   --config, the shop file; OUTBOX_DSN wins unless outboxes are selected
+  OUTBOX_CONFIG   --config, the shop file; OUTBOX_DSN wins unless outboxes
+                  are selected
   OUTBOX_TO_DSN   --to of move
   OUTBOX_PUBLISH  --publish of relay
   OUTBOX_FROM     --from of receive
   OUTBOX_HTTP     --http of relay and receive
 
 Environment, for settings without a flag:
-  OUTBOX_TAIL_DSN  the server itself, for --tail of relay behind a pooler
+  OUTBOX_TAIL_DSN  a DSN that bypasses the pooler, for --tail of relay
   OUTBOX_NATS_USER, OUTBOX_NATS_PASSWORD, OUTBOX_NATS_TOKEN
   OUTBOX_KAFKA_USER, OUTBOX_KAFKA_PASSWORD, OUTBOX_KAFKA_TOKEN
   OUTBOX_RABBITMQ_USER, OUTBOX_RABBITMQ_PASSWORD
@@ -44,48 +73,63 @@ Environment, for settings without a flag:
   OUTBOX_UI_TOKEN or OUTBOX_UI_USER, OUTBOX_UI_PASSWORD
                    the login for the page of ui and of relay --http
   OTEL_EXPORTER_OTLP_ENDPOINT
-                   where relay sends traces, with OpenTelemetry's other variables
+                   where relay sends traces; other OTEL_ variables apply too
   GOGC, GOMEMLIMIT how far the heap of relay may grow
 `
 
 // overview returns the text of `outbox help`.
 func (g *Program) overview() string {
 	var b strings.Builder
-	b.WriteString("outbox operates a transactional outbox.\n\nUsage:\n  outbox COMMAND [flags]\n\nCommands:\n")
-	for _, c := range g.All() {
-		fmt.Fprintf(&b, "  %-12s %s\n", c.Name, c.Summary)
+	fmt.Fprintf(&b, "%s\nUsage:\n  outbox COMMAND [flags]\n", fill(about))
+	for _, group := range g.groups() {
+		fmt.Fprintf(&b, "\n%s:\n", group.Title)
+		for _, c := range group.Commands {
+			fmt.Fprintf(&b, "  %-12s %s\n", c.Name, c.Summary)
+		}
 	}
-	b.WriteString("\nA first run:\n" +
-		"  export OUTBOX_DSN=sqlite:orders.db\n" +
-		"  outbox migrate\n" +
-		"  echo '{\"topic\":\"orders\",\"key\":\"42\",\"type\":\"order.placed\",\"data\":{\"total\":7}}' | outbox enqueue\n" +
-		"  outbox relay --publish stdout: --until-empty\n\n")
-	fmt.Fprintf(&b, "DSNs:\n%s\n%s\n%s\n`outbox COMMAND --help` explains a command.\n", g.DSNForms, environment, exitCodes)
+	fmt.Fprintf(&b, "\nExamples:%s\n\nDSNs:\n%s\n%s\n%s", examples, g.DSNForms, exitCodes, learnMore)
 	return b.String()
 }
 
+func asksForHelp(arg string) bool {
+	return slices.Contains([]string{"help", "-h", "-help", "--help"}, arg)
+}
+
 func (g *Program) help(ctx context.Context, p *Process, args []string) int {
-	if len(args) == 0 {
-		_, err := fmt.Fprint(p.Stdout, g.overview())
-		return finish(ctx, p, "help", err)
+	var text string
+	switch {
+	case len(args) == 0 || asksForHelp(args[0]):
+		text = g.overview()
+	case args[0] == environmentTopic:
+		text = environment
+	default:
+		return g.Run(ctx, p, []string{args[0], "--help"})
 	}
-	return g.Run(ctx, p, []string{args[0], "--help"})
+	_, err := fmt.Fprint(p.Stdout, text)
+	return finish(ctx, p, "help", err)
 }
 
 // text returns the command's help, including its flags.
 func (c Command) text(fs *flag.FlagSet) string {
+	const indent = "        "
 	var b strings.Builder
-	fmt.Fprintf(&b, "outbox %s: %s.\n\nUsage:\n  %s\n\n%s\n", c.Name, c.Summary, c.usage(fs), strings.TrimSpace(c.Help))
-	for i, f := range described(fs) {
-		if i == 0 {
-			b.WriteString("\nFlags:\n")
-		}
-		fmt.Fprintf(&b, "  %s\n", f.form())
-		for _, line := range wrap(f.usage, 70) {
-			fmt.Fprintf(&b, "        %s\n", line)
+	fmt.Fprintf(&b, "outbox %s: %s.\n\nUsage:\n  %s\n\n", c.Name, c.Summary, c.usage(fs))
+	b.WriteString(fill(c.description()))
+	for _, s := range c.sections(fs) {
+		fmt.Fprintf(&b, "\n%s:\n", s.title)
+		for _, f := range s.flags {
+			fmt.Fprintf(&b, "  %s\n", f.form())
+			for _, line := range Wrap(f.usage, Width-len(indent)) {
+				b.WriteString(indent + line + "\n")
+			}
 		}
 	}
 	return b.String()
+}
+
+// description returns the text between the usage line and the flags.
+func (c Command) description() string {
+	return "Examples:" + c.Examples + "\n\n" + strings.TrimSpace(c.Help)
 }
 
 // usage returns the command's usage line.
@@ -97,30 +141,19 @@ func (c Command) usage(fs *flag.FlagSet) string {
 	return "outbox " + c.Name + flags + c.Args
 }
 
-// describedFlag is a flag as the help shows it.
-type describedFlag struct {
-	name  string
-	value string // the argument's name; empty for a switch
-	usage string // includes the default value
-}
-
-// form returns the flag with its argument.
-func (f describedFlag) form() string { return strings.TrimSpace("--" + f.name + " " + f.value) }
-
-// described returns the flags sorted by name.
-func described(fs *flag.FlagSet) (all []describedFlag) {
-	fs.VisitAll(func(f *flag.Flag) {
-		value, usage := flag.UnquoteUsage(f)
-		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "0" && f.DefValue != "0s" {
-			usage += fmt.Sprintf(" (default %s)", f.DefValue)
+// fill wraps the paragraphs of text, except those with an indented line.
+func fill(text string) string {
+	paragraphs := strings.Split(text, "\n\n")
+	for i, p := range paragraphs {
+		if !strings.Contains("\n"+p, "\n  ") {
+			paragraphs[i] = strings.Join(Wrap(p, Width), "\n")
 		}
-		all = append(all, describedFlag{f.Name, value, usage})
-	})
-	return all
+	}
+	return strings.Join(paragraphs, "\n\n") + "\n"
 }
 
-// wrap breaks text into lines of at most width bytes, at spaces.
-func wrap(text string, width int) []string {
+// Wrap breaks text into lines of at most width bytes, at spaces.
+func Wrap(text string, width int) []string {
 	var lines []string
 	line := ""
 	for word := range strings.FieldsSeq(text) {

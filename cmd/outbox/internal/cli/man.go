@@ -12,9 +12,8 @@ func (g *Program) manCommand() Command {
 	return Command{
 		Name: "man", Summary: "print the manual page",
 		Help: `
-Prints outbox(1), a manual page with the help of all commands.
-
-Example:
+Prints outbox(1), a manual page with the help of all commands.`,
+		Examples: `
   outbox man > /usr/local/share/man/man1/outbox.1
   outbox man | man -l -`,
 		Setup: func(*flag.FlagSet) Action {
@@ -32,22 +31,33 @@ func (g *Program) manual(w io.Writer) error {
 	b.WriteString(".SH NAME\noutbox \\- operate a transactional outbox\n" +
 		".SH SYNOPSIS\n.B outbox\n.I command\n.RI [ flags ]\n" +
 		".SH DESCRIPTION\n")
-	b.WriteString(roffText("Creates the tables of a transactional outbox, runs relays, shows what waits and what is\n" +
-		"stuck, and lets an operator act on it. One outbox needs no configuration file;\n" +
-		"for many, --config names a shop file.\n\nDSNs:\n" + g.DSNForms))
-	b.WriteString(".SH COMMANDS\n")
-	for _, c := range g.All() {
-		fs, _ := c.Flags()
-		fmt.Fprintf(&b, ".SS %s\n%s.\n", roff(c.usage(fs)), roff(strings.ToUpper(c.Summary[:1])+c.Summary[1:]))
-		b.WriteString(".PP\n" + roffText(c.Help))
-		for _, f := range described(fs) {
-			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(f.form()), roff(f.usage))
+	b.WriteString(roffText(about + "\n\nOne outbox needs no configuration file; for many, --config names a shop file.\n\n" +
+		"Examples:" + examples + "\n\nDSNs:\n" + g.DSNForms))
+	for _, group := range g.groups() {
+		fmt.Fprintf(&b, ".SH %s\n", roff(strings.ToUpper(group.Title)))
+		for _, c := range group.Commands {
+			b.WriteString(c.manual())
 		}
 	}
 	b.WriteString(".SH ENVIRONMENT\n" + roffText(environment))
 	b.WriteString(".SH EXIT STATUS\n" + roffText(exitCodes))
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// manual returns the command's part of the page.
+func (c Command) manual() string {
+	var b strings.Builder
+	fs, _ := c.Flags()
+	fmt.Fprintf(&b, ".SS %s\n%s.\n", roff(c.usage(fs)), roff(strings.ToUpper(c.Summary[:1])+c.Summary[1:]))
+	b.WriteString(".PP\n" + roffText(c.description()))
+	for _, s := range c.sections(fs) {
+		fmt.Fprintf(&b, ".PP\n.I %s:\n", roff(s.title))
+		for _, f := range s.flags {
+			fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(f.form()), roff(f.usage))
+		}
+	}
+	return b.String()
 }
 
 // roffText formats help text. Indented lines stay verbatim; the others fill paragraphs.

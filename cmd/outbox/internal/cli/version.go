@@ -12,9 +12,8 @@ import (
 var versionCommand = Command{
 	Name: "version", Summary: "print the version of this program",
 	Help: `
-Prints the module's version, the commit it was built from, and the Go release.
-
-Example:
+Prints the module's version, the commit it was built from, and the Go release.`,
+	Examples: `
   outbox version --json`,
 	Setup: func(fs *flag.FlagSet) Action {
 		asJSON := fs.Bool("json", false, "print a JSON object: version, commit, go, platform")

@@ -27,7 +27,7 @@ type Target struct {
 
 // Flags defines --dsn, --schema, --prefix and --lanes.
 func (t *Target) Flags(fs *flag.FlagSet) {
-	fs.Func("dsn", "the database, for example `sqlite:orders.db`; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
+	fs.Func("dsn", "the database's `DSN`, for example sqlite:orders.db; prefer OUTBOX_DSN, which the process list does not show", func(s string) error {
 		if t.DSN = TrimDSN(s); t.DSN == "" {
 			return errors.New("it is empty: give a database, or leave the flag out and set OUTBOX_DSN")
 		}
@@ -35,7 +35,7 @@ func (t *Target) Flags(fs *flag.FlagSet) {
 	})
 	fs.StringVar(&t.Schema, "schema", "", "the `name` of the schema that holds the tables; default: the session's")
 	fs.StringVar(&t.Prefix, "prefix", "", "the `name` that the tables begin with; default: outbox")
-	fs.Func("lanes", "the `number` of lanes of the schema; default: read from the database; a new schema has 8, on SQLite 4", func(s string) error {
+	fs.Func("lanes", "the `number` of lanes, the partitions that relays serve in parallel; default: read from the database; a new schema has 8, on SQLite 4", func(s string) error {
 		var err error
 		t.Lanes, err = ParseLanes(s)
 		return err

@@ -23,19 +23,20 @@ import (
 // Audit is the command outbox audit.
 var Audit = cli.Command{
 	Name: "audit", Summary: "list what operators did: who, when, to what, and why",
+	Keywords: "history audit-log",
 	Help: `
-Lists what was done by command or in outbox ui, newest first: each requeue, discard,
-replay, purge, erase, pause, resume, pace and expire. What relays do by themselves is
+Lists the changes that operators made, newest first: each requeue, discard, replay,
+skip, purge, erase, pause, resume, pace and expire. What relays do by themselves is
 not listed. An action without an end is still running or its process died, so it is
-unknown how much it changed.
-
-Example:
-  outbox audit --limit 20` + scope.Help,
+unknown how much it changed.` + scope.Help,
+	Examples: `
+  outbox audit --limit 20`,
+	FlagGroups: []cli.FlagGroup{{Title: "Paging flags", Names: "limit before"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ReadFlags(fs)
 		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
-		before := fs.Int64("before", 0, "list the page before this `pos`")
+		before := fs.Int64("before", 0, "list the page before this `pos`, the position that the previous page printed")
 		asJSON := fs.Bool("json", false, "print a JSON object: actions, and next_before if there are more")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {

@@ -23,11 +23,17 @@ const controlHelp = `
 Give the scope with --topic, --type and --destination, which must all match, or with
 --all. A relay obeys after its next poll, within a second by default. --wait returns
 when all relays have confirmed that. It exits with 1 if one will not obey or the time
-runs out, but the change stays. It needs schema version 7.
+runs out, but the change stays. The command needs schema version 7.
 
 A destination is the first host in the relay's --publish, in lower case, and with its
 port if the URL has one. The relay logs it when it starts. stdout:, file:, discard:
 and a DSN have none. In Go it is relay.Config.Destination, or a router's route.`
+
+// These groups order the shared flags in the help.
+var (
+	scopeGroup = cli.FlagGroup{Title: "Scope flags", Names: "topic type destination all"}
+	waitGroup  = cli.FlagGroup{Title: "Confirmation flags", Names: "wait max-wait"}
+)
 
 // controlFlags holds the flags that pause, resume, pace and expire share.
 type controlFlags struct {

@@ -24,30 +24,35 @@ import (
 
 // Enqueue is the command outbox enqueue.
 var Enqueue = cli.Command{
-	Name: "enqueue", Summary: "write messages from JSON on standard input", Args: " < messages.ndjson",
+	Name: "enqueue", Summary: "write messages from JSON, immediate or delayed (scheduled)",
+	Keywords: "send produce producer publish delay delayed schedule scheduled",
+	Args:     " < messages.ndjson",
 	Help: `
-Reads JSON objects, one per line or as an array, in UTF-8 or UTF-16, and writes them as
-messages: all in one transaction, or --tx-size in each. An error names the refused line
-or object, and its transaction is rolled back. Use --tx-size with a slow input, which
-would keep one transaction open and on SQLite block other writers.
+Reads JSON objects, one per line or as an array, in UTF-8 or UTF-16, and writes them
+as messages: all in one transaction, or --tx-size in each. An error names the refused
+line or object, and its transaction is rolled back. Use --tx-size with a slow input,
+which would keep one transaction open and on SQLite block other writers. An object has
+these fields:
 
   topic         where it goes; required
   type          what happened; required
-  key           the scope of ordering; absent or null: no key; "" is a key
+  key           messages with the same key stay in order; absent or null means
+                no key, but "" is a key
   data          the payload, any JSON, kept byte for byte as in the input
   data_base64   the payload, any bytes; omit both for no payload
-  id            a UUID; default: a new one
+  id            a UUID, for deduplication by consumers; default: a new one
   headers       an object of strings
-  content_type  of the payload; default: application/json
+  content_type  the payload's media type; default: application/json
   available_in  a delay before publishing: "90s", or a number of seconds
-  expires_in    no try starts after this time from now: "10m", or a number of seconds
+  expires_in    a time to live (TTL): "10m", or a number of seconds
   expires_at    the same as a timestamp: "2026-01-31T15:04:05Z"
-  revision      the version of the aggregate, a whole number
-
-Example:
-  echo '{"topic":"orders","key":"42","type":"order.placed","data":{"total":7}}' |
+  revision      the version of the aggregate, a whole number`,
+	Examples: `
+  echo '{"topic":"orders","key":"42","type":"order.placed","data":{"sum":7}}' |
     outbox enqueue --dsn sqlite:orders.db
+  echo '{"topic":"mail","type":"reminder","available_in":"1h"}' | outbox enqueue
   outbox enqueue --config shop.yaml --outbox tenants/tenant_1 < messages.ndjson`,
+	FlagGroups: []cli.FlagGroup{{Title: "Input flags", Names: "tx-size max-payload revisions"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var e enqueuer
 		e.target.Flags(fs)

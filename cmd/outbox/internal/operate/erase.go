@@ -16,18 +16,21 @@ import (
 
 // Erase is the command outbox erase.
 var Erase = cli.Command{
-	Name: "erase", Summary: "remove the payloads and headers of a key's done and dead messages",
+	Name: "erase", Summary: "erase the content of a key's finished and dead messages (GDPR)",
+	Keywords: "gdpr forget redact",
 	Help: `
 Removes the payload, headers and failure reason of a key's published, discarded and
 dead messages, for good. They keep their id, key, topic and type, and are never
-published again. Messages that are still to be delivered are left and counted. The
-audit does not record the key. It reads the keys of all messages in short steps, so it
-also finds those with a wrong key_hash, which find --key misses. It is safe while
-relays run. docs/cli.md says what else may hold the data.
+published again. Messages that are still to be delivered keep their content, and are
+counted. The audit does not record the key.
 
-Example:
+The command reads the keys of all messages in short steps, so it also finds those with
+a wrong key_hash, which find --key misses. It is safe while relays run. docs/cli.md
+says what else may hold the data.` + scope.ChangeHelp,
+	Examples: `
   outbox erase --key customer-42 --dry-run
-  outbox erase --key customer-42 --reason 'request 1187'` + scope.ChangeHelp,
+  outbox erase --key customer-42 --reason 'request 1187'`,
+	FlagGroups: []cli.FlagGroup{{Title: "Erase flags", Names: "key dry-run"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var by actor

@@ -14,26 +14,32 @@ import (
 
 // Expire is the command outbox expire.
 var Expire = cli.Command{
-	Name: "expire", Summary: "give a longest age to a topic, type or destination, or to all",
+	Name: "expire", Summary: "set a time to live (TTL) for a topic, type or destination",
+	Keywords: "ttl time-to-live expiry expiration deadline max-age",
 	Help: `
-No try starts once a message is older than --after. It goes to done as expired, and
-frees its key. This also applies to the messages that already wait, so count them
-first with --dry-run. Until the retention ends, outbox replay --state expired
-publishes them after all.
+Sets a TTL, also called a longest age. Once a message is older than --after, relays
+stop trying to publish it. It is recorded as expired, and the next message of its key
+can go. This also applies to the messages that already wait, so count them first with
+--dry-run. Until the retention ends, outbox replay --state expired publishes them
+after all.
 
 The age counts from the enqueue, and includes any delay or pause. Replays never
-expire, nor do messages with both a key and a revision.` + controlHelp + `
-
-Example:
+expire, nor do messages with both a key and a revision.` + controlHelp + scope.ChangeHelp,
+	Examples: `
   outbox expire --topic login-codes --after 10m --dry-run
   outbox expire --topic login-codes --after 10m
-  outbox expire --topic login-codes --off` + scope.ChangeHelp,
+  outbox expire --topic login-codes --off`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "TTL flags", Names: "after off dry-run"},
+		scopeGroup,
+		waitGroup,
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c controlFlags
 		var age time.Duration
 		c.flags(fs)
-		fs.Func("after", "messages expire at this `age`, which is at least 1s", aboveZero(&age, "--off lifts a longest age, and outbox discard gives up on messages now"))
-		off := fs.Bool("off", false, "lift the longest age of exactly this scope")
+		fs.Func("after", "the TTL: messages expire at this `age`, which is at least 1s", aboveZero(&age, "--off lifts a longest age, and outbox discard gives up on messages now"))
+		off := fs.Bool("off", false, "remove the TTL of exactly this scope")
 		dryRun := fs.Bool("dry-run", false, "count the waiting messages that are old enough to expire, and change nothing")
 		return func(ctx context.Context, p *cli.Process) error {
 			switch {

@@ -12,6 +12,9 @@ import (
 	"github.com/outbox-suite/outbox/internal/timestamp"
 )
 
+// filterGroup orders the filters of the commands that select waiting messages.
+var filterGroup = cli.FlagGroup{Title: "Filter flags", Names: "id key topic type state error exact-error enqueued-since older-than all"}
+
 // filterFlags holds the flags that select messages.
 type filterFlags struct {
 	outbox.Filter

@@ -19,13 +19,15 @@ import (
 
 // Find is the command outbox find.
 var Find = cli.Command{
-	Name: "find", Summary: "look up the state of messages by id or key, or list discarded ones",
-	Args: " [ID ...]", Bare: "id",
+	Name: "find", Summary: "look up messages by id or key, or list expired or discarded ones",
+	Keywords: "search lookup",
+	Args:     " [ID ...]",
+	Bare:     "id",
 	Help: `
-Looks up messages among the ready, parked and done ones, and prints each state and
-its age. A replayed message has an entry for each time it was done. A message that
-is not found was never committed here, was published without retention, or was
-purged. Payloads are shown only with --payload.
+Prints the state and age of messages, whether they still wait or are done (published,
+discarded or expired). A replayed message has an entry for each time it was done. A
+message that is not found was never committed here, was published without retention,
+or was purged. Payloads are shown only with --payload.
 
 With --id, the latest state comes first. With --key, which must match exactly, it
 lists the key's last messages in their order. That reads all parked and done
@@ -37,16 +39,20 @@ Like a replay, it leaves out those that are recovered or erased. --state
 discarded lists the discarded ones too. By id or key, a message that a replay has
 taken back is marked as recovered.
 
-In a shop, an id leads from its producer to each consumer. There a finished message
-is "handled" or "ignored", or "done" if the inbox does not tell; --json calls all
-three published. A consumer that lacks the message says "not received", or "received"
-if it no longer keeps it. That needs a receiver that has reported.
-
-Example:
+With --config, it follows an id from its producer to each consumer. At a consumer, a
+finished message is "handled" or "ignored", or "done" if the inbox does not tell;
+--json calls all three published. A consumer that lacks the message says "not
+received", or "received" if it no longer keeps it. It can tell only after one of its
+receivers has sent a report.` + scope.Help,
+	Examples: `
   outbox find --id 01890a5d-ac96-774b-bcce-b302099a8057
   outbox find 01890a5d-ac96-774b-bcce-b302099a8057 --config shop.yaml
   outbox find --key order-42
-  outbox find --state expired --topic login-codes --since 2h` + scope.Help,
+  outbox find --state expired --topic login-codes --since 2h`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Search flags", Names: "id key state limit"},
+		{Title: "Filter flags", Names: "topic type error exact-error since enqueued-since"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags

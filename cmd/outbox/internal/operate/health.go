@@ -22,34 +22,37 @@ import (
 
 // Health is the command outbox health.
 var Health = cli.Command{
-	Name: "health", Summary: "exit with 3 when messages have waited too long",
+	Name: "health", Summary: "check for late messages, for alerts and probes",
+	Keywords: "check health-check probe alert",
 	Help: `
-For alarms and probes. It reads only the tables, so it works when no relay is
-running. It exits with 3 if a message has waited for delivery longer than --max-age,
-whether it is ready or in retry, due or not. A retry counts from its enqueue, even
-if it was delayed, held or dead since. Health names the topic, and says whether a backlog
-drains or stands still. If the database's clock was set back, a message has no age;
-it is late if no relay has worked on its lane within --max-age.
+Checks that messages are delivered in time. It reads only the tables, so it works when
+no relay is running.
 
-The numbers of dead, held and retrying messages count only with --max-dead,
+It exits with 3 if a message has waited for delivery longer than --max-age, whether it
+is ready or in retry, due or not. A retry counts from its enqueue, even if it was
+delayed, held or dead since. Health names the topic, and says whether a backlog drains
+or stands still. If the database's clock was set back, a message has no age; it is
+late if no relay has worked on its lane within --max-age.
+
+The numbers of dead letters, held messages and retries count only with --max-dead,
 --max-held and --max-retry; without them, it lists what it left out.
 
-A pause or a pace is no finding. Health names it, and leaves out the messages that wait
-because of it. Paced messages that fail count as usual. Shelved messages are a finding
-if nothing is paused and no relay runs.
+A pause or a rate limit (pace) does not fail the check. Health names it, and leaves
+out the messages that wait because of it. Paced messages that fail count as usual.
+Shelved messages fail the check if nothing is paused and no relay runs.
 
 For a consumer's outbox, --max-dead defaults to 0. It also exits with 3 if the
-consumer has had a source, and no receiver runs and works now. A killed receiver
-counts as running for 30 seconds. A loss that a receiver has reported is a finding
-until you discard its notice.
+consumer has had a source, but has no working receiver now. A killed receiver counts
+as running for 30 seconds. A loss that a receiver has reported fails the check until
+you discard its notice.
 
 It also exits with 3 if a trigger calls a routine of the outbox that is missing.
 
 It exits with 1 if it cannot read the tables or finds a problem that status would
-report. Run it as the relay's user: row security differs between users.
-
-Example:
-  outbox health --max-age 1m --max-dead 0 || page-somebody` + scope.Help,
+report. Run it as the relay's user: row security differs between users.` + scope.Help,
+	Examples: `
+  outbox health --max-age 1m --max-dead 0 || page-somebody`,
+	FlagGroups: []cli.FlagGroup{{Title: "Threshold flags", Names: "max-age max-dead max-held max-retry timeout"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ReadFlags(fs)

@@ -19,16 +19,18 @@ import (
 // Migrate is the command outbox migrate.
 var Migrate = cli.Command{
 	Name: "migrate", Summary: "create or upgrade the tables",
+	Keywords: "init setup install upgrade migration",
 	Help: `
 Creates the tables or upgrades them to this version's schema, and checks the result.
-It is safe to run at every start and from several processes at once. The number of
-lanes is fixed when the tables are created, and limits how much relays do in
-parallel.
+It is safe to run at every start and from several processes at once.
 
-It then creates the routines that producers in other languages call, if they are
+Messages are divided into lanes by their key. The number of lanes is fixed when the
+tables are created, and limits how much relays do in parallel.
+
+Migrate also creates the routines that producers in other languages call, if they are
 missing or out of date. If the user may not create them, it only warns.
 
-It also makes and reports two repairs: it raises counters that lag after a copy of
+It makes and reports two repairs: it raises counters that lag after a copy of
 the database, and restores lost rows of the lane and meta tables.
 
 --partition-done day partitions the done table by UTC day and keeps its rows. Relays
@@ -36,11 +38,12 @@ then drop whole days after the retention, which frees their space. See
 docs/retention.md for the requirements.
 
 --new-identity gives the outbox a new id. Run it on a copy or a restored backup that
-is used beside its original under the same names, or the two count as one outbox.
-
-Example:
+is used beside its original under the same names, or the two count as one outbox.` + scope.ChangeHelp,
+	Examples: `
+  outbox migrate --dsn sqlite:orders.db
   OUTBOX_DSN=postgres://app:secret@db/shop outbox migrate --lanes 32
-  outbox migrate --config shop.yaml --all-outboxes` + scope.ChangeHelp,
+  outbox migrate --config shop.yaml --all-outboxes`,
+	FlagGroups: []cli.FlagGroup{{Title: "Schema flags", Names: "partition-done new-identity"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ChangeFlags(fs)
@@ -70,7 +73,7 @@ Example:
 // partitionFlag defines --partition-done.
 func partitionFlag(fs *flag.FlagSet) *bool {
 	partition := new(bool)
-	fs.Func("partition-done", "`day`: partition the done table by day, if the engine supports it", func(s string) error {
+	fs.Func("partition-done", "partition the table of done messages by `day`, if the engine supports it", func(s string) error {
 		if *partition = s == "day"; !*partition {
 			return errors.New("use day")
 		}

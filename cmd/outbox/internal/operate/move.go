@@ -24,12 +24,14 @@ import (
 
 // Move is the command outbox move.
 var Move = cli.Command{
-	Name: "move", Summary: "carry an outbox to another database",
+	Name: "move", Summary: "move an outbox to another database or engine",
+	Keywords: "port transfer",
 	Help: `
-Carries all messages, revisions, inboxes and the audit to an empty outbox on any engine,
-and creates its tables if they are missing. It fences both sides, copies, compares and
-opens the target. The source stays fenced and says where the outbox went. Both users
-must own their tables and be allowed to create triggers.
+Carries all messages, revisions, inboxes and the audit to an empty outbox on any
+engine, and creates its tables if they are missing. It closes both sides to writes,
+copies the rows, compares them and opens the target. The source stays closed and says
+where the outbox went. Both users must own their tables and be allowed to create
+triggers.
 
 After an interruption, run the same command to resume, or add --cancel to open the
 source again. A resumed move keeps its --name and --done. If the source is gone,
@@ -37,17 +39,22 @@ source again. A resumed move keeps its --name and --done. If the source is gone,
 
 The source refuses producers, unless you give --forward. Then the command carries their
 messages over until that time is up. A message enqueued directly on the target can
-overtake one that is not yet forwarded. See docs/porting.md.
-
-Example:
+overtake one that is not yet forwarded. See docs/porting.md.`,
+	Examples: `
   outbox move --from sqlite:orders.db --to sqlite:new.db --dry-run
   OUTBOX_TO_DSN=postgres://user@host/shop outbox move --done 72h --forward 30m`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Source flags", Names: "from schema prefix"},
+		{Title: "Target flags", Names: "to to-schema to-prefix to-lanes"},
+		{Title: "Move flags", Names: "dry-run done forward name wait"},
+		{Title: "Recovery flags", Names: "cancel abandon renamed"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var r moveRun
-		fs.Func("from", "the source, for example `sqlite:orders.db`; prefer OUTBOX_DSN, which the process list does not show", database.SetDSN(&r.from.DSN))
+		fs.Func("from", "the source's `DSN`, for example sqlite:orders.db; prefer OUTBOX_DSN, which the process list does not show", database.SetDSN(&r.from.DSN))
 		fs.StringVar(&r.from.Schema, "schema", "", "the `name` of the source's schema; default: the session's")
 		fs.StringVar(&r.from.Prefix, "prefix", "", "the `name` that the source's tables begin with; default: outbox")
-		fs.Func("to", "the target, for example `sqlite:new.db`; prefer OUTBOX_TO_DSN", database.SetDSN(&r.to.DSN))
+		fs.Func("to", "the target's `DSN`, for example sqlite:new.db; prefer OUTBOX_TO_DSN", database.SetDSN(&r.to.DSN))
 		fs.StringVar(&r.to.Schema, "to-schema", "", "the `name` of the target's schema; default: the session's")
 		fs.StringVar(&r.to.Prefix, "to-prefix", "", "the `name` that the target's tables begin with; default: as on the source")
 		fs.Func("to-lanes", "the `number` of lanes of a new target; default: 8, on SQLite 4", func(s string) (err error) {

@@ -14,22 +14,28 @@ import (
 
 // Pace is the command outbox pace.
 var Pace = cli.Command{
-	Name: "pace", Summary: "limit the rate of a topic, type or destination, or of all",
+	Name: "pace", Summary: "set a rate limit (throttle) for a topic, type or destination",
+	Keywords: "rate limit rate-limit rate-limiter rate-limiting throttle throttling",
 	Help: `
-Limits how many tries start per second, over all relays together, until you give
-another rate or --off. Messages that must wait become shelved, and hold back the newer
-messages of their keys. In a shop, each outbox gets the whole rate.` + controlHelp + `
-
-Example:
+Sets a rate limit, also called a pace. It counts the attempts to publish, retries
+included, over all relays together, and lasts until you give another rate or --off.
+Messages that must wait are set aside (shelved), and hold back the newer messages of
+their keys. With --config, each outbox gets the whole rate.` + controlHelp + scope.ChangeHelp,
+	Examples: `
   outbox pace --topic partner --rate 50
   outbox pace --destination api.example.com --rate 1000/h
-  outbox pace --topic partner --off` + scope.ChangeHelp,
+  outbox pace --topic partner --off`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Rate limit flags", Names: "rate off"},
+		scopeGroup,
+		waitGroup,
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c controlFlags
 		var rate float64
 		c.flags(fs)
 		rateFlag(fs, &rate)
-		off := fs.Bool("off", false, "lift the pace of exactly this scope")
+		off := fs.Bool("off", false, "remove the rate limit of exactly this scope")
 		return func(ctx context.Context, p *cli.Process) error {
 			if *off == (rate > 0) {
 				return cli.Usagef("give either --rate, such as --rate 50, or --off")
@@ -48,7 +54,7 @@ Example:
 
 // rateFlag defines --rate, which sets perSecond to a number above 0.
 func rateFlag(fs *flag.FlagSet, perSecond *float64) {
-	fs.Func("rate", "at most this `number` of messages per second, or per unit: 50, 0.5, 50/s, 100/m or 1000/h", func(s string) (err error) {
+	fs.Func("rate", "the rate limit: at most this `number` of messages per second, or per unit: 50, 0.5, 50/s, 100/m or 1000/h", func(s string) (err error) {
 		*perSecond, err = statusreport.ParseRate(s)
 		return err
 	})

@@ -19,19 +19,27 @@ import (
 
 // Parked is the command outbox parked.
 var Parked = cli.Command{
-	Name: "parked", Summary: "list messages that wait or need a person",
+	Name: "parked", Summary: "list dead letters (DLQ), retries and delayed messages",
+	Keywords: "dead dead-letter dead-letter-queue dlq failed poison list ls delayed scheduled",
 	Help: `
-Lists parked messages and their reasons, in the order they were parked, a page at a
-time. All filters must match; without any, it lists everything. Long keys and
-reasons are shortened on a terminal, but not in a pipe. --json includes the headers,
-and with --payload the payloads.
+A parked message is set aside in one of the states dead, retry, scheduled, shelved and
+held; outbox help status explains them. The dead ones are the dead letter queue:
+requeue retries them, and discard drops them.
+
+The command lists parked messages and their reasons, in the order they were parked, a
+page at a time. All filters must match; without any, it lists everything. Long keys
+and reasons are shortened on a terminal, but not in a pipe. --json includes the
+headers, and with --payload the payloads.
 
 It takes the filters of discard. Ready messages are not parked, so --state any and
---state unscheduled leave them out, and say so.
-
-Example:
+--state unscheduled leave them out, and say so.` + scope.Help,
+	Examples: `
   outbox parked --state dead --topic orders --limit 20
-  outbox parked --error 'timeout' --enqueued-since '2026-01-31 15:04:05+00'` + scope.Help,
+  outbox parked --error 'timeout' --enqueued-since '2026-01-31 15:04:05+00'`,
+	FlagGroups: []cli.FlagGroup{
+		filterGroup,
+		{Title: "Paging flags", Names: "limit after"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
@@ -42,7 +50,7 @@ Example:
 		states := withoutReady(waitingStates)
 		f.states(fs, "messages in this `state`: "+oneOf(states)+"; may be repeated", states...)
 		limit := fs.Int("limit", 50, "the maximum `number` of rows per outbox")
-		after := fs.Int64("after", 0, "list the page after this `pos`")
+		after := fs.Int64("after", 0, "list the page after this `pos`, the position that the previous page printed")
 		payload := payloadFlag(fs)
 		asJSON := fs.Bool("json", false, "print a JSON object: messages, and next_after if there are more")
 		return func(ctx context.Context, p *cli.Process) error {

@@ -13,17 +13,22 @@ import (
 
 // Pause is the command outbox pause.
 var Pause = cli.Command{
-	Name: "pause", Summary: "stop the delivery of a topic, type or destination, or of all",
+	Name: "pause", Summary: "stop delivering a topic, type or destination, or everything",
+	Keywords: "stop suspend",
 	Help: `
 Stops delivery until you resume it, or for the time of --for. The pause is stored, so
-it outlasts restarts. Paused messages spend no attempts. They become shelved, and
-hold back the newer messages of their keys, in any topic. With --all they stay ready.
-Pausing again replaces the duration and the reason. After an hour, status warns of a
-pause that has no end.` + controlHelp + `
-
-Example:
+it outlasts restarts. Paused messages use up no attempts. They are set aside
+(shelved), and hold back the newer messages of their keys, in any topic. With --all
+they stay ready. Pausing again replaces the duration and the reason. After an hour,
+status warns of a pause that has no end.` + controlHelp + scope.ChangeHelp,
+	Examples: `
   outbox pause --topic payments --reason 'wrong amounts' --wait
-  outbox pause --all --for 2h` + scope.ChangeHelp,
+  outbox pause --all --for 2h`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Pause flags", Names: "for"},
+		scopeGroup,
+		waitGroup,
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c controlFlags
 		var d time.Duration
@@ -39,16 +44,21 @@ Example:
 
 // Resume is the command outbox resume.
 var Resume = cli.Command{
-	Name: "resume", Summary: "end a pause, at full speed or at a rate",
+	Name: "resume", Summary: "end a pause, at full speed or with a rate limit",
+	Keywords: "unpause continue",
 	Help: `
 Ends the pause of exactly this scope, and lists the pauses that remain. So --all ends
 only a pause of the whole outbox: a topic that was paused by name stays paused.
 
---rate first sets a pace, so that the backlog does not flood its receiver. The pace
-stays until you lift it with outbox pace --off.` + controlHelp + `
-
-Example:
-  outbox resume --topic payments --rate 50` + scope.ChangeHelp,
+--rate first sets a rate limit, so that the backlog does not flood its receiver. The
+limit stays until you remove it with outbox pace --off.` + controlHelp + scope.ChangeHelp,
+	Examples: `
+  outbox resume --topic payments --rate 50`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Rate limit flags", Names: "rate"},
+		scopeGroup,
+		waitGroup,
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c controlFlags
 		var rate float64

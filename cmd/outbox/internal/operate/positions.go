@@ -14,14 +14,14 @@ import (
 
 // Positions is the command outbox positions.
 var Positions = cli.Command{
-	Name: "positions", Summary: "show how far a consumer has stored each partition or stream",
+	Name: "positions", Summary: "show a consumer's offset in each partition or stream",
+	Keywords: "offsets checkpoints",
 	Help: `
 A consumer of Kafka, NATS or Redis keeps its positions in its database, and resumes
 there after a failover or a restore. A Kafka offset is that of the next record. For
-NATS and Redis, it is that of the last message. To move ahead, see skip.
-
-Example:
-  outbox positions --prefix billing` + scope.Help,
+NATS and Redis, it is that of the last message. To move ahead, see skip.` + scope.Help,
+	Examples: `
+  outbox positions --prefix billing`,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ReadFlags(fs)

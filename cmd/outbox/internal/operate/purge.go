@@ -16,21 +16,23 @@ import (
 
 // Purge is the command outbox purge.
 var Purge = cli.Command{
-	Name: "purge", Summary: "delete done messages, or old inbox entries",
+	Name: "purge", Summary: "delete old finished messages or inbox entries (retention)",
+	Keywords: "retention clean cleanup prune delete",
 	Help: `
-Deletes messages that were published or discarded at least --older-than ago, in
-small transactions. If done is partitioned, it first drops expired partitions and
+Deletes messages that were published or discarded at least --older-than ago, in small
+transactions. If the done table is partitioned, it first drops expired partitions and
 creates those for the coming days. It never touches ready or parked messages. Relays
 purge automatically after their --retention.
 
-With --inbox it deletes the inbox entries of all consumers instead. A message that comes
-again after its entry is gone is handled twice. So --older-than must be 168h or more, and
-longer than any redelivery, replay or consumer outage.
-
-Example:
+With --inbox it deletes all consumers' inbox entries instead: the ids that they keep
+for deduplication. A message that comes again after its entry is gone is handled
+twice. So --older-than must be 168h or more, and longer than any redelivery, replay or
+consumer outage.` + scope.ChangeHelp,
+	Examples: `
   outbox purge --older-than 72h --dry-run
   outbox purge --older-than 72h
-  outbox purge --inbox --older-than 720h` + scope.ChangeHelp,
+  outbox purge --inbox --older-than 720h`,
+	FlagGroups: []cli.FlagGroup{{Title: "Purge flags", Names: "older-than inbox dry-run limit"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var by actor

@@ -16,12 +16,15 @@ import (
 
 // Replay is the command outbox replay.
 var Replay = cli.Command{
-	Name: "replay", Summary: "publish done messages again",
+	Name: "replay", Summary: "send published, discarded or expired messages again",
+	Keywords: "resend republish redeliver undo",
 	Help: `
-Publishes messages from done again, oldest first, with the same ids and marked as a
-replay. Consumers that remove duplicates by id will skip them. Discarded messages
-are replayed only with --id or --state discarded, which includes the expired ones.
---state expired selects only those. A replay has no deadline. Give a filter, or --all.
+Published, discarded and expired messages are called done, and are kept until the
+retention ends. This command publishes them again, oldest first, with the same ids and
+marked as a replay. Consumers that deduplicate by id will skip them. Discarded
+messages are replayed only with --id or --state discarded, which includes the expired
+ones. --state expired selects only those. A replay has no deadline. Give a filter, or
+--all.
 
 A replay of only discarded or expired messages is an undo: each returns to its old
 place in its key, and is not selected again. A scheduled one keeps its due time.
@@ -35,13 +38,16 @@ the database's clock, or a timestamp, which the local clock converts to an age.
 --enqueued-since selects by the time it was enqueued.
 
 A replay runs in small transactions. If interrupted, it prints how to continue: the
-same command with --resume replays no message twice. --limit applies to each run.
-
-Example:
+same command with --resume replays no message twice. --limit applies to each run.` + scope.ChangeHelp,
+	Examples: `
   outbox replay --topic orders --since 2h --until 30m --dry-run
   outbox replay --topic orders --since 2h --until 30m --rate 200
   outbox replay --state discarded --topic orders --since 10m
-  outbox replay --prefix billing --type order.placed --since 2h --new-ids` + scope.ChangeHelp,
+  outbox replay --prefix billing --type order.placed --since 2h --new-ids`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Filter flags", Names: "id key topic type state since until error exact-error enqueued-since all"},
+		{Title: "Replay flags", Names: "dry-run limit rate new-ids resume"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags
@@ -56,7 +62,7 @@ Example:
 		fs.Func("since", "messages done since that `time`: 2h or 2026-01-31T15:04:05Z", from.setPast)
 		fs.Func("until", "messages done until that `time`: 30m or 2026-01-31T15:34:05Z", to.setPast)
 		fs.IntVar(&opts.Limit, "limit", 0, "change at most this `number` of messages per outbox; 0: all that match")
-		fs.IntVar(&opts.Rate, "rate", 0, "replay at most this `number` of messages per second and outbox; 0: no limit")
+		fs.IntVar(&opts.Rate, "rate", 0, "a rate limit: replay at most this `number` of messages per second in each outbox; 0: no limit")
 		fs.StringVar(&opts.Resume, "resume", "", "continue from the `position` that an interrupted replay printed; use the same filter")
 		fs.BoolVar(&opts.NewIDs, "new-ids", false, "give the messages new ids, so that consumers handle them again")
 		fs.BoolVar(&opts.DryRun, "dry-run", false, "count the messages without changing them")

@@ -14,31 +14,36 @@ import (
 
 // Requeue is the command outbox requeue.
 var Requeue = cli.Command{
-	Name: "requeue", Summary: "try parked messages again now",
+	Name: "requeue", Summary: "retry dead letters or other parked messages now",
+	Keywords: "dead dead-letter dead-letter-queue dlq retry retries redrive edit",
 	Help: `
-Makes dead messages due now and resets their attempts. With --state or --id it also
-applies to scheduled messages and to retries, which keep their attempts. Held
-messages follow automatically, and shelved ones wait for their pause or pace. Messages
-keep their order, ahead of newer ones of their key. Erased messages are skipped. It is
-safe while relays run. Give a filter, or --all.` + editHelp + `
-
-Example:
+Retries dead messages (dead letters) now, and resets their attempts. With --state or
+--id it also applies to scheduled messages and to retries, which keep their attempts.
+Held messages follow automatically, and shelved ones wait for their pause or rate
+limit. Messages keep their order, ahead of newer ones of their key. Erased messages
+are skipped. It is safe while relays run. Give a filter, or --all.` + editHelp + scope.ChangeHelp,
+	Examples: `
   outbox requeue --topic orders --dry-run
   outbox requeue --topic orders --error 'timeout' --enqueued-since 2h
-  outbox requeue --config shop.yaml --outbox billing --all` + scope.ChangeHelp,
+  outbox requeue --config shop.yaml --outbox billing --all`,
+	FlagGroups: []cli.FlagGroup{
+		filterGroup,
+		{Title: "Requeue flags", Names: "dry-run limit payload-file max-payload"},
+	},
 	Setup: changeSetup("requeued", parkedStates, (*outbox.Outbox).SelectRequeue),
 }
 
 // Discard is the command outbox discard.
 var Discard = cli.Command{
-	Name: "discard", Summary: "give up on ready or parked messages",
+	Name: "discard", Summary: "drop dead letters, or cancel messages that still wait",
+	Keywords: "cancel drop delete remove",
 	Help: `
-Moves ready or parked messages to done without publishing them, which releases the
-messages they held back. You can replay them until the retention ends. Without
+Gives up on waiting messages without publishing them. That releases the newer messages
+of their keys. You can replay discarded messages until the retention ends. Without
 --state or --id it selects only dead messages. It is safe while relays run, but a
-message that a relay has already read may still be published. Give a filter, or
---all. Consumers that track revisions will wait for the discarded one; see
-docs/runbook.md. If discarding a ready message is denied, apply the grants again.
+message that a relay has already read may still be published. Give a filter, or --all.
+Consumers that track revisions will wait for the discarded one; see docs/runbook.md.
+If discarding a ready message is denied, apply the grants again.
 
 It selects the messages first, and then discards only those. A held message that this
 releases becomes a retry, or is shelved. A second run selects anew, and may take it.
@@ -46,12 +51,15 @@ releases becomes a retry, or is shelved. A second run selects anew, and may take
 To get rid of a topic's bad messages, pause it with --wait, and discard with --state
 unscheduled. That means every state but scheduled, so it spares reminders until they
 are due; add --type to spare those too. --state any also takes scheduled messages.
-outbox replay --state discarded undoes a discard.
-
-Example:
+outbox replay --state discarded undoes a discard.` + scope.ChangeHelp,
+	Examples: `
   outbox discard --id 0199d3c5-6a4e-7c1e-9a53-0d5b8a3f9a11
   outbox discard --topic orders --error 'unknown customer' --dry-run
-  outbox discard --state unscheduled --type order.placed --enqueued-since 2h` + scope.ChangeHelp,
+  outbox discard --state unscheduled --type order.placed --enqueued-since 2h`,
+	FlagGroups: []cli.FlagGroup{
+		filterGroup,
+		{Title: "Discard flags", Names: "dry-run limit"},
+	},
 	Setup: changeSetup("discarded", waitingStates, (*outbox.Outbox).SelectDiscard),
 }
 

@@ -17,7 +17,8 @@ import (
 
 // Schema is the command outbox schema.
 var Schema = cli.Command{
-	Name: "schema", Summary: "print the DDL of the tables or routines",
+	Name: "schema", Summary: "print the SQL (DDL) for the tables, routines or grants",
+	Keywords: "ddl sql grants",
 	Help: `
 Prints the SQL that migrate runs, one step per schema version, for a DBA to read or
 run. It does not connect. The engine comes from --engine or the DSN's scheme, and
@@ -31,16 +32,16 @@ same --schema, --prefix and --lanes.
 Both scripts are written for the engine's own client, or for the migration tool that
 --tool names.
 
-With --grants it instead prints the least privileges for four roles: producer,
-relay, operator and consumer. --partition-done day adds a final step that partitions
-done.
-
-Example:
-  outbox schema --engine postgres --schema shop --lanes 32 > outbox.sql
-  outbox schema --engine postgres --schema shop --lanes 32 --from 2 > upgrade.sql
-  outbox schema --engine mysql --tool goose > migrations/001_outbox.sql
-  outbox schema --engine mysql --routines --tool goose > migrations/002_routines.sql
+With --grants it instead prints the least privileges for four roles: producer, relay,
+operator and consumer. --partition-done day adds a final step that partitions the
+table of done messages.`,
+	Examples: `
+  outbox schema --engine postgres --lanes 32 > outbox.sql
+  outbox schema --engine postgres --lanes 32 --from 2 > upgrade.sql
+  outbox schema --engine mysql --tool goose > 001_outbox.sql
+  outbox schema --engine mysql --routines --tool goose > 002_routines.sql
   outbox schema --engine mysql --grants`,
+	FlagGroups: []cli.FlagGroup{{Title: "Script flags", Names: "engine tool from routines grants partition-done"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var t database.Target
 		t.Flags(fs)

@@ -18,13 +18,16 @@ import (
 // Show is the command outbox show.
 var Show = cli.Command{
 	Name: "show", Summary: "print one message with its headers and, on request, its payload",
-	Args: " [ID]", Bare: "id",
+	Keywords: "get inspect describe peek",
+	Args:     " [ID]",
+	Bare:     "id",
 	Help: `
-Prints a ready, parked or done message. It exits with 1 if there is no such message.
-
-Example:
+Prints a message in any state, until it is purged. It exits with 1 if there is no such
+message.` + scope.Help,
+	Examples: `
   outbox show 01890a5d-ac96-774b-bcce-b302099a8057 --payload
-  outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin` + scope.Help,
+  outbox show --id 01890a5d-ac96-774b-bcce-b302099a8057 --raw > payload.bin`,
+	FlagGroups: []cli.FlagGroup{{Title: "Message flags", Names: "id"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var f filterFlags

@@ -12,16 +12,17 @@ import (
 
 // Skip is the command outbox skip.
 var Skip = cli.Command{
-	Name: "skip", Summary: "let a consumer skip ahead to where its group is at the broker",
+	Name: "skip", Summary: "let a consumer skip ahead to its group's offset at the broker",
+	Keywords: "seek",
 	Help: `
 A consumer of Kafka, NATS or Redis keeps its position in its database. If its group
 is further ahead, it reads the messages in between again. To skip those:
 stop the receivers, move the group with the broker's tools, run this command, and
 start the receivers. The audit records the old positions. Messages that are already
-stored stay; discard drops those.
-
-Example:
-  outbox skip --prefix billing --topic orders --reason 'load test, ticket 412'` + scope.ChangeHelp,
+stored stay; discard drops those.` + scope.ChangeHelp,
+	Examples: `
+  outbox skip --prefix billing --topic orders --reason 'load test, ticket 412'`,
+	FlagGroups: []cli.FlagGroup{{Title: "Skip flags", Names: "topic all dry-run"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		var by actor

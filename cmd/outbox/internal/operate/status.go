@@ -23,26 +23,27 @@ import (
 
 // Status is the command outbox status.
 var Status = cli.Command{
-	Name: "status", Summary: "show what waits, what is stuck, and which relays run",
+	Name: "status", Summary: "show the backlog, what is stuck, and which relays run",
+	Keywords: "backlog lag info",
 	Help: `
 Shows the server, the schema, messages by state, what was published lately, and the
 running relays. A PROBLEM breaks a promise of the outbox; a WARNING deserves a look.
 Counting stops at a million, or sooner to fit the server's time limit, so it is cheap
-with any backlog. It needs no relay.
+with any backlog. It needs no relay. The states are:
 
   ready      will be published next
-  scheduled  wait for their time
-  retry      failed, will be tried again
-  shelved    wait for a pause or a pace
+  scheduled  are delayed, and wait for their time
+  retry      failed, and will be tried again after a backoff
+  shelved    wait because of a pause or a rate limit (pace)
   held       wait behind a failed or shelved message of their key
-  dead       need a person: see parked, requeue and discard
+  dead       need a person (dead letters): see parked, requeue and discard
 
-The oldest is the message that has waited longest for delivery, ready or in retry.
---json lists that wait by topic; a topic far back in a large backlog may be missing.
-It leaves out the waits that a pause or a pace explains.
+"Oldest waits" shows the message that has waited longest for delivery, ready or in
+retry. --json lists that wait by topic; a topic far back in a large backlog may be
+missing. It leaves out the waits that a pause or a pace explains.
 
-PAUSED shows a pause, and control a pace or a longest age. Status warns of a pause
-that seems forgotten, and of a relay that will not obey.
+The line PAUSED shows a pause, and the line "control" a rate limit or a TTL. Status
+warns of a pause that seems forgotten, and of a relay that will not obey.
 
 A relay holds a lane only while working on it, so an idle outbox usually has no held
 lanes. A lane is expired if its relay did not release it; any relay can take it
@@ -52,13 +53,12 @@ If a relay meets a message with a wrong key_hash, status warns for a day. That n
 the control table, which came with schema 7.
 
 For a consumer's outbox, it also shows the lag and the receivers; published means
-handled. Stored, duplicates and undecodable count the deliveries to the receivers of
-the last day, since each started. STALLED means that no receiver works. LOST
-shows a loss until you acknowledge it.
-
-Example:
+handled. "Stored", "duplicates" and "undecodable" are totals over the receivers that
+ran in the last day, each since its start. STALLED means that no receiver works. LOST
+shows a loss until you acknowledge it.` + scope.Help,
+	Examples: `
   outbox status --json | jq .oldest_seconds
-  outbox status --config shop.yaml` + scope.Help,
+  outbox status --config shop.yaml`,
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s scope.Scope
 		s.ReadFlags(fs)

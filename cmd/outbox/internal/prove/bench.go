@@ -21,7 +21,8 @@ import (
 
 // Bench is the command outbox bench.
 var Bench = cli.Command{
-	Name: "bench", Summary: "measure speed on your server, against handwritten SQL",
+	Name: "bench", Summary: "benchmark your database server, against handwritten SQL",
+	Keywords: "benchmark performance",
 	Help: `
 Measures how fast messages are enqueued and drained on the server that --dsn names,
 what that costs, and how it scales. Each figure is compared with plain handwritten
@@ -38,17 +39,17 @@ that everything works.
 
 --report writes the results to a Markdown file of your choice, which it creates if
 needed. It adds or replaces the engine's marked section and keeps the rest of the
-file. --chart draws the results. Neither file contains the DSN.
-
-Example:
+file. --chart draws the results. Neither file contains the DSN.`,
+	Examples: `
   OUTBOX_DSN=postgres://user@host/test outbox bench --only '^(drain|enqueue)$'
   outbox bench --dsn sqlite:/tmp/try.db --report results.md --chart results.svg`,
+	FlagGroups: []cli.FlagGroup{{Title: "Benchmark flags", Names: "scale only list rounds seed not-durable"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var t database.Target
 		var b benchRun
-		fs.StringVar(&t.DSN, "dsn", "", "the database, for example `sqlite:try.db`; prefer OUTBOX_DSN, which the process list does not show")
+		fs.StringVar(&t.DSN, "dsn", "", "the database's `DSN`, for example sqlite:try.db; prefer OUTBOX_DSN, which the process list does not show")
 		only := fs.String("only", "", "only measures whose name matches this regular `expression`")
-		scale := fs.String("scale", "quick", "`quick`, full or tiny: the size of each measurement")
+		scale := fs.String("scale", "quick", "the `size` of each measurement: quick, full or tiny")
 		fs.IntVar(&b.options.Rounds, "rounds", 5, "the `number` of rounds per median")
 		fs.Uint64Var(&b.options.Seed, "seed", 1, "the `number` that seeds payloads and keys")
 		fs.BoolVar(&b.options.NotDurable, "not-durable", false, "run even if commits do not survive a crash")

@@ -25,20 +25,21 @@ import (
 
 // Conformance is the command outbox conformance.
 var Conformance = cli.Command{
-	Name: "conformance", Summary: "test the promises on your server",
+	Name: "conformance", Summary: "test the delivery guarantees on your database server",
+	Keywords: "test verify",
 	Help: `
-Runs the conformance suite, which tests every promise of the outbox on the server
-that --dsn names. It kills relays, cuts connections and makes brokers misbehave.
-Each scenario creates and removes its own randomly named tables, and touches no
-others. A missing --schema is created and stays. The user needs the right to create
-tables, and about 80 connections; a lower --parallel needs fewer. A run keeps the
-server busy, for under five minutes if it is idle and near. When interrupted, it
-removes its tables and writes a partial --report; a second signal skips that.
+Runs the conformance suite, which tests every promise of the outbox on the server that
+--dsn names. It kills relays, cuts connections and makes brokers misbehave. Each
+scenario creates and removes its own randomly named tables, and touches no others. A
+missing --schema is created and stays. The user needs the right to create tables, and
+about 80 connections; a lower --parallel needs fewer. A run keeps the server busy, for
+under five minutes if it is idle and nearby. When interrupted, it removes its tables
+and writes a partial --report; a second signal skips that.
 
 It prints a line as each scenario ends. Without a terminal, it also says what is
 running after 30 silent seconds.
 
---soak runs only the soak, for the given time: all faults at once, from one seed.
+--soak runs only the soak test, for the given time: all faults at once, from one seed.
 The soak takes half an hour with --scenario '^Soak/', and 20 seconds in a full run.
 
 It exits with 3 when a promise is broken. Each failure shows the promise, what
@@ -46,22 +47,25 @@ happened instead, and the command to repeat it. --report writes a file that you 
 attach to a ticket; it has no password, but errors in it may name the host and user.
 
 A slow server breaks no promise. A scenario that reaches --timeout or loses its
-connection is inconclusive. The command then exits with 4, unless another one failed.
-
-Example:
+connection is inconclusive. The command then exits with 4, unless another one failed.`,
+	Examples: `
   OUTBOX_DSN=postgres://user@host/test outbox conformance --short
   outbox conformance --dsn sqlite:/tmp/try.db --scenario '^Relay/'
   outbox conformance --soak 10m --report soak.md`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Scenario flags", Names: "short scenario list soak seed move-to"},
+		{Title: "Load and time limit flags", Names: "parallel patience timeout"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var t database.Target
 		var c conformanceRun
-		fs.StringVar(&t.DSN, "dsn", "", "the database, for example `sqlite:try.db`; prefer OUTBOX_DSN, which the process list does not show")
+		fs.StringVar(&t.DSN, "dsn", "", "the database's `DSN`, for example sqlite:try.db; prefer OUTBOX_DSN, which the process list does not show")
 		fs.StringVar(&t.Schema, "schema", "", "the `name` of the schema for the tables; default: the session's")
-		fs.Func("move-to", "a second database for the Move scenarios, for example `sqlite:new.db`; prefer OUTBOX_TO_DSN", database.SetDSN(&c.moveTo))
+		fs.Func("move-to", "the `DSN` of a second database for the Move scenarios, for example sqlite:new.db; prefer OUTBOX_TO_DSN", database.SetDSN(&c.moveTo))
 		scenario := fs.String("scenario", "", "only scenarios whose name matches this regular `expression`")
 		fs.Uint64Var(&c.seed, "seed", 0, "the `number` that seeds all random choices; default: OUTBOX_SEED, or a random one")
-		fs.BoolVar(&c.short, "short", false, "small loads")
-		fs.DurationVar(&c.soak, "soak", 0, "run only the soak, for this `time`")
+		fs.BoolVar(&c.short, "short", false, "use small loads, for a quicker run")
+		fs.DurationVar(&c.soak, "soak", 0, "run only the soak test, for this `time`")
 		fs.DurationVar(&c.patience, "patience", 0, "the `time` that a scenario may stand still on a working server before it fails; default 1m")
 		fs.DurationVar(&c.timeout, "timeout", 0, "the `time` after which a scenario is inconclusive, not counting --soak; raise it for a slow server; default 10m, or ten times a longer --patience")
 		fs.IntVar(&c.parallel, "parallel", 0, "the `number` of scenarios that run at a time; default 4, and 1 for a file")

@@ -21,15 +21,16 @@ import (
 
 // Demo is the command outbox demo.
 var Demo = cli.Command{
-	Name: "demo", Summary: "run an example shop and kill a relay midway",
+	Name: "demo", Summary: "run an example application and kill a relay midway",
+	Keywords:    "example try",
 	Overridable: true,
 	Help: `
-Runs a small shop from end to end. Writers change orders and enqueue messages in the
-same transactions; some roll back and some commit late. Two relay processes publish
-to a shared file. A consumer applies each message once, though its handler fails now
-and then and it reads the file twice. One relay is killed with SIGKILL and replaced.
-Finally the demo compares the databases with the file. It exits with 3 if a promise
-did not hold.
+Runs a small order service from end to end. Writers change orders and enqueue messages
+in the same transactions; some roll back and some commit late. Two relay processes
+publish to a shared file. A consumer applies each message once, though its handler
+fails now and then and it reads the file twice. One relay is killed with SIGKILL and
+replaced. Finally the demo compares the databases with the file. It exits with 3 if a
+promise did not hold.
 
 With --publish the relays publish to a temporary, randomly named stream, and the
 demo checks that instead of the file. Give a NATS URL as for relay, without options
@@ -42,13 +43,13 @@ tables.
 With --shop one relay process serves three services on SQLite files, and one more on
 each --dsn. After the kill, outbox move carries one service with its waiting messages
 to the first --dsn, or else to another file. That user must also be allowed to create
-triggers.
-
-Example:
+triggers.`,
+	Examples: `
   outbox demo
   outbox demo --publish nats://127.0.0.1:4222
   OUTBOX_DSN=postgres://user@host/test outbox demo --dsn env --orders 1000
   outbox demo --shop --dsn env:POSTGRES_DSN --dsn env:MYSQL_DSN`,
+	FlagGroups: []cli.FlagGroup{{Title: "Demo flags", Names: "publish shop orders writers seed keep"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		cfg := demo.Config{Orders: 100, Writers: 4}
 		positive := func(p *int, most int) func(string) error {
@@ -62,7 +63,7 @@ Example:
 			}
 		}
 		var dsns []string
-		fs.Func("dsn", "run on this database, for example `postgres://…`; env takes it from OUTBOX_DSN, env:NAME from NAME; may be repeated with --shop; default: an embedded one", func(s string) error {
+		fs.Func("dsn", "run on the database with this `DSN`, for example postgres://…; env takes it from OUTBOX_DSN, env:NAME from NAME; may be repeated with --shop; default: an embedded one", func(s string) error {
 			dsns = append(dsns, s)
 			return nil
 		})
@@ -71,7 +72,7 @@ Example:
 		fs.Func("writers", "the `number` of concurrent writers (default 4)", positive(&cfg.Writers, 64))
 		fs.Uint64Var(&cfg.Seed, "seed", 0, "the `number` that seeds all random choices; default: a random one")
 		fs.BoolVar(&cfg.Keep, "keep", false, "keep tables and files, and say where they are")
-		publish := fs.String("publish", "", "publish to this broker, for example `nats://…`; env takes it from OUTBOX_PUBLISH; default: a file")
+		publish := fs.String("publish", "", "publish to the broker at this `URL`, for example nats://…; env takes it from OUTBOX_PUBLISH; default: a file")
 		asJSON := fs.Bool("json", false, "print the report as a JSON object")
 		return func(ctx context.Context, p *cli.Process) error {
 			if *wholeShop && *publish != "" {

@@ -66,13 +66,13 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 			return nil
 		})
 	}
-	fs.StringVar(&c.Publish, "publish", "", "the publisher's `URL`: stdout:, file:, discard:, http(s):, a broker or a DSN; see docs/publishers.md for options")
+	fs.StringVar(&c.Publish, "publish", "", "the `URL` to publish to: a broker, http(s):, a DSN, stdout:, file: or discard:; docs/publishers.md has the options; default: OUTBOX_PUBLISH")
 	fs.StringVar(&c.Source, "source", cloudevents.DefaultSource, "the `URI` reference that every CloudEvent has as its source")
 	fs.BoolVar(&c.Relay.UntilEmpty, "until-empty", false, "exit with 0 when nothing is ready or due; dead, held and future messages may remain")
 	duration(&c.Timeout, "timeout", "with --until-empty, give up after this `duration`, stop within --grace, and exit with 1; default: none")
 	fs.StringVar(&c.Relay.Owner, "owner", "", "the `name` of this relay, unique among running ones; default: host, process and a random suffix")
 	fs.StringVar(&c.Relay.TakeOver, "take-over", "", "the `name` of a stopped consumer in Go whose handlers this relay replaces; the audit records it")
-	cli.NumberFlag(fs, &c.Relay.Workers, "workers", "the `number` of lanes with a backlog served at a time (default 4)")
+	cli.NumberFlag(fs, &c.Relay.Workers, "workers", "the `number` of busy lanes to serve at a time (default 4)")
 	cli.NumberFlag(fs, &c.Relay.Batch, "batch", "the maximum `number` of messages per batch (default 500)")
 	fs.Func("batch-bytes", "the maximum `bytes` of payload and headers per batch (default 16777216)", func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -83,20 +83,20 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 		return nil
 	})
 	duration(&c.Relay.Lease, "lease", "the `duration`, 1s or more, after which other relays take over a dead relay's lanes (default 15s)")
-	duration(&c.Relay.Turn, "turn", "the `duration` of one turn in a busy lane (default 2s)")
+	duration(&c.Relay.Turn, "turn", "the `duration` for which a relay keeps a busy lane at a time (default 2s)")
 	duration(&c.Relay.PollMin, "poll-min", "the `duration` of the first pause after a poll that found nothing (default 25ms)")
 	duration(&c.Relay.PollMax, "poll-max", "the `duration` of the longest pause between polls (default 1s)")
-	fs.BoolVar(&c.Relay.Listen, "listen", false, "also wake up on the engine's notifications, if it has any")
+	fs.BoolVar(&c.Relay.Listen, "listen", false, "also wake up on the engine's notifications, if it has any, such as LISTEN/NOTIFY")
 	fs.BoolVar(&c.Tail, "tail", false, "also wake up on new messages in PostgreSQL's write-ahead log; see docs/tail.md")
 	duration(&c.Relay.PublishTimeout, "publish-timeout", "the longest `duration` of one call of the publisher (default 10s)")
 	cli.NumberFlag(fs, &c.Relay.PublishConcurrency, "publish-concurrency", "the maximum `number` of concurrent publish calls per worker (default 32)")
 	cli.NumberFlag(fs, &c.Relay.PublishSize, "publish-size", "the maximum `number` of messages per publish call (default 500, webhooks 1)")
-	cli.NumberFlag(fs, &c.Relay.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message is dead (default 20; webhooks 160, about three days)")
-	duration(&c.Relay.RetryMin, "retry-min", "the maximum `duration` of the first retry's random delay; doubles with each retry (default 1s)")
-	duration(&c.Relay.RetryMax, "retry-max", "the `duration` at which the retry delay stops doubling (default 5m, webhooks 1h)")
-	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` of the first pause after the publisher was unavailable (default 500ms)")
-	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the longest pause for an unavailable publisher; a webhook's Retry-After may be longer (default 30s)")
-	fs.Func("on-dead", "`hold or pass`: whether newer messages of a dead message's key wait (default hold)", func(s string) error {
+	cli.NumberFlag(fs, &c.Relay.MaxAttempts, "max-attempts", "the `number` of failed attempts after which a message becomes a dead letter (default 20; webhooks 160, about three days)")
+	duration(&c.Relay.RetryMin, "retry-min", "the longest `duration` of the first backoff; it doubles with each retry, and jitter picks a random delay below it (default 1s)")
+	duration(&c.Relay.RetryMax, "retry-max", "the `duration` at which the exponential backoff stops doubling (default 5m, webhooks 1h)")
+	duration(&c.Relay.BreakerMin, "breaker-min", "the `duration` for which the circuit breaker first pauses retries when the broker is unavailable (default 500ms)")
+	duration(&c.Relay.BreakerMax, "breaker-max", "the `duration` of the circuit breaker's longest pause; a webhook's Retry-After may be longer (default 30s)")
+	fs.Func("on-dead", "the `policy` for the newer messages of a dead letter's key: hold makes them wait, pass lets them go (default hold)", func(s string) error {
 		switch s {
 		case "hold":
 			c.Relay.OnDead = relay.HoldKey
@@ -108,13 +108,13 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 		return nil
 	})
 	optional(&c.Relay.Retention, relay.NoRetention, "retention", "72h, or 0 to keep nothing",
-		"the `duration` to keep published messages in done; 0 deletes them at once (default 24h)")
+		"the `duration` to keep published messages, for find and replay; 0 deletes them at once (default 24h)")
 	optional(&c.Relay.InboxRetention, 0, "inbox-retention", "720h, or 0 to keep all entries",
-		"purge all consumers' inbox entries after this `duration`, 168h or more, starting an hour after the relay; default: keep them")
+		"the deduplication window: purge all consumers' inbox entries after this `duration`, 168h or more; purging begins an hour after the start; default: keep them")
 	optional(&c.Relay.Heartbeat, relay.NoHeartbeat, "heartbeat", "30s, or 0 for none",
 		"the `duration` between the heartbeats that show this relay in status; 0 sends none (default 10s)")
 	duration(&c.Relay.PurgeEvery, "purge-every", "the `duration`, 1s or more, between purges of done messages whose retention has ended (default 1m)")
-	duration(&c.Relay.Grace, "grace", "the `duration` that a stop waits for publishes under way (default 10s)")
+	duration(&c.Relay.Grace, "grace", "the `duration` that a graceful shutdown waits for publishes under way (default 10s)")
 	optional(&c.Sleep, 0, "sleep", "1m, or 0 to keep polling",
 		"let the database sleep after this `duration` without work: no statement and no connection until a wake-up; default: never")
 	optional(&c.WakeEvery, 0, "wake-every", "1h, or 0 for no schedule", "with --sleep, also wake at each multiple of this `duration` on the clock; default: never")
@@ -128,8 +128,8 @@ func (c *Flags) Define(fs *flag.FlagSet) {
 }
 
 const (
-	httpUsage = "the `address` on which /metrics, /healthz and /readyz are served, for example 127.0.0.1:9464; default: none"
-	waitUsage = "wait if the database is slow or away at the start, instead of exiting with 1; a refused login or a missing table still exits at once"
+	httpUsage = "the `address` on which to serve Prometheus's /metrics, /healthz and /readyz, for example 127.0.0.1:9464; default: none"
+	waitUsage = "wait if the database is slow or unreachable at the start, instead of exiting with 1; a refused login or a missing table still exits at once"
 )
 
 // DefineReceive defines the flags of outbox receive in fs.
@@ -148,7 +148,7 @@ var launched = time.Now()
 
 func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 	r := &c.Receive
-	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks")
+	fs.StringVar(&c.From, "from", "", "the source's `URL`: a broker, or http(s): to listen for webhooks; default: OUTBOX_FROM")
 	fs.StringVar(&r.Name, "name", "", "the consumer's `name`, the same for all its instances; default: the prefix")
 	fs.Func("start", "where a new consumer begins, on Kafka, NATS and Redis: oldest, now or a `time` such as 2026-01-31T15:04:05Z (default oldest)", func(s string) (err error) {
 		switch s = strings.TrimSpace(s); strings.ToLower(s) {
@@ -164,8 +164,8 @@ func (c *Flags) defineReceiver(fs *flag.FlagSet) {
 		}
 		return nil
 	})
-	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of ready messages at which it stops taking more (default 100000)")
-	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message is kept as dead (default 4194304)")
+	cli.NumberFlag(fs, &r.MaxBacklog, "max-backlog", "the `number` of ready messages at which it stops taking more, as backpressure (default 100000)")
+	cli.NumberFlag(fs, &r.MaxPayload, "max-payload", "the largest payload in `bytes`; a larger message becomes a dead letter (default 4194304)")
 	fs.BoolVar(&r.Plain, "plain", false, "also accept messages that are not CloudEvents; each header flag implies it")
 	fs.StringVar(&r.IDHeader, "id-header", "", "the `header` with a plain message's id, unique in its topic; default: the broker's id or position")
 	fs.BoolVar(&r.NewIDs, "new-ids", false, "give a new id to a plain message that has none, so that a redelivery repeats its effect; implies --plain")

@@ -40,7 +40,7 @@ type Scope struct {
 // DefaultTimeout is how long an outbox of a shop may take to answer.
 const DefaultTimeout = 10 * time.Second
 
-// Help and shopChangeHelp end the examples of the commands that take a scope.
+// Help and ChangeHelp end the help of the commands that take a scope.
 const (
 	Help = `
 

@@ -19,12 +19,14 @@ import (
 
 // Receive is the command outbox receive.
 var Receive = cli.Command{
-	Name: "receive", Summary: "store a broker's messages in a consumer's outbox",
+	Name: "receive", Summary: "consume from a broker into an outbox, with deduplication",
+	Keywords:    "consume consumer subscribe inbox dedup dedupe deduplicate deduplication idempotency",
 	Overridable: true,
 	Help: `
 Takes messages from a broker, stores each once in a consumer's own outbox, and only
 then acknowledges them. A relay on that outbox calls the service, in order per key,
-with retries and dead messages. Any number of receivers may run. Sources:
+with retries and dead letters. Any number of receivers may run. --from takes these
+URLs:
 
 ` + broker.SourceForms() + `
 Options for TLS and logins are those of --publish; see docs/publishers.md. The group,
@@ -32,24 +34,29 @@ durable or queue is named after the consumer, and starts at the oldest message. 
 each consumer its own --prefix or --name, or they would split the messages. You
 create the queues of SQS and the subscriptions of Pub/Sub yourself.
 
-What cannot be decoded is stored too, and the relay makes it dead. After a requeue,
-a receiver decodes it again. If the broker has lost messages, outbox status shows
-that until you acknowledge it. The inbox table keeps each id to tell duplicates. It
-grows until the relay's --inbox-retention purges it.
+What cannot be decoded is stored too, and the relay makes it dead. After a requeue, a
+receiver decodes it again. If the broker has lost messages, outbox status shows that
+until you acknowledge it. The inbox table keeps each id for deduplication. It grows
+until the relay's --inbox-retention purges it.
 
-If the database is not ready at startup, it exits with 1. With --wait-for-database
-it waits for one that is slow or away. Later it waits out failures of the database
+If the database is not ready at startup, it exits with 1. With --wait-for-database it
+waits for one that is slow or unreachable. Later it waits out failures of the database
 and the broker. SIGINT or SIGTERM stops it with 0.
 
 With --http it serves /metrics, /healthz, /readyz (503: it takes no messages) and the
 page, as outbox relay does. To receive and relay in one process, give an entry of a
-shop file the setting from; see outbox config.
-
-Example:
+shop file the setting "from"; see outbox config.`,
+	Examples: `
   export OUTBOX_DSN=postgres://app:secret@db/billing OUTBOX_PREFIX=billing
   outbox migrate
   outbox receive --from 'nats://localhost:4222?stream=ORDERS' &
-  outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' --inbox-retention 720h`,
+  outbox relay --publish 'http://localhost:8080/events#allow=127.0.0.1' \
+    --inbox-retention 720h`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Common flags", Names: "from name start"},
+		{Title: "Receiver flags", Names: "max-backlog max-payload owner"},
+		{Title: "Plain message flags", Names: "plain id-header key-header type-header new-ids"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c relayflags.Flags
 		c.DefineReceive(fs)

@@ -12,12 +12,19 @@ import (
 
 // Relay is the command outbox relay.
 var Relay = cli.Command{
-	Name: "relay", Summary: "publish messages, until stopped or until there are none",
+	Name: "relay", Summary: "publish messages to a broker or webhook, with retries",
+	Keywords:    "run start serve worker publish publisher deliver webhook retry retries backoff breaker circuit circuit-breaker metrics traces tracing retention",
 	Overridable: true,
 	Help: `
-Claims lanes, publishes their messages in order per key and settles them. Any
-number of relays may run on any number of machines; they share the lanes, and one
-that dies loses its lanes when its lease ends. Publishers:
+Publishes the outbox's messages, in order per key, until you stop it. It retries a
+failed message with exponential backoff, and makes it a dead letter after
+--max-attempts.
+
+Messages are divided into lanes by their key. Any number of relays may run on any
+number of machines; they share the lanes, and one that dies loses its lanes when its
+lease ends.
+
+--publish takes these URLs:
 
 ` + broker.Forms() + `
 At startup it probes the broker and logs the result.
@@ -27,8 +34,8 @@ or future messages remain. It waits out an unavailable broker, a lost database
 connection or a missing privilege; give --timeout to limit the wait. If the database
 does not answer at startup, it exits with 1, unless --wait-for-database is given.
 
-SIGINT or SIGTERM stops it gracefully: it claims nothing new, finishes and settles
-the work in flight, and exits with 0. A second signal stops it at once.
+SIGINT or SIGTERM stops it gracefully: it claims nothing new, finishes and records the
+work in flight, and exits with 0. A second signal stops it at once.
 
 With --http it serves /metrics for Prometheus, /healthz (503: restart it) and
 /readyz (503: it is not delivering). They show no payloads, keys or ids, and need no
@@ -41,11 +48,20 @@ database until SIGUSR1, a POST to /wake, --wake-every or a due message wakes it.
 
 The log goes to standard error. It never shows payloads, and shows keys only with
 --log-keys. Webhook requests are signed with OUTBOX_WEBHOOK_SECRETS and carry
-OUTBOX_WEBHOOK_AUTHORIZATION as their Authorization header.
-
-Example:
+OUTBOX_WEBHOOK_AUTHORIZATION as their Authorization header.`,
+	Examples: `
   export OUTBOX_DSN=postgres://app:secret@db/shop
+  outbox relay --publish kafka://localhost:9092 --http 127.0.0.1:9464
   outbox relay --publish file:out.ndjson --workers 8 --until-empty`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Common flags", Names: "publish until-empty timeout source"},
+		{Title: "Retry, backoff and dead letter flags", Names: "max-attempts retry-min retry-max on-dead publish-timeout"},
+		{Title: "Circuit breaker flags", Names: "breaker-min breaker-max"},
+		{Title: "Throughput flags", Names: "workers batch batch-bytes publish-concurrency publish-size"},
+		{Title: "Polling and wake-up flags", Names: "poll-min poll-max listen tail sleep wake-every"},
+		{Title: "Retention flags", Names: "retention inbox-retention purge-every"},
+		{Title: "Failover and shutdown flags", Names: "grace lease turn owner heartbeat take-over"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var c relayflags.Flags
 		c.Define(fs)

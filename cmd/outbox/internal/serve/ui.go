@@ -15,25 +15,29 @@ import (
 
 // UI is the command outbox ui.
 var UI = cli.Command{
-	Name: "ui", Summary: "serve the operator's web page",
+	Name: "ui", Summary: "serve the operator's web page (dashboard)",
+	Keywords:    "web dashboard admin",
 	Overridable: true,
 	Help: `
 Serves a page that shows waiting and stuck messages, lane owners, parked messages
 with their reasons, and the audit. It loads nothing from other sites.
 
 Without credentials the page is read-only and available only on this machine. Set
-OUTBOX_UI_TOKEN, or OUTBOX_UI_USER and OUTBOX_UI_PASSWORD, or name a file, to
-require a login. The page can then requeue, discard and replay. Each action shows a
-count first, asks for a reason, and is recorded in the audit. With --allow-edit it can
-also replace a dead message's payload.
+OUTBOX_UI_TOKEN, or OUTBOX_UI_USER and OUTBOX_UI_PASSWORD, or give --token-file or
+--password-file, to require a login. The page can then requeue, discard and replay.
+Each action shows a count first, asks for a reason, and is recorded in the audit. With
+--allow-edit it can also replace a dead message's payload.
 
 With --config the page lists the outboxes of a shop file, worst first, and finds an id
-in all of them.
-
-Example:
+in all of them.`,
+	Examples: `
   (umask 077; openssl rand -hex 32 > token)
   outbox ui --listen 127.0.0.1:8464 --token-file token
   outbox ui --config shop.yaml`,
+	FlagGroups: []cli.FlagGroup{
+		{Title: "Server flags", Names: "listen host path cert key"},
+		{Title: "Login flags", Names: "token-file password-file allow-edit"},
+	},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		var s uiServer
 		s.scope.Flags(fs)

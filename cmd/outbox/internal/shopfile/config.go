@@ -21,21 +21,24 @@ var exampleShopFile string
 
 // Command is the command outbox config.
 var Command = cli.Command{
-	Name: "config", Summary: "print an example of a shop file, or check one",
-	Args: "example|check", Words: []string{"example", "check"},
+	Name: "config", Summary: "print or check a shop file, for many outboxes (multi-tenant)",
+	Keywords: "shop tenants multi-tenant multi-tenancy",
+	Args:     " example|check",
+	Words:    []string{"example", "check"},
 	Help: `
-A shop file names many outboxes, for the flag --config of relay, status and other
-commands. Its settings are the flags of outbox relay and outbox receive. An entry
-with from has a receiver, and one with publish: none has no relay. See docs/shop.md.
+A shop file is a YAML file that names many outboxes: those of several services, or one
+for each tenant. Give it as --config of relay, status and other commands. Its settings
+are the flags of outbox relay and outbox receive. An entry with "from" has a receiver,
+and one with "publish: none" has no relay. See docs/shop.md.
 
-example prints a file to start from.
+"example" prints a file to start from.
 
-check reads a file and its secrets as a relay does, but connects to nothing. It
-lists the entries, or names each mistake with its line and exits with 2.
-
-Example:
+"check" reads a file and its secrets as a relay does, but connects to nothing. It
+lists the entries, or names each mistake with its line and exits with 2.`,
+	Examples: `
   outbox config example > shop.yaml
   outbox config check --config shop.yaml`,
+	FlagGroups: []cli.FlagGroup{{Title: "Check flags", Names: "config"}},
 	Setup: func(fs *flag.FlagSet) cli.Action {
 		path := fs.String("config", "", "the shop `file` to check; default: OUTBOX_CONFIG")
 		return func(_ context.Context, p *cli.Process) error {
