@@ -25,11 +25,11 @@ const (
 	Scheduled = dialect.Scheduled
 	Retry     = dialect.Retry
 	Held      = dialect.Held
-	Dead      = dialect.Dead
+	Dead      = dialect.Dead // a dead letter: it waits until an operator requeues or discards it
 	Published = dialect.Published
 	Discarded = dialect.Discarded
 	Shelved   = dialect.Shelved
-	Expired   = dialect.Expired
+	Expired   = dialect.Expired // its deadline or TTL has passed
 )
 
 // DefaultCount is the number at which each count of [Outbox.Stats] stops.

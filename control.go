@@ -47,16 +47,16 @@ type Control struct {
 	Paused      bool
 	Since, Left time.Duration
 	Who, Why    string
-	// Rate is the most messages per second, or 0.
+	// Rate is the rate limit in messages per second, or 0.
 	Rate float64
-	// MaxAge is the age at which a message expires, or 0.
+	// MaxAge is the TTL: the age at which a message expires, or 0.
 	MaxAge time.Duration
 }
 
 // Forgotten reports whether the scope has been paused for an hour, and the pause has no end.
 func (c Control) Forgotten() bool { return c.Paused && c.Left == 0 && c.Since >= time.Hour }
 
-// NoLimit lifts a pace or a longest age.
+// NoLimit lifts a rate limit (pace) or a TTL (longest age).
 const NoLimit = -1
 
 // The range of a pace, in messages per second.
@@ -98,7 +98,7 @@ func (p *Operator) Resume(ctx context.Context, s Scope) (bool, error) {
 	})
 }
 
-// Pace limits the tries of a scope's messages per second, over all relays together. [NoLimit] lifts the limit.
+// Pace sets a rate limit for a scope: the tries per second, over all relays together. [NoLimit] lifts the limit.
 // The rate may be a fraction. It takes effect as a pause does, and docs/guarantees.md has its tolerance.
 func (p *Operator) Pace(ctx context.Context, s Scope, rate float64) error {
 	setting := " --rate " + strconv.FormatFloat(rate, 'f', -1, 64)
@@ -111,8 +111,9 @@ func (p *Operator) Pace(ctx context.Context, s Scope, rate float64) error {
 	return err
 }
 
-// Expire gives a scope's messages a longest age, counted from their enqueue. It acts like Message.Deadline,
-// also on the messages that already wait. It spares replays, and messages that have both a key and a revision. [NoLimit] lifts it.
+// Expire gives a scope's messages a TTL (time to live), or longest age, counted from their enqueue.
+// It acts like Message.Deadline, also on the messages that already wait. It spares replays,
+// and messages that have both a key and a revision. [NoLimit] lifts it.
 func (p *Operator) Expire(ctx context.Context, s Scope, age time.Duration) error {
 	setting := " --after " + age.String()
 	if age == NoLimit {
@@ -167,7 +168,7 @@ func (o *Outbox) controller(op string) (dialect.Controller, error) {
 	return c, nil
 }
 
-// Controls returns the pauses, paces and longest ages that are in force, sorted by scope. The list is
+// Controls returns the pauses, rate limits and TTLs that are in force, sorted by scope. The list is
 // empty before schema version 7, for a user without its grants, and if the Store is not a [dialect.Controller].
 func (o *Outbox) Controls(ctx context.Context) ([]Control, error) {
 	state, now, err := o.rules(ctx)

@@ -38,7 +38,7 @@ type Edit struct {
 	OldSHA256 []byte
 }
 
-// RequeueEdited replaces a dead message's payload and requeues it, in one transaction. The message keeps
+// RequeueEdited replaces a dead letter's payload and requeues it, in one transaction. The message keeps
 // its id, its revision and its place in its key, and gets the header [HeaderEdited]. The old payload is lost.
 // The Operator must have a reason. The audit records the hashes of both payloads.
 //

@@ -45,10 +45,10 @@ type Message struct {
 	// Config.Revisions is set and the message has a key. Then it must be the key's next
 	// revision, or 0 to have that assigned.
 	Revision int64
-	// Delay postpones the message by at least this long, by the database's clock. The
+	// Delay schedules the message for at least this much later, by the database's clock. The
 	// message joins its key's order when it becomes due.
 	Delay time.Duration
-	// Deadline, if set, is the time after which no try starts, by the database's clock. The message is then
+	// Deadline, if set, gives the message a TTL: no try starts after it, by the database's clock. The message is then
 	// recorded as [Expired]. It travels in the header "expirytime", and a consumer honors it too. A message
 	// that has both a key and a revision cannot expire, because that would leave a gap.
 	Deadline time.Time

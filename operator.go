@@ -47,7 +47,7 @@ func (o *Outbox) As(who, why string) (*Operator, error) {
 	return &Operator{o: o, who: who, why: why}, nil
 }
 
-// Requeue calls [Outbox.Requeue] and records the action.
+// Requeue retries dead letters with [Outbox.Requeue] and records the action.
 func (p *Operator) Requeue(ctx context.Context, f Filter, limit int) (int, error) {
 	if _, err := p.o.requeueOf(f); err != nil {
 		return 0, err

@@ -9,7 +9,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/selection"
 )
 
-// Requeue makes parked messages due now and resets the attempts of dead ones. They keep their
+// Requeue retries dead letters or other parked messages now. It resets the attempts of dead ones. All keep their
 // ids, content and order, ahead of newer messages of their key. Without States or IDs, f
 // selects only dead messages. Requeue skips erased messages.
 //

@@ -17,9 +17,9 @@ import (
 type Settings struct {
 	// Timeout bounds one run of the handler, with its transaction. Default: 10s.
 	Timeout time.Duration
-	// MaxAttempts is the number of failures that makes a message dead. Default: 20.
+	// MaxAttempts is the number of failures that makes a message a dead letter. Default: 20.
 	MaxAttempts int
-	// RetryMin and RetryMax shape the delay after a failure. The delay is random, below a ceiling that
+	// RetryMin and RetryMax shape the exponential backoff after a failure. The delay is random, below a ceiling that
 	// doubles from one to the other. Defaults: 1s, 5m.
 	RetryMin, RetryMax time.Duration
 	// Concurrency is the most runs of this handler at a time, in each instance. Default: no limit of its own;

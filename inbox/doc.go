@@ -1,4 +1,4 @@
-// Package inbox removes duplicates in the consumer's own transaction.
+// Package inbox provides deduplication: it drops repeated messages in the consumer's own transaction.
 //
 // A relay delivers at least once: after a fault a message may arrive again under the
 // same id. [Inbox.Handle] records the id in the transaction that applies the message's

@@ -11,7 +11,7 @@ import (
 	"github.com/outbox-suite/outbox/internal/backoff"
 )
 
-// OnDead says what becomes of a key whose message is dead.
+// OnDead says what becomes of a key that has a dead letter.
 type OnDead int
 
 const (
@@ -71,18 +71,18 @@ type Config struct {
 	// PublishSize is the most messages in one call of the publisher.
 	// Default: 500.
 	PublishSize int
-	// MaxAttempts is the number of failed attempts that makes a message dead. Default: 20,
+	// MaxAttempts is the number of failed attempts that makes a message a dead letter. Default: 20,
 	// or what a [Retrier] says.
 	MaxAttempts int
-	// RetryMin and RetryMax shape the delay after a failed attempt. The delay is random,
+	// RetryMin and RetryMax shape the exponential backoff after a failed attempt. The delay is random,
 	// below a ceiling that doubles from RetryMin to RetryMax. See also [RetryAfter] and
 	// [Retrier]. Defaults: 1s, 5m.
 	RetryMin, RetryMax time.Duration
-	// BreakerMin and BreakerMax bound the pause between two retries of an unavailable [Class]: it
+	// BreakerMin and BreakerMax bound the circuit breaker's pause between two retries of an unavailable [Class]: it
 	// doubles from one to the other, jittered. They also bound the delay of a message whose failure cost no
 	// attempt. No pause holds a new message, unless the broker asks for it. Defaults: 500ms, 30s.
 	BreakerMin, BreakerMax time.Duration
-	// OnDead says what becomes of a key whose message is dead. Default: HoldKey.
+	// OnDead says what becomes of a key that has a dead letter. Default: HoldKey.
 	OnDead OnDead
 	// Retention is how long published messages stay in done, for replays and lookups.
 	// [NoRetention] deletes them at once. Default: 24h.

@@ -1,5 +1,5 @@
 // Package shop serves many outboxes in one process: several services, several engines, or a
-// schema for each tenant.
+// multi-tenant database with a schema for each tenant.
 //
 // Each outbox has an ordinary relay, which runs only while there is work. One session for
 // each server watches the idle outboxes. Busy ones take turns on the server's connections.
