@@ -90,6 +90,11 @@ func TestListAndButtonsShareTheSearch(t *testing.T) {
 	c.sees(c.get("/act/discard?state=dead&state=shelved"), "leaves out ready messages")
 	c.selects("/parked?id="+old[0].String()+"&id="+old[1].String()+"&id="+ready.String(), 2)
 	c.sees(c.get(c.link(c.get("/parked?key=k&topic=other"), "This key")), "Found 1 message")
+
+	c.does("discard", "all=1")
+	execute(t, box, "UPDATE outbox_done SET done_at = created_at")
+	c.sees(c.get("/act/replay?state=discarded&since="+at), "Replay 60 messages?")
+	c.sees(c.get("/act/replay?state=discarded&until="+at), "Replay 4 messages?")
 }
 
 func TestReasonLinksSelectTheirGroups(t *testing.T) {
