@@ -18,12 +18,12 @@ import (
 
 func TestOldestIncludesHeldAndShelved(t *testing.T) {
 	held := uitest.NewBox(t, 2)
-	uitest.Put(t, held, message("k"), message("k"))
+	uitest.Put(t, held, message("k"), message("k"), message("k"))
 	uitest.Drain(t, held, uitest.Refuse("no"))
 	shelved := uitest.NewBox(t, 2)
 	uitest.Control(t, shelved, nil)
 	for state, box := range map[string]*outbox.Outbox{"held": held, "shelved": shelved} {
-		execute(t, box, "UPDATE outbox_parked SET created_at = created_at - 86400000000")
+		execute(t, box, "UPDATE outbox_parked SET created_at = created_at - 86400000000 WHERE pos < (SELECT max(pos) FROM outbox_parked)")
 		c := client{T: t, page: uitest.NewPage(t, box, ui.Config{})}
 		c.awaits("/", "<dd>1 d</dd>", state+", in topic", `oldest waiting</span><span class="v">1 d<`)
 		c.misses(c.get("/"), "The oldest message")

@@ -4,17 +4,18 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
 func TestSortsAndDropsRepeats(t *testing.T) {
-	const distinct = 2*runLength + 1
+	const distinct = 3*runLength + 1
 	for name, missing := range map[string]string{"with a file": "", "without": "missing"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("TMPDIR", filepath.Join(dir, missing))
 			s := New(cmp.Compare[int64])
-			for i := range int64(2 * distinct) {
+			for i := range int64(distinct + 1000) { // few repeat, so that a lost run shows
 				s.Add(i * 7919 % distinct)
 			}
 			if len(s.pending) >= runLength || (s.size > 0) != (missing == "") {
@@ -31,6 +32,10 @@ func TestSortsAndDropsRepeats(t *testing.T) {
 				if want != distinct {
 					t.Errorf("got %d records, want %d", want, distinct)
 				}
+			}
+			named, _ := os.ReadDir(dir)
+			if len(named) > 0 && runtime.GOOS != "windows" {
+				t.Errorf("a kill would leave %v", named)
 			}
 			err := s.Close()
 			if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
