@@ -58,6 +58,18 @@ func TestReplayInterrupted(t *testing.T) {
 	}
 }
 
+// Without a terminal, only a replay with a limit counts first. Both say the same.
+func TestReplayWithAndWithoutACount(t *testing.T) {
+	for _, command := range []string{"replay --topic orders", "replay --topic orders --limit 9"} {
+		s := cmdtest.Migrated(t)
+		s.EnqueueKeys("orders", 2, "a")
+		hides(t, s.Says(cli.ExitOK, command, "0 messages replayed: without --state"), "consumers skip")
+		s.Deliver()
+		s.Says(cli.ExitOK, command+" --reason lost", "2 messages replayed", "consumers skip")
+		s.Says(cli.ExitOK, "audit", "lost")
+	}
+}
+
 func TestPurgeDryRun(t *testing.T) {
 	s := cmdtest.Migrated(t)
 	s.EnqueueKeys("orders", 3, "a")

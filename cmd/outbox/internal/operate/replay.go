@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -95,44 +96,23 @@ same command with --resume replays no message twice. --limit applies to each run
 	},
 }
 
-// replay runs a replay and shows its progress on a terminal. After the first step it prints how
-// to resume, in case the process is killed.
+// replay runs a replay, and says how to continue after an error.
 func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f outbox.Filter, opts outbox.ReplayOptions) (scope.Reply, error) {
-	line := p.Progress()
-	var selection *outbox.Selection
-	first, steps, shown := "", 0, time.Time{}
-	opts.Progress = func(n int, resume string) {
-		steps++
-		switch steps {
-		case 1:
-			first = resume
-		case 2:
-			line.Clear()
-			p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", o.Selector(), first)
-		}
-		if time.Since(shown) > 200*time.Millisecond {
-			shown = time.Now()
-			line.Show("%s", bar(n, selection.Len()))
-		}
-	}
-	line.Show("selecting …")
-	selection, err := o.SelectReplay(ctx, f, opts)
-	line.Clear()
-	if err != nil {
-		return scope.Reply{}, err
-	}
-	defer selection.Close() //nolint:errcheck // it only removes a temporary file
-	if selection.States()[outbox.Published] > 0 && !opts.NewIDs {
-		p.Tell("consumers skip the messages that they have handled; --new-ids makes them handle those again\n")
-	}
-	r := repair{selection: selection, by: by, dryRun: opts.DryRun, done: "replayed", split: len(f.States) > 1 || len(selection.States()) > 1}
+	r := repair{by: by, dryRun: opts.DryRun, done: "replayed"}
+	byDefault := len(f.States)+len(f.IDs) == 0
 	if len(f.IDs) > 0 {
 		r.whyNone = ": a replay skips messages that are waiting, recovered or erased"
 	}
-	if len(f.States)+len(f.IDs) == 0 && !f.All && opts.Resume == "" {
+	if byDefault && !f.All && opts.Resume == "" {
 		r.whyNone = ": without --state only published ones are selected; see also --state discarded and --state expired"
 	}
-	reply, err := r.run(ctx, p, o)
+	onlyPublished := byDefault || slices.Equal(f.States, []string{outbox.Published})
+	needsCount := opts.DryRun || opts.Limit > 0 || p.Progress().Visible()
+	run := r.replaySelection
+	if onlyPublished && !needsCount {
+		run = r.replayUncounted
+	}
+	reply, err := run(ctx, p, o, f, opts)
 	broken, resumable := errors.AsType[*outbox.ReplayError](err)
 	if !resumable {
 		return reply, err
@@ -142,6 +122,73 @@ func replay(ctx context.Context, p *cli.Process, o *database.Opened, by actor, f
 		rest += fmt.Sprintf("--limit %d ", opts.Limit-broken.Replayed)
 	}
 	return reply, fmt.Errorf("%w\n%s replayed before; continue with the same command and %s--resume %s", broken, cli.Messages(broken.Replayed), rest, broken.Resume)
+}
+
+const sameIDsHint = "consumers skip the messages that they have handled; --new-ids makes them handle those again\n"
+
+func (r repair) replaySelection(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, opts outbox.ReplayOptions) (_ scope.Reply, err error) {
+	progress := replayProgress{p: p, o: o}
+	opts.Progress = progress.report
+	p.Progress().Show("selecting …")
+	r.selection, err = o.SelectReplay(ctx, f, opts)
+	p.Progress().Clear()
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	defer r.selection.Close() //nolint:errcheck // it only removes a temporary file
+	progress.total = r.selection.Len()
+	states := r.selection.States()
+	if states[outbox.Published] > 0 && !opts.NewIDs {
+		p.Tell(sameIDsHint)
+	}
+	r.split = len(f.States) > 1 || len(states) > 1
+	return r.run(ctx, p, o)
+}
+
+// replayUncounted replays published messages, which have no notes to show first. A count would nearly double the time.
+func (r repair) replayUncounted(ctx context.Context, p *cli.Process, o *database.Opened, f outbox.Filter, opts outbox.ReplayOptions) (scope.Reply, error) {
+	operator, err := r.by.as(o)
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	progress := replayProgress{p: p, o: o}
+	opts.Progress = progress.report
+	n, err := operator.ReplayWith(ctx, f, opts)
+	if n > 0 && !opts.NewIDs {
+		p.Tell(sameIDsHint)
+	}
+	if err != nil && n > 0 {
+		err = fmt.Errorf("%w (%s replayed before)", err, cli.Messages(n))
+	}
+	if err != nil {
+		return scope.Reply{}, err
+	}
+	return r.reply(r.done, n, n, nil), nil
+}
+
+// A replayProgress shows a bar on a terminal. After the first step it prints how to resume, in case the process is killed.
+type replayProgress struct {
+	p            *cli.Process
+	o            *database.Opened
+	total, steps int
+	first        string // the position before the first step
+	shown        time.Time
+}
+
+func (r *replayProgress) report(n int, resume string) {
+	line := r.p.Progress()
+	r.steps++
+	switch r.steps {
+	case 1:
+		r.first = resume
+	case 2:
+		line.Clear()
+		r.p.Tell("if this is interrupted, continue with the same command and %s--resume %s\n", r.o.Selector(), r.first)
+	}
+	if time.Since(r.shown) > 200*time.Millisecond {
+		r.shown = time.Now()
+		line.Show("%s", bar(n, r.total))
+	}
 }
 
 // bar returns a progress bar, or just the count if total is 0.

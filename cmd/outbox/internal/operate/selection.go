@@ -30,7 +30,7 @@ func (r repair) run(ctx context.Context, p *cli.Process, o *database.Opened) (sc
 	notes := tell(p, o, slices.Concat(r.notes, known))
 	selected := r.selection.Len()
 	if r.dryRun {
-		return r.reply("would be "+r.done, selected, notes), nil
+		return r.reply("would be "+r.done, selected, selected, notes), nil
 	}
 	operator, err := r.by.as(o)
 	if err != nil {
@@ -42,13 +42,12 @@ func (r repair) run(ctx context.Context, p *cli.Process, o *database.Opened) (sc
 	if err != nil {
 		return scope.Reply{}, fmt.Errorf("%w (%s %s before)", err, cli.Messages(n), r.done)
 	}
-	return r.reply(r.done, n, notes), nil
+	return r.reply(r.done, n, selected, notes), nil
 }
 
-func (r repair) reply(done string, n int, notes []string) scope.Reply {
+func (r repair) reply(done string, n, selected int, notes []string) scope.Reply {
 	text := cli.Messages(n) + " " + done
 	result := map[string]any{strings.ReplaceAll(done, " ", "_"): n}
-	selected := r.selection.Len()
 	switch {
 	case selected == 0:
 		text += r.whyNone
