@@ -7,23 +7,25 @@ import (
 	"strings"
 )
 
-// list has a commit and its schema version on each line, oldest first. Scripts read it too.
+// list has a commit, its schema version and its version on each line, oldest first. Scripts read it too.
 //
 //go:embed releases.txt
 var list string
 
-// A Release is a released commit and its schema version.
+// A Release is a released commit.
 type Release struct {
-	Commit string
-	Schema int
+	Commit  string
+	Schema  int
+	Version string // without a leading "v"
 }
 
 // All returns the releases, oldest first.
 func All() (all []Release) {
 	for line := range strings.Lines(list) {
 		var r Release
-		if _, err := fmt.Sscan(line, &r.Commit, &r.Schema); err != nil {
-			panic(fmt.Sprintf("releases.txt: %q is not a commit and a schema version: %v", line, err))
+		_, err := fmt.Sscan(line, &r.Commit, &r.Schema, &r.Version)
+		if err != nil {
+			panic(fmt.Sprintf("releases.txt: %q is not a commit, a schema version and a version: %v", line, err))
 		}
 		all = append(all, r)
 	}

@@ -1,0 +1,30 @@
+package releases
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestChangelog(t *testing.T) {
+	text, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := strings.Split(string(text), "\n## ")[1:]
+	all := All()
+	// The top section is Unreleased, or the version being tagged, which cannot name its own commit.
+	if len(sections) != len(all)+1 {
+		t.Fatalf("the changelog has %d sections, want Unreleased and the %d of releases.txt", len(sections), len(all))
+	}
+	slices.Reverse(sections)
+	for i, r := range all {
+		want := fmt.Sprintf(`^%s\s+Commit %.7s\w*, \d{4}-\d\d-\d\d, schema %d\.`, regexp.QuoteMeta(r.Version), r.Commit, r.Schema)
+		if !regexp.MustCompile(want).MatchString(sections[i]) {
+			t.Errorf("a section begins with %.50q, want %s", sections[i], want)
+		}
+	}
+}
